@@ -11,7 +11,7 @@ namespace vxs::store {
 namespace {
 
 constexpr std::string_view kRepeatMarker = " ×";
-constexpr std::string_view kUnknownField = "unknown";
+constexpr std::string_view kUnknownCause = "unknown";
 constexpr std::string_view kDaemonDomain = "daemon";
 constexpr std::string_view kMultipleDomains = "multiple";
 
@@ -39,10 +39,10 @@ std::optional<ConflictTrailer> parse_conflict(std::string_view text) noexcept {
   while (!text.empty()) {
     std::string_view value = consume_until(text, ' ');
     const std::string_view key = consume_until(value, '=');
-    if (key == "seq" && value != kUnknownField) {
+    if (key == "seq" && value != kUnknownCause) {
       conflict.seq = parse_integer<Seq>(value);
       if (!conflict.seq) return std::nullopt;
-    } else if (key == "domain" && value != kUnknownField) {
+    } else if (key == "domain" && value != kUnknownCause) {
       conflict.domid = parse_integer<DomId>(value);
       if (!conflict.domid) return std::nullopt;
     } else if (key == "request") {
@@ -210,7 +210,7 @@ void append_field(std::string& out, const RecordRange& range) {
 
 void append_field(std::string& out, const ConflictTrailer& conflict) {
   const auto or_unknown = [](const auto& number) {
-    return number ? std::to_string(*number) : std::string(kUnknownField);
+    return number ? std::to_string(*number) : std::string(kUnknownCause);
   };
   out.append("seq=").append(or_unknown(conflict.seq));
   out.append(" domain=").append(or_unknown(conflict.domid));
