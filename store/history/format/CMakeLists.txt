@@ -6,13 +6,18 @@ vxs_library(vxs_history_format
     domain_file.cc
     git_path.cc
     layout_version.cc
+    message_builder.cc
+    message_parts.cc
     meta_file.cc
     newest_seq.cc
     pack_group_times.cc
     pin_names.cc
+    placeholders.cc
     redaction.cc
+    repository_setup.cc
     rollup_message.cc
     subject.cc
+    trailer.cc
     write_coalescer.cc
     xen_path.cc
   LINK vxs_base vxs_history_git vxs_protocol vxs_state vxs_tree vxs_hashes)

@@ -4,7 +4,8 @@
 #include <map>
 
 #include "store/base/result.hh"
-#include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
+#include "store/history/format/placeholders.hh"
 #include "store/history/format/redaction.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"

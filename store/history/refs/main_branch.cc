@@ -62,7 +62,7 @@ Result<std::string> MainBranch::load_head(const ObjectId& id) {
                    " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   head_ = {id, commit->tree, seq, commit->committer_time};
   window_->push({seq, head_.commit, head_.tree, first_seq_trailer(commit->message, seq)});
-  return std::string(text_trailer(commit->message, "Boot"));
+  return std::string(boot_id_trailer(commit->message));
 }
 
 void MainBranch::set_boot_id(std::string_view id) {

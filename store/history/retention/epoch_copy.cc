@@ -5,6 +5,7 @@
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/message_builder.hh"
 
 namespace vxs::store {
 namespace {
@@ -23,7 +24,7 @@ Result<CommitCopier::Selection> EpochCopy::select(const ObjectId& /*id*/,
   if (!read) return tl::unexpected(read.error());
   const ParsedCommit& commit = *read;
   const bool is_self_contained = range_.rollup_tip.is_null();
-  const Seq epoch = number_trailer(commit.message, "Previous-Epoch");
+  const Seq epoch = previous_epoch_trailer(commit.message);
   const std::size_t selected = copier_.queued_commits();
   if (is_self_contained && (commit.parents.empty() || selected >= range_.max_commits ||
                             (selected != 0 && commit.committer_time < range_.since))) {
@@ -52,7 +53,7 @@ Result<void> EpochCopy::write_initial_snapshot(const ObjectId& id, const ParsedC
                              // The pack group name ("pinned NAME") makes this commit unique, so no
                              // two pins share a commit or depend on each other's packs.
                              .reason = writer_->pack_group() + ": earlier history expired",
-                             .boot_id = text_trailer(commit.message, "Boot")});
+                             .boot_id = boot_id_trailer(commit.message)});
   VXS_TRY(writer_->write(commit, message));
   copies_[id] = {writer_->tip().commit, commit.tree};
   return {};

@@ -3,6 +3,7 @@
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/message_builder.hh"
 
 namespace vxs::store {
 namespace {
@@ -22,7 +23,7 @@ Result<CommitCopier::Selection> RollupTrimmer::select(const ObjectId& /*id*/,
   const bool is_damaged = !commit && commit.error().kind == Error::Kind::kDamaged;
   if (!commit && (!is_damaged || copier_.queued_commits() == 0))
     return tl::unexpected(commit.error());
-  const bool is_start = is_damaged || number_trailer(commit->message, kRollupStart) != 0;
+  const bool is_start = is_damaged || is_rollup_start_commit(commit->message);
   if (is_start) return CommitCopier::Selection{};
   return CommitCopier::Selection{.is_selected = true, .next = first_parent_of(*commit)};
 }
@@ -35,7 +36,7 @@ Result<void> RollupTrimmer::start_from(const ObjectId& id, const ParsedCommit& b
   prototype.author = author;
   prototype.author_time = base.committer_time;
   return writer_->write(prototype, make_rollup_start_message(seq, base.committer_time * kSecondUs,
-                                                             text_trailer(base.message, "Boot")));
+                                                             boot_id_trailer(base.message)));
 }
 
 Result<void> RollupTrimmer::copy(const ObjectId& id) {
@@ -53,7 +54,7 @@ Result<void> RollupTrimmer::copy(const ObjectId& id) {
                                      .has_commit = true,
                                      .time_us = commit.author_time * kSecondUs,
                                      .reason = "earlier history expired (size limit)",
-                                     .boot_id = text_trailer(commit.message, "Boot")});
+                                     .boot_id = boot_id_trailer(commit.message)});
   }
   VXS_TRY(writer_->write(commit, message));
   return writer_->flush_at(kTrimFlushBytes);

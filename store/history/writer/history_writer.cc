@@ -6,6 +6,7 @@
 
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/layout_version.hh"
+#include "store/history/format/repository_setup.hh"
 #include "store/history/format/subject.hh"
 
 namespace vxs::store {
@@ -34,7 +35,7 @@ HistoryWriter::~HistoryWriter() = default;
 Result<void> HistoryWriter::open() {
   // Check the version first, because prepare() deletes files.
   VXS_TRY(check_layout_version(files_.env(), options_.repository));
-  VXS_TRY(files_.prepare(options_.host, options_.version));
+  VXS_TRY(files_.prepare(history_repository_setup(options_.host, options_.version)));
   redactor_.emplace(files_, deferred_error_, options_.redact);
   VXS_TRY(redactor_->open());
   write_socket_file();
