@@ -15,7 +15,7 @@
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/log_commands.hh"
 #include "daemon/host/config/values.hh"
-#include "daemon/server/control_quota.hh"
+#include "daemon/server/control/control_quota.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "daemon/server/backpressure.hh"
+#include "daemon/server/delivery/backpressure.hh"
 
 namespace vxs::daemon {
 

@@ -4,7 +4,7 @@
 #include <functional>
 
 #include "daemon/host/logging/trace_file.hh"
-#include "daemon/server/control.hh"
+#include "daemon/server/control/control.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::daemon {

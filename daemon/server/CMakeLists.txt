@@ -1,43 +1,21 @@
+add_subdirectory(common)
+add_subdirectory(connection)
+add_subdirectory(control)
+add_subdirectory(delivery)
+add_subdirectory(domains)
+add_subdirectory(execution)
+add_subdirectory(handlers)
+add_subdirectory(lifecycle)
+add_subdirectory(quotas)
+add_subdirectory(watches)
+
 vxs_library(vxs_server
   SOURCES
-    account.cc
-    accounts.cc
-    admission.cc
-    backpressure.cc
-    clock.cc
-    connection.cc
-    control.cc
-    control_check.cc
-    control_quota.cc
-    control_vxs_quota.cc
-    control_watches.cc
-    delivery.cc
-    delivery_events.cc
-    domains.cc
-    fairness.cc
-    handler_table.cc
-    handlers_domain.cc
-    handlers_store.cc
-    handlers_transaction.cc
-    handlers_watch.cc
-    lifecycle.cc
-    lifecycle_cleanup.cc
-    lifecycle_identity.cc
-    lifecycle_restore.cc
-    live_update.cc
-    log_observer.cc
-    node_index.cc
-    outbox.cc
-    read_set.cc
-    record_log.cc
-    replayed_events.cc
     server.cc
     server_maintenance.cc
     server_records.cc
     server_resume.cc
     server_transactions.cc
-    transaction_log.cc
-    watch_trie.cc
-    watches.cc
-  LINK vxs_base vxs_host_config vxs_host_logging vxs_journal vxs_protocol vxs_session vxs_state
-    vxs_transactions vxs_tree vxs_xen)
+  LINK vxs_base vxs_journal vxs_protocol vxs_server_common vxs_server_connection vxs_server_control
+    vxs_server_delivery vxs_server_domains vxs_server_execution vxs_server_lifecycle
+    vxs_server_quotas vxs_server_watches vxs_transactions)

@@ -9,9 +9,9 @@
 #include <string_view>
 #include <utility>
 
-#include "daemon/server/connection.hh"
-#include "daemon/server/outbox.hh"
-#include "daemon/server/rings.hh"
+#include "daemon/server/connection/connection.hh"
+#include "daemon/server/connection/outbox.hh"
+#include "daemon/server/connection/rings.hh"
 #include "daemon/transport/session.hh"
 #include "daemon/xen/hypervisor.hh"
 #include "protocol/ring_page.hh"

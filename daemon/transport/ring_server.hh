@@ -26,7 +26,7 @@
 
 #include "daemon/host/event_loop.hh"
 #include "daemon/host/logging/rate_limiter.hh"
-#include "daemon/server/rings.hh"
+#include "daemon/server/connection/rings.hh"
 #include "daemon/server/server.hh"
 #include "daemon/transport/ring.hh"
 #include "daemon/transport/ring_resets.hh"

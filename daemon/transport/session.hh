@@ -10,8 +10,8 @@
 #include <map>
 #include <string_view>
 
+#include "daemon/server/connection/transaction_log.hh"
 #include "daemon/server/server.hh"
-#include "daemon/server/transaction_log.hh"
 #include "daemon/transport/sessions.hh"
 #include "protocol/wire.hh"
 #include "store/base/result.hh"

@@ -20,7 +20,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/server/connection.hh"
+#include "daemon/server/connection/connection.hh"
 #include "daemon/session/session_area.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/transport/saved_rings.hh"

@@ -10,8 +10,8 @@
 #include <string_view>
 #include <utility>
 
-#include "daemon/server/connection.hh"
-#include "daemon/server/live_update_messages.hh"
+#include "daemon/server/connection/connection.hh"
+#include "daemon/server/execution/live_update_messages.hh"
 #include "daemon/update/take_over.hh"
 #include "store/base/crash_point.hh"
 #include "store/journal/format.hh"

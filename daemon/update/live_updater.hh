@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/server/live_update.hh"
+#include "daemon/server/execution/live_update.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/update/stock_update.hh"
 #include "daemon/update/update_marker.hh"

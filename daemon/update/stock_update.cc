@@ -12,7 +12,7 @@
 #include "daemon/host/process/daemonize.hh"
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/instance.hh"
-#include "daemon/server/live_update_messages.hh"
+#include "daemon/server/execution/live_update_messages.hh"
 #include "daemon/supervisor/message.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "daemon/update/slot_stream.hh"

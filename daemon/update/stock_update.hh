@@ -10,7 +10,7 @@
 #include <string>
 
 #include "daemon/host/config/config.hh"
-#include "daemon/server/live_update.hh"
+#include "daemon/server/execution/live_update.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/transport/ring_server.hh"

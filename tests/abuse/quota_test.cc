@@ -42,7 +42,7 @@ class Quota : public Abuse {
 TEST_F(Quota, J3_XSA206_Dom0TransactionCommitsDespiteSixteenConflictingGuests) {
   constexpr std::uint32_t kFirstDomid = 20;
   constexpr std::uint32_t kAttackers = 16;
-  constexpr milliseconds kGuardPeriod{50};  // see daemon/server/fairness.hh
+  constexpr milliseconds kGuardPeriod{50};  // see daemon/server/quotas/fairness.hh
   ASSERT_EQ(write(dom0(), "/contended", "0"), kOk);
   ASSERT_EQ(set_perms(dom0(), "/contended", "b0"), kOk);
   for (std::uint32_t i = 0; i < kAttackers; ++i) add_guest(kFirstDomid + i);

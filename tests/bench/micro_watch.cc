@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "daemon/server/watch_index.hh"
+#include "daemon/server/watches/watch_index.hh"
 
 namespace {
 

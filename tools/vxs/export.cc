@@ -4,7 +4,7 @@
 #include <charconv>
 #include <cstring>
 
-#include "daemon/server/connection.hh"
+#include "daemon/server/connection/connection.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/migration/export_state.hh"

@@ -14,7 +14,7 @@
 #include "daemon/host/config/quota.hh"
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/instance.hh"
-#include "daemon/server/connection.hh"
+#include "daemon/server/connection/connection.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/journal/checkpoint.hh"

@@ -22,7 +22,7 @@
 namespace vxs::tools {
 namespace {
 
-/// One line of the reply to CONTROL vxs-watches (see daemon/server/control_watches.hh).
+/// One line of the reply to CONTROL vxs-watches (see daemon/server/control/control_watches.hh).
 struct Watcher {
   std::uint64_t connection = 0, pid = 0, sent = 0, merged = 0, coalesced = 0, dropped = 0,
                 unread = 0;

@@ -2,7 +2,7 @@
 //
 // IDs such as D14 in test names refer to docs/internals/conformance.md.
 
-#include "daemon/server/outbox.hh"
+#include "daemon/server/connection/outbox.hh"
 
 #include <gtest/gtest.h>
 

@@ -3,7 +3,7 @@
 
 #include <memory>
 
-#include "daemon/server/connection.hh"
+#include "daemon/server/connection/connection.hh"
 #include "daemon/session/session_area.hh"
 
 namespace vxs::test {

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/server/connection.hh"
-#include "daemon/server/rings.hh"
+#include "daemon/server/connection/connection.hh"
+#include "daemon/server/connection/rings.hh"
 #include "daemon/xen/hypervisor.hh"
 #include "tests/daemon/core/output.hh"
 

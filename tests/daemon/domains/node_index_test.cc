@@ -1,5 +1,5 @@
 // Tests for NodeIndex, which is built incrementally after a restart while the tree keeps changing.
-#include "daemon/server/node_index.hh"
+#include "daemon/server/domains/node_index.hh"
 
 #include <gtest/gtest.h>
 

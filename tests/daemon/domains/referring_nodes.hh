@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "daemon/server/node_index.hh"
+#include "daemon/server/domains/node_index.hh"
 
 namespace vxs::test {
 

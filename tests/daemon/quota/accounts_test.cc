@@ -1,7 +1,7 @@
 // Unit tests for Accounts: usage accounting, quota checks and throttling.
 //
 // IDs such as G2 in test names refer to docs/internals/conformance.md.
-#include "daemon/server/accounts.hh"
+#include "daemon/server/quotas/accounts.hh"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

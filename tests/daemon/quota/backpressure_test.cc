@@ -1,5 +1,5 @@
 // Tests the handling of slow watchers: throttling, coalescing, expiry and memory limits
-// (daemon/server/backpressure.hh). tests/daemon/rings/event_model_test.cc checks the same rules on
+// (daemon/server/delivery/backpressure.hh). tests/daemon/rings/event_model_test.cc checks the same rules on
 // random workloads.
 //
 // IDs such as D15 in test names refer to docs/internals/conformance.md.

@@ -4,7 +4,7 @@
 #include <set>
 #include <sstream>
 
-#include "daemon/server/control_quota.hh"
+#include "daemon/server/control/control_quota.hh"
 #include "tests/daemon/quota/quota_fixture.hh"
 
 namespace vxs::test {

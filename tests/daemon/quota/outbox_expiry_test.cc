@@ -4,7 +4,7 @@
 // IDs such as G6 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
-#include "daemon/server/accounts.hh"
+#include "daemon/server/quotas/accounts.hh"
 #include "tests/daemon/core/core_fixture.hh"
 
 namespace vxs::test {

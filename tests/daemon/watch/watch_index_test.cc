@@ -1,7 +1,7 @@
 // Tests each rule that determines which watches match a path.
 //
 // IDs such as D1 in test names refer to docs/internals/conformance.md.
-#include "daemon/server/watch_index.hh"
+#include "daemon/server/watches/watch_index.hh"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

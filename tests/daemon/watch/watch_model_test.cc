@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/server/watch_index.hh"
+#include "daemon/server/watches/watch_index.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -1,0 +1,34 @@
+// The CONTROL commands quota, quota-soft (conformance H2) and vxs-quota.
+#pragma once
+
+#include <vector>
+
+#include "daemon/server/control/control.hh"
+#include "protocol/ids.hh"
+
+namespace vxs::daemon {
+
+class Accounts;
+
+/// Returns the domains that have exceeded a hard quota, most recent first. The `outstanding` quota
+/// is ignored, because reaching it only throttles the guest briefly.
+[[nodiscard]] std::vector<DomId> quota_exceeded_domains(const Accounts& accounts);
+
+/// Implements "vxs-quota [<domid>]" for `vxs quota`. For each domain and resource it reports the
+/// usage, the limit, how often the quota was exceeded and when it was last exceeded, in lines of
+/// the form "key value…". The reply starts at <domid> and holds as many domains as fit. A final
+/// "more <domid>" line gives the argument for the next request. Errors: kInval.
+[[nodiscard]] ControlResult control_vxs_quota(Server& server, ControlArgs args);
+
+/// Implements "quota":
+/// - without arguments, lists the global limits;
+/// - "set <name> <n>" sets a global limit, where n is at least 1;
+/// - "<domid>" lists a domain's current and peak usage;
+/// - "max [-r]" lists the peak usage of any guest, and with -r resets it.
+///
+/// Errors: kInval; kNoent if the domain does not exist.
+[[nodiscard]] ControlResult control_quota(Server& server, ControlArgs args);
+/// Implements "quota-soft", which lists or sets the global soft limits. Errors: kInval.
+[[nodiscard]] ControlResult control_quota_soft(Server& server, ControlArgs args);
+
+}  // namespace vxs::daemon

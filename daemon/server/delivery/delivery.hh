@@ -1,0 +1,163 @@
+// Queues replies and watch events in the connections' outboxes, releases them once their records
+// are durable, and reports to the transport which connections have output. Clients that do not keep
+// up with their events are handled by Backpressure.
+//
+// This class modifies neither the store nor the journal. Main thread only.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "daemon/server/common/record_log.hh"
+#include "daemon/server/connection/request.hh"
+#include "daemon/server/delivery/backpressure.hh"
+#include "daemon/server/domains/domains.hh"
+#include "daemon/server/watches/watches.hh"
+
+namespace vxs::daemon {
+
+class Delivery {
+ public:
+  /// All references must outlive this object. See ServerOptions for the last two parameters.
+  Delivery(const Watches::Connections& connections, Watches& watches, const Domains& domains,
+           const transactions::Head& head, const RecordLog& log, Clock& clock, Observer& observer,
+           std::size_t max_event_bytes, std::int64_t watch_event_timeout_us);
+
+  /// Attributes the following replies and events to a request from `client`, until end_request(). A
+  /// guest's request stays outstanding until they have been sent (G5).
+  void begin_request(Connection& client);
+  void end_request() noexcept;
+  /// The guest whose request is being executed, or nullptr.
+  [[nodiscard]] const Connection* requesting_guest() const noexcept {
+    return request_ref_ ? requester_ : nullptr;
+  }
+
+  // --- replies ---------------------------------------------------------------
+  /// Queues the reply to a request. If the reply is held for the journal, the connection's next
+  /// request waits too (Connection::pending_seq).
+  void respond(const Request& request, const Reply& reply);
+  /// Queues a reply without delaying the connection's next request.
+  void send_reply(Connection& connection, const protocol::Header& request, const Reply& reply);
+  /// Ends Connection::Wait::kCompletion and queues the deferred reply.
+  void complete(Connection& connection, const protocol::Header& request, const Reply& reply);
+  /// Sets whether DIRECTORY replies on sockets may exceed the maximum payload size (B0.6).
+  void set_large_directory_replies(bool allowed) noexcept { large_directory_replies_ = allowed; }
+  [[nodiscard]] bool allows_large_directory_replies(const Connection& connection) const noexcept {
+    return large_directory_replies_ && !connection.peer().ring;
+  }
+
+  // --- events (delivery_events.cc) -------------------------------------------
+  /// Queues an event that may be sent once record `required` is durable. `path` is in the form that
+  /// the watcher sees (D3).
+  void send_event(Connection& watcher, const store::Watch& watch, std::string_view path,
+                  Seq required, EventSource source = kHostSource);
+  /// The source of the events that a commit with this origin fires.
+  [[nodiscard]] EventSource source_of(const store::Origin& origin) const noexcept;
+  /// Collects the paths for which fire() will queue events. Call it before `changes` are applied to
+  /// the head. `branch` is their transaction, or nullptr. Returns the current tree if fire() will
+  /// need it.
+  [[nodiscard]] std::optional<store::Tree> collect_events(std::span<const store::Change> changes,
+                                                          const transactions::Branch* branch);
+  /// Queues the events from collect_events() after `commit` has been applied. For a guest's
+  /// transaction, the number of events per loop iteration is limited, so the caller must then check
+  /// needs_deferral().
+  void fire(const store::CommitRecord& commit, const std::optional<store::Tree>& before,
+            bool is_transaction);
+  /// Returns whether the last fire() left events unqueued. If so, the caller must call
+  /// defer_events().
+  [[nodiscard]] bool needs_deferral() const noexcept {
+    return !deferred_.empty() && !deferred_.back().branch;
+  }
+  /// Defers the remaining events to later loop iterations. Takes ownership of `branch`, which owns
+  /// the events' paths. The reply to TRANSACTION_END is queued after the last event.
+  void defer_events(Connection& connection, const protocol::Header& end_header,
+                    std::unique_ptr<transactions::Branch> branch);
+  [[nodiscard]] bool has_deferred_events() const noexcept { return !deferred_.empty(); }
+  /// Queues the next batch of deferred events. REQUIRES: has_deferred_events().
+  void queue_deferred_batch();
+  /// Queues all deferred events. Call it before writing a checkpoint of the current state, because
+  /// the next process does not fire events for records that a checkpoint covers.
+  void finish_events() {
+    while (has_deferred_events()) queue_deferred_batch();
+  }
+  /// The number of events queued since the process started.
+  [[nodiscard]] std::uint64_t event_count() const noexcept { return event_count_; }
+  [[nodiscard]] Backpressure& backpressure() noexcept { return backpressure_; }
+
+  // --- end of a loop iteration -----------------------------------------------
+  /// Releases the output that was held for records up to RecordLog::released_seq().
+  void release();
+  /// The highest sequence number up to which all records are durable and all their events are
+  /// queued.
+  [[nodiscard]] Seq delivered_seq() const noexcept;
+  /// Replaces the contents of `out` with the socket connections that have new or newly released
+  /// output, or have started closing, since the last call. Each pointer is valid until its
+  /// connection is removed.
+  void take_dirty(std::vector<Connection*>& out);
+  /// Like take_dirty(), but for rings. Also includes rings that were disabled or reset.
+  void take_dirty_rings(std::vector<Connection*>& out);
+
+  /// Discards all output of a ring that is being disabled or reset.
+  void drop_output(Connection& connection);
+  /// Must be called before a connection is destroyed.
+  void remove_connection(Connection& connection);
+
+ private:
+  /// The remaining watch events of a guest's transaction that fired more events than one loop
+  /// iteration may queue.
+  struct DeferredEvents {
+    Seq seq;
+    EventSource source;
+    std::vector<transactions::FiredPath> fired;
+    store::Tree before;
+    store::Tree after;
+    std::size_t processed = 0;                       ///< entries of `fired` already processed
+    std::unique_ptr<transactions::Branch> branch{};  ///< owns the paths in `fired`
+    ConnectionId connection = 0;                     ///< awaits the TRANSACTION_END reply
+    std::uint64_t ordinal = 0;                       ///< ordinal of the TRANSACTION_END request
+    protocol::Header end_header{};                   ///< header of the TRANSACTION_END request
+    RequestRef request_ref{};
+    bool is_flood = false;  ///< Backpressure::is_sustained_flood()
+  };
+  /// All events of record `seq` are queued, but some may follow output that is held for record
+  /// `blocking_seq`. They would not survive a crash until that record is durable.
+  struct BlockedEvents {
+    Seq seq;
+    Seq blocking_seq;
+  };
+
+  /// Lists the connection for the next take_dirty() or take_dirty_rings().
+  void mark_dirty(Connection& connection);
+  /// Closes a connection whose output cannot be stored for lack of memory.
+  void close_on_overflow(Connection& connection);
+  [[nodiscard]] std::vector<Connection*>& dirty_list(const Connection& connection) noexcept;
+  /// Records that the connection has output that may be held for record `required`.
+  void mark_waiting(Connection& connection, Seq required);
+
+  const Watches::Connections& connections_;
+  Watches& watches_;
+  const Domains& domains_;
+  const transactions::Head& head_;
+  const RecordLog& log_;
+  Clock& clock_;
+  Observer& observer_;
+  Backpressure backpressure_;
+  bool large_directory_replies_ = false;
+  std::vector<Connection*> dirty_;              ///< sockets with output to send
+  std::vector<Connection*> dirty_rings_;        ///< rings with output to send
+  std::vector<Connection*> waiting_;            ///< those with Connection::waiting_for_journal
+  std::vector<transactions::FiredPath> fired_;  ///< passed from collect_events() to fire()
+  std::deque<DeferredEvents> deferred_;
+  std::deque<BlockedEvents> blocked_events_;
+  Connection* requester_ = nullptr;  ///< the client whose request is being executed
+  RequestRef request_ref_;           ///< that request, if the client is a guest
+  std::uint64_t event_count_ = 0;
+  logging::RateLimiter limiter_;
+};
+
+}  // namespace vxs::daemon

@@ -1,0 +1,7 @@
+vxs_library(vxs_server_quotas
+  SOURCES
+    account.cc
+    accounts.cc
+    fairness.cc
+    read_set.cc
+  LINK vxs_base vxs_host_config vxs_protocol vxs_server_common vxs_server_domains vxs_transactions)

@@ -1,0 +1,269 @@
+#include "daemon/server/quotas/accounts.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "daemon/server/domains/domains.hh"
+
+namespace vxs::daemon {
+namespace {
+
+using config::Quota;
+using transactions::Owner;
+
+/// The minimum interval between warnings about one domain (G6).
+constexpr std::int64_t kWarningIntervalUs = 10'000'000;
+
+/// The maximum history backlog that guests may cause, equivalent to a few seconds of work.
+constexpr std::uint64_t kMaxHistoryBacklog = 64U << 20;
+constexpr std::uint64_t kBacklogEntryBytes = 64U << 10;
+/// The largest record that a single request can produce (docs/internals/journal-format.md,
+/// "Frames").
+constexpr std::uint64_t kMaxSingleRequestRecordBytes = 2 * 4096 + 200;
+
+/// Formats a mask of ThrottleReason bits as a comma-separated list.
+std::string format_reasons(std::uint8_t reasons) {
+  std::string text;
+  const auto add = [&](ThrottleReason reason, std::string_view name) {
+    if ((reasons & reason) != 0) text.append(text.empty() ? "" : ", ").append(name);
+  };
+  add(kThrottleOutstanding, "outstanding");
+  add(kThrottleMemory, "memory");
+  add(kThrottleCredits, "credits");
+  add(kThrottleJournal, "journal");
+  return text;
+}
+
+}  // namespace
+
+// --- opening and closing accounts ------------------------------------------------
+
+std::shared_ptr<Account> Accounts::open(const Owner& owner, const config::QuotaSettings& limits) {
+  auto& account = accounts_[owner];
+  if (!account) account = std::make_shared<Account>(*this, owner);
+  if (!account->has_limits()) ++open_count_;
+  account->limits_ = limits;
+  account->update_throttling();
+  return account;
+}
+
+void Accounts::close(const Owner& owner) {
+  const auto found = accounts_.find(owner);
+  if (found == accounts_.end() || !found->second->has_limits()) return;
+  Account& account = *found->second;
+  account.limits_.reset();
+  account.throttled_ = false;
+  --open_count_;
+  std::erase_if(dirty_, [&](const auto& entry) { return entry.get() == &account; });
+  std::erase_if(refilling_, [&](const auto& entry) { return entry.get() == &account; });
+  account.dirty_ = account.refilling_ = false;
+  // The account survives if it still owns nodes. Reset its credits, because it is no longer
+  // refilled and would otherwise be throttled indefinitely if it is reopened.
+  account.credits_ = Account::kMaxCredits;
+  account.above_soft_limit_ = false;
+  if (account.usage(Quota::kNodes).used != 0) return;
+  if (cached_account_ == &account) cached_account_ = nullptr;
+  accounts_.erase(found);
+}
+
+void Accounts::set_limits(const Owner& owner, const config::QuotaSettings& limits) {
+  Account* account = find(owner);
+  if (account == nullptr || !account->has_limits()) return;
+  account->limits_ = limits;
+  account->update_throttling();
+}
+
+Account* Accounts::find(const Owner& owner) const {
+  const auto found = accounts_.find(owner);
+  return found == accounts_.end() ? nullptr : found->second.get();
+}
+
+Account* Accounts::find_open(DomId domid) const {
+  for (auto it = accounts_.lower_bound({domid, 0});
+       it != accounts_.end() && it->first.domid == domid; ++it) {
+    if (it->second->has_limits()) return it->second.get();
+  }
+  return nullptr;
+}
+
+// --- usage accounting ------------------------------------------------------------
+
+void Accounts::adjust(const Owner& owner, std::int64_t nodes, std::int64_t bytes) {
+  if (cached_account_ == nullptr || cached_account_->owner() != owner) {
+    auto& account = accounts_[owner];
+    if (!account) account = std::make_shared<Account>(*this, owner);
+    cached_account_ = account.get();
+  }
+  cached_account_->add_nodes(nodes, bytes);
+  if (nodes < 0 && !cached_account_->has_limits() &&
+      cached_account_->usage(Quota::kNodes).used == 0) {
+    cached_account_ = nullptr;
+    accounts_.erase(owner);
+  }
+}
+
+std::vector<std::string> Accounts::check(const store::Tree& tree) const {
+  transactions::NodeUsage recounted;
+  recounted.add_tree(tree);
+  std::vector<std::string> findings;
+  const auto compare = [&](const Owner& owner, std::int64_t nodes, std::int64_t bytes) {
+    const auto actual = recounted.totals_for(owner);
+    if (actual.nodes == nodes && actual.bytes == bytes) return;
+    findings.push_back(fmt::format(
+        "domain {}: node accounting mismatch: recorded {} ({} bytes), actual {} ({} bytes)",
+        owner.domid, nodes, bytes, actual.nodes, actual.bytes));
+  };
+  for (const auto& [owner, account] : accounts_) {
+    compare(owner, static_cast<std::int64_t>(account->usage(Quota::kNodes).used),
+            account->memory().nodes);
+    const auto& memory = account->memory();
+    const std::int64_t sum = memory.nodes + memory.transactions + memory.watches + memory.queue;
+    if (sum != static_cast<std::int64_t>(account->usage(Quota::kMemory).used)) {
+      findings.push_back(
+          fmt::format("domain {}: memory accounting mismatch: recorded {} bytes, but the "
+                      "categories add up to {}",
+                      owner.domid, account->usage(Quota::kMemory).used, sum));
+    }
+  }
+  for (const auto& [owner, actual] : recounted.by_owner()) {
+    if (!accounts_.contains(owner)) compare(owner, 0, 0);
+  }
+  return findings;
+}
+
+void Accounts::update_peak(const Account& account, Quota quota, std::uint64_t value) noexcept {
+  if (domains_.is_permanent(account.owner().domid)) return;
+  auto& current_peak = peaks_[static_cast<std::size_t>(quota)];
+  current_peak = std::max(current_peak, value);
+}
+
+void Accounts::reset_peaks() {
+  peaks_ = {};
+  for (const auto& [owner, account] : accounts_) {
+    for (const auto& info : config::quota_infos()) {
+      auto& entry = account->usage_[static_cast<std::size_t>(info.quota)];
+      entry.peak = entry.used;
+      update_peak(*account, info.quota, entry.used);
+    }
+  }
+}
+
+void Accounts::log_warning(Account& account, const std::function<std::string()>& make_message) {
+  const std::int64_t now = clock_.monotonic_us();
+  if (account.last_warning_us_ && now - *account.last_warning_us_ < kWarningIntervalUs) return;
+  account.last_warning_us_ = now;
+  observer_.warn(make_message());
+}
+
+// --- throttling ------------------------------------------------------------------
+
+void Accounts::apply_throttling(
+    const std::function<void(DomId domid, bool throttled)>& set_throttled) {
+  if (dirty_.empty()) return;
+  std::vector<std::shared_ptr<Account>> dirty;
+  dirty.swap(dirty_);
+  for (const auto& account : dirty) {
+    account->dirty_ = false;
+    const bool throttle = account->throttle_reasons() != 0;
+    // Also resume a guest that was throttled only briefly between two calls, because the transport
+    // has removed it from its queue.
+    if (throttle && account->throttled_) continue;
+    if (throttle) account->record_throttling();
+    if (throttle != account->throttled_ && observer_.wants(logging::TraceSwitch::kWrl)) {
+      observer_.rate_limited(
+          account->owner().domid,
+          throttle ? "throttled: " + format_reasons(account->throttle_reasons()) : "resumed");
+    }
+    account->throttled_ = throttle;
+    set_throttled(account->owner().domid, throttle);
+  }
+}
+
+void Accounts::advance(std::uint64_t journal_bytes) {
+  const std::int64_t now = clock_.monotonic_us();
+  std::erase_if(refilling_, [now](const std::shared_ptr<Account>& account) {
+    account->refill(now);
+    account->update_throttling();
+    account->refilling_ = account->credits() < Account::kMaxCredits;
+    return !account->refilling_;
+  });
+  update_journal_shares(journal_bytes);
+  if (!space_low_) return;
+  // Recheck every account: the sums of recent writes decay over time, so a throttled guest may have
+  // become a light writer.
+  for (const auto& [owner, account] : accounts_) account->update_throttling();
+}
+
+std::optional<std::int64_t> Accounts::next_deadline_us() const noexcept {
+  std::optional<std::int64_t> next;
+  for (const auto& account : refilling_) {
+    if (account->credits() > 0) continue;
+    const std::int64_t due =
+        account->last_refill_us_ + (1 - account->credits()) * Account::kCreditIntervalUs;
+    next = std::min(next.value_or(due), due);
+  }
+  return next;
+}
+
+// --- journal space -----------------------------------------------------------------
+
+void Accounts::update_journal_shares(std::uint64_t journal_bytes) {
+  if (journal_budget_ == 0) return;
+  const bool was_low = space_low_;
+  // The history backlog counts too, because a 2 KB record can cost a hundred times its size to
+  // write to history.
+  const std::uint64_t max_backlog = std::min(journal_budget_, kMaxHistoryBacklog);
+  const std::uint64_t used =
+      std::max(journal_bytes, history_bytes_ * (journal_budget_ / max_backlog));
+  space_low_ = used > rationing_threshold();
+  const bool freed = used < journal_bytes_;
+  journal_bytes_ = used;
+  if (space_low_ == was_low && !(space_low_ && freed)) return;
+  ++round_;
+  // Reserve an eighth of the budget for light writers.
+  const std::uint64_t shared_limit = guest_budget() - journal_budget_ / 8;
+  const std::uint64_t remaining = shared_limit - std::min(shared_limit, used);
+  share_ = space_low_ ? remaining / std::max<std::size_t>(open_count_, 1) : 0;
+  for (const auto& [owner, account] : accounts_) account->update_throttling();
+}
+
+Accounts::Space Accounts::check_space(const Account& account, std::uint64_t bytes,
+                                      std::uint64_t journal_bytes) {
+  if (journal_budget_ == 0) return Space::kFits;
+  update_journal_shares(journal_bytes);
+  // The journal always holds two segments, each a sixteenth of the budget.
+  if (bytes > guest_budget() - journal_budget_ / 8) return Space::kNever;
+  if (journal_bytes + bytes > guest_budget()) return Space::kLater;
+  if (!space_low_ || is_light_writer(account)) return Space::kFits;
+  const std::uint64_t used = account.journal_round_ == round_ ? account.journal_used_ : 0;
+  // Allow one small record per round, so that every guest makes progress even with a tiny share.
+  const bool is_first_small_record = used == 0 && bytes <= kMaxSingleRequestRecordBytes;
+  return is_first_small_record || used + bytes <= share_ ? Space::kFits : Space::kLater;
+}
+
+bool Accounts::is_light_writer(const Account& account) const {
+  const std::int64_t now = clock_.monotonic_us();
+  return account.recent_writes_.at(now) * 2 * open_count_ <= recent_writes_.at(now);
+}
+
+void Accounts::add_history_backlog(Seq seq, std::uint64_t work) {
+  if (!tracking_history_) return;
+  history_bytes_ += work;
+  if (history_backlog_.empty() || history_backlog_.back().bytes >= kBacklogEntryBytes) {
+    history_backlog_.push_back({.last_seq = seq, .bytes = work});
+    return;
+  }
+  history_backlog_.back().last_seq = seq;
+  history_backlog_.back().bytes += work;
+}
+
+void Accounts::trim_history_backlog(Seq seq) {
+  tracking_history_ = true;
+  while (!history_backlog_.empty() && history_backlog_.front().last_seq <= seq) {
+    history_bytes_ -= history_backlog_.front().bytes;
+    history_backlog_.pop_front();
+  }
+}
+
+}  // namespace vxs::daemon
