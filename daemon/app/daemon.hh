@@ -97,7 +97,7 @@ class Daemon {
   void restore_rings();
   void resume_connections();
   void start_supervisor_client();
-  void save_poison_request(const Connection& connection, const protocol::Header& header,
+  void save_poison_request(const Peer& peer, std::uint64_t ordinal, const protocol::Header& header,
                            std::string_view payload, const std::string& crash_cause);
 
   // daemon_serve.cc: the main loop and shutdown.

@@ -43,9 +43,10 @@ Result<void> Daemon::open_connections(supervisor::InheritedState& inherited) {
   sessions_ = std::move(*opened);
   VXS_CRASH_POINT("start-area-adopted");
   const std::string exit_cause = describe_previous_exit(inherited);
-  observer_.on_poison([this, exit_cause](const auto& connection, const auto& header, auto payload) {
-    save_poison_request(connection, header, payload, exit_cause);
-  });
+  observer_.on_poison(
+      [this, exit_cause](const Peer& peer, auto ordinal, const auto& header, auto payload) {
+        save_poison_request(peer, ordinal, header, payload, exit_cause);
+      });
   if (sessions_->restarts() != 0) {
     spdlog::info("restoring {} after {}", plural(sessions_->open_count(), "connection"),
                  exit_cause);
@@ -96,13 +97,14 @@ void Daemon::resume_connections() {
   flush_output();
 }
 
-void Daemon::save_poison_request(const Connection& connection, const protocol::Header& header,
-                                 std::string_view payload, const std::string& crash_cause) {
-  const std::string client = connection.describe();
+void Daemon::save_poison_request(const Peer& peer, std::uint64_t ordinal,
+                                 const protocol::Header& header, std::string_view payload,
+                                 const std::string& crash_cause) {
+  const std::string client = peer.describe();
   const auto path = poison_reports_.write({.time_us = clock_.wall_us(),
-                                           .connection = connection.id(),
+                                           .connection = peer.id,
                                            .client = client,
-                                           .ordinal = connection.ordinal,
+                                           .ordinal = ordinal,
                                            .header = header,
                                            .payload = payload,
                                            .crash_cause = crash_cause,

@@ -1,16 +1,19 @@
-// The main request path, in execution order, followed by connection management.
 #include "daemon/server/server.hh"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cassert>
+#include <utility>
 
-#include "store/base/result.hh"
+#include "protocol/arguments.hh"
 
 namespace vxs::daemon {
 
 using logging::TraceSwitch;
 using protocol::ErrorCode;
 using protocol::Header;
+using protocol::MessageType;
 
 namespace {
 
@@ -19,22 +22,47 @@ Rings& rings_or_null(Rings* rings) {
   return rings != nullptr ? *rings : null_rings;
 }
 
-/// Returns the handler entry for the request's type and sets `request.branch`. On failure, returns
-/// the error to reply with.
-Result<HandlerEntry, ErrorCode> find_handler(Request& request) {
-  const Header& header = request.header;
-  const HandlerEntry entry =
-      header.type < kHandlers.size() ? kHandlers[header.type] : HandlerEntry{};
-  if (entry.parser == nullptr && entry.handler == nullptr) return tl::unexpected(ErrorCode::kNosys);
-  if (entry.privileged && !request.connection.caller().privileged) {
-    return tl::unexpected(ErrorCode::kAcces);
+/// Appends the server's part of the reply to CONTROL vxs-status.
+void append_server_status(Server& server, std::string& text) {
+  const auto& counters = server.counters();
+  const auto line = [&text](std::string_view key, auto value) {
+    text += fmt::format("{}: {}\n", key, value);
+  };
+  line("seq", server.journal().last_seq());
+  line("durable-seq", server.journal().durable_seq());
+  line("journal", server.journal().failing() ? "failing" : "ok");
+  line("journal-bytes", server.journal().bytes());
+  line("connections", server.connection_count());
+  line("watches", server.watches().size());
+  line("transactions", server.branch_count());
+  line("nodes", server.head().tree().node_count());
+  line("tree-bytes", server.head().tree().bytes());
+  line("snapshot-bytes", server.head().snapshot_bytes());
+  line("requests", counters.requests);
+  line("commits", counters.commits);
+  line("merges", counters.merges);
+  line("conflicts", counters.conflicts);
+  line("events", server.delivery().event_count());
+  line("rejected-writes", server.log().rejected_count());
+  line("delayed-writes", server.admission().delayed_writes());
+  const EventLosses& losses = server.delivery().backpressure().losses();
+  line("expired-events", losses.expired);
+  line("dropped-events", losses.dropped);
+  line("coalesced-events", losses.coalesced);
+  for (const auto& [key, missed] : {std::pair("missed-events", &losses.missed),
+                                    std::pair("guest-missed-events", &losses.missed_by_guests)}) {
+    line(key, missed->count);
+    if (missed->count == 0) continue;
+    line(fmt::format("{}-time-us", key), missed->time_us);
+    line(fmt::format("{}-domid", key), missed->domid);
+    line(fmt::format("{}-watcher", key), missed->watcher);
   }
-  if (header.tx_id != 0 && entry.transactional) {
-    const auto found = request.connection.branches.find(header.tx_id);
-    if (found == request.connection.branches.end()) return tl::unexpected(ErrorCode::kNoent);
-    request.branch = found->second.get();
+  line("event-floods", losses.floods.count);
+  if (losses.floods.count != 0) {
+    line("event-flood-time-us", losses.floods.time_us);
+    line("event-flood-domid", losses.floods.domid);
+    line("event-flood-watcher", losses.floods.watcher);
   }
-  return entry;
 }
 
 }  // namespace
@@ -45,21 +73,47 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       head_(head),
       domains_(domains),
       observer_(observer),
+      rings_(rings_or_null(xen.rings)),
       log_(journal, head, clock, observer, options.journal_retry_delay_us),
       accounts_(clock, observer, domains, options.journal_budget_bytes),
-      branches_(options.snapshot_limits),
-      live_update_(*this),
-      control_(*this),
-      has_xen_(xen.hypervisor != nullptr),
-      rings_(rings_or_null(xen.rings)),
-      lifecycle_(*this, domains, xen.hypervisor, rings_, options.lifecycle),
-      admission_(accounts_, journal, clock, observer),
+      node_index_(domains),
+      watches_(connections_, observer),
       delivery_(connections_, watches_, domains, head, log_, clock, observer,
                 options.max_event_bytes, options.watch_event_timeout_us),
-      unused_tx_id_(first_unused_tx(options.start_count)),
-      next_connection_(options.first_connection) {
+      admission_(accounts_, journal, clock, observer),
+      committer_(head, domains, log_, accounts_, delivery_,
+                 xen.hypervisor != nullptr ? &node_index_ : nullptr, clock, observer),
+      recorder_(domains, watches_, connections_, log_, committer_, delivery_, rings_, clock),
+      transactions_(head, log_, committer_, delivery_, accounts_, admission_.guards(), rings_,
+                    clock, observer, options.snapshot_limits),
+      live_update_(connections_, delivery_),
+      connection_manager_(connections_, domains, accounts_, watches_, delivery_, admission_,
+                          transactions_, recorder_, live_update_, observer,
+                          options.first_connection, options.start_count),
+      node_cleaner_(head, domains, node_index_, committer_, options.lifecycle.keep_orphans),
+      identity_checker_(domains, connections_, recorder_, xen.hypervisor, rings_, observer),
+      lifecycle_(head, domains, journal, accounts_, connection_manager_, recorder_, delivery_,
+                 node_cleaner_, identity_checker_, xen.hypervisor, rings_, clock, observer,
+                 options.lifecycle.control_port),
+      control_({.head = head,
+                .domains = domains,
+                .connections = connections_,
+                .watches = watches_,
+                .accounts = accounts_,
+                .lifecycle = lifecycle_,
+                .observer = observer},
+               live_update_),
+      context_{.head = head,
+               .domains = domains,
+               .journal = journal,
+               .delivery = delivery_,
+               .transactions = transactions_,
+               .recorder = recorder_,
+               .lifecycle = lifecycle_,
+               .control = control_} {
   accounts_.add_tree(head_.tree());
   head_.set_ledger(&accounts_);
+  control_.add_status([this](std::string& text) { append_server_status(*this, text); });
 }
 
 Server::~Server() { head_.set_ledger(nullptr); }
@@ -69,8 +123,8 @@ Server::~Server() { head_.set_ledger(nullptr); }
 void Server::handle(Connection& connection, const Header& header, std::string_view payload) {
   assert(connection.ready());
   ++connection.ordinal;
-  ++counters_.requests;
-  if (observer_.wants(TraceSwitch::kIo)) observer_.request_in(connection, header, payload);
+  ++request_count_;
+  if (observer_.wants(TraceSwitch::kIo)) observer_.request_in(connection.peer(), header, payload);
   // If the request has to wait, execute_held() executes it later.
   const Admission::Verdict verdict = admission_.admit(connection, header, payload);
   if (verdict != Admission::Verdict::kWait) execute(connection, header, payload, verdict);
@@ -79,34 +133,34 @@ void Server::handle(Connection& connection, const Header& header, std::string_vi
 void Server::execute(Connection& connection, const Header& header, std::string_view payload,
                      Admission::Verdict verdict) {
   Request request{.connection = connection, .header = header, .payload = payload};
-  current_request_ = {connection.id(), connection.ordinal};
+  recorder_.set_current_request({connection.id(), connection.ordinal});
   delivery_.begin_request(connection);
-  journal_full_ = connection.account && verdict == Admission::Verdict::kNoSpace;
+  committer_.set_journal_full(connection.account && verdict == Admission::Verdict::kNoSpace);
   // Every return path calls this to queue the reply.
   const auto finish = [&](const Reply& reply) {
-    current_request_ = {};
+    recorder_.set_current_request({});
     if (!reply.sent) delivery_.respond(request, reply);
-    journal_full_ = false;
+    committer_.set_journal_full(false);
     delivery_.end_request();
   };
 
   // 1. Look up the message type and transaction. Requests other than tree operations have handlers.
   const auto entry = find_handler(request);
   if (!entry) return finish(reply_error(entry.error()));
-  if (entry->handler != nullptr) return finish(entry->handler(*this, request));
+  if (entry->handler != nullptr) return finish(entry->handler(context_, request));
 
   // 2. Parse the payload. Within a transaction, changes stay on its branch until it ends.
-  const auto operation = entry->parser(*this, request);
+  const auto operation = entry->parser(context_, request);
   if (!operation) return finish(reply_error(operation.error()));
   if (request.branch != nullptr) {
-    const auto result = run_in_transaction(request, *operation);
+    const auto result = transactions_.execute(request, *operation);
     return finish({.ok = result.ok, .error = result.error, .data = result.data});
   }
 
   // 3. Evaluate the operation to get the reply and the list of changes. Reads finish here.
   changes_.clear();
   const auto result = transactions::evaluate(head_.tree(), head_.perm_table(), connection.caller(),
-                                             *operation, changes_, scratch_);
+                                             *operation, changes_, context_.scratch);
   const Reply reply{.ok = result.ok, .error = result.error, .data = result.data, .from_head = true};
   if (!result.ok || changes_.empty()) return finish(reply);
 
@@ -116,36 +170,17 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
   };
   if (const auto allowed = check_quotas(connection, changes_); !allowed)
     return reject(allowed.error());
-  const store::CommitRecord record = new_commit(connection.origin(), changes_);
-  if (const auto appended = append(record, delivery_.requesting_guest()); !appended)
+  const store::CommitRecord record = committer_.new_commit(connection.origin(), changes_);
+  if (const auto appended = committer_.append(record, delivery_.requesting_guest()); !appended)
     return reject(appended.error());
   connection.on_record_appended(record.seq);
 
   // 5. Update the tree and fire watches.
-  apply(record);
+  committer_.apply(record);
 
   // 6. Queue the reply. It is sent with the events after end_iteration(), once the record is
   //    durable.
   finish(reply);
-}
-
-void Server::apply(const store::CommitRecord& record, transactions::Branch* branch) {
-  // Determine the event paths first, because they depend on the old tree.
-  const bool has_watches = watches_.size() != 0;
-  const auto before = has_watches ? delivery_.collect_events(record.changes, branch) : std::nullopt;
-  if (branch != nullptr) {
-    branches_.remove(*branch);
-    branch->release_trees();
-  }
-  if (observer_.wants(TraceSwitch::kTdb)) {
-    for (const auto& change : record.changes) observer_.node_changed(record.seq, change);
-  }
-  [[maybe_unused]] const bool applied =
-      head_.commit(record.changes, record.seq, record.origin.domid);
-  assert(applied);  // the changes were evaluated on this version of the tree
-  if (has_xen_) lifecycle_.on_commit(record.changes);
-  ++counters_.commits;
-  if (has_watches) delivery_.fire(record, before, branch != nullptr);
 }
 
 Seq Server::end_iteration() {
@@ -178,15 +213,6 @@ void Server::execute_held() {
   }
 }
 
-Result<std::string_view, ErrorCode> Server::canonical_path(const Connection& connection,
-                                                           std::string_view raw, PathKinds kinds) {
-  // Call globals() only if its result is needed, because it rebuilds all quota settings.
-  const bool use_global_limit = !connection.caller().privileged && connection.account == nullptr;
-  const std::uint32_t limit =
-      use_global_limit ? domains_.global_quotas()[config::Quota::kPathMax] : 0;
-  return connection.canonical_path(raw, kinds, limit, path_scratch_);
-}
-
 Result<void, ErrorCode> Server::check_quotas(const Connection& connection,
                                              std::span<const store::Change> changes) const {
   if (connection.account == nullptr) return {};
@@ -196,95 +222,139 @@ Result<void, ErrorCode> Server::check_quotas(const Connection& connection,
   return {};
 }
 
-store::CommitRecord Server::new_commit(const store::Origin& origin,
-                                       std::span<const store::Change> changes) {
-  return {.seq = log_.next_seq(),
-          .time_us = clock_.wall_us(),
-          .origin = origin,
-          .kind = store::CommitKind::kSingle,
-          .tx_id = 0,
-          .base_seq = 0,
-          .changes = changes,
-          .note = {}};
+// --- start-up and maintenance ------------------------------------------------
+
+void Server::start(std::function<bool()> write_records) {
+  startup_writer_ = std::move(write_records);
+  write_startup_records();
 }
 
-Result<void, ErrorCode> Server::append(const store::Record& record, const Connection* payer) {
-  if (journal_full_ && !std::holds_alternative<store::StateRecord>(record)) {
-    return tl::unexpected(ErrorCode::kNospc);
+void Server::write_startup_records() {
+  if (startup_writer_ && startup_writer_()) startup_writer_ = nullptr;
+}
+
+void Server::recover(store::SystemState state, std::span<const DomainInfo> domain_list,
+                     const Lifecycle::AttachHostRing& attach_store_ring) {
+  domains_.restore(std::move(state));
+  lifecycle_.recover(domain_list, attach_store_ring);
+  end_iteration();
+}
+
+void Server::clean_up_dead_domains() {
+  lifecycle_.clean_up_dead_domains();
+  end_iteration();
+}
+
+bool Server::tick() {
+  if (log_.retry()) {
+    // This must precede Lifecycle::retry(), which also appends records.
+    write_startup_records();
+    (void)recorder_.write_deferred_records();
   }
-  const auto bytes = VXS_TRY(log_.append(record));
-  if (payer != nullptr && payer->account) charge(*payer->account, record, bytes);
-  return {};
+  lifecycle_.retry();
+  lifecycle_.refresh_handles_if_due();
+  (void)node_cleaner_.build_index();
+  delivery_.backpressure().tick();
+  // Replenish the guests' credits and recompute their journal shares, so that apply_throttling()
+  // can resume the guests that no longer need to wait.
+  wake();
+  apply_throttling();
+  return rebase_old_transactions();
 }
 
-// --- connections -------------------------------------------------------------
-
-Connection& Server::add_connection(Connection::Peer peer) {
-  auto connection = std::make_unique<Connection>(std::move(peer));
-  Connection& added = *connection;
-  connections_.emplace(added.id(), std::move(connection));
-  added.outbox.report_to(observer_, added);
-  open_account(added);
-  delivery_.backpressure().add_connection(added);
-  observer_.object_event(true, "connection", &added);
-  if (domains_.session(added.id()).ring_disabled) added.disable();
-  for (const auto& watch : domains_.session(added.id()).watches) watches_.add(*watch);
-  return added;
+void Server::apply_throttling() {
+  if (!accounts_.has_throttling_changes()) return;
+  accounts_.apply_throttling(
+      [this](DomId domid, bool throttled) { rings_.set_throttled(domid, throttled); });
 }
 
-void Server::open_account(Connection& connection) {
-  // Quotas apply neither to sockets nor to the store domain, whose identity sockets use (G1, A4).
-  if (!connection.peer().ring || connection.caller().privileged ||
-      connection.caller().domid == domains_.store_domid()) {
-    return;
+std::optional<std::int64_t> Server::next_wake_us() const noexcept {
+  const auto held_us = admission_.next_deadline_us();
+  const auto credit_us = accounts_.next_deadline_us();
+  if (held_us && credit_us) return std::min(*held_us, *credit_us);
+  return held_us ? held_us : credit_us;
+}
+
+void Server::wake() { accounts_.advance(journal().bytes()); }
+
+std::vector<std::pair<const Connection*, std::int64_t>> Server::open_transactions() const {
+  std::vector<std::pair<const Connection*, std::int64_t>> open;
+  for (const auto& [id, connection] : connections_) {
+    if (connection->branches.empty()) continue;
+    std::int64_t oldest_us = clock_.monotonic_us();
+    for (const auto& [tx, branch] : connection->branches) {
+      oldest_us = std::min(oldest_us, branch->started_us());
+    }
+    open.emplace_back(connection.get(), oldest_us);
   }
-  const Domain* domain = domains_.find(connection.caller().domid);
-  if (domain == nullptr) return;
-  connection.account = accounts_.open({connection.caller().domid, connection.caller().incarnation},
-                                      domains_.quotas_of(*domain));
-  connection.outbox.charge_to(connection.account);
+  return open;
 }
 
-void Server::remove_connection(Connection& connection) {
-  live_update_.on_connection_closed(connection.id());
-  for (const auto& watch : domains_.session(connection.id()).watches) watches_.remove(*watch);
-  drop_branches(connection);
-  delivery_.remove_connection(connection);
-  admission_.take(connection);
-  observer_.object_event(false, "connection", &connection);
-  const auto account = connection.account;
-  connections_.erase(connection.id());
-  if (account) accounts_.close(account->owner());
+ServerCounters Server::counters() const noexcept {
+  return {.requests = request_count_,
+          .commits = committer_.commit_count(),
+          .merges = transactions_.merge_count(),
+          .conflicts = transactions_.conflict_count()};
 }
 
-Connection* Server::find_connection(ConnectionId id) noexcept {
-  const auto found = connections_.find(id);
-  return found == connections_.end() ? nullptr : found->second.get();
+// --- preserved connections ---------------------------------------------------
+
+Connection& Server::resume_connection(Connection::Peer peer, const PreservedSession& session) {
+  assert(find_connection(peer.id) == nullptr);
+  connection_manager_.reserve_id(peer.id);
+  Connection& connection = add_connection(std::move(peer));
+  resume_session(connection, session);
+  return connection;
 }
 
-void Server::drop_session(Connection& connection) {
-  drop_branches(connection);
-  live_update_.on_connection_closed(connection.id());
-  admission_.take(connection);
-  connection.set_wait_reason(Connection::Wait::kNone);
-  delivery_.drop_output(connection);
+void Server::resume_session(Connection& connection, const PreservedSession& session) {
+  connection.ordinal = session.handled;
+  connection.next_tx = session.next_tx;
+  connection.log = session.log_writer;
+  transactions_.resume(connection, session.log);
 }
 
-void Server::disable_ring(Connection& connection) {
-  assert(connection.peer().ring);
-  if (connection.is_disabled()) return;
-  drop_session(connection);
-  connection.disable();
-  force_record_state(store::ConnectionReset{.connection = connection.id(), .ring_disabled = true},
-                     Completes::kRequest);
+void Server::reply_to_executed(Connection& connection, const Header& header,
+                               std::string_view payload, const store::ExecutedRequest& executed) {
+  ++connection.ordinal;
+  if (executed.tx_id != 0) transactions_.drop(connection, executed.tx_id);
+  const auto type = static_cast<MessageType>(header.type);
+  if (type == MessageType::kResetWatches) transactions_.drop_all(connection);
+  delivery_.send_reply(connection, header,
+                       executed.conflict ? reply_error(ErrorCode::kAgain) : reply_data());
+  if (type != MessageType::kWatch) return;
+  // Every new watch fires an initial event (B9).
+  const auto strings = protocol::split_strings<3>(payload);
+  if (strings.count < 2) return;
+  const auto path =
+      context_.canonical_path(connection, strings.items[0], PathKinds::kOrdinaryOrSpecial);
+  if (!path) return;
+  const auto* watch = domains_.session(connection.id()).watches.find(*path, strings.items[1]);
+  if (watch == nullptr) return;
+  delivery_.send_event(connection, *watch, Watches::visible_path(*watch, watch->path), 0);
 }
 
-void Server::reset_ring(Connection& connection) {
-  assert(connection.peer().ring);
-  drop_session(connection);
-  connection.reopen();
-  force_record_state(store::ConnectionReset{.connection = connection.id(), .ring_disabled = false},
-                     Completes::kRequest);
+void Server::reject_poison_request(Connection& connection, const Header& header,
+                                   std::string_view payload, unsigned crash_count) {
+  ++connection.ordinal;
+  // Keep a host ring open: all users of the host's kernel share it, and the kernel never
+  // reconnects.
+  const bool stays_open =
+      connection.peer().ring && domains_.served_from_startup(connection.caller().domid);
+  observer_.error(fmt::format(
+      "rejecting request {} from {} with EIO{}: it crashed the daemon {} times in a row "
+      "(type {}, length {})",
+      connection.ordinal, connection.describe(), stays_open ? "" : " and closing the connection",
+      crash_count, header.type, payload.size()));
+  // After more than two crashes, do not save the request: saving it may be the cause of the crash.
+  if (crash_count <= 2)
+    observer_.poison_request(connection.peer(), connection.ordinal, header, payload);
+  // The client considers its transaction ended regardless of the reply.
+  if (static_cast<MessageType>(header.type) == MessageType::kTransactionEnd) {
+    transactions_.drop(connection, header.tx_id);
+  }
+  delivery_.send_reply(connection, header, reply_error(ErrorCode::kIo));
+  if (!stays_open) connection.close();
 }
 
 }  // namespace vxs::daemon

@@ -1,22 +1,25 @@
 // The request processing core. Executing a request produces a reply, and possibly watch events and
-// a journal record. Start reading at Server::execute() in server.cc. Admission holds requests that
-// must wait, and Delivery queues replies and events.
+// a journal record. Start reading at Server::execute() in server.cc.
+//
+// Server owns and connects the components in the sub-directories (see README.md), and is the
+// interface through which the transports and the event loop use them. No component refers back to
+// it.
 //
 // All I/O goes through Journal and all time comes from Clock. Main thread only; no locks are taken.
 #pragma once
 
-#include <algorithm>
+#include <cstddef>
 #include <cstdint>
-#include <deque>
-#include <map>
-#include <memory>
+#include <functional>
 #include <optional>
-#include <string>
+#include <span>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
+#include "daemon/server/common/peer.hh"
 #include "daemon/server/common/record_log.hh"
 #include "daemon/server/connection/connection.hh"
 #include "daemon/server/connection/request.hh"
@@ -24,9 +27,17 @@
 #include "daemon/server/control/control.hh"
 #include "daemon/server/delivery/delivery.hh"
 #include "daemon/server/domains/domains.hh"
+#include "daemon/server/domains/node_index.hh"
 #include "daemon/server/execution/admission.hh"
+#include "daemon/server/execution/committer.hh"
+#include "daemon/server/execution/connection_manager.hh"
 #include "daemon/server/execution/live_update.hh"
+#include "daemon/server/execution/state_recorder.hh"
+#include "daemon/server/execution/transactions.hh"
+#include "daemon/server/handlers/handlers.hh"
+#include "daemon/server/lifecycle/identity_checker.hh"
 #include "daemon/server/lifecycle/lifecycle.hh"
+#include "daemon/server/lifecycle/node_cleaner.hh"
 #include "daemon/server/quotas/accounts.hh"
 #include "daemon/server/watches/replayed_events.hh"
 #include "daemon/server/watches/watches.hh"
@@ -83,9 +94,6 @@ class Server {
   Server& operator=(const Server&) = delete;
 
   // --- called by the transports ----------------------------------------------
-  /// The returned connection is valid until remove_connection().
-  Connection& add_connection(Connection::Peer peer);
-  void remove_connection(Connection& connection);
   /// Handles one request, and queues the resulting output in the outboxes.
   /// REQUIRES: connection.ready().
   void handle(Connection& connection, const protocol::Header& header, std::string_view payload);
@@ -96,27 +104,25 @@ class Server {
   /// handle no other request from the connection until then. If Connection::large_commit_pending is
   /// set at that point, send the queued replies first.
   [[nodiscard]] bool prepare(Connection& connection, const protocol::Header& header,
-                             std::string_view payload);
-  /// Stops serving a ring after a protocol violation (A17, J10), and drops its watches,
-  /// transactions and queued output. The connection is no longer ready() and receives no events,
-  /// but its domain stays introduced. Does nothing if the ring is already disabled.
-  /// REQUIRES: peer().ring. Must not be called from within handle() for the same connection.
-  void disable_ring(Connection& connection);
-  /// Starts a new session on the same ring (F3, A20). Drops the watches, transactions, queued
-  /// output and any held request, and undoes disable_ring().
-  /// REQUIRES: peer().ring. Must not be called from within handle() for the same connection.
-  void reset_ring(Connection& connection);
-  /// Allocates a connection ID. IDs are never reused within a state directory.
-  [[nodiscard]] ConnectionId new_connection_id() noexcept { return next_connection_++; }
-  /// Marks `id` as used by a connection from an earlier run.
-  void reserve_connection_id(ConnectionId id) noexcept {
-    next_connection_ = std::max(next_connection_, id + 1);
+                             std::string_view payload) {
+    return transactions_.prepare(connection, header, payload);
   }
-  /// Returns the first transaction ID for a ring that stays connected although its session was
-  /// lost.
-  [[nodiscard]] TxId unused_tx_id() const noexcept { return unused_tx_id_; }
-  /// Returns the ID that new_connection_id() will allocate next.
-  [[nodiscard]] ConnectionId next_connection_id() const noexcept { return next_connection_; }
+
+  // --- connections; see ConnectionManager for the contracts --------------------
+  Connection& add_connection(Peer peer) { return connection_manager_.add(std::move(peer)); }
+  void remove_connection(Connection& connection) { connection_manager_.remove(connection); }
+  [[nodiscard]] Connection* find_connection(ConnectionId id) const noexcept {
+    return connection_manager_.find(id);
+  }
+  void disable_ring(Connection& connection) { connection_manager_.disable_ring(connection); }
+  void reset_ring(Connection& connection) { connection_manager_.reset_ring(connection); }
+  void session_closed(Connection& connection) { connection_manager_.session_closed(connection); }
+  void close_lost_sessions() { connection_manager_.close_lost_sessions(); }
+  [[nodiscard]] ConnectionId new_connection_id() noexcept { return connection_manager_.new_id(); }
+  [[nodiscard]] ConnectionId next_connection_id() const noexcept {
+    return connection_manager_.next_id();
+  }
+  [[nodiscard]] TxId unused_tx_id() const noexcept { return connection_manager_.unused_tx_id(); }
 
   // --- called by the event loop ----------------------------------------------
   /// Call this at the end of each loop iteration. Executes held requests that can now proceed,
@@ -132,10 +138,8 @@ class Server {
   /// unread events. Call this about every 250 ms. If it returns true, call
   /// rebase_old_transactions() soon.
   bool tick();
-  /// Rebases open transactions so that they do not keep old versions of the tree in memory (see
-  /// BranchSet). Runs for about 0.25 ms. If it returns true, there is more to do: serve clients,
-  /// then call it again.
-  bool rebase_old_transactions();
+  /// See Transactions::rebase_old(). If it returns true, serve clients, then call it again.
+  bool rebase_old_transactions() { return transactions_.rebase_old(); }
   /// Returns each connection that has open transactions, with the monotonic start time of its
   /// oldest transaction.
   [[nodiscard]] std::vector<std::pair<const Connection*, std::int64_t>> open_transactions() const;
@@ -160,7 +164,7 @@ class Server {
                const Lifecycle::AttachHostRing& attach_store_ring);
   void clean_up_dead_domains();
 
-  // --- preserved connections (server_resume.cc) ------------------------------
+  // --- preserved connections -------------------------------------------------
   struct PreservedSession {
     std::uint64_t handled = 0;  ///< the number of completed requests
     TxId next_tx = 1;
@@ -183,17 +187,27 @@ class Server {
   /// closes the connection, unless it is the ring of the control domain or the store domain.
   void reject_poison_request(Connection& connection, const protocol::Header& header,
                              std::string_view payload, unsigned crash_count = 2);
-  /// Records the removal of a disconnected client's watches. Call remove_connection() next.
-  void session_closed(Connection& connection);
-  /// Like session_closed(), for all connections that did not survive the restart.
-  void close_lost_sessions();
   /// Fires the events of replayed records again, because the previous process may have crashed
   /// before it queued them. Call this after all connections have been resumed. Clients may receive
   /// an event twice (D14).
-  void refire_events(const ReplayedEvents& events);
-  [[nodiscard]] const RecordLog& log() const noexcept { return log_; }
+  void refire_events(const ReplayedEvents& events) { delivery_.refire(events); }
+  /// See Transactions::drop_all().
+  void drop_branches(Connection& connection) { transactions_.drop_all(connection); }
 
-  // --- called by request handlers --------------------------------------------
+  // --- the daemon's own records; see Committer and StateRecorder for the contracts ---
+  [[nodiscard]] Result<void, protocol::ErrorCode> record_start(std::string_view boot_id,
+                                                               std::uint64_t incarnation,
+                                                               std::string_view version,
+                                                               store::HistoryMark history = {}) {
+    return committer_.record_start(boot_id, incarnation, version, history);
+  }
+  [[nodiscard]] Result<void, protocol::ErrorCode> commit_daemon(
+      std::span<const store::Change> changes, std::string_view note) {
+    return committer_.commit_daemon(changes, note);
+  }
+  void force_record_state(const store::StateChange& change) { recorder_.force_record(change); }
+
+  // --- components and statistics -----------------------------------------------
   [[nodiscard]] transactions::Head& head() noexcept { return head_; }
   [[nodiscard]] const Domains& domains() const noexcept { return domains_; }
   [[nodiscard]] Lifecycle& lifecycle() noexcept { return lifecycle_; }
@@ -203,51 +217,16 @@ class Server {
   [[nodiscard]] Clock& clock() noexcept { return clock_; }
   [[nodiscard]] Observer& observer() noexcept { return observer_; }
   [[nodiscard]] const store::Journal& journal() const noexcept { return log_.journal(); }
-  [[nodiscard]] const ServerCounters& counters() const noexcept { return counters_; }
-  /// Returns nullptr if there is no such connection.
-  [[nodiscard]] Connection* find_connection(ConnectionId id) noexcept;
-  [[nodiscard]] std::size_t connection_count() const noexcept { return connections_.size(); }
-  [[nodiscard]] std::size_t branch_count() const noexcept { return branches_.size(); }
-  [[nodiscard]] std::string& scratch() noexcept { return scratch_; }
+  [[nodiscard]] const RecordLog& log() const noexcept { return log_; }
   [[nodiscard]] Control& control() noexcept { return control_; }
   [[nodiscard]] LiveUpdate& live_update() noexcept { return live_update_; }
   [[nodiscard]] Accounts& accounts() noexcept { return accounts_; }
-  [[nodiscard]] const std::map<ConnectionId, std::unique_ptr<Connection>>& connections()
-      const noexcept {
-    return connections_;
-  }
-
-  /// Calls Connection::canonical_path(). The result may point into a buffer that the next call
-  /// overwrites.
-  [[nodiscard]] Result<std::string_view, protocol::ErrorCode> canonical_path(
-      const Connection& connection, std::string_view raw, PathKinds kinds);
-  [[nodiscard]] Reply start_transaction(Connection& connection);
-  [[nodiscard]] Reply end_transaction(const Request& request, bool commit);
-  void drop_branches(Connection& connection);
-  /// Whether a record completes the current request. This matters if the daemon crashes before
-  /// replying: after a kRequest record the next process replies OK, and after a kStep record it
-  /// executes the request again.
-  enum class Completes : std::uint8_t { kRequest, kStep };
-  /// Writes a change of domains, watches or quotas to the journal, and applies it. Fails with
-  /// kNospc or kIo, and changes nothing, if the journal rejects the record.
-  [[nodiscard]] Result<void, protocol::ErrorCode> record_state(const store::StateChange& change,
-                                                               Completes completes);
-  /// Like record_state(), for a change that has already happened and cannot be rejected, such as a
-  /// guest resetting its ring. If the journal rejects the record, the change is still applied, and
-  /// the record is appended later, ahead of the next state record. Any strings in `change` must
-  /// therefore have static lifetime.
-  void force_record_state(const store::StateChange& change, Completes completes = Completes::kStep);
-  /// Commits changes made by the daemon itself, and fires their events. Fails like record_state().
-  [[nodiscard]] Result<void, protocol::ErrorCode> commit_daemon(
-      std::span<const store::Change> changes, std::string_view note);
-  /// Appends the StartRecord for this run.
-  [[nodiscard]] Result<void, protocol::ErrorCode> record_start(std::string_view boot_id,
-                                                               std::uint64_t incarnation,
-                                                               std::string_view version,
-                                                               store::HistoryMark history = {});
+  [[nodiscard]] const Connections& connections() const noexcept { return connections_; }
+  [[nodiscard]] std::size_t connection_count() const noexcept { return connections_.size(); }
+  [[nodiscard]] std::size_t branch_count() const noexcept { return transactions_.open_count(); }
+  [[nodiscard]] ServerCounters counters() const noexcept;
 
  private:
-  // server.cc
   /// Executes an admitted request, from parsing the payload to queueing the reply.
   void execute(Connection& connection, const protocol::Header& header, std::string_view payload,
                Admission::Verdict verdict);
@@ -256,75 +235,36 @@ class Server {
   /// Checks a guest's changes against its quotas. On failure, returns the error to reply with.
   [[nodiscard]] Result<void, protocol::ErrorCode> check_quotas(
       const Connection& connection, std::span<const store::Change> changes) const;
-  [[nodiscard]] store::CommitRecord new_commit(const store::Origin& origin,
-                                               std::span<const store::Change> changes);
-  /// Applies an appended record to the tree, and queues its watch events. `branch` is the
-  /// transaction being committed, if any.
-  void apply(const store::CommitRecord& record, transactions::Branch* branch = nullptr);
-  /// Appends a record, and charges its size to `payer` if that is a guest. Fails with kNospc or kIo
-  /// if the journal rejects the record.
-  [[nodiscard]] Result<void, protocol::ErrorCode> append(const store::Record& record,
-                                                         const Connection* payer);
-  void open_account(Connection& connection);
-  /// The common part of disable_ring() and reset_ring().
-  void drop_session(Connection& connection);
-
-  // server_records.cc
-  [[nodiscard]] Result<void, protocol::ErrorCode> append(const store::StateChange& change,
-                                                         Completes completes);
-  /// Appends the records in deferred_records_.
-  [[nodiscard]] Result<void, protocol::ErrorCode> write_deferred_records();
-  /// Applies a change whose record has been appended.
-  void apply(const store::StateChange& change);
-  /// Charges a guest for a record that occupies `bytes` in the journal.
-  void charge(Account& payer, const store::Record& record, std::uint64_t bytes);
-
-  // server_transactions.cc
-  [[nodiscard]] transactions::OperationReply run_in_transaction(
-      const Request& request, const transactions::Operation& operation);
-  void add_branch(Connection& connection, std::unique_ptr<transactions::Branch> branch);
-  void drop_branch(Connection& connection, TxId id);
-  /// Like drop_branch(), but returns the branch, or nullptr if there is none.
-  std::unique_ptr<transactions::Branch> take_branch(Connection& connection, TxId id);
-  /// Called when a transaction fails with EAGAIN. Deducts a credit from the guest that caused the
-  /// conflict (E13).
-  void charge_for_conflict(Connection& connection, const transactions::Branch& branch,
-                           const transactions::Conflict& conflict);
-
-  // server_maintenance.cc
   void write_startup_records();
 
   Clock& clock_;
   transactions::Head& head_;
   Domains& domains_;
   Observer& observer_;
+  Rings& rings_;
+
+  // Each component refers only to those above it.
   RecordLog log_;
   Accounts accounts_;
-  transactions::BranchSet branches_;
-  LiveUpdate live_update_;
-  Control control_;
-  std::map<ConnectionId, std::unique_ptr<Connection>> connections_;
-  Watches watches_{connections_, observer_};
-  /// Changes from force_record_state() that the journal has not accepted yet.
-  std::deque<store::StateChange> deferred_records_;
-  const bool has_xen_;
-  Rings& rings_;
-  Lifecycle lifecycle_;
-  Admission admission_;
+  NodeIndex node_index_;
+  Connections connections_;
+  Watches watches_;
   Delivery delivery_;
-  const TxId unused_tx_id_;
-  ConnectionId next_connection_;
-  store::RequestId current_request_;  ///< the request being executed, if any
-  /// Set if guests have used up their part of the journal. The current request then fails with
-  /// ENOSPC if it tries to modify the tree.
-  bool journal_full_ = false;
-  ServerCounters counters_;
-  std::function<bool()> startup_writer_;  ///< set by start(), and cleared once it succeeds
+  Admission admission_;
+  Committer committer_;
+  StateRecorder recorder_;
+  Transactions transactions_;
+  LiveUpdate live_update_;
+  ConnectionManager connection_manager_;
+  NodeCleaner node_cleaner_;
+  IdentityChecker identity_checker_;
+  Lifecycle lifecycle_;
+  Control control_;
+  HandlerContext context_;
 
-  // Scratch buffers, reused by every request. They carry no state between requests.
-  std::vector<store::Change> changes_;
-  std::string scratch_;
-  std::string path_scratch_;
+  std::uint64_t request_count_ = 0;
+  std::function<bool()> startup_writer_;  ///< set by start(), and cleared once it succeeds
+  std::vector<store::Change> changes_;    ///< scratch buffer, reused by every request
 };
 
 }  // namespace vxs::daemon

@@ -38,8 +38,8 @@ class FakeClock final : public daemon::Clock {
 
 class NullObserver final : public daemon::Observer {
  public:
-  void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {}
-  void message_out(logging::TraceDirection, const daemon::Connection&, const protocol::Header&,
+  void request_in(const daemon::Peer&, const protocol::Header&, std::string_view) override {}
+  void message_out(logging::TraceDirection, const daemon::Peer&, const protocol::Header&,
                    std::string_view) override {}
   void object_event(bool, std::string_view, const void*) override {}
   void usage_changed(DomId, std::string_view, std::uint64_t, std::int64_t) override {}

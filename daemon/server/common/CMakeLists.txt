@@ -2,6 +2,6 @@ vxs_library(vxs_server_common
   SOURCES
     clock.cc
     log_observer.cc
+    peer.cc
     record_log.cc
-  LINK vxs_base vxs_host_logging vxs_journal vxs_protocol vxs_server_connection vxs_transactions
-    vxs_tree)
+  LINK vxs_base vxs_host_logging vxs_journal vxs_protocol vxs_transactions vxs_tree)

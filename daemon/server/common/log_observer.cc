@@ -31,19 +31,19 @@ std::string format_change(const store::Change& change) {
 
 void LogObserver::trace_changed() noexcept { enabled_switches_ = trace_.active_switches(); }
 
-void LogObserver::request_in(const Connection& connection, const protocol::Header& header,
+void LogObserver::request_in(const Peer& client, const protocol::Header& header,
                              std::string_view payload) {
-  message_out(TraceDirection::kIn, connection, header, payload);
+  message_out(TraceDirection::kIn, client, header, payload);
 }
-void LogObserver::message_out(TraceDirection direction, const Connection& connection,
+void LogObserver::message_out(TraceDirection direction, const Peer& client,
                               const protocol::Header& header, std::string_view payload) {
   trace_.io({.direction = direction,
-             .connection = &connection,
-             .domid = connection.caller().domid,
+             .connection = &client,
+             .domid = client.caller.domid,
              .header = header,
              .payload = payload,
              .time_us = clock_.wall_us()},
-            [&connection] { return connection.describe(); });
+            [&client] { return client.describe(); });
 }
 void LogObserver::object_event(bool created, std::string_view kind, const void* address) {
   if (created) {
@@ -63,9 +63,9 @@ void LogObserver::rate_limited(DomId domid, std::string_view message) {
 void LogObserver::node_changed(Seq seq, const store::Change& change) {
   trace_.text(TraceSwitch::kTdb, fmt::format("{} {}", seq, format_change(change)));
 }
-void LogObserver::poison_request(const Connection& connection, const protocol::Header& header,
-                                 std::string_view payload) {
-  if (on_poison_) on_poison_(connection, header, payload);
+void LogObserver::poison_request(const Peer& client, std::uint64_t ordinal,
+                                 const protocol::Header& header, std::string_view payload) {
+  if (on_poison_) on_poison_(client, ordinal, header, payload);
 }
 void LogObserver::warn(std::string_view message) { spdlog::warn("{}", message); }
 void LogObserver::info(std::string_view message) { spdlog::info("{}", message); }

@@ -15,8 +15,9 @@ class LogObserver final : public Observer {
  public:
   LogObserver(logging::TraceFile& trace, Clock& clock) : trace_(trace), clock_(clock) {}
 
-  using PoisonHandler = std::function<void(
-      const Connection& connection, const protocol::Header& header, std::string_view payload)>;
+  using PoisonHandler =
+      std::function<void(const Peer& client, std::uint64_t ordinal, const protocol::Header& header,
+                         std::string_view payload)>;
   /// Sets the callback that saves a poison request, one that crashed the daemon twice in a row.
   void on_poison(PoisonHandler handler) { on_poison_ = std::move(handler); }
 
@@ -28,16 +29,16 @@ class LogObserver final : public Observer {
   /// Call this after changing the trace switches, so that wants() reflects the new setting.
   void trace_changed() noexcept;
 
-  void request_in(const Connection& connection, const protocol::Header& header,
+  void request_in(const Peer& client, const protocol::Header& header,
                   std::string_view payload) override;
-  void message_out(logging::TraceDirection direction, const Connection& connection,
+  void message_out(logging::TraceDirection direction, const Peer& client,
                    const protocol::Header& header, std::string_view payload) override;
   void object_event(bool created, std::string_view kind, const void* address) override;
   void usage_changed(DomId domid, std::string_view resource, std::uint64_t current,
                      std::int64_t delta) override;
   void rate_limited(DomId domid, std::string_view message) override;
   void node_changed(Seq seq, const store::Change& change) override;
-  void poison_request(const Connection& connection, const protocol::Header& header,
+  void poison_request(const Peer& client, std::uint64_t ordinal, const protocol::Header& header,
                       std::string_view payload) override;
   void records_lost(const Error& cause) override { on_records_lost_(cause); }
   void warn(std::string_view message) override;

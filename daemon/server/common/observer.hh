@@ -6,9 +6,9 @@
 #include <string_view>
 
 #include "daemon/host/logging/trace_format.hh"
-#include "daemon/server/connection/connection.hh"
+#include "daemon/server/common/peer.hh"
 #include "protocol/wire.hh"
-#include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/tree/change.hh"
 
 namespace vxs::daemon {
@@ -25,12 +25,13 @@ class Observer {
   }
 
   /// io: a request was received.
-  virtual void request_in(const Connection& connection, const protocol::Header& header,
+  virtual void request_in(const Peer& client, const protocol::Header& header,
                           std::string_view payload) = 0;
   /// io: a reply or watch event was sent in full or in part, or can no longer be sent.
-  virtual void message_out(logging::TraceDirection direction, const Connection& connection,
+  virtual void message_out(logging::TraceDirection direction, const Peer& client,
                            const protocol::Header& header, std::string_view payload) = 0;
   /// obj: an object was created or destroyed. `kind` is "connection", "watch" or "transaction".
+  /// The address of a connection is that of its Peer.
   virtual void object_event(bool created, std::string_view kind, const void* address) = 0;
   /// acc: a domain's usage of `resource` changed by `delta` and is now `current`.
   virtual void usage_changed(DomId /*domid*/, std::string_view /*resource*/,
@@ -42,10 +43,10 @@ class Observer {
 
   // --- log messages ------------------------------------------------------------
 
-  /// A request that crashed the daemon twice in a row is being rejected. `connection.ordinal` is
-  /// its request number.
-  virtual void poison_request(const Connection& /*connection*/, const protocol::Header& /*header*/,
-                              std::string_view /*payload*/) {}
+  /// A request that crashed the daemon twice in a row is being rejected. `ordinal` is its request
+  /// number on the connection.
+  virtual void poison_request(const Peer& /*client*/, std::uint64_t /*ordinal*/,
+                              const protocol::Header& /*header*/, std::string_view /*payload*/) {}
 
   /// The journal lost records that were already applied in memory. No client has seen their
   /// effects. The process must exit, so that its successor restarts from the durable state. Only
@@ -64,8 +65,8 @@ class Observer {
 /// An Observer that discards everything.
 class NullObserver final : public Observer {
  public:
-  void request_in(const Connection&, const protocol::Header&, std::string_view) override {}
-  void message_out(logging::TraceDirection, const Connection&, const protocol::Header&,
+  void request_in(const Peer&, const protocol::Header&, std::string_view) override {}
+  void message_out(logging::TraceDirection, const Peer&, const protocol::Header&,
                    std::string_view) override {}
   void object_event(bool, std::string_view, const void*) override {}
   void warn(std::string_view) override {}

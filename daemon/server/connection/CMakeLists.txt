@@ -1,6 +1,5 @@
 vxs_library(vxs_server_connection
   SOURCES
-    connection.cc
     outbox.cc
     transaction_log.cc
   LINK vxs_base vxs_protocol vxs_server_common vxs_server_quotas vxs_session vxs_state

@@ -12,9 +12,10 @@
 #include <string_view>
 #include <utility>
 
+#include "daemon/server/common/peer.hh"
 #include "daemon/server/connection/outbox.hh"
 #include "daemon/server/connection/transaction_log.hh"
-#include "daemon/server/quotas/account.hh"
+#include "daemon/server/quotas/accounts.hh"
 #include "daemon/server/quotas/read_set.hh"
 #include "protocol/error.hh"
 #include "protocol/ids.hh"
@@ -26,13 +27,6 @@
 
 namespace vxs::daemon {
 
-/// Feature bits, as used in the ring page and by GET_FEATURE (A19).
-enum Feature : std::uint32_t {
-  kFeatureReconnect = 1,
-  kFeatureError = 2,
-  kFeatureWatchDepth = 4,
-  kFeatureDomIdAny = 8,
-};
 /// Returns the first transaction ID for a client whose session was lost. `run` is the daemon's
 /// start count. The client may still use IDs from earlier runs, so those must not be reissued. New
 /// sessions use the IDs from 1 to 2^30. Each run starts at a point in the following 2^30 IDs,
@@ -41,11 +35,6 @@ enum Feature : std::uint32_t {
 [[nodiscard]] constexpr TxId first_unused_tx(std::uint64_t run) noexcept {
   return 0x4000'0000U | ((static_cast<std::uint32_t>(run) * 0x9E37'79B9U) >> 2);
 }
-
-/// The Feature bits of a socket client: all except kFeatureReconnect.
-inline constexpr std::uint32_t kSocketFeatures = 14;
-/// The Feature bits that are offered to a ring by default: all of them.
-inline constexpr std::uint32_t kOfferedFeatures = 15;
 
 /// The limit, in bytes, on unsent output caused by a client's own requests. See
 /// Connection::is_backed_up().
@@ -59,16 +48,7 @@ enum class PathKinds : std::uint8_t {
 
 class Connection {
  public:
-  /// The identity of the client.
-  struct Peer {
-    ConnectionId id = 0;
-    transactions::Caller caller;
-    std::int32_t pid = 0;  ///< from SO_PEERCRED; 0 if not a socket
-    std::uint32_t uid = 0;
-    std::string command;  ///< process name (arbitrary bytes), set at the first request
-    std::uint32_t features = kSocketFeatures;
-    bool ring = false;  ///< served by Rings if true, otherwise by SocketServer
-  };
+  using Peer = daemon::Peer;
 
   /// The lifecycle of a connection. Only rings can be disabled.
   ///
@@ -151,8 +131,8 @@ class Connection {
   [[nodiscard]] bool is_open() const noexcept { return phase_ == Phase::kOpen; }
   [[nodiscard]] bool is_closing() const noexcept { return phase_ == Phase::kClosing; }
   [[nodiscard]] bool is_disabled() const noexcept { return phase_ == Phase::kDisabled; }
-  /// close(), disable() and reopen() change only the Phase. Server::disable_ring() and
-  /// Server::reset_ring() perform the complete transition.
+  /// close(), disable() and reopen() change only the Phase. ConnectionManager::disable_ring() and
+  /// reset_ring() perform the complete transition.
   void close() noexcept {
     if (is_open()) phase_ = Phase::kClosing;
   }
@@ -182,8 +162,7 @@ class Connection {
   [[nodiscard]] bool may_reset() const noexcept {
     return account == nullptr || (account->throttle_reasons() & kThrottleJournal) == 0;
   }
-  /// Returns an escaped description for logs, such as "dom0 connection 7 (pid 123 xl)".
-  [[nodiscard]] std::string describe() const;
+  [[nodiscard]] std::string describe() const { return peer_.describe(); }
 
   Outbox outbox;
 
@@ -214,7 +193,7 @@ class Connection {
   /// executed, or 0 if there is none.
   Seq pending_seq = 0;
 
-  /// The number of times that Server::prepare() has rebased the transaction that is being
+  /// The number of times that Transactions::prepare() has rebased the transaction that is being
   /// committed.
   unsigned rebase_count = 0;
   /// The next request commits a large transaction, which takes 1 to 2 ms and cannot be split up.
@@ -250,5 +229,15 @@ class Connection {
   std::string started_by_;
   Seq first_seq_ = 0;  ///< the record that contains started_by_; 0 if none yet
 };
+
+/// All current connections, by ID. Only ConnectionManager adds and removes entries.
+using Connections = std::map<ConnectionId, std::unique_ptr<Connection>>;
+
+/// Returns nullptr if there is no such connection.
+[[nodiscard]] inline Connection* find_connection(const Connections& connections,
+                                                 ConnectionId id) noexcept {
+  const auto found = connections.find(id);
+  return found == connections.end() ? nullptr : found->second.get();
+}
 
 }  // namespace vxs::daemon

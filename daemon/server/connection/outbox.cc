@@ -5,7 +5,6 @@
 #include <iterator>
 #include <tuple>
 
-#include "daemon/server/common/observer.hh"
 #include "protocol/path.hh"
 
 namespace vxs::daemon {
@@ -426,7 +425,7 @@ void Outbox::trace_sent(std::size_t count) const {
     if (offset > sent_end && partly_sent) return;  // a middle part of the message
     const auto final_direction = partly_sent ? TraceDirection::kOutEnd : TraceDirection::kOut;
     observer_->message_out(offset > sent_end ? TraceDirection::kOutStart : final_direction,
-                           *connection_, frame.header, frame.payload);
+                           *client_, frame.header, frame.payload);
   }
 }
 
@@ -434,7 +433,7 @@ void Outbox::trace_send_failure() const {
   if (observer_ == nullptr || !observer_->wants(TraceSwitch::kIo)) return;
   const auto frame = protocol::decode_outgoing_frame(bytes_->view(frame_begin_, end_));
   if (frame.status != protocol::DecodeStatus::kFrame) return;
-  observer_->message_out(TraceDirection::kOutError, *connection_, frame.header, frame.payload);
+  observer_->message_out(TraceDirection::kOutError, *client_, frame.header, frame.payload);
 }
 
 void Outbox::discard(std::size_t count) {

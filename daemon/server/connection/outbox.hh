@@ -16,15 +16,14 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/server/quotas/account.hh"
+#include "daemon/server/common/observer.hh"
+#include "daemon/server/common/peer.hh"
+#include "daemon/server/quotas/accounts.hh"
 #include "daemon/session/session_stream.hh"
 #include "protocol/ids.hh"
 #include "protocol/wire.hh"
 
 namespace vxs::daemon {
-
-class Connection;
-class Observer;
 
 /// The origin of a watch event: the connection of the guest whose request fired it, or kHostSource.
 using EventSource = ConnectionId;
@@ -41,11 +40,11 @@ class Outbox {
   Outbox(const Outbox&) = delete;
   Outbox& operator=(const Outbox&) = delete;
 
-  /// Reports each sent message to `observer`, for the trace file (I10). `connection` owns this
-  /// outbox. Both must outlive it.
-  void report_to(Observer& observer, const Connection& connection) noexcept {
+  /// Reports each sent message to `observer`, for the trace file (I10). `client` is the
+  /// recipient. Both must remain valid while messages are sent.
+  void report_to(Observer& observer, const Peer& client) noexcept {
     observer_ = &observer;
-    connection_ = &connection;
+    client_ = &client;
   }
 
   /// Charges each message to `account` until it is sent or dropped (G6).
@@ -300,7 +299,7 @@ class Outbox {
   std::size_t guest_bytes_ = 0;
   std::map<EventSource, std::size_t> bytes_by_guest_;  ///< guests with 0 bytes have no entry
   Observer* observer_ = nullptr;
-  const Connection* connection_ = nullptr;
+  const Peer* client_ = nullptr;
 };
 
 }  // namespace vxs::daemon

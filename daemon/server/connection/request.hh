@@ -1,7 +1,8 @@
-// The request and reply types used by request handlers, and the handler table.
+// The request and reply types used by request handlers.
 #pragma once
 
-#include <array>
+#include <span>
+#include <string>
 #include <string_view>
 
 #include "daemon/server/connection/connection.hh"
@@ -9,11 +10,8 @@
 #include "protocol/wire.hh"
 #include "store/base/result.hh"
 #include "transactions/branch.hh"
-#include "transactions/operation.hh"
 
 namespace vxs::daemon {
-
-class Server;
 
 struct Request {
   Connection& connection;
@@ -48,22 +46,9 @@ inline constexpr std::string_view kReplyOk{"OK\0", 3};
   return Reply{.ok = true, .data = data};
 }
 
-/// Requests that operate on the tree have a parser, which converts the payload to an Operation. All
-/// other requests have a handler, which both parses and executes them through the Server. Both
-/// validate the request in the order given by its conformance item.
-using ParseResult = Result<transactions::Operation, protocol::ErrorCode>;
-using Parser = ParseResult (*)(Server& server, const Request& request);
-using Handler = Reply (*)(Server& server, const Request& request);
-
-struct HandlerEntry {
-  Parser parser = nullptr;
-  Handler handler = nullptr;
-  bool privileged = false;    ///< unprivileged callers get EACCES before any other check (B0.3)
-  bool transactional = true;  ///< header.tx_id is looked up; false for WATCH and UNWATCH (B0.1)
-};
-
-/// Indexed by message type, and defined in handler_table.cc. Types with neither a parser nor a
-/// handler fail with ENOSYS.
-extern const std::array<HandlerEntry, protocol::kMessageTypeEnd> kHandlers;
+/// A CONTROL command's arguments, without the command's name.
+using ControlArgs = std::span<const std::string_view>;
+/// The result of a CONTROL command: the reply text (a NUL is appended when it is sent) or an error.
+using ControlResult = Result<std::string, protocol::ErrorCode>;
 
 }  // namespace vxs::daemon

@@ -8,13 +8,12 @@
 #include <cerrno>
 #include <cstdint>
 
+#include "daemon/server/connection/connection.hh"
 #include "daemon/xen/hypervisor.hh"
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
 
 namespace vxs::daemon {
-
-class Connection;
 
 /// Values of the ring page's `error` field (A17).
 enum class RingError : std::uint32_t { kNone = 0, kCommunication = 1, kIndex = 2, kProtocol = 3 };

@@ -5,28 +5,20 @@
 #include <functional>
 #include <map>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "protocol/error.hh"
+#include "daemon/server/connection/connection.hh"
+#include "daemon/server/connection/request.hh"
+#include "daemon/server/control/control_context.hh"
+#include "daemon/server/execution/live_update.hh"
 #include "protocol/wire.hh"
-#include "store/base/result.hh"
 
 namespace vxs::daemon {
 
-class Connection;
-class Server;
-
-/// The result of a command: the reply text (a NUL is appended when it is sent) or an error.
-using ControlResult = Result<std::string, protocol::ErrorCode>;
-
-/// A command's arguments, without the command's name.
-using ControlArgs = std::span<const std::string_view>;
-
-/// The command table. The constructor registers the Server's commands. The application adds those
-/// that need file access (log, logfile, memreport, and the history lines of vxs-status).
+/// The command table. The constructor registers the built-in commands. The application adds
+/// those that need file access (log, logfile, memreport, and the history lines of vxs-status).
 class Control {
  public:
   struct Command {
@@ -38,7 +30,10 @@ class Control {
         run_with_connection{};
   };
 
-  explicit Control(Server& server);
+  /// `live_update` and everything that `context` refers to must outlive this object.
+  Control(const ControlContext& context, LiveUpdate& live_update);
+  Control(const Control&) = delete;
+  Control& operator=(const Control&) = delete;
 
   void add(std::string name, Command command);
 
@@ -54,6 +49,7 @@ class Control {
  private:
   [[nodiscard]] ControlResult help(ControlArgs args) const;
 
+  const ControlContext context_;
   std::map<std::string, Command, std::less<>> commands_;
   std::vector<std::function<void(std::string&)>> status_providers_;
 };

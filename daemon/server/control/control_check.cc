@@ -2,9 +2,11 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <functional>
+#include <string>
+#include <vector>
 
-#include "daemon/server/server.hh"
 #include "protocol/escape.hh"
 
 namespace vxs::daemon {
@@ -13,13 +15,14 @@ namespace {
 constexpr std::size_t kMaxFindings = 20;
 
 /// Compares each guest's account with the watches, transactions and output of its connection.
-void check_connections(Server& server, const std::function<void(std::string)>& report) {
-  for (const auto& [id, connection] : server.connections()) {
+void check_connections(const ControlContext& context,
+                       const std::function<void(std::string)>& report) {
+  for (const auto& [id, connection] : context.connections) {
     if (!connection->account) continue;
     const Account& account = *connection->account;
     Account::Memory memory = account.memory();
     memory.transactions = memory.watches = memory.queue = 0;
-    const auto watches = server.domains().watches_in_order(id);
+    const auto watches = context.domains.watches_in_order(id);
     for (const store::Watch* watch : watches) {
       memory.watches += static_cast<std::int64_t>(watch->path.size() + watch->token.size());
     }
@@ -43,13 +46,13 @@ void check_connections(Server& server, const std::function<void(std::string)>& r
 
 }  // namespace
 
-ControlResult check_store(Server& server) {
+ControlResult check_store(const ControlContext& context) {
   std::vector<std::string> findings;
   const auto report = [&findings](std::string message) {
     if (findings.size() < kMaxFindings) findings.push_back(std::move(message));
   };
-  const store::Tree& tree = server.head().tree();
-  const Seq head_seq = server.head().seq();
+  const store::Tree& tree = context.head.tree();
+  const Seq head_seq = context.head.seq();
   std::size_t nodes = 0;
   tree.walk([&](std::string_view path, const store::Node& node) {
     ++nodes;
@@ -80,12 +83,12 @@ ControlResult check_store(Server& server) {
   if (nodes != tree.node_count()) {
     report(fmt::format("node count mismatch: recorded {}, actual {}", tree.node_count(), nodes));
   }
-  for (auto& finding : server.accounts().check(tree)) report(std::move(finding));
-  check_connections(server, report);
+  for (auto& finding : context.accounts.check(tree)) report(std::move(finding));
+  check_connections(context, report);
   if (findings.empty()) return "OK";
   std::string text;
   for (const auto& finding : findings) {
-    server.observer().error(fmt::format("control check: {}", finding));
+    context.observer.error(fmt::format("control check: {}", finding));
     text += finding + "\n";
   }
   text.resize(std::min(text.size(), protocol::kMaxPayload - 1));

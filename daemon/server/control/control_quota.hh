@@ -3,12 +3,11 @@
 
 #include <vector>
 
-#include "daemon/server/control/control.hh"
+#include "daemon/server/connection/request.hh"
+#include "daemon/server/control/control_context.hh"
 #include "protocol/ids.hh"
 
 namespace vxs::daemon {
-
-class Accounts;
 
 /// Returns the domains that have exceeded a hard quota, most recent first. The `outstanding` quota
 /// is ignored, because reaching it only throttles the guest briefly.
@@ -18,7 +17,7 @@ class Accounts;
 /// usage, the limit, how often the quota was exceeded and when it was last exceeded, in lines of
 /// the form "key value…". The reply starts at <domid> and holds as many domains as fit. A final
 /// "more <domid>" line gives the argument for the next request. Errors: kInval.
-[[nodiscard]] ControlResult control_vxs_quota(Server& server, ControlArgs args);
+[[nodiscard]] ControlResult control_vxs_quota(const ControlContext& context, ControlArgs args);
 
 /// Implements "quota":
 /// - without arguments, lists the global limits;
@@ -27,8 +26,8 @@ class Accounts;
 /// - "max [-r]" lists the peak usage of any guest, and with -r resets it.
 ///
 /// Errors: kInval; kNoent if the domain does not exist.
-[[nodiscard]] ControlResult control_quota(Server& server, ControlArgs args);
+[[nodiscard]] ControlResult control_quota(const ControlContext& context, ControlArgs args);
 /// Implements "quota-soft", which lists or sets the global soft limits. Errors: kInval.
-[[nodiscard]] ControlResult control_quota_soft(Server& server, ControlArgs args);
+[[nodiscard]] ControlResult control_quota_soft(const ControlContext& context, ControlArgs args);
 
 }  // namespace vxs::daemon

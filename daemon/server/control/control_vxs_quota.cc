@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "daemon/server/control/control_quota.hh"
-#include "daemon/server/server.hh"
 #include "protocol/arguments.hh"
 #include "store/base/result.hh"
 
@@ -86,7 +85,7 @@ std::vector<DomId> quota_exceeded_domains(const Accounts& accounts) {
   return domids;
 }
 
-ControlResult control_vxs_quota(Server& server, ControlArgs args) {
+ControlResult control_vxs_quota(const ControlContext& context, ControlArgs args) {
   if (args.size() > 1) return tl::unexpected(ErrorCode::kInval);
   DomId first = 0;
   if (args.size() == 1) {
@@ -94,7 +93,7 @@ ControlResult control_vxs_quota(Server& server, ControlArgs args) {
     first = domid;
   }
   std::string reply;
-  const auto& accounts = server.accounts().all();
+  const auto& accounts = context.accounts.all();
   for (auto it = accounts.lower_bound({first, 0}); it != accounts.end();) {
     const DomId domid = it->first.domid;
     const std::string text = describe_instances(accounts, it);

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "daemon/server/server.hh"
 #include "protocol/arguments.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
@@ -33,7 +32,7 @@ std::string format_watch(const Connection& watcher, const store::Watch& watch, b
 
 }  // namespace
 
-ControlResult control_vxs_watches(Server& server, ControlArgs args) {
+ControlResult control_vxs_watches(const ControlContext& context, ControlArgs args) {
   if (args.empty() || args.size() > 2) return tl::unexpected(ErrorCode::kInval);
   std::string scratch;
   const auto path = VXS_TRY(protocol::canonicalize_path(
@@ -47,9 +46,9 @@ ControlResult control_vxs_watches(Server& server, ControlArgs args) {
   std::string reply;
   std::size_t number = 0;
   bool is_full = false;
-  server.watches().visit(path, [&](const store::Watch& watch, bool is_below) {
-    const auto watcher = server.connections().find(watch.connection);
-    if (is_full || number++ < first || watcher == server.connections().end()) return;
+  context.watches.visit(path, [&](const store::Watch& watch, bool is_below) {
+    const auto watcher = context.connections.find(watch.connection);
+    if (is_full || number++ < first || watcher == context.connections.end()) return;
     const std::string line = format_watch(*watcher->second, watch, is_below);
     is_full = reply.size() + line.size() + kLongestMoreLine.size() >= protocol::kMaxPayload;
     reply += is_full ? fmt::format("more {}\n", number - 1) : line;

@@ -1,7 +1,8 @@
 // CONTROL vxs-watches: lists the watches that affect a path.
 #pragma once
 
-#include "daemon/server/control/control.hh"
+#include "daemon/server/connection/request.hh"
+#include "daemon/server/control/control_context.hh"
 
 namespace vxs::daemon {
 
@@ -12,6 +13,6 @@ namespace vxs::daemon {
 /// Each watch is one line of escaped, tab-separated fields: connection ID, domid, pid (0 for a
 /// ring), the connection's counts of sent, merged, dropped and unread events, "here" or "below",
 /// path, token, process name, and the count of coalesced events. Errors: kInval.
-[[nodiscard]] ControlResult control_vxs_watches(Server& server, ControlArgs args);
+[[nodiscard]] ControlResult control_vxs_watches(const ControlContext& context, ControlArgs args);
 
 }  // namespace vxs::daemon

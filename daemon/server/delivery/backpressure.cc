@@ -53,8 +53,8 @@ bool worth_coalescing_at_limit(const Outbox& outbox, std::size_t bytes) {
 
 }  // namespace
 
-Backpressure::Backpressure(const Watches::Connections& connections, Clock& clock,
-                           Observer& observer, Wake wake, std::size_t max_event_bytes,
+Backpressure::Backpressure(const Connections& connections, Clock& clock, Observer& observer,
+                           Wake wake, std::size_t max_event_bytes,
                            std::int64_t watch_event_timeout_us)
     : connections_(connections),
       clock_(clock),

@@ -21,7 +21,6 @@
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
 #include "daemon/server/connection/connection.hh"
-#include "daemon/server/watches/watches.hh"
 
 namespace vxs::daemon {
 
@@ -56,7 +55,7 @@ class Backpressure {
   using Wake = std::function<void(Connection&)>;
 
   /// All references must outlive this object. See ServerOptions for the last two parameters.
-  Backpressure(const Watches::Connections& connections, Clock& clock, Observer& observer, Wake wake,
+  Backpressure(const Connections& connections, Clock& clock, Observer& observer, Wake wake,
                std::size_t max_event_bytes, std::int64_t watch_event_timeout_us);
 
   /// Coalesces queued events where necessary. Returns whether `watcher` may be given another event
@@ -146,7 +145,7 @@ class Backpressure {
               const Connection& watcher);
   void warn(Warning kind, std::string_view message);
 
-  const Watches::Connections& connections_;
+  const Connections& connections_;
   Clock& clock_;
   Observer& observer_;
   const Wake wake_;

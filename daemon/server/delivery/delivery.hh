@@ -17,6 +17,7 @@
 #include "daemon/server/connection/request.hh"
 #include "daemon/server/delivery/backpressure.hh"
 #include "daemon/server/domains/domains.hh"
+#include "daemon/server/watches/replayed_events.hh"
 #include "daemon/server/watches/watches.hh"
 
 namespace vxs::daemon {
@@ -24,7 +25,7 @@ namespace vxs::daemon {
 class Delivery {
  public:
   /// All references must outlive this object. See ServerOptions for the last two parameters.
-  Delivery(const Watches::Connections& connections, Watches& watches, const Domains& domains,
+  Delivery(const Connections& connections, Watches& watches, const Domains& domains,
            const transactions::Head& head, const RecordLog& log, Clock& clock, Observer& observer,
            std::size_t max_event_bytes, std::int64_t watch_event_timeout_us);
 
@@ -51,13 +52,18 @@ class Delivery {
     return large_directory_replies_ && !connection.peer().ring;
   }
 
-  // --- events (delivery_events.cc) -------------------------------------------
+  // --- events ----------------------------------------------------------------
   /// Queues an event that may be sent once record `required` is durable. `path` is in the form that
   /// the watcher sees (D3).
   void send_event(Connection& watcher, const store::Watch& watch, std::string_view path,
                   Seq required, EventSource source = kHostSource);
-  /// The source of the events that a commit with this origin fires.
-  [[nodiscard]] EventSource source_of(const store::Origin& origin) const noexcept;
+  /// Fires the special event "@name", or "@name/<domid>" if `domid` is given (D18). It is sent once
+  /// the newest record is durable.
+  void fire_special(std::string_view name, std::optional<DomId> domid = {});
+  /// Fires the events of replayed records again. See Server::refire_events().
+  void refire(const ReplayedEvents& replayed);
+  /// Returns whether any watch exists. If not, collect_events() and fire() can be skipped.
+  [[nodiscard]] bool has_watches() const noexcept { return watches_.size() != 0; }
   /// Collects the paths for which fire() will queue events. Call it before `changes` are applied to
   /// the head. `branch` is their transaction, or nullptr. Returns the current tree if fire() will
   /// need it.
@@ -131,6 +137,8 @@ class Delivery {
     Seq blocking_seq;
   };
 
+  /// The source of the events that a commit with this origin fires.
+  [[nodiscard]] EventSource source_of(const store::Origin& origin) const noexcept;
   /// Lists the connection for the next take_dirty() or take_dirty_rings().
   void mark_dirty(Connection& connection);
   /// Closes a connection whose output cannot be stored for lack of memory.
@@ -139,7 +147,7 @@ class Delivery {
   /// Records that the connection has output that may be held for record `required`.
   void mark_waiting(Connection& connection, Seq required);
 
-  const Watches::Connections& connections_;
+  const Connections& connections_;
   Watches& watches_;
   const Domains& domains_;
   const transactions::Head& head_;

@@ -1,5 +1,11 @@
 vxs_library(vxs_server_execution
   SOURCES
     admission.cc
+    committer.cc
+    connection_manager.cc
     live_update.cc
-  LINK vxs_base vxs_journal vxs_protocol vxs_server vxs_server_control vxs_server_quotas)
+    state_recorder.cc
+    transactions.cc
+  LINK vxs_base vxs_journal vxs_protocol vxs_server_common vxs_server_connection
+    vxs_server_delivery vxs_server_domains vxs_server_quotas vxs_server_watches vxs_state
+    vxs_transactions)

@@ -14,6 +14,9 @@
 #include <string_view>
 #include <vector>
 
+#include "daemon/server/common/clock.hh"
+#include "daemon/server/common/observer.hh"
+#include "daemon/server/connection/connection.hh"
 #include "daemon/server/quotas/accounts.hh"
 #include "daemon/server/quotas/fairness.hh"
 #include "store/journal/journal.hh"

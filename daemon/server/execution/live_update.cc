@@ -1,10 +1,9 @@
 #include "daemon/server/execution/live_update.hh"
 
-#include <charconv>
 #include <utility>
 
 #include "daemon/server/execution/live_update_messages.hh"
-#include "daemon/server/server.hh"
+#include "store/base/numbers.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -20,9 +19,7 @@ constexpr const char* kNoActiveSession = "No live-update session active.";
 
 /// Parses the number at the start of `text`. Like atoi(), returns 0 if there is none.
 std::uint32_t leading_number(std::string_view text) {
-  std::uint32_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  return error == std::errc() ? value : 0;
+  return consume_integer<std::uint32_t>(text).value_or(0);
 }
 
 /// Returns whether `outcome` is the reply to this `-s`. A client that is retrying an update started
@@ -121,13 +118,12 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
 void LiveUpdate::finish(std::string_view text) {
   if (!parked_header_) return;
   const protocol::Header header = *std::exchange(parked_header_, std::nullopt);
-  Connection* requester = server_.find_connection(session_->connection);
+  Connection* requester = find_connection(connections_, session_->connection);
   session_.reset();
   if (requester == nullptr) return;
-  std::string& reply = server_.scratch();
-  reply.assign(text);
+  std::string reply(text);
   reply.push_back('\0');
-  server_.delivery().complete(*requester, header, reply_data(reply));
+  delivery_.complete(*requester, header, reply_data(reply));
 }
 
 void LiveUpdate::on_connection_closed(ConnectionId connection) {

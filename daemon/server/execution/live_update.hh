@@ -12,15 +12,14 @@
 #include <string>
 #include <string_view>
 
-#include "daemon/server/control/control.hh"
+#include "daemon/server/connection/connection.hh"
+#include "daemon/server/connection/request.hh"
+#include "daemon/server/delivery/delivery.hh"
 #include "protocol/ids.hh"
 #include "protocol/wire.hh"
 #include "store/base/result.hh"
 
 namespace vxs::daemon {
-
-class Connection;
-class Server;
 
 /// The parameters of a live update, collected when `-s` is received.
 struct UpdateRequest {
@@ -54,7 +53,9 @@ class UpdateHost {
 /// The state of the live-update session. There is at most one session. Main thread only.
 class LiveUpdate {
  public:
-  explicit LiveUpdate(Server& server) noexcept : server_(server) {}
+  /// Both references must outlive this object.
+  LiveUpdate(const Connections& connections, Delivery& delivery) noexcept
+      : connections_(connections), delivery_(delivery) {}
   /// `host` must outlive this object. Without a host, live updates are refused.
   void set_host(UpdateHost* host) noexcept { host_ = host; }
 
@@ -101,7 +102,8 @@ class LiveUpdate {
                                                    const protocol::Header& header,
                                                    ControlArgs args);
 
-  Server& server_;
+  const Connections& connections_;
+  Delivery& delivery_;
   UpdateHost* host_ = nullptr;
   std::optional<UpdateSession> session_;
   std::optional<protocol::Header> parked_header_;  ///< the header of the session's pending `-s`

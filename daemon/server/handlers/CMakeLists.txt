@@ -5,4 +5,6 @@ vxs_library(vxs_server_handlers
     handlers_store.cc
     handlers_transaction.cc
     handlers_watch.cc
-  LINK vxs_base vxs_protocol vxs_server vxs_server_connection)
+  LINK vxs_base vxs_journal vxs_protocol vxs_server_connection vxs_server_control
+    vxs_server_delivery vxs_server_domains vxs_server_execution vxs_server_lifecycle
+    vxs_transactions)

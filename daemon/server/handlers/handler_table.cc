@@ -4,9 +4,13 @@
 
 namespace vxs::daemon {
 
+using protocol::ErrorCode;
 using protocol::MessageType;
 
-constinit const std::array<HandlerEntry, protocol::kMessageTypeEnd> kHandlers = [] {
+namespace {
+
+/// Indexed by message type. Types with neither a parser nor a handler fail with ENOSYS.
+constexpr std::array<HandlerEntry, protocol::kMessageTypeEnd> kHandlers = [] {
   std::array<HandlerEntry, protocol::kMessageTypeEnd> table{};
   const auto set = [&table](MessageType type, HandlerEntry entry) {
     table[static_cast<std::size_t>(type)] = entry;
@@ -39,5 +43,23 @@ constinit const std::array<HandlerEntry, protocol::kMessageTypeEnd> kHandlers = 
   set(MessageType::kSetQuota, {.handler = handle_set_quota, .privileged = true});
   return table;
 }();
+
+}  // namespace
+
+Result<HandlerEntry, ErrorCode> find_handler(Request& request) {
+  const protocol::Header& header = request.header;
+  const HandlerEntry entry =
+      header.type < kHandlers.size() ? kHandlers[header.type] : HandlerEntry{};
+  if (entry.parser == nullptr && entry.handler == nullptr) return tl::unexpected(ErrorCode::kNosys);
+  if (entry.privileged && !request.connection.caller().privileged) {
+    return tl::unexpected(ErrorCode::kAcces);
+  }
+  if (header.tx_id != 0 && entry.transactional) {
+    const auto found = request.connection.branches.find(header.tx_id);
+    if (found == request.connection.branches.end()) return tl::unexpected(ErrorCode::kNoent);
+    request.branch = found->second.get();
+  }
+  return entry;
+}
 
 }  // namespace vxs::daemon

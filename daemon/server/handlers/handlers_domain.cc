@@ -1,7 +1,6 @@
 #include <limits>
 
 #include "daemon/server/handlers/handlers.hh"
-#include "daemon/server/server.hh"
 #include "protocol/arguments.hh"
 #include "protocol/path.hh"
 #include "store/base/result.hh"
@@ -19,10 +18,10 @@ Result<DomId, ErrorCode> parse_domid_argument(const Request& request, EmptyDomId
 
 /// Parses the domid of RELEASE or RESUME. B15 specifies the order of the checks: the argument is
 /// valid, the domain is not permanent, and it has been introduced.
-Result<DomId, ErrorCode> parse_introduced_guest(Server& server, const Request& request) {
+Result<DomId, ErrorCode> parse_introduced_guest(HandlerContext& context, const Request& request) {
   const auto domid = parse_domid_argument(request, EmptyDomId::kReject);
   if (!domid) return domid;
-  const Domains& domains = server.domains();
+  const Domains& domains = context.domains;
   if (domains.is_permanent(*domid)) return tl::unexpected(ErrorCode::kInval);  // F12, L16
   if (!domains.is_introduced(*domid)) return tl::unexpected(ErrorCode::kNoent);
   return domid;
@@ -43,10 +42,10 @@ Reply held_until_durable(Reply reply) {
   return reply;
 }
 
-Reply text_reply(Server& server, std::string_view text) {
-  server.scratch().assign(text);
-  server.scratch().push_back('\0');
-  return reply_data(server.scratch());
+Reply text_reply(HandlerContext& context, std::string_view text) {
+  context.scratch.assign(text);
+  context.scratch.push_back('\0');
+  return reply_data(context.scratch);
 }
 
 Result<std::uint32_t, ErrorCode> parse_quota_value(std::string_view text) {
@@ -57,7 +56,7 @@ Result<std::uint32_t, ErrorCode> parse_quota_value(std::string_view text) {
 
 }  // namespace
 
-Reply handle_introduce(Server& server, const Request& request) {
+Reply handle_introduce(HandlerContext& context, const Request& request) {
   const auto strings = protocol::split_strings<3>(request.payload);
   if (strings.count < 3) return reply_error(ErrorCode::kInval);
   const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
@@ -66,109 +65,109 @@ Reply handle_introduce(Server& server, const Request& request) {
   const std::int64_t gfn = protocol::parse_lenient(strings.items[1]);
   const std::int64_t port = protocol::parse_lenient(strings.items[2]);
   if (port <= 0 || port > std::numeric_limits<Port>::max()) return reply_error(ErrorCode::kInval);
-  return change_reply(server.lifecycle().introduce(*domid, static_cast<std::uint64_t>(gfn),
-                                                   static_cast<Port>(port)));
+  return change_reply(context.lifecycle.introduce(*domid, static_cast<std::uint64_t>(gfn),
+                                                  static_cast<Port>(port)));
 }
 
-Reply handle_release(Server& server, const Request& request) {
-  const auto domid = parse_introduced_guest(server, request);
-  return domid ? change_reply(server.lifecycle().release(*domid)) : reply_error(domid.error());
+Reply handle_release(HandlerContext& context, const Request& request) {
+  const auto domid = parse_introduced_guest(context, request);
+  return domid ? change_reply(context.lifecycle.release(*domid)) : reply_error(domid.error());
 }
 
-Reply handle_resume(Server& server, const Request& request) {
-  const auto domid = parse_introduced_guest(server, request);
-  return domid ? change_reply(server.lifecycle().resume(*domid)) : reply_error(domid.error());
+Reply handle_resume(HandlerContext& context, const Request& request) {
+  const auto domid = parse_introduced_guest(context, request);
+  return domid ? change_reply(context.lifecycle.resume(*domid)) : reply_error(domid.error());
 }
 
-Reply handle_set_target(Server& server, const Request& request) {
+Reply handle_set_target(HandlerContext& context, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count < 2) return reply_error(ErrorCode::kInval);
   const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
   const auto target = protocol::parse_domid(strings.items[1], EmptyDomId::kReject);
   if (!target) return reply_error(target.error());
-  return change_reply(server.lifecycle().set_target(*domid, *target));
+  return change_reply(context.lifecycle.set_target(*domid, *target));
 }
 
-Reply handle_is_domain_introduced(Server& server, const Request& request) {
+Reply handle_is_domain_introduced(HandlerContext& context, const Request& request) {
   const auto domid = parse_domid_argument(request, EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
-  const bool introduced = *domid == kDomIdSelf || server.domains().is_introduced(*domid);
-  return held_until_durable(text_reply(server, introduced ? "T" : "F"));
+  const bool introduced = *domid == kDomIdSelf || context.domains.is_introduced(*domid);
+  return held_until_durable(text_reply(context, introduced ? "T" : "F"));
 }
 
-Reply handle_get_domain_path(Server& server, const Request& request) {
+Reply handle_get_domain_path(HandlerContext& context, const Request& request) {
   const auto domid = parse_domid_argument(request, EmptyDomId::kIsZero);
   if (!domid) return reply_error(domid.error());
-  server.scratch().clear();
-  protocol::append_domain_path(*domid, server.scratch());
-  server.scratch().push_back('\0');
-  return reply_data(server.scratch());
+  context.scratch.clear();
+  protocol::append_domain_path(*domid, context.scratch);
+  context.scratch.push_back('\0');
+  return reply_data(context.scratch);
 }
 
-Reply handle_get_feature(Server& server, const Request& request) {
+Reply handle_get_feature(HandlerContext& context, const Request& request) {
   if (request.payload.empty()) {
-    return text_reply(server, std::to_string(request.connection.peer().features));
+    return text_reply(context, std::to_string(request.connection.peer().features));
   }
   if (!request.connection.caller().privileged) return reply_error(ErrorCode::kAcces);
   const auto strings = protocol::split_strings<1>(request.payload);
   if (strings.count != 1) return reply_error(ErrorCode::kInval);
   const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kIsZero);
   if (!domid) return reply_error(domid.error());
-  const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kNo);
+  const auto domain = context.lifecycle.ensure_known(*domid, Lifecycle::VerifyIdentity::kNo);
   if (!domain) return reply_error(domain.error());
   return held_until_durable(
-      text_reply(server, std::to_string((*domain)->features.value_or(kOfferedFeatures))));
+      text_reply(context, std::to_string((*domain)->features.value_or(kOfferedFeatures))));
 }
 
-Reply handle_set_feature(Server& server, const Request& request) {
+Reply handle_set_feature(HandlerContext& context, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count != 2) return reply_error(ErrorCode::kInval);
   const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
   const auto value = protocol::parse_decimal(strings.items[1], ~std::uint32_t{0});
   if (!value) return reply_error(ErrorCode::kInval);
-  const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kYes);
+  const auto domain = context.lifecycle.ensure_known(*domid, Lifecycle::VerifyIdentity::kYes);
   if (!domain) return held_until_durable(reply_error(domain.error()));
-  if (server.domains().is_introduced(*domid))
+  if (context.domains.is_introduced(*domid))
     return held_until_durable(reply_error(ErrorCode::kBusy));
   if ((*value & ~std::uint64_t{kOfferedFeatures}) != 0)
     return held_until_durable(reply_error(ErrorCode::kInval));
-  return change_reply(server.lifecycle().set_features(*domid, static_cast<std::uint32_t>(*value)));
+  return change_reply(context.lifecycle.set_features(*domid, static_cast<std::uint32_t>(*value)));
 }
 
-Reply handle_get_quota(Server& server, const Request& request) {
+Reply handle_get_quota(HandlerContext& context, const Request& request) {
   if (request.payload.empty()) {
     std::string names;
     for (const auto& info : config::quota_infos()) {
       if (!names.empty()) names.push_back(' ');
       names.append(info.name);
     }
-    return text_reply(server, names);
+    return text_reply(context, names);
   }
   const auto strings = protocol::split_strings<2>(request.payload);
   if (strings.count < 1 || strings.count > 2) return reply_error(ErrorCode::kInval);
-  config::QuotaSettings settings = server.domains().global_quotas();
+  config::QuotaSettings settings = context.domains.global_quotas();
   if (strings.count == 2) {
     const auto domid = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
     if (!domid) return reply_error(domid.error());
-    const auto domain = server.lifecycle().ensure_known(*domid, Lifecycle::VerifyIdentity::kNo);
+    const auto domain = context.lifecycle.ensure_known(*domid, Lifecycle::VerifyIdentity::kNo);
     if (!domain) return reply_error(domain.error());
-    settings = server.domains().quotas_of(**domain);
+    settings = context.domains.quotas_of(**domain);
   }
   const auto quota = config::quota_from_name(strings.items[strings.count - 1]);
   if (!quota) return reply_error(ErrorCode::kInval);
-  return held_until_durable(text_reply(server, std::to_string(settings[*quota])));
+  return held_until_durable(text_reply(context, std::to_string(settings[*quota])));
 }
 
-Reply handle_set_quota(Server& server, const Request& request) {
+Reply handle_set_quota(HandlerContext& context, const Request& request) {
   const auto strings = protocol::split_strings<3>(request.payload);
   if (strings.count < 2 || strings.count > 3) return reply_error(ErrorCode::kInval);
   std::optional<DomId> domid;
   if (strings.count == 3) {
     const auto parsed = protocol::parse_domid(strings.items[0], EmptyDomId::kReject);
     if (!parsed) return reply_error(parsed.error());
-    const auto domain = server.lifecycle().ensure_known(*parsed, Lifecycle::VerifyIdentity::kNo);
+    const auto domain = context.lifecycle.ensure_known(*parsed, Lifecycle::VerifyIdentity::kNo);
     if (!domain) return held_until_durable(reply_error(domain.error()));
     domid = *parsed;
   }
@@ -176,21 +175,21 @@ Reply handle_set_quota(Server& server, const Request& request) {
   if (!quota) return held_until_durable(reply_error(ErrorCode::kInval));
   const auto value = parse_quota_value(strings.items[strings.count - 1]);
   if (!value) return held_until_durable(reply_error(value.error()));
-  return change_reply(server.lifecycle().set_quota(domid, *quota, *value));
+  return change_reply(context.lifecycle.set_quota(domid, *quota, *value));
 }
 
-Reply handle_control(Server& server, const Request& request) {
-  const Seq before = server.journal().last_seq();
-  auto outcome = server.control().run(request.connection, request.header, request.payload);
+Reply handle_control(HandlerContext& context, const Request& request) {
+  const Seq before = context.journal.last_seq();
+  auto outcome = context.control.run(request.connection, request.header, request.payload);
   if (!outcome) return Reply{.data = {}, .sent = true};  // the reply is deferred
   auto& result = *outcome;
   Reply reply = reply_error(result ? ErrorCode::kInval : result.error());
   if (result) {
-    server.scratch() = std::move(*result);
-    server.scratch().push_back('\0');
-    reply = reply_data(server.scratch());
+    context.scratch = std::move(*result);
+    context.scratch.push_back('\0');
+    reply = reply_data(context.scratch);
   }
-  reply.from_head = server.journal().last_seq() != before;
+  reply.from_head = context.journal.last_seq() != before;
   return reply;
 }
 

@@ -2,13 +2,16 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cassert>
-#include <chrono>
+#include <cerrno>
 #include <cstring>
 #include <string>
+#include <utility>
+#include <vector>
 
-#include "daemon/server/server.hh"
-#include "store/base/result.hh"
+#include "store/base/plural.hh"
+#include "store/tree/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 
@@ -16,28 +19,54 @@ using protocol::ErrorCode;
 
 namespace {
 
+/// Nodes per clean-up batch, so that clients are still served when many guests die at once.
+constexpr std::uint64_t kNodesPerBatch = 500;
+constexpr std::string_view kReasonDestroyed = "destroyed";
+
 /// Returns the error reply for an INTRODUCE whose ring cannot be attached.
 ErrorCode introduce_error(const AttachError& error) {
   return error.code == ENOSPC ? ErrorCode::kNospc : ErrorCode::kInval;
 }
 
-}  // namespace
-
-Lifecycle::Lifecycle(Server& server, Domains& domains, Hypervisor* hypervisor, Rings& rings,
-                     LifecycleOptions options)
-    : server_(server),
-      domains_(domains),
-      hypervisor_(hypervisor),
-      rings_(rings),
-      options_(options),
-      nodes_(domains) {}
-
-Lifecycle::Result<void> Lifecycle::record(const store::StateChange& change) {
-  return server_.record_state(change, Server::Completes::kRequest);
+/// Returns the incarnation of `domid` in the permission list of /local/domain/<domid>, or 0 if
+/// there is none. Toolstacks list the domain there as either the owner or a reader.
+Incarnation incarnation_from_domain_path(const store::Tree& tree, DomId domid) {
+  const store::Node* const domain_node = tree.find(fmt::format("/local/domain/{}", domid));
+  if (domain_node == nullptr) return 0;
+  for (const auto& entry : domain_node->perms()->entries()) {
+    if (entry.domid == domid && entry.incarnation != kIncarnationStale) return entry.incarnation;
+  }
+  return 0;
 }
 
-Lifecycle::Result<void> Lifecycle::record_step(const store::StateChange& change) {
-  return server_.record_state(change, Server::Completes::kStep);
+}  // namespace
+
+Lifecycle::Lifecycle(const transactions::Head& head, Domains& domains,
+                     const store::Journal& journal, Accounts& accounts,
+                     ConnectionManager& connections, StateRecorder& recorder, Delivery& delivery,
+                     NodeCleaner& cleaner, IdentityChecker& identity, Hypervisor* hypervisor,
+                     Rings& rings, Clock& clock, Observer& observer, Port control_port)
+    : head_(head),
+      domains_(domains),
+      journal_(journal),
+      accounts_(accounts),
+      connections_(connections),
+      recorder_(recorder),
+      delivery_(delivery),
+      cleaner_(cleaner),
+      identity_(identity),
+      hypervisor_(hypervisor),
+      rings_(rings),
+      clock_(clock),
+      observer_(observer),
+      control_port_(control_port) {}
+
+Result<void, ErrorCode> Lifecycle::record(const store::StateChange& change) {
+  return recorder_.record(change, Completes::kRequest);
+}
+
+Result<void, ErrorCode> Lifecycle::record_step(const store::StateChange& change) {
+  return recorder_.record(change, Completes::kStep);
 }
 
 // --- domain discovery --------------------------------------------------------
@@ -45,11 +74,11 @@ Lifecycle::Result<void> Lifecycle::record_step(const store::StateChange& change)
 void Lifecycle::warn(Warning kind, std::string_view message) {
   const auto line =
       limiter_.filter(static_cast<std::uint64_t>(kind),
-                      logging::RateLimiter::to_time_point(server_.clock().monotonic_us()), message);
-  if (line) server_.observer().warn(*line);
+                      logging::RateLimiter::to_time_point(clock_.monotonic_us()), message);
+  if (line) observer_.warn(*line);
 }
 
-Lifecycle::Result<const Domain*> Lifecycle::ensure_known(DomId domid, VerifyIdentity verify) {
+Result<const Domain*, ErrorCode> Lifecycle::ensure_known(DomId domid, VerifyIdentity verify) {
   if (domid >= kDomIdFirstReserved) return tl::unexpected(ErrorCode::kNoent);
   const Domain* domain = domains_.find(domid);
   const bool query_xen = hypervisor_ != nullptr && !domains_.is_permanent(domid);
@@ -67,7 +96,7 @@ Lifecycle::Result<const Domain*> Lifecycle::ensure_known(DomId domid, VerifyIden
     info = **queried;
   }
   if (domain != nullptr) {
-    if (!dead_domains_.contains(domid) && confirm_identity(info)) return domain;
+    if (!dead_domains_.contains(domid) && identity_.confirm(info)) return domain;
     // F8: the domid was reused. Remove the old instance first, so the new one inherits nothing.
     rings_.detach(domid);
     if (const auto destroyed = destroy(domid, "destroyed"); !destroyed) {
@@ -78,13 +107,13 @@ Lifecycle::Result<const Domain*> Lifecycle::ensure_known(DomId domid, VerifyIden
   return add_domain(info);
 }
 
-Lifecycle::Result<const Domain*> Lifecycle::add_domain(const DomainInfo& info) {
+Result<const Domain*, ErrorCode> Lifecycle::add_domain(const DomainInfo& info) {
   store::DomainDiscovered discovery{
       .domid = info.domid, .incarnation = 0, .handle = info.handle, .unique_id = info.unique_id};
   if (has_xen() && !domains_.is_permanent(info.domid)) {
     // Xen's unique ID cannot be used here, because a domain that is released and introduced again
     // must get a new incarnation.
-    discovery.incarnation = server_.journal().last_seq() + 1;
+    discovery.incarnation = journal_.last_seq() + 1;
   }
   VXS_TRY(record_step(discovery));
   // Copy the global quotas that were set at run time to the domain, so that they survive a restart.
@@ -93,13 +122,13 @@ Lifecycle::Result<const Domain*> Lifecycle::add_domain(const DomainInfo& info) {
   for (const auto& quota : config::quota_infos()) {
     const auto value = runtime_quotas.find(std::string(quota.name));
     if (value == runtime_quotas.end()) continue;
-    server_.force_record_state(
+    recorder_.force_record(
         store::QuotaSet{.domid = info.domid, .name = quota.name, .value = value->second});
   }
   return domains_.find(info.domid);
 }
 
-Lifecycle::Result<Incarnation> Lifecycle::incarnation_of(DomId domid, VerifyIdentity verify) {
+Result<Incarnation, ErrorCode> Lifecycle::incarnation_of(DomId domid, VerifyIdentity verify) {
   if (domid >= kDomIdFirstReserved) return tl::unexpected(ErrorCode::kNoent);
   if (!has_xen() || domains_.is_permanent(domid)) return Incarnation{0};
   const auto domain = VXS_TRY(ensure_known(domid, verify));
@@ -108,7 +137,7 @@ Lifecycle::Result<Incarnation> Lifecycle::incarnation_of(DomId domid, VerifyIden
 
 // --- introduction ------------------------------------------------------------
 
-Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Port remote_port) {
+Result<void, ErrorCode> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Port remote_port) {
   if (!has_xen()) {
     warn(Warning::kNoXen,
          fmt::format("cannot introduce dom{}: running without Xen (sockets only); replying EINVAL",
@@ -135,7 +164,7 @@ Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Por
   if (!bound_port) return tl::unexpected(introduce_error(bound_port.error()));
   const auto recorded = record(store::DomainIntroduced{.domid = domid,
                                                        .incarnation = domain.incarnation,
-                                                       .connection = server_.new_connection_id(),
+                                                       .connection = connections_.new_id(),
                                                        .gfn = gfn,
                                                        .remote_port = *bound_port,
                                                        .handle = domain.handle});
@@ -145,18 +174,18 @@ Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Por
   }
   connect(domid, Rings::StartMode::kFresh);
   if (domid == domains_.control_domid()) return {};
-  fire("@introduceDomain");
-  fire("@introduceDomain", domid);
+  delivery_.fire_special("@introduceDomain");
+  delivery_.fire_special("@introduceDomain", domid);
   return {};
 }
 
 Connection* Lifecycle::connection_of(const Domain& domain) const {
-  return domain.introduced ? server_.find_connection(domain.connection) : nullptr;
+  return domain.introduced ? connections_.find(domain.connection) : nullptr;
 }
 
 /// Handles INTRODUCE for a domain that is already introduced (F3). This also re-enables a disabled
 /// ring (A18).
-Lifecycle::Result<void> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn, Port remote_port) {
+Result<void, ErrorCode> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn, Port remote_port) {
   const Domain& domain = *domains_.find(domid);
   // xenopsd sends no RESUME: a second INTRODUCE follows both a soft reset and a cancelled suspend.
   if (const ShutdownState state = shutdown_state(domid); !state.still_down) {
@@ -169,20 +198,19 @@ Lifecycle::Result<void> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn, P
     return reintroduce_unattached(domid, gfn, remote_port);
   }
   // This record is only a step: the ring reset below completes the request.
-  const auto recorded = record_step(store::DomainIntroduced{.domid = domid,
-                                                            .incarnation = domain.incarnation,
-                                                            .connection = domain.connection,
-                                                            .gfn = gfn,
-                                                            .remote_port = remote_port,
-                                                            .handle = domain.handle});
-  if (!recorded) return recorded;
-  server_.reset_ring(*connection);
+  VXS_TRY(record_step(store::DomainIntroduced{.domid = domid,
+                                              .incarnation = domain.incarnation,
+                                              .connection = domain.connection,
+                                              .gfn = gfn,
+                                              .remote_port = remote_port,
+                                              .handle = domain.handle}));
+  connections_.reset_ring(*connection);
   rings_.reintroduce(domid, remote_port);
   return {};
 }
 
 /// Like reintroduce(), for a domain whose ring could not be attached since the restart.
-Lifecycle::Result<void> Lifecycle::reintroduce_unattached(DomId domid, std::uint64_t gfn,
+Result<void, ErrorCode> Lifecycle::reintroduce_unattached(DomId domid, std::uint64_t gfn,
                                                           Port remote_port) {
   if (!unattached_domains_.contains(domid)) return tl::unexpected(ErrorCode::kInval);
   const auto bound_port = rings_.attach(domid, remote_port, true);
@@ -198,7 +226,7 @@ Lifecycle::Result<void> Lifecycle::reintroduce_unattached(DomId domid, std::uint
     rings_.detach(domid);
     return recorded;
   }
-  server_.reset_ring(*connection_of(domain));
+  connections_.reset_ring(*connection_of(domain));
   connect(domid, Rings::StartMode::kFresh);
   drop_unclaimed_channels();
   return {};
@@ -214,9 +242,9 @@ Connection& Lifecycle::open_connection(DomId domid, Rings::StartMode mode) {
   peer.caller.privileged = domid == domains_.control_domid();
   peer.features = domain.features.value_or(kOfferedFeatures);
   peer.ring = true;
-  server_.reserve_connection_id(peer.id);
-  Connection& connection = server_.add_connection(std::move(peer));
-  if (mode == Rings::StartMode::kResumed) connection.next_tx = server_.unused_tx_id();
+  connections_.reserve_id(peer.id);
+  Connection& connection = connections_.add(std::move(peer));
+  if (mode == Rings::StartMode::kResumed) connection.next_tx = connections_.unused_tx_id();
   return connection;
 }
 
@@ -227,13 +255,13 @@ void Lifecycle::connect(DomId domid, Rings::StartMode mode) {
   rings_.serve(domid, connection, mode);
 }
 
-Lifecycle::Result<void> Lifecycle::release(DomId domid) {
+Result<void, ErrorCode> Lifecycle::release(DomId domid) {
   assert(!domains_.is_permanent(domid));
   if (!domains_.is_introduced(domid)) return tl::unexpected(ErrorCode::kNoent);
   return destroy(domid, "released", true);
 }
 
-Lifecycle::Result<void> Lifecycle::resume(DomId domid) {
+Result<void, ErrorCode> Lifecycle::resume(DomId domid) {
   const Domain* domain = domains_.find(domid);
   if (domain == nullptr || !domain->introduced) return tl::unexpected(ErrorCode::kNoent);
   return end_shutdown(domid, shutdown_state(domid), true);
@@ -248,7 +276,7 @@ bool Lifecycle::announce_shutdown(const DomainInfo& info) {
     return false;
   }
   shutdown_reasons_[info.domid] = info.shutdown_reason;
-  fire("@releaseDomain", info.domid);
+  delivery_.fire_special("@releaseDomain", info.domid);
   return true;
 }
 
@@ -264,7 +292,7 @@ Lifecycle::ShutdownState Lifecycle::shutdown_state(DomId domid) {
   return {.still_down = false, .down_again = *info};
 }
 
-Lifecycle::Result<void> Lifecycle::end_shutdown(DomId domid, const ShutdownState& state,
+Result<void, ErrorCode> Lifecycle::end_shutdown(DomId domid, const ShutdownState& state,
                                                 bool completes_request) {
   if (domains_.find(domid)->shutdown_seen) {
     const store::DomainShutdown shutdown_ended{.domid = domid, .seen = false};
@@ -273,7 +301,8 @@ Lifecycle::Result<void> Lifecycle::end_shutdown(DomId domid, const ShutdownState
   shutdown_reasons_.erase(domid);
   // Toolstacks resume a domain before they notify the store. The VIRQ of a shutdown in between was
   // ignored, because the previous shutdown had not ended yet.
-  if (state.down_again && announce_shutdown(*state.down_again)) fire("@releaseDomain");
+  if (state.down_again && announce_shutdown(*state.down_again))
+    delivery_.fire_special("@releaseDomain");
   return {};
 }
 
@@ -291,7 +320,7 @@ bool Lifecycle::cancels_suspend(DomId domid, Port remote_port) {
 
 // --- targets, features, quotas -----------------------------------------------
 
-Lifecycle::Result<void> Lifecycle::set_target(DomId domid, DomId target) {
+Result<void, ErrorCode> Lifecycle::set_target(DomId domid, DomId target) {
   for (const DomId id : {domid, target}) {
     if (!domains_.is_introduced(id)) return tl::unexpected(ErrorCode::kNoent);
   }
@@ -318,16 +347,16 @@ void Lifecycle::apply_target(DomId domid) {
   }
 }
 
-Lifecycle::Result<void> Lifecycle::set_features(DomId domid, std::uint32_t features) {
+Result<void, ErrorCode> Lifecycle::set_features(DomId domid, std::uint32_t features) {
   return record(store::DomainFeatures{.domid = domid, .features = features});
 }
 
 void Lifecycle::apply_quotas(DomId domid) {
   const Domain& domain = *domains_.find(domid);
-  server_.accounts().set_limits({domid, domain.incarnation}, domains_.quotas_of(domain));
+  accounts_.set_limits({domid, domain.incarnation}, domains_.quotas_of(domain));
 }
 
-Lifecycle::Result<void> Lifecycle::set_quota(std::optional<DomId> domid, config::Quota quota,
+Result<void, ErrorCode> Lifecycle::set_quota(std::optional<DomId> domid, config::Quota quota,
                                              std::uint32_t value) {
   const auto recorded = record(
       store::QuotaSet{.domid = domid, .name = config::quota_info(quota).name, .value = value});
@@ -335,13 +364,409 @@ Lifecycle::Result<void> Lifecycle::set_quota(std::optional<DomId> domid, config:
   return recorded;
 }
 
-Lifecycle::Result<void> Lifecycle::configure_quota(config::Quota quota, std::uint32_t value) {
-  const auto recorded = record(store::QuotaSet{
-      .domid = {}, .name = config::quota_info(quota).name, .value = value, .configured = true});
-  if (!recorded) return recorded;
+Result<void, ErrorCode> Lifecycle::configure_quota(config::Quota quota, std::uint32_t value) {
+  VXS_TRY(record(store::QuotaSet{
+      .domid = {}, .name = config::quota_info(quota).name, .value = value, .configured = true}));
   domains_.configure(quota, value);
   for (const DomId domid : domains_.ids()) apply_quotas(domid);
   return {};
+}
+
+// --- Xen's domain list -------------------------------------------------------
+
+void Lifecycle::scan(std::span<const DomainInfo> domain_list) {
+  rescan_needed_ = false;
+  identity_.set_scan_up_to_date(false);
+  // Walk both lists in parallel, as both are sorted by domid. Most domains are unchanged.
+  std::vector<DomId> dead;
+  std::vector<DomainInfo> changed;
+  auto info = domain_list.begin();
+  for (const auto& [domid, domain] : domains_.state().domains) {
+    if (domains_.is_permanent(domid)) continue;
+    while (info != domain_list.end() && info->domid < domid) ++info;
+    if (info == domain_list.end() || info->domid != domid || info->dying ||
+        dead_domains_.contains(domid) || !identity_.confirm(*info)) {
+      dead.push_back(domid);
+    } else if (info->shutdown != domain.shutdown_seen && domain.introduced) {
+      changed.push_back(*info);
+    }
+  }
+  for (const DomId domid : dead) mark_dead(domid);
+  identity_.set_scan_up_to_date(true);
+  if (!dead.empty()) clean_up_batch();
+  bool any_shutdown = false;
+  for (const DomainInfo& current : changed) {
+    if (current.shutdown) {
+      any_shutdown = announce_shutdown(current) || any_shutdown;
+    } else if (!record_step(store::DomainShutdown{.domid = current.domid, .seen = false})) {
+      rescan_needed_ = true;
+    }
+  }
+  if (any_shutdown)
+    delivery_.fire_special("@releaseDomain");  // D18: one event for all shutdowns in this scan
+}
+
+void Lifecycle::rescan() {
+  rescan_needed_ = has_xen();
+  if (!rescan_needed_) return;
+  identity_.set_scan_up_to_date(false);
+  const auto domain_list = hypervisor_->domains();
+  if (domain_list) {
+    scan(*domain_list);
+  } else {
+    warn(Warning::kListFailed, fmt::format("cannot get the domain list from Xen: {}",
+                                           std::strerror(domain_list.error())));
+  }
+}
+
+void Lifecycle::refresh_handles() {
+  const auto& known = domains_.state().domains;
+  const auto is_guest = [this](const auto& entry) { return !domains_.is_permanent(entry.first); };
+  if (!has_xen() || std::none_of(known.begin(), known.end(), is_guest)) return;
+  const auto domain_list = hypervisor_->domains();
+  if (!domain_list) {
+    warn(Warning::kListFailed, fmt::format("cannot list the domains to check their handles: {}",
+                                           std::strerror(domain_list.error())));
+    return;
+  }
+  for (const DomainInfo& info : *domain_list) {
+    const Domain* domain = domains_.find(info.domid);
+    if (domain == nullptr || domain->handle == info.handle) continue;
+    if (info.dying || domains_.is_permanent(info.domid) || dead_domains_.contains(info.domid))
+      continue;
+    // If the domid was reused, leave it to scan(), which the old domain's VIRQ_DOM_EXC triggers.
+    identity_.refresh(info);
+  }
+}
+
+void Lifecycle::refresh_handles_if_due() {
+  constexpr std::int64_t kIntervalUs = 2'000'000;
+  const std::int64_t now = clock_.monotonic_us();
+  if (now < next_handle_check_us_) return;
+  next_handle_check_us_ = now + kIntervalUs;
+  refresh_handles();
+}
+
+void Lifecycle::retry() {
+  if (dead_domains_.empty() && unattached_domains_.empty() && !unknown_cleanup_pending_ &&
+      !rescan_needed_)
+    return;
+  if (journal_.failing()) return;
+  retry_unattached();
+  if (!cleanup_pending_) clean_up_batch();
+  if (unknown_cleanup_pending_) clean_up_unknown_domains();
+  if (rescan_needed_) rescan();
+}
+
+// --- dead domains ------------------------------------------------------------
+
+Result<bool, ErrorCode> Lifecycle::clean_nodes(DomId domid, std::string_view reason,
+                                               std::size_t max_unowned) {
+  if (!has_xen()) return true;
+  return cleaner_.clean(domid, reason, max_unowned);
+}
+
+Result<void, ErrorCode> Lifecycle::destroy(DomId domid, std::string_view reason,
+                                           bool completes_request) {
+  const Domain& domain = *domains_.find(domid);
+  Connection* const connection = connection_of(domain);
+  // F6: the domain must not receive the events of its own clean-up.
+  const bool events_were_enabled = connection != nullptr && connection->receives_events;
+  if (connection != nullptr) connection->receives_events = false;
+  Result<void, ErrorCode> result;
+  if (const auto cleaned = clean_nodes(domid, reason); !cleaned) {
+    result = tl::unexpected(cleaned.error());
+  }
+  for (const DomId id : domains_.stub_domains_for(domid)) {
+    if (result) result = record_step(store::DomainTarget{.domid = id, .target = kDomIdInvalid});
+    if (!result) break;
+    apply_target(id);
+  }
+  const bool was_introduced = domain.introduced;
+  const store::DomainRemoved removal{.domid = domid};
+  if (result) result = completes_request ? record(removal) : record_step(removal);
+  if (!result) {
+    if (connection != nullptr) connection->receives_events = events_were_enabled;
+    return result;
+  }
+  rings_.detach(domid);
+  if (connection != nullptr) connections_.remove(*connection);
+  if (unattached_domains_.erase(domid) != 0) drop_unclaimed_channels();
+  dead_domains_.erase(domid);
+  shutdown_reasons_.erase(domid);
+  if (was_introduced) {
+    delivery_.fire_special("@releaseDomain");
+    delivery_.fire_special("@releaseDomain", domid);
+  }
+  return {};
+}
+
+void Lifecycle::mark_dead(DomId domid) {
+  rings_.detach(domid);  // a mapped page would keep the domain around as a zombie
+  if (Connection* const connection = connection_of(*domains_.find(domid))) {
+    // Discard the output now, even if the journal rejects the clean-up: it will never be read.
+    connection->receives_events = false;
+    connection->outbox.clear();
+  }
+  dead_domains_.insert(domid);
+}
+
+void Lifecycle::clean_up_batch() {
+  // The node index may still be incomplete after a restart.
+  cleanup_pending_ = !dead_domains_.empty() && !cleaner_.build_index();
+  if (cleanup_pending_) return;
+  std::uint64_t work = 0;
+  while (!dead_domains_.empty() && work < kNodesPerBatch) {
+    const DomId domid = *dead_domains_.begin();
+    if (domains_.find(domid) == nullptr) {
+      dead_domains_.erase(domid);
+      continue;
+    }
+    // Charge one unit for each node that refers to the domain, which can be very many, plus one for
+    // the record that even a domain without nodes needs.
+    work += 1 + cleaner_.index().nodes_referring_to(domid).size();
+    const auto cleaned = clean_nodes(domid, kReasonDestroyed, kNodesPerBatch);
+    cleanup_pending_ = cleaned.has_value();
+    if (cleaned && !*cleaned) return;
+    if (cleaned) cleanup_pending_ = destroy(domid, kReasonDestroyed).has_value();
+    if (!cleanup_pending_) return;  // retry() resumes the clean-up
+  }
+  cleanup_pending_ = !dead_domains_.empty();
+}
+
+void Lifecycle::clean_up_dead_domains() {
+  if (!has_xen()) return;
+  for (const DomId domid : dead_domains_) mark_dead(domid);
+  do {
+    clean_up_batch();
+  } while (cleanup_pending_);
+  clean_up_unknown_domains();
+}
+
+void Lifecycle::clean_up_unknown_domains() {
+  std::map<DomId, std::uint64_t> node_counts;
+  for (const auto& [owner, account] : accounts_.all()) {
+    const bool is_guest = owner.domid < kDomIdFirstReserved && !domains_.is_permanent(owner.domid);
+    if (!is_guest || domains_.find(owner.domid) != nullptr) continue;
+    const std::uint64_t count = account->usage(config::Quota::kNodes).used;
+    if (count != 0) node_counts[owner.domid] += count;
+  }
+  unknown_cleanup_pending_ = false;
+  for (const auto& [domid, count] : node_counts) {
+    if (!clean_nodes(domid, "unknown domain")) {
+      unknown_cleanup_pending_ = true;
+      continue;
+    }
+    observer_.warn(
+        fmt::format("removed {} of dom{}: the domain is not in the recovered state, and "
+                    "/local/domain/{}/vm does not match a running domain with this domid",
+                    plural(count, "orphaned node"), domid, domid));
+  }
+}
+
+// --- recovery after a restart ------------------------------------------------
+
+void Lifecycle::recover(std::span<const DomainInfo> domain_list,
+                        const AttachHostRing& attach_store_ring) {
+  if (!has_xen()) {
+    for (const DomId domid : domains_.ids()) {
+      const Domain& domain = *domains_.find(domid);
+      const bool is_xen_domain = domain.incarnation != 0 || domain.introduced;
+      if (is_xen_domain) recorder_.force_record(store::DomainRemoved{.domid = domid});
+    }
+    return;
+  }
+  cleaner_.start_index();
+  if (!domains_.sockets_privileged()) {
+    host_ring_attachers_[domains_.control_domid()] = [this] { return attach_control_ring(); };
+    recover_host_ring(
+        domains_.control_domid(),
+        "guests cannot be introduced and quotas cannot be changed; check the port given "
+        "with --event");
+  }
+  if (attach_store_ring) host_ring_attachers_[domains_.store_domid()] = attach_store_ring;
+  recover_host_ring(domains_.store_domid(), "the store domain's own kernel cannot use Xenstore");
+
+  for (const DomId domid : domains_.ids()) {
+    if (domains_.served_from_startup(domid)) continue;
+    const Domain& domain = *domains_.find(domid);
+    const auto info =
+        std::lower_bound(domain_list.begin(), domain_list.end(), domid,
+                         [](const DomainInfo& entry, DomId id) { return entry.domid < id; });
+    bool alive = info != domain_list.end() && info->domid == domid && !info->dying &&
+                 (domain.incarnation != 0 || domains_.is_permanent(domid));
+    if (alive) alive = domain.introduced ? restore_ring(domid) : identity_.confirm(*info);
+    if (!alive) {
+      observer_.info(fmt::format(
+          "dom{} was destroyed or replaced while the daemon was down; cleaning up", domid));
+      dead_domains_.insert(domid);
+    } else if (domain.shutdown_seen) {
+      // The shutdown reason is not part of the recovered state. Assume a suspend, the only reason
+      // after which the ring must be preserved.
+      shutdown_reasons_[domid] = kShutdownSuspend;
+    }
+  }
+  adopt_unknown_domains(domain_list);
+  for (const DomId domid : domains_.ids()) apply_target(domid);
+}
+
+void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
+  const store::Tree tree = head_.tree();
+  std::size_t count = 0;
+  for (const DomainInfo& info : domain_list) {
+    if (info.dying || domains_.is_permanent(info.domid) || domains_.find(info.domid) != nullptr) {
+      continue;
+    }
+    const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
+    const Incarnation incarnation = incarnation_from_domain_path(tree, info.domid);
+    // An inherited event channel proves nothing here, because the tree may predate the domain.
+    if (nodes.handle != info.handle || incarnation == 0) continue;
+    if (rings_.was_replaced(info.domid, nodes.port)) continue;
+    ++count;
+    recorder_.force_record(store::DomainDiscovered{.domid = info.domid,
+                                                   .incarnation = incarnation,
+                                                   .handle = info.handle,
+                                                   .unique_id = info.unique_id});
+    if (nodes.port == 0) continue;
+    recorder_.force_record(store::DomainIntroduced{.domid = info.domid,
+                                                   .incarnation = incarnation,
+                                                   .connection = connections_.new_id(),
+                                                   .gfn = nodes.gfn,
+                                                   .remote_port = nodes.port,
+                                                   .handle = info.handle});
+    if (!restore_ring(info.domid)) dead_domains_.insert(info.domid);
+  }
+  if (count == 0) return;
+  observer_.warn(fmt::format(
+      "adopted {} missing from the recovered state (the journal may have been "
+      "lost). Domains whose handle matches the tree keep their nodes and rings, but their watches "
+      "and those of the host kernel are lost. To restore the watches, migrate, restore or reboot "
+      "each guest, and reboot the host",
+      plural(count, "running domain")));
+}
+
+Lifecycle::ReattachResult Lifecycle::reattach(DomId domid) {
+  if (dead_domains_.contains(domid)) return ReattachResult::kDomainGone;
+  const bool had_channel = rings_.is_connected(domid);
+  const auto info = hypervisor_->domain(domid);
+  if (!info) return ReattachResult::kNotYet;
+  if (!*info || (*info)->dying || !identity_.confirm(**info)) return ReattachResult::kDomainGone;
+  const Domain& domain = *domains_.find(domid);
+  if (domain.remote_port == 0) return ReattachResult::kNotYet;
+  auto bound_port = rings_.attach(domid, domain.remote_port, false);
+  if (!bound_port) {
+    // A guest that resets its event channels may reconnect to our end from another port.
+    const Port new_port = hypervisor_->inherited_channel(domid).remote;
+    if (new_port != 0 && new_port != domain.remote_port)
+      bound_port = rings_.attach(domid, new_port, false);
+  }
+  // A missing port does not show that the domain is gone: a soft reset closes all ports.
+  if (!bound_port) return ReattachResult::kNotYet;
+  // From now on the mapped page counts as proof of identity. Check once more, because the domid may
+  // have been reused between the identity check above and the mapping.
+  const bool same_channel =
+      had_channel && rings_.is_connected(domid) &&
+      hypervisor_->inherited_channel(domid).state != InheritedChannel::State::kClosed;
+  if (!same_channel) {
+    const auto info_after_mapping = hypervisor_->domain(domid);
+    if (info_after_mapping && *info_after_mapping &&
+        ((*info_after_mapping)->handle != (*info)->handle ||
+         (*info_after_mapping)->unique_id != (*info)->unique_id)) {
+      rings_.detach(domid);
+      return ReattachResult::kDomainGone;
+    }
+  }
+  connect(domid, Rings::StartMode::kResumed);
+  return ReattachResult::kYes;
+}
+
+bool Lifecycle::restore_ring(DomId domid) {
+  const ReattachResult result = reattach(domid);
+  if (result != ReattachResult::kNotYet) return result == ReattachResult::kYes;
+  observer_.error(fmt::format(
+      "cannot reattach the ring of dom{}, so it cannot use Xenstore; retrying every second. "
+      "The toolstack can also introduce the domain again",
+      domid));
+  defer_attach(domid);
+  return true;
+}
+
+void Lifecycle::defer_attach(DomId domid) {
+  unattached_domains_.insert(domid);
+  if (!domains_.find(domid)->introduced) return;  // a host ring that has never been served
+  Connection& connection = open_connection(domid, Rings::StartMode::kResumed);
+  connection.unattached = true;
+  rings_.buffer_output(domid, connection);
+}
+
+bool Lifecycle::retry_attach(DomId domid) {
+  if (const auto attacher = host_ring_attachers_.find(domid);
+      attacher != host_ring_attachers_.end()) {
+    const auto port = attacher->second();
+    if (!port) return false;
+    connect_host_ring(domid, *port);
+    return true;
+  }
+  const ReattachResult result = reattach(domid);
+  if (result == ReattachResult::kDomainGone) mark_dead(domid);
+  return result == ReattachResult::kYes;
+}
+
+void Lifecycle::retry_unattached() {
+  constexpr std::int64_t kRetryIntervalUs = 1'000'000;
+  const std::int64_t now = clock_.monotonic_us();
+  if (unattached_domains_.empty() || now < next_attach_us_) return;
+  next_attach_us_ = now + kRetryIntervalUs;
+  for (const DomId domid :
+       std::vector<DomId>(unattached_domains_.begin(), unattached_domains_.end())) {
+    // If the ring still cannot be attached, try again to buffer its output: a session slot may have
+    // become free since the last attempt.
+    if (!retry_attach(domid) && !dead_domains_.contains(domid)) defer_attach(domid);
+  }
+  drop_unclaimed_channels();
+}
+
+/// Attaches the control domain's ring on its last recorded port. If that fails, chooses the port as
+/// INTRODUCE would.
+HypervisorResult<Port> Lifecycle::attach_control_ring() {
+  const DomId control = domains_.control_domid();
+  const Domain& domain = *domains_.find(control);
+  if (domain.introduced) {
+    if (const auto port = rings_.attach(control, domain.remote_port, false)) return *port;
+  }
+  const auto port = rings_.attach(control, control_port_, true);
+  if (!port) return tl::unexpected(port.error().code);
+  return *port;
+}
+
+void Lifecycle::recover_host_ring(DomId domid, std::string_view consequence) {
+  if (domains_.find(domid) == nullptr)
+    recorder_.force_record(store::DomainDiscovered{.domid = domid});
+  const auto attach = host_ring_attachers_.find(domid);
+  if (attach == host_ring_attachers_.end()) return;
+  const auto port = attach->second();
+  if (port) {
+    connect_host_ring(domid, *port);
+    return;
+  }
+  observer_.error(
+      fmt::format("cannot attach the ring of dom{}: {}; retrying every second. Until then, {}",
+                  domid, std::strerror(port.error()), consequence));
+  defer_attach(domid);
+}
+
+void Lifecycle::connect_host_ring(DomId domid, Port port) {
+  const Domain& domain = *domains_.find(domid);
+  if (!domain.introduced || domain.remote_port != port) {
+    recorder_.force_record(store::DomainIntroduced{
+        .domid = domid,
+        .incarnation = domain.incarnation,
+        .connection = domain.introduced ? domain.connection : connections_.new_id(),
+        .gfn = domain.gfn,
+        .remote_port = port,
+        .handle = domain.handle});
+  }
+  connect(domid, Rings::StartMode::kResumed);
 }
 
 }  // namespace vxs::daemon

@@ -3,33 +3,39 @@
 //
 // Request handlers, Xen notifications and start-up recovery all use this class to update Domains,
 // the rings and the tree. Each change is written to the journal before it takes effect, except for
-// changes made through Server::force_record_state().
+// changes made through StateRecorder::force_record().
 #pragma once
 
-#include <cassert>
+#include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
 #include <set>
 #include <span>
 #include <string_view>
-#include <vector>
 
 #include "daemon/host/logging/rate_limiter.hh"
+#include "daemon/server/common/clock.hh"
+#include "daemon/server/common/observer.hh"
 #include "daemon/server/connection/connection.hh"
 #include "daemon/server/connection/rings.hh"
+#include "daemon/server/delivery/delivery.hh"
 #include "daemon/server/domains/domains.hh"
 #include "daemon/server/domains/node_index.hh"
+#include "daemon/server/execution/connection_manager.hh"
+#include "daemon/server/execution/state_recorder.hh"
+#include "daemon/server/lifecycle/identity_checker.hh"
+#include "daemon/server/lifecycle/node_cleaner.hh"
+#include "daemon/server/quotas/accounts.hh"
 #include "daemon/xen/hypervisor.hh"
 #include "protocol/error.hh"
+#include "store/base/result.hh"
+#include "store/journal/journal.hh"
 #include "store/state/state_change.hh"
-#include "store/state/system_state.hh"
-
-#include <tl/expected.hpp>
+#include "transactions/head.hh"
 
 namespace vxs::daemon {
-
-class Server;
 
 struct LifecycleOptions {
   /// -K: give a dead domain's nodes to the control domain instead of removing them.
@@ -44,51 +50,53 @@ struct LifecycleOptions {
 /// record describes is not applied.
 class Lifecycle {
  public:
-  template <class T>
-  using Result = tl::expected<T, protocol::ErrorCode>;
-
   /// `hypervisor` is nullptr when running without Xen. Every non-reserved domid is then assumed to
   /// exist, with incarnation 0 (docs/explanation/architecture.md, "Domains and rings"). All
-  /// references must outlive this object.
-  Lifecycle(Server& server, Domains& domains, Hypervisor* hypervisor, Rings& rings,
-            LifecycleOptions options);
+  /// arguments must outlive this object. See LifecycleOptions for `control_port`.
+  Lifecycle(const transactions::Head& head, Domains& domains, const store::Journal& journal,
+            Accounts& accounts, ConnectionManager& connections, StateRecorder& recorder,
+            Delivery& delivery, NodeCleaner& cleaner, IdentityChecker& identity,
+            Hypervisor* hypervisor, Rings& rings, Clock& clock, Observer& observer,
+            Port control_port);
 
   [[nodiscard]] bool has_xen() const noexcept { return hypervisor_ != nullptr; }
   /// Returns the node index, after finishing it if it is still being built.
-  [[nodiscard]] const NodeIndex& nodes();
-  /// Builds the next part of the node index after a restart. Call this periodically until it
-  /// returns true.
-  bool build_index();
+  [[nodiscard]] const NodeIndex& nodes() { return cleaner_.index(); }
 
   // --- requests ----------------------------------------------------------------
   /// Whether to check with Xen that a known domain still exists and that its domid was not reused.
   enum class VerifyIdentity : std::uint8_t { kNo, kYes };
   /// Returns the domain. If it exists in Xen but is not known yet, adds it and records it in the
   /// journal (F1). Fails with kNoent if the domain does not exist.
-  [[nodiscard]] Result<const Domain*> ensure_known(DomId domid, VerifyIdentity verify);
+  [[nodiscard]] Result<const Domain*, protocol::ErrorCode> ensure_known(DomId domid,
+                                                                        VerifyIdentity verify);
   /// Returns the incarnation to store in a new permission entry for `domid` (B8.4). Fails with
   /// kNoent if the domain does not exist.
-  [[nodiscard]] Result<Incarnation> incarnation_of(DomId domid, VerifyIdentity verify);
+  [[nodiscard]] Result<Incarnation, protocol::ErrorCode> incarnation_of(DomId domid,
+                                                                        VerifyIdentity verify);
   /// Implements INTRODUCE (B14, F2, F3, F5). Fails with kInval if the domain, ring page or port
   /// does not exist, and with kNospc if no connection slot or event channel is free.
-  [[nodiscard]] Result<void> introduce(DomId domid, std::uint64_t gfn, Port remote_port);
+  [[nodiscard]] Result<void, protocol::ErrorCode> introduce(DomId domid, std::uint64_t gfn,
+                                                            Port remote_port);
   /// Implements RELEASE (B15, F6). Fails with kNoent if the domain is not introduced.
   /// REQUIRES: the domain is not permanent.
-  [[nodiscard]] Result<void> release(DomId domid);
+  [[nodiscard]] Result<void, protocol::ErrorCode> release(DomId domid);
   /// Implements RESUME (B15, F13). Fails with kNoent if the domain is not introduced.
-  [[nodiscard]] Result<void> resume(DomId domid);
+  [[nodiscard]] Result<void, protocol::ErrorCode> resume(DomId domid);
   /// Implements SET_TARGET (B16, F11). Fails with kNoent if either domain is not introduced, and
   /// with kInval if either is permanent or has no ring.
-  [[nodiscard]] Result<void> set_target(DomId domid, DomId target);
+  [[nodiscard]] Result<void, protocol::ErrorCode> set_target(DomId domid, DomId target);
   /// Implements SET_FEATURE (B20). The caller validates the request.
-  [[nodiscard]] Result<void> set_features(DomId domid, std::uint32_t features);
+  [[nodiscard]] Result<void, protocol::ErrorCode> set_features(DomId domid, std::uint32_t features);
   /// Implements SET_QUOTA (B22). Sets the global value if `domid` is empty.
-  [[nodiscard]] Result<void> set_quota(std::optional<DomId> domid, config::Quota quota,
-                                       std::uint32_t value);
+  [[nodiscard]] Result<void, protocol::ErrorCode> set_quota(std::optional<DomId> domid,
+                                                            config::Quota quota,
+                                                            std::uint32_t value);
   /// Applies a quota value that changed in a configuration reload. See Domains::configure().
-  [[nodiscard]] Result<void> configure_quota(config::Quota quota, std::uint32_t value);
+  [[nodiscard]] Result<void, protocol::ErrorCode> configure_quota(config::Quota quota,
+                                                                  std::uint32_t value);
   /// Changes the -K setting for future clean-ups.
-  void set_keep_orphans(bool keep) noexcept { options_.keep_orphans = keep; }
+  void set_keep_orphans(bool keep) noexcept { cleaner_.set_keep_orphans(keep); }
 
   // --- rings and Xen -----------------------------------------------------------
   /// Compares the known domains with Xen's list of all domains, and handles shutdowns and destroyed
@@ -132,34 +140,17 @@ class Lifecycle {
   /// Returns the running domains whose rings could not be attached since the restart.
   [[nodiscard]] const std::set<DomId>& unattached() const noexcept { return unattached_domains_; }
 
-  // --- called by Server --------------------------------------------------------
-  /// Updates the node index after a commit.
-  /// REQUIRES: has_xen(). Without Xen no domain can die, so the index is not maintained.
-  void on_commit(std::span<const store::Change> changes) {
-    assert(has_xen());
-    nodes_.apply(changes);
-  }
-
  private:
   /// Writes a change to the journal and applies it. The record completes the current request, if
   /// any.
-  [[nodiscard]] Result<void> record(const store::StateChange& change);
+  [[nodiscard]] Result<void, protocol::ErrorCode> record(const store::StateChange& change);
   /// Like record(), for an intermediate step that does not complete the current request.
-  [[nodiscard]] Result<void> record_step(const store::StateChange& change);
-  [[nodiscard]] Result<const Domain*> add_domain(const DomainInfo& info);
+  [[nodiscard]] Result<void, protocol::ErrorCode> record_step(const store::StateChange& change);
+  [[nodiscard]] Result<const Domain*, protocol::ErrorCode> add_domain(const DomainInfo& info);
   /// Warnings that a client can trigger without limit, for example by naming arbitrary domains in
   /// permission lists. Each kind is logged at most once every ten seconds, across all domains.
   enum class Warning : std::uint8_t { kQueryFailed, kListFailed, kNoXen };
   void warn(Warning kind, std::string_view message);
-  /// Returns whether the live domain `info` is the known domain with that domid. Records a changed
-  /// handle if it is, and logs the reason if it is not.
-  [[nodiscard]] bool confirm_identity(const DomainInfo& info);
-  /// The result of comparing a live domain with the recorded one. Unlike confirm_identity(),
-  /// identify() neither records nor logs anything.
-  enum class Identity : std::uint8_t { kSame, kUniqueIdChanged, kRingReplaced, kHandleChanged };
-  [[nodiscard]] Identity identify(const Domain& domain, const DomainInfo& info);
-  /// Records the domain's handle if it has changed, and its unique ID if none was recorded before.
-  void record_identity(const Domain& domain, const DomainInfo& info);
 
   /// Records a shutdown and fires "@releaseDomain/<domid>". If this returns true, the caller must
   /// also fire "@releaseDomain".
@@ -171,8 +162,9 @@ class Lifecycle {
   };
   [[nodiscard]] ShutdownState shutdown_state(DomId domid);
   /// Records that the announced shutdown has ended, and announces the next one if there is one.
-  [[nodiscard]] Result<void> end_shutdown(DomId domid, const ShutdownState& state,
-                                          bool completes_request);
+  [[nodiscard]] Result<void, protocol::ErrorCode> end_shutdown(DomId domid,
+                                                               const ShutdownState& state,
+                                                               bool completes_request);
   /// Returns whether a repeated INTRODUCE merely follows a cancelled suspend, in which case the
   /// ring must not be reset.
   [[nodiscard]] bool cancels_suspend(DomId domid, Port remote_port);
@@ -180,9 +172,11 @@ class Lifecycle {
   /// Returns the connection of the domain's ring, or nullptr if the domain is not introduced or was
   /// already dead at the restart. The ring may be unattached (Connection::unattached).
   [[nodiscard]] Connection* connection_of(const Domain& domain) const;
-  [[nodiscard]] Result<void> reintroduce(DomId domid, std::uint64_t gfn, Port remote_port);
-  [[nodiscard]] Result<void> reintroduce_unattached(DomId domid, std::uint64_t gfn,
-                                                    Port remote_port);
+  [[nodiscard]] Result<void, protocol::ErrorCode> reintroduce(DomId domid, std::uint64_t gfn,
+                                                              Port remote_port);
+  [[nodiscard]] Result<void, protocol::ErrorCode> reintroduce_unattached(DomId domid,
+                                                                         std::uint64_t gfn,
+                                                                         Port remote_port);
   /// Returns the connection of an introduced domain. Creates it, with its watches, if necessary.
   Connection& open_connection(DomId domid, Rings::StartMode mode);
   /// Serves the attached ring of an introduced domain.
@@ -209,20 +203,17 @@ class Lifecycle {
   /// targets that refer to it, records the removal, detaches the ring and fires the release events.
   /// `reason` goes into the commit message. If the journal rejects a record, the remaining steps
   /// are left for another call.
-  [[nodiscard]] Result<void> destroy(DomId domid, std::string_view reason,
-                                     bool completes_request = false);
+  [[nodiscard]] Result<void, protocol::ErrorCode> destroy(DomId domid, std::string_view reason,
+                                                          bool completes_request = false);
   /// Stops serving a domain immediately, even though the journal has no record of its destruction
   /// yet. clean_up_batch() does the rest.
   void mark_dead(DomId domid);
-  /// Removes the nodes that `domid` owns, and removes `domid` from the permission lists of up to
-  /// `max_unowned` other nodes. Returns true if no nodes remain to be cleaned.
-  [[nodiscard]] Result<bool> clean_nodes(DomId domid, std::string_view reason,
-                                         std::size_t max_unowned = ~std::size_t{0});
+  /// Calls NodeCleaner::clean(), except without Xen, where nodes are not indexed.
+  [[nodiscard]] Result<bool, protocol::ErrorCode> clean_nodes(
+      DomId domid, std::string_view reason, std::size_t max_unowned = ~std::size_t{0});
   /// Removes the nodes of owners that are not in the recovered state and were not adopted by
   /// adopt_unknown_domains(). Logs a warning for each owner.
   void clean_up_unknown_domains();
-  /// Fires the special event "@name", or "@name/<domid>" if `domid` is given (D18).
-  void fire(std::string_view name, std::optional<DomId> domid = {});
 
   /// Adopts running domains that are missing from the recovered state, because the journal was lost
   /// or a daemon running without Xen dropped them. If the tree shows that such a domain is the
@@ -235,12 +226,20 @@ class Lifecycle {
   void connect_host_ring(DomId domid, Port port);
   [[nodiscard]] HypervisorResult<Port> attach_control_ring();
 
-  Server& server_;
+  const transactions::Head& head_;
   Domains& domains_;
+  const store::Journal& journal_;
+  Accounts& accounts_;
+  ConnectionManager& connections_;
+  StateRecorder& recorder_;
+  Delivery& delivery_;
+  NodeCleaner& cleaner_;
+  IdentityChecker& identity_;
   Hypervisor* hypervisor_;
   Rings& rings_;
-  LifecycleOptions options_;
-  NodeIndex nodes_;
+  Clock& clock_;
+  Observer& observer_;
+  Port control_port_;
   std::set<DomId> dead_domains_;  ///< dead domains to clean up once the journal accepts records
   bool cleanup_pending_ = false;
   /// The reason of each domain's last announced shutdown, until the next RESUME or INTRODUCE.
@@ -252,8 +251,6 @@ class Lifecycle {
   std::int64_t next_attach_us_ = 0;
   logging::RateLimiter limiter_;  ///< used by warn()
   bool rescan_needed_ = false;    ///< the last scan failed or was not fully applied
-  /// True if every VIRQ_DOM_EXC handled so far has been followed by a complete scan().
-  bool scan_up_to_date_ = false;
   std::int64_t next_handle_check_us_ = 0;
   /// True if a journal error interrupted clean_up_unknown_domains().
   bool unknown_cleanup_pending_ = false;

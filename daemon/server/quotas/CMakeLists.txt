@@ -1,6 +1,5 @@
 vxs_library(vxs_server_quotas
   SOURCES
-    account.cc
     accounts.cc
     fairness.cc
     read_set.cc

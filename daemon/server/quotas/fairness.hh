@@ -5,7 +5,7 @@
 // During that time, guest writes to nodes that the failed transaction read are delayed, by at most
 // 50 ms each. Only privileged clients get this protection, so that a guest cannot gain priority by
 // provoking conflicts. As an exception, a guest's transaction is guarded during its final rebase
-// (Server::prepare()), because other guests could otherwise force it to rebase indefinitely.
+// (Transactions::prepare()), because other guests could otherwise force it to rebase indefinitely.
 #pragma once
 
 #include <cstdint>

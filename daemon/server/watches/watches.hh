@@ -4,8 +4,7 @@
 
 #include <cstdint>
 #include <functional>
-#include <map>
-#include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -23,8 +22,6 @@ namespace vxs::daemon {
 /// removed here before Domains destroys it. Main thread only.
 class Watches {
  public:
-  using Connections = std::map<ConnectionId, std::unique_ptr<Connection>>;
-
   /// `connections` holds the current connections by ID. `observer` is notified when a watch is
   /// added or removed. Both must outlive this object.
   Watches(const Connections& connections, Observer& observer)

@@ -35,8 +35,8 @@ class CollectingObserver final : public daemon::Observer {
   void enable_trace(logging::TraceSwitch which) {
     enabled_switches_ |= static_cast<std::uint8_t>(which);
   }
-  void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {}
-  void message_out(logging::TraceDirection, const daemon::Connection&, const protocol::Header&,
+  void request_in(const daemon::Peer&, const protocol::Header&, std::string_view) override {}
+  void message_out(logging::TraceDirection, const daemon::Peer&, const protocol::Header&,
                    std::string_view) override {}
   void object_event(bool, std::string_view, const void*) override {}
   void usage_changed(DomId domid, std::string_view resource, std::uint64_t current,

@@ -75,10 +75,10 @@ class CrashingObserver final : public daemon::Observer {
                         static_cast<std::uint8_t>(logging::TraceSwitch::kAcc);
   }
   std::vector<std::string> messages;
-  void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {
+  void request_in(const daemon::Peer&, const protocol::Header&, std::string_view) override {
     injector_.on_request();
   }
-  void message_out(logging::TraceDirection, const daemon::Connection&, const protocol::Header&,
+  void message_out(logging::TraceDirection, const daemon::Peer&, const protocol::Header&,
                    std::string_view) override {
     injector_.crash_point();
   }

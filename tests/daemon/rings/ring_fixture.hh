@@ -28,8 +28,8 @@ class InterruptingObserver final : public daemon::Observer {
   void object_event(bool created, std::string_view kind, const void*) override {
     if (created && kind == "transaction" && interruption_) std::exchange(interruption_, nullptr)();
   }
-  void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {}
-  void message_out(logging::TraceDirection, const daemon::Connection&, const protocol::Header&,
+  void request_in(const daemon::Peer&, const protocol::Header&, std::string_view) override {}
+  void message_out(logging::TraceDirection, const daemon::Peer&, const protocol::Header&,
                    std::string_view) override {}
   void warn(std::string_view message) override { warnings.emplace_back(message); }
   void info(std::string_view) override {}

@@ -1,21 +1,28 @@
-// Lifecycle methods that decide whether a running domain is the recorded domain or a new one that
-// reuses its domid (F8). See docs/explanation/architecture.md, "Domain identity".
+#include "daemon/server/lifecycle/identity_checker.hh"
+
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <cstring>
 #include <string>
 
-#include "daemon/server/lifecycle/lifecycle.hh"
-#include "daemon/server/server.hh"
 #include "store/tree/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 
-Lifecycle::Identity Lifecycle::identify(const Domain& domain, const DomainInfo& info) {
+IdentityChecker::IdentityChecker(const Domains& domains, const Connections& connections,
+                                 StateRecorder& recorder, Hypervisor* hypervisor, Rings& rings,
+                                 Observer& observer)
+    : domains_(domains),
+      connections_(connections),
+      recorder_(recorder),
+      hypervisor_(hypervisor),
+      rings_(rings),
+      observer_(observer) {}
+
+IdentityChecker::Identity IdentityChecker::identify(const Domain& domain, const DomainInfo& info) {
   // Xen does not free a domid while one of the domain's pages is mapped. An attached ring is
   // mapped, even if it is disabled.
-  const Connection* const connection = connection_of(domain);
+  const Connection* const connection =
+      domain.introduced ? find_connection(connections_, domain.connection) : nullptr;
   if (connection != nullptr && !connection->unattached) return Identity::kSame;
   if (domain.unique_id != 0) {
     std::uint64_t unique_id = info.unique_id;
@@ -39,7 +46,7 @@ Lifecycle::Identity Lifecycle::identify(const Domain& domain, const DomainInfo& 
   return none_destroyed ? Identity::kSame : Identity::kHandleChanged;
 }
 
-bool Lifecycle::confirm_identity(const DomainInfo& info) {
+bool IdentityChecker::confirm(const DomainInfo& info) {
   const Domain& domain = *domains_.find(info.domid);
   std::string reason;
   switch (identify(domain, info)) {
@@ -59,54 +66,30 @@ bool Lifecycle::confirm_identity(const DomainInfo& info) {
           store::format_uuid(domain.handle), store::format_uuid(info.handle));
       break;
   }
-  server_.observer().warn(
+  observer_.warn(
       fmt::format("dom{} is treated as a new domain: {}. Removing the nodes and permissions of "
                   "the previous domain with this domid",
                   info.domid, reason));
   return false;
 }
 
-void Lifecycle::record_identity(const Domain& domain, const DomainInfo& info) {
+void IdentityChecker::refresh(const DomainInfo& info) {
+  const Domain& domain = *domains_.find(info.domid);
+  if (identify(domain, info) == Identity::kSame) record_identity(domain, info);
+}
+
+void IdentityChecker::record_identity(const Domain& domain, const DomainInfo& info) {
   const std::uint64_t unique_id = domain.unique_id != 0 ? domain.unique_id : info.unique_id;
   if (domain.handle != info.handle) {
-    server_.observer().info(fmt::format("dom{} changed its handle from {} to {}", info.domid,
-                                        store::format_uuid(domain.handle),
-                                        store::format_uuid(info.handle)));
+    observer_.info(fmt::format("dom{} changed its handle from {} to {}", info.domid,
+                               store::format_uuid(domain.handle), store::format_uuid(info.handle)));
   } else if (unique_id == domain.unique_id) {
     return;
   }
-  server_.force_record_state(store::DomainDiscovered{.domid = info.domid,
-                                                     .incarnation = domain.incarnation,
-                                                     .handle = info.handle,
-                                                     .unique_id = unique_id});
-}
-
-void Lifecycle::refresh_handles() {
-  const auto& known = domains_.state().domains;
-  const auto is_guest = [this](const auto& entry) { return !domains_.is_permanent(entry.first); };
-  if (!has_xen() || std::none_of(known.begin(), known.end(), is_guest)) return;
-  const auto domain_list = hypervisor_->domains();
-  if (!domain_list) {
-    warn(Warning::kListFailed, fmt::format("cannot list the domains to check their handles: {}",
-                                           std::strerror(domain_list.error())));
-    return;
-  }
-  for (const DomainInfo& info : *domain_list) {
-    const Domain* domain = domains_.find(info.domid);
-    if (domain == nullptr || domain->handle == info.handle) continue;
-    if (info.dying || domains_.is_permanent(info.domid) || dead_domains_.contains(info.domid))
-      continue;
-    // If the domid was reused, leave it to scan(), which the old domain's VIRQ_DOM_EXC triggers.
-    if (identify(*domain, info) == Identity::kSame) record_identity(*domain, info);
-  }
-}
-
-void Lifecycle::refresh_handles_if_due() {
-  constexpr std::int64_t kIntervalUs = 2'000'000;
-  const std::int64_t now = server_.clock().monotonic_us();
-  if (now < next_handle_check_us_) return;
-  next_handle_check_us_ = now + kIntervalUs;
-  refresh_handles();
+  recorder_.force_record(store::DomainDiscovered{.domid = info.domid,
+                                                 .incarnation = domain.incarnation,
+                                                 .handle = info.handle,
+                                                 .unique_id = unique_id});
 }
 
 }  // namespace vxs::daemon

@@ -1,8 +1,11 @@
-// Server methods that start transactions, execute requests within them, and commit or abort them.
+#include "daemon/server/execution/transactions.hh"
+
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
-#include "daemon/server/server.hh"
+#include "transactions/branch_log.hh"
 
 namespace vxs::daemon {
 
@@ -23,7 +26,22 @@ constexpr std::int64_t kConflictChargeWindowUs = 50'000;
 
 }  // namespace
 
-Reply Server::start_transaction(Connection& connection) {
+Transactions::Transactions(transactions::Head& head, const RecordLog& log, Committer& committer,
+                           Delivery& delivery, Accounts& accounts, TransactionGuards& guards,
+                           Rings& rings, Clock& clock, Observer& observer,
+                           transactions::SnapshotLimits limits)
+    : head_(head),
+      log_(log),
+      committer_(committer),
+      delivery_(delivery),
+      accounts_(accounts),
+      guards_(guards),
+      rings_(rings),
+      clock_(clock),
+      observer_(observer),
+      branches_(limits) {}
+
+Reply Transactions::start(Connection& connection) {
   if (connection.account) {
     if (!connection.account->fits(config::Quota::kTransactions, 1)) {
       connection.account->record_exceeded(config::Quota::kTransactions);
@@ -40,10 +58,10 @@ Reply Server::start_transaction(Connection& connection) {
     branch->enable_log(connection.log->key());
     connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kStarted});
   }
-  add_branch(connection, std::move(branch));
+  add(connection, std::move(branch));
   if (connection.consecutive_conflicts >= TransactionGuards::kConflictThreshold &&
       connection.read_set) {
-    admission_.guards().begin(connection.id(), id, connection.read_set, now);
+    guards_.begin(connection.id(), id, connection.read_set, now);
   }
   scratch_ = std::to_string(id);
   scratch_.push_back('\0');
@@ -52,8 +70,8 @@ Reply Server::start_transaction(Connection& connection) {
   return reply;
 }
 
-transactions::OperationReply Server::run_in_transaction(const Request& request,
-                                                        const transactions::Operation& operation) {
+transactions::OperationReply Transactions::execute(const Request& request,
+                                                   const transactions::Operation& operation) {
   transactions::Branch& branch = *request.branch;
   const auto& account = request.connection.account;
   const std::size_t before = branch.log_bytes();
@@ -65,24 +83,23 @@ transactions::OperationReply Server::run_in_transaction(const Request& request,
   return result;
 }
 
-void Server::add_branch(Connection& connection, std::unique_ptr<transactions::Branch> branch) {
+void Transactions::add(Connection& connection, std::unique_ptr<transactions::Branch> branch) {
   branches_.add(*branch, clock_.monotonic_us());
   observer_.object_event(true, "transaction", branch.get());
   const TxId id = branch->id();
   connection.branches.emplace(id, std::move(branch));
 }
 
-void Server::drop_branch(Connection& connection, TxId id) { (void)take_branch(connection, id); }
+void Transactions::drop(Connection& connection, TxId id) { (void)take(connection, id); }
 
-std::unique_ptr<transactions::Branch> Server::take_branch(Connection& connection, TxId id) {
+std::unique_ptr<transactions::Branch> Transactions::take(Connection& connection, TxId id) {
   const auto found = connection.branches.find(id);
   if (found == connection.branches.end()) return nullptr;
   if (connection.log != nullptr) {
     connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kEnded});
   }
   branches_.remove(*found->second);
-  if (TransactionGuards& guards = admission_.guards(); !guards.empty())
-    guards.end(connection.id(), id);
+  if (!guards_.empty()) guards_.end(connection.id(), id);
   if (connection.account) {
     connection.account->add_transactions(-1,
                                          -static_cast<std::int64_t>(found->second->log_bytes()));
@@ -91,12 +108,12 @@ std::unique_ptr<transactions::Branch> Server::take_branch(Connection& connection
   return std::move(connection.branches.extract(found).mapped());
 }
 
-void Server::drop_branches(Connection& connection) {
-  while (!connection.branches.empty()) drop_branch(connection, connection.branches.begin()->first);
+void Transactions::drop_all(Connection& connection) {
+  while (!connection.branches.empty()) drop(connection, connection.branches.begin()->first);
 }
 
-bool Server::prepare(Connection& connection, const protocol::Header& header,
-                     std::string_view payload) {
+bool Transactions::prepare(Connection& connection, const protocol::Header& header,
+                           std::string_view payload) {
   const bool was_deferred = std::exchange(connection.large_commit_pending, false);
   const auto type = static_cast<protocol::MessageType>(header.type);
   if (connection.account == nullptr || type != protocol::MessageType::kTransactionEnd ||
@@ -123,22 +140,21 @@ bool Server::prepare(Connection& connection, const protocol::Header& header,
     }
     // Hold other guests' conflicting writes during the last rebase.
     if (++connection.rebase_count == kMaxRebases) {
-      admission_.guards().begin(connection.id(), branch.id(),
-                                std::make_shared<const ReadSet>(branch.log()),
-                                clock_.monotonic_us());
+      guards_.begin(connection.id(), branch.id(), std::make_shared<const ReadSet>(branch.log()),
+                    clock_.monotonic_us());
     }
   }
   (void)branches_.rebase(branch, head_, kRebaseStepsPerCall, clock_.monotonic_us());
   return false;
 }
 
-Reply Server::end_transaction(const Request& request, bool commit) {
+Reply Transactions::end(const Request& request, bool commit) {
   Connection& connection = request.connection;
   transactions::Branch& branch = *request.branch;
   const TxId id = branch.id();
   Reply reply = reply_data();
   if (!commit) {
-    drop_branch(connection, id);
+    drop(connection, id);
     return reply;
   }
 
@@ -151,43 +167,46 @@ Reply Server::end_transaction(const Request& request, bool commit) {
       reply = reply_error(decision.error);
       break;
     case Decision::Kind::kConflict:
-      ++counters_.conflicts;
+      ++conflict_count_;
       charge_for_conflict(connection, branch, *decision.conflict);
       // The client gets EAGAIN even if the conflict cannot be recorded for the history.
-      (void)append(store::ConflictRecord{.seq = log_.next_seq(),
-                                         .time_us = clock_.wall_us(),
-                                         .origin = connection.origin(),
-                                         .tx_id = id,
-                                         .base_seq = decision.base_seq,
-                                         .changes = decision.changes,
-                                         .path = decision.conflict->path,
-                                         .blocking_seq = decision.conflict->blocking_seq,
-                                         .blocking_domid = decision.conflict->blocking_domid,
-                                         .request = operation_name(decision.conflict->request)},
-                   delivery_.requesting_guest());
+      (void)committer_.append(
+          store::ConflictRecord{.seq = log_.next_seq(),
+                                .time_us = clock_.wall_us(),
+                                .origin = connection.origin(),
+                                .tx_id = id,
+                                .base_seq = decision.base_seq,
+                                .changes = decision.changes,
+                                .path = decision.conflict->path,
+                                .blocking_seq = decision.conflict->blocking_seq,
+                                .blocking_domid = decision.conflict->blocking_domid,
+                                .request = operation_name(decision.conflict->request)},
+          delivery_.requesting_guest());
       reply = reply_error(ErrorCode::kAgain);
       break;
     case Decision::Kind::kCommit: {
-      store::CommitRecord record = new_commit(connection.origin(), decision.changes);
+      store::CommitRecord record = committer_.new_commit(connection.origin(), decision.changes);
       record.kind = decision.commit;
       record.tx_id = id;
       record.base_seq = decision.base_seq;
-      if (const auto appended = append(record, delivery_.requesting_guest()); !appended) {
+      if (const auto appended = committer_.append(record, delivery_.requesting_guest());
+          !appended) {
         reply = reply_error(appended.error());
         break;
       }
       connection.on_record_appended(record.seq);
-      apply(record, &branch);
+      branches_.remove(branch);
+      committer_.apply(record, &branch);
       connection.consecutive_conflicts = 0;
       connection.read_set.reset();
-      if (decision.commit == store::CommitKind::kMerge) ++counters_.merges;
+      if (decision.commit == store::CommitKind::kMerge) ++merge_count_;
       break;
     }
   }
   // The reply for kAlreadyApplied is held too, even though it appends no record: the earlier
   // records that wrote the same values may not be durable yet.
   reply.from_head = decision.kind != Decision::Kind::kNoChanges;
-  auto ended_branch = take_branch(connection, id);
+  auto ended_branch = take(connection, id);
   if (delivery_.needs_deferral()) {
     delivery_.defer_events(connection, request.header, std::move(ended_branch));
     reply.sent = true;
@@ -195,8 +214,8 @@ Reply Server::end_transaction(const Request& request, bool commit) {
   return reply;
 }
 
-void Server::charge_for_conflict(Connection& connection, const transactions::Branch& branch,
-                                 const transactions::Conflict& conflict) {
+void Transactions::charge_for_conflict(Connection& connection, const transactions::Branch& branch,
+                                       const transactions::Conflict& conflict) {
   if (connection.caller().privileged) {
     ++connection.consecutive_conflicts;
     if (connection.consecutive_conflicts >= TransactionGuards::kConflictThreshold) {
@@ -218,17 +237,33 @@ void Server::charge_for_conflict(Connection& connection, const transactions::Bra
   rings_.save_credit_deficit(blocker->owner().domid, blocker->credits_full_ms());
 }
 
-std::vector<std::pair<const Connection*, std::int64_t>> Server::open_transactions() const {
-  std::vector<std::pair<const Connection*, std::int64_t>> open;
-  for (const auto& [id, connection] : connections_) {
-    if (connection->branches.empty()) continue;
-    std::int64_t oldest_us = clock_.monotonic_us();
-    for (const auto& [tx, branch] : connection->branches) {
-      oldest_us = std::min(oldest_us, branch->started_us());
-    }
-    open.emplace_back(connection.get(), oldest_us);
+void Transactions::resume(Connection& connection, std::string_view log) {
+  const auto parsed = transactions::read_branch_log(log, head_.perm_table());
+  if (!parsed) {
+    observer_.error(
+        fmt::format("cannot restore the open transactions of {}: invalid log at offset {}: {}",
+                    connection.describe(), parsed.error().offset, parsed.error().reason));
+    return;
   }
-  return open;
+  for (const auto& transaction : *parsed) {
+    auto branch = transactions::Branch::resume(head_, connection.caller(), transaction.id,
+                                               transaction.entries, connection.log->key(),
+                                               connection.account.get());
+    if (connection.account) {
+      connection.account->add_transactions(1, static_cast<std::int64_t>(branch->log_bytes()));
+    }
+    add(connection, std::move(branch));
+  }
+}
+
+bool Transactions::rebase_old() {
+  if (branches_.size() == 0) return false;
+  const std::int64_t now = clock_.monotonic_us();
+  if (log_.journal().durable_seq() == log_.journal().last_seq())
+    return branches_.enforce(head_, now);
+  // Rebase only onto a durable version, because replies to reads within a transaction are not held.
+  RecordLog::Version version = log_.durable_version();
+  return branches_.enforce(head_.at_version(std::move(version.tree), version.head_seq), now);
 }
 
 }  // namespace vxs::daemon

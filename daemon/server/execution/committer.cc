@@ -1,0 +1,110 @@
+#include "daemon/server/execution/committer.hh"
+
+#include <algorithm>
+#include <cassert>
+#include <optional>
+#include <variant>
+
+namespace vxs::daemon {
+
+using protocol::ErrorCode;
+
+namespace {
+
+/// The estimated cost, in bytes, of writing one directory on a changed path to the history.
+constexpr std::uint64_t kHistoryBytesPerDirectory = 32;
+
+}  // namespace
+
+Committer::Committer(transactions::Head& head, const Domains& domains, RecordLog& log,
+                     Accounts& accounts, Delivery& delivery, NodeIndex* node_index, Clock& clock,
+                     Observer& observer)
+    : head_(head),
+      domains_(domains),
+      log_(log),
+      accounts_(accounts),
+      delivery_(delivery),
+      node_index_(node_index),
+      clock_(clock),
+      observer_(observer) {}
+
+store::CommitRecord Committer::new_commit(const store::Origin& origin,
+                                          std::span<const store::Change> changes) {
+  return {.seq = log_.next_seq(),
+          .time_us = clock_.wall_us(),
+          .origin = origin,
+          .kind = store::CommitKind::kSingle,
+          .tx_id = 0,
+          .base_seq = 0,
+          .changes = changes,
+          .note = {}};
+}
+
+Result<void, ErrorCode> Committer::append(const store::Record& record, const Connection* payer) {
+  if (journal_full_ && !std::holds_alternative<store::StateRecord>(record)) {
+    return tl::unexpected(ErrorCode::kNospc);
+  }
+  const auto bytes = VXS_TRY(log_.append(record));
+  if (payer != nullptr && payer->account) charge(*payer->account, record, bytes);
+  return {};
+}
+
+void Committer::charge(Account& payer, const store::Record& record, std::uint64_t bytes) {
+  std::span<const store::Change> changes;
+  if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
+    changes = commit->changes;
+  } else if (const auto* conflict = std::get_if<store::ConflictRecord>(&record)) {
+    changes = conflict->changes;
+  }
+  for (const auto& change : changes) {
+    bytes += kHistoryBytesPerDirectory;
+    if (change.implicit) continue;  // its directories are counted with its descendant
+    const auto depth = std::count(change.path.begin(), change.path.end(), '/');
+    bytes += kHistoryBytesPerDirectory * static_cast<std::uint64_t>(depth);
+  }
+  accounts_.add_history_backlog(store::record_seq(record), bytes);
+  payer.record_write(bytes, log_.journal().bytes());
+}
+
+void Committer::apply(const store::CommitRecord& record, transactions::Branch* branch) {
+  // Determine the event paths first, because they depend on the old tree.
+  const bool has_watches = delivery_.has_watches();
+  const auto before = has_watches ? delivery_.collect_events(record.changes, branch) : std::nullopt;
+  if (branch != nullptr) branch->release_trees();
+  if (observer_.wants(logging::TraceSwitch::kTdb)) {
+    for (const auto& change : record.changes) observer_.node_changed(record.seq, change);
+  }
+  [[maybe_unused]] const bool applied =
+      head_.commit(record.changes, record.seq, record.origin.domid);
+  assert(applied);  // the changes were evaluated on this version of the tree
+  if (node_index_ != nullptr) node_index_->apply(record.changes);
+  ++commit_count_;
+  if (has_watches) delivery_.fire(record, before, branch != nullptr);
+}
+
+Result<void, ErrorCode> Committer::commit_daemon(std::span<const store::Change> changes,
+                                                 std::string_view note) {
+  store::Origin origin{};
+  origin.domid = domains_.store_domid();
+  store::CommitRecord record = new_commit(origin, changes);
+  record.kind = store::CommitKind::kDaemon;
+  record.note = note;
+  // No guest is charged for this record, even if a guest caused it.
+  VXS_TRY(append(record, nullptr));
+  apply(record);
+  return {};
+}
+
+Result<void, ErrorCode> Committer::record_start(std::string_view boot_id, std::uint64_t incarnation,
+                                                std::string_view version,
+                                                store::HistoryMark history) {
+  return append(store::StartRecord{.seq = log_.next_seq(),
+                                   .time_us = clock_.wall_us(),
+                                   .boot_id = boot_id,
+                                   .incarnation = incarnation,
+                                   .version = version,
+                                   .history = history},
+                nullptr);
+}
+
+}  // namespace vxs::daemon

@@ -1,0 +1,86 @@
+#include "daemon/server/execution/state_recorder.hh"
+
+#include <variant>
+
+namespace vxs::daemon {
+
+using protocol::ErrorCode;
+
+StateRecorder::StateRecorder(Domains& domains, Watches& watches, const Connections& connections,
+                             const RecordLog& log, Committer& committer, const Delivery& delivery,
+                             Rings& rings, Clock& clock)
+    : domains_(domains),
+      watches_(watches),
+      connections_(connections),
+      log_(log),
+      committer_(committer),
+      delivery_(delivery),
+      rings_(rings),
+      clock_(clock) {}
+
+Result<void, ErrorCode> StateRecorder::record(const store::StateChange& change,
+                                              Completes completes) {
+  VXS_TRY(write_deferred_records());
+  VXS_TRY(append(change, completes));
+  apply(change);
+  return {};
+}
+
+void StateRecorder::force_record(const store::StateChange& change, Completes completes) {
+  if (record(change, completes)) return;
+  apply(change);
+  // A guest can reset its ring any number of times, so keep only the latest reset.
+  if (const auto* reset = std::get_if<store::ConnectionReset>(&change)) {
+    std::erase_if(deferred_records_, [reset](const store::StateChange& deferred) {
+      const auto* earlier = std::get_if<store::ConnectionReset>(&deferred);
+      return earlier != nullptr && earlier->connection == reset->connection;
+    });
+  }
+  deferred_records_.push_back(change);
+}
+
+Result<void, ErrorCode> StateRecorder::write_deferred_records() {
+  for (; !deferred_records_.empty(); deferred_records_.pop_front()) {
+    const auto* reset = std::get_if<store::ConnectionReset>(&deferred_records_.front());
+    const Connection* ring =
+        reset != nullptr ? find_connection(connections_, reset->connection) : nullptr;
+    // Report this before appending, or a crash right after the append would reset the ring again.
+    if (ring != nullptr && ring->peer().ring && !reset->ring_disabled) {
+      rings_.reset_recorded(ring->caller().domid, log_.next_seq());
+    }
+    VXS_TRY(append(deferred_records_.front(), Completes::kStep));
+  }
+  return {};
+}
+
+Result<void, ErrorCode> StateRecorder::append(const store::StateChange& change,
+                                              Completes completes) {
+  // A ring reset is not a request, so charge the guest that the record names instead of the
+  // requester.
+  const auto* reset = std::get_if<store::ConnectionReset>(&change);
+  return committer_.append(
+      store::StateRecord{
+          .seq = log_.next_seq(),
+          .time_us = clock_.wall_us(),
+          .change = change,
+          .request = completes == Completes::kRequest ? current_request_ : store::RequestId{}},
+      reset != nullptr ? find_connection(connections_, reset->connection)
+                       : delivery_.requesting_guest());
+}
+
+void StateRecorder::apply(const store::StateChange& change) {
+  // The index holds pointers to watches, so remove a watch from it before the watch is destroyed.
+  if (const auto* removed = std::get_if<store::WatchRemoved>(&change)) {
+    const auto& watches = domains_.session(removed->connection).watches;
+    watches_.remove(*watches.find(removed->path, removed->token));
+  } else if (const auto ended = domains_.session_ended_by(change)) {
+    for (const auto& watch : domains_.session(*ended).watches) watches_.remove(*watch);
+  }
+  domains_.apply(change);
+  if (const auto* added = std::get_if<store::WatchAdded>(&change)) {
+    const auto& watches = domains_.session(added->connection).watches;
+    watches_.add(*watches.find(added->path, added->token));
+  }
+}
+
+}  // namespace vxs::daemon
