@@ -50,8 +50,8 @@ struct HandlerContext {
 };
 
 /// Requests that operate on the tree have a parser, which converts the payload to an Operation. All
-/// other requests have a handler, which both parses and executes them. Both
-/// validate the request in the order given by its conformance item.
+/// other requests have a handler, which both parses and executes them. Both validate the request in
+/// the order given by its conformance item.
 using ParseResult = Result<transactions::Operation, protocol::ErrorCode>;
 using Parser = ParseResult (*)(HandlerContext& context, const Request& request);
 using Handler = Reply (*)(HandlerContext& context, const Request& request);
