@@ -26,9 +26,9 @@
 #include "daemon/host/event_loop.hh"
 #include "daemon/host/logging/trace_file.hh"
 #include "daemon/host/process/xen_probe.hh"
-#include "daemon/server/clock.hh"
-#include "daemon/server/domains.hh"
-#include "daemon/server/log_observer.hh"
+#include "daemon/server/common/clock.hh"
+#include "daemon/server/common/log_observer.hh"
+#include "daemon/server/domains/domains.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/transport/lease.hh"
@@ -97,7 +97,7 @@ class Daemon {
   void restore_rings();
   void resume_connections();
   void start_supervisor_client();
-  void save_poison_request(const Connection& connection, const protocol::Header& header,
+  void save_poison_request(const Peer& peer, std::uint64_t ordinal, const protocol::Header& header,
                            std::string_view payload, const std::string& crash_cause);
 
   // daemon_serve.cc: the main loop and shutdown.
