@@ -1,7 +1,7 @@
 # TEMPORARY: lets the old test build files work until the tests are reorganised.
 foreach(old vxs_store:vxs_state vxs_history:vxs_history_writer vxs_hypervisor:vxs_xen vxs_config:vxs_host_config
     vxs_process:vxs_host_process vxs_logging:vxs_host_logging vxs_session_area:vxs_session
-    vxs_supervisor_client:vxs_supervisor vxs_supervisor_channel:vxs_supervisor)
+    vxs_supervisor_channel:vxs_supervisor_protocol)
   string(REPLACE ":" ";" old ${old})
   list(GET old 0 from)
   list(GET old 1 to)

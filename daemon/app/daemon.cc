@@ -11,10 +11,10 @@
 #include <ranges>
 #include <utility>
 
-#include "daemon/app/host.hh"
-#include "daemon/app/initial_tree.hh"
-#include "daemon/app/log_commands.hh"
+#include "daemon/app/maintenance/log_commands.hh"
+#include "daemon/app/startup/initial_tree.hh"
 #include "daemon/host/config/values.hh"
+#include "daemon/host/host_info.hh"
 #include "daemon/server/control_quota.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/crash_point.hh"

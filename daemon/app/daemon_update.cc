@@ -1,6 +1,6 @@
 // The daemon's side of a live update, and of a hot swap to C xenstored.
 #include "daemon/app/daemon.hh"
-#include "daemon/app/initial_tree.hh"
+#include "daemon/app/startup/initial_tree.hh"
 #include "store/state/system_state.hh"
 
 #include "store/base/result.hh"

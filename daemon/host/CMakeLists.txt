@@ -5,4 +5,5 @@ add_subdirectory(process)
 vxs_library(vxs_host
   SOURCES
     event_loop.cc
+    host_info.cc
   LINK PkgConfig::libevent)

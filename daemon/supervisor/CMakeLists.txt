@@ -1,19 +1,17 @@
+add_subdirectory(client)
+add_subdirectory(protocol)
+
 vxs_library(vxs_supervisor
   SOURCES
     acceptor.cc
-    channel.cc
     child.cc
-    client.cc
-    handover.cc
     kept_descriptors.cc
-    message.cc
     options.cc
     program_selector.cc
-    respawner.cc
     service_manager.cc
     supervisor.cc
     supervisor_stop.cc
-  LINK vxs_base vxs_host vxs_host_logging vxs_host_process CLI11::CLI11)
+  LINK vxs_base vxs_host_logging vxs_host_process vxs_supervisor_protocol CLI11::CLI11)
 
 vxs_executable(vxenstored-supervise SOURCES main.cc LINK vxs_supervisor)
 set_target_properties(vxenstored-supervise PROPERTIES

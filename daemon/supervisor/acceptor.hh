@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "daemon/host/logging/rate_limiter.hh"
-#include "daemon/supervisor/channel.hh"
 #include "daemon/supervisor/kept_descriptors.hh"
+#include "daemon/supervisor/protocol/channel.hh"
 
 namespace vxs::supervisor {
 

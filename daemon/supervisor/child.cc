@@ -14,7 +14,7 @@
 #include <string_view>
 
 #include "daemon/host/process/process_exit.hh"
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "store/base/c_strings.hh"
 #include "store/base/crash_point.hh"
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "daemon/supervisor/service_manager.hh"
 #include "store/base/descriptor.hh"
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "daemon/supervisor/child.hh"
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 
 namespace vxs::supervisor {
 

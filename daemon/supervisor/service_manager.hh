@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/supervisor/channel.hh"
+#include "daemon/supervisor/protocol/channel.hh"
 #include "store/base/descriptor.hh"
 
 namespace vxs::supervisor {

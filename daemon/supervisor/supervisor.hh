@@ -11,11 +11,11 @@
 #include <vector>
 
 #include "daemon/supervisor/acceptor.hh"
-#include "daemon/supervisor/channel.hh"
 #include "daemon/supervisor/child.hh"
-#include "daemon/supervisor/handover.hh"
 #include "daemon/supervisor/kept_descriptors.hh"
 #include "daemon/supervisor/program_selector.hh"
+#include "daemon/supervisor/protocol/channel.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/supervisor/service_manager.hh"
 #include "daemon/supervisor/watchdog.hh"
 #include "store/base/descriptor.hh"

@@ -10,4 +10,4 @@ vxs_library(vxs_transport
     sessions.cc
     socket_server.cc
   LINK vxs_base vxs_host vxs_host_logging vxs_host_process vxs_journal vxs_migration vxs_protocol
-    vxs_server vxs_session vxs_supervisor vxs_transactions vxs_xen)
+    vxs_server vxs_session vxs_supervisor_client vxs_supervisor_protocol vxs_transactions vxs_xen)

@@ -11,7 +11,7 @@
 #include <cstring>
 #include <utility>
 
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"

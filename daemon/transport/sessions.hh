@@ -22,7 +22,7 @@
 
 #include "daemon/server/connection.hh"
 #include "daemon/session/session_area.hh"
-#include "daemon/supervisor/client.hh"
+#include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/saved_rings.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"

@@ -6,7 +6,7 @@
 
 #include "daemon/host/process/elf_note.hh"
 #include "daemon/session/layout.hh"
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "store/journal/checkpoint_format.hh"
 #include "store/journal/format.hh"
 

@@ -22,7 +22,7 @@
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/host/process/xen_probe.hh"
-#include "daemon/supervisor/handover.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "daemon/update/inherited_files.hh"
 #include "daemon/xen/xen_hypervisor.hh"

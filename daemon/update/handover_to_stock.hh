@@ -11,7 +11,7 @@
 
 #include "daemon/host/config/config.hh"
 #include "daemon/session/session_slot.hh"
-#include "daemon/supervisor/handover.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 #include "protocol/wire.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "daemon/server/live_update.hh"
-#include "daemon/supervisor/client.hh"
+#include "daemon/supervisor/client/client.hh"
 #include "daemon/update/stock_update.hh"
 #include "daemon/update/update_marker.hh"
 #include "store/base/descriptor.hh"

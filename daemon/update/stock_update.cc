@@ -13,7 +13,7 @@
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/server/live_update_messages.hh"
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "daemon/update/slot_stream.hh"
 #include "daemon/update/take_over.hh"

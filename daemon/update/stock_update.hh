@@ -12,7 +12,7 @@
 #include "daemon/host/config/config.hh"
 #include "daemon/server/live_update.hh"
 #include "daemon/server/server.hh"
-#include "daemon/supervisor/client.hh"
+#include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/ring_server.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/xen/hypervisor.hh"

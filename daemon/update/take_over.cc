@@ -16,7 +16,7 @@
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/server/connection.hh"
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/update/from_oxenstored.hh"
 #include "daemon/update/inherited_files.hh"

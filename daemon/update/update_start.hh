@@ -8,7 +8,7 @@
 #include <string>
 
 #include "daemon/server/server.hh"
-#include "daemon/supervisor/client.hh"
+#include "daemon/supervisor/client/client.hh"
 #include "daemon/update/update_marker.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"

@@ -135,7 +135,7 @@ class Host {
   }
 
  private:
-  // Extracts the start-up timings (see daemon/app/start_times.cc) and the number of replayed
+  // Extracts the start-up timings (see daemon/app/startup/start_times.cc) and the number of replayed
   // records from the log. Waits up to 1 s for the timings to follow the supervisor's restart
   // message.
   void read_log(RunResult& run, Clock::time_point kill_time) const {

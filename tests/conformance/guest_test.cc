@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "daemon/app/initial_tree.hh"
+#include "daemon/app/startup/initial_tree.hh"
 #include "daemon/server/server.hh"
 #include "tests/daemon/core/output.hh"
 

@@ -1,4 +1,4 @@
-#include "daemon/app/checkpointer.hh"
+#include "daemon/app/maintenance/checkpointer.hh"
 
 #include <gtest/gtest.h>
 #include <pthread.h>

@@ -1,4 +1,4 @@
-#include "daemon/app/history_continuity.hh"
+#include "daemon/app/startup/history_continuity.hh"
 
 #include <gtest/gtest.h>
 

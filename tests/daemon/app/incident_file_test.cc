@@ -1,4 +1,4 @@
-#include "daemon/app/incident_file.hh"
+#include "daemon/app/maintenance/incident_file.hh"
 
 #include <gtest/gtest.h>
 

@@ -11,7 +11,7 @@
 #include <fstream>
 #include <string>
 
-#include "daemon/supervisor/client.hh"
+#include "daemon/supervisor/client/client.hh"
 
 namespace {
 

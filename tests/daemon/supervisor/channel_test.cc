@@ -7,7 +7,7 @@
 
 #include <cstring>
 
-#include "daemon/supervisor/channel.hh"
+#include "daemon/supervisor/protocol/channel.hh"
 
 namespace vxs::supervisor {
 namespace {

@@ -34,8 +34,8 @@
 #include <string>
 #include <thread>
 
-#include "daemon/supervisor/client.hh"
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/client/client.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "tests/daemon/supervisor/fake_request.hh"
 #include "tests/support/eventually.hh"
 

@@ -1,5 +1,5 @@
 // Tests for serialising a handover plan and for executing it.
-#include "daemon/supervisor/handover.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 
 #include <fcntl.h>
 #include <gmock/gmock.h>

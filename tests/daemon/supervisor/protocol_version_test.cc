@@ -6,8 +6,8 @@
 #include <cstdlib>
 #include <string>
 
-#include "daemon/supervisor/channel.hh"
-#include "daemon/supervisor/client.hh"
+#include "daemon/supervisor/client/client.hh"
+#include "daemon/supervisor/protocol/channel.hh"
 
 namespace vxs::supervisor {
 namespace {

@@ -19,7 +19,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "tests/crash/preserved/crash_point_tracer.hh"
 #include "tests/crash/preserved/crash_points.hh"
 #include "tests/daemon/supervisor/supervised.hh"

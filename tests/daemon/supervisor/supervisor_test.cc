@@ -12,7 +12,7 @@
 #include <memory>
 #include <thread>
 
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "tests/daemon/supervisor/supervised.hh"
 
 namespace vxs::supervisor_test {

@@ -1,0 +1,144 @@
+#include "daemon/app/maintenance/checkpoint_scheduler.hh"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+#include <cassert>
+#include <cstdint>
+#include <utility>
+
+#include "daemon/host/host_info.hh"
+
+namespace vxs::daemon {
+namespace {
+
+/// Journal growth that triggers a checkpoint. Replaying this much adds about 10 ms to a restart,
+/// during which clients are blocked.
+constexpr std::uint64_t kTriggerBytes = 16U << 20;
+constexpr std::uint64_t kTriggerRecords = 8'192;
+/// The record threshold grows by one for every 8 nodes, because a larger tree takes longer to
+/// write.
+constexpr std::uint64_t kNodesPerRecord = 8;
+/// Every restart adds a segment, so frequent restarts also trigger a checkpoint.
+constexpr std::size_t kTriggerSegments = 32;
+
+}  // namespace
+
+store::CheckpointLocation checkpoint_location(const config::Config& config) {
+  store::CheckpointLocation location(config.journal_dir);
+  if (!on_same_file_system(config.journal_dir, config.state_dir)) {
+    location.overflow_directory = config.state_dir + "/checkpoints";
+  }
+  return location;
+}
+
+namespace {
+
+store::CheckpointLocation location_for_journal(const store::Journal& journal,
+                                               const config::Config& config) {
+  store::CheckpointLocation location = checkpoint_location(config);
+  location.segment_reserve = [&journal, max_bytes = config.journal_max_bytes] {
+    return max_bytes - std::min(max_bytes, journal.bytes());
+  };
+  return location;
+}
+
+}  // namespace
+
+CheckpointScheduler::CheckpointScheduler(Dependencies deps, store::CheckpointMeta base_meta,
+                                         const store::RecoveryReport& report)
+    : deps_(std::move(deps)),
+      base_meta_(std::move(base_meta)),
+      checkpointer_(deps_.env, location_for_journal(deps_.journal, deps_.config),
+                    {.post = [this](auto task) { deps_.loop.post(std::move(task)); },
+                     .done = [this](Seq seq, const auto& result) { on_finished(seq, result); },
+                     .now_us = [this] { return deps_.server.clock().monotonic_us(); }}),
+      checkpoint_seq_(report.checkpoint_seq),
+      old_segments_(report.segments_replayed) {
+  if (!report.interrupted_checkpoint) return;
+  checkpointer_.back_off();
+  spdlog::warn(
+      "the previous daemon crashed while writing a checkpoint; checkpoints are suspended for {} s",
+      Checkpointer::kBackoffUs / 1'000'000);
+}
+
+void CheckpointScheduler::start_if_due() {
+  const store::Journal& journal = deps_.journal;
+  if (busy() || journal.damaged()) return;
+  if (is_due() || should_reclaim_space()) start();
+}
+
+bool CheckpointScheduler::should_reclaim_space() const {
+  const store::Journal& journal = deps_.journal;
+  const std::uint64_t max_bytes = deps_.config.journal_max_bytes;
+  const bool is_blocked = journal.failing() || deps_.server.admission().has_space_waiters();
+  if (!is_blocked && journal.bytes() <= max_bytes / 2) return false;
+  // A blocked journal cannot grow to the byte threshold, so in that case a single record after the
+  // last checkpoint is enough.
+  const bool frees_enough = journal.bytes_since_checkpoint() > kTriggerBytes / 8 ||
+                            (is_blocked && journal.last_seq() > checkpoint_seq_);
+  return frees_enough &&
+         (journal.bytes() > max_bytes / 8 * 7 || !deps_.history_needs(checkpoint_seq_ + 1));
+}
+
+bool CheckpointScheduler::is_due() const {
+  const std::uint64_t nodes = deps_.server.head().tree().node_count();
+  return deps_.journal.bytes_since_checkpoint() >= kTriggerBytes ||
+         deps_.journal.last_seq() - checkpoint_seq_ >= kTriggerRecords + nodes / kNodesPerRecord ||
+         old_segments_ >= kTriggerSegments;
+}
+
+bool CheckpointScheduler::start() {
+  assert(!busy());
+  if (checkpointer_.backing_off()) return false;
+  checkpointer_.start(meta(deps_.journal.last_seq(), false), deps_.server.head().tree(),
+                      deps_.server.domains().state());
+  return true;
+}
+
+void CheckpointScheduler::on_finished(Seq seq, const Result<void>& result) {
+  if (!result) {
+    spdlog::error(
+        "cannot write the checkpoint at #{}: {}. No data is lost, but the journal grows until a "
+        "checkpoint succeeds",
+        seq, result.error().message);
+    return;
+  }
+  // The open segment cannot be removed even if it is almost full, so start a new one.
+  if (deps_.server.admission().has_space_waiters() && deps_.journal.append_is_durable() &&
+      deps_.journal.last_seq() == seq) {
+    (void)deps_.journal.reopen();
+  }
+  deps_.journal.checkpoint_done(seq);
+  checkpoint_seq_ = seq;
+  old_segments_ = 0;
+  deps_.on_written(seq);
+}
+
+store::CheckpointMeta CheckpointScheduler::meta(Seq seq, bool clean_shutdown) const {
+  store::CheckpointMeta meta = base_meta_;
+  meta.seq = seq;
+  meta.time_us = deps_.server.clock().wall_us();
+  meta.last_connection = deps_.server.next_connection_id() - 1;
+  meta.clean_shutdown = clean_shutdown;
+  return meta;
+}
+
+Result<void> CheckpointScheduler::write_now() {
+  assert(deps_.journal.durable_seq() == deps_.journal.last_seq());
+  const Seq seq = deps_.journal.last_seq();
+  auto written = checkpointer_.write_now(meta(seq, false), deps_.server.head().tree(),
+                                         deps_.server.domains().state());
+  if (written) on_finished(seq, written);
+  return written;
+}
+
+Result<void> CheckpointScheduler::write_final(std::string rings) {
+  assert(deps_.journal.durable_seq() == deps_.journal.last_seq());
+  auto final_meta = meta(deps_.journal.last_seq(), true);
+  final_meta.rings = std::move(rings);
+  return checkpointer_.write_now(final_meta, deps_.server.head().tree(),
+                                 deps_.server.domains().state());
+}
+
+}  // namespace vxs::daemon

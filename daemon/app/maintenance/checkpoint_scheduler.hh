@@ -1,0 +1,75 @@
+// Decides when to write a checkpoint and uses a Checkpointer to write it
+// (docs/explanation/architecture.md, "Checkpoints and recovery").
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <string>
+
+#include "daemon/app/maintenance/checkpointer.hh"
+#include "daemon/host/config/config.hh"
+#include "daemon/host/event_loop.hh"
+#include "daemon/server/server.hh"
+#include "store/base/env.hh"
+#include "store/base/result.hh"
+#include "store/journal/checkpoint.hh"
+#include "store/journal/journal.hh"
+
+namespace vxs::daemon {
+
+/// Returns where checkpoints are stored: in the journal directory, with the state directory as a
+/// fallback for low disk space if it is on a different file system.
+[[nodiscard]] store::CheckpointLocation checkpoint_location(const config::Config& config);
+
+/// Main thread only.
+class CheckpointScheduler {
+ public:
+  /// The referenced objects must outlive the scheduler.
+  struct Dependencies {
+    const config::Config& config;
+    Env& env;
+    EventLoop& loop;
+    Server& server;
+    store::Journal& journal;
+    /// Called when a new checkpoint covers all records up to the given one.
+    std::function<void(Seq)> on_written;
+    /// Returns true if the history is making progress but does not contain the given record yet, so
+    /// that the record's segment cannot be removed.
+    std::function<bool(Seq)> history_needs;
+  };
+  /// `base_meta` holds the boot ID, start number and HistoryMark of this run of the daemon.
+  CheckpointScheduler(Dependencies deps, store::CheckpointMeta base_meta,
+                      const store::RecoveryReport& report);
+
+  /// True while a checkpoint is being written.
+  [[nodiscard]] bool busy() const noexcept { return checkpointer_.busy(); }
+  void start_if_due();
+  /// Starts a checkpoint now. Returns false while backing off after a failure. REQUIRES: !busy().
+  bool start();
+  /// Reports that the records up to `seq` are durable and that their replies and watch events are
+  /// in the outboxes. A checkpoint must not be published earlier: recovery does not replay the
+  /// records that a checkpoint covers, so a crash would lose their replies and watch events.
+  void set_published_seq(Seq seq) { checkpointer_.set_durable_seq(seq); }
+
+  /// Writes a checkpoint synchronously. REQUIRES: all records are durable.
+  [[nodiscard]] Result<void> write_now();
+  /// Writes the final checkpoint of a clean shutdown. `rings` is the serialised in-flight data of
+  /// the guests' rings. REQUIRES: all records are durable.
+  [[nodiscard]] Result<void> write_final(std::string rings);
+  /// Returns the metadata for a checkpoint taken now at `seq`.
+  [[nodiscard]] store::CheckpointMeta meta(Seq seq, bool clean_shutdown) const;
+
+ private:
+  [[nodiscard]] bool is_due() const;
+  [[nodiscard]] bool should_reclaim_space() const;
+  void on_finished(Seq seq, const Result<void>& result);
+
+  Dependencies deps_;
+  store::CheckpointMeta base_meta_;
+  Checkpointer checkpointer_;
+  Seq checkpoint_seq_;  ///< sequence number of the newest checkpoint
+  /// Segments from earlier runs that no checkpoint of this run covers yet.
+  std::size_t old_segments_;
+};
+
+}  // namespace vxs::daemon

@@ -1,0 +1,248 @@
+#include "daemon/app/maintenance/reconfigure.hh"
+
+#include <fmt/format.h>
+#include <spdlog/spdlog.h>
+
+#include <chrono>
+#include <concepts>
+#include <cstdint>
+#include <string_view>
+
+#include "daemon/host/config/values.hh"
+#include "protocol/error.hh"
+#include "protocol/escape.hh"
+
+namespace vxs::daemon {
+namespace {
+
+using config::Config;
+using ApplyResult = Result<void, std::string>;
+
+// --- Formatting values -------------------------------------------------------
+
+std::string format_value(const std::string& value) {
+  return fmt::format("\"{}\"", protocol::escaped(value));
+}
+std::string format_value(bool value) { return value ? "true" : "false"; }
+std::string format_value(std::unsigned_integral auto value) { return std::to_string(value); }
+std::string format_value(std::chrono::seconds value) { return std::to_string(value.count()); }
+std::string format_value(store::Durability value) {
+  return std::string(config::durability_name(value));
+}
+std::string format_value(config::OnReboot value) {
+  return std::string(config::on_reboot_name(value));
+}
+std::string format_value(config::XenMode value) {
+  return std::string(config::xen_mode_name(value));
+}
+std::string format_value(config::LogLevel value) { return std::string(config::to_string(value)); }
+std::string format_value(KeepFree value) { return format_value(config::format_space_limit(value)); }
+std::string format_value(const std::vector<std::string>& values) {
+  std::string text;
+  for (const auto& value : values) text += (text.empty() ? "" : ", ") + format_value(value);
+  return "[" + text + "]";
+}
+
+// --- Applying values ---------------------------------------------------------
+
+ApplyResult apply_trace_file(const ReloadTargets& targets, const Config& next) {
+  logging::TraceFile& trace = targets.trace;
+  const std::string previous_file = trace.is_open() ? trace.file() : std::string();
+  const logging::TraceLimits limits = trace.limits();
+  const bool result = next.trace_file.empty() ? trace.control("off").has_value()
+                                              : trace.set_file(next.trace_file).has_value();
+  if (result) return {};
+  if (!previous_file.empty() && !trace.set_file(previous_file, limits)) {
+    return tl::unexpected(
+        std::string("cannot open the new or the previous file; tracing is disabled"));
+  }
+  return tl::unexpected(std::string("cannot open the file"));
+}
+
+std::uint8_t trace_switch_mask(const std::vector<std::string>& control) {
+  unsigned switches = logging::kDefaultTraceSwitches;
+  for (const std::string_view change : control) {
+    const auto trace_switch = logging::trace_switch_from_name(change.substr(1));
+    if (!trace_switch) continue;
+    const auto bit = static_cast<unsigned>(*trace_switch);
+    switches = change.front() == '+' ? switches | bit : switches & ~bit;
+  }
+  return static_cast<std::uint8_t>(switches);
+}
+
+/// Changes only the switches whose configured value changed, because the others may have been set
+/// with CONTROL log.
+ApplyResult apply_trace_control(const ReloadTargets& targets, const Config& next) {
+  const std::uint8_t before = trace_switch_mask(targets.config.trace_control);
+  const std::uint8_t after = trace_switch_mask(next.trace_control);
+  for (const auto trace_switch : logging::kTraceSwitches) {
+    const auto bit = static_cast<std::uint8_t>(trace_switch);
+    if (((before ^ after) & bit) == 0) continue;
+    const char sign = (after & bit) != 0 ? '+' : '-';
+    (void)targets.trace.control(sign + std::string(logging::trace_switch_name(trace_switch)));
+  }
+  return {};
+}
+
+ApplyResult apply_redaction(const ReloadTargets& targets, const Config& next) {
+  if (targets.history != nullptr) targets.history->redact(next.redaction_rules());
+  return {};
+}
+
+ApplyResult apply_journal_max_size(const ReloadTargets& targets, const Config& next) {
+  if (next.journal_max_bytes < targets.config.journal_max_bytes) {
+    return tl::unexpected(std::string("reducing it requires a restart"));
+  }
+  targets.journal.raise_budget(next.journal_max_bytes);
+  targets.server.accounts().set_journal_budget(next.journal_max_bytes);
+  return {};
+}
+
+// --- The table of settings ---------------------------------------------------
+
+template <typename T>
+Setting needs_restart(std::string_view name, T Config::*field) {
+  return {.name = std::string(name),
+          .format = [field](const Config& config) { return format_value(config.*field); },
+          .apply = {}};
+}
+
+template <typename T, typename Apply>
+Setting reloadable(std::string_view name, T Config::*field, Apply apply) {
+  Setting setting = needs_restart(name, field);
+  setting.apply = [field, apply](const ReloadTargets& targets, const Config& next) -> ApplyResult {
+    if (ApplyResult result = apply(targets, next); !result) return result;
+    targets.config.*field = next.*field;
+    return {};
+  };
+  return setting;
+}
+
+/// Like reloadable(), for a setter that cannot fail.
+template <typename T, typename Setter>
+Setting reloadable_with_setter(std::string_view name, T Config::*field, Setter setter) {
+  return reloadable(
+      name, field,
+      [field, setter](const ReloadTargets& targets, const Config& next) -> ApplyResult {
+        setter(targets, next.*field);
+        return {};
+      });
+}
+
+/// Displays the value of `setting` as a size.
+Setting as_size(Setting setting, std::uint64_t Config::*field, const char* suffix = "") {
+  setting.format = [field, suffix](const Config& config) {
+    return config::format_exact_size(config.*field) + suffix;
+  };
+  return setting;
+}
+
+Setting quota_setting(const config::QuotaInfo& info) {
+  constexpr std::string_view kSoft = "soft-";
+  const auto id = info.quota;
+  return {.name = info.soft ? fmt::format("quota-soft.{}", info.name.substr(kSoft.size()))
+                            : fmt::format("quota.{}", info.name),
+          .format = [id](const Config& config) { return std::to_string(config.quotas[id]); },
+          .apply = [id](const ReloadTargets& targets, const Config& next) -> ApplyResult {
+            const std::uint32_t value = next.quotas[id];
+            const auto result = targets.server.lifecycle().configure_quota(id, value);
+            if (!result) {
+              return tl::unexpected(fmt::format("cannot write to the journal ({})",
+                                                protocol::error_name(result.error())));
+            }
+            targets.config.quotas[id] = value;
+            return {};
+          }};
+}
+
+}  // namespace
+
+void set_log_level(config::LogLevel level) {
+  switch (level) {
+    case config::LogLevel::kError:
+      return spdlog::set_level(spdlog::level::err);
+    case config::LogLevel::kWarning:
+      return spdlog::set_level(spdlog::level::warn);
+    case config::LogLevel::kInfo:
+      return spdlog::set_level(spdlog::level::info);
+    case config::LogLevel::kDebug:
+      return spdlog::set_level(spdlog::level::debug);
+  }
+}
+
+std::vector<Setting> settings() {
+  using Targets = const ReloadTargets&;
+  std::vector<Setting> all{
+      needs_restart("run-dir", &Config::run_dir),
+      needs_restart("socket", &Config::socket_path),
+      needs_restart("pid-file", &Config::pid_file),
+      needs_restart("state-dir", &Config::state_dir),
+      needs_restart("journal-dir", &Config::journal_dir),
+      needs_restart("durability", &Config::durability),
+      as_size(reloadable("journal-max-size", &Config::journal_max_bytes, apply_journal_max_size),
+              &Config::journal_max_bytes),
+      needs_restart("on-reboot", &Config::on_reboot),
+      needs_restart("preserve-connections", &Config::preserve_connections),
+      needs_restart("xen", &Config::xen),
+      needs_restart("replication.journal", &Config::replicate_journal),
+      reloadable_with_setter(
+          "keep-orphans", &Config::keep_orphans,
+          [](Targets targets, bool value) { targets.server.lifecycle().set_keep_orphans(value); }),
+      reloadable_with_setter("large-directory-replies", &Config::large_directory_replies,
+                             [](Targets targets, bool allowed) {
+                               targets.server.delivery().set_large_directory_replies(allowed);
+                             }),
+      reloadable_with_setter(
+          "log-dir", &Config::log_dir,
+          [](Targets targets, const std::string& dir) { targets.trace.set_log_dir(dir); }),
+      reloadable_with_setter("log-level", &Config::log_level,
+                             [](Targets, config::LogLevel level) { set_log_level(level); }),
+      needs_restart("history.enabled", &Config::history_enabled),
+      needs_restart("history.max-size", &Config::history_max_size),
+      as_size(needs_restart("history.guest-burst", &Config::guest_burst_bytes),
+              &Config::guest_burst_bytes),
+      as_size(needs_restart("history.guest-rate", &Config::guest_bytes_per_day),
+              &Config::guest_bytes_per_day, "/day"),
+      reloadable_with_setter("history.keep-free", &Config::keep_free,
+                             [](Targets targets, KeepFree value) {
+                               if (targets.history != nullptr)
+                                 targets.history->set_keep_free(value);
+                             }),
+      reloadable("history.redact", &Config::redact, apply_redaction),
+      reloadable("history.redact-secrets", &Config::redact_secrets, apply_redaction),
+      reloadable("trace.file", &Config::trace_file, apply_trace_file),
+      reloadable("trace.control", &Config::trace_control, apply_trace_control),
+      reloadable_with_setter("timeout.watch-event", &Config::watch_event_timeout,
+                             [](Targets targets, std::chrono::microseconds timeout) {
+                               targets.server.delivery().backpressure().set_watch_event_timeout_us(
+                                   timeout.count());
+                             }),
+      reloadable_with_setter("timeout.update", &Config::update_timeout,
+                             [](Targets targets, std::chrono::seconds update_timeout) {
+                               targets.updater.set_start_timeout(update_timeout);
+                             }),
+  };
+  for (const auto& info : config::quota_infos()) all.push_back(quota_setting(info));
+  return all;
+}
+
+void reconfigure(const ReloadTargets& targets, const Config& next) {
+  bool changed = false;
+  for (const Setting& setting : settings()) {
+    const std::string before = setting.format(targets.config);
+    const std::string after = setting.format(next);
+    if (before == after) continue;
+    changed = true;
+    if (!setting.apply) {
+      spdlog::warn("configuration: {}: {} -> {} requires a restart", setting.name, before, after);
+    } else if (const ApplyResult result = setting.apply(targets, next); !result) {
+      spdlog::error("configuration: cannot change {} from {} to {}: {}", setting.name, before,
+                    after, result.error());
+    } else {
+      spdlog::info("configuration: {}: {} -> {}", setting.name, before, after);
+    }
+  }
+  if (!changed) spdlog::info("configuration: no changes in {}", next.config_file);
+}
+
+}  // namespace vxs::daemon

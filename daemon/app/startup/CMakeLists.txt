@@ -1,0 +1,10 @@
+vxs_library(vxs_app_startup
+  SOURCES
+    history_continuity.cc
+    initial_tree.cc
+    recovery.cc
+    saved_configuration.cc
+    start_times.cc
+  LINK vxs_app_maintenance vxs_base vxs_history_reader vxs_history_thread vxs_host_config
+    vxs_journal vxs_protocol vxs_server vxs_state vxs_supervisor_client vxs_supervisor_protocol
+    vxs_transactions vxs_transport vxs_tree vxs_update)

@@ -1,0 +1,309 @@
+#include "daemon/app/startup/recovery.hh"
+
+#include <fmt/format.h>
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "daemon/app/maintenance/checkpoint_scheduler.hh"
+#include "daemon/app/startup/initial_tree.hh"
+#include "daemon/update/from_oxenstored.hh"
+#include "daemon/update/take_over.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/plural.hh"
+#include "store/base/result.hh"
+
+namespace vxs::daemon {
+
+Result<RecoveredState> Recovery::run() {
+  state_.writes_history = deps_.config.history_enabled;
+  VXS_TRY(open_journal());
+  auto continuity = compare_with_history();
+  if (continuity == HistoryContinuity::kAhead &&
+      options_.durability == store::Durability::kQuorum) {
+    // This host was the leader in an earlier term, and other hosts may have changed the store
+    // since. The state must therefore come from the quorum, never from the local history.
+    const auto history_seq = last_history_seq();
+    if (!history_seq) return rejected(history_seq.error().message);
+    state_.history = {.resync_from = *history_seq + 1, .missing_records = 0};
+    continuity = *history_seq == 0 ? HistoryContinuity::kContinuous : HistoryContinuity::kDiverged;
+  }
+  Result<void> result;
+  if (continuity == HistoryContinuity::kDiverged) result = continue_diverged_history();
+  if (continuity == HistoryContinuity::kAhead) result = recover_from_history();
+  if (!result) return tl::unexpected(result.error());
+
+  const store::RecoveryReport& report = state_.report;
+  const Seq journal_seq = state_.journal->last_seq();
+  state_.history_mark = state_.writes_history
+                            ? mark_with_history(report.history, continuity, journal_seq)
+                            : mark_without_history(report.history, journal_seq);
+  state_.can_resume_connections =
+      !report.is_fresh && !is_from_history_ && !is_renumbered_ && !state_.journal->damaged();
+  for (const auto& note : report.notes) spdlog::warn("recovery: {}", note);
+  // This is only a warning, because oxenstored also leaves a dump behind after a clean shutdown.
+  for (const std::string& dump_file : {swap::stream_path(), swap::dump_path()}) {
+    if (!report.is_fresh || !deps_.env.exists(dump_file)) continue;
+    spdlog::warn(
+        "starting with an empty store, but {} contains the previous daemon's state. To load it, "
+        "stop the daemon, move the journal directory and history.git aside, and run 'vxs import'",
+        dump_file);
+  }
+  if (report.is_fresh && !is_from_history_) {
+    spdlog::info("created a new store");
+    return std::move(state_);
+  }
+  spdlog::info("recovered {} at #{} (checkpoint #{}, {} replayed, {} truncated)",
+               plural(state_.head->tree().node_count(), "node"), report.last_seq,
+               report.checkpoint_seq, plural(report.records_replayed, "record"),
+               format_size(report.bytes_truncated));
+  return std::move(state_);
+}
+
+Result<void> Recovery::open_journal() {
+  store::Tree tree = initial_tree(deps_.stats, deps_.perms, deps_.config.control_domid);
+  state_.report = {};
+  store::ReplayHook replay;
+  if (deps_.sessions.restarts() != 0) {
+    const Seq published = deps_.sessions.published_seq();
+    state_.events = std::make_unique<ReplayedEvents>(deps_.config.control_domid);
+    state_.ring_resets = {};
+    replay.from = published;
+    replay.on_record = [this, published](const store::ReplayedRecord& record) {
+      state_.events->add(record);
+      // If no output was ever published to the session area, the area is new and has no rings for
+      // these records to affect.
+      if (published != 0) state_.ring_resets.add(record);
+    };
+  }
+  const bool on_trial = deps_.update.on_trial();
+  if (on_trial) {
+    replay.confirm = [this](const store::Tree& recovered_tree,
+                            const store::RecoveryReport& report) {
+      return deps_.update.confirm(recovered_tree, report);
+    };
+  }
+  auto journal = store::open_journal(deps_.env, options_, deps_.perms, tree, state_.report,
+                                     deps_.on_durable, replay);
+  if (!journal) {
+    const bool is_damaged = journal.error().kind == Error::Kind::kDamaged;
+    // With quorum durability, serving the state from before the damage would return stale data.
+    const bool allow_partial_state = options_.durability != store::Durability::kQuorum;
+    if (!is_damaged || !allow_partial_state || options_.accept_damage || deps_.update.on_trial()) {
+      return rejected(journal.error().message);
+    }
+    options_.accept_damage = true;
+    return open_journal();
+  }
+  state_.journal = std::move(*journal);
+  state_.head = std::make_unique<transactions::Head>(deps_.stats, deps_.perms, std::move(tree),
+                                                     state_.journal->last_seq());
+  if (!state_.report.damage.empty()) {
+    spdlog::error(
+        "THE JOURNAL IS DAMAGED: {}. Serving the last intact state (#{}) read-only; writes fail "
+        "with EIO and {} is left unchanged. Run 'vxs fsck' for details. To recover, move that "
+        "directory away and restart: {}",
+        state_.report.damage, state_.report.last_seq, options_.directory,
+        describe_restart_without_journal());
+  }
+  return {};
+}
+
+/// Describes what a restart will do once the damaged journal directory has been moved away.
+std::string_view Recovery::describe_restart_without_journal() const {
+  if (!deps_.config.history_enabled || !deps_.env.exists(deps_.config.history_dir())) {
+    return "the store will start empty because there is no history to restore it from, so save any "
+           "data you need first";
+  }
+  if (!options_.restore_on_reboot) {
+    return "the store will start empty, or from the history with --on-reboot restore";
+  }
+  return "the state will be restored from the history";
+}
+
+/// Returns kAhead if the state must be restored from the history. That is the case if there is no
+/// journal or checkpoint, or if they end before the history does (after a power failure, or a kill
+/// with --durability memory). Every change in the history was acknowledged to a client.
+std::optional<HistoryContinuity> Recovery::compare_with_history() {
+  const store::RecoveryReport& report = state_.report;
+  if (!deps_.config.history_enabled || !report.damage.empty())
+    return HistoryContinuity::kContinuous;
+  if (report.is_fresh) {
+    return deps_.env.exists(deps_.config.history_dir()) ? HistoryContinuity::kAhead
+                                                        : HistoryContinuity::kContinuous;
+  }
+  const Seq journal_seq = state_.journal->last_seq();
+  const auto history_seq = last_history_seq();
+  if (!history_seq) {
+    // The history contains only durable records, so it can be ahead of the journal only if the
+    // journal has lost some. If that is possible, disable history for this run, so that the next
+    // start does not mistake the history for newer than the changes made from now on.
+    const store::Durability durability = deps_.config.durability;
+    const bool journal_is_complete =
+        durability == store::Durability::kDisk || durability == store::Durability::kQuorum ||
+        (durability == store::Durability::kProcess && !report.from_other_boot);
+    if (journal_is_complete && report.history == store::HistoryMark{}) return std::nullopt;
+    state_.writes_history = false;
+    spdlog::error(
+        "cannot read the history in {} ({}), which may be ahead of the journal; history is "
+        "disabled until the next start. Repair it (git fsck) or move it away, then restart",
+        deps_.config.history_dir(), history_seq.error().message);
+    return std::nullopt;
+  }
+  // Detect a previous daemon that restored the state from the history but crashed before it could
+  // record that in a commit. The checkpoint is then still the one that restore_tree_from_history()
+  // wrote.
+  const Seq checkpoint_lead = report.checkpoint_seq - std::min(report.checkpoint_seq, *history_seq);
+  if (*history_seq != 0 && checkpoint_lead <= store::kSeqJump &&
+      checkpoint_lead > store::kSeqJump / 2) {
+    state_.history.restored_seq = report.checkpoint_seq;
+  }
+  const HistoryContinuity continuity = check_continuity(report.history, *history_seq, journal_seq);
+  if (continuity == HistoryContinuity::kAhead) {
+    spdlog::warn("the journal and checkpoints end at #{}, but the history ends at #{}", journal_seq,
+                 *history_seq);
+  }
+  if (continuity == HistoryContinuity::kDiverged) {
+    state_.history = {
+        .resync_from = *history_seq + 1,
+        .missing_records = (*history_seq < journal_seq ? journal_seq - *history_seq : journal_seq) %
+                           store::kSeqJump};
+  }
+  return continuity;
+}
+
+Result<void> Recovery::continue_diverged_history() {
+  const Seq journal_seq = state_.journal->last_seq();
+  const Seq history_seq = state_.history.resync_from - 1;
+  spdlog::warn(
+      "the history (at #{}) has diverged from the current state (at #{}), which was written with "
+      "history disabled; keeping the state and continuing the history from it",
+      history_seq, journal_seq);
+  if (history_seq < journal_seq) return {};
+  const store::Tree tree = state_.head->tree();
+  state_.journal.reset();
+  const auto written = write_checkpoint(history_seq + store::kSeqJump, tree, state_.report.history);
+  state_.head.reset();
+  is_renumbered_ = written.has_value();
+  if (!written) {
+    spdlog::error(
+        "history is disabled until the next start: cannot write a checkpoint with a sequence "
+        "number beyond the history ({})",
+        written.error().message);
+    state_.writes_history = false;
+  }
+  return open_journal();
+}
+
+Result<void> Recovery::recover_from_history() {
+  const store::Tree tree = state_.head->tree();
+  const store::OlderState older{tree, state_.journal->last_seq()};
+  state_.journal.reset();
+  state_.head.reset();
+  // Without a journal, preserved connections are the only evidence that the host has not rebooted.
+  const store::RecoveryReport& report = state_.report;
+  const bool rebooted =
+      report.from_other_boot || (report.is_fresh && !history_is_from_current_boot());
+  if (rebooted && !options_.restore_on_reboot) {
+    start_empty_after_history();
+  } else {
+    restore_tree_from_history(older);
+  }
+  if (state_.journal) return {};
+  VXS_TRY(open_journal());
+  state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_;
+  return {};
+}
+
+void Recovery::restore_tree_from_history(const store::OlderState& older) {
+  const std::string repository = deps_.config.history_dir();
+  store::Tree tree = initial_tree(deps_.stats, deps_.perms, deps_.config.control_domid);
+  std::vector<std::string> missing;
+  const auto seq = store::load_tree_from_history(repository, deps_.perms, tree, missing, &older);
+  if (!seq) {
+    continue_without_history(state_.report.is_fresh ? "starting with an empty store"
+                                                    : "using the older state from the journal",
+                             seq.error().message);
+    return;
+  }
+  spdlog::warn(
+      "{}: restored nodes and permissions from the latest commit in {}; generations start at {}",
+      describe_loss(), repository, *seq);
+  for (const auto& path : missing) {
+    spdlog::warn("the history does not contain the value of {}{}", path,
+                 tree.find(path)->value().empty()
+                     ? ""
+                     : fmt::format("; using its value at #{}, which may be stale", older.seq));
+  }
+  is_from_history_ = true;
+  state_.history.restored_seq = *seq;
+  const auto written = write_checkpoint(*seq, tree, {});
+  if (!written) enter_read_only_mode(*seq, std::move(tree), written.error());
+}
+
+bool Recovery::history_is_from_current_boot() const {
+  // The supervisor holds the sessions in memory, so they do not survive a reboot. If they were
+  // created after a reboot, their sequence number is far above the last sequence number in the
+  // history.
+  const Seq published = deps_.sessions.published_seq();
+  const auto history_seq = last_history_seq();
+  return published != 0 && history_seq && *history_seq != 0 &&
+         published < *history_seq + store::kSeqJump / 2;
+}
+
+/// No commit is written here: the history writer detects the reset from this run's StartRecord.
+void Recovery::start_empty_after_history() {
+  const auto history_seq = last_history_seq();
+  if (!history_seq) {
+    continue_without_history("starting with an empty store", history_seq.error().message);
+  } else if (*history_seq != 0) {
+    options_.reset_above = *history_seq + store::kSeqJump;
+    spdlog::info("{}: starting with an empty store; the previous state remains in {}",
+                 describe_loss(), deps_.config.history_dir());
+  }
+}
+
+/// Disables history for this run, because the highest sequence number in the history is unknown.
+/// The resulting HistoryMark ensures that a later start that can read the history does not treat it
+/// as newer than the state, even if the history has higher sequence numbers.
+void Recovery::continue_without_history(std::string_view fallback, std::string_view error) {
+  const auto history_seq = last_history_seq();
+  if (history_seq && *history_seq == 0) return;  // the history is merely empty
+  state_.writes_history = false;
+  spdlog::error(
+      "{}, and the history in {} is unreadable ({}): {}; history is disabled until the next start. "
+      "Repair it (git fsck) or move it away, then restart",
+      describe_loss(), deps_.config.history_dir(), error, fallback);
+}
+
+/// Serves the restored tree read-only. Accepting writes on top of the journal's older state or an
+/// empty one is not safe, because the next start would then not recover the acknowledged changes
+/// that exist only in the history.
+void Recovery::enter_read_only_mode(Seq seq, store::Tree tree, const Error& error) {
+  store::RecoveryReport& report = state_.report;
+  report.damage = fmt::format("cannot write the state restored from the history to {} ({})",
+                              options_.directory, error.message);
+  report.is_fresh = false;
+  report.last_seq = seq;
+  spdlog::error("READ-ONLY: {}. Writes fail until the daemon is restarted with enough free space",
+                report.damage);
+  state_.journal = store::make_read_only_journal(deps_.env, options_, seq,
+                                                 {Error::Kind::kIo, error.code, report.damage});
+  state_.head =
+      std::make_unique<transactions::Head>(deps_.stats, deps_.perms, std::move(tree), seq);
+}
+
+Result<void> Recovery::write_checkpoint(Seq seq, const store::Tree& tree,
+                                        const store::HistoryMark& mark) const {
+  const store::CheckpointMeta meta{.seq = seq,
+                                   .time_us = deps_.clock.wall_us(),
+                                   .boot_id = options_.boot_id,
+                                   .start_count = state_.report.start_count,
+                                   .last_connection = state_.report.last_connection,
+                                   .history = mark};
+  return store::write_checkpoint(deps_.env, checkpoint_location(deps_.config), meta, tree,
+                                 state_.report.system);
+}
+
+}  // namespace vxs::daemon

@@ -1,0 +1,100 @@
+// Recovers the store at start-up from the journal and checkpoints, or from the Git history if those
+// are lost (docs/explanation/architecture.md, "Checkpoints and recovery").
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string_view>
+
+#include "daemon/app/startup/history_continuity.hh"
+#include "daemon/history/history_thread.hh"
+#include "daemon/host/config/config.hh"
+#include "daemon/server/clock.hh"
+#include "daemon/server/replayed_events.hh"
+#include "daemon/transport/ring_resets.hh"
+#include "daemon/transport/sessions.hh"
+#include "daemon/update/update_start.hh"
+#include "store/base/env.hh"
+#include "store/base/result.hh"
+#include "store/history/reader/load_tree.hh"
+#include "store/journal/journal.hh"
+#include "transactions/head.hh"
+
+namespace vxs::daemon {
+
+struct RecoveredState {
+  std::unique_ptr<store::Journal> journal;
+  std::unique_ptr<transactions::Head> head;
+  store::RecoveryReport report;
+  /// True if this is the state that the previous daemon's clients last saw, so that their
+  /// connections can be resumed.
+  bool can_resume_connections = false;
+  /// Watch events of the most recent records, for resumed connections. Null if there are no
+  /// connections to resume.
+  std::unique_ptr<ReplayedEvents> events;
+  RingResets ring_resets;
+  /// False if history is disabled or cannot be continued from this state.
+  bool writes_history = false;
+  HistoryStartInfo history;
+  store::HistoryMark history_mark;  ///< stored in this run's StartRecord and checkpoints
+};
+
+/// Recovers the store for one start of the daemon. Even if data was lost, the recovered store never
+/// reuses a sequence number.
+class Recovery {
+ public:
+  /// The referenced objects must outlive the recovered state.
+  struct Dependencies {
+    const config::Config& config;
+    Env& env;
+    store::PermTable& perms;
+    store::TreeStats& stats;
+    Clock& clock;
+    const Sessions& sessions;
+    UpdateStart& update;
+    std::function<void()> on_durable;  ///< passed to store::open_journal()
+  };
+  Recovery(Dependencies deps, store::JournalOptions options)
+      : deps_(std::move(deps)), options_(std::move(options)) {}
+
+  /// Call at most once. On failure, returns a message for the administrator. A damaged journal is
+  /// normally not a failure: its last intact state is served read-only.
+  [[nodiscard]] Result<RecoveredState> run();
+
+ private:
+  Result<void> open_journal();
+  [[nodiscard]] std::string_view describe_restart_without_journal() const;
+  /// Returns nullopt if the history cannot be read.
+  [[nodiscard]] std::optional<HistoryContinuity> compare_with_history();
+  /// Keeps the journal's state and continues a diverged history from it.
+  Result<void> continue_diverged_history();
+  Result<void> recover_from_history();
+  /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
+  /// write fails, installs a read-only journal instead.
+  void restore_tree_from_history(const store::OlderState& older);
+  /// For --on-reboot reset: starts with an empty store, whose sequence numbers continue above the
+  /// last sequence number in the history.
+  void start_empty_after_history();
+  [[nodiscard]] bool history_is_from_current_boot() const;
+  void continue_without_history(std::string_view fallback, std::string_view error);
+  void enter_read_only_mode(Seq seq, store::Tree tree, const Error& error);
+  [[nodiscard]] Result<void> write_checkpoint(Seq seq, const store::Tree& tree,
+                                              const store::HistoryMark& mark) const;
+  [[nodiscard]] auto last_history_seq() const {
+    return store::newest_history_seq(deps_.env, deps_.config.history_dir());
+  }
+  /// Describes why the state has to be recovered from the history, for log messages.
+  [[nodiscard]] std::string_view describe_loss() const noexcept {
+    return state_.report.is_fresh ? "no journal or checkpoint found"
+                                  : "the journal is missing the latest records";
+  }
+
+  Dependencies deps_;
+  store::JournalOptions options_;
+  RecoveredState state_;
+  bool is_from_history_ = false;  ///< the tree was restored from the history
+  bool is_renumbered_ = false;    ///< the state was renumbered to follow the history's last record
+};
+
+}  // namespace vxs::daemon

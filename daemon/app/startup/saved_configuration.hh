@@ -1,0 +1,38 @@
+// Saves the daemon's configuration in the supervisor, for use after a crash. The file on disk may
+// be invalid by then, or may have been edited in preparation for a planned restart, and a crash
+// must not apply settings that require a restart.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "daemon/host/config/config.hh"
+#include "daemon/supervisor/client/client.hh"
+#include "store/base/descriptor.hh"
+
+namespace vxs::daemon {
+
+/// The name and contents of a configuration file. `name` is empty if there was no file.
+struct ConfigurationFile {
+  std::string name;
+  std::string text;
+};
+
+struct SavedConfiguration {
+  ConfigurationFile startup;  ///< read at start-up; supplies the settings that require a restart
+  ConfigurationFile latest;   ///< last read, at start-up or on SIGHUP; supplies the other settings
+};
+
+/// Stores both versions of the file in the supervisor, replacing any saved earlier. The returned
+/// descriptor must stay open until the next call. On failure (out of memory), logs a warning and
+/// returns an invalid descriptor; the supervisor then keeps the earlier copy.
+[[nodiscard]] Descriptor save_configuration(supervisor::Client& supervisor,
+                                            const config::Config& config);
+
+/// Returns the configuration saved by the previous daemon, or nullopt if there was no previous
+/// daemon or it shut down cleanly. Also returns nullopt in the new daemon of a live update, which
+/// must use the current file.
+[[nodiscard]] std::optional<SavedConfiguration> load_saved_configuration(
+    const supervisor::InheritedState& inherited);
+
+}  // namespace vxs::daemon

@@ -1,0 +1,6 @@
+vxs_library(vxs_supervisor_protocol
+  SOURCES
+    channel.cc
+    handover.cc
+    message.cc
+  LINK vxs_base)
