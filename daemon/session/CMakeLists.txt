@@ -2,7 +2,6 @@
 # no other library of the project.
 vxs_library(vxs_session
   SOURCES
-    adopt.cc
     area_file.cc
     session_area.cc
     session_slot.cc

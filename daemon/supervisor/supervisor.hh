@@ -66,8 +66,7 @@ struct Options {
 /// the binary is not found or a system call fails.
 [[nodiscard]] Result<int> run(const Options& options);
 
-/// Implements run(). Normal operation is in supervisor.cc. Shutdown, hot swap and re-exec are in
-/// supervisor_stop.cc. Not thread-safe.
+/// Implements run(). Not thread-safe.
 class Supervisor {
  public:
   /// `max_descriptors` limits the number of kept descriptors.
@@ -107,7 +106,7 @@ class Supervisor {
   [[nodiscard]] int poll_timeout(Clock::time_point now) const;
   void run_once();
 
-  // Defined in supervisor_stop.cc.
+  // Shutdown, hot swap and re-exec.
   void handle_signal();
   void handle_stop(int number);
   void begin_shutdown();

@@ -4,7 +4,6 @@ vxs_library(vxs_transport
     ring.cc
     ring_resets.cc
     ring_server.cc
-    ring_server_sessions.cc
     saved_rings.cc
     session.cc
     sessions.cc

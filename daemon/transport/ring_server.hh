@@ -144,7 +144,7 @@ class RingServer final : public Rings {
     bool from_checkpoint = false;  ///< saved by the previous daemon at a clean shutdown
   };
 
-  // Session handling, defined in ring_server_sessions.cc.
+  // Creating and resuming sessions.
   /// Finds or creates the session of a ring's connection. Returns nullopt if out of slots or
   /// memory.
   [[nodiscard]] std::optional<WaitingSession> take_session(Connection& connection, StartMode mode);

@@ -135,9 +135,9 @@ class Host {
   }
 
  private:
-  // Extracts the start-up timings (see daemon/app/startup/start_times.cc) and the number of replayed
-  // records from the log. Waits up to 1 s for the timings to follow the supervisor's restart
-  // message.
+  // Extracts the start-up timings (see daemon/app/startup/start_times.cc) and the number of
+  // replayed records from the log. Waits up to 1 s for the timings to follow the supervisor's
+  // restart message.
   void read_log(RunResult& run, Clock::time_point kill_time) const {
     std::string log = daemon_.log();
     for (int i = 0; i < 100 && log.rfind("kept); restarting") > log.rfind("ms per step: "); ++i) {
