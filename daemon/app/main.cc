@@ -38,6 +38,7 @@
 #include "daemon/supervisor/service_manager.hh"
 #include "daemon/supervisor/supervisor.hh"
 #include "daemon/update/from_oxenstored.hh"
+#include "daemon/update/inherited_files.hh"
 #include "daemon/update/take_over.hh"
 #include "daemon/update/update_marker.hh"
 #include "daemon/xen/domain_list.hh"

@@ -236,8 +236,6 @@ std::optional<OxenstoredInvocation> parse_oxenstored_invocation(int argc, const 
   return invocation;
 }
 
-std::string dump_path() { return stock_rundir_path("db"); }
-
 Result<void> check_takeover(const config::Config& config) {
   const std::string socket = listening_socket();
   if (socket.empty())

@@ -33,9 +33,6 @@ struct OxenstoredInvocation {
 [[nodiscard]] std::optional<OxenstoredInvocation> parse_oxenstored_invocation(
     int argc, const char* const* argv);
 
-/// Returns the path of oxenstored's state dump, which is `db` in the run directory.
-[[nodiscard]] std::string dump_path();
-
 /// Checks whether vxenstored could replace oxenstored. This runs in the probe process that
 /// oxenstored forks. It creates and locks vxenstored's directories and opens the Xen devices, and
 /// then releases the locks and devices. The caller should log any error, because oxenstored reports

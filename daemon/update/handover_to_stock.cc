@@ -12,7 +12,7 @@
 
 #include "daemon/server/connection.hh"
 #include "daemon/server/live_update_messages.hh"
-#include "daemon/update/take_over.hh"
+#include "daemon/update/inherited_files.hh"
 #include "store/base/crash_point.hh"
 #include "store/journal/format.hh"
 

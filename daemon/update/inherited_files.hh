@@ -12,6 +12,10 @@ namespace vxs::swap {
 /// $XENSTORED_RUNDIR, or /var/run/xenstored if that is unset. vxenstored's own configuration does
 /// not affect it.
 [[nodiscard]] std::string stock_rundir_path(const std::string& name);
+/// Returns the path of C xenstored's state stream, which is `state_dump` in that directory.
+[[nodiscard]] inline std::string stream_path() { return stock_rundir_path("state_dump"); }
+/// Returns the path of oxenstored's state dump, which is `db` in that directory.
+[[nodiscard]] inline std::string dump_path() { return stock_rundir_path("db"); }
 
 /// Checks that `fd` is an open Unix stream socket, and that it is listening if and only if
 /// `listening` is true.

@@ -338,8 +338,6 @@ class Takeover {
 
 }  // namespace
 
-std::string stream_path() { return stock_rundir_path("state_dump"); }
-
 Result<TakeoverResult> take_over(const config::Config& config, InitialState initial) {
   try {
     return Takeover(config, std::move(initial)).run();

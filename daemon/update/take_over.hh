@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
+#include "daemon/update/from_oxenstored.hh"
 #include "daemon/xen/domain_list.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
@@ -16,8 +17,6 @@
 #include "store/tree/tree.hh"
 
 namespace vxs::swap {
-
-struct OxenstoredInvocation;
 
 struct TakeoverResult {
   /// Descriptors for the supervisor, under the names that a restarted daemon expects: the listening
@@ -49,9 +48,6 @@ struct InitialState {
   const OxenstoredInvocation* oxenstored =
       nullptr;  ///< Null if the previous daemon was C xenstored.
 };
-
-/// Returns the path of C xenstored's state stream, which is `state_dump` in the run directory.
-[[nodiscard]] std::string stream_path();
 
 /// Imports the previous daemon's state. The store is written as a checkpoint that supersedes the
 /// existing journal and history, and in-flight data is placed in a new session area. The daemon can

@@ -8,8 +8,7 @@
 
 #include "daemon/app/maintenance/checkpoint_scheduler.hh"
 #include "daemon/app/startup/initial_tree.hh"
-#include "daemon/update/from_oxenstored.hh"
-#include "daemon/update/take_over.hh"
+#include "daemon/update/inherited_files.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
