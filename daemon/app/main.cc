@@ -117,8 +117,7 @@ class ConfigLoader {
     daemon::reconfigure(targets, *next);
   }
   /// Builds a Config as if `file` were the configuration file.
-  [[nodiscard]] Result<config::Config, config::ConfigError> read_with_file(
-      const daemon::ConfigurationFile& file) const {
+  [[nodiscard]] Result<config::Config> read_with_file(const daemon::ConfigurationFile& file) const {
     config::Environment environment = environment_;
     environment.config_text = file.text;
     if (file.name.empty()) environment.default_config_file.clear();
@@ -133,8 +132,8 @@ class ConfigLoader {
     const auto saved = daemon::load_saved_configuration(inherited);
     if (!saved) return parsed;
     const auto startup_config = read_with_file(saved->startup);
-    const auto latest_config = parsed ? Result<config::Config, config::ConfigError>(*parsed)
-                                      : read_with_file(saved->latest);
+    const auto latest_config =
+        parsed ? Result<config::Config>(*parsed) : read_with_file(saved->latest);
     if (!startup_config || !latest_config) return parsed;
     return config::merge_after_crash(*latest_config, *startup_config);
   }
@@ -357,7 +356,7 @@ std::optional<swap::XenSnapshot> query_xen(const config::Config& config) {
   if (!process::detect_xen(config.xen).present) return std::nullopt;
   const auto list = daemon::DomainList::open();
   if (!list) {
-    spdlog::error("live update: {}", list.error());
+    spdlog::error("live update: {}", list.error().message);
     return std::nullopt;
   }
   auto domains = list->all();

@@ -6,4 +6,4 @@ vxs_library(vxs_host
   SOURCES
     event_loop.cc
     host_info.cc
-  LINK PkgConfig::libevent)
+  LINK vxs_base PkgConfig::libevent)

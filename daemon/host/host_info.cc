@@ -3,15 +3,18 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <fstream>
+#include <string_view>
+
+#include "store/base/read_text.hh"
+#include "store/base/text.hh"
 
 namespace vxs::daemon {
 
 const std::string& boot_id() {
   static const std::string id = [] {
-    std::ifstream file("/proc/sys/kernel/random/boot_id");
-    std::string line;
-    return std::getline(file, line) && !line.empty() ? line : "unknown";
+    const std::string text = read_text("/proc/sys/kernel/random/boot_id").value_or("");
+    const std::string_view line = trim(text);
+    return std::string(line.empty() ? "unknown" : line);
   }();
   return id;
 }

@@ -21,15 +21,16 @@ namespace {
 
 constexpr int kSeals = F_SEAL_SHRINK | F_SEAL_GROW;
 
-tl::unexpected<std::string> errno_error(const char* operation, std::uint64_t size) {
+tl::unexpected<Error> errno_error(const char* operation, std::uint64_t size) {
   const int code = errno;
-  return tl::make_unexpected(fmt::format("cannot set up the session area ({}): {} failed: {}",
-                                         format_size(size), operation, std::strerror(code)));
+  return os_error(
+      fmt::format("cannot set up the session area ({}): {} failed", format_size(size), operation),
+      code);
 }
 
 }  // namespace
 
-Result<AreaFile, std::string> AreaFile::create(std::uint64_t size) {
+Result<AreaFile> AreaFile::create(std::uint64_t size) {
   constexpr unsigned kFlags = MFD_CLOEXEC | MFD_ALLOW_SEALING;
   Descriptor fd(::memfd_create("vxenstored-wire-area", kFlags | MFD_NOEXEC_SEAL));
   if (!fd && errno == EINVAL) fd.reset(::memfd_create("vxenstored-wire-area", kFlags));
@@ -40,17 +41,17 @@ Result<AreaFile, std::string> AreaFile::create(std::uint64_t size) {
   return map(std::move(fd), size);
 }
 
-Result<AreaFile, std::string> AreaFile::adopt(Descriptor fd) {
+Result<AreaFile> AreaFile::adopt(Descriptor fd) {
   const int seals = ::fcntl(fd.get(), F_GET_SEALS);
   if (seals < 0 || (seals & kSeals) != kSeals) {
-    return tl::make_unexpected(std::string("invalid session area: not a sealed memfd"));
+    return damaged("invalid session area: not a sealed memfd");
   }
   struct stat status {};
   if (::fstat(fd.get(), &status) != 0) return errno_error("fstat", 0);
   return map(std::move(fd), static_cast<std::uint64_t>(status.st_size));
 }
 
-Result<AreaFile, std::string> AreaFile::map(Descriptor fd, std::uint64_t size) {
+Result<AreaFile> AreaFile::map(Descriptor fd, std::uint64_t size) {
   // Without MAP_NORESERVE, qemu-user tries to commit memory for the entire mapping.
   void* base =
       ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, fd.get(), 0);

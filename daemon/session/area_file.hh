@@ -15,10 +15,10 @@ class AreaFile {
  public:
   /// Creates a zero-filled file of `size` bytes without allocating pages. Fails if memory,
   /// descriptors or address space (RLIMIT_AS) are exhausted.
-  [[nodiscard]] static Result<AreaFile, std::string> create(std::uint64_t size);
+  [[nodiscard]] static Result<AreaFile> create(std::uint64_t size);
   /// Maps a file created by a previous process. Fails if address space is exhausted, or if `fd` is
   /// not a sealed memfd: an unsealed file could shrink and cause SIGBUS.
-  [[nodiscard]] static Result<AreaFile, std::string> adopt(Descriptor fd);
+  [[nodiscard]] static Result<AreaFile> adopt(Descriptor fd);
 
   AreaFile(AreaFile&& other) noexcept;
   AreaFile& operator=(AreaFile&&) = delete;
@@ -42,7 +42,7 @@ class AreaFile {
  private:
   AreaFile(Descriptor fd, char* base, std::uint64_t size) noexcept
       : fd_(std::move(fd)), base_(base), size_(size) {}
-  [[nodiscard]] static Result<AreaFile, std::string> map(Descriptor fd, std::uint64_t size);
+  [[nodiscard]] static Result<AreaFile> map(Descriptor fd, std::uint64_t size);
 
   Descriptor fd_;
   char* base_;

@@ -128,15 +128,14 @@ SessionArea::~SessionArea() {
   }
 }
 
-Result<std::unique_ptr<SessionArea>, std::string> SessionArea::create(const Options& options) {
+Result<std::unique_ptr<SessionArea>> SessionArea::create(const Options& options) {
   const Geometry geometry{
       .slots = std::clamp<std::uint32_t>(options.slots, 1, session_layout::kMaxSlots),
       .output_limit = normalise_limit(options.output_limit),
       .log_limit = normalise_limit(options.log_limit)};
   auto file = VXS_TRY(AreaFile::create(geometry.size()));
   if (!file.reserve(0, geometry.block(0))) {
-    return tl::make_unexpected(
-        std::string("cannot allocate the session area header: out of memory"));
+    return io_error("cannot allocate the session area header: out of memory");
   }
   file.exclude_from_core_dumps(geometry.data(0));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
@@ -250,12 +249,12 @@ void SessionArea::adopt_crash() {
 // A crashing process may have corrupted the area, so it is validated, but only far enough to rule
 // out out-of-bounds accesses. Other corruption cannot be detected.
 
-Result<std::unique_ptr<SessionArea>, std::string> SessionArea::adopt(Descriptor fd) {
+Result<std::unique_ptr<SessionArea>> SessionArea::adopt(Descriptor fd) {
   auto file = VXS_TRY(AreaFile::adopt(std::move(fd)));
   const auto valid = file.size() < sizeof(Header)
                          ? tl::make_unexpected("not a session area")
                          : check_header(*reinterpret_cast<const Header*>(file.at(0)), file.size());
-  if (!valid) return tl::make_unexpected(fmt::format("invalid session area: {}", valid.error()));
+  if (!valid) return damaged(fmt::format("invalid session area: {}", valid.error()));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
   area->file_.exclude_from_core_dumps(area->geometry().data(0));
   area->slots_.resize(area->header().slots);

@@ -37,13 +37,12 @@ class SessionArea {
     bool is_private = false;
   };
   /// Creates an empty area. The error is a message for the log.
-  [[nodiscard]] static Result<std::unique_ptr<SessionArea>, std::string> create(
-      const Options& options);
+  [[nodiscard]] static Result<std::unique_ptr<SessionArea>> create(const Options& options);
   /// Adopts the area of the previous process, and accounts for bytes that it had sent but not yet
   /// recorded. SessionSlot::attach() does the same for received bytes. Corrupt slots are freed and
   /// reported by corruption_messages(). Fails if `fd` is not a session area, has an unsupported
   /// layout or has a corrupt header.
-  [[nodiscard]] static Result<std::unique_ptr<SessionArea>, std::string> adopt(Descriptor fd);
+  [[nodiscard]] static Result<std::unique_ptr<SessionArea>> adopt(Descriptor fd);
 
   SessionArea(const SessionArea&) = delete;
   SessionArea& operator=(const SessionArea&) = delete;

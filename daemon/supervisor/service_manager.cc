@@ -12,7 +12,6 @@
 #include <array>
 #include <cassert>
 #include <cerrno>
-#include <charconv>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
@@ -20,6 +19,7 @@
 #include <string_view>
 
 #include "store/base/crash_point.hh"
+#include "store/base/numbers.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -34,15 +34,8 @@ std::string take_env(const char* name) {
   return result;
 }
 
-std::optional<std::uint64_t> parse_number(std::string_view text) {
-  std::uint64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
-}
-
 bool matches_own_pid(const std::string& pid) {
-  return pid.empty() || parse_number(pid) == ::getpid();
+  return pid.empty() || parse_integer<pid_t>(pid) == ::getpid();
 }
 
 /// Returns 0 on success, or an errno value.
@@ -75,7 +68,8 @@ ServiceManager ServiceManager::from_environment(std::vector<KeptDescriptor>& pas
   manager.managed_ = take_env(kManagedVariable) == "1";
   const std::string interval = take_env("WATCHDOG_USEC");
   if (matches_own_pid(take_env("WATCHDOG_PID")) && manager.active()) {
-    manager.watchdog_ = std::chrono::microseconds(parse_number(interval).value_or(0));
+    manager.watchdog_ =
+        std::chrono::microseconds(parse_integer<std::uint64_t>(interval).value_or(0));
   }
   manager.receive_stored(passed);
   return manager;
@@ -90,7 +84,7 @@ std::vector<std::string> ServiceManager::environment() const {
 
 void ServiceManager::receive_stored(std::vector<KeptDescriptor>& passed) {
   const std::string pid = take_env("LISTEN_PID");
-  const auto count = parse_number(take_env("LISTEN_FDS")).value_or(0);
+  const auto count = parse_integer<std::uint64_t>(take_env("LISTEN_FDS")).value_or(0);
   const std::string names = take_env("LISTEN_FDNAMES");
   if (pid.empty() || !matches_own_pid(pid)) return;
   std::string_view remaining = names;

@@ -20,6 +20,7 @@
 #include "daemon/host/process/crash_record.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/base/crash_point.hh"
+#include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 
@@ -100,7 +101,7 @@ bool is_runnable(const std::string& file) {
 
 Result<int> run(const Options& options) {
   const char* adopt_variable = std::getenv(kAdoptVariable);
-  const int channel = adopt_variable ? std::atoi(adopt_variable) : -1;
+  const int channel = adopt_variable ? parse_integer<int>(adopt_variable).value_or(-1) : -1;
   ::unsetenv(kAdoptVariable);
   const auto limit = process::raise_descriptor_limit();
   auto binary =
@@ -108,9 +109,7 @@ Result<int> run(const Options& options) {
   auto signals = VXS_TRY(open_signals());
   Supervisor supervisor(options, std::move(binary), std::move(signals),
                         limit - std::min(kReservedDescriptors, limit / 2));
-  if (channel >= 0) {
-    VXS_TRY(supervisor.adopt(channel));
-  }
+  if (channel >= 0) VXS_TRY(supervisor.adopt(channel));
   return supervisor.run();
 }
 
@@ -143,8 +142,7 @@ Result<void> Supervisor::adopt(int channel) {
   if (::getsockopt(channel, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) {
     return os_error("cannot identify the daemon to adopt", errno);
   }
-  auto child = VXS_TRY(Child::adopt(peer.pid));
-  child_ = std::move(child);
+  child_ = VXS_TRY(Child::adopt(peer.pid));
   channel_ = Channel(Descriptor(channel));
   const bool is_reexec = kept_.restore_after_exec() || is_child(peer.pid);
   starts_ = 1;

@@ -29,17 +29,15 @@ Result<std::unique_ptr<Lease>> Lease::connect(const std::string& run_dir) {
   return std::unique_ptr<Lease>(new Lease(std::move(socket)));
 }
 
-Result<void, std::string> Lease::receive() {
+Result<void> Lease::receive() {
   for (;;) {
     LeaseMessage message;
     const ssize_t size = ::recv(socket_.get(), &message, sizeof message, MSG_TRUNC);
     if (size < 0 && errno == EINTR) continue;
     if (size < 0 && errno == EAGAIN) return {};
-    if (size <= 0)
-      return tl::unexpected(std::string("lost the connection to vxenstored-replicate"));
+    if (size <= 0) return io_error("lost the connection to vxenstored-replicate");
     if (size != sizeof message) {
-      return tl::unexpected(
-          std::string("received an invalid lease message from vxenstored-replicate"));
+      return io_error("received an invalid lease message from vxenstored-replicate");
     }
     seq_ = message.seq;
     expiry_us_ = message.expiry_us;

@@ -34,7 +34,7 @@ class Lease {
 
   /// Reads all pending messages without blocking. An error means that the lease will never be
   /// renewed, so the daemon must exit.
-  [[nodiscard]] Result<void, std::string> receive();
+  [[nodiscard]] Result<void> receive();
   /// The sequence number of the most recent lease, or nullopt before the first one.
   [[nodiscard]] std::optional<Seq> seq() const noexcept { return seq_; }
   /// Returns whether output may be sent now. Reads the clock on every call, so that a process that

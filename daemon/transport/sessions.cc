@@ -32,7 +32,7 @@ constexpr std::uint32_t kSlots = 8192;
 #endif
 constexpr std::uint32_t kMinSlots = 32;
 
-Result<std::unique_ptr<SessionArea>, std::string> create_largest_area(bool is_private) {
+Result<std::unique_ptr<SessionArea>> create_largest_area(bool is_private) {
   for (std::uint32_t slots = kSlots;; slots /= 2) {
     auto created = SessionArea::create({.slots = slots, .is_private = is_private});
     if (created && slots < kSlots) {
@@ -44,8 +44,9 @@ Result<std::unique_ptr<SessionArea>, std::string> create_largest_area(bool is_pr
 
 }  // namespace
 
-Result<std::unique_ptr<Sessions>, std::string> Sessions::open(
-    supervisor::Client* supervisor, supervisor::InheritedState& inherited_state, bool adopt_only) {
+Result<std::unique_ptr<Sessions>> Sessions::open(supervisor::Client* supervisor,
+                                                 supervisor::InheritedState& inherited_state,
+                                                 bool adopt_only) {
   Descriptor area_fd;
   for (auto& entry : inherited_state.descriptors) {
     if (entry.name == kSessionAreaName) area_fd = std::move(entry.fd);
@@ -61,17 +62,14 @@ Result<std::unique_ptr<Sessions>, std::string> Sessions::open(
     } else if (adopt_only) {
       return tl::unexpected(adopted.error());
     } else {
-      spdlog::error("cannot restore connections: {}; closing all of them", adopted.error());
+      spdlog::error("cannot restore connections: {}; closing all of them", adopted.error().message);
     }
   }
   if (adopt_only && (!area || !area->corruption_messages().empty())) {
-    return tl::unexpected(fmt::format("cannot restore the session area: {}",
-                                      area ? area->corruption_messages().front() : "not found"));
+    return damaged(fmt::format("cannot restore the session area: {}",
+                               area ? area->corruption_messages().front() : "not found"));
   }
-  if (!area) {
-    auto created = VXS_TRY(create_area(supervisor == nullptr));
-    area = std::move(created);
-  }
+  if (!area) area = VXS_TRY(create_area(supervisor == nullptr));
   std::unique_ptr<Sessions> sessions(new Sessions(supervisor, std::move(area)));
   const int status = inherited_state.previous_status;
   if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) {
@@ -81,17 +79,15 @@ Result<std::unique_ptr<Sessions>, std::string> Sessions::open(
   return sessions;
 }
 
-Result<std::unique_ptr<SessionArea>, std::string> Sessions::create_area(bool is_private) {
-  auto area = create_largest_area(is_private);
-  if (!area) return area;
+Result<std::unique_ptr<SessionArea>> Sessions::create_area(bool is_private) {
+  auto area = VXS_TRY(create_largest_area(is_private));
   std::uint64_t secret = 0;
   while (secret == 0) {
     if (::getrandom(&secret, sizeof secret, 0) != sizeof secret) {
-      return tl::unexpected(
-          fmt::format("cannot generate a random number: {}", std::strerror(errno)));
+      return os_error("cannot generate a random number", errno);
     }
   }
-  (*area)->set_hash_seed(secret);
+  area->set_hash_seed(secret);
   return area;
 }
 

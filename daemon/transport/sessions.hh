@@ -43,7 +43,7 @@ class Sessions {
   /// `supervisor` must outlive this object; if it is nullptr, the sessions are private. With
   /// `adopt_only`, a missing or corrupt area is an error, and the descriptors held by the
   /// supervisor are left unchanged.
-  [[nodiscard]] static Result<std::unique_ptr<Sessions>, std::string> open(
+  [[nodiscard]] static Result<std::unique_ptr<Sessions>> open(
       supervisor::Client* supervisor, supervisor::InheritedState& inherited_state,
       bool adopt_only = false);
   /// Returns whether a supervisor preserves the sessions. If so, it also accepts new clients.
@@ -51,8 +51,7 @@ class Sessions {
 
   /// Creates an area with a random hash seed and as many slots as the address space allows. The
   /// error is a message for the administrator.
-  [[nodiscard]] static Result<std::unique_ptr<SessionArea>, std::string> create_area(
-      bool is_private = false);
+  [[nodiscard]] static Result<std::unique_ptr<SessionArea>> create_area(bool is_private = false);
 
   /// If the area is new, fills it with the rings that the previous daemon saved at sequence number
   /// `seq` (RecoveryReport::rings) and only then passes it to the supervisor. The next process thus

@@ -30,6 +30,7 @@
 #include "protocol/wire.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/env.hh"
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/migration/stream/dump_reader.hh"
 
@@ -66,7 +67,7 @@ constexpr auto kRequesterTimeout = 2s;
 std::string listening_socket() {
   std::error_code error;
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
-    const int fd = std::atoi(entry.path().filename().c_str());
+    const int fd = parse_integer<int>(entry.path().filename().string()).value_or(-1);
     if (!check_socket(fd, true)) continue;
     sockaddr_un address{};
     socklen_t size = sizeof address;
@@ -251,8 +252,7 @@ Result<void> check_takeover(const config::Config& config) {
   process::InheritedLocks no_locks;
   VXS_TRY(process::DirectoryLocks::acquire(config, no_locks));
   if (!process::detect_xen(config.xen).present) return {};
-  const auto xen = daemon::XenHypervisor::open({});
-  if (!xen) return rejected(xen.error());
+  VXS_TRY(daemon::XenHypervisor::open({}));
   return {};
 }
 

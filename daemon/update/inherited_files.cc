@@ -5,13 +5,13 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <charconv>
 #include <cstdlib>
-#include <cstring>
 #include <filesystem>
 #include <optional>
 #include <system_error>
 #include <vector>
+
+#include "store/base/numbers.hh"
 
 namespace vxs::swap {
 namespace {
@@ -30,16 +30,16 @@ std::string stock_rundir_path(const std::string& name) {
   return std::string(rundir != nullptr ? rundir : "/var/run/xenstored") + "/" + name;
 }
 
-Result<void, std::string> check_socket(int fd, bool listening) {
+Result<void> check_socket(int fd, bool listening) {
   const std::string name = "descriptor " + std::to_string(fd);
   const auto domain = socket_option(fd, SO_DOMAIN);
-  if (!domain) return tl::unexpected(name + " is not a socket: " + std::strerror(errno));
+  if (!domain) return os_error(name + " is not a socket", errno);
   if (domain != AF_UNIX || socket_option(fd, SO_TYPE) != SOCK_STREAM) {
-    return tl::unexpected(name + " is not a Unix stream socket");
+    return invalid(name + " is not a Unix stream socket");
   }
   if ((socket_option(fd, SO_ACCEPTCONN) != 0) != listening) {
-    return tl::unexpected(name + (listening ? " is not a listening socket"
-                                            : " is a listening socket, not a connection"));
+    return invalid(name + (listening ? " is not a listening socket"
+                                     : " is a listening socket, not a connection"));
   }
   return {};
 }
@@ -53,9 +53,7 @@ void close_inherited_except(const std::set<int>& wanted) {
   std::vector<int> unwanted;
   std::error_code error;
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
-    const std::string name = entry.path().filename().string();
-    int fd = -1;
-    (void)std::from_chars(name.data(), name.data() + name.size(), fd);
+    const int fd = parse_integer<int>(entry.path().filename().string()).value_or(-1);
     if (fd <= STDERR_FILENO || wanted.contains(fd)) continue;
     const int flags = ::fcntl(fd, F_GETFD);
     if (flags >= 0 && (flags & FD_CLOEXEC) == 0) unwanted.push_back(fd);

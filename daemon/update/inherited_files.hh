@@ -19,7 +19,7 @@ namespace vxs::swap {
 
 /// Checks that `fd` is an open Unix stream socket, and that it is listening if and only if
 /// `listening` is true.
-[[nodiscard]] Result<void, std::string> check_socket(int fd, bool listening);
+[[nodiscard]] Result<void> check_socket(int fd, bool listening);
 
 /// Makes `fd` close-on-exec and non-blocking, as the supervisor requires of kept descriptors.
 void set_cloexec_nonblocking(int fd);

@@ -12,6 +12,7 @@
 
 #include "daemon/host/logging/log.hh"
 #include "daemon/host/process/elf_note.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/update/build_elf_note.hh"
 #include "protocol/escape.hh"
 #include "store/base/crash_point.hh"
@@ -147,7 +148,7 @@ bool LiveUpdater::step() {
 }
 
 std::vector<std::string> LiveUpdater::new_command_line() const {
-  auto current = supervisor::Client::current_args();
+  auto current = supervisor::current_args();
   if (!request_->command_line || current.empty()) return current;
   // -N keeps the new daemon in the foreground, as the supervisor's child.
   std::vector<std::string> result{current.front(), "-N"};

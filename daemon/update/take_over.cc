@@ -136,7 +136,7 @@ class Takeover {
       for (const daemon::DomainInfo& info : initial_.xen->domains) record_identity(info);
     }
     if (const auto checked = check_socket(imported_.descriptors.socket_fd, true); !checked) {
-      return rejected(result_.stream + ": invalid listening socket: " + checked.error());
+      return rejected(result_.stream + ": invalid listening socket: " + checked.error().message);
     }
     return initial_.oxenstored != nullptr ? apply_oxenstored_settings() : Result<void>();
   }
@@ -189,9 +189,8 @@ class Takeover {
   }
 
   Result<void> fill_area() {
-    auto area = daemon::Sessions::create_area();
-    if (!area) return rejected(area.error());
-    area_ = std::move(*area);
+    auto area = VXS_TRY(daemon::Sessions::create_area());
+    area_ = std::move(area);
     area_->set_published_seq(meta_.seq);
     std::uint64_t number = first_client_number();
     for (const LiveConnection& connection : imported_.connections) {
@@ -201,7 +200,8 @@ class Takeover {
         continue;
       }
       if (const auto added = add_client(connection, number); !added) {
-        add_warning(fmt::format("dropping connection {}: {}", connection.id, added.error()));
+        add_warning(
+            fmt::format("dropping connection {}: {}", connection.id, added.error().message));
         imported_.system.connections.erase(connection.id);
         continue;
       }
@@ -217,11 +217,10 @@ class Takeover {
   }
 
   /// Creates a session slot for a socket client.
-  Result<void, std::string> add_client(const LiveConnection& client, std::uint64_t number) {
+  Result<void> add_client(const LiveConnection& client, std::uint64_t number) {
     VXS_TRY(check_socket(client.fd, false));
     if (!sockets_.insert(client.fd).second) {
-      return tl::unexpected(
-          fmt::format("descriptor {} is already used by another connection", client.fd));
+      return invalid(fmt::format("descriptor {} is already used by another connection", client.fd));
     }
     ucred peer{};
     socklen_t size = sizeof peer;
@@ -270,7 +269,7 @@ class Takeover {
     if (!initial_.xen) return;
     const int fd = imported_.descriptors.event_fd;
     if (const auto checked = daemon::check_event_device(fd); !checked) {
-      add_warning("rebinding the event channels: " + checked.error());
+      add_warning("rebinding the event channels: " + checked.error().message);
       return;
     }
     wanted.insert(fd);

@@ -113,8 +113,10 @@ constexpr const char* kPrivilegeHint =
     ". hint: a store domain that is not Xen's control domain needs the privilege for "
     "XEN_SYSCTL_getdomaininfolist; see --master-domid in vxenstored(8)";
 
-tl::unexpected<std::string> errno_error(std::string_view message) {
-  return tl::unexpected(std::string(message) + ": " + std::strerror(errno));
+tl::unexpected<Error> privilege_error(std::string_view what, int code) {
+  auto error = os_error(what, code);
+  error.value().message += kPrivilegeHint;
+  return error;
 }
 
 }  // namespace
@@ -174,13 +176,14 @@ void DomainList::CloseHypercalls::operator()(Hypercalls* hypercalls) const noexc
   (void)xencall_close(owned->handle);
 }
 
-Result<DomainList, std::string> DomainList::open() {
+Result<DomainList> DomainList::open() {
   xencall_handle* const handle = xencall_open(nullptr, 0);
-  if (handle == nullptr) return errno_error("cannot open the Xen hypercall device");
+  if (handle == nullptr) return os_error("cannot open the Xen hypercall device", errno);
   std::unique_ptr<Hypercalls, CloseHypercalls> hypercalls(
       std::make_unique<Hypercalls>(Hypercalls{.handle = handle}).release());
   hypercalls->memory = static_cast<std::byte*>(xencall_alloc_buffer_pages(handle, kPages));
-  if (hypercalls->memory == nullptr) return errno_error("cannot allocate a Xen hypercall buffer");
+  if (hypercalls->memory == nullptr)
+    return os_error("cannot allocate a Xen hypercall buffer", errno);
   for (const std::uint32_t version : kSysctlVersions) {
     hypercalls->version = version;
     const auto count = hypercalls->list(0, 1);
@@ -189,15 +192,12 @@ Result<DomainList, std::string> DomainList::open() {
           *count != 0 && hypercalls->unique_id(hypercalls->records()->domid) != 0;
       return DomainList(std::move(hypercalls));
     }
-    errno = count.error();
-    if (errno == EPERM)
-      return tl::unexpected(errno_error("cannot list Xen domains").value() + kPrivilegeHint);
-    if (errno != EACCES) return errno_error("cannot list Xen domains");
+    if (count.error() == EPERM) return privilege_error("cannot list Xen domains", EPERM);
+    if (count.error() != EACCES) return os_error("cannot list Xen domains", count.error());
   }
   // FLASK also denies a hypercall with EACCES.
-  const auto error =
-      errno_error("cannot list Xen domains with sysctl version 0x15 or 0x16 (Xen 4.17 to 4.22)");
-  return tl::unexpected(error.value() + kPrivilegeHint);
+  return privilege_error(
+      "cannot list Xen domains with sysctl version 0x15 or 0x16 (Xen 4.17 to 4.22)", EACCES);
 }
 
 HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const {

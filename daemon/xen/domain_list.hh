@@ -29,7 +29,7 @@ class DomainList {
  public:
   /// Returns an error message if Xen is absent, denies access, or has an unsupported sysctl
   /// interface version.
-  [[nodiscard]] static Result<DomainList, std::string> open();
+  [[nodiscard]] static Result<DomainList> open();
 
   /// Returns nullopt if the domain does not exist. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> find(DomId domid) const;

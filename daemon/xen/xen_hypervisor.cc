@@ -6,7 +6,6 @@
 
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <string_view>
 #include <utility>
@@ -19,6 +18,7 @@ extern "C" {
 #include <xenevtchn.h>
 #include <xengnttab.h>
 
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 }
 
@@ -58,28 +58,21 @@ HypervisorResult<Port> read_port(const std::string& path) {
   std::array<char, 32> text{};
   const ssize_t length = file ? ::read(file.get(), text.data(), text.size()) : -1;
   if (length < 0) return tl::unexpected(errno);
-  const char* const end = text.data() + length;
-  Port port = 0;
-  const auto parsed = std::from_chars(text.data(), end, port);
-  if (parsed.ec != std::errc{} || port == 0) return tl::unexpected(EINVAL);
-  const std::string_view rest(parsed.ptr, static_cast<std::size_t>(end - parsed.ptr));
+  std::string_view rest(text.data(), static_cast<std::size_t>(length));
+  const Port port = consume_integer<Port>(rest).value_or(0);
+  if (port == 0) return tl::unexpected(EINVAL);
   if (rest.find_first_not_of(std::string_view("\n\0", 2)) != std::string_view::npos) {
     return tl::unexpected(EINVAL);
   }
   return port;
 }
 
-std::string errno_message(std::string_view action) {
-  const char* const cause = std::strerror(errno);
-  return "cannot " + std::string(action) + ": " + cause;
-}
-
 }  // namespace
 
-Result<void, std::string> check_event_device(int fd) {
+Result<void> check_event_device(int fd) {
   const std::string name = "descriptor " + std::to_string(fd);
   Descriptor copy(::fcntl(fd, F_DUPFD_CLOEXEC, 3));
-  if (!copy) return tl::unexpected(name + " is not open: " + std::strerror(errno));
+  if (!copy) return os_error(name + " is not open", errno);
   const std::unique_ptr<xenevtchn_handle, int (*)(xenevtchn_handle*)> events(
       xenevtchn_fdopen(nullptr, copy.get(), 0), &xenevtchn_close);
   if (events) (void)copy.release();  // now owned by the handle
@@ -88,7 +81,7 @@ Result<void, std::string> check_event_device(int fd) {
   const bool is_event_device =
       events && xenevtchn_notify(events.get(), 0) != 0 && errno == ENOTCONN;
   if (is_event_device) return {};
-  return tl::unexpected(name + " is not an event-channel device");
+  return invalid(name + " is not an event-channel device");
 }
 
 void XenHypervisor::CloseEvents::operator()(xenevtchn_handle* handle) const noexcept {
@@ -102,22 +95,21 @@ XenHypervisor::XenHypervisor(Paths paths, Events events, std::shared_ptr<xengntd
       grants_(std::move(grants)),
       list_(std::move(list)) {}
 
-Result<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(Paths paths,
-                                                                        Descriptor inherited) {
+Result<std::unique_ptr<XenHypervisor>> XenHypervisor::open(Paths paths, Descriptor inherited) {
   const bool has_inherited = static_cast<bool>(inherited);
   Events events(has_inherited ? xenevtchn_fdopen(nullptr, inherited.get(), 0)
                               : xenevtchn_open(nullptr, 0));
-  if (!events) return tl::unexpected(errno_message("open the Xen event-channel device"));
+  if (!events) return os_error("cannot open the Xen event-channel device", errno);
   (void)inherited.release();  // now owned by the handle
   // Each loop iteration reads ports until none is pending, so the read must not block.
   const int fd = xenevtchn_fd(events.get());
   const int flags = ::fcntl(fd, F_GETFL);
   if (flags < 0 || ::fcntl(fd, F_SETFL, flags | O_NONBLOCK) < 0) {
-    return tl::unexpected(errno_message("make the Xen event-channel descriptor non-blocking"));
+    return os_error("cannot make the Xen event-channel descriptor non-blocking", errno);
   }
 
   xengnttab_handle* const grants = xengnttab_open(nullptr, 0);
-  if (grants == nullptr) return tl::unexpected(errno_message("open the Xen grant-table device"));
+  if (grants == nullptr) return os_error("cannot open the Xen grant-table device", errno);
   std::shared_ptr<xengntdev_handle> grants_handle(
       grants, [](xengntdev_handle* handle) { (void)xengnttab_close(handle); });
   // Allow one ring mapping for every possible domain (A26). Errors are ignored: a kernel that does
@@ -128,10 +120,7 @@ Result<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(Paths pa
   std::multimap<DomId, EventChannel> channels;
   if (has_inherited) {
     const auto found = list.event_channels();
-    if (!found) {
-      errno = found.error();
-      return tl::unexpected(errno_message("list Xen event channels"));
-    }
+    if (!found) return os_error("cannot list Xen event channels", found.error());
     for (const EventChannel& entry : *found) channels.emplace(entry.domid, entry);
   }
   std::unique_ptr<XenHypervisor> xen(new XenHypervisor(std::move(paths), std::move(events),

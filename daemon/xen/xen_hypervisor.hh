@@ -22,7 +22,7 @@ inline constexpr const char* kEventFdName = "evtchn";
 
 /// Checks that `fd` is an open event-channel device. The caller retains ownership, and the bound
 /// ports are unaffected.
-[[nodiscard]] Result<void, std::string> check_event_device(int fd);
+[[nodiscard]] Result<void> check_event_device(int fd);
 
 /// Main thread only.
 class XenHypervisor final : public Hypervisor {
@@ -37,8 +37,8 @@ class XenHypervisor final : public Hypervisor {
   /// `events` is the event_fd() of the previous daemon, which was kept open with all its ports
   /// bound. If it is empty, the event-channel device is opened. Returns an error message for the
   /// administrator if Xen is absent or this process lacks access to it.
-  [[nodiscard]] static Result<std::unique_ptr<XenHypervisor>, std::string> open(
-      Paths paths, Descriptor events = {});
+  [[nodiscard]] static Result<std::unique_ptr<XenHypervisor>> open(Paths paths,
+                                                                   Descriptor events = {});
 
   [[nodiscard]] int event_fd() const noexcept override;
   [[nodiscard]] std::optional<Port> next_pending() override;

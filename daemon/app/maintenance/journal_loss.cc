@@ -12,6 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/numbers.hh"
+
 namespace vxs::daemon {
 
 static_assert(std::is_trivially_copyable_v<JournalLossMarker>);
@@ -38,7 +40,7 @@ void JournalLossHandler::exit_process(const store::LostRecords& lost, std::int64
 }
 
 void reexec_self(int marker_fd) {
-  std::vector<std::string> command_line = supervisor::Client::current_args();
+  std::vector<std::string> command_line = supervisor::current_args();
   if (command_line.empty()) return;
   command_line.insert(command_line.begin() + 1, "-N");
   std::vector<char*> arguments;
@@ -57,7 +59,7 @@ void reexec_self(int marker_fd) {
 void adopt_reexec_marker(supervisor::InheritedState& inherited) {
   const char* variable = std::getenv(kJournalLossVariable);
   if (variable == nullptr) return;
-  Descriptor file(std::atoi(variable));
+  Descriptor file(parse_integer<int>(variable).value_or(-1));
   ::unsetenv(kJournalLossVariable);
   (void)::fcntl(file.get(), F_SETFD, FD_CLOEXEC);
   // After executing /proc/self/exe, the process name would otherwise be "exe".

@@ -35,9 +35,8 @@ Result<std::string> PoisonReports::write(const PoisonReport& report) {
       report.header.tx_id, report.payload.size(), escape_bytewise(report.payload));
   std::string path = fmt::format("{}/{:%Y%m%dT%H%M%SZ}-{}-{}", directory_, utc_time,
                                  report.connection, report.ordinal);
-  auto written = env_.make_directories(directory_);
-  if (written) written = write_file(env_, path, text);
-  if (!written) return tl::unexpected(written.error());
+  VXS_TRY(env_.make_directories(directory_));
+  VXS_TRY(write_file(env_, path, text));
   const auto files = list();
   for (std::size_t i = 0; i + kMaxFiles < files.size(); ++i) (void)env_.remove_file(files[i]);
   return path;

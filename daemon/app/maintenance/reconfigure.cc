@@ -16,7 +16,6 @@ namespace vxs::daemon {
 namespace {
 
 using config::Config;
-using ApplyResult = Result<void, std::string>;
 
 // --- Formatting values -------------------------------------------------------
 
@@ -45,7 +44,7 @@ std::string format_value(const std::vector<std::string>& values) {
 
 // --- Applying values ---------------------------------------------------------
 
-ApplyResult apply_trace_file(const ReloadTargets& targets, const Config& next) {
+Result<void> apply_trace_file(const ReloadTargets& targets, const Config& next) {
   logging::TraceFile& trace = targets.trace;
   const std::string previous_file = trace.is_open() ? trace.file() : std::string();
   const logging::TraceLimits limits = trace.limits();
@@ -53,10 +52,9 @@ ApplyResult apply_trace_file(const ReloadTargets& targets, const Config& next) {
                                               : trace.set_file(next.trace_file).has_value();
   if (result) return {};
   if (!previous_file.empty() && !trace.set_file(previous_file, limits)) {
-    return tl::unexpected(
-        std::string("cannot open the new or the previous file; tracing is disabled"));
+    return rejected("cannot open the new or the previous file; tracing is disabled");
   }
-  return tl::unexpected(std::string("cannot open the file"));
+  return rejected("cannot open the file");
 }
 
 std::uint8_t trace_switch_mask(const std::vector<std::string>& control) {
@@ -72,7 +70,7 @@ std::uint8_t trace_switch_mask(const std::vector<std::string>& control) {
 
 /// Changes only the switches whose configured value changed, because the others may have been set
 /// with CONTROL log.
-ApplyResult apply_trace_control(const ReloadTargets& targets, const Config& next) {
+Result<void> apply_trace_control(const ReloadTargets& targets, const Config& next) {
   const std::uint8_t before = trace_switch_mask(targets.config.trace_control);
   const std::uint8_t after = trace_switch_mask(next.trace_control);
   for (const auto trace_switch : logging::kTraceSwitches) {
@@ -84,14 +82,14 @@ ApplyResult apply_trace_control(const ReloadTargets& targets, const Config& next
   return {};
 }
 
-ApplyResult apply_redaction(const ReloadTargets& targets, const Config& next) {
+Result<void> apply_redaction(const ReloadTargets& targets, const Config& next) {
   if (targets.history != nullptr) targets.history->redact(next.redaction_rules());
   return {};
 }
 
-ApplyResult apply_journal_max_size(const ReloadTargets& targets, const Config& next) {
+Result<void> apply_journal_max_size(const ReloadTargets& targets, const Config& next) {
   if (next.journal_max_bytes < targets.config.journal_max_bytes) {
-    return tl::unexpected(std::string("reducing it requires a restart"));
+    return rejected("reducing it requires a restart");
   }
   targets.journal.raise_budget(next.journal_max_bytes);
   targets.server.accounts().set_journal_budget(next.journal_max_bytes);
@@ -110,8 +108,8 @@ Setting needs_restart(std::string_view name, T Config::*field) {
 template <typename T, typename Apply>
 Setting reloadable(std::string_view name, T Config::*field, Apply apply) {
   Setting setting = needs_restart(name, field);
-  setting.apply = [field, apply](const ReloadTargets& targets, const Config& next) -> ApplyResult {
-    if (ApplyResult result = apply(targets, next); !result) return result;
+  setting.apply = [field, apply](const ReloadTargets& targets, const Config& next) -> Result<void> {
+    if (Result<void> result = apply(targets, next); !result) return result;
     targets.config.*field = next.*field;
     return {};
   };
@@ -123,7 +121,7 @@ template <typename T, typename Setter>
 Setting reloadable_with_setter(std::string_view name, T Config::*field, Setter setter) {
   return reloadable(
       name, field,
-      [field, setter](const ReloadTargets& targets, const Config& next) -> ApplyResult {
+      [field, setter](const ReloadTargets& targets, const Config& next) -> Result<void> {
         setter(targets, next.*field);
         return {};
       });
@@ -143,12 +141,12 @@ Setting quota_setting(const config::QuotaInfo& info) {
   return {.name = info.soft ? fmt::format("quota-soft.{}", info.name.substr(kSoft.size()))
                             : fmt::format("quota.{}", info.name),
           .format = [id](const Config& config) { return std::to_string(config.quotas[id]); },
-          .apply = [id](const ReloadTargets& targets, const Config& next) -> ApplyResult {
+          .apply = [id](const ReloadTargets& targets, const Config& next) -> Result<void> {
             const std::uint32_t value = next.quotas[id];
             const auto result = targets.server.lifecycle().configure_quota(id, value);
             if (!result) {
-              return tl::unexpected(fmt::format("cannot write to the journal ({})",
-                                                protocol::error_name(result.error())));
+              return io_error(fmt::format("cannot write to the journal ({})",
+                                          protocol::error_name(result.error())));
             }
             targets.config.quotas[id] = value;
             return {};
@@ -235,9 +233,9 @@ void reconfigure(const ReloadTargets& targets, const Config& next) {
     changed = true;
     if (!setting.apply) {
       spdlog::warn("configuration: {}: {} -> {} requires a restart", setting.name, before, after);
-    } else if (const ApplyResult result = setting.apply(targets, next); !result) {
+    } else if (const Result<void> result = setting.apply(targets, next); !result) {
       spdlog::error("configuration: cannot change {} from {} to {}: {}", setting.name, before,
-                    after, result.error());
+                    after, result.error().message);
     } else {
       spdlog::info("configuration: {}: {} -> {}", setting.name, before, after);
     }

@@ -32,7 +32,7 @@ struct Setting {
   std::function<std::string(const config::Config&)> format;  ///< formats the value for the log
   /// Applies the value in `next`. On failure, returns the reason and keeps the old value. Empty if
   /// changing this key requires a restart.
-  std::function<Result<void, std::string>(const ReloadTargets&, const config::Config& next)> apply;
+  std::function<Result<void>(const ReloadTargets&, const config::Config& next)> apply;
 };
 
 /// Returns all keys, in the order in which they must be applied.

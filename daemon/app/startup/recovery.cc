@@ -23,15 +23,12 @@ Result<RecoveredState> Recovery::run() {
       options_.durability == store::Durability::kQuorum) {
     // This host was the leader in an earlier term, and other hosts may have changed the store
     // since. The state must therefore come from the quorum, never from the local history.
-    const auto history_seq = last_history_seq();
-    if (!history_seq) return rejected(history_seq.error().message);
-    state_.history = {.resync_from = *history_seq + 1, .missing_records = 0};
-    continuity = *history_seq == 0 ? HistoryContinuity::kContinuous : HistoryContinuity::kDiverged;
+    const Seq history_seq = VXS_TRY(last_history_seq());
+    state_.history = {.resync_from = history_seq + 1, .missing_records = 0};
+    continuity = history_seq == 0 ? HistoryContinuity::kContinuous : HistoryContinuity::kDiverged;
   }
-  Result<void> result;
-  if (continuity == HistoryContinuity::kDiverged) result = continue_diverged_history();
-  if (continuity == HistoryContinuity::kAhead) result = recover_from_history();
-  if (!result) return tl::unexpected(result.error());
+  if (continuity == HistoryContinuity::kDiverged) VXS_TRY(continue_diverged_history());
+  if (continuity == HistoryContinuity::kAhead) VXS_TRY(recover_from_history());
 
   const store::RecoveryReport& report = state_.report;
   const Seq journal_seq = state_.journal->last_seq();

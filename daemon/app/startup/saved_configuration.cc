@@ -7,11 +7,12 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <string_view>
 
 #include "daemon/supervisor/protocol/message.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -23,14 +24,10 @@ void append_field(std::string& output, std::string_view field) {
 }
 
 std::optional<std::string> consume_field(std::string_view& input) {
-  std::size_t length = 0;
-  const auto [end, error] = std::from_chars(input.data(), input.data() + input.size(), length);
-  const auto digits = static_cast<std::size_t>(end - input.data());
-  if (error != std::errc() || !input.substr(digits).starts_with(':')) return std::nullopt;
-  input.remove_prefix(digits + 1);
-  if (length > input.size()) return std::nullopt;
-  std::string field(input.substr(0, length));
-  input.remove_prefix(length);
+  const auto length = consume_integer<std::size_t>(input);
+  if (!length || !consume_prefix(input, ":") || *length > input.size()) return std::nullopt;
+  std::string field(input.substr(0, *length));
+  input.remove_prefix(*length);
   return field;
 }
 

@@ -70,11 +70,11 @@ class ConfigReader {
 
   void read(const toml::table& document) { read_table(document, &ConfigReader::top_level_key); }
 
-  [[nodiscard]] const std::optional<ConfigError>& error() const noexcept { return error_; }
+  [[nodiscard]] const std::optional<Error>& error() const noexcept { return error_; }
 
   void fail(const toml::source_region& location, const std::string& message) {
     if (error_) return;
-    error_ = ConfigError{path_ + ":" + std::to_string(location.begin.line) + ": " + message};
+    error_ = invalid(path_ + ":" + std::to_string(location.begin.line) + ": " + message).value();
   }
 
  private:
@@ -264,7 +264,7 @@ class ConfigReader {
 
   std::string path_;
   Config& config_;
-  std::optional<ConfigError> error_;
+  std::optional<Error> error_;
   std::string prefix_;                        ///< "TABLE." inside a table, otherwise empty
   std::string_view key_;                      ///< the key being read
   std::vector<std::string_view> candidates_;  ///< valid keys that key_ was compared with
@@ -272,10 +272,8 @@ class ConfigReader {
 
 }  // namespace
 
-Result<void, ConfigError> parse_text(const std::string& path, std::string_view text,
-                                     Config& config) {
-  if (has_too_many_dots(text))
-    return tl::make_unexpected(ConfigError{path + ": " + std::string(kTooManyDots)});
+Result<void> parse_text(const std::string& path, std::string_view text, Config& config) {
+  if (has_too_many_dots(text)) return invalid(path + ": " + std::string(kTooManyDots));
   const toml::parse_result result = toml::parse(text, path);
   ConfigReader reader(path, config);
   if (!result) {

@@ -369,8 +369,7 @@ class CommandLine {
   }
 
   /// Builds the Config. A non-empty `file` overrides --config. REQUIRES: parse() has succeeded.
-  Result<Config, ConfigError> build_config(const Environment& environment,
-                                           const std::string& file = {}) {
+  Result<Config> build_config(const Environment& environment, const std::string& file = {}) {
     assert(app_.parsed());
     const auto apply_options = [this](Config& config) {
       config_ = std::move(config);
@@ -440,16 +439,15 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
   return EarlyExit{text, 0};
 }
 
-Result<Config, ConfigError> reparse_config(int argc, const char* const* argv,
-                                           const Environment& environment,
-                                           const std::string& config_file) {
+Result<Config> reparse_config(int argc, const char* const* argv, const Environment& environment,
+                              const std::string& config_file) {
   CommandLine command_line(argc, argv);
   if (auto result = command_line.parse(); !result) {
-    return tl::make_unexpected(ConfigError{std::move(result.error().message)});
+    return invalid(std::move(result.error().message));
   }
   std::error_code ignored;
   if (!environment.config_text && std::filesystem::is_fifo(config_file, ignored)) {
-    return tl::make_unexpected(ConfigError{"cannot reload " + config_file + ": it is a pipe"});
+    return invalid("cannot reload " + config_file + ": it is a pipe");
   }
   return command_line.build_config(environment, config_file);
 }

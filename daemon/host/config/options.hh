@@ -40,8 +40,8 @@ inline constexpr const char* kWorkingDirectoryVariable = "VXENSTORED_WORKING_DIR
 /// was read before (Config::config_file), and it must still exist. If it is empty, the default file
 /// is read if that exists now. The command line was already validated, so only the errors of
 /// resolve() are expected.
-[[nodiscard]] Result<Config, ConfigError> reparse_config(int argc, const char* const* argv,
-                                                         const Environment& environment,
-                                                         const std::string& config_file);
+[[nodiscard]] Result<Config> reparse_config(int argc, const char* const* argv,
+                                            const Environment& environment,
+                                            const std::string& config_file);
 
 }  // namespace vxs::config

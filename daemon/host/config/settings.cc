@@ -64,21 +64,21 @@ std::uint64_t default_journal_max_bytes(const Environment& environment,
 
 /// Validates and adjusts the settings for durability quorum. An HA store has no guests, and its
 /// state is independent of this host, so a reboot must not reset it.
-Result<void, ConfigError> apply_quorum_constraints(Config& config) {
+Result<void> apply_quorum_constraints(Config& config) {
   if (config.xen == XenMode::kOn) {
-    return tl::make_unexpected(
-        ConfigError{"cannot combine durability 'quorum' with xen 'on': an HA store cannot serve "
-                    "guests, because their rings cannot wait for other hosts"});
+    return invalid(
+        "cannot combine durability 'quorum' with xen 'on': an HA store cannot serve "
+        "guests, because their rings cannot wait for other hosts");
   }
   if (config.on_reboot == OnReboot::kReset) {
-    return tl::make_unexpected(
-        ConfigError{"cannot combine durability 'quorum' with on-reboot 'reset': the state of an HA "
-                    "store outlives any single host"});
+    return invalid(
+        "cannot combine durability 'quorum' with on-reboot 'reset': the state of an HA "
+        "store outlives any single host");
   }
   if (config.live_update) {
-    return tl::make_unexpected(
-        ConfigError{"cannot combine durability 'quorum' with --live-update: the state of the "
-                    "previous daemon is not replicated"});
+    return invalid(
+        "cannot combine durability 'quorum' with --live-update: the state of the "
+        "previous daemon is not replicated");
   }
   config.xen = XenMode::kOff;
   config.on_reboot = OnReboot::kRestore;
@@ -109,9 +109,8 @@ Config merge_after_crash(Config current, const Config& startup) {
   return current;
 }
 
-Result<Config, ConfigError> resolve(const Options& options,
-                                    const std::optional<std::string>& config_file,
-                                    const Environment& environment) {
+Result<Config> resolve(const Options& options, const std::optional<std::string>& config_file,
+                       const Environment& environment) {
   Config config;
   config.journal_max_bytes = 0;  // 0 means not set; the default is computed below
   std::error_code ignored;
@@ -124,8 +123,7 @@ Result<Config, ConfigError> resolve(const Options& options,
     auto text = environment.config_text ? Result<std::string, int>(*environment.config_text)
                                         : read_text(config.config_file);
     if (!text) {
-      return tl::make_unexpected(
-          ConfigError{"cannot read " + config.config_file + ": " + std::strerror(text.error())});
+      return os_error("cannot read", config.config_file, text.error());
     }
     VXS_TRY(parse_text(config.config_file, *text, config));
     config.config_text = *std::move(text);
@@ -153,8 +151,7 @@ Result<Config, ConfigError> resolve(const Options& options,
   }
   path = path == 0 ? kPathLimit : std::min(path, kPathLimit);
   if (config.journal_dir == config.state_dir) {
-    return tl::make_unexpected(ConfigError{"journal-dir and state-dir are both " +
-                                           config.state_dir + "; they must differ"});
+    return invalid("journal-dir and state-dir are both " + config.state_dir + "; they must differ");
   }
   if (config.durability == store::Durability::kQuorum) {
     VXS_TRY(apply_quorum_constraints(config));

@@ -33,15 +33,12 @@ struct Environment {
   std::optional<std::string> config_text{};
 };
 
-/// A message for the administrator. Starts with "FILE:LINE: " if the error is in a file.
-struct ConfigError {
-  std::string message;
-};
+// The errors below start with "FILE:LINE: " if the problem is in a file.
 
 /// Parses the TOML document `text` into `config`. Unknown keys, wrong types and invalid values are
 /// reported with `path` and the line number.
-[[nodiscard]] Result<void, ConfigError> parse_text(const std::string& path, std::string_view text,
-                                                   Config& config);
+[[nodiscard]] Result<void> parse_text(const std::string& path, std::string_view text,
+                                      Config& config);
 
 /// Returns the configuration for a daemon that is restarted after a crash: `current`, except that
 /// the settings that require a clean restart are taken from `startup`, and journal-max-size is at
@@ -55,8 +52,8 @@ using Options = std::function<void(Config&)>;
 /// Reads `config_file`, or the environment's default file if none is given and that exists, and
 /// merges all sources. Used by the daemon and by `vxs`, which has only some of the options. Fails
 /// if the file cannot be read, if parse_text() fails or if settings conflict.
-[[nodiscard]] Result<Config, ConfigError> resolve(const Options& options,
-                                                  const std::optional<std::string>& config_file,
-                                                  const Environment& environment);
+[[nodiscard]] Result<Config> resolve(const Options& options,
+                                     const std::optional<std::string>& config_file,
+                                     const Environment& environment);
 
 }  // namespace vxs::config

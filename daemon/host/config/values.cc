@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <charconv>
 
 #include "store/base/byte_size.hh"
+#include "store/base/numbers.hh"
 
 namespace vxs::config {
 namespace {
@@ -141,11 +141,8 @@ std::string_view on_reboot_name(OnReboot on_reboot) noexcept {
 std::string_view xen_mode_name(XenMode xen) noexcept { return find_name(kXenModes, xen); }
 
 std::optional<std::uint32_t> parse_number(std::string_view text, std::uint32_t max) noexcept {
-  std::uint32_t value = 0;
-  const char* end = text.data() + text.size();
-  const auto [parsed_end, error] = std::from_chars(text.data(), end, value, 10);
-  if (error != std::errc{} || parsed_end != end || value > max) return std::nullopt;
-  return value;
+  const auto value = parse_integer<std::uint32_t>(text);
+  return value && *value <= max ? value : std::nullopt;
 }
 
 bool is_trace_switch(std::string_view text) noexcept {

@@ -3,16 +3,15 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
 #include <sstream>
 #include <string_view>
 #include <thread>
 
 #include "daemon/host/process/peer_process.hh"
 #include "protocol/escape.hh"
+#include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 
 namespace vxs::process {
@@ -26,20 +25,17 @@ constexpr int kMaxWaitsWhileRunning = 5;
 constexpr unsigned long kExitingFlag = 0x4;
 constexpr unsigned long kKillBit = 1UL << 8;
 
+std::string read_proc_entry(pid_t pid, const char* name) {
+  return read_text("/proc/" + std::to_string(pid) + "/" + name).value_or("");
+}
+
 std::string command_line(pid_t pid) {
-  std::ifstream stream("/proc/" + std::to_string(pid) + "/cmdline", std::ios::binary);
-  std::string text(kMaxCommandLength + 1, '\0');
-  stream.read(text.data(), static_cast<std::streamsize>(text.size()));
-  text.resize(static_cast<std::size_t>(std::max<std::streamsize>(stream.gcount(), 0)));
+  std::string text = read_proc_entry(pid, "cmdline");
   const bool truncated = text.size() > kMaxCommandLength;
   text.resize(std::min(text.size(), kMaxCommandLength));
   while (!text.empty() && text.back() == '\0') text.pop_back();
   std::replace(text.begin(), text.end(), '\0', ' ');
   return protocol::escaped(text) + (truncated ? " ..." : "");
-}
-
-std::string read_proc_entry(pid_t pid, const char* name) {
-  return read_text("/proc/" + std::to_string(pid) + "/" + name).value_or("");
 }
 
 /// Parses a hexadecimal mask from /proc/<pid>/status. Returns 0 if the field is missing.
@@ -103,13 +99,11 @@ pid_t lock_holder(const std::string& path) {
   if (::stat(path.c_str(), &file) != 0) return 0;
   pid_t holder = 0;
   (void)any_entry("/proc", [&](const std::string& name) {
-    pid_t pid = 0;
-    const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), pid);
-    if (error != std::errc() || end != name.data() + name.size()) return false;
-    if (!has_locked(pid, file)) return false;
-    holder = pid;
+    const auto pid = parse_integer<pid_t>(name);
+    if (!pid || !has_locked(*pid, file)) return false;
+    holder = *pid;
     // Keep searching if this is pid 1, which only stores descriptors on behalf of services.
-    return pid != 1 && !is_exiting(pid);
+    return holder != 1 && !is_exiting(holder);
   });
   // If pids wrapped around, a daemon is listed in /proc before its supervisor.
   const pid_t parent = read_parent_pid(holder);

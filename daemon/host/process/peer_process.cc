@@ -7,11 +7,11 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <string_view>
 
 #include "protocol/escape.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/numbers.hh"
 
 namespace vxs::process {
 namespace {
@@ -51,10 +51,9 @@ pid_t read_parent_pid(pid_t pid) {
   const std::string stat = read_proc_file(pid, "stat");
   constexpr std::size_t kPpidOffset = 4;  // length of ") S "
   const std::size_t name_end = stat.rfind(')');
-  pid_t parent = 0;
   if (name_end == std::string::npos || name_end + kPpidOffset > stat.size()) return 0;
-  std::from_chars(stat.data() + name_end + kPpidOffset, stat.data() + stat.size(), parent);
-  return parent;
+  std::string_view fields = std::string_view(stat).substr(name_end + kPpidOffset);
+  return consume_integer<pid_t>(fields).value_or(0);
 }
 
 std::string describe_parent(pid_t pid, uid_t uid) {

@@ -10,10 +10,10 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>
-#include <fstream>
 #include <utility>
 
 #include "store/base/crash_point.hh"
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 
 namespace vxs::supervisor {
@@ -80,7 +80,7 @@ Result<std::unique_ptr<Client>> Client::adopt(InheritedState& inherited) {
   inherited = {};
   const char* variable = std::getenv(kChannelVariable);
   if (variable == nullptr) return std::unique_ptr<Client>();
-  const int fd = std::atoi(variable);
+  const int fd = parse_integer<int>(variable).value_or(-1);
   ::unsetenv(kChannelVariable);
   if (fd <= STDERR_FILENO || !is_seqpacket(fd)) {
     return rejected(std::string(kChannelVariable) + " does not refer to a supervisor socket");
@@ -278,13 +278,6 @@ bool Client::drain() {
   // The queue is also empty if it was discarded because the supervisor exited.
   pollfd watched{channel_.fd(), 0, 0};
   return channel_ && ::poll(&watched, 1, 0) >= 0 && (watched.revents & (POLLHUP | POLLERR)) == 0;
-}
-
-std::vector<std::string> Client::current_args() {
-  std::vector<std::string> args;
-  std::ifstream stream("/proc/self/cmdline", std::ios::binary);
-  for (std::string arg; std::getline(stream, arg, '\0');) args.push_back(arg);
-  return args;
 }
 
 void Client::queue_args(const std::vector<std::string>& args) {

@@ -1,6 +1,6 @@
-// The daemon's side of the supervisor protocol (message.hh). The daemon uses it to deposit named
-// descriptors that must outlive it, to receive new clients, and to request live updates and hot
-// swaps.
+// The daemon's side of the supervisor protocol (protocol/message.hh). The daemon uses it to deposit
+// named descriptors that must outlive it, to receive new clients, and to request live updates and
+// hot swaps.
 #pragma once
 
 #include <sys/types.h>
@@ -119,10 +119,8 @@ class Client {
   /// Reports that the new binary has recovered the old daemon's state and is about to modify it.
   /// Blocks until the message has been sent. If this returns false, the state must not be modified.
   [[nodiscard]] bool taken_over();
-  /// Returns the command line of this process.
-  [[nodiscard]] static std::vector<std::string> current_args();
 
-  // --- Hot swap (supervisor/handover.hh) ---------------------------------------
+  // --- Hot swap (protocol/handover.hh) -----------------------------------------
   /// Makes the supervisor stop accepting clients. Clients that it has already accepted are first
   /// reported through the `accepted` callback. Returns the descriptor number, in the supervisor's
   /// process, of every kept descriptor. Blocks for up to two seconds and must not be called from a

@@ -11,12 +11,13 @@
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
-#include <fstream>
 #include <string_view>
 
 #include "daemon/supervisor/protocol/message.hh"
 #include "store/base/c_strings.hh"
 #include "store/base/crash_point.hh"
+#include "store/base/read_text.hh"
+#include "store/base/text.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -196,10 +197,15 @@ std::string upgraded_binary_path() {
   return replaced ? file : std::string();
 }
 
-Error exec_supervisor(const std::string& file, int channel, std::vector<std::string> variables) {
-  std::ifstream stream("/proc/self/cmdline", std::ios::binary);
+std::vector<std::string> current_args() {
+  const std::string text = read_text("/proc/self/cmdline").value_or("");
   std::vector<std::string> args;
-  for (std::string arg; std::getline(stream, arg, '\0');) args.push_back(arg);
+  for (std::string_view rest = text; !rest.empty();) args.emplace_back(consume_until(rest, '\0'));
+  return args;
+}
+
+Error exec_supervisor(const std::string& file, int channel, std::vector<std::string> variables) {
+  std::vector<std::string> args = current_args();
   variables.push_back(std::string(kAdoptVariable) + '=' + std::to_string(channel));
   for (char** entry = environ; *entry != nullptr; ++entry) variables.emplace_back(*entry);
   (void)::fcntl(channel, F_SETFD, 0);

@@ -66,4 +66,7 @@ void remove_staged_files(const HandoverPlan& plan) noexcept;
 [[nodiscard]] Error exec_supervisor(const std::string& file, int channel,
                                     std::vector<std::string> variables);
 
+/// Returns the command line of this process.
+[[nodiscard]] std::vector<std::string> current_args();
+
 }  // namespace vxs::supervisor

@@ -3,7 +3,9 @@
 #include <sys/wait.h>
 
 #include <algorithm>
-#include <charconv>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
 namespace vxs::supervisor {
 
@@ -19,12 +21,8 @@ bool is_valid_name(std::string_view name) noexcept {
 std::string client_name(std::uint64_t n) { return std::string(kClientPrefix) + std::to_string(n); }
 
 std::optional<std::uint64_t> client_number(std::string_view name) noexcept {
-  if (name.substr(0, kClientPrefix.size()) != kClientPrefix) return std::nullopt;
-  name.remove_prefix(kClientPrefix.size());
-  std::uint64_t n = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), n);
-  if (error != std::errc() || end != name.data() + name.size()) return std::nullopt;
-  return n;
+  if (!consume_prefix(name, kClientPrefix)) return std::nullopt;
+  return parse_integer<std::uint64_t>(name);
 }
 
 bool carries_descriptor(MessageType type) noexcept {

@@ -11,7 +11,8 @@ TEST(XenHypervisor, OpenFailsWithClearErrorWithoutXen) {
   if (::access("/dev/xen/evtchn", F_OK) == 0) GTEST_SKIP() << "this machine runs Xen";
   const auto opened = XenHypervisor::open({});
   ASSERT_FALSE(opened);
-  EXPECT_EQ(opened.error(), "cannot open the Xen event-channel device: No such file or directory");
+  EXPECT_EQ(opened.error().message,
+            "cannot open the Xen event-channel device: No such file or directory");
 }
 
 }  // namespace

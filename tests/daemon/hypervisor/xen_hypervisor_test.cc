@@ -35,7 +35,7 @@ class XenHypervisorTest : public testing::Test {
   void open(XenHypervisor::Paths paths, Descriptor events = {}) {
     xen.reset();
     auto opened = XenHypervisor::open(std::move(paths), std::move(events));
-    ASSERT_TRUE(opened) << opened.error();
+    ASSERT_TRUE(opened) << opened.error().message;
     xen = std::move(*opened);
   }
   std::string write_file(const std::string& name, const std::string& content) {
@@ -102,7 +102,8 @@ TEST_F(XenHypervisorTest, SupportsKnownSysctlVersionsOnly) {
   const auto unsupported = XenHypervisor::open({});
   ::unsetenv("FAKEXEN_SYSCTL");
   ASSERT_FALSE(unsupported);
-  EXPECT_NE(unsupported.error().find("Xen 4.17 to 4.22"), std::string::npos) << unsupported.error();
+  EXPECT_NE(unsupported.error().message.find("Xen 4.17 to 4.22"), std::string::npos)
+      << unsupported.error().message;
   machine().destroy(7);
 }
 
@@ -131,8 +132,8 @@ TEST_F(XenHypervisorTest, ErrorInUnprivilegedStoreDomainIncludesHint) {
   ::unsetenv("FAKEXEN_DOMID");
   machine().destroy(7);
   ASSERT_FALSE(opened);
-  EXPECT_NE(opened.error().find("not permitted. hint: a store domain"), std::string::npos)
-      << opened.error();
+  EXPECT_NE(opened.error().message.find("not permitted. hint: a store domain"), std::string::npos)
+      << opened.error().message;
 }
 
 TEST_F(XenHypervisorTest, ListsMoreDomainsThanOneHypercallReturns) {
@@ -227,6 +228,11 @@ TEST_F(XenHypervisorTest, InheritedDescriptorKeepsItsPorts) {
   machine().destroy(7);
 }
 
+std::string event_device_error(int fd) {
+  const auto checked = check_event_device(fd);
+  return checked ? "" : checked.error().message;
+}
+
 TEST_F(XenHypervisorTest, H8_DistinguishesEventChannelDeviceFromOtherDescriptors) {
   const auto domain = machine().create_domain(7);
   const auto ring = xen->bind_interdomain(7, domain.store_port);
@@ -240,10 +246,9 @@ TEST_F(XenHypervisorTest, H8_DistinguishesEventChannelDeviceFromOtherDescriptors
   ASSERT_EQ(::pipe2(pipe, O_CLOEXEC), 0);
   const Descriptor in(pipe[0]);
   const Descriptor out(pipe[1]);
-  EXPECT_EQ(check_event_device(in.get()), tl::unexpected("descriptor " + std::to_string(in.get()) +
-                                                         " is not an event-channel device"));
-  EXPECT_EQ(check_event_device(-1),
-            tl::unexpected(std::string("descriptor -1 is not open: Bad file descriptor")));
+  EXPECT_EQ(event_device_error(in.get()),
+            "descriptor " + std::to_string(in.get()) + " is not an event-channel device");
+  EXPECT_EQ(event_device_error(-1), "descriptor -1 is not open: Bad file descriptor");
   EXPECT_EQ(::fcntl(in.get(), F_GETFD), FD_CLOEXEC) << "the check must not close the descriptor";
   xen.reset();
   machine().destroy(7);

@@ -195,7 +195,7 @@ TEST_F(SessionPoison, HandlesOrdinalsBeyondFortyBits) {
 
 std::string adopt_error(int fd) {
   const auto area = SessionArea::adopt(Descriptor(::dup(fd)));
-  return area ? "" : area.error();
+  return area ? "" : area.error().message;
 }
 
 TEST(SessionAreaAdopt, RejectsUnsealedFile) {

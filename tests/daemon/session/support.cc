@@ -21,13 +21,13 @@ namespace {
 
 std::unique_ptr<SessionArea> make_area(const SessionArea::Options& options) {
   auto area = SessionArea::create(options);
-  if (!area) fatal(area.error());
+  if (!area) fatal(area.error().message);
   return std::move(*area);
 }
 
 std::unique_ptr<SessionArea> adopt(int fd) {
   auto area = SessionArea::adopt(Descriptor(::dup(fd)));
-  if (!area) fatal(area.error());
+  if (!area) fatal(area.error().message);
   return std::move(*area);
 }
 

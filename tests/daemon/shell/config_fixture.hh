@@ -27,8 +27,7 @@ class ConfigTest : public ::testing::Test {
   }
 
   /// Reloads the configuration as SIGHUP does. `before` is the configuration currently in use.
-  tl::expected<Config, ConfigError> reload(std::vector<std::string> arguments,
-                                           const Config& before) {
+  Result<Config> reload(std::vector<std::string> arguments, const Config& before) {
     arguments.insert(arguments.begin(), "vxenstored");
     std::vector<const char*> argv;
     for (const std::string& argument : arguments) argv.push_back(argument.c_str());

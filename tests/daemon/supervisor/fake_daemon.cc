@@ -189,7 +189,7 @@ class FakeDaemon {
     if (packet.op == Op::kUpdate) {
       const char* const file = packet.value == 1 ? "/proc/self/exe" : "/bin/false";
       Descriptor program(::open(file, O_PATH | O_CLOEXEC));
-      ::_exit(supervisor_->exec(std::move(program), supervisor::Client::current_args(),
+      ::_exit(supervisor_->exec(std::move(program), supervisor::current_args(),
                                 std::chrono::seconds(30))
                   ? 75
                   : 1);
@@ -264,7 +264,7 @@ class FakeDaemon {
         return supervisor_->exec(std::move(program), {"false"}, std::chrono::seconds(packet.value));
       }
       case Op::kArgsSize:
-        for (const auto& arg : supervisor::Client::current_args()) value += arg.size();
+        for (const auto& arg : supervisor::current_args()) value += arg.size();
         return value;
       default:
         return packet.value;
