@@ -4,13 +4,9 @@ add_subdirectory(startup)
 vxs_library(vxs_app
   SOURCES
     daemon.cc
-    daemon_connections.cc
-    daemon_quorum.cc
-    daemon_serve.cc
-    daemon_update.cc
   LINK vxs_app_maintenance vxs_app_startup vxs_base vxs_history_thread vxs_host vxs_host_config
-    vxs_host_logging vxs_host_process vxs_server vxs_state vxs_supervisor_client vxs_transport
-    vxs_update vxs_xen)
+    vxs_host_logging vxs_host_process vxs_server vxs_supervisor_client vxs_transport vxs_update
+    vxs_xen)
 
 vxs_executable(vxenstored SOURCES main.cc embedded_elf_note.cc LINK vxs_app)
 set_target_properties(vxenstored PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/daemon)

@@ -2,31 +2,36 @@
 
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
+#include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <csignal>
-#include <cstring>
 #include <ranges>
 #include <utility>
 
+#include "daemon/app/maintenance/history_support.hh"
 #include "daemon/app/maintenance/log_commands.hh"
+#include "daemon/app/startup/connections.hh"
 #include "daemon/app/startup/initial_tree.hh"
+#include "daemon/app/startup/xen_setup.hh"
 #include "daemon/host/config/values.hh"
 #include "daemon/host/host_info.hh"
 #include "daemon/server/control_quota.hh"
-#include "daemon/xen/xen_hypervisor.hh"
+#include "daemon/transport/quorum.hh"
+#include "daemon/update/stock_update.hh"
 #include "store/base/crash_point.hh"
-#include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/base/version.hh"
 
 namespace vxs::daemon {
 namespace {
 
-/// Maximum segment size if the journal is replicated.
-constexpr std::uint64_t kReplicatedSegmentBytes = 1U << 20;
+constexpr std::int64_t kHousekeepingIntervalUs = 250'000;
+constexpr std::int64_t kFileCheckIntervalUs = 2'000'000;
+/// Interval between rebase steps while open transactions hold too much snapshot memory.
+constexpr std::int64_t kRebaseIntervalUs = 10'000;
+constexpr std::int64_t kHistoryStopTimeoutMs = 5000;
 
 /// Returns "dom5 dom7", or "none". Long lists are truncated, because a reply has a size limit.
 std::string format_domain_list(const std::vector<DomId>& domids) {
@@ -36,18 +41,6 @@ std::string format_domain_list(const std::vector<DomId>& domids) {
     text += fmt::format("dom{} ", domid);
   if (domids.size() > kMaxListed) text += fmt::format("and {} more ", domids.size() - kMaxListed);
   return text.empty() ? "none" : text.substr(0, text.size() - 1);
-}
-
-std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& state) {
-  std::vector<store::DomainSnapshot> instances;
-  for (const auto& [domid, domain] : state.domains) {
-    if (!domain.introduced) continue;
-    instances.push_back({.domid = domid,
-                         .incarnation = domain.incarnation,
-                         .handle = domain.handle,
-                         .is_shut_down = domain.shutdown_seen});
-  }
-  return instances;
 }
 
 /// Returns the CONTROL vxs-status lines about rings that are not being served. A guest's disabled
@@ -89,23 +82,9 @@ std::string ring_slot_status(const SessionArea& area) {
                      std::min(free_below_limit, area.slot_count() - area.open_count()));
 }
 
-/// Implements CONTROL vxs-history: queues a command for the history thread, or reports the progress
-/// of a queued command.
-ControlResult handle_history_command(HistoryThread* history, ControlArgs args) {
-  if (args.empty()) return tl::unexpected(protocol::ErrorCode::kInval);
-  if (history == nullptr) return "error history is disabled in this daemon";
-  if (args.size() == 2 && args[0] == "status") {
-    std::uint64_t command_id = 0;
-    const char* const end = args[1].data() + args[1].size();
-    const auto parsed = std::from_chars(args[1].data(), end, command_id);
-    if (parsed.ec != std::errc{} || parsed.ptr != end)
-      return tl::unexpected(protocol::ErrorCode::kInval);
-    return history->commands().status(command_id).substr(0, protocol::kMaxPayload - 1);
-  }
-  return std::to_string(history->commands().add({args.begin(), args.end()}));
-}
-
 }  // namespace
+
+// --- Start-up ---------------------------------------------------------------
 
 Daemon::Daemon(const config::Config& config, Listener& listener,
                JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor)
@@ -131,92 +110,104 @@ Result<std::unique_ptr<Daemon>> Daemon::create(const config::Config& config,
                                                supervisor::Client* supervisor,
                                                supervisor::InheritedState inherited) {
   std::unique_ptr<Daemon> daemon(new Daemon(config, listener, std::move(exit_process), supervisor));
-  auto result = daemon->update_.load_marker(inherited);
-  if (!result) return tl::unexpected(result.error());
-  if (config.durability == store::Durability::kQuorum) {
-    auto lease = VXS_TRY(Lease::connect(config.run_dir));
-    daemon->lease_ = std::move(lease);
-  }
-  daemon->journal_loss_.load_previous(inherited);
-  if (xen.present) result = daemon->open_xen(inherited, xen.required);
-  if (!result) return tl::unexpected(result.error());
-  times.mark("xen");
-  result = daemon->open_connections(inherited);
-  if (!result) return tl::unexpected(result.error());
-  times.mark("sessions");
-  result = daemon->recover();
-  if (result && daemon->lease_) result = daemon->await_quorum();
-  if (!result) return tl::unexpected(result.error());
-  VXS_CRASH_POINT("start-state-recovered");
-  times.mark("state");
-  result = daemon->start_services(times);
-  if (!result) return tl::unexpected(result.error());
+  VXS_TRY(daemon->recover(xen, inherited, times));
+  VXS_TRY(daemon->start_services(times));
   return daemon;
 }
 
-// --- Xen ---------------------------------------------------------------------
+Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::InheritedState& inherited,
+                             StartTimes& times) {
+  VXS_TRY(update_.load_marker(inherited));
+  if (config_.durability == store::Durability::kQuorum) {
+    lease_ = VXS_TRY(Lease::connect(config_.run_dir));
+  }
+  journal_loss_.load_previous(inherited);
+  if (xen.present) {
+    hypervisor_ = VXS_TRY(open_xen(config_, domains_, supervisor_, inherited, xen.required));
+  }
+  if (hypervisor_) rings_ = std::make_unique<RingServer>(loop_, *hypervisor_);
+  times.mark("xen");
 
-Result<void> Daemon::open_xen(supervisor::InheritedState& inherited, bool required) {
-  XenHypervisor::Paths paths;
-  // If the daemon runs outside the control domain (a split store), --event is the port of the
-  // control domain's ring, not of the daemon's own ring.
-  if (!is_split_store()) paths.port = config_.event_port;
-  auto opened = XenHypervisor::open(std::move(paths), inherited.take(kEventFdName));
-  if (!opened) {
-    if (required) {
-      return rejected(
-          fmt::format("{}. Load the Xen kernel modules (modprobe -a xen-evtchn xen-gntdev), or use "
-                      "--xen off to serve socket clients only",
-                      opened.error()));
-    }
-    spdlog::warn("{}; serving socket clients only, not guests", opened.error());
-    return {};
-  }
-  hypervisor_ = std::move(*opened);
-  if (supervisor_ != nullptr && config_.preserve_connections) {
-    supervisor_->keep(kEventFdName, hypervisor_->event_fd());
-  } else if (supervisor_ != nullptr) {
-    supervisor_->release(kEventFdName);
-  }
-  rings_ = std::make_unique<RingServer>(loop_, *hypervisor_);
+  sessions_ = VXS_TRY(open_sessions(config_, supervisor_, inherited, update_.on_trial()));
+  report_poison_requests(describe_previous_exit(inherited));
+  times.mark("sessions");
+
+  Recovery recovery(
+      {.config = config_,
+       .env = directories_.env(),
+       .perms = perms_,
+       .stats = stats_,
+       .clock = clock_,
+       .sessions = *sessions_,
+       .update = update_,
+       .on_durable = [this] { loop_.post([] {}); }},  // wakes the loop to send replies
+      journal_options(config_, hypervisor_ != nullptr, journal_loss_.previous(),
+                      clock_.monotonic_us()));
+  recovered_ = VXS_TRY(recovery.run());
+  if (lease_) VXS_TRY(await_quorum(*lease_, journal(), clock_, supervisor_));
+  VXS_CRASH_POINT("start-state-recovered");
+  times.mark("state");
   return {};
 }
 
-Result<void> Daemon::recover_domains() {
-  store::RecoveryReport& report = recovered_.report;
-  if (!hypervisor_) {
-    server_->recover(std::move(report.system), {}, {});
-    return {};
+Result<void> Daemon::start_services(StartTimes& times) {
+  // Install the handlers before the pid is published, so that a signal cannot terminate the process
+  // partway through start-up.
+  handle_signals();
+  create_server();
+  create_checkpoint_scheduler();
+  // Open the trace only after the server has computed the quota usage of the recovered state, so
+  // that those accounting updates are not traced.
+  open_trace();
+  restore_saved_rings(recovered_, *sessions_);
+  record_start();
+  VXS_CRASH_POINT("start-recorded");
+  times.mark("accounts");
+
+  if (hypervisor_) {
+    const auto on_domains_changed = [this] {
+      // Skip the initial call. resume_connections() scans the domains once the clients have been
+      // restored.
+      if (sockets_) server_->lifecycle().rescan();
+    };
+    VXS_TRY(recover_domains(recovered_, *sessions_, *server_, *hypervisor_, *rings_,
+                            on_domains_changed));
+  } else {
+    server_->recover(std::move(recovered_.report.system), {}, {});
   }
-  if (!recovered_.can_resume_connections) sessions_->close_unclaimed_rings();
-  rings_->start(*server_,
-                {.sessions = *sessions_, .report = report, .resets = recovered_.ring_resets});
-  const auto live_domains = hypervisor_->domains();
-  if (!live_domains) {
-    return os_error(
-        fmt::format("cannot list the Xen domains: {}", std::strerror(live_domains.error())),
-        live_domains.error());
+  VXS_CRASH_POINT("start-domains-recovered");
+  times.mark("domains");
+
+  create_transports();
+  resume_connections(recovered_, *sessions_, *server_, *sockets_, rings_.get());
+  transports_->flush();
+  times.mark("clients");
+
+  if (recovered_.writes_history) {
+    history_ = make_history_thread(config_, directories_.env(), loop_, *server_, journal());
+  } else {
+    journal().history_done(~Seq{0});  // old segments are not needed for the history
   }
-  server_->recover(std::move(report.system), *live_domains,
-                   [this] { return rings_->attach_store_ring(config_.store_domid); });
-  const auto watching = rings_->watch_domains([this] {
-    // Skip the initial call, which happens immediately. resume_connections() scans the domains once
-    // the clients have been restored.
-    if (sockets_) server_->lifecycle().rescan();
+  set_up_live_update();
+  update_.report_outcome(*server_);
+  add_control_commands();
+  return {};
+}
+
+void Daemon::report_poison_requests(std::string crash_cause) {
+  observer_.on_poison([this, crash_cause = std::move(crash_cause)](
+                          const auto& connection, const auto& header, auto payload) {
+    const std::string client = connection.describe();
+    poison_reports_.save({.time_us = clock_.wall_us(),
+                          .connection = connection.id(),
+                          .client = client,
+                          .ordinal = connection.ordinal,
+                          .header = header,
+                          .payload = payload,
+                          .crash_cause = crash_cause,
+                          .version = version()});
   });
-  if (!watching) {
-    return os_error(
-        fmt::format(
-            "cannot bind VIRQ_DOM_EXC (domain state changes): {}; is another xenstored running?",
-            std::strerror(watching.error())),
-        watching.error());
-  }
-  spdlog::info("serving {} for {}", plural(rings_->ring_count(), "ring"),
-               plural(live_domains->size(), "domain"));
-  return {};
 }
-
-// --- Start-up ----------------------------------------------------------------
 
 void Daemon::handle_signals() {
   const auto add_handler = [this](int signal_number, EventLoop::Callback callback) {
@@ -235,27 +226,46 @@ void Daemon::handle_signals() {
   }
 }
 
-void Daemon::handle_sighup() {
-  const std::string previous_file = trace_.file();
-  hooks_.reload_configuration();
-  // If the reload changed the trace file, the new file is already open.
-  if (trace_.file() == previous_file && !trace_.reopen()) {
-    spdlog::warn(
-        "cannot reopen trace file {}; tracing is disabled. Use 'xenstore-control logfile' to "
-        "choose another file",
-        previous_file);
-  }
-  observer_.trace_changed();
-  check_files();
+void Daemon::create_server() {
+  ServerOptions options;
+  options.first_connection = recovered_.report.last_connection + 1;
+  options.start_count = start_number();
+  options.lifecycle.keep_orphans = config_.keep_orphans;
+  if (is_split_store(domains_)) options.lifecycle.control_port = config_.event_port;
+  options.watch_event_timeout_us =
+      std::chrono::duration_cast<std::chrono::microseconds>(config_.watch_event_timeout).count();
+  options.journal_budget_bytes = config_.journal_max_bytes;
+  // After repeated journal losses, wait a second before retrying the journal. This limits the
+  // restart rate if it fails again, and reads are served in the meantime.
+  if (journal_loss_.previous() && journal_loss_.previous()->repeated)
+    options.journal_retry_delay_us = 1'000'000;
+  server_ =
+      std::make_unique<Server>(options, journal(), clock_, *recovered_.head, domains_, observer_,
+                               Xen{.hypervisor = hypervisor_.get(), .rings = rings_.get()});
+  server_->delivery().backpressure().restore_losses(incidents_.load());
+  server_->delivery().set_large_directory_replies(config_.large_directory_replies);
 }
 
-ReloadTargets Daemon::reload_targets() {
-  return {.config = config_,
+void Daemon::create_checkpoint_scheduler() {
+  checkpoints_ = std::make_unique<CheckpointScheduler>(
+      CheckpointScheduler::Dependencies{
+          .config = config_,
+          .env = directories_.env(),
+          .loop = loop_,
           .server = *server_,
           .journal = journal(),
-          .trace = trace_,
-          .updater = *updater_,
-          .history = history_.get()};
+          .on_written =
+              [this](Seq seq) {
+                release_checkpointed_records(history_.get(), journal(), config_.journal_max_bytes,
+                                             seq);
+              },
+          .history_needs =
+              [this](Seq seq) {
+                return history_ && history_->is_progressing() && history_->durable_seq() < seq;
+              }},
+      store::CheckpointMeta{
+          .boot_id = boot_id(), .start_count = start_number(), .history = recovered_.history_mark},
+      recovered_.report);
 }
 
 /// Failure is not fatal: the host needs Xenstore more than it needs the trace.
@@ -270,80 +280,7 @@ void Daemon::open_trace() {
   observer_.trace_changed();
 }
 
-Result<void> Daemon::recover() {
-  store::JournalOptions options;
-  if (const auto& previous_loss = journal_loss_.previous()) {
-    options.lost = previous_loss->lost;
-    options.start_failing =
-        previous_loss->repeated && previous_loss->is_recent(clock_.monotonic_us());
-  }
-  options.directory = config_.journal_dir;
-  options.durability = config_.durability;
-  options.budget_bytes = config_.journal_max_bytes;
-  // A segment counts at its full size as soon as it is created. Scale segments down with the size
-  // limit, or the first segment alone would make the journal appear full.
-  options.segment_bytes = std::min(options.segment_bytes, config_.journal_max_bytes / 16);
-  // The replicator stores whole segments in etcd for each host, so keep them small.
-  if (config_.replicate_journal)
-    options.segment_bytes = std::min(options.segment_bytes, kReplicatedSegmentBytes);
-  options.boot_id = boot_id();
-  options.restore_on_reboot = config_.restore_on_reboot(hypervisor_ != nullptr);
-  Recovery recovery(
-      {.config = config_,
-       .env = directories_.env(),
-       .perms = perms_,
-       .stats = stats_,
-       .clock = clock_,
-       .sessions = *sessions_,
-       .update = update_,
-       .on_durable = [this] { loop_.post([] {}); }},  // wakes the loop to send replies
-      std::move(options));
-  auto recovered = recovery.run();
-  if (!recovered) return tl::unexpected(recovered.error());
-  recovered_ = *std::move(recovered);
-  return {};
-}
-
-Result<void> Daemon::start_services(StartTimes& times) {
-  // Install the handlers before the pid is published, so that a signal cannot terminate the process
-  // partway through start-up.
-  handle_signals();
-  ServerOptions options;
-  options.first_connection = recovered_.report.last_connection + 1;
-  options.start_count = start_number();
-  options.lifecycle.keep_orphans = config_.keep_orphans;
-  if (is_split_store()) options.lifecycle.control_port = config_.event_port;
-  options.watch_event_timeout_us =
-      std::chrono::duration_cast<std::chrono::microseconds>(config_.watch_event_timeout).count();
-  options.journal_budget_bytes = config_.journal_max_bytes;
-  // After repeated journal losses, wait a second before retrying the journal. This limits the
-  // restart rate if it fails again, and reads are served in the meantime.
-  if (journal_loss_.previous() && journal_loss_.previous()->repeated)
-    options.journal_retry_delay_us = 1'000'000;
-  server_ =
-      std::make_unique<Server>(options, journal(), clock_, *recovered_.head, domains_, observer_,
-                               Xen{.hypervisor = hypervisor_.get(), .rings = rings_.get()});
-  server_->delivery().backpressure().restore_losses(incidents_.load());
-  server_->delivery().set_large_directory_replies(config_.large_directory_replies);
-  checkpoints_ = std::make_unique<CheckpointScheduler>(
-      CheckpointScheduler::Dependencies{
-          .config = config_,
-          .env = directories_.env(),
-          .loop = loop_,
-          .server = *server_,
-          .journal = journal(),
-          .on_written = [this](Seq seq) { on_checkpoint_written(seq); },
-          .history_needs =
-              [this](Seq seq) {
-                return history_ && history_->is_progressing() && history_->durable_seq() < seq;
-              }},
-      store::CheckpointMeta{
-          .boot_id = boot_id(), .start_count = start_number(), .history = recovered_.history_mark},
-      recovered_.report);
-  // Open the trace only after the server has computed the quota usage of the recovered state, so
-  // that those accounting updates are not traced.
-  open_trace();
-  restore_rings();
+void Daemon::record_start() {
   const store::Tree& tree = recovered_.head->tree();
   const bool is_empty = tree.node_count() == 1 && tree.root().generation() == 0;
   server_->start([this, is_empty] {
@@ -354,70 +291,55 @@ Result<void> Daemon::start_services(StartTimes& times) {
     spdlog::error("cannot write to the journal; serving the recovered state read-only{}",
                   journal().damaged() ? "" : " until the journal is writable again");
   }
-  VXS_CRASH_POINT("start-recorded");
-  times.mark("accounts");
-  VXS_TRY(recover_domains());
-  VXS_CRASH_POINT("start-domains-recovered");
-  times.mark("domains");
-
-  sockets_ =
-      std::make_unique<SocketServer>(loop_, *server_, listener_.fd(), *sessions_, lease_.get());
-  resume_connections();
-  times.mark("clients");
-  set_up_live_update();
-  update_.report_outcome(*server_);
-  add_control_commands();
-  if (recovered_.writes_history) {
-    start_history();
-  } else {
-    journal().history_done(~Seq{0});  // old segments are not needed for the history
-  }
-  return {};
 }
 
-void Daemon::start_history() {
-  Env& env = directories_.env();
-  store::HistoryOptions options;
-  options.repository = config_.history_dir();
-  options.host = host_name();
-  options.boot_id = boot_id();
-  options.version = std::string(version());
-  options.socket = config_.socket_path;
-  options.redact = config_.redaction_rules();
-  // The repository may be a separate mount point.
-  const bool repository_exists = env.exists(options.repository);
-  options.max_size = config_.history_max_bytes(
-      env.space(repository_exists ? options.repository : config_.state_dir));
-  options.guest_burst_bytes = config_.guest_burst_bytes;
-  options.guest_bytes_per_day = config_.guest_bytes_per_day;
-  options.exempt_domains = {config_.control_domid, config_.store_domid};
-  HistoryThread::Hooks hooks;
-  hooks.post = [this](auto task) { loop_.post(std::move(task)); };
-  const auto pinned = std::make_shared<std::optional<store::Tree>>();
-  hooks.pin = [this, pinned] {
-    const auto version = server_->log().durable_version();
-    *pinned = version.tree;
-    return HistorySnapshot{.tree = &**pinned,
-                           .seq = version.record_seq,
-                           .time_us = clock_.wall_us(),
-                           .domains = domain_instances(domains_.state())};
-  };
-  hooks.unpin = [pinned] { pinned->reset(); };
-  hooks.on_durable = [this](Seq seq) {
-    journal().history_done(seq);
-    server_->accounts().trim_history_backlog(seq);
-  };
-  hooks.log = [](bool is_error, const std::string& message) {
-    is_error ? spdlog::error("{}", message) : spdlog::info("{}", message);
-  };
-  history_ = std::make_unique<HistoryThread>(env, options, journal(), std::move(hooks),
-                                             config_.state_dir + "/history-crash-count");
-  history_->set_keep_free(config_.keep_free);
-  const bool has_repository = env.exists(options.repository);
-  if (on_same_file_system(config_.journal_dir,
-                          has_repository ? options.repository : config_.state_dir)) {
-    history_->reserve_for_journal(config_.journal_max_bytes);
-  }
+void Daemon::create_transports() {
+  sockets_ =
+      std::make_unique<SocketServer>(loop_, *server_, listener_.fd(), *sessions_, lease_.get());
+  transports_ = std::make_unique<Transports>(Transports::Dependencies{.loop = loop_,
+                                                                      .clock = clock_,
+                                                                      .server = *server_,
+                                                                      .journal = journal(),
+                                                                      .sessions = *sessions_,
+                                                                      .sockets = *sockets_,
+                                                                      .rings = rings_.get(),
+                                                                      .lease = lease_.get(),
+                                                                      .supervisor = supervisor_});
+}
+
+void Daemon::set_up_live_update() {
+  update_preparation_ = std::make_unique<UpdatePreparation>(
+      UpdatePreparation::Dependencies{.server = *server_,
+                                      .journal = journal(),
+                                      .sessions = *sessions_,
+                                      .transports = *transports_,
+                                      .directories = directories_,
+                                      .incidents = incidents_,
+                                      .supervisor = supervisor_,
+                                      .history = history_.get()});
+  updater_ = std::make_unique<LiveUpdater>(
+      server_->live_update(), supervisor_, config_.update_timeout,
+      LiveUpdater::Hooks{
+          .check_update_allowed = [this] { return update_preparation_->check_allowed(); },
+          .checkpoint_busy = [this] { return checkpoints_->busy(); },
+          .start_checkpoint = [this] { return checkpoints_->start(); },
+          .stop = [this] { return update_preparation_->stop(); },
+          .release_marker = [this] { update_.release_marker(); },
+          .schedule_step = [this] { deferred_work_due_ = true; }});
+  server_->live_update().set_host(updater_.get());
+  if (!sessions_->are_preserved()) return;
+  updater_->set_hot_swap(std::make_unique<StockUpdate>(StockUpdate::Dependencies{
+      .config = config_,
+      .env = directories_.env(),
+      .server = *server_,
+      .sessions = *sessions_,
+      .supervisor = *supervisor_,
+      .hypervisor = hypervisor_.get(),
+      .rings = rings_.get(),
+      .check_update_allowed = [this] { return update_preparation_->check_allowed(); },
+      .quiesce = [this] { return update_preparation_->quiesce(); },
+      .checkpoint_meta = [this](Seq seq) { return checkpoints_->meta(seq, true); },
+      .empty_tree = [this] { return initial_tree(stats_, perms_, config_.control_domid); }}));
 }
 
 void Daemon::add_control_commands() {
@@ -475,6 +397,217 @@ void Daemon::add_control_commands() {
                           stats.redact_written_bytes, stats.redact_total_bytes);
     }
   });
+}
+
+// --- Main loop --------------------------------------------------------------
+
+void Daemon::run(Hooks hooks) {
+  hooks_ = std::move(hooks);
+  EventHandle rebase_timer;
+  rebase_timer = loop_.timer([this, &rebase_timer] {
+    if (server_->rebase_old_transactions()) rebase_timer.enable_after(kRebaseIntervalUs);
+  });
+  EventHandle housekeeping_timer;
+  housekeeping_timer = loop_.timer([this, &housekeeping_timer, &rebase_timer] {
+    housekeeping(rebase_timer);
+    housekeeping_timer.enable_after(kHousekeepingIntervalUs);
+  });
+  housekeeping_timer.enable_after(kHousekeepingIntervalUs);
+  EventHandle file_check_timer;
+  file_check_timer = loop_.timer([this, &file_check_timer] {
+    check_files();
+    file_check_timer.enable_after(kFileCheckIntervalUs);
+  });
+  file_check_timer.enable_after(kFileCheckIntervalUs);
+
+  if (history_) history_->start(recovered_.history);
+  if (supervisor_ != nullptr) start_supervisor_client();
+  transports_->start();
+  check_files();
+  update_.log_pause(clock_.monotonic_us());
+  // Do not wait for housekeeping. If each daemon were killed before its first housekeeping run, no
+  // checkpoint would ever be written and every restart would replay more records.
+  checkpoints_->start_if_due();
+  while (!stopping_) run_iteration();
+  shut_down();
+  if (supervisor_ != nullptr) supervisor_->release(std::string(supervisor::kConfigurationName));
+}
+
+void Daemon::start_supervisor_client() {
+  const auto on_accepted = [this](const std::string& name, Descriptor fd) {
+    const auto client_id = supervisor::client_number(name);
+    if (!sessions_->are_preserved() || !client_id) supervisor_->release(name);
+    if (client_id) sockets_->on_accepted(*client_id, std::move(fd));
+  };
+  const auto on_replaced = [this] {
+    spdlog::info("connected to a new supervisor (pid {})", supervisor_->supervisor_pid());
+    hooks_.write_pid_file(supervisor_->supervisor_pid());
+  };
+  supervisor_->start(loop_, {.accepted = on_accepted, .exited = {}, .replaced = on_replaced});
+}
+
+/// Runs one iteration of the main loop: reads requests, executes them and sends the replies.
+void Daemon::run_iteration() {
+  const bool busy = transports_->has_backlog() || server_->has_more_work();
+  // Socket requests are read and executed inside run_once(), which blocks unless `busy` and then
+  // calls SocketServer::on_readable() for each client with input. For guests it calls
+  // RingServer::on_events(), which only adds their rings to the backlog.
+  loop_.run_once(busy);
+  sockets_->serve_backlog();  // executes requests that did not fit into a client's turn
+  if (rings_) {
+    // Send pending replies first if the next guest request may take a millisecond or two.
+    if (rings_->next_turn_is_slow()) transports_->flush();
+    rings_->serve_backlog();  // reads and executes guest requests
+  }
+  transports_->flush();  // sends replies and watch events
+  if (rings_) update_throttling();
+  if (journal().wants_preparation()) journal().prepare();
+  if (deferred_work_due_) run_deferred_work();
+}
+
+/// Advances work that spans several loop iterations: publishing a checkpoint, recreating a removed
+/// journal and performing a live update.
+void Daemon::run_deferred_work() {
+  checkpoints_->set_published_seq(sessions_->published_seq());
+  if (!checkpoints_->busy() && directories_.take_recreate_request()) recreate_journal();
+  deferred_work_due_ = updater_->step() || checkpoints_->busy();
+  transports_->flush();  // the updater may have queued its reply
+}
+
+/// Starts and ends the throttling of guests. A dedicated timer ends the throttling, because the
+/// housekeeping interval is too coarse. Socket clients have no limits, so this function is needed
+/// only if the daemon serves rings.
+void Daemon::update_throttling() {
+  server_->apply_throttling();
+  const auto next_wake = server_->next_wake_us();
+  if (next_wake && !throttle_alarm_.fires_by(*next_wake))
+    throttle_alarm_.set(*next_wake, clock_.monotonic_us());
+}
+
+void Daemon::housekeeping(EventHandle& rebase_timer) {
+  if (supervisor_ != nullptr) supervisor_->heartbeat();
+  if (server_->tick()) rebase_timer.enable_after(kRebaseIntervalUs);
+  if (!journal().failing()) journal_loss_.release_previous();
+  if (history_) relieve_history_backlog(*history_, *server_, journal());
+  checkpoints_->start_if_due();
+  incidents_.save_if_due(server_->delivery().backpressure().losses(), clock_.monotonic_us());
+  deferred_work_due_ = true;
+}
+
+void Daemon::handle_sighup() {
+  const std::string previous_file = trace_.file();
+  hooks_.reload_configuration();
+  // If the reload changed the trace file, the new file is already open.
+  if (trace_.file() == previous_file && !trace_.reopen()) {
+    spdlog::warn(
+        "cannot reopen trace file {}; tracing is disabled. Use 'xenstore-control logfile' to "
+        "choose another file",
+        previous_file);
+  }
+  observer_.trace_changed();
+  check_files();
+}
+
+ReloadTargets Daemon::reload_targets() {
+  return {.config = config_,
+          .server = *server_,
+          .journal = journal(),
+          .trace = trace_,
+          .updater = *updater_,
+          .history = history_.get()};
+}
+
+void Daemon::check_files() {
+  // During a hot swap the socket may already have been handed to another program.
+  const Descriptor old_socket =
+      sockets_->is_stopping() ? Descriptor() : listener_.rebind_if_needed();
+  if (old_socket) sockets_->listen_on(listener_.fd());
+  // oxenstored ignores the lock on the pid file. If the socket was replaced, oxenstored may have
+  // been started and overwritten the pid file too.
+  if (!config_.pid_file.empty() && (old_socket || !directories_.env().exists(config_.pid_file))) {
+    hooks_.write_pid_file(supervisor_ != nullptr ? supervisor_->supervisor_pid() : ::getpid());
+  }
+  directories_.check(journal());
+}
+
+/// Writes a checkpoint and starts a new journal after the journal's files were removed. Otherwise
+/// the next daemon would start with an older or empty state.
+void Daemon::recreate_journal() {
+  if (!sync_and_flush()) return;  // retried after the next check_files()
+  auto written = checkpoints_->write_now();
+  if (written) written = journal().reopen();
+  directories_.on_journal_recreated(written, journal().last_seq());
+}
+
+bool Daemon::sync_and_flush() {
+  const bool durable = transports_->sync_and_flush();
+  incidents_.save(server_->delivery().backpressure().losses());
+  return durable;
+}
+
+/// Exits after the journal has lost records. No client has received a reply that depends on those
+/// records, so the next daemon can execute all pending requests against the durable state.
+void Daemon::exit_after_journal_loss(const Error& cause) {
+  const Seq durable = journal().durable_seq();
+  spdlog::critical(
+      "the journal lost the unacknowledged records after #{} ({}); restarting from that record",
+      durable, cause.message);
+  journal_loss_.exit_process({.start_number = start_number(), .durable_seq = durable},
+                             clock_.monotonic_us(), stopping_ && supervisor_ == nullptr);
+}
+
+// --- Shutdown ---------------------------------------------------------------
+
+void Daemon::shut_down() {
+  spdlog::info("stopping: writing a checkpoint and flushing history");
+  check_files();  // files removed after this last check are assumed to be removed on purpose
+  if (supervisor_ != nullptr) supervisor_->stopping();
+  transports_->stop_reading();
+  transports_->flush();
+  transports_->drain_rings();
+  server_->lifecycle().refresh_handles();
+  (void)sync_and_flush();
+  if (history_) stop_history();
+  if (journal().damaged()) return;  // never modify a damaged journal's directory
+  if (journal().durable_seq() != journal().last_seq()) {
+    spdlog::error(
+        "skipping the final checkpoint because the latest records are not durable; the next start "
+        "needs the journal");
+    return;
+  }
+  if (!directories_.has_journal_directory()) {
+    spdlog::warn("cannot save the final state: {} was removed or replaced", config_.journal_dir);
+    return;
+  }
+  // The rings must not be read or written after this point.
+  std::string rings = transports_->save_rings();
+  const bool has_rings = !rings.empty();
+  const auto written = checkpoints_->write_final(std::move(rings));
+  if (written) return;
+  if (directories_.is_journal_lost(journal())) {
+    spdlog::error("the final state is lost: {}", written.error().message);
+    return;
+  }
+  spdlog::error(
+      "cannot write the final checkpoint ({}); the journal contains all state{}",
+      written.error().message,
+      has_rings ? " except guests' open transactions and unread replies and watch events" : "");
+}
+
+void Daemon::stop_history() {
+  history_->stop(kHistoryStopTimeoutMs, [this] {
+    // Domains may be destroyed during the wait. Their watch events are sent either here or by the
+    // next daemon.
+    loop_.run_once(true);
+    transports_->flush();
+  });
+  server_->lifecycle().refresh_handles();  // the wait may have taken several seconds
+  (void)sync_and_flush();
+  if (history_->durable_seq() < journal().durable_seq()) {
+    spdlog::warn("history is at #{} of #{}; it will catch up after the next start",
+                 history_->durable_seq(), journal().durable_seq());
+  }
+  history_.reset();
 }
 
 }  // namespace vxs::daemon

@@ -8,7 +8,6 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "daemon/app/maintenance/checkpoint_scheduler.hh"
@@ -18,6 +17,7 @@
 #include "daemon/app/maintenance/listener.hh"
 #include "daemon/app/maintenance/poison_reports.hh"
 #include "daemon/app/maintenance/reconfigure.hh"
+#include "daemon/app/maintenance/update_preparation.hh"
 #include "daemon/app/startup/recovery.hh"
 #include "daemon/app/startup/start_times.hh"
 #include "daemon/history/history_thread.hh"
@@ -35,6 +35,7 @@
 #include "daemon/transport/ring_server.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/transport/socket_server.hh"
+#include "daemon/transport/transports.hh"
 #include "daemon/update/live_updater.hh"
 #include "daemon/update/update_start.hh"
 #include "daemon/xen/hypervisor.hh"
@@ -79,70 +80,41 @@ class Daemon {
   Daemon(const config::Config& config, Listener& listener,
          JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor);
 
-  // daemon.cc: start-up, in order of execution.
-  /// If Xen cannot be opened and is not `required`, the daemon serves socket clients only.
-  Result<void> open_xen(supervisor::InheritedState& inherited, bool required);
-  Result<void> recover();
+  // Start-up, in order of execution.
+  /// Takes over the previous daemon's descriptors and recovers the store.
+  Result<void> recover(const process::XenPresence& xen, supervisor::InheritedState& inherited,
+                       StartTimes& times);
+  /// `crash_cause` describes how the previous daemon exited.
+  void report_poison_requests(std::string crash_cause);
+  /// Assembles the parts that serve the recovered store, and resumes the preserved connections.
   Result<void> start_services(StartTimes& times);
   void handle_signals();
+  void create_server();
+  void create_checkpoint_scheduler();
   void open_trace();
-  /// Restores the domains that still exist and attaches their rings.
-  Result<void> recover_domains();
+  void record_start();
+  void create_transports();
+  void set_up_live_update();
   void add_control_commands();
-  void start_history();
-  void handle_sighup();
 
-  // daemon_connections.cc: restoring the previous daemon's connections.
-  Result<void> open_connections(supervisor::InheritedState& inherited);
-  void restore_rings();
-  void resume_connections();
+  // The main loop.
   void start_supervisor_client();
-  void save_poison_request(const Connection& connection, const protocol::Header& header,
-                           std::string_view payload, const std::string& crash_cause);
-
-  // daemon_serve.cc: the main loop and shutdown.
   void run_iteration();
-  /// Releases and sends the replies and watch events whose records are durable.
-  void flush_output();
   void run_deferred_work();
   void update_throttling();
   void housekeeping(EventHandle& rebase_timer);
+  void handle_sighup();
   /// Recreates the socket, the pid file and the directories if they were removed.
   void check_files();
   void recreate_journal();
-  void on_checkpoint_written(Seq seq);
-  /// Waits until all records are durable and sends the replies and watch events held for them.
-  /// Returns false if some records did not become durable in time. Also saves the incident file,
-  /// because this runs before every live update and shutdown.
+  /// Calls Transports::sync_and_flush() and saves the incident file.
   [[nodiscard]] bool sync_and_flush();
-  /// Notifies the supervisor that the daemon is not hung.
-  void send_heartbeat() {
-    if (supervisor_ != nullptr) supervisor_->heartbeat();
-  }
-  void stop_reading();
-  void drain_rings();
-  void shut_down();
-  void stop_history();
-  [[nodiscard]] std::string save_rings();
   void exit_after_journal_loss(const Error& cause);
 
-  // daemon_quorum.cc: --durability quorum.
-  /// Blocks until the replicator reports that a quorum has stored all recovered records.
-  Result<void> await_quorum();
-  /// Processes lease messages from the replicator. After an error the process must exit.
-  [[nodiscard]] Result<void, std::string> receive_lease();
-  /// Like receive_lease(), but exits the process on error.
-  void receive_lease_or_exit();
+  // Shutdown.
+  void shut_down();
+  void stop_history();
 
-  // daemon_update.cc: live update and hot swap.
-  void set_up_live_update();
-  /// If a live update is not possible now, returns the reason as a message for the client.
-  [[nodiscard]] Result<void, std::string> check_can_update() const;
-  [[nodiscard]] Result<UpdateMarker, std::string> stop_for_update();
-  [[nodiscard]] Result<void, std::string> quiesce();
-
-  /// True if socket clients act for a domain other than the control domain (A4).
-  [[nodiscard]] bool is_split_store() const noexcept { return !domains_.sockets_privileged(); }
   /// The number of this start, counted from 1 across all daemons that have used this state.
   [[nodiscard]] std::uint64_t start_number() const noexcept {
     return recovered_.report.start_count + 1;
@@ -176,8 +148,10 @@ class Daemon {
   std::unique_ptr<Server> server_;
   std::unique_ptr<RingServer> rings_;  ///< null without Xen
   std::unique_ptr<SocketServer> sockets_;
+  std::unique_ptr<Transports> transports_;
   std::unique_ptr<CheckpointScheduler> checkpoints_;
   std::unique_ptr<HistoryThread> history_;  ///< null if no history is written
+  std::unique_ptr<UpdatePreparation> update_preparation_;
   /// If set, run_deferred_work() is called at the end of the current loop iteration.
   bool deferred_work_due_ = true;
   bool stopping_ = false;

@@ -9,9 +9,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
-#include <cstring>
 #include <exception>
-#include <filesystem>
 #include <memory>
 #include <optional>
 #include <string>
@@ -22,11 +20,11 @@
 #include "daemon/app/daemon.hh"
 #include "daemon/app/maintenance/listener.hh"
 #include "daemon/app/maintenance/reconfigure.hh"
-#include "daemon/app/startup/initial_tree.hh"
+#include "daemon/app/startup/config_loader.hh"
 #include "daemon/app/startup/saved_configuration.hh"
 #include "daemon/app/startup/start_times.hh"
+#include "daemon/app/startup/supervisor_role.hh"
 #include "daemon/host/config/options.hh"
-#include "daemon/host/host_info.hh"
 #include "daemon/host/logging/log.hh"
 #include "daemon/host/process/daemonize.hh"
 #include "daemon/host/process/heap.hh"
@@ -36,12 +34,8 @@
 #include "daemon/host/process/xen_probe.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/supervisor/service_manager.hh"
-#include "daemon/supervisor/supervisor.hh"
 #include "daemon/update/from_oxenstored.hh"
-#include "daemon/update/inherited_files.hh"
-#include "daemon/update/take_over.hh"
 #include "daemon/update/update_marker.hh"
-#include "daemon/xen/domain_list.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
 #include "store/base/version.hh"
@@ -81,70 +75,6 @@ Descriptor dup_update_marker(const supervisor::InheritedState& inherited) {
   return {};
 }
 
-/// Builds a Config from the command line, the environment and the configuration file.
-class ConfigLoader {
- public:
-  ConfigLoader(int argc, char** argv)
-      : argc_(argc), argv_(argv), environment_(config::process_environment()) {}
-
-  [[nodiscard]] const std::string& working_directory() const {
-    return environment_.working_directory;
-  }
-  [[nodiscard]] Result<config::Config, config::EarlyExit> read() const {
-    return config::parse_config(argc_, argv_, environment_);
-  }
-  /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.
-  void save(const config::Config& config, supervisor::Client* supervisor) {
-    if (supervisor == nullptr) return;
-    if (auto fd = daemon::save_configuration(*supervisor, config)) saved_fd_ = std::move(fd);
-  }
-  /// Rereads the configuration file and applies it. Must not be called during a request.
-  void reload(const daemon::ReloadTargets& targets, supervisor::Client* supervisor) {
-    const auto next =
-        config::reparse_config(argc_, argv_, environment_, targets.config.config_file);
-    if (!next) {
-      spdlog::error(
-          "configuration: reload failed, keeping the previous settings until the file is fixed and "
-          "reloaded (SIGHUP): {}",
-          next.error().message);
-      return;
-    }
-    if (next->config_file.empty()) return;  // there is no configuration file
-    targets.config.config_file = next->config_file;
-    targets.config.config_text = next->config_text;
-    // Save before applying, so that a value that is logged as changed survives a crash.
-    save(targets.config, supervisor);
-    daemon::reconfigure(targets, *next);
-  }
-  /// Builds a Config as if `file` were the configuration file.
-  [[nodiscard]] Result<config::Config> read_with_file(const daemon::ConfigurationFile& file) const {
-    config::Environment environment = environment_;
-    environment.config_text = file.text;
-    if (file.name.empty()) environment.default_config_file.clear();
-    return config::reparse_config(argc_, argv_, environment, file.name);
-  }
-  /// Returns the configuration to use for this start. `parsed` is the result of read(). After a
-  /// crash, settings that require a restart come from the previous daemon. The other settings come
-  /// from the current file if it is valid, and otherwise from the last file that was loaded.
-  [[nodiscard]] Result<config::Config, config::EarlyExit> effective_config(
-      const Result<config::Config, config::EarlyExit>& parsed,
-      const supervisor::InheritedState& inherited) const {
-    const auto saved = daemon::load_saved_configuration(inherited);
-    if (!saved) return parsed;
-    const auto startup_config = read_with_file(saved->startup);
-    const auto latest_config =
-        parsed ? Result<config::Config>(*parsed) : read_with_file(saved->latest);
-    if (!startup_config || !latest_config) return parsed;
-    return config::merge_after_crash(*latest_config, *startup_config);
-  }
-
- private:
-  int argc_;
-  char** argv_;
-  config::Environment environment_;
-  Descriptor saved_fd_;  ///< the copy that save() passed to the supervisor
-};
-
 int print_early_exit(const config::EarlyExit& exit) {
   std::fputs(exit.message.c_str(), exit.exit_code == 0 ? stdout : stderr);
   return exit.exit_code;
@@ -165,7 +95,7 @@ void report_already_running(const std::string& message, supervisor::ServiceManag
 /// Reports a configuration error when this process is not a restarted daemon, and returns the exit
 /// status. The status is 0 if a daemon is already serving the socket, because that daemon continues
 /// with its own configuration and a package upgrade must not fail.
-int handle_config_error(const ConfigLoader& loader, const config::EarlyExit& exit) {
+int handle_config_error(const daemon::ConfigLoader& loader, const config::EarlyExit& exit) {
   const int code = print_early_exit(exit);
   const auto without_file = loader.read_with_file(daemon::ConfigurationFile());
   if (code == 0 || !without_file || without_file->live_update) return code;
@@ -187,7 +117,7 @@ void log_ready(daemon::Server& server, const config::Config& config) {
 /// Starts and runs the daemon, and returns the exit status. Start-up errors are reported through
 /// `startup`, which notifies the waiting parent process (I5). `parsed` is the result of reading the
 /// current configuration.
-int serve(ConfigLoader& loader, const Result<config::Config, config::EarlyExit>& parsed,
+int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::EarlyExit>& parsed,
           process::Startup& startup, daemon::StartTimes& times) {
   std::optional<process::ScopedHugePages> huge_pages(std::in_place);
   Descriptor update_marker;
@@ -320,152 +250,6 @@ int serve(ConfigLoader& loader, const Result<config::Config, config::EarlyExit>&
   return 0;
 }
 
-/// Returns supervisor options that run this binary as the daemon.
-supervisor::Options make_supervisor_options(int argc, char** argv, bool daemon_mode) {
-  supervisor::Options options;
-  options.command.assign(argv, argv + argc);
-  options.command.insert(options.command.begin() + 1, "-N");
-  options.binary = "/proc/self/exe";
-  if (daemon_mode) process::set_daemon_mode();
-  return options;
-}
-
-/// Runs the supervisor and returns the exit status. Used in daemon mode with preserved connections,
-/// and to replace a supervisor that has crashed, whichever mode that supervisor ran in.
-int supervise(int argc, char** argv, process::Startup& startup, bool daemon_mode,
-              config::LogLevel log_level) {
-  auto options = make_supervisor_options(argc, argv, daemon_mode);
-  bool ready = false;
-  options.on_ready = [&] {
-    ready = true;
-    startup.succeed();
-  };
-  logging::start(daemon_mode ? logging::Target::kSyslog : logging::Target::kStandardError);
-  daemon::set_log_level(log_level);
-  const auto exit_status = supervisor::run(options);
-  if (!exit_status) {
-    startup.fail(exit_status.error().message);
-    return 1;
-  }
-  if (!ready)
-    startup.fail(fmt::format("the daemon exited with status {} during start-up", *exit_status));
-  return *exit_status;
-}
-
-std::optional<swap::XenSnapshot> query_xen(const config::Config& config) {
-  if (!process::detect_xen(config.xen).present) return std::nullopt;
-  const auto list = daemon::DomainList::open();
-  if (!list) {
-    spdlog::error("live update: {}", list.error().message);
-    return std::nullopt;
-  }
-  auto domains = list->all();
-  auto channels = list->event_channels();
-  if (!domains || !channels) {
-    spdlog::error("live update: cannot list the domains and event channels: {}",
-                  std::strerror(domains ? channels.error() : domains.error()));
-  }
-  return swap::XenSnapshot{
-      .domains = std::move(domains).value_or(std::vector<daemon::DomainInfo>()),
-      .channels = std::move(channels).value_or(std::vector<daemon::EventChannel>())};
-}
-
-/// Returns the exit status for oxenstored's compatibility probe. oxenstored proceeds with a live
-/// update only if it is 0. It does not show the reason for a refusal, so the reason is logged.
-int reply_to_oxenstored_probe(const Result<void>& result) {
-  if (result) return 0;
-  std::fprintf(stderr, "vxenstored: %s\n", result.error().message.c_str());
-  logging::start(logging::Target::kSyslog);
-  spdlog::error("live update refused; oxenstored keeps running: {}", result.error().message);
-  logging::stop();
-  return 1;
-}
-
-/// Handles a hot swap that failed before any state was taken over. If the previous daemon was
-/// oxenstored, re-executes it so that clients are unaffected. Returns an exit status only if that
-/// is not possible.
-int abort_hot_swap(const swap::OxenstoredInvocation* oxenstored, std::string reason) {
-  if (oxenstored != nullptr) {
-    const auto error = swap::resume_oxenstored(*oxenstored, reason);
-    reason += "; cannot restart oxenstored: " + error.message;
-  }
-  spdlog::critical(
-      "live update: {}. The previous daemon has exited and the new one cannot take over. Its state "
-      "is in {}; "
-      "move the journal directory and history.git aside, then load it with 'vxs import'",
-      reason, oxenstored != nullptr ? swap::dump_path() : swap::stream_path());
-  return 1;
-}
-
-/// Handles an invalid configuration when this process was started by oxenstored.
-int handle_oxenstored_config_error(const swap::OxenstoredInvocation& oxenstored,
-                                   const config::EarlyExit& exit) {
-  constexpr std::string_view kMessagePrefix = "vxenstored: ";
-  std::string reason = exit.message.substr(0, exit.message.find('\n'));
-  if (reason.starts_with(kMessagePrefix)) reason.erase(0, kMessagePrefix.size());
-  if (oxenstored.probe_only) return reply_to_oxenstored_probe(rejected(reason));
-  logging::start(logging::Target::kSyslog);
-  const int code = abort_hot_swap(&oxenstored, reason);
-  logging::stop();
-  return code;
-}
-
-/// Arranges for the daemon to reply "OK" to the client that requested the live update. This is
-/// needed only for oxenstored, because the state stream of C xenstored already contains that reply.
-void queue_update_reply(swap::TakeoverResult& handover) {
-  daemon::UpdateMarker marker{.stage = daemon::UpdateMarker::Stage::kTakenOver};
-  marker.text = "OK";
-  auto fd = marker.write();
-  if (fd) handover.descriptors.emplace_back(daemon::kUpdateMarkerName, fd.release());
-}
-
-/// Implements -U: a stock daemon has executed this binary, which continues with its state (H7). The
-/// clients stay connected, so there is no socket to create and no process is waiting for READY.
-int take_over(int argc, char** argv, const config::Config& config,
-              const swap::OxenstoredInvocation* oxenstored) {
-  VXS_CRASH_POINT("takeover-executed");
-  auto options = make_supervisor_options(argc, argv, config.daemonize);
-  logging::start(config.daemonize ? logging::Target::kSyslog : logging::Target::kStandardError);
-  daemon::set_log_level(config.log_level);
-  if (!config.preserve_connections) {
-    spdlog::warn(
-        "overriding the configuration: a hot swap requires --durability process and "
-        "--preserve-connections on to keep clients and guests connected");
-    options.command.insert(options.command.end(),
-                           {"--durability", "process", "--preserve-connections", "on"});
-  }
-  const auto env = make_posix_env();
-  store::TreeStats stats;
-  store::PermTable perms;
-  auto handover =
-      swap::take_over(config, {.env = *env,
-                               .perms = perms,
-                               .tree = daemon::initial_tree(stats, perms, config.control_domid),
-                               .boot_id = daemon::boot_id(),
-                               .time_us = daemon::SystemClock().wall_us(),
-                               .xen = query_xen(config),
-                               .oxenstored = oxenstored});
-  if (!handover) return abort_hot_swap(oxenstored, handover.error().message);
-  if (oxenstored != nullptr) queue_update_reply(*handover);
-  for (const auto& warning : handover->warnings) spdlog::warn("live update: {}", warning);
-  spdlog::info("live update: {}", handover->summary);
-  options.command.insert(options.command.end(), handover->options.begin(), handover->options.end());
-  options.inherited = std::move(handover->descriptors);
-  options.on_ready = [&] {
-    if (const auto removed = env->remove_file(handover->stream); !removed) {
-      spdlog::warn("live update: {}", removed.error().message);
-    }
-    VXS_CRASH_POINT("takeover-ended");
-  };
-  const auto exit_status = supervisor::run(options);
-  if (!exit_status) {
-    spdlog::critical("live update: {}; the previous state is in {}", exit_status.error().message,
-                     handover->stream);
-    return 1;
-  }
-  return *exit_status;
-}
-
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -483,7 +267,7 @@ int main(int argc, char** argv) {
     argc = static_cast<int>(arguments.size());
     argv = arguments.data();
   }
-  ConfigLoader loader(argc, argv);
+  daemon::ConfigLoader loader(argc, argv);
   const auto config = loader.read();
   // Record the working directory for processes that are started later with the same arguments,
   // after this process has changed directory.
@@ -496,11 +280,11 @@ int main(int argc, char** argv) {
   // supervisor holds the previous daemon's configuration.
   const bool has_predecessor = replaces_supervisor || supervised || reexecuted;
   if (!config && (!has_predecessor || config.error().exit_code == 0)) {
-    return oxenstored ? handle_oxenstored_config_error(*oxenstored, config.error())
+    return oxenstored ? daemon::handle_oxenstored_config_error(*oxenstored, config.error())
                       : handle_config_error(loader, config.error());
   }
   if (oxenstored && oxenstored->probe_only) {
-    return reply_to_oxenstored_probe(swap::check_takeover(*config));
+    return daemon::reply_to_oxenstored_probe(swap::check_takeover(*config));
   }
   (void)process::raise_descriptor_limit();
   times.mark("options");
@@ -516,10 +300,11 @@ int main(int argc, char** argv) {
   int code = 1;
   try {
     if (is_hot_swap) {
-      code = take_over(argc, argv, *config, oxenstored ? &*oxenstored : nullptr);
+      code = daemon::take_over(argc, argv, *config, oxenstored ? &*oxenstored : nullptr);
     } else if (replaces_supervisor || (in_background && config->preserve_connections)) {
-      code = supervise(argc, argv, *startup, !replaces_supervisor || process::is_daemon_mode(),
-                       config ? config->log_level : config::LogLevel::kInfo);
+      code =
+          daemon::supervise(argc, argv, *startup, !replaces_supervisor || process::is_daemon_mode(),
+                            config ? config->log_level : config::LogLevel::kInfo);
     } else {
       code = serve(loader, config, *startup, times);
     }

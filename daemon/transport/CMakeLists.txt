@@ -1,6 +1,7 @@
 vxs_library(vxs_transport
   SOURCES
     lease.cc
+    quorum.cc
     ring.cc
     ring_resets.cc
     ring_server.cc
@@ -8,5 +9,6 @@ vxs_library(vxs_transport
     session.cc
     sessions.cc
     socket_server.cc
+    transports.cc
   LINK vxs_base vxs_host vxs_host_logging vxs_host_process vxs_journal vxs_migration vxs_protocol
     vxs_server vxs_session vxs_supervisor_client vxs_supervisor_protocol vxs_transactions vxs_xen)

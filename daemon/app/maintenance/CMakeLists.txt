@@ -4,12 +4,14 @@ vxs_library(vxs_app_maintenance
     checkpointer.cc
     directory_monitor.cc
     guarded_env.cc
+    history_support.cc
     incident_file.cc
     journal_loss.cc
     listener.cc
     log_commands.cc
     poison_reports.cc
     reconfigure.cc
+    update_preparation.cc
   LINK vxs_base vxs_history_thread vxs_host vxs_host_config vxs_host_logging vxs_host_process
-    vxs_journal vxs_protocol vxs_server vxs_supervisor_client vxs_supervisor_protocol vxs_tree
-    vxs_update)
+    vxs_journal vxs_protocol vxs_server vxs_state vxs_supervisor_client vxs_supervisor_protocol
+    vxs_transport vxs_tree vxs_update)

@@ -2,6 +2,7 @@
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <ctime>
@@ -40,6 +41,16 @@ Result<std::string> PoisonReports::write(const PoisonReport& report) {
   const auto files = list();
   for (std::size_t i = 0; i + kMaxFiles < files.size(); ++i) (void)env_.remove_file(files[i]);
   return path;
+}
+
+void PoisonReports::save(const PoisonReport& report) {
+  const auto path = write(report);
+  if (path) {
+    spdlog::error("poison request saved to {}; please include it and this log in a bug report",
+                  *path);
+  } else {
+    spdlog::error("cannot save the poison request: {}", path.error().message);
+  }
 }
 
 std::vector<std::string> PoisonReports::list() {

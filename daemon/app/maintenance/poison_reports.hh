@@ -29,7 +29,7 @@ struct PoisonReport {
   std::string_view version;
 };
 
-/// Main thread only. Errors are not fatal; the caller logs them.
+/// Main thread only. Errors are not fatal.
 class PoisonReports {
  public:
   static constexpr std::size_t kMaxFiles = 20;
@@ -40,6 +40,8 @@ class PoisonReports {
   /// Writes `<directory>/<time>-<connection>-<ordinal>` and returns that path. Removes the oldest
   /// reports if there are more than kMaxFiles.
   [[nodiscard]] Result<std::string> write(const PoisonReport& report);
+  /// Like write(), but logs the path or the error.
+  void save(const PoisonReport& report);
   /// Returns the paths of the existing reports, oldest first.
   [[nodiscard]] std::vector<std::string> list();
 

@@ -1,10 +1,15 @@
 vxs_library(vxs_app_startup
   SOURCES
+    config_loader.cc
+    connections.cc
     history_continuity.cc
     initial_tree.cc
     recovery.cc
     saved_configuration.cc
     start_times.cc
-  LINK vxs_app_maintenance vxs_base vxs_history_reader vxs_history_thread vxs_host_config
-    vxs_journal vxs_protocol vxs_server vxs_state vxs_supervisor_client vxs_supervisor_protocol
-    vxs_transactions vxs_transport vxs_tree vxs_update)
+    supervisor_role.cc
+    xen_setup.cc
+  LINK vxs_app_maintenance vxs_base vxs_history_reader vxs_history_thread vxs_host vxs_host_config
+    vxs_host_logging vxs_host_process vxs_journal vxs_protocol vxs_server vxs_state vxs_supervisor
+    vxs_supervisor_client vxs_supervisor_protocol vxs_transactions vxs_transport vxs_tree
+    vxs_update vxs_xen)

@@ -8,12 +8,41 @@
 
 #include "daemon/app/maintenance/checkpoint_scheduler.hh"
 #include "daemon/app/startup/initial_tree.hh"
+#include "daemon/host/host_info.hh"
 #include "daemon/update/inherited_files.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 
 namespace vxs::daemon {
+namespace {
+
+/// Maximum segment size if the journal is replicated.
+constexpr std::uint64_t kReplicatedSegmentBytes = 1U << 20;
+
+}  // namespace
+
+store::JournalOptions journal_options(const config::Config& config, bool has_xen,
+                                      const std::optional<JournalLossMarker>& previous_loss,
+                                      std::int64_t now_us) {
+  store::JournalOptions options;
+  if (previous_loss) {
+    options.lost = previous_loss->lost;
+    options.start_failing = previous_loss->repeated && previous_loss->is_recent(now_us);
+  }
+  options.directory = config.journal_dir;
+  options.durability = config.durability;
+  options.budget_bytes = config.journal_max_bytes;
+  // A segment counts at its full size as soon as it is created. Scale segments down with the size
+  // limit, or the first segment alone would make the journal appear full.
+  options.segment_bytes = std::min(options.segment_bytes, config.journal_max_bytes / 16);
+  // The replicator stores whole segments in etcd for each host, so keep them small.
+  if (config.replicate_journal)
+    options.segment_bytes = std::min(options.segment_bytes, kReplicatedSegmentBytes);
+  options.boot_id = boot_id();
+  options.restore_on_reboot = config.restore_on_reboot(has_xen);
+  return options;
+}
 
 Result<RecoveredState> Recovery::run() {
   state_.writes_history = deps_.config.history_enabled;

@@ -2,11 +2,13 @@
 // are lost (docs/explanation/architecture.md, "Checkpoints and recovery").
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string_view>
 
+#include "daemon/app/maintenance/journal_loss.hh"
 #include "daemon/app/startup/history_continuity.hh"
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
@@ -39,6 +41,12 @@ struct RecoveredState {
   HistoryStartInfo history;
   store::HistoryMark history_mark;  ///< stored in this run's StartRecord and checkpoints
 };
+
+/// Returns the journal's options for this start. `previous_loss` is set if the previous daemon's
+/// journal lost records. `now_us` is monotonic time.
+[[nodiscard]] store::JournalOptions journal_options(
+    const config::Config& config, bool has_xen,
+    const std::optional<JournalLossMarker>& previous_loss, std::int64_t now_us);
 
 /// Recovers the store for one start of the daemon. Even if data was lost, the recovered store never
 /// reuses a sequence number.

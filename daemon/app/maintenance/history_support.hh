@@ -1,0 +1,39 @@
+// The main thread's side of the history: it configures the history thread, supplies it with
+// snapshots and commands, and stops a lagging history from filling the journal.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+
+#include "daemon/history/history_thread.hh"
+#include "daemon/host/config/config.hh"
+#include "daemon/host/event_loop.hh"
+#include "daemon/server/control.hh"
+#include "daemon/server/server.hh"
+#include "store/base/env.hh"
+#include "store/journal/journal.hh"
+
+namespace vxs::daemon {
+
+/// Returns a history thread that follows `journal` and has not been started. All arguments except
+/// `config` must outlive it.
+[[nodiscard]] std::unique_ptr<HistoryThread> make_history_thread(const config::Config& config,
+                                                                 Env& env, EventLoop& loop,
+                                                                 Server& server,
+                                                                 store::Journal& journal);
+
+/// Implements CONTROL vxs-history: queues a command for the history thread, or reports the progress
+/// of a queued command. `history` is nullptr if no history is written.
+[[nodiscard]] ControlResult handle_history_command(HistoryThread* history, ControlArgs args);
+
+/// Stops guests from waiting for a history that has stalled, and hurries one that holds journal
+/// space that they need. Call it periodically.
+void relieve_history_backlog(HistoryThread& history, Server& server, const store::Journal& journal);
+
+/// Call when a checkpoint covers the records up to `seq`. Allows the journal, whose size limit is
+/// `max_bytes`, to discard them unless it can afford to keep them for `history`, which may be
+/// nullptr.
+void release_checkpointed_records(HistoryThread* history, store::Journal& journal,
+                                  std::uint64_t max_bytes, Seq seq);
+
+}  // namespace vxs::daemon

@@ -1,0 +1,74 @@
+#include "daemon/app/maintenance/update_preparation.hh"
+
+#include <cstdint>
+
+#include "store/state/system_state.hh"
+
+namespace vxs::daemon {
+namespace {
+
+constexpr std::int64_t kSwapHistoryTimeoutMs = 200;
+
+}  // namespace
+
+Result<void, std::string> UpdatePreparation::check_allowed() const {
+  if (!deps_.sessions.are_preserved()) {
+    return tl::make_unexpected(
+        "Connections are not preserved, so clients would be disconnected. Run the daemon in daemon "
+        "mode or under vxenstored-supervise, with --preserve-connections on.");
+  }
+  if (!deps_.supervisor->connected())
+    return tl::make_unexpected(
+        "The supervisor is not running, so the new binary cannot be started.");
+  if (deps_.journal.failing()) {
+    return tl::make_unexpected(
+        "The journal is not writable, so the new daemon could not recover the state.");
+  }
+  if (deps_.directories.is_journal_lost(deps_.journal)) {
+    return tl::make_unexpected(
+        "The journal was removed, so the new daemon could not recover the state. Try again in a "
+        "few seconds.");
+  }
+  return {};
+}
+
+Result<UpdateMarker, std::string> UpdatePreparation::stop() {
+  UpdateMarker marker;
+  marker.stopped_us = deps_.server.clock().monotonic_us();
+  if (!save_state()) {
+    return tl::make_unexpected(
+        "Timed out waiting for the latest journal records to become durable.");
+  }
+  VXS_TRY(check_allowed());
+  marker.seq = deps_.journal.last_seq();
+  marker.tree_hash = deps_.server.head().tree().state_hash();
+  marker.system_hash = store::state_hash(deps_.server.domains().state());
+  return marker;
+}
+
+Result<void, std::string> UpdatePreparation::quiesce() {
+  deps_.transports.finish_backlog();
+  deps_.transports.stop_reading();
+  deps_.transports.drain_rings();
+  if (!save_state()) {
+    return tl::make_unexpected(
+        "timed out waiting for the latest journal records to become durable");
+  }
+  // The history may still lag. It catches up from the journal when vxenstored next runs on this
+  // host.
+  if (deps_.history != nullptr) {
+    deps_.history->stop(kSwapHistoryTimeoutMs, [this] {
+      if (deps_.supervisor != nullptr) deps_.supervisor->heartbeat();
+    });
+  }
+  return {};
+}
+
+bool UpdatePreparation::save_state() {
+  deps_.server.lifecycle().refresh_handles();
+  const bool durable = deps_.transports.sync_and_flush();
+  deps_.incidents.save(deps_.server.delivery().backpressure().losses());
+  return durable;
+}
+
+}  // namespace vxs::daemon

@@ -1,0 +1,50 @@
+// Builds the daemon's configuration at start-up and on SIGHUP.
+#pragma once
+
+#include <string>
+
+#include "daemon/app/maintenance/reconfigure.hh"
+#include "daemon/app/startup/saved_configuration.hh"
+#include "daemon/host/config/config.hh"
+#include "daemon/host/config/options.hh"
+#include "daemon/host/config/settings.hh"
+#include "daemon/supervisor/client/client.hh"
+#include "store/base/descriptor.hh"
+#include "store/base/result.hh"
+
+namespace vxs::daemon {
+
+/// Builds a Config from the command line, the environment and the configuration file. Wherever a
+/// method takes a `supervisor`, it may be nullptr. Not thread-safe.
+class ConfigLoader {
+ public:
+  /// `argv` must outlive this object.
+  ConfigLoader(int argc, char** argv)
+      : argc_(argc), argv_(argv), environment_(config::process_environment()) {}
+
+  [[nodiscard]] const std::string& working_directory() const {
+    return environment_.working_directory;
+  }
+  [[nodiscard]] Result<config::Config, config::EarlyExit> read() const;
+  /// Builds a Config as if `file` were the configuration file.
+  [[nodiscard]] Result<config::Config> read_with_file(const ConfigurationFile& file) const;
+  /// Returns the configuration to use for this start. `parsed` is the result of read(). After a
+  /// crash, settings that require a restart come from the previous daemon. The other settings come
+  /// from the current file if it is valid, and otherwise from the last file that was loaded.
+  [[nodiscard]] Result<config::Config, config::EarlyExit> effective_config(
+      const Result<config::Config, config::EarlyExit>& parsed,
+      const supervisor::InheritedState& inherited) const;
+
+  /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.
+  void save(const config::Config& config, supervisor::Client* supervisor);
+  /// Rereads the configuration file and applies it. Must not be called during a request.
+  void reload(const ReloadTargets& targets, supervisor::Client* supervisor);
+
+ private:
+  int argc_;
+  char** argv_;
+  config::Environment environment_;
+  Descriptor saved_fd_;  ///< the copy that save() passed to the supervisor
+};
+
+}  // namespace vxs::daemon
