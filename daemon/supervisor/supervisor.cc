@@ -23,6 +23,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
+#include "store/base/version.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -107,6 +108,7 @@ Result<int> run(const Options& options) {
   auto binary =
       VXS_TRY(Binary::open(options.binary.empty() ? options.command.front() : options.binary));
   auto signals = VXS_TRY(open_signals());
+  spdlog::info("supervisor: version {}", version());
   Supervisor supervisor(options, std::move(binary), std::move(signals),
                         limit - std::min(kReservedDescriptors, limit / 2));
   if (channel >= 0) VXS_TRY(supervisor.adopt(channel));

@@ -5,6 +5,7 @@
 
 #include <cstdlib>
 
+#include "store/base/version.hh"
 #include "tests/tools/fixture.hh"
 #include "tools/web/listen.hh"
 
@@ -22,7 +23,7 @@ TEST_F(CommandLineTest, HelpAndVersionSucceed) {
   EXPECT_EQ(vxs({"log", "--help"}).exit_code, 0);
   const VxsResult version = vxs({"--version"});
   EXPECT_EQ(version.exit_code, 0);
-  EXPECT_THAT(version.out, testing::StartsWith("vxs 0."));
+  EXPECT_EQ(version.out, "vxs " + std::string(vxs::version()) + "\n");
 }
 
 TEST_F(CommandLineTest, UsageErrorsExitWithCode2) {

@@ -49,3 +49,8 @@ vxs_test(daemon_lost_directory_test
   SOURCES lost_directory_test.cc
   LINK vxs_process vxs_test_support GTest::gmock TIMEOUT 300)
 add_dependencies(daemon_lost_directory_test vxenstored vxenstored-supervise)
+
+vxs_test(daemon_version_test
+  SOURCES version_test.cc
+  LINK vxs_base vxs_test_support)
+add_dependencies(daemon_version_test vxenstored vxenstored-supervise)

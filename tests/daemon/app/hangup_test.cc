@@ -171,7 +171,7 @@ TEST_F(Hangup, ReloadChangesLogLevel) {
   ASSERT_TRUE(wait_for_log(" ready: ")) << daemon_->output();
   EXPECT_THAT(daemon_->output(),
               testing::ContainsRegex(
-                  "info: vxenstored [0-9.]+ ready: [0-9]+ nodes, [0-9]+ domains?, socket " +
+                  "info: vxenstored [^ ]+ ready: [0-9]+ nodes, [0-9]+ domains?, socket " +
                   daemon_->socket_path() + "\n"));
   // The quota change is logged at info level, which this reload disables, so do not wait for a log
   // line.

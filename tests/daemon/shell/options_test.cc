@@ -3,6 +3,7 @@
 // IDs such as G1 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
+#include "store/base/version.hh"
 #include "tests/daemon/shell/config_fixture.hh"
 
 namespace vxs::config {
@@ -290,7 +291,7 @@ TEST_F(Options, HelpAndVersionExitSuccessfully) {
   const auto version = parse({"--version"});
   ASSERT_FALSE(version.has_value());
   EXPECT_EQ(version.error().exit_code, 0);
-  EXPECT_THAT(version.error().message, ::testing::MatchesRegex("vxenstored [0-9.]+\n"));
+  EXPECT_EQ(version.error().message, "vxenstored " + std::string(vxs::version()) + "\n");
 }
 
 TEST_F(Options, ParserErrorsAreReworded) {
