@@ -579,7 +579,6 @@ void Daemon::shut_down() {
     spdlog::warn("cannot save the final state: {} was removed or replaced", config_.journal_dir);
     return;
   }
-  // The rings must not be read or written after this point.
   std::string rings = transports_->save_rings();
   const bool has_rings = !rings.empty();
   const auto written = checkpoints_->write_final(std::move(rings));

@@ -189,8 +189,7 @@ class Takeover {
   }
 
   Result<void> fill_area() {
-    auto area = VXS_TRY(daemon::Sessions::create_area());
-    area_ = std::move(area);
+    area_ = VXS_TRY(daemon::Sessions::create_area());
     area_->set_published_seq(meta_.seq);
     std::uint64_t number = first_client_number();
     for (const LiveConnection& connection : imported_.connections) {
@@ -233,12 +232,12 @@ class Takeover {
                                                  .uid = peer.uid,
                                                  .features = daemon::kSocketFeatures,
                                                  .command = {}}});
-    if (!slot) return tl::make_unexpected("the session area is full");
+    if (!slot) return rejected("the session area is full");
     if (fill_slot(client, next_tx(), **slot)) return {};
     area_->close_slot(**slot);
-    return tl::unexpected(fmt::format("too much pending data ({} of requests, {} of replies)",
-                                      format_size(client.input.size()),
-                                      format_size(client.output.size())));
+    return rejected(fmt::format("too much pending data ({} of requests, {} of replies)",
+                                format_size(client.input.size()),
+                                format_size(client.output.size())));
   }
 
   /// Creates a session slot for a ring. The ring indices are in the shared page, so processing

@@ -11,8 +11,6 @@
 extern "C" {
 #include <xen/event_channel.h>
 #include <xencall.h>
-
-#include "store/base/result.hh"
 }
 
 namespace vxs::daemon {

@@ -12,14 +12,13 @@
 
 #include "protocol/ring_page.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/numbers.hh"
+#include "store/base/result.hh"
 
 extern "C" {
 #include <xen/grant_table.h>
 #include <xenevtchn.h>
 #include <xengnttab.h>
-
-#include "store/base/numbers.hh"
-#include "store/base/result.hh"
 }
 
 namespace vxs::daemon {

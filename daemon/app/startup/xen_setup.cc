@@ -45,9 +45,7 @@ Result<void> recover_domains(RecoveredState& recovered, Sessions& sessions, Serv
   if (!recovered.can_resume_connections) sessions.close_unclaimed_rings();
   rings.start(server, {.sessions = sessions, .report = report, .resets = recovered.ring_resets});
   const auto live_domains = hypervisor.domains();
-  if (!live_domains) {
-    return os_error("cannot list the Xen domains", live_domains.error());
-  }
+  if (!live_domains) return os_error("cannot list the Xen domains", live_domains.error());
   const DomId store_domid = server.domains().store_domid();
   server.recover(std::move(report.system), *live_domains,
                  [&rings, store_domid] { return rings.attach_store_ring(store_domid); });
