@@ -8,6 +8,8 @@
 #include <iterator>
 #include <string_view>
 
+#include "store/base/result.hh"
+
 extern "C" {
 #include <xen/event_channel.h>
 #include <xencall.h>
