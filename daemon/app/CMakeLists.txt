@@ -1,7 +1,8 @@
+add_subdirectory(maintenance)
+add_subdirectory(startup)
+
 vxs_library(vxs_app
   SOURCES
-    checkpoint_scheduler.cc
-    checkpointer.cc
     daemon.cc
     daemon_connections.cc
     daemon_quorum.cc

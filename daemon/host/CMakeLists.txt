@@ -5,4 +5,5 @@ add_subdirectory(process)
 vxs_library(vxs_host
   SOURCES
     event_loop.cc
-  LINK PkgConfig::libevent)
+    host_info.cc
+  LINK vxs_base PkgConfig::libevent)

@@ -11,11 +11,11 @@
 #include <vector>
 
 #include "daemon/supervisor/acceptor.hh"
-#include "daemon/supervisor/channel.hh"
 #include "daemon/supervisor/child.hh"
-#include "daemon/supervisor/handover.hh"
 #include "daemon/supervisor/kept_descriptors.hh"
 #include "daemon/supervisor/program_selector.hh"
+#include "daemon/supervisor/protocol/channel.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/supervisor/service_manager.hh"
 #include "daemon/supervisor/watchdog.hh"
 #include "store/base/descriptor.hh"
@@ -66,8 +66,7 @@ struct Options {
 /// the binary is not found or a system call fails.
 [[nodiscard]] Result<int> run(const Options& options);
 
-/// Implements run(). Normal operation is in supervisor.cc. Shutdown, hot swap and re-exec are in
-/// supervisor_stop.cc. Not thread-safe.
+/// Implements run(). Not thread-safe.
 class Supervisor {
  public:
   /// `max_descriptors` limits the number of kept descriptors.
@@ -107,7 +106,7 @@ class Supervisor {
   [[nodiscard]] int poll_timeout(Clock::time_point now) const;
   void run_once();
 
-  // Defined in supervisor_stop.cc.
+  // Shutdown, hot swap and re-exec.
   void handle_signal();
   void handle_stop(int number);
   void begin_shutdown();

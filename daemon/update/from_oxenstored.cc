@@ -22,7 +22,7 @@
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/host/process/xen_probe.hh"
-#include "daemon/supervisor/handover.hh"
+#include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "daemon/update/inherited_files.hh"
 #include "daemon/xen/xen_hypervisor.hh"
@@ -30,6 +30,7 @@
 #include "protocol/wire.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/env.hh"
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/migration/stream/dump_reader.hh"
 
@@ -66,7 +67,7 @@ constexpr auto kRequesterTimeout = 2s;
 std::string listening_socket() {
   std::error_code error;
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
-    const int fd = std::atoi(entry.path().filename().c_str());
+    const int fd = parse_integer<int>(entry.path().filename().string()).value_or(-1);
     if (!check_socket(fd, true)) continue;
     sockaddr_un address{};
     socklen_t size = sizeof address;
@@ -236,8 +237,6 @@ std::optional<OxenstoredInvocation> parse_oxenstored_invocation(int argc, const 
   return invocation;
 }
 
-std::string dump_path() { return stock_rundir_path("db"); }
-
 Result<void> check_takeover(const config::Config& config) {
   const std::string socket = listening_socket();
   if (socket.empty())
@@ -253,8 +252,7 @@ Result<void> check_takeover(const config::Config& config) {
   process::InheritedLocks no_locks;
   VXS_TRY(process::DirectoryLocks::acquire(config, no_locks));
   if (!process::detect_xen(config.xen).present) return {};
-  const auto xen = daemon::XenHypervisor::open({});
-  if (!xen) return rejected(xen.error());
+  VXS_TRY(daemon::XenHypervisor::open({}));
   return {};
 }
 

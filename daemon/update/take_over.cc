@@ -16,7 +16,7 @@
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/server/connection/connection.hh"
-#include "daemon/supervisor/message.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/update/from_oxenstored.hh"
 #include "daemon/update/inherited_files.hh"
@@ -136,7 +136,7 @@ class Takeover {
       for (const daemon::DomainInfo& info : initial_.xen->domains) record_identity(info);
     }
     if (const auto checked = check_socket(imported_.descriptors.socket_fd, true); !checked) {
-      return rejected(result_.stream + ": invalid listening socket: " + checked.error());
+      return rejected(result_.stream + ": invalid listening socket: " + checked.error().message);
     }
     return initial_.oxenstored != nullptr ? apply_oxenstored_settings() : Result<void>();
   }
@@ -189,9 +189,7 @@ class Takeover {
   }
 
   Result<void> fill_area() {
-    auto area = daemon::Sessions::create_area();
-    if (!area) return rejected(area.error());
-    area_ = std::move(*area);
+    area_ = VXS_TRY(daemon::Sessions::create_area());
     area_->set_published_seq(meta_.seq);
     std::uint64_t number = first_client_number();
     for (const LiveConnection& connection : imported_.connections) {
@@ -201,7 +199,8 @@ class Takeover {
         continue;
       }
       if (const auto added = add_client(connection, number); !added) {
-        add_warning(fmt::format("dropping connection {}: {}", connection.id, added.error()));
+        add_warning(
+            fmt::format("dropping connection {}: {}", connection.id, added.error().message));
         imported_.system.connections.erase(connection.id);
         continue;
       }
@@ -217,11 +216,10 @@ class Takeover {
   }
 
   /// Creates a session slot for a socket client.
-  Result<void, std::string> add_client(const LiveConnection& client, std::uint64_t number) {
+  Result<void> add_client(const LiveConnection& client, std::uint64_t number) {
     VXS_TRY(check_socket(client.fd, false));
     if (!sockets_.insert(client.fd).second) {
-      return tl::unexpected(
-          fmt::format("descriptor {} is already used by another connection", client.fd));
+      return invalid(fmt::format("descriptor {} is already used by another connection", client.fd));
     }
     ucred peer{};
     socklen_t size = sizeof peer;
@@ -234,12 +232,12 @@ class Takeover {
                                                  .uid = peer.uid,
                                                  .features = daemon::kSocketFeatures,
                                                  .command = {}}});
-    if (!slot) return tl::make_unexpected("the session area is full");
+    if (!slot) return rejected("the session area is full");
     if (fill_slot(client, next_tx(), **slot)) return {};
     area_->close_slot(**slot);
-    return tl::unexpected(fmt::format("too much pending data ({} of requests, {} of replies)",
-                                      format_size(client.input.size()),
-                                      format_size(client.output.size())));
+    return rejected(fmt::format("too much pending data ({} of requests, {} of replies)",
+                                format_size(client.input.size()),
+                                format_size(client.output.size())));
   }
 
   /// Creates a session slot for a ring. The ring indices are in the shared page, so processing
@@ -270,7 +268,7 @@ class Takeover {
     if (!initial_.xen) return;
     const int fd = imported_.descriptors.event_fd;
     if (const auto checked = daemon::check_event_device(fd); !checked) {
-      add_warning("rebinding the event channels: " + checked.error());
+      add_warning("rebinding the event channels: " + checked.error().message);
       return;
     }
     wanted.insert(fd);
@@ -337,8 +335,6 @@ class Takeover {
 };
 
 }  // namespace
-
-std::string stream_path() { return stock_rundir_path("state_dump"); }
 
 Result<TakeoverResult> take_over(const config::Config& config, InitialState initial) {
   try {
