@@ -4,7 +4,8 @@ vxs_library(vxs_journal_test_support
   LINK vxs_journal)
 
 vxs_test(store_record_codec_test
-  SOURCES crc32c_test.cc record_codec_test.cc state_codec_test.cc ../system_state_test.cc
+  SOURCES crc32c_test.cc record_codec_test.cc record_golden_test.cc state_codec_test.cc
+          ../system_state_test.cc
   LINK vxs_journal_test_support vxs_journal_proto)
 
 vxs_test(store_journal_test
