@@ -12,7 +12,7 @@
 #include "daemon/server/server.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::daemon {

@@ -16,7 +16,7 @@
 
 #include "store/base/env.hh"
 #include "store/base/result.hh"
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::daemon {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "daemon/host/process/instance.hh"
-#include "store/journal/checkpoint_location.hh"
+#include "store/journal/checkpoint/checkpoint_location.hh"
 
 namespace vxs::daemon {
 

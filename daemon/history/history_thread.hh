@@ -24,7 +24,7 @@
 #include "store/history/format/domain_file.hh"
 #include "store/history/writer/history_options.hh"
 #include "store/journal/journal.hh"
-#include "store/journal/tail.hh"
+#include "store/journal/writer/tail.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::store {

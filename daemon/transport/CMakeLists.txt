@@ -9,5 +9,5 @@ vxs_library(vxs_transport
     session.cc
     sessions.cc
     socket_server.cc
-  LINK vxs_base vxs_host vxs_host_logging vxs_host_process vxs_journal vxs_migration vxs_protocol
-    vxs_server vxs_session vxs_supervisor vxs_transactions vxs_xen)
+  LINK vxs_base vxs_host vxs_host_logging vxs_host_process vxs_journal vxs_journal_format
+    vxs_migration vxs_protocol vxs_server vxs_session vxs_supervisor vxs_transactions vxs_xen)

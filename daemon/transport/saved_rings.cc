@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "protocol/wire.hh"
-#include "store/journal/checkpoint_format.hh"
+#include "store/journal/format/checkpoint_format.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -10,5 +10,6 @@ vxs_library(vxs_update
     update_marker.cc
     update_start.cc
   LINK vxs_base vxs_history_writer vxs_host_config vxs_host_logging vxs_host_process vxs_journal
-    vxs_migration vxs_migration_stream vxs_protocol vxs_server vxs_session vxs_state vxs_supervisor
-    vxs_transport vxs_tree vxs_xen)
+    vxs_journal_checkpoint vxs_journal_format vxs_journal_recovery vxs_migration
+    vxs_migration_stream vxs_protocol vxs_server vxs_session vxs_state vxs_supervisor vxs_transport
+    vxs_tree vxs_xen)

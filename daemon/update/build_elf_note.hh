@@ -7,8 +7,8 @@
 #include "daemon/host/process/elf_note.hh"
 #include "daemon/session/layout.hh"
 #include "daemon/supervisor/message.hh"
-#include "store/journal/checkpoint_format.hh"
-#include "store/journal/format.hh"
+#include "store/journal/format/checkpoint_format.hh"
+#include "store/journal/format/segment_format.hh"
 
 namespace vxs::daemon {
 

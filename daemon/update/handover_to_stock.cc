@@ -14,7 +14,7 @@
 #include "daemon/server/live_update_messages.hh"
 #include "daemon/update/take_over.hh"
 #include "store/base/crash_point.hh"
-#include "store/journal/format.hh"
+#include "store/journal/format/segment_format.hh"
 
 namespace vxs::swap {
 

@@ -15,7 +15,7 @@
 #include "protocol/wire.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/migration/export_state.hh"
 #include "store/state/system_state.hh"
 #include "store/tree/tree.hh"

@@ -19,7 +19,7 @@
 #include "store/base/descriptor.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 
 namespace vxs::daemon {
 

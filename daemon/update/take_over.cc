@@ -26,8 +26,8 @@
 #include "store/base/crash_point.hh"
 #include "store/base/result.hh"
 #include "store/history/writer/history_options.hh"
-#include "store/journal/checkpoint.hh"
-#include "store/journal/load_state.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
+#include "store/journal/recovery/load_state.hh"
 #include "store/migration/finalise_import.hh"
 #include "store/migration/import_state.hh"
 

@@ -3,4 +3,4 @@ vxs_library(vxs_replication_mirror
     journal_chunks.cc
     journal_mirror.cc
     journal_restorer.cc
-  LINK vxs_base vxs_journal vxs_protocol vxs_replication_etcd)
+  LINK vxs_base vxs_journal_format vxs_protocol vxs_replication_etcd)

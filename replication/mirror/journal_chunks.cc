@@ -8,7 +8,7 @@
 #include <functional>
 
 #include "store/base/result.hh"
-#include "store/journal/format.hh"
+#include "store/journal/format/segment_format.hh"
 
 namespace vxs::replication {
 namespace {

@@ -13,7 +13,7 @@
 #include "protocol/ids.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
-#include "store/journal/format.hh"
+#include "store/journal/format/segment_format.hh"
 
 namespace vxs::replication {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "store/base/result.hh"
-#include "store/journal/format.hh"
+#include "store/journal/format/segment_format.hh"
 
 namespace vxs::replication {
 namespace {

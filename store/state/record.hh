@@ -1,5 +1,5 @@
 // The in-memory representation of journal records. Every state change is a record, and records are
-// totally ordered. docs/internals/journal-format.md and store/journal/record.proto define the
+// totally ordered. docs/internals/journal-format.md and store/journal/format/record.proto define the
 // on-disk format.
 #pragma once
 

@@ -13,9 +13,9 @@
 #include <cstdint>
 #include <string>
 
+#include "store/tree/allocator.hh"
 #include "store/tree/child_index.hh"
 #include "store/tree/child_name.hh"
-#include "store/tree/tree_block.hh"
 #include "store/tree/tree_impl.hh"
 
 namespace vxs::store {

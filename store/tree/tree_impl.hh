@@ -6,9 +6,9 @@
 #include <span>
 #include <string_view>
 
+#include "store/tree/allocator.hh"
 #include "store/tree/child_name.hh"
 #include "store/tree/tree.hh"
-#include "store/tree/tree_block.hh"
 
 namespace vxs::store {
 

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/journal.hh"
-#include "store/journal/tail.hh"
+#include "store/journal/writer/tail.hh"
 
 namespace {
 

@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "store/base/crc32c.hh"
-#include "store/journal/checkpoint.hh"
-#include "store/journal/checkpoint_format.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
+#include "store/journal/format/checkpoint_format.hh"
 #include "tests/fuzz/check.hh"
 #include "tests/fuzz/memory_env.hh"
 #include "tests/fuzz/small_tree.hh"

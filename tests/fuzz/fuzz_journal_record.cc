@@ -6,8 +6,8 @@
 #include <variant>
 #include <vector>
 
-#include "store/journal/format.hh"
-#include "store/journal/record_codec.hh"
+#include "store/journal/format/record_codec.hh"
+#include "store/journal/format/segment_format.hh"
 #include "tests/fuzz/check.hh"
 #include "tests/fuzz/small_tree.hh"
 

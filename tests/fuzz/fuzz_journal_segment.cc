@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "store/journal/format.hh"
-#include "store/journal/segment_scan.hh"
+#include "store/journal/format/segment_format.hh"
+#include "store/journal/recovery/segment_scan.hh"
 #include "tests/fuzz/check.hh"
 
 namespace {

@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "store/base/env.hh"
-#include "store/journal/format.hh"
+#include "store/journal/format/segment_format.hh"
 
 namespace vxs::test {
 

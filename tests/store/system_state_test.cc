@@ -12,7 +12,7 @@
 #include <tuple>
 #include <vector>
 
-#include "store/journal/record_codec.hh"
+#include "store/journal/format/record_codec.hh"
 #include "tests/store/state_changes.hh"
 
 namespace vxs::store::test {

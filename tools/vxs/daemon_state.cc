@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "store/journal/load_state.hh"
+#include "store/journal/recovery/load_state.hh"
 #include "tools/vxs/permission.hh"
 
 namespace vxs::tools {

@@ -17,7 +17,7 @@
 #include "daemon/server/connection.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/migration/finalise_import.hh"
 #include "store/migration/import_state.hh"
 #include "tools/vxs/commands.hh"

@@ -11,5 +11,5 @@ vxs_library(vxs_history_git
     repository_files.cc
     tree_copy.cc
     tree_object.cc
-  LINK vxs_base vxs_history_format vxs_journal vxs_protocol PkgConfig::libgit2 PkgConfig::zlib
-    vxs_hashes)
+  LINK vxs_base vxs_history_format vxs_journal_format vxs_protocol PkgConfig::libgit2
+    PkgConfig::zlib vxs_hashes)

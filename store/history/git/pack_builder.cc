@@ -11,7 +11,7 @@
 
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
-#include "store/journal/checkpoint_format.hh"
+#include "store/journal/format/checkpoint_format.hh"
 
 namespace vxs::store {
 namespace {

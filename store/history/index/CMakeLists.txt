@@ -3,4 +3,4 @@ vxs_library(vxs_history_index
     commit_keys.cc
     index_part.cc
     indexer.cc
-  LINK vxs_base vxs_history_format vxs_history_git vxs_journal vxs_protocol)
+  LINK vxs_base vxs_history_format vxs_history_git vxs_journal_format vxs_protocol)

@@ -7,9 +7,9 @@
 #include <variant>
 #include <vector>
 
-#include "store/journal/format.hh"
+#include "store/journal/format/record_codec.hh"
+#include "store/journal/format/segment_format.hh"
 #include "store/journal/journal.hh"
-#include "store/journal/record_codec.hh"
 
 namespace vxs::test {
 

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "daemon/transport/lease.hh"
-#include "store/journal/format.hh"
+#include "store/journal/format/segment_format.hh"
 
 namespace vxs::test {
 namespace {

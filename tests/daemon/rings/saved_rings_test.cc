@@ -6,7 +6,7 @@
 
 #include <random>
 
-#include "store/journal/checkpoint_format.hh"
+#include "store/journal/format/checkpoint_format.hh"
 #include "tests/daemon/rings/preserved_ring_fixture.hh"
 
 namespace vxs::test {

@@ -1,4 +1,4 @@
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <cerrno>
 
 #include "store/base/crc32c.hh"
-#include "store/journal/checkpoint_format.hh"
+#include "store/journal/format/checkpoint_format.hh"
 #include "tests/store/fault_env.hh"
 #include "tests/store/journal/workload.hh"
 #include "tests/store/state_changes.hh"

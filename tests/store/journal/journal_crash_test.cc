@@ -8,7 +8,7 @@
 #include <cerrno>
 #include <cstdlib>
 
-#include "store/journal/tail.hh"
+#include "store/journal/writer/tail.hh"
 #include "tests/store/fault_env.hh"
 #include "tests/store/journal/workload.hh"
 

@@ -5,9 +5,9 @@
 #include <cstdlib>
 #include <new>
 
-#include "store/journal/record_codec.hh"
-#include "store/journal/tail.hh"
-#include "store/journal/wire_fields.hh"
+#include "store/journal/format/record_codec.hh"
+#include "store/journal/format/wire_fields.hh"
+#include "store/journal/writer/tail.hh"
 #include "tests/store/fault_env.hh"
 #include "tests/store/journal/workload.hh"
 

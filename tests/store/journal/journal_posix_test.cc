@@ -12,9 +12,9 @@
 #include <random>
 #include <string>
 
-#include "store/journal/checkpoint.hh"
-#include "store/journal/format.hh"
-#include "store/journal/tail.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
+#include "store/journal/format/segment_format.hh"
+#include "store/journal/writer/tail.hh"
 #include "tests/store/journal/workload.hh"
 
 namespace vxs::store::test {

@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <thread>
 
-#include "store/journal/format.hh"
+#include "store/journal/format/segment_format.hh"
 #include "tests/store/fault_env.hh"
 #include "tests/store/journal/modes.hh"
 #include "tests/store/journal/workload.hh"

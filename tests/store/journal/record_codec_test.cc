@@ -1,4 +1,4 @@
-#include "store/journal/record_codec.hh"
+#include "store/journal/format/record_codec.hh"
 
 #include <gtest/gtest.h>
 

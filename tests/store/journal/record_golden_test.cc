@@ -12,7 +12,7 @@
 
 #include <fmt/format.h>
 
-#include "store/journal/record_codec.hh"
+#include "store/journal/format/record_codec.hh"
 #include "tests/store/journal/workload.hh"
 
 namespace vxs::store::test {

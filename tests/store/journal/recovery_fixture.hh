@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "store/journal/format.hh"
+#include "store/journal/format/segment_format.hh"
 #include "store/journal/journal.hh"
 #include "tests/store/fault_env.hh"
 #include "tests/store/journal/workload.hh"

@@ -3,7 +3,7 @@
 #include <random>
 
 #include "record.pb.h"
-#include "store/journal/record_codec.hh"
+#include "store/journal/format/record_codec.hh"
 #include "tests/store/journal/workload.hh"
 #include "tests/store/state_changes.hh"
 

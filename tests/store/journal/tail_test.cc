@@ -1,4 +1,4 @@
-#include "store/journal/tail.hh"
+#include "store/journal/writer/tail.hh"
 
 #include <gtest/gtest.h>
 

@@ -6,7 +6,7 @@
 #include <thread>
 #include <utility>
 
-#include "store/journal/record_codec.hh"
+#include "store/journal/format/record_codec.hh"
 #include "tests/support/eventually.hh"
 
 namespace vxs::store::test {

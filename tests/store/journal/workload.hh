@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/journal.hh"
 #include "tests/store/state_changes.hh"
 

@@ -1,0 +1,6 @@
+vxs_library(vxs_journal_checkpoint
+  SOURCES
+    checkpoint_location.cc
+    checkpoint_reader.cc
+    checkpoint_writer.cc
+  LINK vxs_base vxs_journal vxs_journal_format vxs_journal_recovery vxs_state vxs_tree)

@@ -1,0 +1,263 @@
+#include <cerrno>
+#include <utility>
+
+#include "store/base/crc32c.hh"
+#include "store/journal/checkpoint/checkpoint_scan.hh"
+#include "store/journal/format/checkpoint_format.hh"
+#include "store/journal/format/system_codec.hh"
+#include "store/journal/recovery/journal_scan.hh"
+#include "store/journal/unreadable.hh"
+
+namespace vxs::store {
+namespace {
+
+tl::unexpected<Error> damaged(const std::string& path, std::uint64_t offset,
+                              std::string_view reason) {
+  Error error;
+  error.kind = Error::Kind::kDamaged;
+  error.message.append(path).append(" at byte ").append(std::to_string(offset)).append(": ");
+  error.message.append(reason);
+  return tl::unexpected(std::move(error));
+}
+
+tl::unexpected<Error> read_error(const std::string& path, std::uint64_t offset,
+                                 const Error& error) {
+  if (is_unreadable(error)) return damaged(path, offset, error.message);
+  return tl::unexpected(error);
+}
+
+/// Rebuilds a tree from the node blocks of a checkpoint.
+class TreeLoader {
+ public:
+  TreeLoader(PermTable& perms, Tree& tree) : perms_(perms), tree_(tree) {}
+
+  [[nodiscard]] bool load_block(const BlockHeader& header, std::string_view payload) {
+    EntryReader in(payload);
+    while (!in.done()) {
+      const bool ok = header.section == static_cast<std::uint16_t>(Section::kNodes)
+                          ? load_node(in)
+                          : load_special_node(in);
+      if (!ok) return false;
+    }
+    return true;
+  }
+
+  [[nodiscard]] std::uint64_t node_count() const noexcept { return node_count_; }
+  [[nodiscard]] std::uint64_t list_count() const noexcept { return lists_.size(); }
+
+ private:
+  bool load_node(EntryReader& in) {
+    std::uint64_t levels_up = 0;
+    std::string_view name;
+    std::string_view value;
+    std::uint64_t generation = 0;
+    if (!in.varint(levels_up) || !in.bytes(name) || !in.bytes(value) || !read_perm_list(in) ||
+        !in.varint(generation) || !advance_path(levels_up, name)) {
+      return false;
+    }
+    ++node_count_;
+    return tree_.load(path_, value, *list_, generation);
+  }
+
+  bool load_special_node(EntryReader& in) {
+    std::string_view name;
+    std::uint64_t generation = 0;
+    if (!in.bytes(name) || !name.starts_with('@') || !read_perm_list(in) ||
+        !in.varint(generation)) {
+      return false;
+    }
+    return tree_.load(name, {}, *list_, generation);
+  }
+
+  // Sets path_ to the path of the next node. `levels_up` is relative to the previous node: 0 for
+  // its child, 1 for its sibling, 2 for its parent's sibling, and so on.
+  bool advance_path(std::uint64_t levels_up, std::string_view name) {
+    if (node_count_ == 0) {
+      path_ = "/";
+      prefix_lengths_.assign(1, 0);
+      return levels_up == 0 && name.empty();
+    }
+    if (levels_up >= prefix_lengths_.size() || name.empty() ||
+        name.find('/') != std::string_view::npos || name.find('\0') != std::string_view::npos) {
+      return false;
+    }
+    prefix_lengths_.resize(prefix_lengths_.size() - static_cast<std::size_t>(levels_up));
+    path_.resize(prefix_lengths_.back());
+    path_.append("/").append(name);
+    prefix_lengths_.push_back(path_.size());
+    return true;
+  }
+
+  bool read_perm_list(EntryReader& in) {
+    std::uint64_t number = 0;
+    if (!in.varint(number)) return false;
+    if (number == 0) {
+      if (!read_new_perm_list(in)) return false;
+      number = lists_.size();
+    }
+    if (number > lists_.size()) return false;
+    list_ = &lists_[static_cast<std::size_t>(number) - 1];
+    return true;
+  }
+
+  bool read_new_perm_list(EntryReader& in) {
+    std::uint64_t count = 0;
+    if (!in.varint(count) || count == 0 || count > kBlockPayloadBytes * 16) return false;
+    entries_.clear();
+    for (std::uint64_t i = 0; i < count; ++i) {
+      std::uint64_t domid = 0;
+      std::uint64_t access = 0;
+      std::uint64_t incarnation = 0;
+      if (!in.varint(domid) || !in.varint(access) || !in.varint(incarnation) || domid > 0xFFFF ||
+          access > 3) {
+        return false;
+      }
+      entries_.push_back(
+          {static_cast<DomId>(domid), static_cast<protocol::Access>(access), incarnation});
+    }
+    lists_.push_back(perms_.intern(entries_));
+    return true;
+  }
+
+  PermTable& perms_;
+  Tree& tree_;
+  std::vector<PermRef> lists_;
+  const PermRef* list_ = nullptr;
+  std::vector<protocol::PermEntry> entries_;
+  std::string path_;
+  std::vector<std::size_t> prefix_lengths_;  ///< Length of path_ at each depth; 0 for "/".
+  std::uint64_t node_count_ = 0;
+};
+
+void clear(Tree& tree) {
+  while (tree.root().child_count() > 0) {
+    const std::string path = "/" + std::string(NodeCursor(tree.root())->name());
+    Change remove;
+    remove.kind = ChangeKind::kRemove;
+    remove.path = path;
+    if (!tree.apply(remove, 0)) return;  // Cannot fail: the node exists.
+  }
+}
+
+bool end_block_matches(std::string_view payload, std::uint64_t node_count, std::uint64_t list_count,
+                       std::uint64_t block_count) {
+  EntryReader in(payload);
+  std::uint64_t value[3] = {};
+  for (auto& v : value) {
+    if (!in.varint(v)) return false;
+  }
+  return in.done() && value[0] == node_count && value[1] == list_count && value[2] == block_count;
+}
+
+}  // namespace
+
+Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
+                                       const BlockVisitor& visit) {
+  auto file = env.open_file(path, false);
+  if (!file && file.error().code == ENOENT && !env.link_target(path).empty()) {
+    return damaged(path, 0, "the target of the symbolic link does not exist");
+  }
+  if (!file) return read_error(path, 0, file.error());
+  auto size = (*file)->size();
+  if (!size) return read_error(path, 0, size.error());
+  std::string file_header;
+  if (auto read = (*file)->read_at(0, kCheckpointHeaderBytes, file_header); !read) {
+    return read_error(path, 0, read.error());
+  }
+  CheckpointMeta meta;
+  switch (decode_checkpoint_header(file_header, meta)) {
+    case HeaderState::kGood:
+      break;
+    case HeaderState::kUnsupportedVersion:
+      return unsupported_format(path, "unsupported checkpoint format version");
+    default:
+      return damaged(path, 0, "the checkpoint header is damaged");
+  }
+  const std::uint32_t seed = checkpoint_seed(file_header);
+  std::uint64_t offset = kCheckpointHeaderBytes;
+  std::string header_bytes;
+  std::string payload;
+  for (std::uint32_t index = 0;; ++index) {
+    if (auto read = (*file)->read_at(offset, kBlockHeaderBytes, header_bytes); !read) {
+      return read_error(path, offset, read.error());
+    }
+    if (header_bytes.size() < kBlockHeaderBytes)
+      return damaged(path, offset, "unexpected end of file");
+    const BlockHeader header = decode_block_header(header_bytes);
+    if (header.bytes > kMaxBlockBytes || offset + kBlockHeaderBytes + header.bytes > *size) {
+      return damaged(path, offset, "invalid block length");
+    }
+    if (auto read = (*file)->read_at(offset + kBlockHeaderBytes, header.bytes, payload); !read) {
+      return read_error(path, offset, read.error());
+    }
+    if (payload.size() != header.bytes || header.index != index ||
+        !verify_block_checksum(header, header_bytes, payload, seed)) {
+      return damaged(path, offset, "block checksum mismatch");
+    }
+    const std::uint64_t next = offset + kBlockHeaderBytes + header.bytes;
+    const bool end = header.section == static_cast<std::uint16_t>(Section::kEnd);
+    switch (visit(header, payload)) {
+      case BlockResult::kUnknown:
+        return unsupported_format(
+            path, "unsupported checkpoint section " + std::to_string(header.section));
+      case BlockResult::kMalformed:
+        return damaged(path, offset, "invalid block contents");
+      case BlockResult::kAccepted:
+        break;
+    }
+    if (end) {
+      if (next != *size) return damaged(path, next, "unexpected data after the end block");
+      return meta;
+    }
+    offset = next;
+  }
+}
+
+Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path, PermTable& perms,
+                                       Tree& tree) {
+  SystemState system;
+  return load_checkpoint(env, path, perms, tree, system);
+}
+
+Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path, PermTable& perms,
+                                       Tree& tree, SystemState& system) {
+  Tree loaded_tree = tree;
+  clear(loaded_tree);
+  TreeLoader loader(perms, loaded_tree);
+  SystemLoader system_loader;
+  std::uint64_t block_count = 0;
+  std::string rings;
+  auto meta = scan_checkpoint(env, path, [&](const BlockHeader& header, std::string_view payload) {
+    switch (static_cast<Section>(header.section)) {
+      case Section::kEnd:
+        return end_block_matches(payload, loader.node_count(), loader.list_count(), block_count)
+                   ? BlockResult::kAccepted
+                   : BlockResult::kMalformed;
+      case Section::kSpecialNodes:
+      case Section::kNodes:
+        ++block_count;
+        return loader.load_block(header, payload) ? BlockResult::kAccepted
+                                                  : BlockResult::kMalformed;
+      default:
+        break;
+    }
+    ++block_count;
+    if (header.section == static_cast<std::uint16_t>(Section::kRings)) {
+      rings = payload;
+      return BlockResult::kAccepted;
+    }
+    if (SystemLoader::handles(header.section)) {
+      return system_loader.load_block(header.section, payload) ? BlockResult::kAccepted
+                                                               : BlockResult::kMalformed;
+    }
+    return (header.flags & kBlockMaySkip) != 0 ? BlockResult::kAccepted : BlockResult::kUnknown;
+  });
+  if (meta) {
+    tree = std::move(loaded_tree);
+    system = std::move(system_loader.state());
+    meta->rings = std::move(rings);
+  }
+  return meta;
+}
+
+}  // namespace vxs::store

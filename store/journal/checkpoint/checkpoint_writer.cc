@@ -1,0 +1,259 @@
+#include <algorithm>
+#include <cassert>
+#include <cerrno>
+#include <unordered_map>
+#include <utility>
+
+#include "store/base/crash_point.hh"
+#include "store/base/crc32c.hh"
+#include "store/base/result.hh"
+#include "store/journal/format/checkpoint_format.hh"
+#include "store/journal/format/system_codec.hh"
+
+namespace vxs::store {
+namespace {
+
+constexpr std::size_t kWriteBufferBytes = std::size_t{1} << 20;
+
+/// Packs entries into blocks and writes the blocks to a file. Stops writing after the first error.
+class BlockWriter {
+ public:
+  BlockWriter(EnvFile& file, const CheckpointMeta& meta) : file_(file) {
+    out_ = encode_checkpoint_header(meta);
+    seed_ = checkpoint_seed(out_);
+    begin_block();
+  }
+
+  void add_node(std::size_t depth, const Node& node) {
+    const std::size_t entry_start = block_.size();
+    // Position relative to the previous node: 0 for its child, 1 for its sibling, and so on.
+    append_varint(block_, is_first_node_ ? 0 : last_depth_ + 1 - depth);
+    is_first_node_ = false;
+    last_depth_ = depth;
+    append_bytes(node.name());
+    append_bytes(node.value());
+    append_perms(node.perms().get());
+    append_varint(block_, node.generation());
+    ++node_count_;
+    end_entry(entry_start, Section::kNodes);
+  }
+
+  void add_special_node(std::string_view name, const Node& node) {
+    const std::size_t entry_start = block_.size();
+    append_bytes(name);
+    append_perms(node.perms().get());
+    append_varint(block_, node.generation());
+    end_entry(entry_start, Section::kSpecialNodes);
+  }
+
+  /// Adds an encoded entry. The entries of one section must be added consecutively.
+  void add_entry(Section section, std::string_view bytes) {
+    if (section != entry_section_) end_section(entry_section_);
+    entry_section_ = section;
+    const std::size_t entry_start = block_.size();
+    block_.append(bytes);
+    end_entry(entry_start, section);
+  }
+  void end_entries() { end_section(entry_section_); }
+
+  /// Writes the ring data as a single block. The block is marked as skippable, because the state is
+  /// complete without it.
+  void add_rings(std::string_view bytes) {
+    assert(bytes.size() <= kMaxRingsBytes);
+    if (bytes.empty()) return;
+    block_.append(bytes);
+    close_block(Section::kRings, kBlockMaySkip);
+  }
+
+  void end_section(Section section) {
+    if (block_.size() > kBlockHeaderBytes) close_block(section);
+  }
+
+  Result<void> finish() {
+    append_varint(block_, node_count_);
+    append_varint(block_, lists_.size());
+    append_varint(block_, index_);
+    close_block(Section::kEnd);
+    flush();
+    return result_;
+  }
+
+  [[nodiscard]] bool failed() const noexcept { return !result_; }
+
+ private:
+  void append_bytes(std::string_view bytes) {
+    append_varint(block_, bytes.size());
+    block_.append(bytes);
+  }
+
+  // The first use of a permission list is encoded as 0 followed by the list. Later uses are encoded
+  // as its 1-based index.
+  void append_perms(const PermSet* set) {
+    if (set == last_set_) {
+      append_varint(block_, last_number_);
+      return;
+    }
+    const auto [it, is_new] = lists_.try_emplace(set, lists_.size() + 1);
+    last_set_ = set;
+    last_number_ = it->second;
+    append_varint(block_, is_new ? 0 : it->second);
+    if (!is_new) return;
+    append_varint(block_, set->entries().size());
+    for (const protocol::PermEntry& entry : set->entries()) {
+      append_varint(block_, entry.domid);
+      append_varint(block_, static_cast<std::uint8_t>(entry.access));
+      append_varint(block_, entry.incarnation);
+    }
+  }
+
+  void begin_block() { block_.assign(kBlockHeaderBytes, '\0'); }
+
+  // An entry never spans blocks. If the last entry overflowed the block, move it to the next one.
+  void end_entry(std::size_t entry_start, Section section) {
+    if (block_.size() <= kBlockHeaderBytes + kBlockPayloadBytes) return;
+    if (entry_start == kBlockHeaderBytes) {
+      close_block(section);
+      return;
+    }
+    std::string entry = block_.substr(entry_start);
+    block_.resize(entry_start);
+    close_block(section);
+    block_.append(entry);
+  }
+
+  void close_block(Section section, std::uint16_t flags = 0) {
+    seal_block(block_, section, index_++, seed_, flags);
+    out_.append(block_);
+    begin_block();
+    if (out_.size() >= kWriteBufferBytes) flush();
+  }
+
+  void flush() {
+    if (result_) result_ = file_.write_at(offset_, out_);
+    offset_ += out_.size();
+    out_.clear();
+  }
+
+  EnvFile& file_;
+  std::string out_;
+  std::string block_;
+  std::uint64_t offset_ = 0;
+  std::uint32_t seed_ = 0;
+  std::uint32_t index_ = 0;
+  std::uint64_t node_count_ = 0;
+  std::size_t last_depth_ = 0;
+  bool is_first_node_ = true;
+  Section entry_section_ = Section::kEnd;  ///< Section of the last add_entry() call.
+  std::unordered_map<const PermSet*, std::size_t> lists_;
+  const PermSet* last_set_ = nullptr;
+  std::size_t last_number_ = 0;
+  Result<void> result_;
+};
+
+Result<void> write_file(Env& env, const std::string& path, const CheckpointMeta& meta,
+                        const Tree& snapshot, const SystemState& system) {
+  auto file = VXS_TRY(env.create_file(path));
+  BlockWriter writer(*file, meta);
+  for (const std::string_view name : {"@introduceDomain", "@releaseDomain"}) {
+    if (const Node* node = snapshot.find(name)) writer.add_special_node(name, *node);
+  }
+  writer.end_section(Section::kSpecialNodes);
+  snapshot.walk([&writer](std::string_view node_path, const Node& node) {
+    const auto slashes = std::count(node_path.begin(), node_path.end(), '/');
+    writer.add_node(node_path.size() == 1 ? 0 : static_cast<std::size_t>(slashes), node);
+    return !writer.failed();
+  });
+  writer.end_section(Section::kNodes);
+  write_system_entries(system, [&writer](Section section, std::string_view entry) {
+    writer.add_entry(section, entry);
+  });
+  writer.end_entries();
+  writer.add_rings(meta.rings);
+  VXS_TRY(writer.finish());
+  return file->sync();
+}
+
+void remove_superseded(Env& env, const std::string& directory, Seq newest) {
+  auto names = env.list_directory(directory);
+  if (!names) return;  // Retried at the next checkpoint.
+  std::vector<Seq> older;
+  for (const std::string& name : *names) {
+    const auto seq = parse_checkpoint_name(name);
+    if (seq && *seq < newest) older.push_back(*seq);
+  }
+  std::sort(older.begin(), older.end());
+  if (!older.empty()) older.pop_back();
+  for (const Seq seq : older) (void)env.remove_file(directory + "/" + checkpoint_name(seq));
+}
+
+std::string temporary_name(const std::string& directory, Seq seq) {
+  return directory + "/" + checkpoint_name(seq) + ".tmp";
+}
+
+/// Writes the checkpoint to the overflow directory. The link is created first, so that the next
+/// start can detect an unfinished checkpoint.
+Result<void> write_to_overflow(Env& env, const CheckpointLocation& location,
+                               const std::string& link, const CheckpointMeta& meta,
+                               const Tree& snapshot, const SystemState& system) {
+  VXS_TRY(env.make_directories(location.overflow_directory));
+  // Use a unique name, because a valid checkpoint with the same sequence number may exist.
+  const std::string file = location.overflow_directory + "/" + checkpoint_name(meta.seq) + "-" +
+                           std::to_string(env.random_bits());
+  VXS_TRY(env.link_file(file, link));
+  VXS_TRY(write_file(env, file, meta, snapshot, system));
+  return env.sync_directory(location.overflow_directory);
+}
+
+}  // namespace
+
+Result<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
+                                const CheckpointMeta& meta, const Tree& snapshot,
+                                const SystemState& system) {
+  const std::string temporary = temporary_name(location.directory, meta.seq);
+  if (env.exists(temporary)) (void)env.remove_file(temporary);  // Left behind by a crash.
+  // The tree's size in memory is an upper bound for its size in the file.
+  const bool has_overflow = !location.overflow_directory.empty();
+  const bool use_journal_directory =
+      !has_overflow || has_space_for_checkpoints(env, location, snapshot.bytes());
+  Result<void> written;
+  if (use_journal_directory) written = write_file(env, temporary, meta, snapshot, system);
+  // The write can run out of space despite the check above, because other processes may have filled
+  // the filesystem in the meantime.
+  const bool full = !written && (written.error().code == ENOSPC || written.error().code == EDQUOT);
+  if (!use_journal_directory || (full && has_overflow)) {
+    (void)env.remove_file(temporary);
+    written = write_to_overflow(env, location, temporary, meta, snapshot, system);
+  }
+  if (!written) discard_checkpoint(env, location, meta.seq);
+  VXS_CRASH_POINT("checkpoint-written");
+  return written;
+}
+
+void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq) {
+  (void)env.remove_file(temporary_name(location.directory, seq));
+  remove_unreferenced_checkpoints(env, location);
+}
+
+Result<void> publish_checkpoint(Env& env, const CheckpointLocation& location, Seq seq) {
+  const std::string path = location.directory + "/" + checkpoint_name(seq);
+  const std::string temporary = temporary_name(location.directory, seq);
+  if (auto renamed = env.rename_file(temporary, path); !renamed) {
+    (void)env.remove_file(temporary);
+    return renamed;
+  }
+  VXS_CRASH_POINT("checkpoint-renamed");
+  VXS_TRY(env.sync_directory(location.directory));
+  remove_superseded(env, location.directory, seq);
+  remove_unreferenced_checkpoints(env, location);
+  return {};
+}
+
+Result<void> write_checkpoint(Env& env, const CheckpointLocation& location,
+                              const CheckpointMeta& meta, const Tree& snapshot,
+                              const SystemState& system) {
+  auto prepared = prepare_checkpoint(env, location, meta, snapshot, system);
+  if (!prepared) return prepared;
+  return publish_checkpoint(env, location, meta.seq);
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,36 @@
+// Converts between SystemState and the entries of checkpoint sections 10 to 13 (see
+// docs/internals/journal-format.md).
+#pragma once
+
+#include <functional>
+#include <string_view>
+
+#include "store/journal/format/checkpoint_format.hh"
+#include "store/state/system_state.hh"
+
+namespace vxs::store {
+
+using EntrySink = std::function<void(Section section, std::string_view entry)>;
+
+/// Passes every entry to `sink`, section by section. A connection precedes its watches, and a
+/// domain precedes its quotas. An empty state produces no entries.
+void write_system_entries(const SystemState& state, const EntrySink& sink);
+
+/// Rebuilds a SystemState from the blocks of one checkpoint.
+class SystemLoader {
+ public:
+  [[nodiscard]] static bool handles(std::uint16_t section) noexcept;
+  /// Returns false if the payload is invalid. REQUIRES: handles(section).
+  [[nodiscard]] bool load_block(std::uint16_t section, std::string_view payload);
+  [[nodiscard]] SystemState& state() noexcept { return state_; }
+
+ private:
+  [[nodiscard]] bool load_connection(EntryReader& in);
+  [[nodiscard]] bool load_watch(EntryReader& in);
+  [[nodiscard]] bool load_domain(EntryReader& in);
+  [[nodiscard]] bool load_quota(EntryReader& in);
+
+  SystemState state_;
+};
+
+}  // namespace vxs::store

@@ -1,0 +1,443 @@
+#include "store/journal/recovery/recovery.hh"
+
+#include <algorithm>
+#include <utility>
+
+#include "store/base/result.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
+#include "store/journal/recovery/segment_scan.hh"
+#include "store/journal/unreadable.hh"
+
+namespace vxs::store {
+namespace {
+
+using State = FoundSegment::State;
+
+}  // namespace
+
+Recovery::Recovery(Env& env, const JournalOptions& options, PermTable& perms, Tree& tree,
+                   RecoveryReport& report, const ReplayHook& replay)
+    : env_(env),
+      options_(options),
+      tree_(tree),
+      initial_tree_(tree),
+      perms_(perms),
+      report_(report),
+      hook_(replay),
+      decoder_(perms) {}
+
+bool Recovery::same_boot(const SegmentIdentity& identity) const noexcept {
+  return identity.boot_id == options_.boot_id;
+}
+
+std::string Recovery::checkpoint_path(Seq checkpoint) const {
+  return options_.directory + "/" + checkpoint_name(checkpoint);
+}
+
+void Recovery::set_damage(const std::string& path, std::uint64_t offset,
+                          const std::string& problem) {
+  if (damage_) return;
+  Error error;
+  error.kind = Error::Kind::kDamaged;
+  error.message = path + " at byte " + std::to_string(offset) + ": " + problem +
+                  "; the state can only be recovered up to #" + std::to_string(next_seq_ - 1) +
+                  " (no files were modified). Run 'vxs fsck' for details";
+  damage_ = std::move(error);
+}
+
+Result<void> Recovery::run() {
+  auto scanned = scan_journal_directory(env_, options_.directory);
+  if (!scanned) return tl::unexpected(scanned.error());
+  journal_scan_ = std::move(*scanned);
+  plans_.resize(journal_scan_.segments.size());
+  for (std::size_t i = 0; i < journal_scan_.segments.size(); ++i) {
+    const FoundSegment& segment = journal_scan_.segments[i];
+    if (segment.state == State::kUnsupportedVersion) {
+      return unsupported_format(segment.path, "unsupported journal format version " +
+                                                  std::to_string(segment.identity.version) +
+                                                  " (expected " + std::to_string(kJournalVersion) +
+                                                  ")");
+    }
+    plans_[i].remove = segment.state == State::kUnused;
+    plans_[i].valid_bytes = segment.file_bytes;
+    if (segment.state == State::kActive) {
+      report_.start_count = std::max(report_.start_count, segment.identity.incarnation);
+    }
+  }
+  compute_seq_limits();
+  VXS_TRY(load_newest_checkpoint());
+  detect_other_boot();
+  if (options_.reset_above != 0 || (report_.from_other_boot && !options_.restore_on_reboot)) {
+    tree_ = initial_tree_;
+    report_.system = {};
+    starts_empty_ = true;
+    find_highest_seq();
+    return {};
+  }
+  auto replayed = replay();
+  if (replayed && stop_before_ != kNoLimit) {
+    // A record failed to apply and may be partly applied. Start again and stop before that record.
+    tree_ = initial_tree_;
+    report_.system = {};
+    report_.records_replayed = 0;
+    VXS_TRY(load_newest_checkpoint());
+    replayed = replay();
+  }
+  if (!replayed) return replayed;
+  last_seq_ = next_seq_ - 1;
+  report_.last_seq = last_seq_;
+  if (!bad_checkpoints_.empty() && *bad_checkpoints_.rbegin() > last_seq_) {
+    set_damage(checkpoint_path(*bad_checkpoints_.rbegin()), 0,
+               "the checkpoint is damaged, and the records needed to rebuild it are missing");
+  }
+  report_.is_fresh = last_seq_ == 0 && !damage_;
+  const bool rings_are_stale =
+      report_.from_other_boot || damage_ || last_seq_ != report_.checkpoint_seq;
+  if (!rings_are_stale) report_.rings = std::move(rings_);
+  return {};
+}
+
+void Recovery::compute_seq_limits() {
+  seq_limits_.assign(journal_scan_.segments.size(), kNoLimit);
+  Seq limit = kNoLimit;
+  for (std::size_t i = journal_scan_.segments.size(); i-- > 0;) {
+    const FoundSegment& segment = journal_scan_.segments[i];
+    const auto& lost = options_.lost;
+    if (lost && segment.state == State::kActive &&
+        segment.identity.incarnation <= lost->start_number) {
+      limit = std::min(limit, lost->durable_seq);
+    }
+    seq_limits_[i] = limit;
+    if (segment.state == State::kActive) limit = std::min(limit, segment.opening.continues_from);
+  }
+  for (std::size_t i = journal_scan_.segments.size(); i-- > 0;) {
+    const FoundSegment& segment = journal_scan_.segments[i];
+    if (segment.state != State::kActive || !segment.opening.starts_empty) continue;
+    base_segment_ = i;
+    base_seq_ = segment.opening.first_seq;
+    break;
+  }
+}
+
+Result<void> Recovery::load_newest_checkpoint() {
+  next_seq_ = base_seq_;
+  for (std::size_t i = journal_scan_.checkpoints.size(); i-- > 0;) {
+    const Seq seq = journal_scan_.checkpoints[i];
+    if (seq < base_seq_) break;  // Predates the last state reset.
+    if (seq >= stop_before_) continue;
+    auto meta = load_checkpoint(env_, checkpoint_path(seq), perms_, tree_, report_.system);
+    if (meta) {
+      next_seq_ = seq + 1;
+      report_.checkpoint_seq = seq;
+      report_.start_count = std::max(report_.start_count, meta->start_count);
+      report_.last_connection = std::max(report_.last_connection, meta->last_connection);
+      report_.history = meta->history;
+      rings_ = std::move(meta->rings);
+      report_.from_other_boot = meta->boot_id != options_.boot_id;
+      return {};
+    }
+    if (meta.error().kind != Error::Kind::kDamaged) return tl::unexpected(meta.error());
+    bad_checkpoints_.insert(seq);
+    report_.notes.push_back(meta.error().message +
+                            "; replaying the journal from an older state instead");
+  }
+  return {};
+}
+
+Seq Recovery::previous_checkpoint() const noexcept {
+  Seq previous = 0;
+  for (const Seq seq : journal_scan_.checkpoints) {
+    if (seq >= base_seq_ && seq < checkpoint_seq()) previous = seq;
+  }
+  return previous;
+}
+
+void Recovery::detect_other_boot() {
+  for (std::size_t i = journal_scan_.segments.size(); i-- > 0;) {
+    if (journal_scan_.segments[i].state != State::kActive) continue;
+    report_.from_other_boot = !same_boot(journal_scan_.segments[i].identity);
+    break;
+  }
+}
+
+// Used when the existing state is discarded. Scans the segments only for their sequence numbers and
+// counters, so that new ones can continue from there.
+void Recovery::find_highest_seq() {
+  if (!journal_scan_.checkpoints.empty()) last_seq_ = journal_scan_.checkpoints.back();
+  for (std::size_t i = 0; i < journal_scan_.segments.size(); ++i) {
+    const FoundSegment& segment = journal_scan_.segments[i];
+    if (segment.state != State::kActive) continue;
+    Seq last_read = segment.opening.first_seq - 1;
+    std::uint64_t valid_bytes = segment.file_bytes;
+    if (auto file = read_tolerating_errors(env_, segment.path)) {
+      SegmentScan scan(*file, segment.identity, segment.opening.first_seq,
+                       same_boot(segment.identity));
+      while (scan.next() == SegmentScan::Step::kRecord) {
+        last_read = scan.frame().seq;
+        const Frame& frame = scan.frame();
+        if (auto record = decoder_.decode(frame.seq, frame.type, frame.payload))
+          update_report(**record);
+      }
+      valid_bytes = scan.offset();
+    }
+    plans_[i].last_seq = std::min(last_read, seq_limits_[i]);
+    plans_[i].valid_bytes = valid_bytes;
+    last_seq_ = std::max(last_seq_, last_read);
+  }
+  report_.checkpoint_seq = 0;
+  report_.is_fresh = false;
+  if (options_.reset_above != 0) {  // The caller requested the reset, so no note is needed.
+    last_seq_ = std::max(last_seq_, options_.reset_above);
+    return;
+  }
+  report_.notes.push_back(
+      "the state from a previous boot was not restored and is kept only in the history; sequence "
+      "numbers continue after #" +
+      std::to_string(last_seq_));
+}
+
+Result<void> Recovery::replay() {
+  replayed_bytes_ = 0;
+  report_.segments_replayed = 0;
+  bool has_base_state = report_.checkpoint_seq != 0;
+  for (std::size_t i = 0; i < journal_scan_.segments.size(); ++i) {
+    const FoundSegment& segment = journal_scan_.segments[i];
+    if (segment.state == State::kUnused) continue;
+    plans_[i].last_seq = seq_limits_[i];
+    const bool covered = seq_limits_[i] != kNoLimit && seq_limits_[i] < next_seq_;
+    if (i < base_segment_ || covered) continue;
+    if (segment.state == State::kBad) {
+      handle_unreadable_segment(i);
+      return {};
+    }
+    if (segment.opening.first_seq > next_seq_) {
+      handle_missing_records(i, has_base_state);
+      return {};
+    }
+    has_base_state = true;
+    ++report_.segments_replayed;  // Excludes segments that are kept only for the history.
+    auto should_continue = VXS_TRY(replay_segment(i));
+    if (!should_continue) return {};
+  }
+  return {};
+}
+
+// Returns true if a reboot can explain missing data in segment `index`, which has the given
+// identity. This requires that the segment and all later ones were written with
+// Durability::kProcess during another boot. A segment started during this boot continues from
+// records that were readable at the time, and a synced segment guarantees the records before it.
+bool Recovery::may_be_lost_in_reboot(std::size_t index,
+                                     const SegmentIdentity& identity) const noexcept {
+  const auto rules_out_loss = [this](const SegmentIdentity& candidate) {
+    return candidate.durability != Durability::kProcess || same_boot(candidate);
+  };
+  return !rules_out_loss(identity) &&
+         std::none_of(journal_scan_.segments.begin() + static_cast<std::ptrdiff_t>(index),
+                      journal_scan_.segments.end(), [&rules_out_loss](const FoundSegment& later) {
+                        return later.state == State::kActive && rules_out_loss(later.identity);
+                      });
+}
+
+// Handles a gap before segment `index`. Checkpoints and the first segment after a state reset are
+// always synced together with their directory entries. If neither was found (`has_base_state` is
+// false), the gap is therefore damage in every durability mode.
+void Recovery::handle_missing_records(std::size_t index, bool has_base_state) {
+  const FoundSegment& segment = journal_scan_.segments[index];
+  const std::string problem = "the segment starts at #" +
+                              std::to_string(segment.opening.first_seq) + ", but record #" +
+                              std::to_string(next_seq_) + " is missing";
+  if (!has_base_state || !may_be_lost_in_reboot(index, segment.identity)) {
+    set_damage(segment.path, 0, problem);
+    return;
+  }
+  report_.notes.push_back(segment.path + ": " + problem + "; journal truncated after #" +
+                          std::to_string(next_seq_ - 1));
+  drop_segments_from(index);
+}
+
+// Handles a segment with an unreadable header. This is damage unless a reboot can explain it.
+void Recovery::handle_unreadable_segment(std::size_t index) {
+  const FoundSegment& segment = journal_scan_.segments[index];
+  const SegmentIdentity* neighbour = nullptr;
+  for (std::size_t i = 0; i < journal_scan_.segments.size(); ++i) {
+    if (journal_scan_.segments[i].state != State::kActive) continue;
+    if (neighbour == nullptr || i < index) neighbour = &journal_scan_.segments[i].identity;
+  }
+  // Without a readable segment to compare with, rely on the boot ID of the checkpoint. The earlier
+  // segments were removed because that checkpoint covers them.
+  const bool lost = neighbour != nullptr
+                        ? may_be_lost_in_reboot(index, *neighbour)
+                        : options_.durability == Durability::kProcess && report_.from_other_boot;
+  if (lost) {
+    report_.notes.push_back(segment.path +
+                            ": the segment header was lost in the reboot; records from #" +
+                            std::to_string(next_seq_) + " onwards are lost");
+    drop_segments_from(index);
+    return;
+  }
+  set_damage(segment.path, 0, "the segment header is damaged");
+}
+
+void Recovery::drop_segments_from(std::size_t index) {
+  for (std::size_t i = index; i < journal_scan_.segments.size(); ++i) {
+    if (plans_[i].remove) continue;
+    plans_[i].remove = true;
+    report_.bytes_truncated += journal_scan_.segments[i].file_bytes;
+    report_.notes.push_back(journal_scan_.segments[i].path +
+                            ": segment discarded because earlier records are lost");
+  }
+}
+
+// For a mapped segment of this boot, reads only up to the published length. The remainder, up to 16
+// MiB, is unused.
+Result<std::string> Recovery::read_segment(const FoundSegment& segment) const {
+  const bool bounded = segment.identity.kind == SegmentKind::kMapped &&
+                       same_boot(segment.identity) &&
+                       segment.published_length >= kSegmentHeaderBytes &&
+                       segment.published_length < segment.file_bytes;
+  return read_tolerating_errors(env_, segment.path,
+                                bounded ? segment.published_length : segment.file_bytes);
+}
+
+Result<bool> Recovery::replay_segment(std::size_t index) {
+  const FoundSegment& segment = journal_scan_.segments[index];
+  auto file = read_segment(segment);
+  if (!file) return tl::unexpected(file.error());
+  if (segment.opening_inferred) {
+    report_.notes.push_back(
+        segment.path + ": the opening block is unreadable; reconstructed it from the first record");
+  }
+  SegmentScan scan(*file, segment.identity, segment.opening.first_seq, same_boot(segment.identity));
+  const bool has_batches = segment.identity.kind == SegmentKind::kBatched;
+  Seq last_read = segment.opening.first_seq - 1;
+  std::string_view batch;
+  for (;;) {
+    const std::uint64_t frame_offset = scan.offset();
+    const SegmentScan::Step step = scan.next();
+    if (step == SegmentScan::Step::kRecord && scan.frame().seq <= seq_limits_[index]) {
+      auto replayed = VXS_TRY(replay_frame(segment, scan.frame(), frame_offset));
+      if (!replayed) return false;
+      last_read = scan.frame().seq;
+      plans_[index].valid_bytes = scan.offset();
+      if (has_batches) batch = scan.batch_frames();
+      continue;
+    }
+    plans_[index].last_seq = last_read;
+    last_batch_ = last_read > report_.checkpoint_seq ? batch : std::string_view();
+    if (step == SegmentScan::Step::kRecord) {
+      // The remaining records were abandoned or carried over to the next segment. Keep carried-over
+      // records, because this may be their only copy on disk.
+      const bool may_be_carried_over = segment.identity.durability == Durability::kDisk;
+      plans_[index].valid_bytes =
+          may_be_carried_over ? file->find_last_not_of('\0') + 1 : frame_offset;
+      return true;
+    }
+    if (last_read == segment.opening.first_seq - 1) plans_[index].valid_bytes = kSegmentHeaderBytes;
+    const std::string_view remaining = std::string_view(*file).substr(
+        std::min<std::size_t>(static_cast<std::size_t>(scan.offset()), file->size()));
+    const std::size_t last_nonzero = remaining.find_last_not_of('\0');
+    const std::uint64_t tail_bytes = last_nonzero == std::string_view::npos ? 0 : last_nonzero + 1;
+    return handle_segment_end(index, last_read, step == SegmentScan::Step::kTorn,
+                              step == SegmentScan::Step::kDamaged, scan.offset(), tail_bytes,
+                              scan.reason());
+  }
+}
+
+// Handles the end of a segment's readable records by recording damage or truncating the log if
+// necessary. Returns true if the replay continues with the next segment.
+bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, bool damaged,
+                                  std::uint64_t offset, std::uint64_t tail_bytes,
+                                  const std::string& reason) {
+  const FoundSegment& segment = journal_scan_.segments[index];
+  const bool is_last =
+      seq_limits_[index] == kNoLimit &&
+      std::none_of(journal_scan_.segments.begin() + static_cast<std::ptrdiff_t>(index) + 1,
+                   journal_scan_.segments.end(),
+                   [](const FoundSegment& s) { return s.state == State::kBad; });
+  if (seq_limits_[index] != kNoLimit && last_read >= seq_limits_[index]) {
+    return true;  // Any corruption is in the abandoned tail.
+  }
+  const bool clean = !torn && !damaged;
+  if (clean && seq_limits_[index] == kNoLimit) return true;
+  // If a clean end is followed by an unreadable segment, the missing records are in the unreadable
+  // segment. Continue, so that the problem is reported there.
+  if (clean && index + 1 < journal_scan_.segments.size() &&
+      journal_scan_.segments[index + 1].state == State::kBad) {
+    return true;
+  }
+  // With Durability::kProcess, power loss can destroy any data written since boot, including whole
+  // blocks.
+  const bool may_truncate =
+      !damaged && (torn || !is_last) && (is_last || may_be_lost_in_reboot(index, segment.identity));
+  if (!may_truncate) {
+    set_damage(segment.path, offset,
+               reason.empty() ? "the segment ends at #" + std::to_string(last_read) +
+                                    ", but a later segment continues from #" +
+                                    std::to_string(seq_limits_[index])
+                              : reason);
+    return false;
+  }
+  report_.bytes_truncated += tail_bytes;
+  report_.notes.push_back(
+      segment.path + " at byte " + std::to_string(offset) + ": " +
+      (reason.empty() ? "the rest of the segment was lost in the reboot" : reason) +
+      "; journal truncated after #" + std::to_string(last_read));
+  drop_segments_from(index + 1);
+  return false;
+}
+
+Result<bool> Recovery::replay_frame(const FoundSegment& segment, const Frame& frame,
+                                    std::uint64_t offset) {
+  if (frame.seq < next_seq_) return true;  // Covered by the checkpoint.
+  if (frame.seq >= stop_before_) {
+    set_damage(segment.path, offset, "the record is inconsistent with the state");
+    return false;
+  }
+  auto record = decoder_.decode(frame.seq, frame.type, frame.payload);
+  if (record) {
+    const bool report_to_hook =
+        hook_.from && frame.seq > *hook_.from && frame.seq > highest_applied_;
+    const bool is_commit = std::holds_alternative<CommitRecord>(**record);
+    std::optional<Tree> before;
+    if (report_to_hook && hook_.on_record && is_commit) before = tree_;
+    const bool was_introduced = report_to_hook && is_domain_introduced(**record);
+    if (!apply(**record)) {
+      stop_before_ = frame.seq;
+      return false;
+    }
+    ++report_.records_replayed;
+    if (report_to_hook) {
+      record_executed_request(**record);
+      if (hook_.on_record && (is_commit || std::holds_alternative<StateRecord>(**record))) {
+        hook_.on_record(
+            {**record, before ? *before : tree_, tree_, report_.system, was_introduced});
+      }
+    }
+    highest_applied_ = std::max(highest_applied_, frame.seq);
+  } else if (record.error() == RecordDecoder::Failure::kMalformed) {
+    set_damage(segment.path, offset, "the record cannot be decoded");
+    return false;
+  } else if ((frame.flags & kFrameMaySkip) == 0) {
+    return unsupported_format(segment.path, "record #" + std::to_string(frame.seq) +
+                                                " has unsupported type " +
+                                                std::to_string(frame.type));
+  }
+  replayed_bytes_ += frame.bytes;
+  ++next_seq_;
+  return true;
+}
+
+bool Recovery::apply(const Record& record) {
+  update_report(record);
+  if (const auto* state = std::get_if<StateRecord>(&record)) {
+    return report_.system.apply(state->change);
+  }
+  const auto* commit = std::get_if<CommitRecord>(&record);
+  if (commit == nullptr) return true;
+  for (std::span<const Change> remaining = commit->changes; !remaining.empty();) {
+    if (!tree_.apply_run(pop_run(remaining), commit->seq)) return false;
+  }
+  return true;
+}
+
+}  // namespace vxs::store

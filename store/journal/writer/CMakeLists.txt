@@ -1,0 +1,12 @@
+vxs_library(vxs_journal_writer
+  SOURCES
+    batch_writer.cc
+    disk_journal.cc
+    file_journal.cc
+    journal_core.cc
+    mapped_journal.cc
+    open_journal.cc
+    segment_preparer.cc
+    segment_store.cc
+    tail.cc
+  LINK vxs_base vxs_journal vxs_journal_format vxs_journal_recovery)
