@@ -7,6 +7,11 @@ add_subdirectory(vms)
 find_package(gRPC CONFIG QUIET)
 find_program(VXS_GRPC_PLUGIN grpc_cpp_plugin)
 if(gRPC_FOUND AND VXS_GRPC_PLUGIN)
+  # gRPC's libraries do not call protobuf; only its headers do, and the lite runtime serves them.
+  # Remove the full runtime, which would be a second copy.
+  get_target_property(grpc_libraries gRPC::grpc++ INTERFACE_LINK_LIBRARIES)
+  list(REMOVE_ITEM grpc_libraries protobuf::libprotobuf)
+  set_target_properties(gRPC::grpc++ PROPERTIES INTERFACE_LINK_LIBRARIES "${grpc_libraries}")
   add_subdirectory(grpc)
   add_subdirectory(app)
 else()

@@ -1,6 +1,6 @@
 // The in-memory representation of journal records. Every state change is a record, and records are
-// totally ordered. docs/internals/journal-format.md and store/journal/format/record.proto define the
-// on-disk format.
+// totally ordered. docs/internals/journal-format.md and store/journal/format/record.proto define
+// the on-disk format.
 #pragma once
 
 #include <cstdint>

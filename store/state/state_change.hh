@@ -13,6 +13,12 @@
 
 namespace vxs::store {
 
+/// Returns true if `path` starts with '/' or '@' and contains no NUL, as a watch's path must.
+[[nodiscard]] inline bool is_watch_path(std::string_view path) noexcept {
+  return !path.empty() && (path.front() == '/' || path.front() == '@') &&
+         path.find('\0') == std::string_view::npos;
+}
+
 /// A watch was registered. Keyed by (connection, path, token).
 struct WatchAdded {
   ConnectionId connection = 0;

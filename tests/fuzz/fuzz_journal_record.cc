@@ -79,7 +79,7 @@ std::string encode(const Record& record) {
   std::size_t size = 0;
   check(encoder.measure(record, size), "a decoded record must be encodable");
   std::vector<char> buffer(size);  // no spare capacity, so that ASan detects an overrun
-  encoder.write(record, buffer.data());
+  encoder.write(buffer.data());
   return {buffer.data(), size};
 }
 

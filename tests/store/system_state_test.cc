@@ -158,7 +158,7 @@ TEST(SystemState, MatchesModelAfterEncodeDecodeAndApply) {
       std::size_t size = 0;
       ASSERT_TRUE(encoder.measure(record, size));
       std::string bytes(size, '\0');
-      encoder.write(record, bytes.data());
+      encoder.write(bytes.data());
       const auto type = static_cast<std::uint16_t>(RecordEncoder::type_of(record));
       const auto decoded = decoder.decode(seq, type, bytes);
       ASSERT_TRUE(decoded.has_value());

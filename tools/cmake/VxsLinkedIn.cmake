@@ -34,8 +34,16 @@ vxs_static(VXS_LIBCRYPTO crypto libssl-dev)
 vxs_static(VXS_LIBGIT2 git2 libgit2-dev)
 vxs_static(VXS_LIBPCRE2 pcre2-8 libpcre2-dev)
 vxs_static(VXS_LIBMBEDCRYPTO mbedcrypto libmbedtls-dev)
+vxs_static(VXS_LIBPROTOBUF protobuf-lite libprotobuf-dev)
 
 set_target_properties(PkgConfig::libevent PROPERTIES INTERFACE_LINK_LIBRARIES "${VXS_LIBEVENT}")
+
+# A program must contain only one protobuf runtime, so do not link protobuf::libprotobuf. Debian's
+# archive is position-independent enough for executables, but not for shared libraries.
+set_target_properties(protobuf::libprotobuf-lite PROPERTIES
+  IMPORTED_LOCATION "${VXS_LIBPROTOBUF}"
+  IMPORTED_LOCATION_RELEASE "${VXS_LIBPROTOBUF}"
+  IMPORTED_LOCATION_DEBUG "${VXS_LIBPROTOBUF}")
 
 # libevent's HTTP server.
 add_library(vxs_http INTERFACE)

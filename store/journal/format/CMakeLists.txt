@@ -1,10 +1,14 @@
 vxs_library(vxs_journal_format
   SOURCES
     checkpoint_format.cc
-    record_decoder.cc
-    record_encoder.cc
+    record_codec.cc
     segment_format.cc
-    state_decoder.cc
-    state_encoder.cc
     system_codec.cc
   LINK vxs_base vxs_journal vxs_journal_checkpoint vxs_protocol vxs_state vxs_tree)
+
+# The generated classes. Only record_codec.cc and its tests include them.
+protobuf_generate_cpp(generated_sources generated_headers record.proto)
+add_library(vxs_journal_proto STATIC ${generated_sources} ${generated_headers})
+target_include_directories(vxs_journal_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
+target_link_libraries(vxs_journal_proto PUBLIC protobuf::libprotobuf-lite)
+target_link_libraries(vxs_journal_format PRIVATE vxs_journal_proto)

@@ -5,7 +5,7 @@
 #include <limits>
 #include <string>
 
-#include "store/journal/format/state_codec.hh"
+#include "store/state/state_change.hh"
 
 namespace vxs::store {
 namespace {

@@ -1,5 +1,6 @@
 // Converts between SystemState and the entries of checkpoint sections 10 to 13 (see
-// docs/internals/journal-format.md).
+// docs/internals/journal-format.md). Like the nodes of a checkpoint, the entries are sequences of
+// untagged values, not protobuf messages.
 #pragma once
 
 #include <functional>

@@ -75,10 +75,9 @@ Result<void> JournalCore::measure(const Record& record, std::size_t& payload_siz
   return {};
 }
 
-void JournalCore::put_frame(const Record& record, std::size_t payload_size, char* out) const {
-  put_frame_header(out, record_seq(record),
-                   static_cast<std::uint16_t>(RecordEncoder::type_of(record)), 0, payload_size);
-  encoder_.write(record, out + kFrameHeaderBytes);
+void JournalCore::put_frame(const Record& record, std::size_t payload_size, char* out) {
+  put_frame_header(out, record_seq(record), RecordEncoder::type_of(record), 0, payload_size);
+  encoder_.write(out + kFrameHeaderBytes);
 }
 
 }  // namespace vxs::store

@@ -46,7 +46,7 @@ class JournalCore : public Journal {
   [[nodiscard]] Result<void> measure(const Record& record, std::size_t& payload_size,
                                      std::size_t& frame_size);
   /// Encodes the record last passed to measure() as a frame, without the checksum.
-  void put_frame(const Record& record, std::size_t payload_size, char* out) const;
+  void put_frame(const Record& record, std::size_t payload_size, char* out);
   void count_append(Seq seq, std::size_t frame_size) noexcept {
     last_seq_ = seq;
     bytes_since_checkpoint_ += frame_size;

@@ -1,7 +1,7 @@
 # Test support for the journal, including a fault-injecting Env.
 vxs_library(vxs_journal_test_support
   SOURCES ../fault_env.cc ../state_changes.cc workload.cc
-  LINK vxs_journal)
+  LINK vxs_journal_writer)
 
 vxs_test(store_record_codec_test
   SOURCES crc32c_test.cc record_codec_test.cc record_golden_test.cc state_codec_test.cc
@@ -28,7 +28,7 @@ vxs_test(store_journal_crash_test
 # Replaces operator new to count allocations.
 vxs_test(store_journal_memory_test
   SOURCES journal_memory_test.cc
-  LINK vxs_journal_test_support)
+  LINK vxs_journal_test_support vxs_journal_proto)
 
 vxs_test(store_byte_size_test
   SOURCES ../byte_size_test.cc

@@ -5,8 +5,8 @@
 #include <cstdlib>
 #include <new>
 
+#include "record.pb.h"
 #include "store/journal/format/record_codec.hh"
-#include "store/journal/format/wire_fields.hh"
 #include "store/journal/writer/tail.hh"
 #include "tests/store/fault_env.hh"
 #include "tests/store/journal/workload.hh"
@@ -14,6 +14,7 @@
 namespace {
 std::atomic<std::size_t> allocations{0};
 std::atomic<std::size_t> largest_allocation{0};
+std::atomic<std::size_t> deallocations{0};
 }  // namespace
 
 void* operator new(std::size_t size) {
@@ -22,33 +23,53 @@ void* operator new(std::size_t size) {
   if (void* p = std::malloc(size)) return p;
   throw std::bad_alloc();
 }
-void operator delete(void* p) noexcept { std::free(p); }
-void operator delete(void* p, std::size_t) noexcept { std::free(p); }
+void operator delete(void* p) noexcept {
+  if (p != nullptr) deallocations.fetch_add(1, std::memory_order_relaxed);
+  std::free(p);
+}
+void operator delete(void* p, std::size_t) noexcept { operator delete(p); }
 
 namespace vxs::store::test {
 namespace {
 
-std::string number_field(unsigned field, std::uint64_t value) {
-  std::string text(16, '\0');
-  text.resize(static_cast<std::size_t>(wire::put_number(text.data(), field, value) - text.data()));
-  return text;
-}
-std::string bytes_field(unsigned field, std::string_view value) {
-  std::string text(value.size() + 16, '\0');
-  text.resize(static_cast<std::size_t>(wire::put_bytes(text.data(), field, value) - text.data()));
-  return text;
-}
-
 TEST(JournalMemory, BogusAncestorCountDoesNotCauseLargeAllocation) {
   constexpr std::size_t kNodes = 100'000;
-  const std::string change = number_field(1, 1) + bytes_field(3, '/' + std::string(kNodes, 'a')) +
-                             number_field(5, 1) + number_field(6, kNodes);
-  const std::string commit = number_field(1, 2) + number_field(3, 1) + bytes_field(7, change);
+  pb::Commit message;
+  message.set_kind(1);
+  pb::PermList& list = *message.add_perm_lists();
+  for (const unsigned value : {0U, 5U, 1U}) list.add_entries(value);  // dom5, incarnation 0
+  pb::Change& change = *message.add_changes();
+  change.set_kind(1);
+  change.set_path('/' + std::string(kNodes, 'a'));
+  change.set_perms(1);
+  change.set_above(kNodes);
+  const std::string commit = message.SerializeAsString();
   PermTable perms;
   RecordDecoder decoder(perms);
   largest_allocation = 0;
   EXPECT_FALSE(decoder.decode(1, 1, commit).has_value());
   EXPECT_LT(largest_allocation, commit.size());
+}
+
+TEST(JournalMemory, CodecReleasesTheMemoryOfALargeRecord) {
+  const std::vector<Change> changes(5000, {ChangeKind::kWrite, false, "/a", "value", {}});
+  const Record large = CommitRecord{.seq = 1, .changes = changes};
+  const std::string small_payload = encode(CommitRecord{.seq = 2});
+  std::string payload = encode(large);
+  PermTable perms;
+  RecordEncoder encoder;
+  RecordDecoder decoder(perms);
+  const auto live_blocks = [] { return allocations.load() - deallocations.load(); };
+  const std::size_t before = live_blocks();
+
+  std::size_t size = 0;
+  ASSERT_TRUE(encoder.measure(large, size));
+  encoder.write(payload.data());
+  EXPECT_LT(live_blocks(), before + 100);
+
+  ASSERT_TRUE(decoder.decode(1, 1, payload).has_value());
+  ASSERT_TRUE(decoder.decode(2, 1, small_payload).has_value());
+  EXPECT_LT(live_blocks(), before + 100);
 }
 
 TEST(JournalMemory, AppendAndTailDoNotAllocateInSteadyState) {

@@ -54,7 +54,7 @@ void expect_same_changes(const Message& message, std::span<const Change> changes
   for (const pb::Change& a : message.changes()) {
     full_path = full_path.substr(0, a.shared()) + a.path();
     ASSERT_LT(index + a.above(), changes.size());
-    for (unsigned above = a.above() + 1; above-- > 0; ++index) {
+    for (std::uint64_t above = a.above() + 1; above-- > 0; ++index) {
       const Change& b = changes[index];
       std::string path = full_path;
       for (unsigned i = 0; i < above; ++i) path.resize(path.rfind('/'));

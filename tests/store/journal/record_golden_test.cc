@@ -55,7 +55,7 @@ class RecordGolden : public testing::Test {
     std::size_t size = 0;
     ASSERT_TRUE(encoder_.measure(record, size));
     std::string reused(size, '\0');
-    encoder_.write(record, reused.data());
+    encoder_.write(reused.data());
     EXPECT_EQ(reused, payload);
   }
   void expect_state(const StateChange& change, std::uint16_t type, std::string_view hex) {

@@ -205,6 +205,7 @@ TEST(StateCodec, RejectsOutOfRangeValues) {
   EXPECT_FALSE(decoder.decode(1, 34, big_number).has_value());
   EXPECT_FALSE(decoder.decode(1, 30, std::string("\x22\x0f") + std::string(15, 'h')).has_value())
       << "a domain handle must be 16 bytes long";
+  EXPECT_FALSE(decoder.decode(1, 30, std::string("\x22\x00", 2)).has_value());
   EXPECT_TRUE(decoder.decode(1, 30, std::string("\x22\x10") + std::string(16, 'h')).has_value());
 }
 
@@ -225,7 +226,8 @@ TEST(StateCodec, SurvivesTruncationAndBitFlips) {
       if (!decoded) continue;
       const StateRecord restored = std::get<StateRecord>(**decoded);
       const std::string reencoded = encode(restored);
-      const auto redecoded = decoder.decode(1, type_of(record), reencoded);
+      RecordDecoder second_decoder(table);
+      const auto redecoded = second_decoder.decode(1, type_of(record), reencoded);
       ASSERT_TRUE(redecoded.has_value());
       ASSERT_EQ(std::get<StateRecord>(**redecoded).change, restored.change);
     }

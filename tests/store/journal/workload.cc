@@ -231,7 +231,7 @@ std::string encode(const Record& record) {
   std::size_t size = 0;
   if (!encoder.measure(record, size)) throw std::logic_error("the record cannot be encoded");
   std::string out(size + 8, '\x5a');
-  encoder.write(record, out.data());
+  encoder.write(out.data());
   if (out.substr(size) != std::string(8, '\x5a')) {
     throw std::logic_error("the encoder wrote more bytes than it measured");
   }
