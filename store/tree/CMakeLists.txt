@@ -3,10 +3,8 @@ vxs_library(vxs_tree
     child_index.cc
     child_order.cc
     child_set.cc
+    node.cc
     perm_set.cc
     toolstack_nodes.cc
     tree.cc
-    tree_load.cc
-    tree_node.cc
-    tree_walk.cc
   LINK vxs_base vxs_protocol)

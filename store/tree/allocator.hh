@@ -1,12 +1,13 @@
 // Allocation and accounting of the tree's heap blocks. Sizes include malloc's overhead. Internal to
-// store/tree*.cc and store/child_*.cc.
+// store/tree.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <new>
 
-#include "store/tree/tree.hh"
+#include "store/tree/node_block.hh"
+#include "store/tree/tree_stats.hh"
 
 namespace vxs::store {
 
@@ -21,6 +22,10 @@ namespace vxs::store {
 
 /// Blocks store their chunk size in units of 16 bytes.
 inline constexpr std::size_t kUnit = 16;
+
+[[nodiscard]] inline std::size_t node_chunk(const NodeBlock& node) noexcept {
+  return node.units * kUnit;
+}
 
 /// Frees a block and subtracts it from the statistics.
 inline void free_block(TreeStats& stats, void* block, std::size_t chunk) noexcept {
@@ -70,6 +75,36 @@ class Allocator {
   }
   TreeStats& stats_;
   std::size_t& reachable_;
+};
+
+/// Collects the nodes whose last reference is dropped, so that a Reaper (child_set.hh) can free
+/// them without recursing over the tree's depth. Does not allocate: the nodes are linked through
+/// their generation field.
+class DeadNodes {
+ public:
+  explicit DeadNodes(TreeStats& stats) noexcept : stats_(stats) {}
+  DeadNodes(const DeadNodes&) = delete;
+  DeadNodes& operator=(const DeadNodes&) = delete;
+
+  /// Releases one reference to `node`, which may be nullptr.
+  void drop(NodeBlock* node) noexcept {
+    if (node == nullptr || --node->references != 0) return;
+    static_assert(sizeof(std::uintptr_t) <= sizeof node->generation);
+    node->generation = reinterpret_cast<std::uintptr_t>(first_);
+    first_ = node;
+  }
+  /// Removes a node from the list, or returns nullptr if the list is empty.
+  [[nodiscard]] NodeBlock* pop() noexcept {
+    NodeBlock* const node = first_;
+    if (node != nullptr)
+      first_ = reinterpret_cast<NodeBlock*>(static_cast<std::uintptr_t>(node->generation));
+    return node;
+  }
+  [[nodiscard]] TreeStats& stats() noexcept { return stats_; }
+
+ private:
+  TreeStats& stats_;
+  NodeBlock* first_ = nullptr;
 };
 
 }  // namespace vxs::store

@@ -53,7 +53,7 @@ void unshare(IndexBlock*& link, unsigned level, Allocator& allocator) {
   IndexBlock* block = construct(allocator.allocate(chunk), chunk);
   copy_content(shared, *block, level);
   const std::size_t entries = entry_count(*block, level);
-  for (std::size_t i = 0; i < entries; ++i) TreeImpl::add_ref(block->entry(i)->node);
+  for (std::size_t i = 0; i < entries; ++i) add_ref(block->entry(i)->node);
   const std::size_t sub_blocks = count_bits(block->sub_blocks);
   for (std::size_t i = 0; i < sub_blocks; ++i) ++(*block->link(i))->references;
   --shared.references;
@@ -141,8 +141,8 @@ std::size_t collision_index(IndexBlock& block, std::string_view name) noexcept {
 /// `level`.
 IndexBlock* make_pair(const IndexEntry& a, const IndexEntry& b, unsigned level,
                       Allocator& allocator) {
-  const std::uint32_t hash_a = TreeImpl::hash(*a.node);
-  const std::uint32_t hash_b = TreeImpl::hash(*b.node);
+  const std::uint32_t hash_a = a.node->name_hash;
+  const std::uint32_t hash_b = b.node->name_hash;
   unsigned last = level;
   while (last < kIndexLevels && digit_bit(hash_a, last) == digit_bit(hash_b, last)) ++last;
 
@@ -185,14 +185,14 @@ IndexEntry* find_entry(IndexBlock* root, const ChildName& name, bool& unique) no
     const std::uint32_t bit = digit_bit(name.hash, level);
     if ((block->entries & bit) != 0) {
       IndexEntry* entry = block->entry(slot_index(block->entries, bit));
-      return TreeImpl::has_name(*entry->node, name) ? entry : nullptr;
+      return has_name(*entry->node, name) ? entry : nullptr;
     }
     if ((block->sub_blocks & bit) == 0) return nullptr;
     block = *block->link(slot_index(block->sub_blocks, bit));
   }
   if (kOwner && block->references != 1) unique = false;
   const std::size_t pos = collision_index(*block, name.view());
-  if (pos == block->entries || !TreeImpl::has_name(*block->entry(pos)->node, name)) return nullptr;
+  if (pos == block->entries || !has_name(*block->entry(pos)->node, name)) return nullptr;
   return block->entry(pos);
 }
 
@@ -226,7 +226,7 @@ void index_insert(IndexBlock*& root, IndexEntry entry, Allocator& allocator) {
     const std::size_t chunk = chunk_size(bytes_needed(2, 0));
     root = construct(allocator.allocate(chunk), chunk);
   }
-  const std::uint32_t hash = TreeImpl::hash(*entry.node);
+  const std::uint32_t hash = entry.node->name_hash;
   IndexBlock** link = &root;
   for (unsigned level = 0;; ++level) {
     unshare(*link, level, allocator);
@@ -302,13 +302,13 @@ void index_remove(IndexBlock*& root, const ChildName& name, Allocator& allocator
   shrink(*path[level], level, allocator);
 }
 
-void index_drop(IndexBlock* root, Reaper& reaper, unsigned level) noexcept {
+void index_drop(IndexBlock* root, DeadNodes& dead, unsigned level) noexcept {
   if (root == nullptr || --root->references != 0) return;
   const std::size_t entries = entry_count(*root, level);
-  for (std::size_t i = 0; i < entries; ++i) reaper.drop(root->entry(i)->node);
+  for (std::size_t i = 0; i < entries; ++i) dead.drop(root->entry(i)->node);
   const std::size_t sub_blocks = count_bits(root->sub_blocks);
-  for (std::size_t i = 0; i < sub_blocks; ++i) index_drop(*root->link(i), reaper, level + 1);
-  reaper.free(root, block_chunk_size(*root));
+  for (std::size_t i = 0; i < sub_blocks; ++i) index_drop(*root->link(i), dead, level + 1);
+  free_block(dead.stats(), root, block_chunk_size(*root));
 }
 
 }  // namespace vxs::store

@@ -10,13 +10,14 @@
 #include <bit>
 #include <cstdint>
 
+#include "store/tree/allocator.hh"
 #include "store/tree/child_name.hh"
-#include "store/tree/tree_impl.hh"
+#include "store/tree/node_block.hh"
 
 namespace vxs::store {
 
 struct IndexEntry {
-  Node* node = nullptr;
+  NodeBlock* node = nullptr;
   std::uint64_t number = 0;  ///< creation number (see child_order.hh)
 };
 
@@ -72,7 +73,7 @@ void index_insert(IndexBlock*& root, IndexEntry entry, Allocator& allocator);
 /// path to it.
 void index_remove(IndexBlock*& root, const ChildName& name, Allocator& allocator) noexcept;
 /// Releases one reference to `root`, which may be nullptr.
-void index_drop(IndexBlock* root, Reaper& reaper, unsigned level = 0) noexcept;
+void index_drop(IndexBlock* root, DeadNodes& dead, unsigned level = 0) noexcept;
 
 template <typename Visit>
 void index_for_each(IndexBlock* block, const Visit& visit, unsigned level = 0) {

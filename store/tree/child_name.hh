@@ -8,6 +8,8 @@
 #include <cstring>
 #include <string_view>
 
+#include "store/tree/node_block.hh"
+
 namespace vxs::store {
 
 /// Number of hash bits used. Tests reduce it to provoke collisions.
@@ -94,6 +96,19 @@ inline ChildName ChildName::scan(std::string_view text, std::size_t from) noexce
   name.hash = static_cast<std::uint32_t>((h * 0xE7037ED1A0B428DBU) >> 32);
   if constexpr (VXS_TREE_HASH_BITS < 32) name.hash &= (1U << (VXS_TREE_HASH_BITS % 32)) - 1;
   return name;
+}
+
+/// Returns true if the node's name is `name`. The node's block is always large enough to load a
+/// whole word of the name.
+[[nodiscard, gnu::always_inline]] inline bool has_name(const NodeBlock& node,
+                                                       const ChildName& name) noexcept {
+  if (node.name_size != name.size) return false;
+  const std::uint64_t word = detail::load_word(node.text());
+  if (name.size >= 8) {
+    return word == name.first_word &&
+           std::memcmp(node.text() + 8, name.data + 8, name.size - 8) == 0;
+  }
+  return (word & ((std::uint64_t{1} << (8 * name.size)) - 1)) == name.first_word;
 }
 
 }  // namespace vxs::store

@@ -350,13 +350,13 @@ OrderPosition order_find(const OrderBlock* root, std::uint64_t number) noexcept 
   return {};
 }
 
-void order_drop(OrderBlock* root, Reaper& reaper) noexcept {
+void order_drop(OrderBlock* root, DeadNodes& dead) noexcept {
   if (root == nullptr || --root->references != 0) return;
   if (root->level != 0) {
     // The recursion is bounded by the height of the B+-tree, which is a few levels.
-    for (std::size_t i = 0; i < root->count; ++i) order_drop(as_inner(*root).children[i], reaper);
+    for (std::size_t i = 0; i < root->count; ++i) order_drop(as_inner(*root).children[i], dead);
   }
-  reaper.free(root, block_chunk_size(*root));
+  free_block(dead.stats(), root, block_chunk_size(*root));
 }
 
 }  // namespace vxs::store

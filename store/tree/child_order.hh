@@ -11,7 +11,7 @@
 #include <string>
 #include <string_view>
 
-#include "store/tree/tree_impl.hh"
+#include "store/tree/allocator.hh"
 
 namespace vxs::store {
 
@@ -66,6 +66,6 @@ struct OrderPosition {
 [[nodiscard]] OrderPosition order_find(const OrderBlock* root, std::uint64_t number) noexcept;
 
 /// Releases one reference to `root`, which may be nullptr.
-void order_drop(OrderBlock* root, Reaper& reaper) noexcept;
+void order_drop(OrderBlock* root, DeadNodes& dead) noexcept;
 
 }  // namespace vxs::store

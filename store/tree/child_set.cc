@@ -4,6 +4,7 @@
 #include <array>
 #include <cassert>
 #include <cstring>
+#include <memory>
 
 #include "store/tree/child_index.hh"
 #include "store/tree/child_order.hh"
@@ -12,7 +13,7 @@ namespace vxs::store {
 namespace {
 
 constexpr std::size_t small_chunk(std::size_t capacity) noexcept {
-  return chunk_size(sizeof(SmallSet) + capacity * (sizeof(std::uint32_t) + sizeof(Node*)));
+  return chunk_size(sizeof(SmallSet) + capacity * (sizeof(std::uint32_t) + sizeof(NodeBlock*)));
 }
 /// Rounds up to 2, 6, 10, …, the capacities that fill a chunk exactly.
 constexpr std::size_t capacity_for(std::size_t count) noexcept {
@@ -38,7 +39,7 @@ void copy_content(SmallSet& from, SmallSet& to) noexcept {
   to.count = from.count;
   to.names_bytes = from.names_bytes;
   std::memcpy(to.hashes(), from.hashes(), from.count * sizeof(std::uint32_t));
-  std::memcpy(static_cast<void*>(to.children()), from.children(), from.count * sizeof(Node*));
+  std::memcpy(static_cast<void*>(to.children()), from.children(), from.count * sizeof(NodeBlock*));
 }
 
 /// Ensures that the small set at `link` is unshared and has capacity for `count` children.
@@ -50,7 +51,7 @@ void unshare_small(ChildSet*& link, std::size_t count, Allocator& allocator) {
   SmallSet* set = construct_small(allocator.allocate(small_chunk(capacity)), capacity);
   copy_content(old, *set);
   if (shared) {
-    for (std::size_t i = 0; i < set->count; ++i) TreeImpl::add_ref(set->children()[i]);
+    for (std::size_t i = 0; i < set->count; ++i) add_ref(set->children()[i]);
     --old.references;
     allocator.remove_reachable(block_chunk_size(old));
   } else {
@@ -71,8 +72,8 @@ void unshare_large(ChildSet*& link, Allocator& allocator) {
   link = set;
 }
 
-void append_small(SmallSet& set, Node* child) noexcept {
-  set.hashes()[set.count] = TreeImpl::hash(*child);
+void append_small(SmallSet& set, NodeBlock* child) noexcept {
+  set.hashes()[set.count] = child->name_hash;
   set.children()[set.count] = child;
   set.names_bytes += child->name().size() + 1;
   ++set.count;
@@ -94,7 +95,7 @@ class StructureMeter {
 };
 
 /// Takes over the reference to `child` on success. Provides the strong exception guarantee.
-void insert_large(LargeSet& set, Node* child, Allocator& allocator) {
+void insert_large(LargeSet& set, NodeBlock* child, Allocator& allocator) {
   const StructureMeter meter(set, allocator);
   const std::uint64_t number = set.next_number;
   index_insert(set.index, {child, number}, allocator);
@@ -110,26 +111,24 @@ void insert_large(LargeSet& set, Node* child, Allocator& allocator) {
 }
 
 /// Converts the small set at `link` to a large set and appends `child`.
-void promote(ChildSet*& link, Node* child, Allocator& allocator) {
+void promote(ChildSet*& link, NodeBlock* child, Allocator& allocator) {
   SmallSet& old = small(*link);
   auto* set = new (allocator.allocate(kLargeChunk)) LargeSet;
   set->kind = ChildSetKind::kLarge;
   try {
     for (std::size_t i = 0; i < old.count; ++i) {
-      Node* const moved = old.children()[i];
+      NodeBlock* const moved = old.children()[i];
       insert_large(*set, moved, allocator);
-      TreeImpl::add_ref(moved);
+      add_ref(moved);
     }
     insert_large(*set, child, allocator);
   } catch (...) {
     allocator.remove_reachable(kLargeChunk + set->structure_bytes);
-    Reaper reaper(allocator.stats());
-    child_set_drop(set, reaper);
+    Reaper(allocator.stats()).drop(set);
     throw;
   }
   allocator.remove_reachable(block_chunk_size(old));
-  Reaper reaper(allocator.stats());
-  child_set_drop(&old, reaper);
+  Reaper(allocator.stats()).drop(&old);
   link = set;
 }
 
@@ -143,18 +142,17 @@ void demote(ChildSet*& link, Allocator& allocator) noexcept {
   OrderPosition position = order_find(old.order, 0);
   while (position.leaf != nullptr) {
     const ChildName name = ChildName::from_name(position.leaf->name(position.index));
-    Node* child = index_find(old.index, name)->node;
-    TreeImpl::add_ref(child);
+    NodeBlock* child = index_find(old.index, name)->node;
+    add_ref(child);
     append_small(*set, child);
     position = order_find(old.order, position.leaf->numbers[position.index] + 1);
   }
   allocator.remove_reachable(kLargeChunk + old.structure_bytes);
-  Reaper reaper(allocator.stats());
-  child_set_drop(&old, reaper);
+  Reaper(allocator.stats()).drop(&old);
   link = set;
 }
 
-Node* remove_large(LargeSet& set, const ChildName& name, Allocator& allocator) {
+NodeBlock* remove_large(LargeSet& set, const ChildName& name, Allocator& allocator) {
   const StructureMeter meter(set, allocator);
   const IndexEntry entry = *index_unshare(set.index, name, allocator);
   order_remove(set.order, entry.number, allocator);
@@ -164,15 +162,15 @@ Node* remove_large(LargeSet& set, const ChildName& name, Allocator& allocator) {
   return entry.node;
 }
 
-Node* remove_small(ChildSet*& link, const ChildName& name, Allocator& allocator) {
+NodeBlock* remove_small(ChildSet*& link, const ChildName& name, Allocator& allocator) {
   unshare_small(link, link->count, allocator);
   SmallSet& set = small(*link);
   const std::size_t pos = small_find(set, name);
-  Node* child = set.children()[pos];
+  NodeBlock* child = set.children()[pos];
   const std::size_t tail_count = set.count - pos - 1U;
   std::memmove(set.hashes() + pos, set.hashes() + pos + 1, tail_count * sizeof(std::uint32_t));
   std::memmove(static_cast<void*>(set.children() + pos), set.children() + pos + 1,
-               tail_count * sizeof(Node*));
+               tail_count * sizeof(NodeBlock*));
   --set.count;
   set.names_bytes -= name.size + 1;
   if (set.count == 0) {
@@ -194,12 +192,12 @@ Node* remove_small(ChildSet*& link, const ChildName& name, Allocator& allocator)
 
 }  // namespace
 
-Node* large_find(const LargeSet& set, const ChildName& name) noexcept {
+NodeBlock* large_find(const LargeSet& set, const ChildName& name) noexcept {
   const IndexEntry* entry = index_find(set.index, name);
   return entry == nullptr ? nullptr : entry->node;
 }
 
-Node** child_unshare(ChildSet*& link, const ChildName& name, Allocator& allocator) {
+NodeBlock** child_unshare(ChildSet*& link, const ChildName& name, Allocator& allocator) {
   if (link == nullptr) return nullptr;
   if (link->kind == ChildSetKind::kSmall) {
     const std::size_t pos = small_find(small(*link), name);
@@ -218,7 +216,7 @@ Node** child_unshare(ChildSet*& link, const ChildName& name, Allocator& allocato
   return &entry->node;
 }
 
-void child_insert(ChildSet*& link, Node* child, Allocator& allocator) {
+void child_insert(ChildSet*& link, NodeBlock* child, Allocator& allocator) {
   assert(child_find(link, ChildName::from_name(child->name())) == nullptr);
   if (link == nullptr) {
     constexpr std::size_t kCapacity = capacity_for(1);
@@ -238,11 +236,11 @@ void child_insert(ChildSet*& link, Node* child, Allocator& allocator) {
   }
 }
 
-Node* child_remove(ChildSet*& link, const ChildName& name, Allocator& allocator) {
+NodeBlock* child_remove(ChildSet*& link, const ChildName& name, Allocator& allocator) {
   assert(child_find(link, name) != nullptr);
   if (link->kind == ChildSetKind::kSmall) return remove_small(link, name, allocator);
   unshare_large(link, allocator);
-  Node* child = remove_large(large(*link), name, allocator);
+  NodeBlock* child = remove_large(large(*link), name, allocator);
   if (large(*link).large_count <= kDemoteCount) demote(link, allocator);
   return child;
 }
@@ -275,15 +273,26 @@ std::size_t child_set_bytes(const ChildSet& set) noexcept {
   return bytes;
 }
 
-void child_set_drop(ChildSet* set, Reaper& reaper) noexcept {
+void Reaper::drop(ChildSet* set) noexcept {
   if (set == nullptr || --set->references != 0) return;
   if (set->kind == ChildSetKind::kSmall) {
-    for (std::size_t i = 0; i < set->count; ++i) reaper.drop(small(*set).children()[i]);
+    for (std::size_t i = 0; i < set->count; ++i) dead_.drop(small(*set).children()[i]);
   } else {
-    index_drop(large(*set).index, reaper);
-    order_drop(large(*set).order, reaper);
+    index_drop(large(*set).index, dead_);
+    order_drop(large(*set).order, dead_);
   }
-  reaper.free(set, block_chunk_size(*set));
+  free_block(dead_.stats(), set, block_chunk_size(*set));
+}
+
+Reaper::~Reaper() {
+  while (NodeBlock* const node = dead_.pop()) {
+    ChildSet* const children = node->children;
+    const std::size_t chunk = node_chunk(*node);
+    std::destroy_at(node);
+    --dead_.stats().total_nodes;
+    free_block(dead_.stats(), node, chunk);
+    drop(children);
+  }
 }
 
 }  // namespace vxs::store

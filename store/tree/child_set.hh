@@ -1,4 +1,4 @@
-// The children of one node. Internal to store/tree*.cc and store/child_*.cc.
+// The children of one node. Internal to store/tree.
 //
 // A small set, of up to kMaxSmallCount children, is a single block with an array of name hashes and
 // an array of pointers, both in creation order. A large set consists of two persistent trees: an
@@ -16,11 +16,10 @@
 #include "store/tree/allocator.hh"
 #include "store/tree/child_index.hh"
 #include "store/tree/child_name.hh"
-#include "store/tree/tree_impl.hh"
+#include "store/tree/child_order.hh"
+#include "store/tree/node_block.hh"
 
 namespace vxs::store {
-
-struct OrderBlock;
 
 /// A set becomes large when it grows beyond kMaxSmallCount children, and small again when it
 /// shrinks to kDemoteCount.
@@ -42,7 +41,9 @@ struct SmallSet : ChildSet {
   [[nodiscard]] std::uint32_t* hashes() noexcept {
     return reinterpret_cast<std::uint32_t*>(this + 1);
   }
-  [[nodiscard]] Node** children() noexcept { return reinterpret_cast<Node**>(hashes() + capacity); }
+  [[nodiscard]] NodeBlock** children() noexcept {
+    return reinterpret_cast<NodeBlock**>(hashes() + capacity);
+  }
 };
 
 struct LargeSet : ChildSet {
@@ -65,16 +66,16 @@ struct LargeSet : ChildSet {
   const std::uint32_t* hashes = set.hashes();
   const std::size_t count = set.count;
   for (std::size_t i = 0; i < count; ++i) {
-    if (hashes[i] == name.hash && TreeImpl::has_name(*set.children()[i], name)) return i;
+    if (hashes[i] == name.hash && has_name(*set.children()[i], name)) return i;
   }
   return count;
 }
-[[nodiscard]] Node* large_find(const LargeSet& set, const ChildName& name) noexcept;
+[[nodiscard]] NodeBlock* large_find(const LargeSet& set, const ChildName& name) noexcept;
 
 /// Returns the child called `name`, or nullptr. `set` may be nullptr. Always inlined, because it
 /// runs for every component of every lookup.
-[[nodiscard, gnu::always_inline]] inline Node* child_find(const ChildSet* set,
-                                                          const ChildName& name) noexcept {
+[[nodiscard, gnu::always_inline]] inline NodeBlock* child_find(const ChildSet* set,
+                                                               const ChildName& name) noexcept {
   if (set == nullptr) return nullptr;
   if (set->kind == ChildSetKind::kLarge) {
     return large_find(*static_cast<const LargeSet*>(set), name);
@@ -86,15 +87,16 @@ struct LargeSet : ChildSet {
 
 /// Unshares the path to the child called `name` and returns the slot that points to it. Returns
 /// nullptr if there is no such child. `link` may be nullptr.
-[[nodiscard]] Node** child_unshare(ChildSet*& link, const ChildName& name, Allocator& allocator);
+[[nodiscard]] NodeBlock** child_unshare(ChildSet*& link, const ChildName& name,
+                                        Allocator& allocator);
 
 /// Appends `child` and takes over its only reference. REQUIRES: no child has the same name. If this
 /// throws std::bad_alloc, the contents are unchanged and the caller still owns `child`.
-void child_insert(ChildSet*& link, Node* child, Allocator& allocator);
+void child_insert(ChildSet*& link, NodeBlock* child, Allocator& allocator);
 
 /// Removes the child called `name` and transfers its reference to the caller. REQUIRES: the child
 /// exists. If this throws std::bad_alloc, the contents are unchanged.
-[[nodiscard]] Node* child_remove(ChildSet*& link, const ChildName& name, Allocator& allocator);
+[[nodiscard]] NodeBlock* child_remove(ChildSet*& link, const ChildName& name, Allocator& allocator);
 
 /// See Node::append_child_names().
 bool child_names(const ChildSet* set, std::string& out, std::size_t offset, std::size_t limit);
@@ -102,7 +104,7 @@ bool child_names(const ChildSet* set, std::string& out, std::size_t offset, std:
 /// Returns the heap usage of the set's blocks in bytes, excluding the child nodes.
 [[nodiscard]] std::size_t child_set_bytes(const ChildSet& set) noexcept;
 
-/// Calls visit(Node&) for each child, in unspecified order.
+/// Calls visit(NodeBlock&) for each child, in unspecified order.
 template <typename Visit>
 void child_for_each(ChildSet* set, const Visit& visit) {
   if (set == nullptr) return;
@@ -110,14 +112,27 @@ void child_for_each(ChildSet* set, const Visit& visit) {
     index_for_each(static_cast<LargeSet*>(set)->index, visit);
     return;
   }
-  Node** children = static_cast<SmallSet*>(set)->children();
+  NodeBlock** children = static_cast<SmallSet*>(set)->children();
   for (std::size_t i = 0; i < set->count; ++i) visit(*children[i]);
 }
 
 inline void child_set_add_ref(ChildSet* set) noexcept {
   if (set != nullptr) ++set->references;
 }
-/// Releases one reference to `set`, which may be nullptr.
-void child_set_drop(ChildSet* set, Reaper& reaper) noexcept;
+
+/// Releases references to nodes and child sets. Its destructor frees everything that has become
+/// unreachable, without recursing over the tree's depth or allocating memory.
+class Reaper {
+ public:
+  explicit Reaper(TreeStats& stats) noexcept : dead_(stats) {}
+  ~Reaper();
+
+  // Each of these releases one reference. The argument may be nullptr.
+  void drop(NodeBlock* node) noexcept { dead_.drop(node); }
+  void drop(ChildSet* set) noexcept;
+
+ private:
+  DeadNodes dead_;
+};
 
 }  // namespace vxs::store

@@ -1,36 +1,28 @@
 #include "store/tree/toolstack_nodes.hh"
 
-#include <charconv>
 #include <string>
 #include <string_view>
 
 #include "protocol/path.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
 namespace vxs::store {
 namespace {
 
-template <typename Number>
-Number parse_number(std::string_view text) noexcept {
-  Number number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? number : Number{0};
-}
-
 /// Parses "/vm/01234567-89ab-cdef-0123-456789abcdef", as written by libxl. Trailing text is
 /// ignored.
 std::optional<std::array<std::uint8_t, 16>> parse_handle(std::string_view text) noexcept {
-  constexpr std::string_view kPrefix = "/vm/";
-  if (!text.starts_with(kPrefix)) return std::nullopt;
-  text.remove_prefix(kPrefix.size());
+  if (!consume_prefix(text, "/vm/")) return std::nullopt;
   std::array<std::uint8_t, 16> handle{};
   for (std::size_t i = 0; i < handle.size(); ++i) {
     if (i == 4 || i == 6 || i == 8 || i == 10) {
-      if (!text.starts_with('-')) return std::nullopt;
-      text.remove_prefix(1);
+      if (!consume_prefix(text, "-")) return std::nullopt;
     }
     if (text.size() < 2) return std::nullopt;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + 2, handle[i], 16);
-    if (error != std::errc() || end != text.data() + 2) return std::nullopt;
+    const auto byte = parse_integer<std::uint8_t>(text.substr(0, 2), 16);
+    if (!byte) return std::nullopt;
+    handle[i] = *byte;
     text.remove_prefix(2);
   }
   return handle;
@@ -57,8 +49,8 @@ ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid) {
     return node == nullptr ? std::string_view() : node->value();
   };
   return {.handle = parse_handle(value("/vm")),
-          .port = parse_number<std::uint32_t>(value("/store/port")),
-          .gfn = parse_number<std::uint64_t>(value("/store/ring-ref"))};
+          .port = parse_integer<std::uint32_t>(value("/store/port")).value_or(0),
+          .gfn = parse_integer<std::uint64_t>(value("/store/ring-ref")).value_or(0)};
 }
 
 }  // namespace vxs::store

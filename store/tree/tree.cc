@@ -1,12 +1,14 @@
 #include "store/tree/tree.hh"
 
 #include <cassert>
+#include <cstring>
 #include <utility>
 #include <vector>
 
+#include "store/base/hash_combine.hh"
+#include "store/tree/allocator.hh"
+#include "store/tree/child_name.hh"
 #include "store/tree/child_set.hh"
-#include "store/tree/tree_impl.hh"
-#include "store/tree/tree_load.hh"
 
 namespace vxs::store {
 namespace {
@@ -22,17 +24,17 @@ struct SubtreeSize {
   std::size_t bytes = 0;
 };
 // Measures the subtree at `top`. May throw std::bad_alloc.
-SubtreeSize measure(Node& top) {
+SubtreeSize measure(NodeBlock& top) {
   SubtreeSize subtree;
-  std::vector<Node*> pending;
-  Node* node = &top;
+  std::vector<NodeBlock*> pending;
+  NodeBlock* node = &top;
   for (;;) {
     ++subtree.nodes;
-    subtree.bytes += TreeImpl::chunk(*node);
-    ChildSet* children = TreeImpl::children(*node);
+    subtree.bytes += node_chunk(*node);
+    ChildSet* children = node->children;
     if (children != nullptr) {
       subtree.bytes += child_set_bytes(*children);
-      child_for_each(children, [&pending](Node& child) { pending.push_back(&child); });
+      child_for_each(children, [&pending](NodeBlock& child) { pending.push_back(&child); });
     }
     if (pending.empty()) return subtree;
     node = pending.back();
@@ -45,32 +47,274 @@ struct SplitPath {
   std::string_view parent;
   std::string_view name;
 };
-SplitPath split(std::string_view path) noexcept {
+SplitPath split_path(std::string_view path) noexcept {
   const std::size_t slash = path.rfind('/');
   if (slash == std::string_view::npos || slash == 1) return {};  // "//c" is invalid
   return {path.substr(0, slash == 0 ? 1 : slash), path.substr(slash + 1)};
 }
 
+struct NodeContent {
+  std::string_view name;
+  std::uint32_t name_hash = 0;
+  std::string_view value;
+  PermRef perms;
+  Seq generation = 0;
+};
+
+NodeBlock* construct_node(const NodeContent& content, Allocator& allocator) {
+  const std::size_t chunk =
+      chunk_size(sizeof(NodeBlock) + content.name.size() + content.value.size());
+  NodeBlock* node = Node::construct_block(allocator.allocate(chunk));
+  ++allocator.stats().total_nodes;
+  node->name_hash = content.name_hash;
+  node->value_size = static_cast<std::uint32_t>(content.value.size());
+  node->name_size = static_cast<std::uint16_t>(content.name.size());
+  node->units = static_cast<std::uint16_t>(chunk / kUnit);
+  node->generation = content.generation;
+  char* text = node->text();
+  // An empty view may have a null data pointer, which memcpy() does not allow.
+  if (!content.name.empty()) std::memcpy(text, content.name.data(), content.name.size());
+  if (!content.value.empty()) {
+    std::memcpy(text + content.name.size(), content.value.data(), content.value.size());
+  }
+  return node;
+}
+
+/// Creates a node with one reference and no children. REQUIRES: the name and value are within the
+/// size limits.
+NodeBlock* make_node(NodeContent content, Allocator& allocator) {
+  assert(content.name.size() <= kMaxNameBytes && content.value.size() <= kMaxValueBytes);
+  NodeBlock* node = construct_node(content, allocator);
+  node->perms = std::move(content.perms);
+  return node;
+}
+
+/// Copies `node` with a new value and generation. The copy has one reference and shares the
+/// original's children.
+NodeBlock* clone_node(const NodeBlock& node, std::string_view value, Seq generation,
+                      Allocator& allocator) {
+  NodeBlock* copy = construct_node({.name = node.name(),
+                                    .name_hash = node.name_hash,
+                                    .value = value,
+                                    .perms = {},
+                                    .generation = generation},
+                                   allocator);
+  copy->perms = node.perms;
+  copy->children = node.children;
+  child_set_add_ref(copy->children);
+  return copy;
+}
+
+/// Replaces the node at `link` with a private copy if it is shared. The block that contains `link`
+/// must not be shared.
+void unshare(NodeBlock*& link, Allocator& allocator) {
+  NodeBlock* shared = link;
+  if (shared->references == 1) return;
+  link = clone_node(*shared, shared->value(), shared->generation, allocator);
+  --shared->references;
+  allocator.remove_reachable(node_chunk(*shared));
+}
+
+void set_value(NodeBlock*& link, std::string_view value, Seq generation, Allocator& allocator) {
+  NodeBlock& node = *link;
+  if (node.references == 1) {
+    const std::size_t needed = sizeof(NodeBlock) + node.name_size + value.size();
+    const std::size_t current_chunk = node_chunk(node);
+    // Update in place unless the value does not fit or would leave most of the block unused.
+    if (needed <= usable_size(current_chunk) &&
+        (current_chunk < 256 || 2 * chunk_size(needed) >= current_chunk)) {
+      char* dest = node.text() + node.name_size;
+      if (!value.empty()) std::memmove(dest, value.data(), value.size());
+      node.value_size = static_cast<std::uint32_t>(value.size());
+      node.generation = generation;
+      return;
+    }
+  }
+  NodeBlock* copy = clone_node(node, value, generation, allocator);
+  allocator.remove_reachable(node_chunk(node));
+  link = copy;
+  Reaper(allocator.stats()).drop(&node);
+}
+
+/// Unshares the ancestors of `path` and returns the slot that points to its node, or nullptr if the
+/// node does not exist. The node itself may still be shared.
+NodeBlock** unshare_path(NodeBlock*& root, std::string_view path, Allocator& allocator) {
+  if (path.empty() || path.front() != '/') return nullptr;
+  NodeBlock** slot = &root;
+  if (path.size() == 1) return slot;
+  std::size_t from = 1;
+  do {
+    unshare(*slot, allocator);
+    const ChildName name = ChildName::scan(path, from);
+    slot = child_unshare((*slot)->children, name, allocator);
+    from += name.size + std::size_t{1};
+  } while (slot != nullptr && from <= path.size());
+  return slot;
+}
+
+/// Unshares and returns the node at `path`, or returns nullptr if it does not exist.
+NodeBlock* unshare_node(NodeBlock*& root, std::string_view path, Allocator& allocator) {
+  NodeBlock** slot = unshare_path(root, path, allocator);
+  if (slot == nullptr) return nullptr;
+  unshare(*slot, allocator);
+  return *slot;
+}
+
+/// Creates the nodes of a run, deepest first, and returns the topmost node with one reference.
+/// Provides the strong exception guarantee.
+NodeBlock* make_run(std::span<const Change> run, Seq seq, Seq step, Allocator& allocator) {
+  const std::size_t bytes_before = allocator.reachable();
+  NodeBlock* head = nullptr;
+  try {
+    for (std::size_t i = run.size(); i-- > 0;) {
+      const std::string_view name = split_path(run[i].path).name;
+      // A parent takes the generation of the change that creates its child.
+      const Seq change_index = head == nullptr ? i : i + 1;
+      NodeBlock* node = make_node({.name = name,
+                                   .name_hash = ChildName::from_name(name).hash,
+                                   .value = run[i].value,
+                                   .perms = run[i].perms,
+                                   .generation = seq + change_index * step},
+                                  allocator);
+      NodeBlock* const child = std::exchange(head, node);
+      if (child == nullptr) continue;
+      try {
+        child_insert(node->children, child, allocator);
+      } catch (...) {
+        Reaper(allocator.stats()).drop(child);
+        throw;
+      }
+    }
+  } catch (...) {
+    Reaper(allocator.stats()).drop(head);
+    allocator.remove_reachable(allocator.reachable() - bytes_before);
+    throw;
+  }
+  return head;
+}
+
+/// Restores the original root if a change is invalid or allocation fails, so that same_version()
+/// still returns true for the handle and its copies. A root that no other handle shares need not be
+/// restored: it is not replaced, and unsharing the nodes below it does not change the contents.
+class RollbackGuard {
+ public:
+  RollbackGuard(TreeStats& stats, NodeBlock*& root, std::size_t& bytes) noexcept
+      : stats_(stats), root_(root), bytes_(bytes) {
+    if (root->references == 1) return;
+    old_root_ = root;
+    add_ref(old_root_);
+    old_bytes_ = bytes;
+  }
+  RollbackGuard(const RollbackGuard&) = delete;
+  RollbackGuard& operator=(const RollbackGuard&) = delete;
+  ~RollbackGuard() {
+    if (old_root_ == nullptr) return;
+    bytes_ = old_bytes_;
+    Reaper(stats_).drop(std::exchange(root_, old_root_));
+  }
+  void commit() noexcept {
+    // The count cannot reach zero, because another handle still references the old root.
+    if (old_root_ != nullptr) --old_root_->references;
+    old_root_ = nullptr;
+  }
+
+ private:
+  TreeStats& stats_;
+  NodeBlock*& root_;
+  std::size_t& bytes_;
+  NodeBlock* old_root_ = nullptr;  ///< nullptr if the root was not shared, or after commit()
+  std::size_t old_bytes_ = 0;
+};
+
+std::uint64_t content_hash(std::uint64_t path_hash, const Node& node) noexcept {
+  std::uint64_t h = hash_text(path_hash, node.value());
+  h = hash_combine(h, node.generation());
+  if (!node.perms()) return hash_combine(h, 1);
+  for (const protocol::PermEntry& entry : node.perms()->entries()) {
+    h = hash_combine(h,
+                     (std::uint64_t{entry.domid} << 8) | static_cast<std::uint64_t>(entry.access));
+    h = hash_combine(h, entry.incarnation);
+  }
+  return hash_combine(h, node.perms()->entries().size());
+}
+
+/// Hashes a node's contents and the order of its children. `path_hash` is the hash of its path.
+std::uint64_t node_hash(std::uint64_t path_hash, const Node& node) noexcept {
+  std::uint64_t h = content_hash(path_hash, node);
+  for (NodeCursor child(node); child; child.next()) h = hash_text(h, child->name());
+  return h;
+}
+
 }  // namespace
+
+/// The most recently loaded node and its ancestors, all of which are unshared. Loading a child of
+/// one of these nodes needs no path lookup and does not move them in memory.
+struct Tree::LoadCursor {
+  struct Step {
+    NodeBlock* node;
+    std::size_t length;  ///< length of the node's path; 0 for "/"
+  };
+  std::string path;
+  std::vector<Step> steps;  ///< empty if there is no cached position
+
+  /// Moves to the parent of `child_path`, unshares it and returns it. Returns nullptr if it does
+  /// not exist.
+  [[nodiscard]] NodeBlock* seek_parent(NodeBlock*& root, std::string_view child_path,
+                                       Allocator& allocator);
+};
+
+NodeBlock* Tree::LoadCursor::seek_parent(NodeBlock*& root, std::string_view child_path,
+                                         Allocator& allocator) {
+  const std::size_t length = child_path.rfind('/');
+  while (!steps.empty() && steps.back().length > length) steps.pop_back();
+  if (!steps.empty() && steps.back().length == length &&
+      std::string_view(path).substr(0, length) == child_path.substr(0, length)) {
+    path.resize(length);
+    return steps.back().node;
+  }
+  // The parent is not on the cached path, so walk down from the root.
+  steps.clear();
+  const std::string_view parent = child_path.substr(0, length == 0 ? 1 : length);
+  NodeBlock** slot = &root;
+  unshare(*slot, allocator);
+  steps.push_back({*slot, 0});
+  for (std::size_t from = 1; from < parent.size();) {
+    const ChildName name = ChildName::scan(parent, from);
+    slot = child_unshare((*slot)->children, name, allocator);
+    if (slot == nullptr) {
+      steps.clear();
+      return nullptr;
+    }
+    unshare(*slot, allocator);
+    from += name.size + std::size_t{1};
+    if (from == parent.size()) {  // trailing slash, as in "/a/"
+      steps.clear();
+      return nullptr;
+    }
+    steps.push_back({*slot, from - 1});
+  }
+  path = child_path.substr(0, length);
+  return *slot;
+}
 
 Tree::Tree(TreeStats& stats, PermRef root_perms, PermRef introduce_perms, PermRef release_perms)
     : stats_(&stats) {
   Allocator allocator(stats, bytes_);
   const auto make = [&allocator](std::string_view name, PermRef perms) {
-    return TreeImpl::make({.name = name,
-                           .name_hash = ChildName::from_name(name).hash,
-                           .value = {},
-                           .perms = std::move(perms),
-                           .generation = 0},
-                          allocator);
+    return make_node({.name = name,
+                      .name_hash = ChildName::from_name(name).hash,
+                      .value = {},
+                      .perms = std::move(perms),
+                      .generation = 0},
+                     allocator);
   };
   // Frees the nodes already created if an allocation throws.
   struct Guard {
     TreeStats& stats;
-    Node* nodes[3] = {};
+    NodeBlock* nodes[3] = {};
     ~Guard() {
       Reaper reaper(stats);
-      for (Node* node : nodes) reaper.drop(node);
+      for (NodeBlock* node : nodes) reaper.drop(node);
     }
   } guard{stats};
   guard.nodes[0] = make("", std::move(root_perms));
@@ -89,11 +333,11 @@ Tree::Tree(const Tree& other) noexcept
       release_(other.release_),
       node_count_(other.node_count_),
       bytes_(other.bytes_) {
-  other.reset_load_cursor();
+  other.load_cursor_.reset();
   if (root_ == nullptr) return;
-  TreeImpl::add_ref(root_);
-  TreeImpl::add_ref(introduce_);
-  TreeImpl::add_ref(release_);
+  add_ref(root_);
+  add_ref(introduce_);
+  add_ref(release_);
 }
 
 Tree::Tree(Tree&& other) noexcept
@@ -132,21 +376,24 @@ Tree::~Tree() {
 const Node* Tree::find(std::string_view path) const noexcept { return lookup(path).node; }
 
 Tree::Lookup Tree::lookup(std::string_view path) const noexcept {
+  const auto found = [path](const NodeBlock* node) {
+    return Lookup{Node::from_block(node), Node::from_block(node), path.size()};
+  };
   if (path.empty() || path.front() != '/') {
-    if (path == kIntroduce) return {introduce_, introduce_, path.size()};
-    if (path == kRelease) return {release_, release_, path.size()};
-    return {nullptr, root_, 0};
+    if (path == kIntroduce) return found(introduce_);
+    if (path == kRelease) return found(release_);
+    return {nullptr, &root(), 0};
   }
-  if (path.size() == 1) return {root_, root_, 1};
-  const Node* node = root_;
+  if (path.size() == 1) return found(root_);
+  const NodeBlock* node = root_;
   std::size_t from = 1;
   for (;;) {
     const ChildName name = ChildName::scan(path, from);
-    const Node* child = child_find(TreeImpl::children(*node), name);
-    if (child == nullptr) return {nullptr, node, from == 1 ? 1 : from - 1};
+    const NodeBlock* child = child_find(node->children, name);
+    if (child == nullptr) return {nullptr, Node::from_block(node), from == 1 ? 1 : from - 1};
     node = child;
     from += name.size + std::size_t{1};
-    if (from > path.size()) return {node, node, path.size()};
+    if (from > path.size()) return found(node);
   }
 }
 
@@ -155,21 +402,20 @@ bool Tree::same_version(const Tree& other) const noexcept {
 }
 
 bool Tree::apply(const Change& change, Seq seq) {
-  reset_load_cursor();
+  load_cursor_.reset();
   if (is_special(change.path)) {
-    return change.kind == ChangeKind::kSetPerms &&
-           TreeImpl::set_special(*this, change.path, change.perms, seq);
+    return change.kind == ChangeKind::kSetPerms && set_special(change.path, change.perms, seq);
   }
   if (change.path.empty() || change.value.size() > kMaxValueBytes) return false;
   switch (change.kind) {
     case ChangeKind::kCreate:
-      return TreeImpl::create(*this, {&change, 1}, seq, 0);
+      return create({&change, 1}, seq, 0);
     case ChangeKind::kWrite:
-      return TreeImpl::write(*this, change, seq);
+      return write(change, seq);
     case ChangeKind::kRemove:
-      return TreeImpl::remove(*this, change, seq);
+      return remove(change, seq);
     case ChangeKind::kSetPerms:
-      return TreeImpl::set_perms(*this, change, seq);
+      return set_perms(change, seq);
   }
   return false;  // a kind added by a later release
 }
@@ -177,173 +423,196 @@ bool Tree::apply(const Change& change, Seq seq) {
 bool Tree::apply_run(std::span<const Change> run, Seq seq, Seq step) {
   assert(!run.empty() && run_length(run) == run.size());
   if (run.size() == 1) return apply(run.front(), seq);
-  reset_load_cursor();
-  return TreeImpl::create(*this, run, seq, step);
+  load_cursor_.reset();
+  return create(run, seq, step);
 }
 
-/// Restores the original root if a change is invalid or allocation fails, so that same_version()
-/// still returns true for the handle and its copies. A root that no other handle shares need not be
-/// restored: it is not replaced, and unsharing the nodes below it does not change the contents.
-class TreeImpl::RollbackGuard {
- public:
-  explicit RollbackGuard(Tree& tree) noexcept : tree_(tree) {
-    if (tree.root_->references_ == 1) return;
-    old_root_ = tree.root_;
-    add_ref(old_root_);
-    bytes_ = tree.bytes_;
-  }
-  RollbackGuard(const RollbackGuard&) = delete;
-  RollbackGuard& operator=(const RollbackGuard&) = delete;
-  ~RollbackGuard() {
-    if (old_root_ == nullptr) return;
-    tree_.bytes_ = bytes_;
-    Reaper(*tree_.stats_).drop(std::exchange(tree_.root_, old_root_));
-  }
-  void commit() noexcept {
-    // The count cannot reach zero, because another handle still references the old root.
-    if (old_root_ != nullptr) --old_root_->references_;
-    old_root_ = nullptr;
-  }
-
- private:
-  Tree& tree_;
-  Node* old_root_ = nullptr;  ///< nullptr if the root was not shared, or after commit()
-  std::size_t bytes_ = 0;
-};
-
-Node** TreeImpl::unshare_path(Tree& tree, std::string_view path, Allocator& allocator) {
-  if (path.empty() || path.front() != '/') return nullptr;
-  Node** slot = &tree.root_;
-  if (path.size() == 1) return slot;
-  std::size_t from = 1;
-  do {
-    unshare(*slot, allocator);
-    const ChildName name = ChildName::scan(path, from);
-    slot = child_unshare((*slot)->children_, name, allocator);
-    from += name.size + std::size_t{1};
-  } while (slot != nullptr && from <= path.size());
-  return slot;
-}
-
-Node* TreeImpl::unshare_node(Tree& tree, std::string_view path, Allocator& allocator) {
-  Node** slot = unshare_path(tree, path, allocator);
-  if (slot == nullptr) return nullptr;
-  unshare(*slot, allocator);
-  return *slot;
-}
-
-Node* TreeImpl::make_run(std::span<const Change> run, Seq seq, Seq step, Allocator& allocator) {
-  const std::size_t bytes_before = allocator.reachable();
-  Node* head = nullptr;
-  try {
-    for (std::size_t i = run.size(); i-- > 0;) {
-      const std::string_view name = split(run[i].path).name;
-      // A parent takes the generation of the change that creates its child.
-      const Seq change_index = head == nullptr ? i : i + 1;
-      Node* node = make({.name = name,
-                         .name_hash = ChildName::from_name(name).hash,
-                         .value = run[i].value,
-                         .perms = run[i].perms,
-                         .generation = seq + change_index * step},
-                        allocator);
-      Node* const child = std::exchange(head, node);
-      if (child == nullptr) continue;
-      try {
-        child_insert(node->children_, child, allocator);
-      } catch (...) {
-        Reaper(allocator.stats()).drop(child);
-        throw;
-      }
-    }
-  } catch (...) {
-    Reaper(allocator.stats()).drop(head);
-    allocator.remove_reachable(allocator.reachable() - bytes_before);
-    throw;
-  }
-  return head;
-}
-
-bool TreeImpl::create(Tree& tree, std::span<const Change> run, Seq seq, Seq step) {
+bool Tree::create(std::span<const Change> run, Seq seq, Seq step) {
   for (const Change& change : run) {
-    const SplitPath path = split(change.path);
+    const SplitPath path = split_path(change.path);
     if (path.name.empty() || path.name.size() > kMaxNameBytes || !change.perms ||
         change.value.size() > kMaxValueBytes) {
       return false;
     }
   }
-  const SplitPath first = split(run.front().path);
-  Allocator allocator(*tree.stats_, tree.bytes_);
-  RollbackGuard rollback(tree);
-  Node* parent = unshare_node(tree, first.parent, allocator);
+  const SplitPath first = split_path(run.front().path);
+  Allocator allocator(*stats_, bytes_);
+  RollbackGuard rollback(*stats_, root_, bytes_);
+  NodeBlock* parent = unshare_node(root_, first.parent, allocator);
   if (parent == nullptr) return false;
-  if (child_find(parent->children_, ChildName::from_name(first.name)) != nullptr) return false;
+  if (child_find(parent->children, ChildName::from_name(first.name)) != nullptr) return false;
 
   const std::size_t bytes_before = allocator.reachable();
-  Node* head = make_run(run, seq, step, allocator);
+  NodeBlock* head = make_run(run, seq, step, allocator);
   const std::size_t bytes = allocator.reachable() - bytes_before;
   try {
-    child_insert(parent->children_, head, allocator);
+    child_insert(parent->children, head, allocator);
   } catch (...) {
     allocator.remove_reachable(bytes);
     Reaper(allocator.stats()).drop(head);
     throw;
   }
-  parent->generation_ = seq;
-  tree.node_count_ += run.size();
+  parent->generation = seq;
+  node_count_ += run.size();
   rollback.commit();
   return true;
 }
 
-bool TreeImpl::write(Tree& tree, const Change& change, Seq seq) {
-  Allocator allocator(*tree.stats_, tree.bytes_);
-  RollbackGuard rollback(tree);
-  Node** slot = unshare_path(tree, change.path, allocator);
+bool Tree::write(const Change& change, Seq seq) {
+  Allocator allocator(*stats_, bytes_);
+  RollbackGuard rollback(*stats_, root_, bytes_);
+  NodeBlock** slot = unshare_path(root_, change.path, allocator);
   if (slot == nullptr) return false;
   set_value(*slot, change.value, seq, allocator);
   rollback.commit();
   return true;
 }
 
-bool TreeImpl::remove(Tree& tree, const Change& change, Seq seq) {
-  const SplitPath path = split(change.path);
+bool Tree::remove(const Change& change, Seq seq) {
+  const SplitPath path = split_path(change.path);
   if (path.name.empty()) return false;
-  Allocator allocator(*tree.stats_, tree.bytes_);
-  RollbackGuard rollback(tree);
-  Node* parent = unshare_node(tree, path.parent, allocator);
+  Allocator allocator(*stats_, bytes_);
+  RollbackGuard rollback(*stats_, root_, bytes_);
+  NodeBlock* parent = unshare_node(root_, path.parent, allocator);
   if (parent == nullptr) return false;
   const ChildName name = ChildName::from_name(path.name);
-  Node* found = child_find(parent->children_, name);
+  NodeBlock* found = child_find(parent->children, name);
   if (found == nullptr) return false;
   const SubtreeSize subtree = measure(*found);
-  Node* node = child_remove(parent->children_, name, allocator);
-  parent->generation_ = seq;
-  tree.node_count_ -= subtree.nodes;
-  tree.bytes_ -= subtree.bytes;
+  NodeBlock* node = child_remove(parent->children, name, allocator);
+  parent->generation = seq;
+  node_count_ -= subtree.nodes;
+  bytes_ -= subtree.bytes;
   rollback.commit();
   Reaper(allocator.stats()).drop(node);
   return true;
 }
 
-bool TreeImpl::set_perms(Tree& tree, const Change& change, Seq seq) {
+bool Tree::set_perms(const Change& change, Seq seq) {
   if (!change.perms) return false;
-  Allocator allocator(*tree.stats_, tree.bytes_);
-  RollbackGuard rollback(tree);
-  Node* node = unshare_node(tree, change.path, allocator);
+  Allocator allocator(*stats_, bytes_);
+  RollbackGuard rollback(*stats_, root_, bytes_);
+  NodeBlock* node = unshare_node(root_, change.path, allocator);
   if (node == nullptr) return false;
-  node->perms_ = change.perms;
-  node->generation_ = seq;
+  node->perms = change.perms;
+  node->generation = seq;
   rollback.commit();
   return true;
 }
 
-bool TreeImpl::set_special(Tree& tree, std::string_view path, PermRef perms, Seq seq) {
+bool Tree::set_special(std::string_view path, PermRef perms, Seq seq) {
   if (!perms || (path != kIntroduce && path != kRelease)) return false;
-  Allocator allocator(*tree.stats_, tree.bytes_);
-  Node*& link = path == kIntroduce ? tree.introduce_ : tree.release_;
+  Allocator allocator(*stats_, bytes_);
+  NodeBlock*& link = path == kIntroduce ? introduce_ : release_;
   unshare(link, allocator);
-  link->perms_ = std::move(perms);
-  link->generation_ = seq;
+  link->perms = std::move(perms);
+  link->generation = seq;
   return true;
+}
+
+bool Tree::load(std::string_view path, std::string_view value, PermRef perms, Seq generation) {
+  if (!perms || value.size() > kMaxValueBytes || path.empty()) return false;
+  if (path.front() == '@') {
+    return value.empty() && set_special(path, std::move(perms), generation);
+  }
+  if (path.front() != '/' || path.starts_with("//")) return false;
+  Allocator allocator(*stats_, bytes_);
+  if (path.size() == 1) {
+    set_value(root_, value, generation, allocator);
+    root_->perms = std::move(perms);
+    load_cursor_.reset();  // set_value() may have reallocated the root
+    return true;
+  }
+  const std::string_view text = path.substr(path.rfind('/') + 1);
+  if (text.empty() || text.size() > kMaxNameBytes) return false;
+  try {
+    if (load_cursor_ == nullptr) load_cursor_ = std::make_unique<LoadCursor>();
+    LoadCursor& cursor = *load_cursor_;
+    NodeBlock* parent = cursor.seek_parent(root_, path, allocator);
+    if (parent == nullptr) return false;
+    const ChildName name = ChildName::from_name(text);
+    if (child_find(parent->children, name) != nullptr) return false;
+    cursor.path.append(path, cursor.path.size(), std::string_view::npos);
+    cursor.steps.push_back({nullptr, path.size()});
+    NodeBlock* node = make_node({.name = text,
+                                 .name_hash = name.hash,
+                                 .value = value,
+                                 .perms = std::move(perms),
+                                 .generation = generation},
+                                allocator);
+    cursor.steps.back().node = node;
+    try {
+      child_insert(parent->children, node, allocator);
+    } catch (...) {
+      allocator.remove_reachable(node_chunk(*node));
+      Reaper(allocator.stats()).drop(node);
+      throw;
+    }
+  } catch (...) {
+    load_cursor_.reset();
+    throw;
+  }
+  ++node_count_;
+  return true;
+}
+
+void Tree::walk(const std::function<bool(std::string_view path, const Node& node)>& visit) const {
+  walk_from("/", visit);
+}
+
+void Tree::walk_from(
+    std::string_view path,
+    const std::function<bool(std::string_view path, const Node& node)>& visit) const {
+  const Node* top = find(path);
+  if (top == nullptr || !visit(path, *top)) return;
+  struct Level {
+    NodeCursor children;
+    std::size_t length;  // length of the parent's path; 0 for "/"
+  };
+  std::string current_path(path == "/" ? std::string_view() : path);
+  std::vector<Level> levels{{NodeCursor(*top), current_path.size()}};
+  while (!levels.empty()) {
+    Level& level = levels.back();
+    if (!level.children) {
+      levels.pop_back();
+      continue;
+    }
+    const Node& node = *level.children;
+    level.children.next();
+    current_path.resize(level.length);
+    current_path += '/';
+    current_path += node.name();
+    if (!visit(current_path, node)) return;
+    if (node.child_count() != 0) levels.push_back({NodeCursor(node), current_path.size()});
+  }
+}
+
+// A live update compares the hashes computed by the old and new binaries, so the result must remain
+// stable across releases.
+std::uint64_t Tree::state_hash() const {
+  struct Level {
+    NodeCursor children;
+    std::uint64_t path_hash;  // hash of the parent's path
+  };
+  constexpr std::uint64_t kRootPathHash = 0;
+  std::uint64_t sum = hash_combine(2, node_count_) + node_hash(kRootPathHash, root());
+  for (const Node* special : {Node::from_block(introduce_), Node::from_block(release_)}) {
+    sum += node_hash(hash_text(1, special->name()), *special);
+  }
+  std::vector<Level> levels{{NodeCursor(root()), kRootPathHash}};
+  while (!levels.empty()) {
+    Level& level = levels.back();
+    if (!level.children) {
+      levels.pop_back();
+      continue;
+    }
+    const Node& node = *level.children;
+    level.children.next();
+    const std::uint64_t path_hash = hash_text(level.path_hash, node.name());
+    sum += node_hash(path_hash, node);
+    if (node.child_count() != 0) levels.push_back({NodeCursor(node), path_hash});
+  }
+  return sum;
 }
 
 }  // namespace vxs::store

@@ -21,95 +21,18 @@
 #include <string_view>
 
 #include "protocol/ids.hh"
-#include "store/tree/block_pool.hh"
 #include "store/tree/change.hh"
+#include "store/tree/node.hh"
+#include "store/tree/node_block.hh"
 #include "store/tree/perm_set.hh"
+#include "store/tree/tree_stats.hh"
 
 namespace vxs::store {
-
-struct ChildSet;
-struct LoadCursor;
 
 /// Size limits of a node, far larger than any request can carry. apply() and load() return false if
 /// they are exceeded.
 inline constexpr std::size_t kMaxNameBytes = 65535;
 inline constexpr std::size_t kMaxValueBytes = std::size_t{512} << 10;
-
-/// Memory usage of all versions of a tree. `total_bytes` counts every live node in any version,
-/// whereas Tree::bytes() counts the nodes reachable from one handle. The difference is the memory
-/// retained by snapshots.
-struct TreeStats {
-  std::size_t total_nodes = 0;
-  std::size_t total_bytes = 0;
-  /// Freed blocks cached for reuse. Not included in total_bytes.
-  BlockPool pool = {};
-};
-
-/// A read-only node. It remains valid for as long as it is reachable from a handle.
-class Node {
- public:
-  /// The last path component: "" for "/", and the full name, such as "@introduceDomain", for a
-  /// special node.
-  [[nodiscard]] std::string_view name() const noexcept { return {text(), name_size_}; }
-  /// Arbitrary bytes; may be empty.
-  [[nodiscard]] std::string_view value() const noexcept {
-    return {text() + name_size_, value_size_};
-  }
-  [[nodiscard]] const PermRef& perms() const noexcept { return perms_; }
-  /// Sequence number of the last change to the node's value, permissions or set of children.
-  [[nodiscard]] Seq generation() const noexcept { return generation_; }
-  [[nodiscard]] std::size_t child_count() const noexcept;
-  /// Total length of the child names, including one NUL each. This is the size of the DIRECTORY
-  /// reply (B5, G1 node-size).
-  [[nodiscard]] std::size_t child_names_bytes() const noexcept;
-  [[nodiscard]] const Node* find_child(std::string_view name) const noexcept;
-  /// Appends the NUL-terminated child names to `out` in creation order (B5). Starts at byte
-  /// `offset` of the complete list, which may be in the middle of a name (B6). Stops before the
-  /// first name that would make the appended data exceed `limit` bytes. Returns true if it reached
-  /// the end of the list. Takes O(log children + appended bytes).
-  bool append_child_names(std::string& out, std::size_t offset, std::size_t limit) const;
-
- private:
-  friend class Tree;
-  friend class TreeImpl;
-  friend class Reaper;
-  friend class NodeCursor;
-  Node() = default;
-  ~Node() = default;
-  // The name and then the value are stored directly after the node, in the same block.
-  [[nodiscard]] const char* text() const noexcept {
-    return reinterpret_cast<const char*>(this) + sizeof(Node);
-  }
-
-  std::uint32_t references_ = 1;
-  std::uint32_t name_hash_ = 0;
-  std::uint32_t value_size_ = 0;
-  std::uint16_t name_size_ = 0;
-  std::uint16_t units_ = 0;  ///< chunk size of the block, in units of 16 bytes
-  Seq generation_ = 0;
-  PermRef perms_;
-  ChildSet* children_ = nullptr;  ///< nullptr if there are no children
-};
-
-/// Iterates over a node's children in creation order. Any modification of the tree invalidates the
-/// cursor. Usage:
-///
-///   for (NodeCursor c(*node); c; c.next()) use(*c);
-class NodeCursor {
- public:
-  explicit NodeCursor(const Node& parent) noexcept;
-  explicit operator bool() const noexcept { return node_ != nullptr; }
-  const Node& operator*() const noexcept { return *node_; }
-  const Node* operator->() const noexcept { return node_; }
-  void next() noexcept;
-
- private:
-  void find_node() noexcept;
-  const Node* node_ = nullptr;
-  const ChildSet* set_ = nullptr;
-  const void* leaf_ = nullptr;  ///< large sets only: the OrderLeaf that `index_` refers to
-  std::uint32_t index_ = 0;
-};
 
 class Tree {
  public:
@@ -122,7 +45,7 @@ class Tree {
   Tree& operator=(Tree&&) noexcept;
   ~Tree();
 
-  [[nodiscard]] const Node& root() const noexcept { return *root_; }
+  [[nodiscard]] const Node& root() const noexcept { return *Node::from_block(root_); }
   /// Returns the node at an absolute canonical path, or the special node "@name". Returns nullptr
   /// if the node does not exist. Takes O(components).
   [[nodiscard]] const Node* find(std::string_view path) const noexcept;
@@ -183,13 +106,19 @@ class Tree {
   [[nodiscard]] std::uint64_t state_hash() const;
 
  private:
-  friend class TreeImpl;
-  void reset_load_cursor() const noexcept;
+  struct LoadCursor;
+
+  /// Creates all nodes of a run atomically.
+  [[nodiscard]] bool create(std::span<const Change> run, Seq seq, Seq step);
+  [[nodiscard]] bool write(const Change& change, Seq seq);
+  [[nodiscard]] bool remove(const Change& change, Seq seq);
+  [[nodiscard]] bool set_perms(const Change& change, Seq seq);
+  [[nodiscard]] bool set_special(std::string_view path, PermRef perms, Seq seq);
 
   TreeStats* stats_ = nullptr;
-  Node* root_ = nullptr;  ///< nullptr in a moved-from handle
-  Node* introduce_ = nullptr;
-  Node* release_ = nullptr;
+  NodeBlock* root_ = nullptr;  ///< nullptr in a moved-from handle
+  NodeBlock* introduce_ = nullptr;
+  NodeBlock* release_ = nullptr;
   std::size_t node_count_ = 0;
   std::size_t bytes_ = 0;
   /// Position of the last load(). Only accessed on the owner thread, when the tree is loaded,

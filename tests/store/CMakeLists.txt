@@ -7,7 +7,7 @@ vxs_test(store_tree_model_test
   LINK vxs_store rapidcheck rapidcheck_gtest)
 
 # The same tree with 3-bit name hashes, to force hash collisions.
-set(tree_sources child_index child_order child_set perm_set tree tree_load tree_node tree_walk)
+set(tree_sources child_index child_order child_set node perm_set tree)
 list(TRANSFORM tree_sources PREPEND ${CMAKE_SOURCE_DIR}/store/tree/)
 list(TRANSFORM tree_sources APPEND .cc)
 add_library(vxs_store_colliding STATIC ${tree_sources})
