@@ -12,4 +12,5 @@ vxs_library(vxs_transactions
     replay.cc
     reply_hash.cc
     rights.cc
+    write_deduplicator.cc
   LINK vxs_base vxs_protocol vxs_state vxs_tree)

@@ -160,18 +160,6 @@ OperationReply Branch::execute(store::PermTable& table, const Operation& operati
   return reply;
 }
 
-void WriteDeduplicator::add(std::vector<store::Change>& changes, std::size_t first_new) {
-  if (changes.size() == first_new) return;
-  const store::Change last = changes.back();
-  if (last.kind == store::ChangeKind::kRemove) write_index_.clear();
-  if (last.kind != store::ChangeKind::kWrite) return;
-  const auto [it, inserted] = write_index_.try_emplace(last.path, changes.size() - 1);
-  if (inserted) return;
-  // The earlier write still applies, because any removal would have cleared the index.
-  changes[it->second].value = last.value;
-  changes.pop_back();
-}
-
 bool Branch::reads_unchanged_in(const Head& head) {
   if (validated_seq_ == head.seq() || base_seq_ == head.seq()) return true;
   constexpr std::size_t kLongPath = 256;

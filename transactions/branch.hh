@@ -9,7 +9,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <memory_resource>
 #include <optional>
@@ -28,18 +27,11 @@
 #include "transactions/node_usage.hh"
 #include "transactions/operation.hh"
 #include "transactions/path_hash.hh"
+#include "transactions/replay.hh"
 #include "transactions/reply_hash.hh"
+#include "transactions/write_deduplicator.hh"
 
 namespace vxs::transactions {
-
-/// Describes why a transaction cannot commit: the request whose reply would change, its path, and
-/// the commit that caused the change.
-struct Conflict {
-  std::string path;
-  OperationKind request = OperationKind::kRead;
-  Seq blocking_seq = 0;                  ///< 0 if unknown (detected while resuming after a restart)
-  DomId blocking_domid = kDomIdInvalid;  ///< author of that commit; kDomIdInvalid if unknown
-};
 
 /// The outcome of TRANSACTION_END, as computed by Branch::decide().
 struct Decision {
@@ -61,29 +53,6 @@ struct Decision {
   /// accessed too many nodes, or if it would push another guest, whose nodes it modifies, over that
   /// guest's memory quota.
   protocol::ErrorCode error = protocol::ErrorCode::kNospc;
-};
-
-/// An operation in a branch's log. Its strings are owned by the branch's arena.
-struct LoggedOperation {
-  Operation operation;
-  /// If the node did not exist, the path length of its nearest existing ancestor.
-  std::size_t ancestor_length = 0;
-  /// True if a quota denied the operation. It then has no effect, originally or on replay. A replay
-  /// compares the reply that the operation would have had without quotas, so quotas never cause a
-  /// conflict.
-  bool refused = false;
-};
-
-/// Collapses a transaction's repeated writes to the same node into one change. For example, if a
-/// guest writes a path of 900 components 600 times, the commit contains only the last value.
-class WriteDeduplicator {
- public:
-  /// Call after each request; its changes start at index `first_new`. If the request rewrites a
-  /// node, updates the value of the earlier write and removes the new change.
-  void add(std::vector<store::Change>& changes, std::size_t first_new);
-
- private:
-  std::map<std::string_view, std::size_t> write_index_;  ///< path -> index of its write change
 };
 
 class Branch {

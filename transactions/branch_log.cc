@@ -1,5 +1,6 @@
 #include "transactions/branch_log.hh"
 
+#include <bit>
 #include <cassert>
 #include <cstring>
 #include <limits>
@@ -10,6 +11,7 @@
 
 #include "protocol/path.hh"
 #include "protocol/wire.hh"
+#include "store/base/bytes.hh"
 
 namespace vxs::transactions {
 namespace {
@@ -31,10 +33,8 @@ class Writer {
   explicit Writer(char* out) noexcept : out_(out) {}
   template <typename Number>
   void number(Number value) noexcept {
-    auto rest = static_cast<std::uint64_t>(value);
-    for (std::size_t i = 0; i < sizeof(Number); ++i, rest >>= 8) {
-      *out_++ = static_cast<char>(rest & 0xFF);
-    }
+    store_integer(out_, value, std::endian::little);
+    out_ += sizeof value;
   }
   void bytes(std::string_view value) noexcept {
     if (value.empty()) return;
@@ -52,12 +52,7 @@ class Reader {
   explicit Reader(std::string_view bytes) noexcept : rest_(bytes) {}
   template <typename Number>
   Number number() noexcept {
-    std::uint64_t value = 0;
-    for (std::size_t i = sizeof(Number); i-- > 0;) {
-      value = value << 8 | static_cast<unsigned char>(rest_[i]);
-    }
-    rest_.remove_prefix(sizeof(Number));
-    return static_cast<Number>(value);
+    return load_integer<Number>(bytes(sizeof(Number)).data(), std::endian::little);
   }
   std::string_view bytes(std::size_t size) noexcept {
     const std::string_view result = rest_.substr(0, size);

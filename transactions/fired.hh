@@ -10,7 +10,7 @@
 #include "store/tree/change.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
-#include "transactions/branch.hh"
+#include "transactions/operation.hh"
 
 namespace vxs::transactions {
 

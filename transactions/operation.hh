@@ -3,6 +3,7 @@
 // effect as a list of changes.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -76,5 +77,16 @@ inline constexpr std::size_t kLargeDirectory = 65'535;
 [[nodiscard]] OperationReply evaluate(const store::Tree& tree, store::PermTable& table,
                                       const Caller& caller, const Operation& operation,
                                       std::vector<store::Change>& changes, std::string& scratch);
+
+/// An operation in a branch's log. Its strings are owned by the branch's arena.
+struct LoggedOperation {
+  Operation operation;
+  /// If the node did not exist, the path length of its nearest existing ancestor.
+  std::size_t ancestor_length = 0;
+  /// True if a quota denied the operation. It then has no effect, originally or on replay. A replay
+  /// compares the reply that the operation would have had without quotas, so quotas never cause a
+  /// conflict.
+  bool refused = false;
+};
 
 }  // namespace vxs::transactions

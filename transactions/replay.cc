@@ -4,6 +4,8 @@
 #include <cassert>
 #include <string>
 
+#include "store/base/text.hh"
+
 namespace vxs::transactions {
 namespace {
 
@@ -31,9 +33,7 @@ class PairCursor {
 
   /// Moves to the next component. REQUIRES: both nodes exist and !at_end().
   void descend() {
-    const std::size_t slash = rest_.find('/');
-    const std::string_view name = rest_.substr(0, slash);
-    rest_ = slash == std::string_view::npos ? std::string_view{} : rest_.substr(slash + 1);
+    const std::string_view name = consume_until(rest_, '/');
     base_ = base_->find_child(name);
     head_ = head_->find_child(name);
   }

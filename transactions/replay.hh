@@ -9,13 +9,23 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/ids.hh"
 #include "store/tree/tree.hh"
-#include "transactions/branch.hh"
 #include "transactions/head.hh"
 #include "transactions/node_usage.hh"
 #include "transactions/operation.hh"
+#include "transactions/write_deduplicator.hh"
 
 namespace vxs::transactions {
+
+/// Describes why a transaction cannot commit: the request whose reply would change, its path, and
+/// the commit that caused the change.
+struct Conflict {
+  std::string path;
+  OperationKind request = OperationKind::kRead;
+  Seq blocking_seq = 0;                  ///< 0 if unknown (detected while resuming after a restart)
+  DomId blocking_domid = kDomIdInvalid;  ///< author of that commit; kDomIdInvalid if unknown
+};
 
 /// A fast check, in O(path components), that avoids a replay. Returns true if all state that can
 /// affect the reply to `operation` is equal in both versions. A false result is inconclusive and

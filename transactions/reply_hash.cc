@@ -3,6 +3,8 @@
 #include <bit>
 #include <cstddef>
 
+#include "store/base/bytes.hh"
+
 namespace vxs::transactions {
 namespace {
 
@@ -45,8 +47,8 @@ class SipHasher {
   std::uint64_t v0_, v1_, v2_, v3_;
 };
 
-/// Loads up to eight bytes as a little-endian integer.
-std::uint64_t load_le(std::string_view bytes) noexcept {
+/// Loads fewer than eight bytes as a little-endian integer.
+std::uint64_t load_partial_word(std::string_view bytes) noexcept {
   std::uint64_t word = 0;
   for (std::size_t i = bytes.size(); i-- > 0;) {
     word = word << 8 | static_cast<unsigned char>(bytes[i]);
@@ -62,11 +64,11 @@ std::uint64_t keyed_hash(const HashKey& key, std::string_view bytes, char last) 
   SipHasher sip(key);
   const std::uint64_t length = bytes.size() + 1;
   while (bytes.size() >= kWord) {
-    sip.add(load_le(bytes.substr(0, kWord)));
+    sip.add(load_integer<std::uint64_t>(bytes.data(), std::endian::little));
     bytes.remove_prefix(kWord);
   }
-  std::uint64_t tail = load_le(bytes) | std::uint64_t{static_cast<unsigned char>(last)}
-                                            << (8 * bytes.size());
+  std::uint64_t tail = load_partial_word(bytes) | std::uint64_t{static_cast<unsigned char>(last)}
+                                                      << (8 * bytes.size());
   if (bytes.size() + 1 == kWord) {
     sip.add(tail);
     tail = 0;
