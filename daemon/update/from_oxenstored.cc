@@ -153,15 +153,15 @@ DumpSummary scan_dump(const std::string& text) {
     if (line.starts_with(program) || line.starts_with("socket,")) lines += line;
     offset = end;
   }
-  protocol::migration::DumpReader reader(lines);
+  store::migration::stream::DumpReader reader(lines);
   for (auto record = reader.next(); record; record = reader.next()) {
-    if (std::holds_alternative<protocol::migration::End>(*record)) break;
-    if (const auto* const node = std::get_if<protocol::migration::Node>(&*record)) {
+    if (std::holds_alternative<store::migration::stream::End>(*record)) break;
+    if (const auto* const node = std::get_if<store::migration::stream::Node>(&*record)) {
       summary.program = node->value;
     } else if (const auto* const connection =
-                   std::get_if<protocol::migration::Connection>(&*record)) {
+                   std::get_if<store::migration::stream::Connection>(&*record)) {
       summary.clients.push_back(
-          {std::get<protocol::migration::SocketSpec>(connection->spec).fd, POLLIN, 0});
+          {std::get<store::migration::stream::SocketSpec>(connection->spec).fd, POLLIN, 0});
     }
   }
   return summary;

@@ -59,8 +59,8 @@ struct HandoverState {
   /// Sockets are identified by the supervisor's descriptor numbers, and rings by the local event
   /// channel ports.
   std::vector<store::migration::LiveConnection> connections;
-  protocol::migration::Global descriptors;
-  protocol::migration::Version version = protocol::migration::Version::k1;
+  store::migration::stream::Global descriptors;
+  store::migration::stream::Version version = store::migration::stream::Version::k1;
   /// Ring features that C xenstored supports. Ring pages advertise no others.
   std::uint32_t features = 0;
 };

@@ -185,8 +185,8 @@ Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_nu
       .connections = {},
       .descriptors = {.socket_fd =
                           listener == fd_numbers.end() ? -1 : pass_descriptor(listener->first)},
-      .version = request_->version == 2U ? protocol::migration::Version::k2
-                                         : protocol::migration::Version::k1,
+      .version = request_->version == 2U ? store::migration::stream::Version::k2
+                                         : store::migration::stream::Version::k1,
       .features = features};
   if (deps_.hypervisor != nullptr) state.descriptors.event_fd = pass_descriptor(kEventFdName);
   if (deps_.rings != nullptr) state.connections = deps_.rings->hand_over(features);

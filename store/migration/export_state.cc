@@ -12,8 +12,6 @@
 namespace vxs::store::migration {
 namespace {
 
-namespace wire = protocol::migration;
-
 class Exporter {
  public:
   Exporter(const SystemState& system, const ExportOptions& options)
@@ -38,13 +36,15 @@ class Exporter {
       if (const Node* node = tree.find(name)) put_node(name, *node);
     }
     put_domains();
-    put(wire::End{}, "the end marker");
+    put(stream::End{}, "the end marker");
     if (error_) return tl::unexpected(*error_);
     return std::move(out_);
   }
 
  private:
-  [[nodiscard]] bool is_version1() const noexcept { return options_.version == wire::Version::k1; }
+  [[nodiscard]] bool is_version1() const noexcept {
+    return options_.version == stream::Version::k1;
+  }
 
   template <typename Record>
   void put(const Record& record, std::string_view description) {
@@ -54,14 +54,14 @@ class Exporter {
 
   void put_global_quotas() {
     if (system_.global_quotas.empty()) return;
-    std::vector<wire::QuotaValue> quotas;
+    std::vector<stream::QuotaValue> quotas;
     for (const auto& [name, value] : system_.global_quotas) {
       quotas.push_back({.name = name, .value = value});
       if (is_version1()) {
         out_.losses.push_back({.kind = Loss::Kind::kGlobalQuota, .name = name, .number = value});
       }
     }
-    put(wire::GlobalQuota{.domain = quotas, .global = {}}, "the list of global quotas");
+    put(stream::GlobalQuota{.domain = quotas, .global = {}}, "the list of global quotas");
   }
 
   void put_store_ring() {
@@ -74,10 +74,10 @@ class Exporter {
   }
 
   void put_connection(const LiveConnection& connection) {
-    wire::Connection record;
+    stream::Connection record;
     record.id = ++last_id_;
     if (connection.ring) {
-      wire::RingSpec ring{.domid = *connection.ring, .local_port = connection.local_port};
+      stream::RingSpec ring{.domid = *connection.ring, .local_port = connection.local_port};
       const auto domain = system_.domains.find(*connection.ring);
       if (domain != system_.domains.end()) {
         ring.target = domain->second.target;
@@ -86,7 +86,7 @@ class Exporter {
       record.spec = ring;
       declared_domains_.insert(*connection.ring);
     } else {
-      record.spec = wire::SocketSpec{.fd = connection.fd};
+      record.spec = stream::SocketSpec{.fd = connection.fd};
     }
     record.input = connection.input;
     record.output = connection.output;
@@ -109,10 +109,10 @@ class Exporter {
     base += '/';
     for (const Watch* watch : watches) {
       const std::string& path = watch->path;
-      wire::Watch record{.connection = last_id_, .path = path, .token = watch->token};
+      stream::Watch record{.connection = last_id_, .path = path, .token = watch->token};
       if (watch->relative && path.starts_with(base)) record.path.remove_prefix(base.size());
       // No path has kUnlimitedDepth components, so a depth at least that large means unlimited.
-      if (watch->depth && *watch->depth < wire::kUnlimitedDepth) {
+      if (watch->depth && *watch->depth < stream::kUnlimitedDepth) {
         if (!is_version1() && options_.watch_depths) {
           record.depth = static_cast<std::uint16_t>(*watch->depth);
         } else {
@@ -150,7 +150,7 @@ class Exporter {
       perms_.push_back({.domid = entry.domid, .access = entry.access, .stale = is_stale(entry)});
     }
     if (!perms_.front().stale) declared_domains_.insert(perms_.front().domid);
-    put(wire::Node{.perms = perms_, .path = path, .value = node.value()}, path);
+    put(stream::Node{.perms = perms_, .path = path, .value = node.value()}, path);
   }
 
   [[nodiscard]] bool is_stale(const protocol::PermEntry& entry) const {
@@ -169,7 +169,7 @@ class Exporter {
         if (has_settings) out_.losses.push_back({.kind = Loss::Kind::kDomain, .domid = domid});
         continue;
       }
-      std::vector<wire::QuotaValue> quotas;
+      std::vector<stream::QuotaValue> quotas;
       for (const auto& [name, value] : domain.quotas) {
         quotas.push_back({.name = name, .value = value});
         if (is_version1()) {
@@ -181,10 +181,10 @@ class Exporter {
         out_.losses.push_back(
             {.kind = Loss::Kind::kFeatures, .domid = domid, .number = *domain.features});
       }
-      put(wire::Domain{.domid = domid,
-                       .features = domain.features.value_or(options_.offered_features) &
-                                   options_.known_features,
-                       .quotas = quotas},
+      put(stream::Domain{.domid = domid,
+                         .features = domain.features.value_or(options_.offered_features) &
+                                     options_.known_features,
+                         .quotas = quotas},
           "dom" + std::to_string(domid));
       ++out_.domains;
     }
@@ -193,12 +193,12 @@ class Exporter {
   const SystemState& system_;
   const ExportOptions& options_;
   ExportResult out_;
-  wire::StreamWriter writer_;
+  stream::StreamWriter writer_;
   std::optional<std::string> error_;
   std::uint32_t last_id_ = 0;
   std::set<ConnectionId> exported_connections_;  ///< Connections whose watches are in the stream.
   std::set<DomId> declared_domains_;             ///< Domains that have a ring or own a node.
-  std::vector<wire::NodePerm> perms_;
+  std::vector<stream::NodePerm> perms_;
 };
 
 }  // namespace

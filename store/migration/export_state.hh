@@ -18,8 +18,8 @@
 namespace vxs::store::migration {
 
 struct ExportOptions {
-  protocol::migration::Version version = protocol::migration::Version::k2;
-  protocol::migration::Global descriptors{};
+  stream::Version version = stream::Version::k2;
+  stream::Global descriptors{};
   DomId store_domid = 0;  ///< The daemon's own domain. Socket clients act as this domain.
   std::uint32_t offered_features = 0;  ///< Default for domains without explicit features.
   /// Features that the reading daemon supports. All other feature bits are cleared.

@@ -14,12 +14,10 @@
 namespace vxs::store::migration {
 namespace {
 
-namespace wire = protocol::migration;
-
-std::string format_position(const wire::StreamReader& reader) {
+std::string format_position(const stream::StreamReader& reader) {
   return "record " + std::to_string(reader.record()) + ", byte " + std::to_string(reader.offset());
 }
-std::string format_position(const wire::DumpReader& reader) {
+std::string format_position(const stream::DumpReader& reader) {
   return "line " + std::to_string(reader.record());
 }
 
@@ -33,14 +31,14 @@ class Importer {
       : options_(options), perms_(perms), tree_(initial), known_domains_(options.live_domains) {}
 
   Result<void, ImportError> run(std::string_view stream) {
-    if (wire::DumpReader::is_dump(stream)) {
+    if (stream::DumpReader::is_dump(stream)) {
       out_.from_oxenstored = true;
-      wire::DumpReader reader(stream);
+      stream::DumpReader reader(stream);
       auto result = import_records(reader);
       for (const std::string& message : reader.warnings()) add_note(message);
       return result;
     }
-    auto reader = wire::StreamReader::open(stream);
+    auto reader = stream::StreamReader::open(stream);
     if (!reader) return tl::unexpected(make_import_error(reader.error()));
     out_.version = reader->version();
     return import_records(*reader);
@@ -63,14 +61,14 @@ class Importer {
   void collect_known_domains(Reader reader) {
     for (;;) {
       const auto record = reader.next();
-      if (!record || std::holds_alternative<wire::End>(*record)) return;
-      if (const auto* domain = std::get_if<wire::Domain>(&*record)) {
+      if (!record || std::holds_alternative<stream::End>(*record)) return;
+      if (const auto* domain = std::get_if<stream::Domain>(&*record)) {
         known_domains_.insert(domain->domid);
-      } else if (const auto* node = std::get_if<wire::Node>(&*record)) {
+      } else if (const auto* node = std::get_if<stream::Node>(&*record)) {
         const bool is_owned = !node->perms.empty() && !node->perms.front().stale;
         if (is_owned) known_domains_.insert(node->perms.front().domid);
-      } else if (const auto* connection = std::get_if<wire::Connection>(&*record)) {
-        const auto* ring = std::get_if<wire::RingSpec>(&connection->spec);
+      } else if (const auto* connection = std::get_if<stream::Connection>(&*record)) {
+        const auto* ring = std::get_if<stream::RingSpec>(&connection->spec);
         if (ring != nullptr) known_domains_.insert(ring->domid);
       }
     }
@@ -87,7 +85,7 @@ class Importer {
     for (;;) {
       const auto record = reader.next();
       if (!record) return tl::unexpected(make_import_error(record.error()));
-      if (std::holds_alternative<wire::End>(*record)) break;
+      if (std::holds_alternative<stream::End>(*record)) break;
       const RecordResult result =
           std::visit([this](const auto& item) { return this->import_record(item); }, *record);
       if (result) continue;
@@ -102,7 +100,7 @@ class Importer {
 
   template <class Error>
   static ImportError make_import_error(const Error& error) {
-    return {.record = error.record, .offset = error.offset, .message = wire::describe(error)};
+    return {.record = error.record, .offset = error.offset, .message = stream::describe(error)};
   }
   void add_note(std::string message) {
     if (out_.notes.size() < kMaxImportNotes) out_.notes.push_back(std::move(message));
@@ -116,26 +114,26 @@ class Importer {
     return found->second;
   }
 
-  RecordResult import_record(const wire::End&) { return {}; }
+  RecordResult import_record(const stream::End&) { return {}; }
 
-  RecordResult import_record(const wire::Unknown& unknown) {
+  RecordResult import_record(const stream::Unknown& unknown) {
     add_note("skipped a record of unknown type " + std::to_string(unknown.type));
     return {};
   }
 
-  RecordResult import_record(const wire::Transaction&) {
+  RecordResult import_record(const stream::Transaction&) {
     ++transactions_;
     return {};
   }
 
-  RecordResult import_record(const wire::Global& global) {
+  RecordResult import_record(const stream::Global& global) {
     if (has_global_) return tl::make_unexpected("duplicate GLOBAL_DATA record");
     has_global_ = true;
     out_.descriptors = global;
     return {};
   }
 
-  RecordResult import_record(const wire::Connection& connection) {
+  RecordResult import_record(const stream::Connection& connection) {
     if (clients_.size() >= kMaxImportedConnections)
       return tl::make_unexpected("too many connections");
     LiveConnection live;
@@ -144,11 +142,11 @@ class Importer {
     live.output = connection.output;
     live.partial = connection.partial;
     Client client{.id = live.id, .domid = options_.store_domid};
-    if (const auto* ring = std::get_if<wire::RingSpec>(&connection.spec)) {
+    if (const auto* ring = std::get_if<stream::RingSpec>(&connection.spec)) {
       VXS_TRY(introduce(*ring, connection.unique_id, live));
       client.domid = ring->domid;
     } else {
-      live.fd = std::get<wire::SocketSpec>(connection.spec).fd;
+      live.fd = std::get<stream::SocketSpec>(connection.spec).fd;
     }
     if (!clients_.emplace(connection.id, client).second) {
       return tl::unexpected("duplicate connection " + std::to_string(connection.id));
@@ -157,7 +155,7 @@ class Importer {
     return {};
   }
 
-  RecordResult introduce(const wire::RingSpec& ring, std::optional<std::uint64_t> unique_id,
+  RecordResult introduce(const stream::RingSpec& ring, std::optional<std::uint64_t> unique_id,
                          LiveConnection& live) {
     if (ring.domid >= kDomIdFirstReserved) {
       return tl::unexpected("invalid domid " + std::to_string(ring.domid));
@@ -188,7 +186,7 @@ class Importer {
     return {};
   }
 
-  RecordResult import_record(const wire::Watch& watch) {
+  RecordResult import_record(const stream::Watch& watch) {
     const auto client = clients_.find(watch.connection);
     if (client == clients_.end()) {
       return tl::unexpected("watch refers to unknown connection " +
@@ -199,10 +197,10 @@ class Importer {
     const auto path = protocol::canonicalize_path(watch.path,
                                                   {.base_domid = client->second.domid,
                                                    .allow_special = true,
-                                                   .guest_limit = wire::kMaxStreamPath},
+                                                   .guest_limit = stream::kMaxStreamPath},
                                                   scratch_);
     if (!path) return tl::unexpected("invalid watch path '" + protocol::escaped(watch.path) + "'");
-    if (watch.layout == wire::WatchLayout::kWithoutDepth) {
+    if (watch.layout == stream::WatchLayout::kWithoutDepth) {
       add_note("connection " + std::to_string(client->second.id) + ": the depth of the watch on " +
                protocol::escaped(*path) + " is missing from the stream; it fires at any depth");
     }
@@ -223,7 +221,7 @@ class Importer {
     return {};
   }
 
-  RecordResult import_record(const wire::Node& node) {
+  RecordResult import_record(const stream::Node& node) {
     if (node.connection != 0) {
       if (!clients_.contains(node.connection)) {
         return tl::unexpected("node refers to unknown connection " +
@@ -232,7 +230,7 @@ class Importer {
       return {};  // The node belongs to a transaction, and transactions are not imported.
     }
     entries_.clear();
-    for (const wire::NodePerm& perm : node.perms) {
+    for (const stream::NodePerm& perm : node.perms) {
       entries_.push_back(
           {.domid = perm.domid, .access = perm.access, .incarnation = resolve_incarnation(perm)});
     }
@@ -256,30 +254,30 @@ class Importer {
     return {};
   }
 
-  Incarnation resolve_incarnation(const wire::NodePerm& perm) {
+  Incarnation resolve_incarnation(const stream::NodePerm& perm) {
     if (perm.stale) return kIncarnationStale;
     if (perm.domid >= kDomIdFirstReserved || is_permanent(perm.domid)) return 0;
     if (!known_domains_.contains(perm.domid)) return kIncarnationStale;
     return domain(perm.domid).incarnation;
   }
 
-  void import_quotas(std::span<const wire::QuotaValue> from,
+  void import_quotas(std::span<const stream::QuotaValue> from,
                      std::map<std::string, std::uint32_t>& to) {
-    for (const wire::QuotaValue& quota : from) {
+    for (const stream::QuotaValue& quota : from) {
       to.insert_or_assign(std::string(quota.name), quota.value);
     }
   }
 
-  RecordResult import_record(const wire::GlobalQuota& quota) {
+  RecordResult import_record(const stream::GlobalQuota& quota) {
     import_quotas(quota.domain, out_.system.global_quotas);
-    for (const wire::QuotaValue& item : quota.global) {
+    for (const stream::QuotaValue& item : quota.global) {
       add_note("skipped quota " + protocol::escaped(item.name) +
                ": limits on the total of all domains are not supported");
     }
     return {};
   }
 
-  RecordResult import_record(const wire::Domain& record) {
+  RecordResult import_record(const stream::Domain& record) {
     if (record.domid >= kDomIdFirstReserved) {
       add_note("skipped a domain record with reserved domid " + std::to_string(record.domid));
       return {};
@@ -297,7 +295,7 @@ class Importer {
 
   void remove_default_quotas() {
     auto& globals = out_.system.global_quotas;
-    for (const wire::QuotaValue& default_quota : options_.default_quotas) {
+    for (const stream::QuotaValue& default_quota : options_.default_quotas) {
       const auto global = globals.find(std::string(default_quota.name));
       if (global == globals.end() || global->second != default_quota.value) continue;
       for (auto& [domid, state] : out_.system.domains) {

@@ -38,13 +38,13 @@ struct ImportOptions {
   /// both globally and for each domain, whether or not it was set explicitly. A global quota with
   /// one of these values is treated as unset, as are per-domain quotas equal to it, so that the
   /// configuration still applies.
-  std::vector<protocol::migration::QuotaValue> default_quotas{};
+  std::vector<stream::QuotaValue> default_quotas{};
 };
 
 struct ImportResult {
-  protocol::migration::Version version = protocol::migration::Version::k1;
+  stream::Version version = stream::Version::k1;
   bool from_oxenstored = false;  ///< The input was an oxenstored dump, not a state stream.
-  protocol::migration::Global descriptors{};
+  stream::Global descriptors{};
   /// Domain handles are zero, because the input does not contain them. The guests' event channel
   /// ports and ring frame numbers are also zero, unless the input is an oxenstored dump.
   SystemState system;

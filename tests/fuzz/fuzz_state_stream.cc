@@ -4,6 +4,7 @@
 //
 // Checks that valid records round-trip, and that repeatedly importing and exporting a state
 // produces the same stream.
+#include <bit>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,7 +21,7 @@ namespace {
 
 using vxs::fuzz::check;
 using vxs::fuzz::points_into;
-using namespace vxs::protocol::migration;
+using namespace vxs::store::migration::stream;
 namespace migration = vxs::store::migration;
 
 /// A tree containing only "/" and the special nodes, together with its dependencies.
@@ -147,7 +148,7 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   if ((data[0] & 1U) != 0) {
     stream.clear();
     StreamWriter writer(stream, (data[0] & 2U) != 0 ? Version::k2 : Version::k1,
-                        (data[0] & 4U) != 0 ? ByteOrder::kBig : ByteOrder::kLittle);
+                        (data[0] & 4U) != 0 ? std::endian::big : std::endian::little);
     stream += input;
     stream.resize((stream.size() + 7) & ~std::size_t{7});
     check(writer.put(End{}), "writing the END record must succeed");

@@ -24,5 +24,5 @@ vxs_test(state_stream_test
     migration/samples.cc
     migration/stream_properties_test.cc
     migration/watch_layout_test.cc
-  LINK vxs_protocol rapidcheck rapidcheck_gtest
+  LINK vxs_migration_stream rapidcheck rapidcheck_gtest
   TIMEOUT 120)

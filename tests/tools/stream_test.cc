@@ -35,7 +35,7 @@ namespace {
 
 using namespace support;
 using testing::HasSubstr;
-namespace wire = protocol::migration;
+namespace wire = store::migration::stream;
 
 void write_file(const std::string& path, std::string_view bytes) {
   std::ofstream file(path, std::ios::binary | std::ios::trunc);

@@ -122,8 +122,8 @@ int run(Context& context, const ExportOptions& options) {
                             fmt::format("cannot export: no journal in {}", directory)});
   }
   migration::ExportOptions export_options;
-  export_options.version =
-      options.version == 1 ? protocol::migration::Version::k1 : protocol::migration::Version::k2;
+  export_options.version = options.version == 1 ? store::migration::stream::Version::k1
+                                                : store::migration::stream::Version::k2;
   export_options.store_domid = location->store_domid;
   export_options.offered_features = daemon::kOfferedFeatures;
   const auto exported = migration::export_state(

@@ -2,16 +2,15 @@
 
 #include <algorithm>
 #include <cassert>
-#include <charconv>
 #include <limits>
 #include <optional>
-#include <system_error>
 #include <utility>
 
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
+#include "store/base/numbers.hh"
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 namespace {
 
 constexpr std::string_view kFirstLine = "$xenstored-dump-format\n";
@@ -22,9 +21,9 @@ constexpr std::string_view kInvalidHex = "missing or invalid hexadecimal field";
 template <class T>
 bool read_number(const std::vector<std::string_view>& fields, std::size_t index, T& value) {
   if (index >= fields.size()) return false;
-  const std::string_view text = fields[index];
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  return error == std::errc() && end == text.data() + text.size();
+  const std::optional<T> number = parse_integer<T>(fields[index]);
+  if (number) value = *number;
+  return number.has_value();
 }
 
 int hex_value(char c) noexcept {
@@ -155,13 +154,13 @@ Result<bool, DumpError> DumpReader::parse_watch(Watch& out) {
   if (!read_number(fields_, 4, depth)) depth = kUnlimitedDepth;
   // oxenstored accepts any name that starts with "@", and paths of any length.
   const bool can_fire =
-      canonicalize_path(
+      protocol::canonicalize_path(
           path_, {.base_domid = base_domid_, .allow_special = true, .guest_limit = kMaxStreamPath},
           scratch_)
           .has_value();
   if (!can_fire || token_.find('\0') != std::string::npos) {
-    warn("skipped watch of connection " + connection_ + " on " + escaped(path_).substr(0, 200) +
-         ": invalid path or token");
+    warn("skipped watch of connection " + connection_ + " on " +
+         protocol::escaped(path_).substr(0, 200) + ": invalid path or token");
     return false;
   }
   out = {.connection = connections_, .path = path_, .token = token_};
@@ -178,13 +177,13 @@ Result<bool, DumpError> DumpReader::parse_node(Node& out) {
   const bool special = path_.starts_with("/@");
   std::string_view path = path_;
   if (special) path.remove_prefix(1);
-  const bool is_valid =
-      path_.starts_with('/') &&
-      canonicalize_path(path, {.allow_special = true, .guest_limit = kMaxStreamPath}, scratch_)
-          .has_value();
+  const bool is_valid = path_.starts_with('/') &&
+                        protocol::canonicalize_path(
+                            path, {.allow_special = true, .guest_limit = kMaxStreamPath}, scratch_)
+                            .has_value();
   if (!is_valid && !special) return fail("invalid node path");
   if (!is_valid) {
-    warn("skipped special node " + escaped(path).substr(0, 200));
+    warn("skipped special node " + protocol::escaped(path).substr(0, 200));
     return false;
   }
   if (!parse_permissions(permissions_text_)) return fail("invalid node permissions");
@@ -200,13 +199,13 @@ bool DumpReader::parse_permissions(std::string_view text) {
   while (!text.empty()) {
     const std::string_view entry = text.substr(0, text.find('\0'));
     text.remove_prefix(std::min(entry.size() + 1, text.size()));
-    const auto access = entry.empty() ? std::nullopt : access_from_letter(entry.front());
+    const auto access = entry.empty() ? std::nullopt : protocol::access_from_letter(entry.front());
     std::uint64_t domid = 0;
     if (!access || !read_number({entry.substr(1)}, 0, domid)) return false;
     if (domid <= std::numeric_limits<DomId>::max()) {
       permissions_.push_back({.domid = static_cast<DomId>(domid), .access = *access});
     } else if (is_owner) {
-      warn("assigned node " + escaped(path_) + " to dom0: invalid owner domid " +
+      warn("assigned node " + protocol::escaped(path_) + " to dom0: invalid owner domid " +
            std::to_string(domid));
       permissions_.push_back({});
     }
@@ -215,4 +214,4 @@ bool DumpReader::parse_permissions(std::string_view text) {
   return !permissions_.empty();
 }
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

@@ -16,7 +16,7 @@
 #include "store/base/result.hh"
 #include "store/migration/stream/records.hh"
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 
 struct DumpError {
   std::uint64_t record = 0;  ///< line number, starting at 1
@@ -82,4 +82,4 @@ class DumpReader {
   DumpError error_;
 };
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 
 inline constexpr std::string_view kIdent = "xenstore";
 /// Flag in the `fields` word of a connection record: the domain's unique ID follows.
@@ -18,4 +18,4 @@ inline constexpr std::uint8_t kStale = 1;
   return (size + 7) & ~std::size_t{7};
 }
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

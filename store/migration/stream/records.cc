@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 
 std::string_view record_name(std::uint32_t type) noexcept {
   switch (static_cast<RecordType>(type)) {
@@ -41,4 +41,4 @@ bool operator==(const Domain& a, const Domain& b) noexcept {
   return a.domid == b.domid && a.features == b.features && std::ranges::equal(a.quotas, b.quotas);
 }
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

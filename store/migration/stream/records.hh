@@ -16,7 +16,7 @@
 #include "protocol/ids.hh"
 #include "protocol/permissions.hh"
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 
 enum class Version : std::uint8_t {
   k1 = 1,
@@ -102,7 +102,7 @@ struct Transaction {
 
 struct NodePerm {
   DomId domid = 0;
-  Access access = Access::kNone;
+  protocol::Access access = protocol::Access::kNone;
   bool stale = false;  ///< refers to a previous instance of the domid and grants nothing
   friend bool operator==(const NodePerm&, const NodePerm&) = default;
 };
@@ -161,4 +161,4 @@ inline constexpr std::size_t kMaxStreamPath = 4096 + 32;
 /// The depth value of a WATCH_DATA_EXTENDED record that means no limit.
 inline constexpr std::uint16_t kUnlimitedDepth = 0xFFFF;
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

@@ -1,13 +1,16 @@
 #include "store/migration/stream/stream_reader.hh"
 
 #include <algorithm>
+#include <bit>
+#include <type_traits>
 
 #include "protocol/path.hh"
+#include "store/base/bytes.hh"
 #include "store/base/result.hh"
 #include "store/migration/stream/layout.hh"
 #include "store/migration/stream/watch_layout.hh"
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 namespace {
 
 constexpr std::uint16_t kRing = 0;
@@ -63,7 +66,7 @@ std::string describe(const StreamError& error) {
 /// the position unchanged.
 class StreamReader::Body {
  public:
-  Body(std::string_view bytes, ByteOrder order) noexcept : bytes_(bytes), order_(order) {}
+  Body(std::string_view bytes, std::endian order) noexcept : bytes_(bytes), order_(order) {}
 
   [[nodiscard]] std::size_t position() const noexcept { return pos_; }
   [[nodiscard]] std::size_t remaining() const noexcept { return bytes_.size() - pos_; }
@@ -72,7 +75,10 @@ class StreamReader::Body {
   template <typename... Numbers>
   [[nodiscard]] bool read(Numbers&... out) noexcept {
     if ((sizeof out + ...) > remaining()) return false;
-    ((out = load_number<Numbers>(bytes_.data() + pos_, order_), pos_ += sizeof out), ...);
+    ((out = static_cast<Numbers>(
+          load_integer<std::make_unsigned_t<Numbers>>(bytes_.data() + pos_, order_)),
+      pos_ += sizeof out),
+     ...);
     return true;
   }
   [[nodiscard]] bool read_bytes(std::size_t size, std::string_view& out) noexcept {
@@ -101,7 +107,7 @@ class StreamReader::Body {
 
  private:
   std::string_view bytes_;
-  ByteOrder order_;
+  std::endian order_;
   std::size_t pos_ = 0;
 };
 
@@ -113,11 +119,11 @@ Result<StreamReader, StreamError> StreamReader::open(std::string_view stream) {
     return fail(Fault::kBadMagic, 0);
   }
   if (stream.size() < kStreamHeaderBytes) return fail(Fault::kTruncated, stream.size());
-  const auto version = load_number<std::uint32_t>(stream.data() + 8, ByteOrder::kBig);
+  const auto version = be32(stream, 8);
   if (version != 1 && version != 2) return fail(Fault::kVersion, 8);
-  const auto flags = load_number<std::uint32_t>(stream.data() + 12, ByteOrder::kBig);
+  const auto flags = be32(stream, 12);
   if (flags > 1) return fail(Fault::kFlags, 12);
-  const ByteOrder order = flags == 1 ? ByteOrder::kBig : ByteOrder::kLittle;
+  const std::endian order = flags == 1 ? std::endian::big : std::endian::little;
   return StreamReader(stream, version == 1 ? Version::k1 : Version::k2, order);
 }
 
@@ -135,8 +141,8 @@ Result<Record, StreamError> StreamReader::next() {
   const std::size_t remaining = stream_.size() - pos_;
   if (remaining < kRecordHeaderBytes) return fail(Fault::kTruncated, stream_.size());
   const char* const header = stream_.data() + pos_;
-  type_ = load_number<std::uint32_t>(header, order_);
-  const auto length = load_number<std::uint32_t>(header + 4, order_);
+  type_ = load_integer<std::uint32_t>(header, order_);
+  const auto length = load_integer<std::uint32_t>(header + 4, order_);
   if (length > kMaxBodyBytes) return fail(Fault::kRecordTooLong, pos_ + 4);
   if (padded(length) > remaining - kRecordHeaderBytes)
     return fail(Fault::kTruncated, stream_.size());
@@ -291,7 +297,7 @@ StreamReader::Result StreamReader::decode_node(Body& body) {
     std::uint8_t flags = 0;
     NodePerm perm;
     if (!body.read(letter, flags, perm.domid)) return tl::unexpected(Fault::kRecordTooShort);
-    const auto access = access_from_letter(static_cast<char>(letter));
+    const auto access = protocol::access_from_letter(static_cast<char>(letter));
     if (!access) return tl::unexpected(Fault::kPermission);
     perm.access = *access;
     perm.stale = (flags & kStale) != 0;
@@ -348,4 +354,4 @@ StreamReader::Result StreamReader::decode_domain(Body& body) {
   return Record(domain);
 }
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

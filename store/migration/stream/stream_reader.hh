@@ -2,18 +2,18 @@
 // input: it returns either a record or an error, and never reads outside the stream.
 #pragma once
 
+#include <bit>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "store/migration/stream/byte_order.hh"
 #include "store/migration/stream/records.hh"
 
 #include <tl/expected.hpp>
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 
 enum class Fault : std::uint8_t {
   kBadMagic,        ///< the first eight bytes are not "xenstore"
@@ -54,7 +54,7 @@ class StreamReader {
   [[nodiscard]] static tl::expected<StreamReader, StreamError> open(std::string_view stream);
 
   [[nodiscard]] Version version() const noexcept { return version_; }
-  [[nodiscard]] ByteOrder order() const noexcept { return order_; }
+  [[nodiscard]] std::endian order() const noexcept { return order_; }
 
   /// Returns the next record. Its lists are valid until the next call, and its strings point into
   /// the stream. After End or an error, every call returns the same result. Errors: any Fault
@@ -69,7 +69,7 @@ class StreamReader {
   class Body;
   using Result = tl::expected<Record, Fault>;
 
-  StreamReader(std::string_view stream, Version version, ByteOrder order) noexcept
+  StreamReader(std::string_view stream, Version version, std::endian order) noexcept
       : stream_(stream), version_(version), order_(order), pos_(kStreamHeaderBytes) {}
   [[nodiscard]] tl::unexpected<StreamError> fail(Fault fault, std::uint64_t offset);
   [[nodiscard]] Result decode(std::uint32_t type, Body& body);
@@ -86,7 +86,7 @@ class StreamReader {
 
   std::string_view stream_;
   Version version_;
-  ByteOrder order_;
+  std::endian order_;
   std::size_t pos_;        ///< offset of the next record
   std::size_t begin_ = 0;  ///< offset of the current record
   std::uint64_t record_ = 0;
@@ -97,4 +97,4 @@ class StreamReader {
   std::optional<StreamError> error_;
 };
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

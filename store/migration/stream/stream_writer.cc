@@ -1,11 +1,13 @@
 #include "store/migration/stream/stream_writer.hh"
 
 #include <algorithm>
+#include <bit>
 #include <limits>
 
+#include "store/base/bytes.hh"
 #include "store/migration/stream/layout.hh"
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 namespace {
 
 constexpr std::size_t kMaxShort = std::numeric_limits<std::uint16_t>::max();
@@ -30,15 +32,12 @@ std::size_t encoded_size(std::span<const QuotaValue> quotas) noexcept {
 
 }  // namespace
 
-StreamWriter::StreamWriter(std::string& out, Version version, ByteOrder order)
+StreamWriter::StreamWriter(std::string& out, Version version, std::endian order)
     : out_(out), version_(version), order_(order) {
   out_.append(kIdent);
   // These two header fields are the only ones that are always big-endian.
-  for (const std::uint32_t field :
-       {static_cast<std::uint32_t>(version), std::uint32_t{order == ByteOrder::kBig}}) {
-    const auto bytes = encode_number(field, ByteOrder::kBig);
-    out_.append(bytes.data(), bytes.size());
-  }
+  append_be32(out_, static_cast<std::uint32_t>(version));
+  append_be32(out_, order == std::endian::big ? 1 : 0);
 }
 
 void StreamWriter::begin_record(RecordType type, std::size_t body_bytes) {
@@ -137,7 +136,7 @@ bool StreamWriter::put(const Node& node) {
   append_number(node.access);
   append_number(static_cast<std::uint16_t>(node.perms.size()));
   for (const NodePerm& perm : node.perms) {
-    out_.push_back(access_letter(perm.access));
+    out_.push_back(protocol::access_letter(perm.access));
     append_number<std::uint8_t>(perm.stale ? kStale : 0);
     append_number(perm.domid);
   }
@@ -188,4 +187,4 @@ bool StreamWriter::put(const Record& record) {
   return std::visit([this](const auto& item) { return this->put(item); }, record);
 }
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

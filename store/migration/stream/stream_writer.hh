@@ -1,14 +1,16 @@
 // Serialises a state stream record by record (conformance H8..H11).
 #pragma once
 
+#include <bit>
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <type_traits>
 
-#include "store/migration/stream/byte_order.hh"
+#include "store/base/bytes.hh"
 #include "store/migration/stream/records.hh"
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 
 /// Appends records to a caller-owned string. The caller may flush and clear the string between
 /// records. Performs no I/O. Not thread-safe.
@@ -25,7 +27,7 @@ namespace vxs::protocol::migration {
 class StreamWriter {
  public:
   /// Appends the stream header. `out` must outlive the writer.
-  StreamWriter(std::string& out, Version version, ByteOrder order = kNativeOrder);
+  StreamWriter(std::string& out, Version version, std::endian order = std::endian::native);
 
   [[nodiscard]] Version version() const noexcept { return version_; }
 
@@ -45,8 +47,7 @@ class StreamWriter {
  private:
   template <typename Number>
   void append_number(Number value) {
-    const auto bytes = encode_number(value, order_);
-    out_.append(bytes.data(), bytes.size());
+    append_integer(out_, static_cast<std::make_unsigned_t<Number>>(value), order_);
   }
   void begin_record(RecordType type, std::size_t body_bytes);
   void append_string(std::string_view text);
@@ -54,8 +55,8 @@ class StreamWriter {
 
   std::string& out_;
   Version version_;
-  ByteOrder order_;
+  std::endian order_;
   std::size_t body_offset_ = 0;  ///< offset in out_ of the current record's body
 };
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

@@ -6,7 +6,7 @@
 #include "protocol/path.hh"
 #include "store/migration/stream/layout.hh"
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 namespace {
 
 constexpr std::size_t kSpecifiedOffset = 12;
@@ -24,7 +24,8 @@ bool all_zero(std::string_view bytes) noexcept {
 bool is_stream_watch_path(std::string_view path) {
   if (path.size() > kMaxStreamPath) return false;
   std::string scratch;
-  return canonicalize_path(path, {.allow_special = true, .guest_limit = kMaxStreamPath}, scratch)
+  return protocol::canonicalize_path(path, {.allow_special = true, .guest_limit = kMaxStreamPath},
+                                     scratch)
       .has_value();
 }
 
@@ -68,4 +69,4 @@ std::optional<WatchStrings> find_watch_strings(std::string_view body, std::uint1
   return watch_strings_at(body, kSpecifiedOffset, path_length, token_length);
 }
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

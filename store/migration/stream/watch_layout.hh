@@ -25,7 +25,7 @@
 
 #include "store/migration/stream/records.hh"
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 
 struct WatchStrings {
   WatchLayout layout = WatchLayout::kSpecified;
@@ -54,4 +54,4 @@ struct WatchStrings {
 /// kMaxStreamPath bytes.
 [[nodiscard]] bool is_stream_watch_path(std::string_view path);
 
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

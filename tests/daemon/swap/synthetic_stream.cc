@@ -16,7 +16,7 @@
 namespace vxs::test {
 
 using support::FakeGuest;
-namespace wire = protocol::migration;
+namespace wire = store::migration::stream;
 
 SyntheticStream::SyntheticStream()
     : events_(*machine_.machine().open_handle(false)),

@@ -35,8 +35,8 @@ class SyntheticStream : public testing::Test {
   // The following methods append records. Call them in the order that the stream requires (H8).
 
   // Writes the stream header, GLOBAL_DATA and dom0's ring.
-  void begin(protocol::migration::Version version, int event_fd);
-  void put(const protocol::migration::Record& record);
+  void begin(store::migration::stream::Version version, int event_fd);
+  void put(const store::migration::stream::Record& record);
   // Writes the guest's ring and returns its connection ID. `port` is the old daemon's local port.
   std::uint32_t put_ring(const support::FakeGuest& guest, std::uint32_t port,
                          std::optional<std::uint64_t> unique_id = {}, std::string_view input = {});
@@ -63,7 +63,7 @@ class SyntheticStream : public testing::Test {
 
  private:
   std::string stream_;
-  std::optional<protocol::migration::StreamWriter> writer_;
+  std::optional<store::migration::stream::StreamWriter> writer_;
   std::uint32_t last_id_ = 0;
 };
 

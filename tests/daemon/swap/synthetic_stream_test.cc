@@ -22,7 +22,7 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::Not;
 
-namespace wire = protocol::migration;
+namespace wire = store::migration::stream;
 
 TEST_F(SyntheticStream, H8_WrongEvtchnDescriptorIsLoggedAndPortsAreRebound) {
   machine_.create_domain(3);

@@ -35,7 +35,7 @@ using support::zstrings;
 using testing::ElementsAre;
 using testing::HasSubstr;
 
-namespace wire = protocol::migration;
+namespace wire = store::migration::stream;
 
 std::string watch(FrameClient& client, std::initializer_list<std::string_view> args) {
   return client.call(support::kWatch, zstrings(args)).error();

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-namespace vxs::protocol::migration {
+namespace vxs::store::migration::stream {
 namespace {
 
 using testing::ElementsAre;
@@ -69,11 +69,11 @@ TEST(DumpReader, H13_ParsesOxenstoredDump) {
   EXPECT_EQ(reader.next(), Record(Watch{.connection = 2, .path = "/a", .token = ""}));
   const std::vector<NodePerm> root_perms{{.domid = 0}};
   EXPECT_EQ(reader.next(), Record(Node{.perms = root_perms, .path = "/"}));
-  const std::vector<NodePerm> guest_perms{{.domid = 5, .access = Access::kBoth},
-                                          {.domid = 0, .access = Access::kRead}};
+  const std::vector<NodePerm> guest_perms{{.domid = 5, .access = protocol::Access::kBoth},
+                                          {.domid = 0, .access = protocol::Access::kRead}};
   EXPECT_EQ(reader.next(),
             Record(Node{.perms = guest_perms, .path = "/a", .value = std::string_view("v\0", 2)}));
-  const std::vector<NodePerm> read_perms{{.domid = 0, .access = Access::kRead}};
+  const std::vector<NodePerm> read_perms{{.domid = 0, .access = protocol::Access::kRead}};
   EXPECT_EQ(reader.next(), Record(Node{.perms = read_perms, .path = "@releaseDomain"}));
   EXPECT_EQ(reader.next(), Record(End{}));
   EXPECT_EQ(reader.next(), Record(End{}));
@@ -88,7 +88,8 @@ TEST(DumpReader, H13_SkipsInvalidGuestControlledEntriesWithWarning) {
   DumpReader reader(text);
   ASSERT_TRUE(reader.next());
   EXPECT_EQ(reader.next(), Record(Watch{.connection = 1, .path = "ok", .token = "t"}));
-  const std::vector<NodePerm> remaining_perms{{.domid = 5}, {.domid = 6, .access = Access::kWrite}};
+  const std::vector<NodePerm> remaining_perms{{.domid = 5},
+                                              {.domid = 6, .access = protocol::Access::kWrite}};
   EXPECT_EQ(reader.next(), Record(Node{.perms = remaining_perms, .path = "/n"}));
   EXPECT_EQ(reader.next(), Record(End{}));
   EXPECT_THAT(
@@ -135,4 +136,4 @@ TEST(DumpReader, H13_RejectsMalformedDump) {
 }
 
 }  // namespace
-}  // namespace vxs::protocol::migration
+}  // namespace vxs::store::migration::stream

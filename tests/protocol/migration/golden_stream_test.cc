@@ -4,13 +4,14 @@
 // IDs such as H8 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 
+#include <bit>
 #include <cstdlib>
 #include <fstream>
 
 #include "protocol/escape.hh"
 #include "tests/protocol/migration/samples.hh"
 
-namespace vxs::protocol::migration::test {
+namespace vxs::store::migration::stream::test {
 namespace {
 
 void expect_decodes_to(const std::string& stream, const Sample& sample) {
@@ -41,15 +42,15 @@ TEST(GoldenStream, H8_ReadsBigEndianStream) {
 }
 
 TEST(GoldenStream, H8_Version1OutputMatchesGoldenFile) {
-  EXPECT_EQ(escaped(encode(sample_version_1(), ByteOrder::kLittle)),
-            escaped(golden_bytes("version-1.hex")));
+  EXPECT_EQ(protocol::escaped(encode(sample_version_1(), std::endian::little)),
+            protocol::escaped(golden_bytes("version-1.hex")));
 }
 
 TEST(GoldenStream, H11_L15_Version2OutputMatchesGoldenFiles) {
-  EXPECT_EQ(escaped(encode(sample_version_2(), ByteOrder::kLittle)),
-            escaped(golden_bytes("version-2.hex")));
-  EXPECT_EQ(escaped(encode(sample_version_2(), ByteOrder::kBig)),
-            escaped(golden_bytes("version-2-big.hex")));
+  EXPECT_EQ(protocol::escaped(encode(sample_version_2(), std::endian::little)),
+            protocol::escaped(golden_bytes("version-2.hex")));
+  EXPECT_EQ(protocol::escaped(encode(sample_version_2(), std::endian::big)),
+            protocol::escaped(golden_bytes("version-2-big.hex")));
 }
 
 TEST(GoldenStream, H9_ReadsCXenstoredDump) {
@@ -65,10 +66,10 @@ TEST(GoldenStream, H9_ReadsCXenstoredDump) {
 TEST(GoldenStream, H10_CXenstoredDumpRoundTripsExactly) {
   const std::string stream = golden_bytes("xenstored-4.17.bin");
   std::string rewritten;
-  StreamWriter writer(rewritten, Version::k1, ByteOrder::kLittle);
+  StreamWriter writer(rewritten, Version::k1, std::endian::little);
   ASSERT_TRUE(
       for_each_record(stream, [&](const Record& record) { ASSERT_TRUE(writer.put(record)); }));
-  EXPECT_EQ(escaped(rewritten), escaped(stream));
+  EXPECT_EQ(protocol::escaped(rewritten), protocol::escaped(stream));
 }
 
 TEST(GoldenStream, H11_Version1OmitsWatchDepth) {
@@ -81,11 +82,11 @@ TEST(GoldenStream, H11_Version1OmitsWatchDepth) {
 
 TEST(GoldenStream, H10_Version1WritesFeaturesAsZero) {
   std::string out;
-  StreamWriter writer(out, Version::k1, ByteOrder::kLittle);
+  StreamWriter writer(out, Version::k1, std::endian::little);
   ASSERT_TRUE(writer.put(Domain{.domid = 1, .features = 0xffffffff}));
-  EXPECT_EQ(escaped(out.substr(kStreamHeaderBytes + kRecordHeaderBytes)),
+  EXPECT_EQ(protocol::escaped(out.substr(kStreamHeaderBytes + kRecordHeaderBytes)),
             "\\x01\\0\\0\\0\\0\\0\\0\\0");
 }
 
 }  // namespace
-}  // namespace vxs::protocol::migration::test
+}  // namespace vxs::store::migration::stream::test

@@ -4,26 +4,29 @@
 #include <gtest/gtest.h>
 
 #include <array>
+#include <bit>
 #include <optional>
 
+#include "store/base/bytes.hh"
 #include "tests/protocol/bytes.hh"
 #include "tests/protocol/migration/samples.hh"
 
-namespace vxs::protocol::migration::test {
+namespace vxs::store::migration::stream::test {
+
+using protocol::bytes;
 namespace {
 
 class StreamBuilder {
  public:
   explicit StreamBuilder(Version version = Version::k2)
-      : writer_(bytes_, version, ByteOrder::kLittle) {}
+      : writer_(bytes_, version, std::endian::little) {}
 
   StreamBuilder& record(std::uint32_t type, std::string_view body) {
     return raw_record(type, static_cast<std::uint32_t>(body.size()), body);
   }
   StreamBuilder& raw_record(std::uint32_t type, std::uint32_t length, std::string_view body) {
     for (const std::uint32_t number : {type, length}) {
-      const auto encoded = encode_number(number, ByteOrder::kLittle);
-      bytes_.append(encoded.data(), encoded.size());
+      append_integer(bytes_, number, std::endian::little);
     }
     bytes_.append(body);
     bytes_.resize((bytes_.size() + 7) & ~std::size_t{7});
@@ -247,4 +250,4 @@ TEST(HostileStream, H8_WriterRejectsUnrepresentableRecords) {
 }
 
 }  // namespace
-}  // namespace vxs::protocol::migration::test
+}  // namespace vxs::store::migration::stream::test

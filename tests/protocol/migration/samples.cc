@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <array>
+#include <bit>
 #include <cctype>
 #include <cstdlib>
 #include <filesystem>
@@ -12,16 +13,19 @@
 #include "tests/protocol/bytes.hh"
 #include "tests/support/contents.hh"
 
-namespace vxs::protocol::migration::test {
+namespace vxs::store::migration::stream::test {
+
+using protocol::bytes;
 namespace {
 
-constexpr std::array kRootPerms{NodePerm{.domid = 0, .access = Access::kNone}};
-constexpr std::array kNodePerms{NodePerm{.domid = 5, .access = Access::kNone},
-                                NodePerm{.domid = 6, .access = Access::kRead, .stale = true},
-                                NodePerm{.domid = kDomIdAny, .access = Access::kBoth}};
-constexpr std::array kReleasePerms{NodePerm{.domid = 0, .access = Access::kNone},
-                                   NodePerm{.domid = kDomIdAny, .access = Access::kRead}};
-constexpr std::array kOwnedPerms{NodePerm{.domid = 7, .access = Access::kWrite}};
+constexpr std::array kRootPerms{NodePerm{.domid = 0, .access = protocol::Access::kNone}};
+constexpr std::array kNodePerms{
+    NodePerm{.domid = 5, .access = protocol::Access::kNone},
+    NodePerm{.domid = 6, .access = protocol::Access::kRead, .stale = true},
+    NodePerm{.domid = kDomIdAny, .access = protocol::Access::kBoth}};
+constexpr std::array kReleasePerms{NodePerm{.domid = 0, .access = protocol::Access::kNone},
+                                   NodePerm{.domid = kDomIdAny, .access = protocol::Access::kRead}};
+constexpr std::array kOwnedPerms{NodePerm{.domid = 7, .access = protocol::Access::kWrite}};
 constexpr std::array kDefaultQuotas{QuotaValue{.name = "nodes", .value = 1000}};
 constexpr std::array kDom5Quotas{QuotaValue{.name = "nodes", .value = 7}};
 constexpr std::array kDomainQuotas{QuotaValue{.name = "watches", .value = 128},
@@ -34,7 +38,7 @@ std::string format_perms(std::span<const NodePerm> perms) {
   std::string text;
   for (const NodePerm& perm : perms) {
     text += ' ';
-    text += access_letter(perm.access);
+    text += protocol::access_letter(perm.access);
     text += std::to_string(perm.domid) + (perm.stale ? "(stale)" : "");
   }
   return text;
@@ -43,7 +47,7 @@ std::string format_perms(std::span<const NodePerm> perms) {
 std::string format_quotas(std::span<const QuotaValue> quotas) {
   std::string text;
   for (const QuotaValue& quota : quotas) {
-    text += " " + escaped(quota.name) + "=" + std::to_string(quota.value);
+    text += " " + protocol::escaped(quota.name) + "=" + std::to_string(quota.value);
   }
   return text;
 }
@@ -67,12 +71,13 @@ struct RecordFormatter {
       text += " socket fd=" + std::to_string(std::get<SocketSpec>(record.spec).fd);
     }
     if (record.unique_id) text += " unique-id=" + std::to_string(*record.unique_id);
-    return text + " in=" + escaped(record.input) + " partial=" + std::to_string(record.partial) +
-           " out=" + escaped(record.output);
+    return text + " in=" + protocol::escaped(record.input) +
+           " partial=" + std::to_string(record.partial) +
+           " out=" + protocol::escaped(record.output);
   }
   std::string operator()(const Watch& record) const {
     return "WATCH_DATA connection=" + std::to_string(record.connection) + " " +
-           escaped(record.path) + " token=" + escaped(record.token) +
+           protocol::escaped(record.path) + " token=" + protocol::escaped(record.token) +
            (record.depth ? " depth=" + std::to_string(*record.depth) : "");
   }
   std::string operator()(const Transaction& record) const {
@@ -80,8 +85,8 @@ struct RecordFormatter {
            " id=" + std::to_string(record.id);
   }
   std::string operator()(const Node& record) const {
-    return "NODE_DATA " + escaped(record.path) + " = " + escaped(record.value) + " perms" +
-           format_perms(record.perms);
+    return "NODE_DATA " + protocol::escaped(record.path) + " = " + protocol::escaped(record.value) +
+           " perms" + format_perms(record.perms);
   }
   std::string operator()(const GlobalQuota& record) const {
     return "GLOBAL_QUOTA_DATA domains:" + format_quotas(record.domain) +
@@ -152,7 +157,7 @@ std::string golden_bytes(const std::string& name) {
   return bytes;
 }
 
-std::string encode(const Sample& sample, ByteOrder order) {
+std::string encode(const Sample& sample, std::endian order) {
   std::string out;
   StreamWriter writer(out, sample.version, order);
   for (const Record& record : sample.records) EXPECT_TRUE(writer.put(record));
@@ -178,4 +183,4 @@ std::string describe_stream(std::string_view stream) {
   return result ? text : text + describe(result.error()) + "\n";
 }
 
-}  // namespace vxs::protocol::migration::test
+}  // namespace vxs::store::migration::stream::test

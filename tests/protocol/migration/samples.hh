@@ -1,6 +1,7 @@
 // Helpers for the state stream tests: access to the golden files and their expected records.
 #pragma once
 
+#include <bit>
 #include <functional>
 #include <string>
 #include <string_view>
@@ -10,7 +11,7 @@
 #include "store/migration/stream/stream_reader.hh"
 #include "store/migration/stream/stream_writer.hh"
 
-namespace vxs::protocol::migration::test {
+namespace vxs::store::migration::stream::test {
 
 /// A stream's version and records. The records do not own their strings and lists, which must
 /// therefore outlive the sample.
@@ -28,7 +29,7 @@ struct Sample {
 /// Returns the contents of golden/<name>. A .hex file is decoded to binary.
 [[nodiscard]] std::string golden_bytes(const std::string& name);
 
-[[nodiscard]] std::string encode(const Sample& sample, ByteOrder order = kNativeOrder);
+[[nodiscard]] std::string encode(const Sample& sample, std::endian order = std::endian::native);
 
 /// Calls `visitor` for each record of a stream. Stops after the END record or at the first error.
 tl::expected<void, StreamError> for_each_record(std::string_view stream,
@@ -37,4 +38,4 @@ tl::expected<void, StreamError> for_each_record(std::string_view stream,
 /// Returns a human-readable description of a stream, with one line per record.
 [[nodiscard]] std::string describe_stream(std::string_view stream);
 
-}  // namespace vxs::protocol::migration::test
+}  // namespace vxs::store::migration::stream::test

@@ -4,12 +4,13 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
+#include <bit>
 #include <deque>
 
 #include "store/migration/stream/watch_layout.hh"
 #include "tests/protocol/migration/samples.hh"
 
-namespace vxs::protocol::migration::test {
+namespace vxs::store::migration::stream::test {
 namespace {
 
 /// Generates random records. The generator owns their strings and lists.
@@ -86,7 +87,7 @@ class RecordGenerator {
     auto& perms = perms_.emplace_back();
     for (int i = *rc::gen::inRange(1, 5); i > 0; --i) {
       perms.push_back({.domid = *rc::gen::arbitrary<DomId>(),
-                       .access = static_cast<Access>(*rc::gen::inRange(0, 4)),
+                       .access = static_cast<protocol::Access>(*rc::gen::inRange(0, 4)),
                        .stale = *rc::gen::arbitrary<bool>()});
     }
     return Node{.perms = perms, .path = path(), .value = random_bytes(60)};
@@ -107,7 +108,7 @@ class RecordGenerator {
   std::deque<std::vector<QuotaValue>> quotas_;
 };
 
-void check_round_trip(Version version, ByteOrder order) {
+void check_round_trip(Version version, std::endian order) {
   RecordGenerator generator(version);
   Sample sample{version, {}};
   for (int i = *rc::gen::inRange(0, 12); i > 0; --i)
@@ -126,11 +127,11 @@ void check_round_trip(Version version, ByteOrder order) {
 }
 
 RC_GTEST_PROP(StreamProperties, H8_Version1RoundTrips, ()) {
-  check_round_trip(Version::k1, kNativeOrder);
+  check_round_trip(Version::k1, std::endian::native);
 }
 
 RC_GTEST_PROP(StreamProperties, H8_Version2RoundTrips, ()) {
-  check_round_trip(Version::k2, *rc::gen::element(ByteOrder::kLittle, ByteOrder::kBig));
+  check_round_trip(Version::k2, *rc::gen::element(std::endian::little, std::endian::big));
 }
 
 // A caller may flush and clear the output buffer after any complete record.
@@ -154,4 +155,4 @@ RC_GTEST_PROP(StreamProperties, H8_OutputCanBeFlushedBetweenRecords, ()) {
 }
 
 }  // namespace
-}  // namespace vxs::protocol::migration::test
+}  // namespace vxs::store::migration::stream::test

@@ -4,10 +4,13 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
+#include <bit>
+
+#include "store/base/bytes.hh"
 #include "store/migration/stream/watch_layout.hh"
 #include "tests/protocol/migration/samples.hh"
 
-namespace vxs::protocol::migration::test {
+namespace vxs::store::migration::stream::test {
 namespace {
 
 constexpr std::size_t padded(std::size_t size) { return (size + 7) & ~std::size_t{7}; }
@@ -20,8 +23,7 @@ struct WatchFields {
 
 template <typename Number>
 void append(std::string& out, Number value) {
-  const auto bytes = encode_number(value, kNativeOrder);
-  out.append(bytes.data(), bytes.size());
+  append_integer(out, value, std::endian::native);
 }
 
 /// Encodes a complete record in `layout`, with the length field that a daemon using that layout
@@ -159,4 +161,4 @@ TEST(WatchLayoutTest, H11_RejectsRecordMatchingNoLayout) {
 }
 
 }  // namespace
-}  // namespace vxs::protocol::migration::test
+}  // namespace vxs::store::migration::stream::test

@@ -12,7 +12,7 @@
 
 namespace vxs::store::migration::test {
 
-namespace wire = protocol::migration;
+namespace wire = store::migration::stream;
 using protocol::Access;
 using protocol::PermEntry;
 
