@@ -19,6 +19,7 @@
 #include "store/base/result.hh"
 #include "store/history/reader/load_tree.hh"
 #include "store/journal/journal.hh"
+#include "store/journal/writer/open_journal.hh"
 #include "transactions/head.hh"
 
 namespace vxs::daemon {

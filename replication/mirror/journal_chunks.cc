@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <cerrno>
 #include <charconv>
 #include <functional>
 
+#include "store/base/bytes.hh"
 #include "store/base/result.hh"
 #include "store/journal/format/segment_format.hh"
 
@@ -53,7 +55,7 @@ Result<JournalFile> open_journal_file(Env& env, const std::string& directory,
   VXS_TRY(result.file->read_at(0, kHeaderPrefixBytes, head));
   // A file with an incomplete header has nothing to upload yet.
   if (head.size() < store::kIdentityBytes) return result;
-  result.identity = store::load_le<std::uint32_t>(head.data() + kIdentityOffset);
+  result.identity = load_integer<std::uint32_t>(head.data() + kIdentityOffset, std::endian::little);
   if (!store::parse_segment_name(name)) {
     result.bytes = size;
     return result;
@@ -80,7 +82,7 @@ Result<void> RecordCursor::advance(EnvFile& segment, std::uint64_t end) {
     const std::uint64_t bytes = store::stored_frame_bytes(header);
     if (next_offset + bytes > end) break;
     next_offset += bytes;
-    seq = store::load_le<Seq>(header + 8);
+    seq = store::stored_frame_seq(header);
   }
   return {};
 }

@@ -3,8 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <utility>
 
+#include "store/base/bytes.hh"
 #include "store/base/result.hh"
 #include "store/journal/format/segment_format.hh"
 
@@ -126,7 +128,7 @@ Result<void> JournalRestorer::close() {
   VXS_TRY(records.advance(*file, end_offset_));
   result_.seq = std::max(result_.seq, records.seq);
   std::string published(sizeof(std::uint64_t), '\0');
-  store::store_le(published.data(), records.next_offset);
+  store_integer(published.data(), records.next_offset, std::endian::little);
   return file->write_at(store::kPublishedOffset, published);
 }
 

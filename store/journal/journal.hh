@@ -4,7 +4,7 @@
 //
 // Journal methods must be called from the main thread unless documented otherwise. With
 // Durability::kDisk, a dedicated thread syncs the files. Any thread can read durable records
-// through a JournalTail (tail.hh).
+// through a JournalTail (writer/tail.hh).
 #pragma once
 
 #include <chrono>
@@ -73,26 +73,6 @@ struct ReplayedRecord {
   bool was_introduced = false;
 };
 
-struct RecoveryReport;
-
-/// Passes the most recent records to the caller during recovery, because the previous run may have
-/// crashed before sending their replies and watch events.
-struct ReplayHook {
-  /// Records after this sequence number are passed to `on_record`, and the requests that they
-  /// completed are added to RecoveryReport::executed_requests. If unset, no records are reported.
-  ///
-  /// Records covered by the newest checkpoint are not replayed and so are never reported. A
-  /// checkpoint must therefore cover only records whose replies and events have been sent.
-  /// RecoveryReport::checkpoint_seq > *from indicates that this rule was broken.
-  std::optional<Seq> from{};
-  /// Optional. Called once per record, in order.
-  std::function<void(const ReplayedRecord&)> on_record{};
-  /// Optional. Called once, after the replay and before the directory is modified. If it returns an
-  /// error, open_journal() fails with that message (kIo, ECANCELED).
-  std::function<Result<void, std::string>(const Tree& tree, const RecoveryReport& report)>
-      confirm{};
-};
-
 /// The most recent request of a connection that the journal records as executed.
 struct ExecutedRequest {
   std::uint64_t ordinal = 0;
@@ -128,17 +108,25 @@ struct RecoveryReport {
   std::string damage;
 };
 
-/// Returns the error for a journal or checkpoint file written by an incompatible vxenstored.
-[[nodiscard]] inline tl::unexpected<Error> unsupported_format(const std::string& path,
-                                                              const std::string& cause) {
-  return rejected(
-      "cannot read " + path + ": " + cause +
-      ". The file is unchanged. Run the vxenstored version that wrote it, or save the state "
-      "with that version's 'vxs export', move the journal directory and history.git aside, and "
-      "run 'vxs import'");
-}
+/// Passes the most recent records to the caller during recovery, because the previous run may have
+/// crashed before sending their replies and watch events.
+struct ReplayHook {
+  /// Records after this sequence number are passed to `on_record`, and the requests that they
+  /// completed are added to RecoveryReport::executed_requests. If unset, no records are reported.
+  ///
+  /// Records covered by the newest checkpoint are not replayed and so are never reported. A
+  /// checkpoint must therefore cover only records whose replies and events have been sent.
+  /// RecoveryReport::checkpoint_seq > *from indicates that this rule was broken.
+  std::optional<Seq> from{};
+  /// Optional. Called once per record, in order.
+  std::function<void(const ReplayedRecord&)> on_record{};
+  /// Optional. Called once, after the replay and before the directory is modified. If it returns an
+  /// error, open_journal() fails with that message (kIo, ECANCELED).
+  std::function<Result<void, std::string>(const Tree& tree, const RecoveryReport& report)>
+      confirm{};
+};
 
-/// The writing side of an open journal. Create one with open_journal().
+/// The writing side of an open journal. Create one with open_journal() (writer/open_journal.hh).
 class Journal {
  public:
   virtual ~Journal() = default;
@@ -211,31 +199,5 @@ class Journal {
   /// by the newest checkpoint is sufficient.
   virtual void history_done(Seq seq) = 0;
 };
-
-/// Opens or creates the journal in options.directory and recovers the state into `tree` and
-/// report.system, by loading the newest valid checkpoint and replaying the records after it. On
-/// entry, `tree` must be the initial tree. It is left unchanged if there is nothing to recover, or
-/// if the state is from another boot and restore_on_reboot is false. New sequence numbers are
-/// greater than any found in the directory.
-///
-/// - With kDisk, the sync thread calls `on_durable` when durable_seq() has advanced or flush() has
-///   an error to report. The callback should only wake the main loop.
-/// - To start from an external state, first write it to an empty directory with write_checkpoint().
-/// - If no segment can be created (the disk is full or read-only), the state is still recovered,
-///   but the journal is failing().
-/// - With kQuorum, the directory must be on a tmpfs; otherwise an error is returned.
-/// - The caller must hold the lock on the directory. This is not checked.
-/// - `env`, `perms` and the objects that `tree` refers to must outlive the journal.
-[[nodiscard]] Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& options,
-                                                            PermTable& perms, Tree& tree,
-                                                            RecoveryReport& report,
-                                                            std::function<void()> on_durable,
-                                                            const ReplayHook& replay = {});
-
-/// Returns a journal that rejects every record with `failure`, for serving a state that could not
-/// be written to the directory. The journal is damaged(), reports `last_seq`, and performs no I/O.
-[[nodiscard]] std::unique_ptr<Journal> make_read_only_journal(Env& env,
-                                                              const JournalOptions& options,
-                                                              Seq last_seq, Error failure);
 
 }  // namespace vxs::store

@@ -1,5 +1,5 @@
-// Reads files that contain unreadable blocks. A media error is treated as data corruption, like a
-// flipped bit, rather than as a fatal I/O error.
+// Handles segments and checkpoints that cannot be read. A media error is treated as data
+// corruption, like a flipped bit, rather than as a fatal I/O error.
 #pragma once
 
 #include <cstdint>
@@ -10,6 +10,10 @@
 #include "store/base/result.hh"
 
 namespace vxs::store {
+
+/// Returns the error (kRejected) for a file written by an incompatible vxenstored.
+[[nodiscard]] tl::unexpected<Error> unsupported_format(const std::string& path,
+                                                       const std::string& cause);
 
 /// Returns true if a read failed because the data is lost (EIO, EBADMSG or EUCLEAN), as opposed to
 /// an error that prevented the attempt.

@@ -50,7 +50,7 @@ add_dependencies(crash_lost_journal_test vxenstored fakexen)
 
 vxs_test(crash_power_cut_test
   SOURCES power_cut_test.cc
-  LINK vxs_crash_support vxs_journal TIMEOUT 120 LABELS crash)
+  LINK vxs_crash_support vxs_journal_writer TIMEOUT 120 LABELS crash)
 add_dependencies(crash_power_cut_test vxenstored other_boot)
 
 vxs_test(crash_disk_fault_test

@@ -4,9 +4,11 @@
 // {section, flags, length u16, payload} blocks, to which the target adds headers and checksums.
 // Flag 2 appends a valid end block.
 #include <algorithm>
+#include <bit>
 #include <string>
 #include <string_view>
 
+#include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/checkpoint_format.hh"
@@ -66,17 +68,20 @@ std::string build_file(std::string_view input, bool add_end) {
     block.append(payload);
     seal_block(block, section, index++, seed);
     if (flags != 0) {  // seal_block() never sets flags, so simulate a newer format version
-      store_le<std::uint16_t>(block.data() + kFlagsOffset, flags);
-      store_le(block.data(),
-               vxs::crc32c(seed, std::string_view(block).substr(sizeof(std::uint32_t))));
+      vxs::store_integer<std::uint16_t>(block.data() + kFlagsOffset, flags, std::endian::little);
+      vxs::store_integer(block.data(),
+                         vxs::crc32c(seed, std::string_view(block).substr(sizeof(std::uint32_t))),
+                         std::endian::little);
     }
     file += block;
   };
   while (input.size() >= 4) {
     const auto section = static_cast<Section>(static_cast<unsigned char>(input[0]) % 20);
     const auto flags = static_cast<unsigned char>(input[1] & 1);
-    const std::string_view payload = input.substr(
-        4, std::min<std::size_t>(load_le<std::uint16_t>(input.data() + 2), input.size() - 4));
+    const std::string_view payload =
+        input.substr(4, std::min<std::size_t>(
+                            vxs::load_integer<std::uint16_t>(input.data() + 2, std::endian::little),
+                            input.size() - 4));
     add(section, flags, payload);
     if (section == Section::kNodes || section == Section::kSpecialNodes) {
       count_entries(section, payload, nodes, lists);

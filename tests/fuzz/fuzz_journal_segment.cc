@@ -4,10 +4,12 @@
 // The input is one byte of flags, a fault {position u16, length u8, pattern u8}, and one byte per
 // record, which gives the payload length and whether the record starts a batch.
 #include <algorithm>
+#include <bit>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "store/base/bytes.hh"
 #include "store/journal/format/segment_format.hh"
 #include "store/journal/recovery/segment_scan.hh"
 #include "tests/fuzz/check.hh"
@@ -94,7 +96,8 @@ Segment build(unsigned flags, std::string_view commands) {
   segment.identity.durability = (flags & kDiskFlag) != 0 ? Durability::kDisk : Durability::kProcess;
   if ((flags & kBatchedFlag) == 0) {
     for (const char command : commands) append_frame(segment, static_cast<unsigned char>(command));
-    store_le<std::uint64_t>(segment.file.data() + kPublishedOffset, segment.file.size());
+    vxs::store_integer<std::uint64_t>(segment.file.data() + kPublishedOffset, segment.file.size(),
+                                      std::endian::little);
   }
   while ((flags & kBatchedFlag) != 0 && !commands.empty()) {
     const auto starts_batch = [](char c) { return (static_cast<unsigned char>(c) & 64U) != 0; };

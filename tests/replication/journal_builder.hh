@@ -3,9 +3,11 @@
 // files.
 #pragma once
 
+#include <bit>
 #include <string>
 #include <string_view>
 
+#include "store/base/bytes.hh"
 #include "store/base/env.hh"
 #include "store/journal/format/segment_format.hh"
 
@@ -38,13 +40,13 @@ class JournalBuilder {
     write(path_, end_, frame);
     end_ += frame.size();
     std::string published(8, '\0');
-    store::store_le(published.data(), end_);
+    store_integer(published.data(), end_, std::endian::little);
     write(path_, store::kPublishedOffset, published);
   }
   void checkpoint(Seq seq, std::uint32_t identity, std::string_view state) {
     std::string file(store::kIdentityBytes, '\0');
     file += state;
-    store::store_le(file.data() + 252, identity);
+    store_integer(file.data() + 252, identity, std::endian::little);
     const std::string path = directory_ + "/" + store::checkpoint_name(seq);
     if (env_.exists(path)) (void)env_.remove_file(path);
     write(path, 0, file);

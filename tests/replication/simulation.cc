@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <array>
+#include <bit>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -12,6 +13,7 @@
 
 #include "replication/leader/leader.hh"
 #include "replication/mirror/journal_chunks.hh"
+#include "store/base/bytes.hh"
 #include "tests/fuzz/memory_env.hh"
 #include "tests/replication/fake_etcd.hh"
 #include "tests/replication/journal_builder.hh"
@@ -143,8 +145,8 @@ struct Simulator {
 
 std::string encode(int key, std::uint64_t value) {
   std::string bytes(16, '\0');
-  store::store_le(bytes.data(), static_cast<std::uint64_t>(key));
-  store::store_le(bytes.data() + 8, value);
+  store_integer(bytes.data(), static_cast<std::uint64_t>(key), std::endian::little);
+  store_integer(bytes.data() + 8, value, std::endian::little);
   return bytes;
 }
 
@@ -163,7 +165,8 @@ void SimulatedDaemon::recover() {
     if (checkpoint_seq) {
       if (file.size() != kCheckpointBytes) simulator_.fail("a checkpoint is corrupt");
       for (std::size_t key = 0; key < kKeys; ++key) {
-        values_[key] = store::load_le<std::uint64_t>(file.data() + store::kIdentityBytes + key * 8);
+        values_[key] = load_integer<std::uint64_t>(file.data() + store::kIdentityBytes + key * 8,
+                                                   std::endian::little);
       }
       seq_ = checkpoint_seq_ = *checkpoint_seq;
     }
@@ -174,12 +177,12 @@ void SimulatedDaemon::recover() {
     for (std::uint64_t pos = store::kSegmentHeaderBytes; pos < published_end;) {
       const char* const frame = file.data() + pos;
       pos += store::stored_frame_bytes(frame);
-      const Seq seq = store::load_le<Seq>(frame + 8);
+      const Seq seq = load_integer<Seq>(frame + 8, std::endian::little);
       if (seq <= seq_) continue;
       if (seq != seq_ + 1) simulator_.fail("the journal has a gap");
       seq_ = seq;
-      values_.at(store::load_le<std::uint64_t>(frame + 24)) =
-          store::load_le<std::uint64_t>(frame + 32);
+      values_.at(load_integer<std::uint64_t>(frame + 24, std::endian::little)) =
+          load_integer<std::uint64_t>(frame + 32, std::endian::little);
     }
   }
   records_in_segment_ = kRecordsPerSegment;  // start a new segment after every restart
@@ -218,7 +221,7 @@ void SimulatedDaemon::checkpoint() {
   std::string state;
   for (const std::uint64_t value : values_) {
     state.append(8, '\0');
-    store::store_le(state.data() + state.size() - 8, value);
+    store_integer(state.data() + state.size() - 8, value, std::endian::little);
   }
   journal_.checkpoint(seq_, static_cast<std::uint32_t>(simulator_.random() | 1), state);
   checkpoint_seq_ = seq_;

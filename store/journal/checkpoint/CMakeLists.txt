@@ -3,4 +3,4 @@ vxs_library(vxs_journal_checkpoint
     checkpoint_location.cc
     checkpoint_reader.cc
     checkpoint_writer.cc
-  LINK vxs_base vxs_journal vxs_journal_format vxs_journal_recovery vxs_state vxs_tree)
+  LINK vxs_base vxs_journal vxs_journal_format vxs_protocol vxs_state vxs_tree)

@@ -5,30 +5,17 @@
 
 #include <string>
 
+#include "protocol/ids.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "store/journal/checkpoint/checkpoint_location.hh"
+#include "store/journal/format/checkpoint_meta.hh"
 #include "store/journal/journal.hh"
 #include "store/state/system_state.hh"
+#include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::store {
-
-/// Checkpoint contents other than the tree and the system state.
-struct CheckpointMeta {
-  Seq seq = 0;
-  std::int64_t time_us = 0;
-  std::string boot_id;
-  std::uint64_t start_count = 0;
-  ConnectionId last_connection = 0;
-  bool clean_shutdown = false;
-  HistoryMark history{};  ///< History state of the run that wrote the checkpoint.
-  /// In-flight data of the guests' rings, saved at a clean shutdown. Opaque to the journal; the
-  /// encoding is in daemon/transport/saved_rings.hh. REQUIRES: at most kMaxRingsBytes.
-  std::string rings{};
-};
-/// Maximum size of CheckpointMeta::rings, which must fit in one block.
-inline constexpr std::size_t kMaxRingsBytes = std::size_t{32} << 20;
 
 /// First phase of a checkpoint: writes and syncs `<location.directory>/checkpoint-<seq>.tmp`, which
 /// recovery never loads. If that directory is short of space, the name is a symbolic link to a file
@@ -57,7 +44,7 @@ void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
 /// 600,000 nodes take well under a second. Verifies the CRC32C and the structure of every block. If
 /// the file has no system state, `system` becomes empty.
 ///
-/// Returns kDamaged for a corrupt file, and kUnsupportedVersion for an unknown format version or an
+/// Returns kDamaged for a corrupt file, and kRejected for an unknown format version or an
 /// unknown section that must not be skipped. On error, `tree` and `system` are unchanged.
 [[nodiscard]] Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path,
                                                      PermTable& perms, Tree& tree,

@@ -1,28 +1,28 @@
 #include <cerrno>
+#include <functional>
+#include <string>
+#include <string_view>
 #include <utility>
+#include <vector>
 
 #include "store/base/crc32c.hh"
-#include "store/journal/checkpoint/checkpoint_scan.hh"
+#include "store/base/result.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "store/journal/format/system_codec.hh"
-#include "store/journal/recovery/journal_scan.hh"
 #include "store/journal/unreadable.hh"
 
 namespace vxs::store {
 namespace {
 
-tl::unexpected<Error> damaged(const std::string& path, std::uint64_t offset,
-                              std::string_view reason) {
-  Error error;
-  error.kind = Error::Kind::kDamaged;
-  error.message.append(path).append(" at byte ").append(std::to_string(offset)).append(": ");
-  error.message.append(reason);
-  return tl::unexpected(std::move(error));
+tl::unexpected<Error> damaged_at(const std::string& path, std::uint64_t offset,
+                                 std::string_view reason) {
+  return damaged(path + " at byte " + std::to_string(offset) + ": " + std::string(reason));
 }
 
 tl::unexpected<Error> read_error(const std::string& path, std::uint64_t offset,
                                  const Error& error) {
-  if (is_unreadable(error)) return damaged(path, offset, error.message);
+  if (is_unreadable(error)) return damaged_at(path, offset, error.message);
   return tl::unexpected(error);
 }
 
@@ -149,13 +149,22 @@ bool end_block_matches(std::string_view payload, std::uint64_t node_count, std::
   return in.done() && value[0] == node_count && value[1] == list_count && value[2] == block_count;
 }
 
-}  // namespace
+/// Result of a BlockVisitor.
+enum class BlockResult : std::uint8_t {
+  kAccepted,
+  kMalformed,  ///< The checksum is correct, but the contents are invalid.
+  kUnknown,    ///< An unknown section that must not be skipped.
+};
+using BlockVisitor =
+    std::function<BlockResult(const BlockHeader& header, std::string_view payload)>;
 
+/// Calls `visit` for every block in file order, after verifying its checksum, and finishes with
+/// the end block. The payload is valid only during the call. Errors: kIo, kDamaged, kRejected.
 Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
                                        const BlockVisitor& visit) {
   auto file = env.open_file(path, false);
   if (!file && file.error().code == ENOENT && !env.link_target(path).empty()) {
-    return damaged(path, 0, "the target of the symbolic link does not exist");
+    return damaged_at(path, 0, "the target of the symbolic link does not exist");
   }
   if (!file) return read_error(path, 0, file.error());
   auto size = (*file)->size();
@@ -171,7 +180,7 @@ Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
     case HeaderState::kUnsupportedVersion:
       return unsupported_format(path, "unsupported checkpoint format version");
     default:
-      return damaged(path, 0, "the checkpoint header is damaged");
+      return damaged_at(path, 0, "the checkpoint header is damaged");
   }
   const std::uint32_t seed = checkpoint_seed(file_header);
   std::uint64_t offset = kCheckpointHeaderBytes;
@@ -182,17 +191,17 @@ Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
       return read_error(path, offset, read.error());
     }
     if (header_bytes.size() < kBlockHeaderBytes)
-      return damaged(path, offset, "unexpected end of file");
+      return damaged_at(path, offset, "unexpected end of file");
     const BlockHeader header = decode_block_header(header_bytes);
     if (header.bytes > kMaxBlockBytes || offset + kBlockHeaderBytes + header.bytes > *size) {
-      return damaged(path, offset, "invalid block length");
+      return damaged_at(path, offset, "invalid block length");
     }
     if (auto read = (*file)->read_at(offset + kBlockHeaderBytes, header.bytes, payload); !read) {
       return read_error(path, offset, read.error());
     }
     if (payload.size() != header.bytes || header.index != index ||
         !verify_block_checksum(header, header_bytes, payload, seed)) {
-      return damaged(path, offset, "block checksum mismatch");
+      return damaged_at(path, offset, "block checksum mismatch");
     }
     const std::uint64_t next = offset + kBlockHeaderBytes + header.bytes;
     const bool end = header.section == static_cast<std::uint16_t>(Section::kEnd);
@@ -201,17 +210,19 @@ Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
         return unsupported_format(
             path, "unsupported checkpoint section " + std::to_string(header.section));
       case BlockResult::kMalformed:
-        return damaged(path, offset, "invalid block contents");
+        return damaged_at(path, offset, "invalid block contents");
       case BlockResult::kAccepted:
         break;
     }
     if (end) {
-      if (next != *size) return damaged(path, next, "unexpected data after the end block");
+      if (next != *size) return damaged_at(path, next, "unexpected data after the end block");
       return meta;
     }
     offset = next;
   }
 }
+
+}  // namespace
 
 Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path, PermTable& perms,
                                        Tree& tree) {

@@ -7,6 +7,7 @@
 #include "store/base/crash_point.hh"
 #include "store/base/crc32c.hh"
 #include "store/base/result.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "store/journal/format/system_codec.hh"
 
@@ -251,8 +252,7 @@ Result<void> publish_checkpoint(Env& env, const CheckpointLocation& location, Se
 Result<void> write_checkpoint(Env& env, const CheckpointLocation& location,
                               const CheckpointMeta& meta, const Tree& snapshot,
                               const SystemState& system) {
-  auto prepared = prepare_checkpoint(env, location, meta, snapshot, system);
-  if (!prepared) return prepared;
+  VXS_TRY(prepare_checkpoint(env, location, meta, snapshot, system));
   return publish_checkpoint(env, location, meta.seq);
 }
 

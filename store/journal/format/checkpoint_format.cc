@@ -1,7 +1,10 @@
 #include "store/journal/format/checkpoint_format.hh"
 
 #include <algorithm>
+#include <bit>
+#include <cstring>
 
+#include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
 
 namespace vxs::store {
@@ -19,18 +22,20 @@ std::string encode_checkpoint_header(const CheckpointMeta& meta) {
   std::string out(kCheckpointHeaderBytes, '\0');
   char* p = out.data();
   std::memcpy(p, kMagic.data(), kMagic.size());
-  store_le(p + 8, kCheckpointVersion);
-  store_le(p + 12, static_cast<std::uint32_t>(kCheckpointHeaderBytes));
-  store_le(p + 16, meta.seq);
-  store_le(p + 24, meta.time_us);
-  store_le(p + 32, meta.start_count);
-  store_le(p + 40, meta.last_connection);
-  store_le(p + 48, (meta.clean_shutdown ? kCleanShutdown : 0U) |
-                       (meta.history.disabled ? kHistoryOff : 0U));
-  store_le(p + 56, meta.history.seq);
+  store_integer(p + 8, kCheckpointVersion, std::endian::little);
+  store_integer(p + 12, static_cast<std::uint32_t>(kCheckpointHeaderBytes), std::endian::little);
+  store_integer(p + 16, meta.seq, std::endian::little);
+  store_integer(p + 24, static_cast<std::uint64_t>(meta.time_us), std::endian::little);
+  store_integer(p + 32, meta.start_count, std::endian::little);
+  store_integer(p + 40, meta.last_connection, std::endian::little);
+  store_integer(
+      p + 48,
+      (meta.clean_shutdown ? kCleanShutdown : 0U) | (meta.history.disabled ? kHistoryOff : 0U),
+      std::endian::little);
+  store_integer(p + 56, meta.history.seq, std::endian::little);
   std::memcpy(p + kCheckpointBootIdOffset, meta.boot_id.data(),
               std::min(meta.boot_id.size(), kBootIdBytes));
-  store_le(p + kCrcOffset, crc32c(0, p, kCrcOffset));
+  store_integer(p + kCrcOffset, crc32c(0, p, kCrcOffset), std::endian::little);
   return out;
 }
 
@@ -38,19 +43,22 @@ HeaderState decode_checkpoint_header(std::string_view bytes, CheckpointMeta& out
   if (bytes.size() < kCheckpointHeaderBytes) return HeaderState::kBad;
   const char* p = bytes.data();
   if (bytes.substr(0, kMagic.size()) != kMagic ||
-      load_le<std::uint32_t>(p + kCrcOffset) != crc32c(0, p, kCrcOffset)) {
+      load_integer<std::uint32_t>(p + kCrcOffset, std::endian::little) !=
+          crc32c(0, p, kCrcOffset)) {
     return HeaderState::kBad;
   }
-  if (load_le<std::uint32_t>(p + 8) != kCheckpointVersion) return HeaderState::kUnsupportedVersion;
-  if (load_le<std::uint32_t>(p + 12) != kCheckpointHeaderBytes) return HeaderState::kBad;
-  out.seq = load_le<std::uint64_t>(p + 16);
-  out.time_us = load_le<std::int64_t>(p + 24);
-  out.start_count = load_le<std::uint64_t>(p + 32);
-  out.last_connection = load_le<std::uint64_t>(p + 40);
-  const auto flags = load_le<std::uint32_t>(p + 48);
+  if (load_integer<std::uint32_t>(p + 8, std::endian::little) != kCheckpointVersion)
+    return HeaderState::kUnsupportedVersion;
+  if (load_integer<std::uint32_t>(p + 12, std::endian::little) != kCheckpointHeaderBytes)
+    return HeaderState::kBad;
+  out.seq = load_integer<std::uint64_t>(p + 16, std::endian::little);
+  out.time_us = static_cast<std::int64_t>(load_integer<std::uint64_t>(p + 24, std::endian::little));
+  out.start_count = load_integer<std::uint64_t>(p + 32, std::endian::little);
+  out.last_connection = load_integer<std::uint64_t>(p + 40, std::endian::little);
+  const auto flags = load_integer<std::uint32_t>(p + 48, std::endian::little);
   out.clean_shutdown = (flags & kCleanShutdown) != 0;
   out.history.disabled = (flags & kHistoryOff) != 0;
-  out.history.seq = load_le<std::uint64_t>(p + 56);
+  out.history.seq = load_integer<std::uint64_t>(p + 56, std::endian::little);
   const std::string_view boot = bytes.substr(kCheckpointBootIdOffset, kBootIdBytes);
   out.boot_id = boot.substr(0, boot.find('\0'));
   return HeaderState::kGood;
@@ -63,20 +71,21 @@ std::uint32_t checkpoint_seed(std::string_view header) noexcept {
 void seal_block(std::string& block, Section section, std::uint32_t index, std::uint32_t seed,
                 std::uint16_t flags) {
   char* p = block.data();
-  store_le(p + 4, static_cast<std::uint32_t>(block.size() - kBlockHeaderBytes));
-  store_le(p + 8, static_cast<std::uint16_t>(section));
-  store_le(p + 10, flags);
-  store_le(p + 12, index);
-  store_le(p, crc32c(seed, p + 4, block.size() - 4));
+  store_integer(p + 4, static_cast<std::uint32_t>(block.size() - kBlockHeaderBytes),
+                std::endian::little);
+  store_integer(p + 8, static_cast<std::uint16_t>(section), std::endian::little);
+  store_integer(p + 10, flags, std::endian::little);
+  store_integer(p + 12, index, std::endian::little);
+  store_integer(p, crc32c(seed, p + 4, block.size() - 4), std::endian::little);
 }
 
 BlockHeader decode_block_header(std::string_view bytes) noexcept {
   const char* p = bytes.data();
-  return {.crc = load_le<std::uint32_t>(p),
-          .bytes = load_le<std::uint32_t>(p + 4),
-          .section = load_le<std::uint16_t>(p + 8),
-          .flags = load_le<std::uint16_t>(p + 10),
-          .index = load_le<std::uint32_t>(p + 12)};
+  return {.crc = load_integer<std::uint32_t>(p, std::endian::little),
+          .bytes = load_integer<std::uint32_t>(p + 4, std::endian::little),
+          .section = load_integer<std::uint16_t>(p + 8, std::endian::little),
+          .flags = load_integer<std::uint16_t>(p + 10, std::endian::little),
+          .index = load_integer<std::uint32_t>(p + 12, std::endian::little)};
 }
 
 bool verify_block_checksum(const BlockHeader& header, std::string_view header_bytes,

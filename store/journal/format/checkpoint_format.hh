@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "store/journal/checkpoint/checkpoint.hh"
+#include "store/journal/format/checkpoint_meta.hh"
 #include "store/journal/format/segment_format.hh"
 
 namespace vxs::store {

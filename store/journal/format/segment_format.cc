@@ -1,9 +1,13 @@
 #include "store/journal/format/segment_format.hh"
 
 #include <algorithm>
-#include <charconv>
+#include <bit>
+#include <cstring>
 
+#include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
 namespace vxs::store {
 namespace {
@@ -35,21 +39,16 @@ std::string padded_name(std::string_view prefix, std::uint64_t number, std::size
 
 std::optional<std::uint64_t> parse_padded(std::string_view name, std::string_view prefix,
                                           std::size_t width) noexcept {
-  if (!name.starts_with(prefix)) return std::nullopt;
-  name.remove_prefix(prefix.size());
-  if (name.size() < width) return std::nullopt;
-  std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  if (error != std::errc{} || end != name.data() + name.size()) return std::nullopt;
-  return number;
+  if (!consume_prefix(name, prefix) || name.size() < width) return std::nullopt;
+  return parse_integer<std::uint64_t>(name);
 }
 
 }  // namespace
 
 std::uint32_t SegmentIdentity::seed() const noexcept {
   char key[16];
-  store_le(key, nonce);
-  store_le(key + 8, incarnation);
+  store_integer(key, nonce, std::endian::little);
+  store_integer(key + 8, incarnation, std::endian::little);
   return crc32c(0, key, sizeof key);
 }
 
@@ -57,17 +56,19 @@ std::string encode_identity(const SegmentIdentity& identity) {
   std::string out(kIdentityBytes, '\0');
   char* p = out.data();
   std::memcpy(p, kSegmentMagic.data(), kSegmentMagic.size());
-  store_le(p + kVersionOffset, kJournalVersion);
-  store_le(p + kHeaderBytesOffset, static_cast<std::uint32_t>(kSegmentHeaderBytes));
-  store_le(p + kNumberOffset, identity.number);
-  store_le(p + kNonceOffset, identity.nonce);
-  store_le(p + kIncarnationOffset, identity.incarnation);
-  store_le(p + kBytesOffset, identity.bytes);
-  store_le(p + kKindOffset, static_cast<std::uint32_t>(identity.kind));
-  store_le(p + kDurabilityOffset, static_cast<std::uint32_t>(identity.durability));
+  store_integer(p + kVersionOffset, kJournalVersion, std::endian::little);
+  store_integer(p + kHeaderBytesOffset, static_cast<std::uint32_t>(kSegmentHeaderBytes),
+                std::endian::little);
+  store_integer(p + kNumberOffset, identity.number, std::endian::little);
+  store_integer(p + kNonceOffset, identity.nonce, std::endian::little);
+  store_integer(p + kIncarnationOffset, identity.incarnation, std::endian::little);
+  store_integer(p + kBytesOffset, identity.bytes, std::endian::little);
+  store_integer(p + kKindOffset, static_cast<std::uint32_t>(identity.kind), std::endian::little);
+  store_integer(p + kDurabilityOffset, static_cast<std::uint32_t>(identity.durability),
+                std::endian::little);
   std::memcpy(p + kBootIdOffset, identity.boot_id.data(),
               std::min(identity.boot_id.size(), kBootIdBytes));
-  store_le(p + kIdentityCrcOffset, crc32c(0, p, kIdentityCrcOffset));
+  store_integer(p + kIdentityCrcOffset, crc32c(0, p, kIdentityCrcOffset), std::endian::little);
   return out;
 }
 
@@ -78,21 +79,23 @@ HeaderState decode_identity(std::string_view page, SegmentIdentity& out) {
   const char* p = page.data();
   if (all_zero(page.substr(0, kIdentityBytes))) return HeaderState::kZero;
   if (page.substr(0, kSegmentMagic.size()) != kSegmentMagic ||
-      load_le<std::uint32_t>(p + kIdentityCrcOffset) != crc32c(0, p, kIdentityCrcOffset)) {
+      load_integer<std::uint32_t>(p + kIdentityCrcOffset, std::endian::little) !=
+          crc32c(0, p, kIdentityCrcOffset)) {
     return HeaderState::kBad;
   }
-  out.version = load_le<std::uint32_t>(p + kVersionOffset);
+  out.version = load_integer<std::uint32_t>(p + kVersionOffset, std::endian::little);
   if (out.version != kJournalVersion) return HeaderState::kUnsupportedVersion;
-  const auto kind = load_le<std::uint32_t>(p + kKindOffset);
-  const auto durability = load_le<std::uint32_t>(p + kDurabilityOffset);
+  const auto kind = load_integer<std::uint32_t>(p + kKindOffset, std::endian::little);
+  const auto durability = load_integer<std::uint32_t>(p + kDurabilityOffset, std::endian::little);
   if (kind < 1 || kind > 2 || durability > 3 ||
-      load_le<std::uint32_t>(p + kHeaderBytesOffset) != kSegmentHeaderBytes) {
+      load_integer<std::uint32_t>(p + kHeaderBytesOffset, std::endian::little) !=
+          kSegmentHeaderBytes) {
     return HeaderState::kBad;
   }
-  out.number = load_le<std::uint64_t>(p + kNumberOffset);
-  out.nonce = load_le<std::uint64_t>(p + kNonceOffset);
-  out.incarnation = load_le<std::uint64_t>(p + kIncarnationOffset);
-  out.bytes = load_le<std::uint64_t>(p + kBytesOffset);
+  out.number = load_integer<std::uint64_t>(p + kNumberOffset, std::endian::little);
+  out.nonce = load_integer<std::uint64_t>(p + kNonceOffset, std::endian::little);
+  out.incarnation = load_integer<std::uint64_t>(p + kIncarnationOffset, std::endian::little);
+  out.bytes = load_integer<std::uint64_t>(p + kBytesOffset, std::endian::little);
   out.kind = static_cast<SegmentKind>(kind);
   out.durability = static_cast<Durability>(durability);
   const std::string_view boot = page.substr(kBootIdOffset, kBootIdBytes);
@@ -103,11 +106,11 @@ HeaderState decode_identity(std::string_view page, SegmentIdentity& out) {
 std::string encode_opening(const SegmentOpening& opening, std::uint32_t seed) {
   std::string out(kOpeningBytes, '\0');
   char* p = out.data();
-  store_le(p + 4, kOpeningMagic);
-  store_le(p + 8, opening.first_seq);
-  store_le(p + 16, opening.continues_from);
-  store_le(p + 24, opening.starts_empty ? kStartsEmpty : 0U);
-  store_le(p, crc32c(seed, p + 4, kOpeningBytes - 4));
+  store_integer(p + 4, kOpeningMagic, std::endian::little);
+  store_integer(p + 8, opening.first_seq, std::endian::little);
+  store_integer(p + 16, opening.continues_from, std::endian::little);
+  store_integer(p + 24, opening.starts_empty ? kStartsEmpty : 0U, std::endian::little);
+  store_integer(p, crc32c(seed, p + 4, kOpeningBytes - 4), std::endian::little);
   return out;
 }
 
@@ -116,80 +119,85 @@ HeaderState decode_opening(std::string_view page, std::uint32_t seed, SegmentOpe
   const std::string_view block = page.substr(kOpeningOffset, kOpeningBytes);
   if (all_zero(block)) return HeaderState::kZero;
   const char* p = block.data();
-  if (load_le<std::uint32_t>(p + 4) != kOpeningMagic ||
-      load_le<std::uint32_t>(p) != crc32c(seed, p + 4, kOpeningBytes - 4)) {
+  if (load_integer<std::uint32_t>(p + 4, std::endian::little) != kOpeningMagic ||
+      load_integer<std::uint32_t>(p, std::endian::little) !=
+          crc32c(seed, p + 4, kOpeningBytes - 4)) {
     return HeaderState::kBad;
   }
-  out.first_seq = load_le<std::uint64_t>(p + 8);
-  out.continues_from = load_le<std::uint64_t>(p + 16);
-  out.starts_empty = (load_le<std::uint32_t>(p + 24) & kStartsEmpty) != 0;
+  out.first_seq = load_integer<std::uint64_t>(p + 8, std::endian::little);
+  out.continues_from = load_integer<std::uint64_t>(p + 16, std::endian::little);
+  out.starts_empty = (load_integer<std::uint32_t>(p + 24, std::endian::little) & kStartsEmpty) != 0;
   return HeaderState::kGood;
 }
 
 std::uint64_t decode_published_length(std::string_view page) noexcept {
   return page.size() < kPublishedOffset + 8
              ? 0
-             : load_le<std::uint64_t>(page.data() + kPublishedOffset);
+             : load_integer<std::uint64_t>(page.data() + kPublishedOffset, std::endian::little);
 }
 
 void put_frame_header(char* out, Seq seq, std::uint16_t type, std::uint16_t flags,
                       std::size_t payload) noexcept {
-  store_le(out + 4, static_cast<std::uint32_t>(payload));
-  store_le(out + 8, seq);
-  store_le(out + 16, type);
-  store_le(out + 18, flags);
-  store_le(out + 20, std::uint32_t{0});
+  store_integer(out + 4, static_cast<std::uint32_t>(payload), std::endian::little);
+  store_integer(out + 8, seq, std::endian::little);
+  store_integer(out + 16, type, std::endian::little);
+  store_integer(out + 18, flags, std::endian::little);
+  store_integer(out + 20, std::uint32_t{0}, std::endian::little);
   const std::size_t end = kFrameHeaderBytes + payload;
   std::memset(out + end, 0, frame_bytes(payload) - end);
 }
 
 void seal_frame(char* frame, std::uint32_t seed) noexcept {
-  const std::size_t covered = kFrameHeaderBytes - 4 + load_le<std::uint32_t>(frame + 4);
-  store_le(frame, crc32c(seed, frame + 4, covered));
+  const std::size_t covered =
+      kFrameHeaderBytes - 4 + load_integer<std::uint32_t>(frame + 4, std::endian::little);
+  store_integer(frame, crc32c(seed, frame + 4, covered), std::endian::little);
 }
 
 std::optional<Frame> parse_frame(std::string_view bytes, std::uint32_t seed) noexcept {
   if (bytes.size() < kFrameHeaderBytes) return std::nullopt;
   const char* p = bytes.data();
-  const std::size_t payload = load_le<std::uint32_t>(p + 4);
+  const std::size_t payload = load_integer<std::uint32_t>(p + 4, std::endian::little);
   Frame frame;
-  frame.seq = load_le<std::uint64_t>(p + 8);
+  frame.seq = load_integer<std::uint64_t>(p + 8, std::endian::little);
   if (payload > kMaxPayloadBytes || frame.seq == 0) return std::nullopt;
   frame.bytes = frame_bytes(payload);
   if (frame.bytes > bytes.size()) return std::nullopt;
-  if (load_le<std::uint32_t>(p) != crc32c(seed, p + 4, kFrameHeaderBytes - 4 + payload)) {
+  if (load_integer<std::uint32_t>(p, std::endian::little) !=
+      crc32c(seed, p + 4, kFrameHeaderBytes - 4 + payload)) {
     return std::nullopt;
   }
-  frame.type = load_le<std::uint16_t>(p + 16);
-  frame.flags = load_le<std::uint16_t>(p + 18);
+  frame.type = load_integer<std::uint16_t>(p + 16, std::endian::little);
+  frame.flags = load_integer<std::uint16_t>(p + 18, std::endian::little);
   frame.payload = bytes.substr(kFrameHeaderBytes, payload);
   return frame;
 }
 
 void put_batch_header(char* out, const BatchHeader& header, std::uint32_t seed) noexcept {
-  store_le(out + 4, kBatchMagic);
-  store_le(out + 8, header.first_seq);
-  store_le(out + 16, header.durable_up_to);
-  store_le(out + 24, header.payload_bytes);
-  store_le(out + 32, header.records);
-  store_le(out + 36, std::uint32_t{0});
-  store_le(out, crc32c(seed, out + 4, kBatchHeaderBytes - 4));
+  store_integer(out + 4, kBatchMagic, std::endian::little);
+  store_integer(out + 8, header.first_seq, std::endian::little);
+  store_integer(out + 16, header.durable_up_to, std::endian::little);
+  store_integer(out + 24, header.payload_bytes, std::endian::little);
+  store_integer(out + 32, header.records, std::endian::little);
+  store_integer(out + 36, std::uint32_t{0}, std::endian::little);
+  store_integer(out, crc32c(seed, out + 4, kBatchHeaderBytes - 4), std::endian::little);
 }
 
 std::optional<BatchHeader> parse_batch_header(std::string_view bytes, std::uint32_t seed) noexcept {
   if (bytes.size() < kBatchHeaderBytes || !has_batch_magic(bytes.data())) return std::nullopt;
   const char* p = bytes.data();
-  if (load_le<std::uint32_t>(p) != crc32c(seed, p + 4, kBatchHeaderBytes - 4)) return std::nullopt;
+  if (load_integer<std::uint32_t>(p, std::endian::little) !=
+      crc32c(seed, p + 4, kBatchHeaderBytes - 4))
+    return std::nullopt;
   BatchHeader header;
-  header.first_seq = load_le<std::uint64_t>(p + 8);
-  header.durable_up_to = load_le<std::uint64_t>(p + 16);
-  header.payload_bytes = load_le<std::uint64_t>(p + 24);
-  header.records = load_le<std::uint32_t>(p + 32);
+  header.first_seq = load_integer<std::uint64_t>(p + 8, std::endian::little);
+  header.durable_up_to = load_integer<std::uint64_t>(p + 16, std::endian::little);
+  header.payload_bytes = load_integer<std::uint64_t>(p + 24, std::endian::little);
+  header.records = load_integer<std::uint32_t>(p + 32, std::endian::little);
   return header;
 }
 
 void put_batch_trailer(char* out, const char* batch_header) noexcept {
-  store_le(out, kBatchTrailerMagic);
+  store_integer(out, kBatchTrailerMagic, std::endian::little);
   std::memcpy(out + 4, batch_header, 4);
 }
 
@@ -198,17 +206,17 @@ bool has_batch_trailer(std::string_view batch, const BatchHeader& header) noexce
   if (header.payload_bytes > batch.size() || offset + kBatchTrailerBytes > batch.size())
     return false;
   const char* trailer = batch.data() + offset;
-  return load_le<std::uint32_t>(trailer) == kBatchTrailerMagic &&
+  return load_integer<std::uint32_t>(trailer, std::endian::little) == kBatchTrailerMagic &&
          std::memcmp(trailer + 4, batch.data(), 4) == 0;
 }
 
 bool is_batch_trailer(std::string_view bytes) noexcept {
   return bytes.size() >= kBatchTrailerBytes &&
-         load_le<std::uint32_t>(bytes.data()) == kBatchTrailerMagic;
+         load_integer<std::uint32_t>(bytes.data(), std::endian::little) == kBatchTrailerMagic;
 }
 
 bool has_batch_magic(const char* data) noexcept {
-  return load_le<std::uint32_t>(data + 4) == kBatchMagic;
+  return load_integer<std::uint32_t>(data + 4, std::endian::little) == kBatchMagic;
 }
 
 bool all_zero(std::string_view bytes) noexcept {

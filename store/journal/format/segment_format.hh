@@ -6,28 +6,18 @@
 #include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "protocol/ids.hh"
+#include "store/base/bytes.hh"
 #include "store/journal/journal.hh"
 
 namespace vxs::store {
 
+// The published length of a mapped segment is accessed in place, as an atomic integer.
 static_assert(std::endian::native == std::endian::little, "the formats are little-endian");
-
-template <typename T>
-[[nodiscard]] T load_le(const char* data) noexcept {
-  T value;
-  std::memcpy(&value, data, sizeof value);
-  return value;
-}
-template <typename T>
-void store_le(char* data, T value) noexcept {
-  std::memcpy(data, &value, sizeof value);
-}
 
 /// The only segment format version that this build reads and writes.
 inline constexpr std::uint32_t kJournalVersion = 3;
@@ -113,7 +103,12 @@ void put_frame_header(char* out, Seq seq, std::uint16_t type, std::uint16_t flag
 void seal_frame(char* frame, std::uint32_t seed) noexcept;
 /// Returns the size of the frame at `frame` according to its header, without validating it.
 [[nodiscard]] inline std::size_t stored_frame_bytes(const char* frame) noexcept {
-  return frame_bytes(load_le<std::uint32_t>(frame + 4));
+  return frame_bytes(load_integer<std::uint32_t>(frame + 4, std::endian::little));
+}
+
+/// Returns the sequence number of the frame at `frame`, without validating the frame.
+[[nodiscard]] inline Seq stored_frame_seq(const char* frame) noexcept {
+  return load_integer<Seq>(frame + 8, std::endian::little);
 }
 
 /// Parses the frame at the start of `bytes`. Returns nullopt if it is incomplete or corrupt. The

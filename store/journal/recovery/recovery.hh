@@ -23,7 +23,7 @@ class Recovery {
   Recovery(Env& env, const JournalOptions& options, PermTable& perms, Tree& tree,
            RecoveryReport& report, const ReplayHook& replay);
 
-  /// Runs the recovery. After an error (kIo or kUnsupportedVersion), the recovered state must not
+  /// Runs the recovery. After an error (kIo or kRejected), the recovered state must not
   /// be used. Damage is not an error here; see damage().
   [[nodiscard]] Result<void> run();
 

@@ -9,4 +9,4 @@ vxs_library(vxs_journal_writer
     segment_preparer.cc
     segment_store.cc
     tail.cc
-  LINK vxs_base vxs_journal vxs_journal_format vxs_journal_recovery)
+  LINK vxs_base vxs_journal vxs_journal_format vxs_journal_recovery vxs_protocol vxs_tree)

@@ -90,7 +90,7 @@ Result<void> BatchWriter::write_carried_over() {
        offset += stored_frame_bytes(carried_over_.data() + offset)) {
     ++records;
   }
-  const Seq first = load_le<std::uint64_t>(carried_over_.data() + 8);
+  const Seq first = stored_frame_seq(carried_over_.data());
   return write_batch(*next_, kSegmentHeaderBytes, carried_over_, records, first - 1);
 }
 
@@ -128,7 +128,7 @@ Result<void> BatchWriter::write_batch(Segment& segment, std::uint64_t offset,
   batch_.resize(kBatchOverhead + size);
   char* out = batch_.data();
   put_batch_header(out,
-                   {.first_seq = load_le<std::uint64_t>(frames.data() + 8),
+                   {.first_seq = stored_frame_seq(frames.data()),
                     .durable_up_to = durable_up_to,
                     .payload_bytes = size,
                     .records = records},
@@ -151,7 +151,7 @@ Result<void> BatchWriter::write_batch(Segment& segment, std::uint64_t offset,
 Result<void> BatchWriter::append_batch(std::span<const char> frames, std::uint32_t records) {
   VXS_TRY(write_batch(*current_, write_offset_, frames, records, durable_seq()));
   write_offset_ += batch_.size();
-  const Seq last = load_le<std::uint64_t>(frames.data() + 8) + records - 1;
+  const Seq last = stored_frame_seq(frames.data()) + records - 1;
   store_->durable_seq.store(last, std::memory_order_release);
   return {};
 }

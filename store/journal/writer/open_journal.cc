@@ -1,11 +1,11 @@
-// Opens a journal: runs recovery, cleans up the directory and selects the implementation.
-#include "store/journal/journal.hh"
+#include "store/journal/writer/open_journal.hh"
 
 #include <algorithm>
 #include <cerrno>
 #include <utility>
 
 #include "store/base/result.hh"
+#include "store/journal/format/segment_format.hh"
 #include "store/journal/recovery/recovery.hh"
 #include "store/journal/writer/damaged_journal.hh"
 #include "store/journal/writer/disk_journal.hh"
@@ -67,20 +67,19 @@ Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& op
                                               std::function<void()> on_durable,
                                               const ReplayHook& replay) {
   report = {};
-  if (auto created = env.make_directories(options.directory); !created)
-    return tl::unexpected(created.error());
+  VXS_TRY(env.make_directories(options.directory));
   const bool in_memory = env.is_memory_file_system(options.directory);
   if (options.durability == Durability::kQuorum && !in_memory) {
-    return tl::unexpected(Error{Error::Kind::kIo, EINVAL,
-                                "cannot open the journal in " + options.directory +
-                                    ": durability quorum requires a tmpfs, such as /run"});
+    return io_error("cannot open the journal in " + options.directory +
+                        ": durability quorum requires a tmpfs, such as /run",
+                    EINVAL);
   }
   Recovery recovery(env, options, perms, tree, report, replay);
   VXS_TRY(recovery.run());
   if (recovery.damage() && !options.accept_damage) return tl::unexpected(*recovery.damage());
   if (replay.confirm) {
     if (auto confirmed = replay.confirm(tree, report); !confirmed) {
-      return tl::unexpected(Error{Error::Kind::kIo, ECANCELED, std::move(confirmed).error()});
+      return io_error(std::move(confirmed).error(), ECANCELED);
     }
   }
 
@@ -117,7 +116,7 @@ Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& op
     journal = std::make_unique<DiskJournal>(std::move(store), recovery.last_seq(),
                                             std::move(on_durable), recovery.last_batch());
     if (!recovery.last_batch().empty()) {
-      opening.first_seq = load_le<std::uint64_t>(recovery.last_batch().data() + 8);
+      opening.first_seq = stored_frame_seq(recovery.last_batch().data());
       opening.continues_from = opening.first_seq - 1;
     }
   } else {

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <atomic>
+#include <bit>
 #include <optional>
 #include <utility>
 
+#include "store/base/bytes.hh"
 #include "store/journal/writer/journal_core.hh"
 
 namespace vxs::store {
@@ -152,7 +154,7 @@ class Tail final : public JournalTail {
       }
     }
     if (bytes.size() < kFrameHeaderBytes) return std::nullopt;
-    const std::size_t payload = load_le<std::uint32_t>(bytes.data() + 4);
+    const std::size_t payload = load_integer<std::uint32_t>(bytes.data() + 4, std::endian::little);
     if (payload > kMaxPayloadBytes) return std::nullopt;
     bytes = reader_->read(offset_, frame_bytes(payload), false);
     return parse_frame(bytes, segment.seed);

@@ -15,7 +15,7 @@ add_dependencies(preserved_soak vxenstored vxenstored-supervise fakexen)
 # Runs between the supervisor and the daemon, and sets a crash point before the daemon starts.
 vxs_executable(crash_runner
   SOURCES crash_points.cc crash_runner.cc ${CMAKE_SOURCE_DIR}/daemon/app/embedded_elf_note.cc
-  LINK vxs_process vxs_journal)
+  LINK vxs_process vxs_journal_writer)
 set_target_properties(crash_runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/crash)
 add_dependencies(preserved_soak crash_runner slow_disk)
 

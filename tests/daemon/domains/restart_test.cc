@@ -10,6 +10,7 @@
 
 #include "store/base/env.hh"
 #include "store/journal/journal.hh"
+#include "store/journal/writer/open_journal.hh"
 #include "tests/daemon/domains/lifecycle_fixture.hh"
 
 namespace vxs::test {

@@ -1,7 +1,7 @@
 # Tests the thread that converts the journal to Git history, using a standalone journal.
 vxs_test(daemon_history_test
   SOURCES history_crash_counter_test.cc history_thread_test.cc
-  LINK vxs_history_thread vxs_journal vxs_history_test_support vxs_test_support TIMEOUT 120)
+  LINK vxs_history_thread vxs_journal_writer vxs_history_test_support vxs_test_support TIMEOUT 120)
 
 vxs_test(daemon_history_boots_test
   SOURCES boots_test.cc commit_graph_test.cc

@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "daemon/history/history_thread.hh"
+#include "store/journal/writer/open_journal.hh"
 #include "tests/store/history/history_fixture.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"

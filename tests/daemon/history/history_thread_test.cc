@@ -19,6 +19,7 @@
 
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/process/heap.hh"
+#include "store/journal/writer/open_journal.hh"
 #include "tests/store/history/failing_env.hh"
 #include "tests/store/history/git_tool.hh"
 #include "tests/support/eventually.hh"

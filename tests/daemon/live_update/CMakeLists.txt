@@ -2,7 +2,7 @@
 # the distribution's xenstore-control.
 vxs_executable(update_dummy
   SOURCES update_dummy.cc ${CMAKE_SOURCE_DIR}/daemon/app/embedded_elf_note.cc
-  LINK vxs_supervisor_client vxs_process vxs_journal)
+  LINK vxs_supervisor_client vxs_process vxs_journal_writer)
 
 vxs_test(live_update_note_test
   SOURCES elf_note_test.cc update_marker_test.cc

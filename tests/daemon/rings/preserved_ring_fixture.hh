@@ -29,6 +29,7 @@
 #include "daemon/transport/sessions.hh"
 #include "daemon/transport/socket_server.hh"
 #include "store/base/env.hh"
+#include "store/journal/writer/open_journal.hh"
 #include "tests/daemon/core/core_fixture.hh"
 #include "tests/daemon/session/support.hh"
 #include "tests/support/memory_hypervisor.hh"

@@ -1,6 +1,6 @@
 vxs_library(vxs_history_test_support
   SOURCES busy_history.cc git_readers.cc git_tool.cc scenario.cc tree_image.cc
-  LINK vxs_history vxs_history_reader vxs_journal vxs_store vxs_test_support)
+  LINK vxs_history vxs_history_reader vxs_journal_writer vxs_store vxs_test_support)
 
 vxs_test(store_history_test
   SOURCES commit_window_test.cc device_name_test.cc history_writer_test.cc history_message_test.cc git_path_test.cc

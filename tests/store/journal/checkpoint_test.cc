@@ -4,8 +4,10 @@
 
 #include <random>
 
+#include <bit>
 #include <cerrno>
 
+#include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "tests/store/fault_env.hh"
@@ -248,8 +250,9 @@ TEST(Checkpoint, RejectsOtherFormatVersions) {
   for (const std::uint32_t version : {kCheckpointVersion - 1, kCheckpointVersion + 1}) {
     constexpr std::size_t kCrcOffset = kCheckpointHeaderBytes - 4;
     std::string file = env.contents(kPath);
-    store_le(file.data() + 8, version);
-    store_le(file.data() + kCrcOffset, crc32c(0, file.data(), kCrcOffset));
+    store_integer(file.data() + 8, version, std::endian::little);
+    store_integer(file.data() + kCrcOffset, crc32c(0, file.data(), kCrcOffset),
+                  std::endian::little);
     env.put_file(kPath, file);
     TestStore loaded;
     const auto meta = load_checkpoint(env, kPath, loaded.perms, loaded.tree);
@@ -268,10 +271,11 @@ TEST(Checkpoint, SkipsUnknownSectionOnlyIfMarkedSkippable) {
     // Change the section type of the special nodes' block to the unknown value 99.
     std::string file = good;
     char* block = file.data() + kCheckpointHeaderBytes;
-    const auto size = load_le<std::uint32_t>(block + 4);
-    store_le<std::uint16_t>(block + 8, 99);
-    store_le<std::uint16_t>(block + 10, skip ? kBlockMaySkip : 0);
-    store_le(block, crc32c(seed, block + 4, kBlockHeaderBytes - 4 + size));
+    const auto size = load_integer<std::uint32_t>(block + 4, std::endian::little);
+    store_integer<std::uint16_t>(block + 8, 99, std::endian::little);
+    store_integer<std::uint16_t>(block + 10, skip ? kBlockMaySkip : 0, std::endian::little);
+    store_integer(block, crc32c(seed, block + 4, kBlockHeaderBytes - 4 + size),
+                  std::endian::little);
     env.put_file(kPath, file);
     TestStore loaded;
     const auto meta = load_checkpoint(env, kPath, loaded.perms, loaded.tree);

@@ -7,6 +7,7 @@
 
 #include "record.pb.h"
 #include "store/journal/format/record_codec.hh"
+#include "store/journal/writer/open_journal.hh"
 #include "store/journal/writer/tail.hh"
 #include "tests/store/fault_env.hh"
 #include "tests/store/journal/workload.hh"

@@ -3,8 +3,10 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <bit>
 #include <cerrno>
 
+#include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
 #include "tests/store/journal/recovery_fixture.hh"
 
@@ -287,8 +289,9 @@ TEST_F(RecoveryTest, OtherSegmentVersionsAreRejectedAndLeftUnchanged) {
   const auto files = segments();
   for (const std::uint32_t version : {kJournalVersion - 1, kJournalVersion + 1}) {
     std::string bytes = env.contents(files.front());
-    store_le(bytes.data() + 8, version);
-    store_le(bytes.data() + kIdentityBytes - 4, crc32c(0, bytes.data(), kIdentityBytes - 4));
+    store_integer(bytes.data() + 8, version, std::endian::little);
+    store_integer(bytes.data() + kIdentityBytes - 4, crc32c(0, bytes.data(), kIdentityBytes - 4),
+                  std::endian::little);
     env.put_file(files.front(), bytes);
     ASSERT_FALSE(w.open());
     EXPECT_EQ(w.error.kind, Error::Kind::kRejected);
@@ -315,7 +318,8 @@ TEST_F(RecoveryTest, SkipsUnknownRecordTypeOnlyIfMarkedSkippable) {
     seal_frame(frame.data(), identity.seed());
     bytes.resize(std::max<std::size_t>(bytes.size(), end + frame.size()));
     bytes.replace(end, frame.size(), frame);
-    store_le<std::uint64_t>(bytes.data() + kPublishedOffset, end + frame.size());
+    store_integer<std::uint64_t>(bytes.data() + kPublishedOffset, end + frame.size(),
+                                 std::endian::little);
     env.put_file(file, bytes);
     if (skip) {
       ASSERT_TRUE(w.open()) << w.error.message;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "store/journal/format/record_codec.hh"
+#include "store/journal/writer/open_journal.hh"
 #include "tests/support/eventually.hh"
 
 namespace vxs::store::test {
