@@ -14,7 +14,7 @@
 #include "daemon/server/execution/live_update_messages.hh"
 #include "daemon/update/inherited_files.hh"
 #include "store/base/crash_point.hh"
-#include "store/journal/format.hh"
+#include "store/journal/format/segment_format.hh"
 
 namespace vxs::swap {
 

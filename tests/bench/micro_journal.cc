@@ -9,9 +9,10 @@
 #include <string>
 #include <vector>
 
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/journal.hh"
-#include "store/journal/tail.hh"
+#include "store/journal/writer/open_journal.hh"
+#include "store/journal/writer/tail.hh"
 
 namespace {
 

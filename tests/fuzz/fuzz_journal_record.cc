@@ -6,8 +6,8 @@
 #include <variant>
 #include <vector>
 
-#include "store/journal/format.hh"
-#include "store/journal/record_codec.hh"
+#include "store/journal/format/record_codec.hh"
+#include "store/journal/format/segment_format.hh"
 #include "tests/fuzz/check.hh"
 #include "tests/fuzz/small_tree.hh"
 
@@ -79,7 +79,7 @@ std::string encode(const Record& record) {
   std::size_t size = 0;
   check(encoder.measure(record, size), "a decoded record must be encodable");
   std::vector<char> buffer(size);  // no spare capacity, so that ASan detects an overrun
-  encoder.write(record, buffer.data());
+  encoder.write(buffer.data());
   return {buffer.data(), size};
 }
 

@@ -22,6 +22,7 @@
 #include "store/history/format/newest_seq.hh"
 #include "store/history/reader/load_tree.hh"
 #include "store/journal/journal.hh"
+#include "store/journal/writer/open_journal.hh"
 #include "transactions/head.hh"
 
 namespace vxs::daemon {

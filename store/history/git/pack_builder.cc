@@ -12,6 +12,7 @@
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
 #include "store/history/git/varint.hh"
+#include "store/journal/format/checkpoint_format.hh"
 
 namespace vxs::store {
 namespace {

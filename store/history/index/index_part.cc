@@ -10,6 +10,7 @@
 #include "store/base/crc32c.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/git/varint.hh"
+#include "store/journal/format/checkpoint_format.hh"
 
 namespace vxs::store {
 namespace {

@@ -6,7 +6,8 @@
 #include <thread>
 #include <utility>
 
-#include "store/journal/record_codec.hh"
+#include "store/journal/format/record_codec.hh"
+#include "store/journal/writer/open_journal.hh"
 #include "tests/support/eventually.hh"
 
 namespace vxs::store::test {
@@ -231,7 +232,7 @@ std::string encode(const Record& record) {
   std::size_t size = 0;
   if (!encoder.measure(record, size)) throw std::logic_error("the record cannot be encoded");
   std::string out(size + 8, '\x5a');
-  encoder.write(record, out.data());
+  encoder.write(out.data());
   if (out.substr(size) != std::string(8, '\x5a')) {
     throw std::logic_error("the encoder wrote more bytes than it measured");
   }
