@@ -13,10 +13,10 @@
 #include <cstring>
 #include <string_view>
 
-#include "daemon/host/process/process_exit.hh"
 #include "daemon/supervisor/message.hh"
 #include "store/base/c_strings.hh"
 #include "store/base/crash_point.hh"
+#include "store/base/process_exit.hh"
 
 namespace vxs::supervisor {
 namespace {

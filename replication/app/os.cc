@@ -14,8 +14,8 @@
 #include <ctime>
 #include <limits>
 
-#include "daemon/host/process/process_exit.hh"
 #include "replication/vms/vm_entry.hh"
+#include "store/base/process_exit.hh"
 
 namespace vxs::replication {
 namespace {

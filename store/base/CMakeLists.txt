@@ -4,6 +4,7 @@ vxs_library(vxs_base
     env.cc
     keep_free.cc
     posix_env.cc
+    process_exit.cc
     replace_file.cc
     result.cc
     text.cc

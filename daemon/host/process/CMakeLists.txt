@@ -13,7 +13,6 @@ vxs_library(vxs_host_process
     locked_directory.cc
     peer_process.cc
     pid_file.cc
-    process_exit.cc
     second_start.cc
     signals.cc
     xen_probe.cc

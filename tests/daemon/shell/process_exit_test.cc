@@ -1,6 +1,6 @@
 // Tests the detection of process exit. These tests also run under old_kernel, which simulates an
 // older kernel.
-#include "daemon/host/process/process_exit.hh"
+#include "store/base/process_exit.hh"
 
 #include <gtest/gtest.h>
 #include <poll.h>

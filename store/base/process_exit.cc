@@ -1,4 +1,4 @@
-#include "daemon/host/process/process_exit.hh"
+#include "store/base/process_exit.hh"
 
 #include <fcntl.h>
 #include <poll.h>
