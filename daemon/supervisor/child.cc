@@ -121,7 +121,7 @@ Result<Child> Child::start(const Binary& binary, const std::vector<std::string>&
     exec_daemon(binary, const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), channel);
   }
   if (pid < 0) return os_error("cannot fork", errno);
-  Descriptor exit_fd = process::open_exit_fd(pid);
+  Descriptor exit_fd = open_exit_fd(pid);
   if (exit_fd) return Child(pid, std::move(exit_fd));
   const int error = errno;
   ::kill(pid, SIGKILL);
@@ -131,7 +131,7 @@ Result<Child> Child::start(const Binary& binary, const std::vector<std::string>&
 }
 
 Result<Child> Child::adopt(pid_t pid) {
-  Descriptor exit_fd = process::open_exit_fd(pid);
+  Descriptor exit_fd = open_exit_fd(pid);
   // ESRCH comes from the pidfd call, and ENOENT from the /proc fallback.
   const bool has_exited = !exit_fd && (errno == ESRCH || errno == ENOENT);
   if (has_exited) exit_fd.reset(::eventfd(1, EFD_CLOEXEC));  // Immediately readable.
@@ -140,7 +140,7 @@ Result<Child> Child::adopt(pid_t pid) {
 }
 
 void Child::signal(int number) const noexcept {
-  if (exit_fd_) process::send_signal(exit_fd_, pid_, number);
+  if (exit_fd_) send_signal(exit_fd_, pid_, number);
 }
 
 std::optional<int> Child::reap() {

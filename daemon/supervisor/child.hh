@@ -66,7 +66,7 @@ class Child {
  private:
   Child(pid_t pid, Descriptor exit_fd) : pid_(pid), exit_fd_(std::move(exit_fd)) {}
   pid_t pid_ = -1;
-  Descriptor exit_fd_;  // Obtained from process::open_exit_fd().
+  Descriptor exit_fd_;  // Obtained from open_exit_fd().
 };
 
 /// Propagates changes to this process's resource limits and oom_score_adj to a running child.

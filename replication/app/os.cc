@@ -82,7 +82,7 @@ Subprocess::Subprocess(const Command& command) {
     exec_child(const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), output.get(),
                command.survives_parent);
   if (pid_ > 0) {
-    exit_fd_ = process::open_exit_fd(pid_);
+    exit_fd_ = open_exit_fd(pid_);
   } else {
     status_ = kExitCannotExecute;
   }

@@ -7,6 +7,7 @@ vxs_library(vxs_base
     process_exit.cc
     replace_file.cc
     result.cc
+    subprocess.cc
     text.cc
     time_text.cc)
 

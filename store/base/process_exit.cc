@@ -21,7 +21,7 @@
 #define SYS_pidfd_open 434
 #endif
 
-namespace vxs::process {
+namespace vxs {
 namespace {
 
 constexpr int kPollIntervalMs = 50;
@@ -94,4 +94,12 @@ void send_signal(const Descriptor& exit_fd, pid_t pid, int signal_number) noexce
   if (::poll(&poll_fd, 1, 0) == 0) ::kill(pid, signal_number);
 }
 
-}  // namespace vxs::process
+std::optional<int> reap_child(pid_t pid) noexcept {
+  int status = 0;
+  while (::waitpid(pid, &status, 0) < 0) {
+    if (errno != EINTR) return std::nullopt;
+  }
+  return status;
+}
+
+}  // namespace vxs

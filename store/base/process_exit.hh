@@ -3,9 +3,11 @@
 
 #include <sys/types.h>
 
+#include <optional>
+
 #include "store/base/descriptor.hh"
 
-namespace vxs::process {
+namespace vxs {
 
 /// Returns a descriptor that becomes readable when the process exits. The process need not be a
 /// child, and a child is not reaped. The descriptor is a pidfd or, before Linux 5.3, a pipe that a
@@ -16,4 +18,8 @@ namespace vxs::process {
 /// Sends a signal to the process unless it has exited. `exit_fd` must come from open_exit_fd(pid).
 void send_signal(const Descriptor& exit_fd, pid_t pid, int signal_number) noexcept;
 
-}  // namespace vxs::process
+/// Waits for a child to exit and returns its waitpid() status. Returns nullopt if `pid` is not a
+/// child of this process. Async-signal-safe.
+std::optional<int> reap_child(pid_t pid) noexcept;
+
+}  // namespace vxs

@@ -10,7 +10,7 @@
 #include <array>
 #include <cerrno>
 
-namespace vxs::process {
+namespace vxs {
 namespace {
 
 pid_t spawn_sleeper() {
@@ -62,4 +62,4 @@ TEST(ProcessExit, DetectsExitOfNonChild) {
 }
 
 }  // namespace
-}  // namespace vxs::process
+}  // namespace vxs
