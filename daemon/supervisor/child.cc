@@ -1,66 +1,21 @@
 #include "daemon/supervisor/child.hh"
 
 #include <fcntl.h>
-#include <signal.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>
-#include <cstring>
 #include <string_view>
 
 #include "daemon/supervisor/message.hh"
-#include "store/base/c_strings.hh"
-#include "store/base/crash_point.hh"
 #include "store/base/process_exit.hh"
+#include "store/base/subprocess.hh"
 
 namespace vxs::supervisor {
 namespace {
-
-constexpr int kExecFailedStatus = 127;
-
-std::vector<std::string> environment_with_channel(int channel) {
-  std::vector<std::string> result;
-  std::string prefix = kChannelVariable;
-  prefix.push_back('=');
-  for (char** entry = environ; *entry != nullptr; ++entry) {
-    if (std::string_view(*entry).substr(0, prefix.size()) != prefix) result.emplace_back(*entry);
-  }
-  result.push_back(prefix + std::to_string(channel));
-  return result;
-}
-
-void write_stderr(const char* text) noexcept {
-  (void)!::write(STDERR_FILENO, text, std::strlen(text));
-}
-
-/// Runs between fork and exec, so it may only call async-signal-safe functions.
-[[noreturn]] void exec_daemon(const Binary& binary, char** argv, char** envp,
-                              int channel) noexcept {
-  VXS_CRASH_POINT("child-forked");
-  struct sigaction action {};
-  action.sa_handler = SIG_DFL;
-  for (int number = 1; number < NSIG; ++number) ::sigaction(number, &action, nullptr);
-  sigset_t empty_set;
-  ::sigemptyset(&empty_set);
-  ::sigprocmask(SIG_SETMASK, &empty_set, nullptr);
-  (void)::fcntl(channel, F_SETFD, 0);
-  ::fexecve(binary.fd(), argv, envp);
-  // fexecve() fails for scripts, because the interpreter cannot reopen a close-on-exec descriptor.
-  // Fall back to the path.
-  ::execve(binary.path().c_str(), argv, envp);
-  const char* reason = ::strerrordesc_np(errno);
-  write_stderr("vxenstored-supervise: cannot run ");
-  write_stderr(binary.path().c_str());
-  write_stderr(": ");
-  write_stderr(reason ? reason : "unknown error");
-  write_stderr("\n");
-  ::_exit(kExecFailedStatus);
-}
 
 std::string read_oom_score_adj() {
   const Descriptor file(::open("/proc/self/oom_score_adj", O_RDONLY | O_CLOEXEC));
@@ -111,23 +66,17 @@ Binary::Binary(Descriptor fd) : fd_(std::move(fd)) {
 
 Result<Child> Child::start(const Binary& binary, const std::vector<std::string>& arguments,
                            int channel) {
-  std::vector<std::string> args = arguments;
-  args.front() = kDaemonName;
-  std::vector<std::string> variables = environment_with_channel(channel);
-  const auto argv = c_strings(args);
-  const auto envp = c_strings(variables);
-  const pid_t pid = ::fork();
-  if (pid == 0) {
-    exec_daemon(binary, const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), channel);
-  }
-  if (pid < 0) return os_error("cannot fork", errno);
-  Descriptor exit_fd = open_exit_fd(pid);
-  if (exit_fd) return Child(pid, std::move(exit_fd));
-  const int error = errno;
-  ::kill(pid, SIGKILL);
-  while (::waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
-  }
-  return os_error("cannot monitor the daemon process", error);
+  Subprocess::Options options{.arguments = arguments,
+                              .program = binary.path(),
+                              .program_fd = binary.fd(),
+                              .environment = {{kChannelVariable, std::to_string(channel)}},
+                              .descriptors = {{channel, channel}},
+                              .exec_failure_prefix = "vxenstored-supervise: cannot run "};
+  options.arguments.front() = kDaemonName;
+  Subprocess process = VXS_TRY(Subprocess::start(options));
+  Descriptor exit_fd = open_exit_fd(process.pid());
+  if (!exit_fd) return os_error("cannot monitor the daemon process", errno);
+  return Child(std::move(process).release(), std::move(exit_fd));
 }
 
 Result<Child> Child::adopt(pid_t pid) {
@@ -144,14 +93,9 @@ void Child::signal(int number) const noexcept {
 }
 
 std::optional<int> Child::reap() {
-  int status = 0;
-  pid_t reaped = -1;
-  do {
-    reaped = ::waitpid(pid_, &status, 0);
-  } while (reaped < 0 && errno == EINTR);
-  const bool is_child = reaped == pid_;
+  const std::optional<int> status = reap_child(pid_);
   *this = Child();
-  return is_child ? std::optional(status) : std::nullopt;
+  return status;
 }
 
 InheritedLimits::InheritedLimits() : oom_score_adj_(read_oom_score_adj()), limits_(read_limits()) {}

@@ -1,7 +1,9 @@
 // `vxs fleet open`: runs a command against a temporary daemon that serves a copy of a store.
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
 
+#include <cerrno>
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
@@ -10,7 +12,10 @@
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "replication/mirror/journal_restorer.hh"
+#include "store/base/descriptor.hh"
+#include "store/base/read_text.hh"
 #include "store/base/result.hh"
+#include "store/base/subprocess.hh"
 #include "tools/vxs/daemon_status.hh"
 
 namespace vxs::replication {
@@ -91,13 +96,19 @@ Result<RestoreResult, std::string> restore(Etcd& etcd, const std::string& store,
   }
 }
 
-Command daemon_command(const std::string& directory) {
-  return {
-      .arguments = {"vxenstored", "--no-fork", "--xen", "off", "--on-reboot", "restore", "--config",
-                    "/dev/null", "--state-dir", directory + "/state", "--journal-dir",
-                    directory + "/journal", "--pid-file", directory + "/pid"},
-      .environment = {{"XENSTORED_RUNDIR", directory}, {"XENSTORED_PATH", directory + "/socket"}},
-      .output = directory + "/log"};
+/// Starts a daemon on the copy in `directory`. Its output goes to the file `log` there.
+Result<Subprocess> start_daemon(const std::string& directory) {
+  const std::string log_path = directory + "/log";
+  const Descriptor log(::open(log_path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
+  if (!log) return os_error("cannot create", log_path, errno);
+  return Subprocess::start(
+      {.arguments = {"vxenstored", "--no-fork", "--xen", "off", "--on-reboot", "restore",
+                     "--config", "/dev/null", "--state-dir", directory + "/state", "--journal-dir",
+                     directory + "/journal", "--pid-file", directory + "/pid"},
+       .environment = {{"XENSTORED_RUNDIR", directory}, {"XENSTORED_PATH", directory + "/socket"}},
+       .descriptors = {{STDOUT_FILENO, log.get()}, {STDERR_FILENO, log.get()}},
+       .parent_death_signal = SIGKILL,
+       .exec_failure_prefix = kExecFailurePrefix});
 }
 
 /// The daemon writes its pid file once it is ready to serve clients.
@@ -122,16 +133,19 @@ void wait_for_history(const std::string& directory, Seq seq) {
 /// receives a termination signal.
 int wait_for_exit(Subprocess& program, const Signals& signals) {
   for (;;) {
-    wait_readable({program.fd(), signals.fd()}, now() + std::chrono::seconds(60));
+    wait_readable({program.exit_fd(), signals.fd()}, now() + std::chrono::seconds(60));
     if (signals.consume()) program.signal(SIGHUP);
-    if (const auto status = program.wait(std::chrono::milliseconds(0))) return *status;
+    if (const auto status = program.wait_for(std::chrono::milliseconds(0)))
+      return shell_status(*status);
   }
 }
 
-Command user_command(const OpenOptions& options, const std::string& directory) {
-  Command command{
+Subprocess::Options user_command(const OpenOptions& options, const std::string& directory) {
+  Subprocess::Options command{
       .arguments = options.command,
-      .environment = {{"XENSTORED_PATH", directory + "/socket"}, {"XENSTORED_RUNDIR", directory}}};
+      .environment = {{"XENSTORED_PATH", directory + "/socket"}, {"XENSTORED_RUNDIR", directory}},
+      .parent_death_signal = SIGKILL,
+      .exec_failure_prefix = kExecFailurePrefix};
   if (!command.arguments.empty()) return command;
   const char* const shell = std::getenv("SHELL");
   command.arguments = {shell == nullptr || *shell == '\0' ? "/bin/sh" : shell};
@@ -161,12 +175,13 @@ int run(Context& context, const OpenOptions& options) {
                     options.store));
   }
 
-  Subprocess daemon(daemon_command(directory.path()));
+  auto daemon = start_daemon(directory.path());
+  if (!daemon) return report_error(kExitUnavailable, daemon.error().message);
   const Time deadline = now() + kStartTimeout;
   while (!is_ready(directory.path())) {
-    if (daemon.wait(std::chrono::milliseconds(5)) || now() > deadline ||
+    if (daemon->wait_for(std::chrono::milliseconds(5)) || now() > deadline ||
         context.signals.consume()) {
-      fmt::print(stderr, "{}", make_posix_env()->read_file(directory.path() + "/log").value_or(""));
+      fmt::print(stderr, "{}", read_text(directory.path() + "/log").value_or(""));
       return report_error(kExitUnavailable,
                           "cannot start a temporary vxenstored on the copy; see its log above");
     }
@@ -174,10 +189,11 @@ int run(Context& context, const OpenOptions& options) {
   wait_for_history(directory.path(), restored->seq);
   fmt::print(stderr, "opened store {} from host {} at #{} (last updated {})\n", options.store,
              store.leader.host, restored->seq, store.leader.time);
-  Subprocess program(user_command(options, directory.path()));
-  const int status = wait_for_exit(program, context.signals);
-  daemon.signal(SIGTERM);
-  (void)daemon.wait(std::chrono::seconds(5));
+  auto program = Subprocess::start(user_command(options, directory.path()));
+  const int status = program ? wait_for_exit(*program, context.signals)
+                             : report_error(kExitUnavailable, program.error().message);
+  daemon->signal(SIGTERM);
+  (void)daemon->wait_for(std::chrono::seconds(5));
   return status;
 }
 

@@ -17,6 +17,7 @@
 #include "replication/app/leader_marker.hh"
 #include "replication/app/lease_socket.hh"
 #include "store/base/result.hh"
+#include "store/base/subprocess.hh"
 
 namespace vxs::replication {
 namespace {
@@ -48,7 +49,7 @@ class ServingHost final : public Host {
       const auto socket_fds = socket_->descriptors();
       watched.insert(watched.end(), socket_fds.begin(), socket_fds.end());
     }
-    if (supervisor_) watched.push_back(supervisor_->fd());
+    if (supervisor_) watched.push_back(supervisor_->exit_fd());
     wait_readable(watched, std::min(deadline, shutdown_deadline_));
     if (context_.signals.consume()) begin_shutdown(leader);
     if (socket_ && socket_->receive()) leader.wake();
@@ -71,18 +72,26 @@ class ServingHost final : public Host {
       pos += previous_leader.host.size();
     }
     spdlog::info("running fence command: {}", command);
-    Subprocess program({.arguments = {"/bin/sh", "-c", command}});
+    auto program = Subprocess::start({.arguments = {"/bin/sh", "-c", command},
+                                      .parent_death_signal = SIGKILL,
+                                      .exec_failure_prefix = kExecFailurePrefix});
+    if (!program) {
+      spdlog::error(
+          "cannot start the fence command: {}; failover is postponed until a retry succeeds",
+          program.error().message);
+      return false;
+    }
     // A termination signal interrupts the wait, and the command is then killed. The signal stays
     // pending for process_events().
-    std::vector<pollfd> poll_fds{{.fd = program.fd(), .events = POLLIN, .revents = 0},
+    std::vector<pollfd> poll_fds{{.fd = program->exit_fd(), .events = POLLIN, .revents = 0},
                                  {.fd = context_.signals.fd(), .events = POLLIN, .revents = 0}};
     while (::poll(poll_fds.data(), poll_fds.size(), -1) < 0) {
     }
-    const auto status = program.wait(std::chrono::milliseconds(0));
+    const auto status = program->wait_for(std::chrono::milliseconds(0));
     if (status && *status != 0) {
       spdlog::error(
           "fence command exited with status {}; failover is postponed until a retry succeeds",
-          *status);
+          shell_status(*status));
     }
     return status == 0;
   }
@@ -126,29 +135,30 @@ class ServingHost final : public Host {
     socket_ = *std::move(socket);
     // --on-reboot overrides the configuration file, whose setting is for the host's own store. The
     // supervisor may outlive this process: it and its daemon exit when the lease socket is closed.
-    Command command{.arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork",
-                                  "--durability", "quorum", "--xen", "off", "--on-reboot",
-                                  "restore", "--pid-file", options_.run_dir + "/pid", "--state-dir",
-                                  options_.state_dir, "--journal-dir", directories_.journal()},
-                    .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
-                                    {"XENSTORED_PATH", options_.run_dir + "/socket"}},
-                    .survives_parent = true};
+    Subprocess::Options command{
+        .arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork", "--durability",
+                      "quorum", "--xen", "off", "--on-reboot", "restore", "--pid-file",
+                      options_.run_dir + "/pid", "--state-dir", options_.state_dir, "--journal-dir",
+                      directories_.journal()},
+        .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
+                        {"XENSTORED_PATH", options_.run_dir + "/socket"}},
+        .exec_failure_prefix = kExecFailurePrefix};
     if (std::filesystem::exists(context_.options.config)) {
       command.arguments.insert(command.arguments.end(), {"--config", context_.options.config});
     }
-    supervisor_.emplace(command);
+    supervisor_ = VXS_TRY(Subprocess::start(command));
     started_at_ = now();
     return {};
   }
 
   void check_supervisor(Leader& leader) {
-    const auto status = supervisor_->wait(std::chrono::milliseconds(0));
+    const auto status = supervisor_->wait_for(std::chrono::milliseconds(0));
     if (!status) return;
     supervisor_.reset();
     socket_.reset();  // makes a daemon that outlived its supervisor exit too
     if (is_shutting_down_) return leader.resign();
     if (now() - started_at_ > kShutdownTimeout) supervisor_exits_ = 0;
-    spdlog::error("vxenstored-supervise exited with status {}", *status);
+    spdlog::error("vxenstored-supervise exited with status {}", shell_status(*status));
     if (++supervisor_exits_ >= kMaxSupervisorExits)
       fail(leader, "vxenstored keeps exiting (see the errors above)");
   }
@@ -179,7 +189,7 @@ class ServingHost final : public Host {
   void stop_daemon() {
     socket_.reset();
     if (supervisor_)
-      (void)supervisor_->wait(
+      (void)supervisor_->wait_for(
           std::chrono::duration_cast<std::chrono::milliseconds>(kShutdownTimeout));
     supervisor_.reset();
   }

@@ -3,12 +3,14 @@
 
 #include <array>
 #include <cctype>
-#include <charconv>
 #include <cmath>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
 namespace vxs {
 
@@ -33,15 +35,12 @@ namespace vxs {
 /// mandatory, except for "0". Returns nullopt if the text is invalid or the size is 2^63 or more.
 [[nodiscard]] inline std::optional<std::uint64_t> parse_size(std::string_view text) {
   if (text == "0") return 0;
-  if (text.empty() || std::isdigit(static_cast<unsigned char>(text.front())) == 0) {
-    return std::nullopt;
-  }
-  double value = 0;
-  const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, value, std::chars_format::fixed);
-  if (error != std::errc{}) return std::nullopt;
+  const std::optional<double> number = consume_decimal(text);
+  if (!number) return std::nullopt;
+  double value = *number;
 
-  std::string unit(end != last && *end == ' ' ? end + 1 : end, last);
+  consume_prefix(text, " ");
+  std::string unit(text);
   for (char& c : unit) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
   if (unit.empty()) return std::nullopt;
   if (unit != "b") {

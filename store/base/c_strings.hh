@@ -1,4 +1,4 @@
-// Builds argv and envp arrays for execve() and posix_spawn().
+// Builds argv and envp arrays for execve().
 #pragma once
 
 #include <string>

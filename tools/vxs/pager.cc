@@ -1,21 +1,20 @@
 #include "tools/vxs/pager.hh"
 
 #include <fcntl.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <array>
 #include <atomic>
-#include <cerrno>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
-#include "store/base/descriptor.hh"
+#include "store/base/process_exit.hh"
+#include "store/base/subprocess.hh"
 
 namespace vxs::tools {
 namespace {
@@ -41,24 +40,14 @@ pid_t spawn_pager(const std::string& command, int input) {
     // program was not found.
     args = {"/bin/sh", "-c", "trap : INT QUIT\n" + command + "\n[ $? -ne 127 ] || exec cat"};
   }
-  std::vector<char*> argv;
-  for (std::string& arg : args) argv.push_back(arg.data());
-  argv.push_back(nullptr);
-  posix_spawn_file_actions_t actions;
-  ::posix_spawn_file_actions_init(&actions);
-  ::posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
-  pid_t pid = 0;
-  const int error = ::posix_spawnp(&pid, argv[0], &actions, nullptr, argv.data(), environ);
-  ::posix_spawn_file_actions_destroy(&actions);
-  return error == 0 ? pid : 0;
+  auto pager = Subprocess::start({.arguments = args, .descriptors = {{STDIN_FILENO, input}}});
+  return pager ? std::move(*pager).release() : 0;
 }
 
 /// Returns the pager's wait status, or 0 if there is no pager.
 int wait_for_pager() {
-  int status = 0;
   const pid_t pid = pager_pid;
-  while (pid != 0 && ::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-  }
+  const int status = pid == 0 ? 0 : reap_child(pid).value_or(0);
   pager_pid = 0;
   return status;
 }
@@ -90,17 +79,16 @@ void restore_descriptor(int fd, int saved) {
 
 Pager::Pager() {
   const std::string command = pager_command();
-  std::array<int, 2> pipe_fds{};
-  if (command.empty() || ::pipe2(pipe_fds.data(), O_CLOEXEC) != 0) return;
-  const Descriptor read_end(pipe_fds[0]);
-  const Descriptor write_end(pipe_fds[1]);
+  if (command.empty()) return;
+  const auto pipe = make_pipe();
+  if (!pipe) return;
   // F: exit if the output fits on one screen. R: show colours. X: do not clear the screen.
   ::setenv("LESS", "FRX", /*overwrite=*/0);
-  pager_pid = spawn_pager(command, read_end.get());
+  pager_pid = spawn_pager(command, pipe->read_end.get());
   if (pager_pid == 0) return;
-  saved_stdout_ = redirect_descriptor(STDOUT_FILENO, write_end.get());
+  saved_stdout_ = redirect_descriptor(STDOUT_FILENO, pipe->write_end.get());
   if (::isatty(STDERR_FILENO) == 1) {
-    saved_stderr_ = redirect_descriptor(STDERR_FILENO, write_end.get());
+    saved_stderr_ = redirect_descriptor(STDERR_FILENO, pipe->write_end.get());
   }
   for (const int signal : {SIGINT, SIGQUIT, SIGTERM, SIGHUP}) {
     std::signal(signal, terminate_after_pager);

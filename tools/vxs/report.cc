@@ -14,6 +14,8 @@
 
 #include "daemon/host/config/config.hh"
 #include "store/base/result.hh"
+#include "store/base/subprocess.hh"
+#include "store/base/text.hh"
 #include "store/base/version.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
@@ -183,24 +185,12 @@ class Report {
   }
 
   void write_daemon_log() {
-    struct PipeCloser {
-      void operator()(std::FILE* pipe) const noexcept { pclose(pipe); }
-    };
-    const std::unique_ptr<std::FILE, PipeCloser> pipe(popen(kDaemonLogCommand, "r"));
-    if (!pipe) return;
-    // The filter needs whole lines, however long.
-    std::string line;
-    const auto write_line = [&] {
-      if (context_.json())
-        line = json_line("report_log", {{"line", line.substr(0, line.find('\n'))}});
-      context_.out.write(line);
-      line.clear();
-    };
-    for (int c = 0; (c = std::fgetc(pipe.get())) != EOF;) {
-      line += static_cast<char>(c);
-      if (c == '\n') write_line();
+    const auto log = capture_output({.arguments = {"/bin/sh", "-c", kDaemonLogCommand}});
+    if (!log) return;
+    for (const std::string_view line : split_lines(log->text)) {
+      context_.out.write(context_.json() ? json_line("report_log", {{"line", line}})
+                                         : fmt::format("{}\n", line));
     }
-    if (!line.empty()) write_line();
   }
 
   Context& context_;

@@ -1,13 +1,11 @@
 #include "tools/web/command_response.hh"
 
 #include <fcntl.h>
-#include <spawn.h>
 #include <sys/wait.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <csignal>
 #include <nlohmann/json.hpp>
 #include <system_error>
 #include <utility>
@@ -25,41 +23,22 @@ constexpr timeval kKeepaliveInterval{5, 0};
 constexpr int kStreamTimeoutSeconds = 86'400;
 constexpr int kIdleTimeoutSeconds = 50;
 
-struct Pipe {
-  Descriptor read, write;
-};
-Pipe make_pipe() {
-  std::array<int, 2> fds{};
-  if (::pipe2(fds.data(), O_CLOEXEC) != 0) {
-    throw std::system_error(errno, std::generic_category(), "pipe");
-  }
-  return {Descriptor(fds[0]), Descriptor(fds[1])};
+template <typename T>
+T value_or_throw(Result<T> result) {
+  if (result) return *std::move(result);
+  throw std::system_error(result.error().code, std::generic_category(), "cannot start vxs");
 }
 
-/// Spawns another vxs process. /proc/self/exe refers to the running binary even after a package
+/// Starts another vxs process. /proc/self/exe refers to the running binary even after a package
 /// upgrade.
-pid_t spawn_vxs(std::vector<std::string> args, int stdout_fd, int stderr_fd) {
-  std::vector<char*> argv;
-  for (std::string& arg : args) argv.push_back(arg.data());
-  argv.push_back(nullptr);
-  posix_spawn_file_actions_t actions;
-  ::posix_spawn_file_actions_init(&actions);
-  ::posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  ::posix_spawn_file_actions_adddup2(&actions, stdout_fd, STDOUT_FILENO);
-  ::posix_spawn_file_actions_adddup2(&actions, stderr_fd, STDERR_FILENO);
-  pid_t child = 0;
-  const int error =
-      ::posix_spawn(&child, "/proc/self/exe", &actions, nullptr, argv.data(), environ);
-  ::posix_spawn_file_actions_destroy(&actions);
-  if (error != 0) throw std::system_error(error, std::generic_category(), "cannot start vxs");
-  return child;
-}
-
-int reap_child(pid_t child) {
-  int status = 0;
-  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  return status;
+Result<Subprocess> start_vxs(std::vector<std::string> args, int stdout_fd, int stderr_fd) {
+  const Descriptor null(::open("/dev/null", O_RDONLY | O_CLOEXEC));
+  if (!null) return os_error("cannot open /dev/null", errno);
+  return Subprocess::start(
+      {.arguments = std::move(args),
+       .program = "/proc/self/exe",
+       .descriptors = {
+           {STDIN_FILENO, null.get()}, {STDOUT_FILENO, stdout_fd}, {STDERR_FILENO, stderr_fd}}});
 }
 
 /// Maps a vxs exit code (tools/vxs/exit_code.hh) to an HTTP status.
@@ -74,11 +53,12 @@ int http_status(int exit_code) {
 CommandResponse::CommandResponse(event_base* base, evhttp_request* request,
                                  std::vector<std::string> args, std::function<void()> on_done)
     : request_(request), on_done_(std::move(on_done)) {
-  Pipe stdout_pipe = make_pipe();
-  Pipe stderr_pipe = make_pipe();
-  child_ = spawn_vxs(std::move(args), stdout_pipe.write.get(), stderr_pipe.write.get());
-  stdout_pipe_ = std::move(stdout_pipe.read);
-  stderr_pipe_ = std::move(stderr_pipe.read);
+  Pipe stdout_pipe = value_or_throw(make_pipe());
+  Pipe stderr_pipe = value_or_throw(make_pipe());
+  child_ = value_or_throw(
+      start_vxs(std::move(args), stdout_pipe.write_end.get(), stderr_pipe.write_end.get()));
+  stdout_pipe_ = std::move(stdout_pipe.read_end);
+  stderr_pipe_ = std::move(stderr_pipe.read_end);
   stdout_ready_.reset(event_new(
       base, stdout_pipe_.get(), EV_READ,
       [](evutil_socket_t, short, void* self) {
@@ -115,9 +95,6 @@ CommandResponse::~CommandResponse() {
   if (request_ != nullptr) {
     evhttp_connection_set_closecb(evhttp_request_get_connection(request_), nullptr, nullptr);
   }
-  if (child_ == 0) return;
-  ::kill(child_, SIGKILL);
-  reap_child(child_);
 }
 
 void CommandResponse::read_stdout() {
@@ -178,7 +155,7 @@ std::string CommandResponse::format_final_line(int exit_code) const {
 }
 
 void CommandResponse::finish() {
-  const int status = reap_child(std::exchange(child_, 0));
+  const int status = child_->wait();
   const int exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 3;
   const std::string line = format_final_line(exit_code);
   evhttp_request* const request = std::exchange(request_, nullptr);

@@ -1,14 +1,14 @@
 // Serves one API request by running vxs as a child process and streaming its output to the client.
 #pragma once
 
-#include <sys/types.h>
-
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "store/base/descriptor.hh"
+#include "store/base/subprocess.hh"
 #include "tools/web/event_handles.hh"
 
 struct evhttp_request;
@@ -45,12 +45,12 @@ class CommandResponse {
 
   evhttp_request* request_;  ///< Null once the response is complete or the client has disconnected.
   std::function<void()> on_done_;
-  pid_t child_ = 0;
   Descriptor stdout_pipe_, stderr_pipe_;
   Event stdout_ready_, stderr_ready_, keepalive_timer_;
   std::string stderr_text_;
   bool headers_sent_ = false;
   bool is_sending_ = false;  ///< The last chunk has not yet been written to the socket.
+  std::optional<Subprocess> child_;
 };
 
 }  // namespace vxs::web
