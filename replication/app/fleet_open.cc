@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <thread>
 
+#include "daemon/client/query/queries.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "replication/mirror/journal_restorer.hh"
@@ -16,7 +17,6 @@
 #include "store/base/read_text.hh"
 #include "store/base/result.hh"
 #include "store/base/subprocess.hh"
-#include "tools/vxs/daemon_status.hh"
 
 namespace vxs::replication {
 namespace {

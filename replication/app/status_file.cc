@@ -6,8 +6,8 @@
 #include <cstdio>
 #include <fstream>
 
+#include "daemon/client/query/queries.hh"
 #include "replication/app/os.hh"
-#include "tools/vxs/daemon_status.hh"
 
 namespace vxs::replication {
 namespace {

@@ -6,7 +6,6 @@ vxs_library(vxs_tool
     conflicts.cc
     context.cc
     daemon_state.cc
-    daemon_status.cc
     diff.cc
     diff_starts.cc
     domain_usage.cc
@@ -30,7 +29,6 @@ vxs_library(vxs_tool
     metrics.cc
     metrics_server.cc
     metrics_text.cc
-    open_store.cc
     options.cc
     output.cc
     pager.cc
@@ -55,7 +53,7 @@ vxs_library(vxs_tool
     watches.cc
     web.cc
     why.cc
-  LINK vxs_base vxs_diagnosis vxs_history_format vxs_history_git vxs_history_index
+  LINK vxs_base vxs_client_query vxs_diagnosis vxs_history_format vxs_history_git vxs_history_index
     vxs_history_reader vxs_history_redact vxs_host_config vxs_host_process vxs_journal
     vxs_migration vxs_protocol vxs_server vxs_tool_web vxs_tree CLI11::CLI11 PkgConfig::libevent
     PkgConfig::xenstore nlohmann_json::nlohmann_json vxs_http)

@@ -6,12 +6,12 @@
 #include <string>
 #include <string_view>
 
+#include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
 #include "store/journal/journal.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
 #include "tools/vxs/context.hh"
-#include "tools/vxs/daemon_status.hh"
 
 namespace vxs::tools {
 

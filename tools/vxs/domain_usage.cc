@@ -6,13 +6,13 @@
 #include <charconv>
 #include <string_view>
 
+#include "daemon/client/query/queries.hh"
 #include "daemon/host/config/quota.hh"
 #include "protocol/escape.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/vm.hh"
-#include "tools/vxs/daemon_status.hh"
 
 namespace vxs::tools {
 namespace {

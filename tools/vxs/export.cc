@@ -4,13 +4,13 @@
 #include <charconv>
 #include <cstring>
 
+#include "daemon/client/query/queries.hh"
 #include "daemon/server/connection.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/migration/export_state.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_state.hh"
-#include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
 

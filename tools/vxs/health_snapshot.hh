@@ -8,11 +8,11 @@
 #include <string_view>
 #include <vector>
 
+#include "daemon/client/query/queries.hh"
 #include "daemon/host/process/crash_record.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/context.hh"
-#include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/domain_usage.hh"
 
 namespace vxs::tools {

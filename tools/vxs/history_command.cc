@@ -6,8 +6,8 @@
 #include <sstream>
 #include <thread>
 
+#include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/permission.hh"
 
 namespace vxs::tools {

@@ -14,9 +14,9 @@
 #include <thread>
 #include <utility>
 
+#include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/daemon_state.hh"
-#include "tools/vxs/daemon_status.hh"
 
 namespace vxs::tools {
 namespace {

@@ -5,8 +5,8 @@
 #include <string>
 #include <string_view>
 
+#include "daemon/client/query/open_store.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/open_store.hh"
 
 namespace vxs::tools {
 

@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <memory>
 
+#include "daemon/client/query/open_store.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/commands.hh"
@@ -11,7 +12,6 @@
 #include "tools/vxs/health_snapshot.hh"
 #include "tools/vxs/metrics_server.hh"
 #include "tools/vxs/metrics_text.hh"
-#include "tools/vxs/open_store.hh"
 
 namespace vxs::tools {
 namespace {

@@ -7,13 +7,13 @@
 #include <string_view>
 #include <vector>
 
+#include "daemon/client/query/open_store.hh"
+#include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/commands.hh"
-#include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/domain_usage.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
-#include "tools/vxs/open_store.hh"
 
 namespace vxs::tools {
 namespace {

@@ -4,7 +4,7 @@
 // lines are ignored.
 #pragma once
 
-#include "tools/vxs/daemon_status.hh"
+#include "daemon/client/query/queries.hh"
 #include "tools/vxs/json.hh"
 
 namespace vxs::tools {

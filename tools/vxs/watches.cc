@@ -8,12 +8,12 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/client/query/queries.hh"
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/commands.hh"
-#include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/instance_format.hh"
 #include "tools/vxs/json.hh"

@@ -1,4 +1,4 @@
-#include "tools/vxs/daemon_status.hh"
+#include "daemon/client/query/queries.hh"
 
 #include <fmt/format.h>
 
@@ -13,9 +13,9 @@
 #include <string_view>
 #include <thread>
 
+#include "daemon/client/query/open_store.hh"
 #include "store/base/read_text.hh"
 #include "tools/vxs/live_store.hh"
-#include "tools/vxs/open_store.hh"
 
 extern "C" {  // xenstore.h has no C++ linkage guard.
 #include <xenstore.h>

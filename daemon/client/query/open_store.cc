@@ -1,4 +1,4 @@
-#include "tools/vxs/open_store.hh"
+#include "daemon/client/query/open_store.hh"
 
 #include <fcntl.h>
 #include <fmt/format.h>
