@@ -8,14 +8,13 @@
 #include <chrono>
 #include <csignal>
 #include <cstring>
-#include <ranges>
 #include <utility>
 
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/log_commands.hh"
-#include "daemon/host/config/values.hh"
-#include "daemon/server/control_quota.hh"
+#include "daemon/app/status_command.hh"
+#include "daemon/client/status.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
@@ -28,16 +27,6 @@ namespace {
 /// Maximum segment size if the journal is replicated.
 constexpr std::uint64_t kReplicatedSegmentBytes = 1U << 20;
 
-/// Returns "dom5 dom7", or "none". Long lists are truncated, because a reply has a size limit.
-std::string format_domain_list(const std::vector<DomId>& domids) {
-  constexpr std::size_t kMaxListed = 20;
-  std::string text;
-  for (const DomId domid : domids | std::views::take(kMaxListed))
-    text += fmt::format("dom{} ", domid);
-  if (domids.size() > kMaxListed) text += fmt::format("and {} more ", domids.size() - kMaxListed);
-  return text.empty() ? "none" : text.substr(0, text.size() - 1);
-}
-
 std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& state) {
   std::vector<store::DomainSnapshot> instances;
   for (const auto& [domid, domain] : state.domains) {
@@ -48,45 +37,6 @@ std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& st
                          .is_shut_down = domain.shutdown_seen});
   }
   return instances;
-}
-
-/// Returns the CONTROL vxs-status lines about rings that are not being served. A guest's disabled
-/// ring is not reported, because the guest itself caused the violation.
-std::string ring_status(const RingServer& rings, const Lifecycle& lifecycle,
-                        const Domains& domains) {
-  std::string text = "host-ring: ok\n";
-  for (const DomId domid : {domains.control_domid(), domains.store_domid()}) {
-    const auto outage = rings.outage(domid);
-    if (!outage) continue;
-    text = fmt::format(
-        "host-ring: {}\nhost-ring-domid: {}\nhost-ring-time-us: {}\nhost-ring-cause: {}\n",
-        outage->disabled ? "disabled" : "unattached", domid, outage->since_us, outage->cause);
-    break;
-  }
-  std::vector<DomId> guests;
-  std::optional<RingServer::Outage> first_outage;
-  for (const DomId domid : lifecycle.unattached()) {
-    if (domains.served_from_startup(domid)) continue;
-    guests.push_back(domid);
-    if (!first_outage) first_outage = rings.outage(domid);
-  }
-  text += fmt::format("unserved-rings: {}\n", guests.size());
-  if (first_outage) {
-    text += fmt::format(
-        "unserved-rings-domains: {}\nunserved-rings-time-us: {}\nunserved-rings-cause: {}\n",
-        format_domain_list(guests), first_outage->since_us, first_outage->cause);
-  }
-  return text;
-}
-
-/// Returns the CONTROL vxs-status lines about the connection slots available to rings. Socket
-/// clients can occupy the same slots.
-std::string ring_slot_status(const SessionArea& area) {
-  const std::uint32_t free_below_limit =
-      area.ring_limit() - std::min(area.ring_count(), area.ring_limit());
-  return fmt::format("rings: {}\nring-limit: {}\nfree-ring-slots: {}\n", area.ring_count(),
-                     area.ring_limit(),
-                     std::min(free_below_limit, area.slot_count() - area.open_count()));
 }
 
 /// Implements CONTROL vxs-history: queues a command for the history thread, or reports the progress
@@ -428,53 +378,22 @@ void Daemon::add_control_commands() {
        .run = [this](ControlArgs args) { return handle_history_command(history_.get(), args); }});
   add_log_commands(
       control, trace_, [this] { observer_.trace_changed(); }, stats_);
-  control.add_status([this](std::string& text) {
-    text += fmt::format("version: {}\npid: {}\nboot-id: {}\nrestarts: {}\n", version(),
-                        process_id(), boot_id(), start_number() - 1);
-    text += fmt::format("state-dir: {}\njournal-dir: {}\njournal-limit-bytes: {}\ndurability: {}\n",
-                        config_.state_dir, config_.journal_dir, config_.journal_max_bytes,
-                        config::durability_name(config_.durability));
-    const bool supervised = supervisor_ != nullptr && supervisor_->connected();
-    text += fmt::format("supervisor: {}\n", supervised                     ? "running"
-                                            : config_.preserve_connections ? "none"
-                                                                           : "disabled");
-    if (supervised) text += fmt::format("supervisor-pid: {}\n", supervisor_->supervisor_pid());
-    text += fmt::format("quota-exceeded-domains: {}\n",
-                        format_domain_list(quota_exceeded_domains(server_->accounts())));
-    if (rings_) {
-      text += ring_status(*rings_, server_->lifecycle(), domains_);
-      text += ring_slot_status(sessions_->area());
-    }
-    if (lease_) text += fmt::format("lease-remaining-ms: {}\n", lease_->remaining_us() / 1000);
-    text += fmt::format("trace: {}\ntrace-lines-lost: {}\n",
-                        trace_.is_open() ? trace_.file() : "off", trace_.lost_lines());
-    const auto poison_files = poison_reports_.list();
-    text += fmt::format("poison-requests: {}\n", poison_files.size());
-    if (!poison_files.empty())
-      text += fmt::format("poison-request-file: {}\n", poison_files.back());
-    if (!history_) {
-      text += config_.history_enabled ? "history: unavailable\n" : "history: off\n";
-      return;
-    }
-    history_->publish_soon();  // the client may be waiting for the history to catch up
-    const auto stats = history_->stats();
-    text += fmt::format(
-        "history: {}\nhistory-repository: {}\nhistory-seq: {}\nhistory-lag: {}\n"
-        "history-commits: {}\nhistory-packs: {}\nhistory-over-quota-domains: {}\n",
-        history_->disabled()    ? "crashed"
-        : history_->suspended() ? "suspended"
-        : history_->failing()   ? "failing"
-                                : "ok",
-        config_.history_dir(), history_->durable_seq(),
-        journal().last_seq() - std::min(journal().last_seq(), history_->durable_seq()),
-        stats.commits, stats.packs, format_domain_list(stats.over_quota_domains));
-    text += fmt::format("history-min-free-bytes: {}\n",
-                        config_.keep_free.bytes(directories_.env().space(config_.history_dir())));
-    if (stats.redact_total_bytes != 0) {
-      text += fmt::format("history-redact-written-bytes: {}\nhistory-redact-total-bytes: {}\n",
-                          stats.redact_written_bytes, stats.redact_total_bytes);
-    }
-  });
+  const auto report_status = [this](ControlArgs args) {
+    return handle_status_command({.config = config_,
+                                  .env = directories_.env(),
+                                  .server = *server_,
+                                  .domains = domains_,
+                                  .session_area = sessions_->area(),
+                                  .trace = trace_,
+                                  .poison_reports = poison_reports_,
+                                  .start_number = start_number(),
+                                  .supervisor = supervisor_,
+                                  .rings = rings_.get(),
+                                  .lease = lease_.get(),
+                                  .history = history_.get()},
+                                 args);
+  };
+  control.add(client::kStatusCommand, {.parameters = "", .run = report_status});
 }
 
 }  // namespace vxs::daemon

@@ -9,6 +9,7 @@ vxs_library(vxs_server
     control.cc
     control_check.cc
     control_quota.cc
+    control_status.cc
     control_vxs_quota.cc
     control_watches.cc
     delivery.cc
@@ -39,5 +40,5 @@ vxs_library(vxs_server
     transaction_log.cc
     watch_trie.cc
     watches.cc
-  LINK vxs_base vxs_host_config vxs_host_logging vxs_journal vxs_protocol vxs_session vxs_state
-    vxs_transactions vxs_tree vxs_xen)
+  LINK vxs_base vxs_client vxs_host_config vxs_host_logging vxs_journal vxs_protocol vxs_session
+    vxs_state vxs_transactions vxs_tree vxs_xen)

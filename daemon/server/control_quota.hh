@@ -14,10 +14,8 @@ class Accounts;
 /// is ignored, because reaching it only throttles the guest briefly.
 [[nodiscard]] std::vector<DomId> quota_exceeded_domains(const Accounts& accounts);
 
-/// Implements "vxs-quota [<domid>]" for `vxs quota`. For each domain and resource it reports the
-/// usage, the limit, how often the quota was exceeded and when it was last exceeded, in lines of
-/// the form "key value…". The reply starts at <domid> and holds as many domains as fit. A final
-/// "more <domid>" line gives the argument for the next request. Errors: kInval.
+/// Implements "vxs-quota [<domid>]" for `vxs quota`. The reply is a page of client::DomainUsage
+/// that starts at <domid>. Errors: kInval.
 [[nodiscard]] ControlResult control_vxs_quota(Server& server, ControlArgs args);
 
 /// Implements "quota":

@@ -1,10 +1,10 @@
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <functional>
+#include <limits>
 #include <map>
 #include <vector>
 
+#include "daemon/client/domain_usage.hh"
 #include "daemon/server/control_quota.hh"
 #include "daemon/server/server.hh"
 #include "protocol/arguments.hh"
@@ -15,35 +15,44 @@ namespace {
 
 using protocol::ErrorCode;
 
-// The longest possible trailer lines, for which each reply reserves space.
-constexpr std::string_view kLongestQuotaMoreLine = "more 65535\n";
-constexpr std::string_view kLongestOmittedLine = "omitted 18446744073709551615\n";
-
-std::string format_throttle_reasons(std::uint8_t reasons) {
-  std::string text;
+std::vector<std::string> throttle_reason_names(std::uint8_t reasons) {
+  std::vector<std::string> names;
   const auto add = [&](ThrottleReason reason, std::string_view name) {
-    if ((reasons & reason) != 0) text += fmt::format(" {}", name);
+    if ((reasons & reason) != 0) names.emplace_back(name);
   };
   add(kThrottleOutstanding, "outstanding");
   add(kThrottleMemory, "memory");
   add(kThrottleCredits, "credits");
   add(kThrottleJournal, "journal");
-  return text;
+  return names;
 }
 
-std::string describe_account(const Account& account) {
+client::DomainUsage domain_usage(const Account& account) {
   const auto& memory = account.memory();
-  std::string text =
-      fmt::format("domid {}\nlimited {}\nthrottled{}\ncredits {}\nmemory-parts {} {} {} {}\n",
-                  account.owner().domid, account.has_limits() ? 1 : 0,
-                  format_throttle_reasons(account.throttle_reasons()), account.credits(),
-                  memory.nodes, memory.transactions, memory.watches, memory.queue);
+  client::DomainUsage domain{.domid = account.owner().domid,
+                             .has_quotas = account.has_limits(),
+                             .throttle_reasons = throttle_reason_names(account.throttle_reasons()),
+                             .credits = account.credits(),
+                             .memory = {.nodes = memory.nodes,
+                                        .transactions = memory.transactions,
+                                        .watches = memory.watches,
+                                        .queue = memory.queue}};
   for (const auto& info : config::quota_infos()) {
     const auto& usage = account.usage(info.quota);
-    text += fmt::format("{} {} {} {} {} {}\n", info.name, usage.used, account.limit(info.quota),
-                        usage.peak, usage.exceeded, usage.last_exceeded_us);
+    domain.resources.push_back(
+        {.name = std::string(info.name),
+         .used = usage.used,
+         .limit = account.limit(info.quota),
+         .peak = usage.peak,
+         .exceeded_count = usage.exceeded,
+         .last_exceeded_us = static_cast<std::uint64_t>(usage.last_exceeded_us)});
   }
-  return text;
+  return domain;
+}
+
+/// Returns the number of bytes that each reply reserves for the line that points to the next page.
+std::size_t quota_trailer_bytes() {
+  return client::more_line(std::numeric_limits<DomId>::max()).size();
 }
 
 /// Describes all instances of the domid at `it` and advances `it` past them. Pages are addressed by
@@ -57,12 +66,14 @@ std::string describe_instances(const Accounts::Map& accounts, Accounts::Map::con
   }
   std::stable_partition(instances.begin(), instances.end(),
                         [](const Account* account) { return account->has_limits(); });
+  const std::size_t reserved =
+      client::omitted_instances_line(std::numeric_limits<std::uint64_t>::max()).size() +
+      quota_trailer_bytes();
   std::string text;
   for (std::size_t i = 0; i < instances.size(); ++i) {
-    const std::string entry = describe_account(*instances[i]);
-    if (text.size() + entry.size() + kLongestOmittedLine.size() + kLongestQuotaMoreLine.size() >=
-        protocol::kMaxPayload) {
-      return text + fmt::format("omitted {}\n", instances.size() - i);
+    const std::string entry = client::to_text(domain_usage(*instances[i]));
+    if (text.size() + entry.size() + reserved >= protocol::kMaxPayload) {
+      return text + client::omitted_instances_line(instances.size() - i);
     }
     text += entry;
   }
@@ -98,8 +109,8 @@ ControlResult control_vxs_quota(Server& server, ControlArgs args) {
   for (auto it = accounts.lower_bound({first, 0}); it != accounts.end();) {
     const DomId domid = it->first.domid;
     const std::string text = describe_instances(accounts, it);
-    if (reply.size() + text.size() + kLongestQuotaMoreLine.size() >= protocol::kMaxPayload) {
-      return reply + fmt::format("more {}\n", domid);
+    if (reply.size() + text.size() + quota_trailer_bytes() >= protocol::kMaxPayload) {
+      return reply + client::more_line(domid);
     }
     reply += text;
   }

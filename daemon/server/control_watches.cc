@@ -1,10 +1,8 @@
 #include "daemon/server/control_watches.hh"
 
-#include <fmt/format.h>
-
+#include "daemon/client/watcher.hh"
 #include "daemon/server/server.hh"
 #include "protocol/arguments.hh"
-#include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "store/base/result.hh"
 
@@ -14,21 +12,27 @@ namespace {
 using protocol::ErrorCode;
 
 constexpr std::uint32_t kMaxWatchIndex = 4'000'000'000;
-constexpr std::string_view kLongestMoreLine = "more 4000000000\n";
 /// Paths and tokens are truncated to these lengths so that a line fits in a reply. This daemon
 /// rejects longer paths, but a watch may have been inherited from a daemon that accepted them.
 constexpr std::size_t kMaxPathBytes = protocol::kPrivilegedPathLimit;
 constexpr std::size_t kMaxTokenBytes = 64;
 
-std::string format_watch(const Connection& watcher, const store::Watch& watch, bool is_below) {
+client::Watcher describe_watch(const Connection& watcher, const store::Watch& watch,
+                               bool is_below) {
   const auto& counts = watcher.outbox.event_counts();
   const auto& peer = watcher.peer();
-  return fmt::format("{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\n", watch.connection,
-                     peer.caller.domid, peer.pid, counts.sent, counts.merged, counts.dropped,
-                     watcher.outbox.unsent_events(), is_below ? "below" : "here",
-                     std::string_view(watch.path).substr(0, kMaxPathBytes),
-                     protocol::escaped(std::string_view(watch.token).substr(0, kMaxTokenBytes)),
-                     protocol::escaped(peer.command), counts.coalesced);
+  return {.connection = watch.connection,
+          .domid = peer.caller.domid,
+          .pid = peer.pid,
+          .command = peer.command,
+          .events = {.sent = counts.sent,
+                     .merged = counts.merged,
+                     .coalesced = counts.coalesced,
+                     .dropped = counts.dropped,
+                     .unread = watcher.outbox.unsent_events()},
+          .is_descendant = is_below,
+          .path = watch.path.substr(0, kMaxPathBytes),
+          .token = watch.token.substr(0, kMaxTokenBytes)};
 }
 
 }  // namespace
@@ -44,15 +48,16 @@ ControlResult control_vxs_watches(Server& server, ControlArgs args) {
     if (!number) return tl::unexpected(ErrorCode::kInval);
     first = *number;
   }
+  const std::size_t reserved = client::more_line(kMaxWatchIndex).size();
   std::string reply;
   std::size_t number = 0;
   bool is_full = false;
   server.watches().visit(path, [&](const store::Watch& watch, bool is_below) {
     const auto watcher = server.connections().find(watch.connection);
     if (is_full || number++ < first || watcher == server.connections().end()) return;
-    const std::string line = format_watch(*watcher->second, watch, is_below);
-    is_full = reply.size() + line.size() + kLongestMoreLine.size() >= protocol::kMaxPayload;
-    reply += is_full ? fmt::format("more {}\n", number - 1) : line;
+    const std::string line = client::to_text(describe_watch(*watcher->second, watch, is_below));
+    is_full = reply.size() + line.size() + reserved >= protocol::kMaxPayload;
+    reply += is_full ? client::more_line(number - 1) : line;
   });
   return reply;
 }

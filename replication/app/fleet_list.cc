@@ -10,8 +10,8 @@
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "replication/vms/fleet_vms.hh"
+#include "store/base/json/json_line.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/json.hh"
 
 namespace vxs::replication {
 namespace {
@@ -64,20 +64,20 @@ Result<Rows, std::string> read_rows(const Pool& pool) {
 void print_json(const Row& row) {
   const LeaderKey& leader = row.leader;
   const auto time = [](const std::string& text) {
-    return parse_timestamp(text) ? tools::Json(text) : tools::Json();
+    return parse_timestamp(text) ? Json(text) : Json();
   };
   const std::int64_t age = std::time(nullptr) - parse_timestamp(leader.time).value_or(0);
-  const tools::Json line{{"store", row.name},
-                         {"host", leader.host},
-                         {"host_reachable", age <= kUnreachableAfterSeconds},
-                         {"state", state_name(leader.state)},
-                         {"last_seen_time", time(leader.time)},
-                         {"vms", row.vm_count},
-                         {"seq", leader.seq},
-                         {"term", leader.term},
-                         {"xenstore_version", tools::or_null(row.xenstore.version)},
-                         {"xenstore_unreachable_since", time(row.xenstore.unreachable_since)}};
-  fmt::print("{}", tools::json_line("fleet_store", line));
+  const Json line{{"store", row.name},
+                  {"host", leader.host},
+                  {"host_reachable", age <= kUnreachableAfterSeconds},
+                  {"state", state_name(leader.state)},
+                  {"last_seen_time", time(leader.time)},
+                  {"vms", row.vm_count},
+                  {"seq", leader.seq},
+                  {"term", leader.term},
+                  {"xenstore_version", or_null(row.xenstore.version)},
+                  {"xenstore_unreachable_since", time(row.xenstore.unreachable_since)}};
+  fmt::print("{}", json_line("fleet_store", line));
 }
 
 void print_row(const Row& row) {

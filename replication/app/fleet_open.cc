@@ -120,11 +120,8 @@ bool is_ready(const std::string& directory) {
 /// Waits for the history to catch up with the journal, so that `vxs log` shows the latest change.
 void wait_for_history(const std::string& directory, Seq seq) {
   for (const Time deadline = now() + kHistoryTimeout; now() < deadline;) {
-    const auto status = tools::query_daemon_status(directory + "/socket");
-    if (!status) return;
-    for (const auto& [key, value] : *status) {
-      if (key == "history-seq" && std::strtoull(value.c_str(), nullptr, 10) >= seq) return;
-    }
+    const auto status = client::query_daemon_status(directory + "/socket");
+    if (!status || status->history.seq >= seq) return;
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
 }

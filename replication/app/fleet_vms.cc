@@ -13,8 +13,8 @@
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
+#include "store/base/json/json_line.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/json.hh"
 
 namespace vxs::replication {
 namespace {
@@ -102,26 +102,25 @@ class Fleet {
 };
 
 /// Returns the fields of a "fleet_vm" object.
-tools::Json vm_json(const VmEntry& vm, const FleetHost& host,
-                    const std::vector<DuplicateVm>& duplicates) {
+Json vm_json(const VmEntry& vm, const FleetHost& host, const std::vector<DuplicateVm>& duplicates) {
   std::vector<std::string> other_hosts;
   for (const DuplicateVm& duplicate : duplicates) {
     if (duplicate.uuid != vm.uuid) continue;
     other_hosts = duplicate.hosts;
     if (std::erase(other_hosts, host.store) == 0) other_hosts.clear();
   }
-  return {{"vm", tools::or_null(vm.name())},
+  return {{"vm", or_null(vm.name())},
           {"host", host.store},
           {"host_reachable", host.is_reachable()},
           {"uuid", vm.uuid},
           {"domid", vm.domid},
-          {"start_time", parse_timestamp(vm.since) ? tools::Json(vm.since) : tools::Json()},
+          {"start_time", parse_timestamp(vm.since) ? Json(vm.since) : Json()},
           {"duplicate_hosts", other_hosts},
           {"values", vm.nodes},
           {"removed", false}};
 }
 
-void print_json(const tools::Json& vm) { fmt::print("{}", tools::json_line("fleet_vm", vm)); }
+void print_json(const Json& vm) { fmt::print("{}", json_line("fleet_vm", vm)); }
 
 void print_row(const VmEntry& vm, const FleetHost& host) {
   std::string warning;
@@ -237,12 +236,12 @@ int run(Context& context, const VmsOptions& options) {
 }
 
 int run(Context& context, const WatchOptions& /*options*/) {
-  std::map<std::string, tools::Json> printed;  // keyed by host and UUID
+  std::map<std::string, Json> printed;  // keyed by host and UUID
   Fleet fleet(context.pools);
   do {
     fleet.refresh(false);
     const Hosts hosts = fleet.hosts();
-    std::map<std::string, tools::Json> lines;
+    std::map<std::string, Json> lines;
     const auto duplicates = find_duplicate_vms(hosts);
     for (const FleetHost& host : hosts) {
       for (const VmEntry& vm : host.vms) {

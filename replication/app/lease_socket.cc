@@ -8,12 +8,12 @@
 #include <cerrno>
 #include <cstring>
 
-#include "daemon/transport/lease.hh"
+#include "daemon/client/lease_protocol.hh"
 
 namespace vxs::replication {
 
 Result<LeaseSocket, std::string> LeaseSocket::listen(const std::string& run_dir) {
-  const std::string path = run_dir + "/" + daemon::kLeaseSocketName;
+  const std::string path = run_dir + "/" + client::kLeaseSocketName;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) {
@@ -56,7 +56,7 @@ bool LeaseSocket::receive() {
 
 void LeaseSocket::send(const Lease& lease) {
   if (!daemon_ || lease == sent_) return;
-  const daemon::LeaseMessage message{.seq = lease.seq, .expiry_us = lease.expiry.count()};
+  const client::LeaseMessage message{.seq = lease.seq, .expiry_us = lease.expiry.count()};
   if (::send(daemon_.get(), &message, sizeof message, MSG_NOSIGNAL) == sizeof message)
     sent_ = lease;
 }

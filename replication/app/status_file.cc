@@ -6,7 +6,6 @@
 #include <cstdio>
 #include <fstream>
 
-#include "daemon/client/query/queries.hh"
 #include "replication/app/os.hh"
 
 namespace vxs::replication {
@@ -30,7 +29,7 @@ std::string error_kind(const std::string& error) {
 }  // namespace
 
 StatusFile::StatusFile(const std::string& directory)
-    : path_(directory.empty() ? "" : directory + "/" + tools::kReplicatorStatusName) {}
+    : path_(directory.empty() ? "" : directory + "/" + client::kReplicatorStatusName) {}
 
 StatusFile::~StatusFile() {
   if (!path_.empty()) (void)std::remove(path_.c_str());
@@ -53,46 +52,40 @@ void StatusFile::update(const Leader& leader, const std::string& outage) {
   written_at_ = time;
   const std::string temp_path = path_ + ".tmp";
   std::ofstream file(temp_path, std::ios::trunc);
-  file << render(leader, outage, time);
+  file << client::to_text(collect(leader, outage, time));
   file.close();
   if (file) (void)std::rename(temp_path.c_str(), path_.c_str());
   transactions_ = 0;
   total_latency_ = max_latency_ = {};
 }
 
-std::string StatusFile::render(const Leader& leader, const std::string& outage, Time now) const {
-  std::string text;
-  const auto add_line = [&text](std::string_view key, const std::string& value) {
-    text += fmt::format("{}: {}\n", key, value);
-  };
+client::ReplicatorStatus StatusFile::collect(const Leader& leader, const std::string& outage,
+                                             Time now) const {
+  client::ReplicatorStatus status;
   const LeaderKey& newest = leader.latest_seen();
   const bool is_ha = newest.term > 0 && !is_mirror(newest.state);
-  add_line("role", !leader.is_active() ? "candidate" : is_ha ? "leader" : "mirror");
-  add_line("etcd", outage.empty() ? "ok" : outage);
+  status.role = !leader.is_active() ? "candidate" : is_ha ? "leader" : "mirror";
+  status.etcd = outage.empty() ? client::ReplicatorStatus::kEtcdOk : outage;
   if (newest.term > 0) {
-    add_line("leader", newest.host);
-    add_line("term", std::to_string(newest.term));
-    add_line("seq", std::to_string(newest.seq));
+    status.leader = newest.host;
+    status.term = newest.term;
+    status.seq = newest.seq;
   }
   if (leader.is_active() && is_ha) {
     const Time remaining = std::max(leader.lease().expiry - now, Time::zero());
-    add_line("lease-remaining-ms", fmt::format("{:.0f}", milliseconds(remaining)));
+    status.lease_remaining_ms = std::chrono::round<std::chrono::milliseconds>(remaining).count();
   }
-  if (const auto caught_up = leader.caught_up_at()) {
-    add_line("lag-seconds", fmt::format("{:.1f}", seconds(now - *caught_up)));
-  }
+  if (const auto caught_up = leader.caught_up_at()) status.lag_seconds = seconds(now - *caught_up);
   if (transactions_ > 0) {
-    add_line("txn-latency-mean-ms", fmt::format("{:.1f}", milliseconds(total_latency_) /
-                                                              static_cast<double>(transactions_)));
-    add_line("txn-latency-max-ms", fmt::format("{:.1f}", milliseconds(max_latency_)));
+    status.txn_latency_mean_ms = milliseconds(total_latency_) / static_cast<double>(transactions_);
+    status.txn_latency_max_ms = milliseconds(max_latency_);
   }
-  add_line("failovers", std::to_string(failovers_));
-  std::string errors;
+  status.failovers = failovers_;
+  std::string& errors = status.errors.emplace();
   for (const auto& [kind, count] : errors_) {
     errors += fmt::format("{}{} x {}", errors.empty() ? "" : "; ", count, kind);
   }
-  add_line("errors", errors.empty() ? "none" : errors);
-  return text;
+  return status;
 }
 
 }  // namespace vxs::replication

@@ -1,4 +1,4 @@
-// Writes the replicator's status for `vxs status`, as "key: value" lines in a file next to the
+// Writes the replicator's status for `vxs status`, to a file next to the
 // store's socket. The daemon cannot report this status, because an HA store sends no replies while
 // etcd has no quorum.
 #pragma once
@@ -7,6 +7,7 @@
 #include <map>
 #include <string>
 
+#include "daemon/client/status.hh"
 #include "replication/leader/leader.hh"
 
 namespace vxs::replication {
@@ -31,7 +32,8 @@ class StatusFile {
   void update(const Leader& leader, const std::string& outage);
 
  private:
-  [[nodiscard]] std::string render(const Leader& leader, const std::string& outage, Time now) const;
+  [[nodiscard]] client::ReplicatorStatus collect(const Leader& leader, const std::string& outage,
+                                                 Time now) const;
 
   const std::string path_;  ///< empty if disabled
   Time written_at_ = Time::min();

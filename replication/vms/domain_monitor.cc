@@ -6,9 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
-#include <cstdlib>
 #include <ctime>
 #include <mutex>
 #include <set>
@@ -16,7 +14,10 @@
 #include <thread>
 #include <utility>
 
+#include "daemon/client/query/open_store.hh"
+#include "daemon/client/status.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/numbers.hh"
 
 extern "C" {  // xenstore.h has no extern "C" guard of its own
 #include <xenstore.h>
@@ -75,13 +76,6 @@ struct DomainMonitor::SharedState {
 
 namespace {
 
-struct FreeDeleter {
-  void operator()(void* memory) const noexcept { std::free(memory); }
-};
-struct HandleCloser {
-  void operator()(xs_handle* handle) const noexcept { xs_close(handle); }
-};
-
 class Connection {
  public:
   Connection(DomainMonitor::SharedState& shared, const std::vector<std::string>& nodes)
@@ -115,12 +109,6 @@ class Connection {
   }
 
  private:
-  static std::optional<std::uint32_t> parse_domid(std::string_view text) {
-    std::uint32_t value = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-    if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-    return value;
-  }
   static std::string node_path(std::uint32_t domid, const std::string& node) {
     return fmt::format("{}/{}/{}", kDomainsPath, domid, node);
   }
@@ -135,22 +123,17 @@ class Connection {
 
   /// Returns the version of vxenstored, or "" for a stock daemon, which lacks the control command.
   std::string query_version() {
-    constexpr std::string_view kVersion = "\nversion: ";
-    std::string command = "vxs-status", empty_payload;
-    const std::unique_ptr<char, FreeDeleter> status(
+    std::string command = client::kStatusCommand, empty_payload;
+    const client::MallocPtr<char> status(
         xs_control_command(handle_.get(), command.data(), empty_payload.data(), 0));
-    if (!status) return {};
-    const std::string text = '\n' + std::string(status.get());
-    const std::size_t pos = text.find(kVersion);
-    if (pos == std::string::npos) return {};
-    return text.substr(pos + kVersion.size(), text.find('\n', pos + 1) - pos - kVersion.size());
+    return status ? client::parse_status(status.get()).version.value_or("") : "";
   }
 
   bool handle_event(char** event) {
-    const std::unique_ptr<char*, FreeDeleter> strings(event);
+    const client::MallocPtr<char*> strings(event);
     if (!strings) return false;
     const std::string_view token = event[XS_WATCH_TOKEN];
-    if (const auto domid = parse_domid(token)) changed_domids_.insert(*domid);
+    if (const auto domid = parse_integer<std::uint32_t>(token)) changed_domids_.insert(*domid);
     if (token == kDomainListToken) is_list_stale_ = true;
     return true;
   }
@@ -158,11 +141,11 @@ class Connection {
   /// Adds new domains to `domains_`, removes destroyed ones, and updates their watches.
   void refresh_domain_list() {
     unsigned int count = 0;
-    const std::unique_ptr<char*, FreeDeleter> names(
+    const client::MallocPtr<char*> names(
         xs_directory(handle_.get(), XBT_NULL, kDomainsPath, &count));
     std::set<std::uint32_t> introduced;
     for (unsigned int i = 0; names && i < count; ++i) {
-      const auto domid = parse_domid(names.get()[i]);
+      const auto domid = parse_integer<std::uint32_t>(names.get()[i]);
       if (domid && *domid != 0 && xs_is_domain_introduced(handle_.get(), *domid)) {
         introduced.insert(*domid);
       }
@@ -200,16 +183,12 @@ class Connection {
     }
   }
   std::optional<std::string> read(const std::string& path) {
-    unsigned int size = 0;
-    const std::unique_ptr<char, FreeDeleter> value(
-        static_cast<char*>(xs_read(handle_.get(), XBT_NULL, path.c_str(), &size)));
-    if (!value) return std::nullopt;
-    return std::string(value.get(), size);
+    return client::read_node(handle_.get(), path).value_or(std::nullopt);
   }
 
   DomainMonitor::SharedState& shared_;
   const std::vector<std::string>& nodes_;
-  const std::unique_ptr<xs_handle, HandleCloser> handle_;
+  const client::StoreHandle handle_;
   bool is_watching_ = false, is_list_stale_ = false;
   std::string version_;
   Clock::time_point next_version_query_{};

@@ -1,3 +1,5 @@
+add_subdirectory(json)
+
 vxs_library(vxs_base
   SOURCES
     crc32c.cc

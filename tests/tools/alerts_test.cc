@@ -24,8 +24,8 @@
 namespace vxs::test {
 namespace {
 
+using client::StatusLines;
 using testing::HasSubstr;
-using tools::DaemonStatus;
 using tools::HealthSnapshot;
 
 constexpr std::int64_t kNowUs = 1'700'000'000'000'000;
@@ -34,7 +34,7 @@ constexpr std::int64_t kTooOldUs = kNowUs - tools::kRecentWindowUs;
 
 /// Returns the snapshot of a healthy host, with `lines` overriding the daemon's status and `modify`
 /// applied to the result.
-HealthSnapshot host_with(DaemonStatus lines,
+HealthSnapshot host_with(StatusLines lines,
                          const std::function<void(HealthSnapshot&)>& modify = {}) {
   // The first occurrence of a key takes precedence, so append the defaults.
   lines.insert(lines.end(), {{"supervisor", "running"},
@@ -47,7 +47,7 @@ HealthSnapshot host_with(DaemonStatus lines,
                              {"history-over-quota-domains", "none"}});
   HealthSnapshot health;
   health.time_us = kNowUs;
-  health.daemon = std::move(lines);
+  health.daemon = client::parse_status(client::to_text(lines));
   health.history_space = health.journal_space = {.free = 1000, .total = 2000};
   if (modify) modify(health);
   return health;
@@ -67,11 +67,8 @@ HealthSnapshot crashed_at(std::int64_t time_us, bool down = false) {
 /// Adds a missed-events incident to `health`, for a dom0 watcher or for guest `domid`.
 HealthSnapshot events_missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0,
                                 HealthSnapshot health = host_with({})) {
-  const std::string key = domid == 0 ? "missed-events" : "guest-missed-events";
-  health.daemon->insert(health.daemon->end(), {{key, "3"},
-                                               {key + "-time-us", std::to_string(time_us)},
-                                               {key + "-watcher", watcher},
-                                               {key + "-domid", std::to_string(domid)}});
+  (domid == 0 ? health.daemon->missed_events : health.daemon->guest_missed_events) = {
+      .count = 3, .time_us = time_us, .domid = domid, .watcher = watcher};
   return health;
 }
 
@@ -105,8 +102,10 @@ HealthSnapshot over_quota_at(std::int64_t time_us) {
   });
 }
 
-HealthSnapshot with_replicator(DaemonStatus lines) {
-  return host_with({}, [&](HealthSnapshot& health) { health.replicator = lines; });
+HealthSnapshot with_replicator(StatusLines lines) {
+  return host_with({}, [&](HealthSnapshot& health) {
+    health.replicator = client::parse_replicator_status(client::to_text(lines));
+  });
 }
 
 struct Scenario {

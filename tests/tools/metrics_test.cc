@@ -41,11 +41,9 @@ std::set<std::string> find_metric_names(const std::string& text) {
 /// dashboard.
 tools::HealthSnapshot full_snapshot() {
   tools::HealthSnapshot health;
-  health.daemon = tools::DaemonStatus{{"pid", std::to_string(::getpid())},
-                                      {"supervisor", "none"},
-                                      {"host-ring", "ok"},
-                                      {"history", "crashed"}};
-  health.replicator = tools::DaemonStatus{{"etcd", "ok"}, {"lag-seconds", "0.2"}};
+  health.daemon = client::parse_status("pid: " + std::to_string(::getpid()) +
+                                       "\nsupervisor: none\nhost-ring: ok\nhistory: crashed\n");
+  health.replicator = client::parse_replicator_status("etcd: ok\nlag-seconds: 0.2\n");
   health.location.history_max_bytes = 1;
   health.history_space.total = health.journal_space.total = 1;
   health.over_quota_domains.push_back(

@@ -97,9 +97,9 @@ TEST_F(SecretsTest, ReportMasksUnredactedHistory) {
 
 TEST(ReportFilter, MasksNestedAndBase64Strings) {
   const auto line = [](const std::string& secret) {
-    tools::Json inner{{"number", 1}, {"list", {"a,password=" + secret}}};
+    Json inner{{"number", 1}, {"list", {"a,password=" + secret}}};
     tools::add_bytes(inner, "text", "\xff rbd:a:key=" + secret + ":id=b");
-    return tools::Json{{"cause", inner}}.dump(-1, ' ', /*ensure_ascii=*/true);
+    return Json{{"cause", inner}}.dump(-1, ' ', /*ensure_ascii=*/true);
   };
   EXPECT_EQ(tools::filter_report_line(line("hunter2"), true), line("<redacted>"));
 }

@@ -53,10 +53,10 @@ vxs_library(vxs_tool
     watches.cc
     web.cc
     why.cc
-  LINK vxs_base vxs_client_query vxs_diagnosis vxs_history_format vxs_history_git vxs_history_index
-    vxs_history_reader vxs_history_redact vxs_host_config vxs_host_process vxs_journal
-    vxs_migration vxs_protocol vxs_server vxs_tool_web vxs_tree CLI11::CLI11 PkgConfig::libevent
-    PkgConfig::xenstore nlohmann_json::nlohmann_json vxs_http)
+  LINK vxs_base vxs_base_json vxs_client vxs_client_query vxs_diagnosis vxs_history_format
+    vxs_history_git vxs_history_index vxs_history_reader vxs_history_redact vxs_host_config
+    vxs_host_process vxs_journal vxs_migration vxs_protocol vxs_server vxs_tool_web vxs_tree
+    CLI11::CLI11 PkgConfig::libevent PkgConfig::xenstore vxs_http)
 
 vxs_executable(vxs SOURCES main.cc LINK vxs_tool)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tools)

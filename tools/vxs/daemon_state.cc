@@ -1,7 +1,5 @@
 #include "tools/vxs/daemon_state.hh"
 
-#include <algorithm>
-#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 
@@ -46,23 +44,13 @@ Result<store::RecoveryReport> load_state(const std::string& directory, StateTree
 }
 
 std::string journal_directory(const CommonOptions& common, const Location& location,
-                              const DaemonStatus* daemon) {
+                              const client::Status* daemon) {
   std::error_code error;
   if (daemon != nullptr &&
-      std::filesystem::equivalent(status_value(*daemon, "state-dir"), location.state_dir, error)) {
-    return std::string(status_value(*daemon, "journal-dir"));
+      std::filesystem::equivalent(daemon->state_dir.value_or(""), location.state_dir, error)) {
+    return daemon->journal_dir.value_or("");
   }
   return common.state_dir.empty() ? location.journal_dir : location.state_dir + "/journal";
-}
-
-std::string_view status_value(const DaemonStatus& status, std::string_view key) {
-  const auto line = std::find_if(status.begin(), status.end(),
-                                 [&](const auto& entry) { return entry.first == key; });
-  return line == status.end() ? std::string_view() : std::string_view(line->second);
-}
-
-std::uint64_t status_number(const DaemonStatus& status, std::string_view key) {
-  return std::strtoull(std::string(status_value(status, key)).c_str(), nullptr, 10);
 }
 
 std::string current_boot_id() {

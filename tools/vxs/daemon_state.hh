@@ -1,12 +1,9 @@
-// Locates the daemon's journal, loads the stored state from it, and reads fields of the daemon's
-// status.
+// Locates the daemon's journal and loads the stored state from it.
 #pragma once
 
-#include <cstdint>
 #include <string>
-#include <string_view>
 
-#include "daemon/client/query/queries.hh"
+#include "daemon/client/status.hh"
 #include "store/base/result.hh"
 #include "store/journal/journal.hh"
 #include "store/tree/perm_set.hh"
@@ -45,13 +42,7 @@ class StateTree {
 /// and the configured journal may belong to another daemon. Without --state-dir, returns the
 /// configured directory.
 [[nodiscard]] std::string journal_directory(const CommonOptions& common, const Location& location,
-                                            const DaemonStatus* daemon);
-
-/// Returns the value of the status line `key`, or "" if it is missing. The result points into
-/// `status`.
-[[nodiscard]] std::string_view status_value(const DaemonStatus& status, std::string_view key);
-/// Like status_value(), but parses the value as a number. Returns 0 if it is not a number.
-[[nodiscard]] std::uint64_t status_number(const DaemonStatus& status, std::string_view key);
+                                            const client::Status* daemon);
 
 /// Returns the kernel's boot ID, or "" if it cannot be read.
 [[nodiscard]] std::string current_boot_id();

@@ -1,7 +1,6 @@
 // `vxs export`: converts the state in the journal to a Xenstore migration stream.
 #include <fmt/format.h>
 
-#include <charconv>
 #include <cstring>
 
 #include "daemon/client/query/queries.hh"
@@ -18,14 +17,6 @@ namespace vxs::tools {
 namespace {
 
 namespace migration = store::migration;
-
-/// Returns the newest sequence number that the daemon reports as durable, or 0 if it reports none.
-Seq parse_durable_seq(const DaemonStatus& daemon) {
-  const std::string_view value = status_value(daemon, "durable-seq");
-  Seq seq = 0;
-  (void)std::from_chars(value.data(), value.data() + value.size(), seq);
-  return seq;
-}
 
 /// Replaces `path` atomically by writing a temporary file and renaming it.
 Result<void> write_stream(const std::string& path, std::string_view stream) {
@@ -100,10 +91,9 @@ int run(Context& context, const ExportOptions& options) {
   std::string directory = options.journal_dir;
   Seq daemon_seq = 0;
   if (directory.empty()) {
-    const auto daemon = query_daemon_status(location->socket);
+    const auto daemon = client::query_daemon_status(location->socket);
     directory = journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
-    if (daemon && status_value(*daemon, "journal-dir") == directory)
-      daemon_seq = parse_durable_seq(*daemon);
+    if (daemon && daemon->journal_dir == directory) daemon_seq = daemon->durable_seq.value_or(0);
   }
   StateTree state(location->control_domid);
   const auto loaded = load_state(directory, state);

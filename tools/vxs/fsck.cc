@@ -3,6 +3,7 @@
 
 #include <filesystem>
 
+#include "daemon/client/query/queries.hh"
 #include "store/base/plural.hh"
 #include "store/history/reader/check.hh"
 #include "tools/vxs/commands.hh"
@@ -68,7 +69,7 @@ class ProblemReporter {
 std::string select_journal_dir(const CommonOptions& common, const Location& location,
                                const FsckOptions& options) {
   if (!options.journal_dir.empty()) return options.journal_dir;
-  const auto daemon = query_daemon_status(location.socket);
+  const auto daemon = client::query_daemon_status(location.socket);
   return journal_directory(common, location, daemon ? &*daemon : nullptr);
 }
 

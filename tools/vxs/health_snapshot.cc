@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <memory>
 
+#include "daemon/client/query/queries.hh"
 #include "daemon/host/config/quota.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/daemon_state.hh"
@@ -15,14 +16,15 @@ namespace vxs::tools {
 namespace {
 
 std::vector<OverQuotaDomain> find_over_quota_domains(const std::string& socket,
-                                                     const DaemonStatus& daemon) {
+                                                     const client::Status& daemon) {
   std::vector<OverQuotaDomain> domains;
-  for (const DomId domid : parse_domain_list(status_value(daemon, "quota-exceeded-domains"))) {
-    const auto usage = query_domain_usage(socket, domid);
+  if (!daemon.quota_exceeded_domains) return domains;
+  for (const DomId domid : daemon.quota_exceeded_domains->domids) {
+    const auto usage = client::query_domain_usage(socket, domid);
     if (!usage || usage->empty()) continue;  // the domain no longer exists
     OverQuotaDomain domain{
-        .domid = domid, .name = query_domain_name(socket, domid), .exceeded_resources = {}};
-    for (const ResourceUsage& resource : usage->front().resources) {
+        .domid = domid, .name = client::query_domain_name(socket, domid), .exceeded_resources = {}};
+    for (const client::ResourceUsage& resource : usage->front().resources) {
       // These two quotas reject nothing: one throttles the guest, the other logs a warning.
       const auto quota = config::quota_from_name(resource.name);
       if (quota == config::Quota::kOutstanding || quota == config::Quota::kSoftMemory) continue;
@@ -33,17 +35,15 @@ std::vector<OverQuotaDomain> find_over_quota_domains(const std::string& socket,
   return domains;
 }
 
-/// Reads the replicator's status and adds `lag-records`, the number of records missing from etcd,
+/// Reads the replicator's status and adds `lag_records`, the number of records missing from etcd,
 /// which is computed from the sequence numbers of the daemon and the replicator.
-std::optional<DaemonStatus> query_replicator(const std::string& socket,
-                                             const DaemonStatus* daemon) {
-  auto lines = read_replicator_status(socket);
-  if (!lines || daemon == nullptr || status_value(*lines, "lag-seconds").empty()) return lines;
-  const std::uint64_t daemon_seq = status_number(*daemon, "seq"),
-                      etcd_seq = status_number(*lines, "seq");
-  lines->emplace_back("lag-records",
-                      std::to_string(daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0));
-  return lines;
+std::optional<client::ReplicatorStatus> query_replicator(const std::string& socket,
+                                                         const client::Status* daemon) {
+  auto status = client::read_replicator_status(socket);
+  if (!status || daemon == nullptr || !status->lag_seconds) return status;
+  const Seq daemon_seq = daemon->seq.value_or(0), etcd_seq = status->seq.value_or(0);
+  status->lag_records = daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0;
+  return status;
 }
 
 }  // namespace
@@ -75,11 +75,11 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   health.location = location;
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   health.time_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
-  health.daemon = query_daemon_status(location.socket);
+  health.daemon = client::query_daemon_status(location.socket);
   if (!health.daemon && is_permission_error(health.daemon.error())) {
     return io_error(health.daemon.error());
   }
-  const DaemonStatus* const daemon = health.daemon ? &*health.daemon : nullptr;
+  const client::Status* const daemon = health.daemon ? &*health.daemon : nullptr;
   health.replicator = query_replicator(location.socket, daemon);
   if (daemon != nullptr)
     health.over_quota_domains = find_over_quota_domains(location.socket, *daemon);

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/client/query/queries.hh"
+#include "daemon/client/status.hh"
 #include "daemon/host/process/crash_record.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
@@ -20,8 +20,9 @@ namespace vxs::tools {
 /// A domain that has exceeded a quota since the daemon started.
 struct OverQuotaDomain {
   std::uint64_t domid = 0;
-  std::string name;                               ///< unescaped; empty if the domain has no name
-  std::vector<ResourceUsage> exceeded_resources;  ///< the resources whose quotas it exceeded
+  std::string name;  ///< unescaped; empty if the domain has no name
+  std::vector<client::ResourceUsage>
+      exceeded_resources;  ///< the resources whose quotas it exceeded
   /// Returns "web1 (dom7)", or "dom7" if the domain has no name.
   [[nodiscard]] std::string label() const;
 };
@@ -38,10 +39,10 @@ struct FileTotals {
 
 struct HealthSnapshot {
   Location location;
-  std::int64_t time_us = 0;                         ///< when the snapshot was taken
-  Result<DaemonStatus, std::string> daemon;         ///< the status, or why the query failed
-  std::optional<DaemonStatus> replicator;           ///< nullopt if no replicator is running
-  std::vector<OverQuotaDomain> over_quota_domains;  ///< most recent first, at most 20
+  std::int64_t time_us = 0;                            ///< when the snapshot was taken
+  Result<client::Status, std::string> daemon;          ///< the status, or why the query failed
+  std::optional<client::ReplicatorStatus> replicator;  ///< nullopt if no replicator is running
+  std::vector<OverQuotaDomain> over_quota_domains;     ///< most recent first, at most 20
   process::CrashRecord crashes;
   std::string journal_dir;
   DiskSpace history_space, journal_space;  ///< `total_crashes` is 0 if unknown

@@ -24,7 +24,7 @@ Result<std::string, std::string> send_history_request(const Location& location,
                                                       const std::vector<std::string>& args) {
   std::string arguments;
   for (const std::string& arg : args) arguments.append(arg).push_back('\0');
-  auto reply = send_control_command(location.socket, "vxs-history", arguments);
+  auto reply = client::send_control_command(location.socket, "vxs-history", arguments);
   if (reply || is_permission_error(reply.error())) return reply;
   return tl::make_unexpected(
       reply.error() + "; start vxenstored first, because only the daemon can modify the history");

@@ -16,7 +16,6 @@
 
 #include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
@@ -52,16 +51,16 @@ Result<void, std::string> sync_history(const std::string& repository) {
   const auto deadline = Clock::now() + kSyncTimeout;
   for (std::optional<Seq> target_seq;;) {
     // A status query also makes the daemon publish its history.
-    const auto status = VXS_TRY(query_daemon_status(socket, kSyncTimeout));
-    if (!is_same_directory(status_value(status, "history-repository"), repository)) return {};
-    if (!target_seq) target_seq = status_number(status, "durable-seq");
-    const Seq history_seq = status_number(status, "history-seq");
+    const auto status = VXS_TRY(client::query_daemon_status(socket, kSyncTimeout));
+    if (!is_same_directory(status.history.repository.value_or(""), repository)) return {};
+    if (!target_seq) target_seq = status.durable_seq.value_or(0);
+    const Seq history_seq = status.history.seq.value_or(0);
     if (history_seq >= *target_seq) return {};
-    const std::string_view state = status_value(status, "history");
-    if (state != "ok") {
+    const auto state = status.history.state.value_or(client::HistoryState::kUnknown);
+    if (state != client::HistoryState::kOk) {
       return tl::make_unexpected(
           fmt::format("the history is {} at #{}, but the store is at #{}; see the daemon's log",
-                      state, history_seq, *target_seq));
+                      to_text(state), history_seq, *target_seq));
     }
     if (Clock::now() >= deadline) {
       return tl::make_unexpected(fmt::format("the history is still at #{}, but the store is at #{}",
@@ -92,7 +91,7 @@ void HistoryWatcher::wait() {
   const bool is_watched = watch_directories();
   // One query is enough: the request to publish stays pending until the daemon has a new change.
   const std::string socket = Clock::now() < next_query_time_ ? "" : find_daemon_socket(repository_);
-  if (!socket.empty() && !query_daemon_status(socket, kSyncTimeout))
+  if (!socket.empty() && !client::query_daemon_status(socket, kSyncTimeout))
     next_query_time_ = Clock::now() + kRetryDelay;
   pollfd poll_fd{inotify_fd_.get(), POLLIN, 0};
   (void)::poll(&poll_fd, 1, is_watched ? kInotifyTimeoutMs : kPollIntervalMs);

@@ -1,13 +1,9 @@
 #include "tools/vxs/json.hh"
 
 #include <algorithm>
-#include <utility>
 
 namespace vxs::tools {
 namespace {
-
-/// See COMPATIBILITY POLICY in vxs-json(5) for the changes that require a new version.
-constexpr std::string_view kSchemaVersion = "v1";
 
 constexpr std::string_view kBase64Digits =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -67,16 +63,6 @@ std::string snake_case(std::string_view name) {
   std::string value(name);
   std::ranges::replace(value, '-', '_');
   return value;
-}
-
-std::string serialise(const Json& json) {
-  return json.dump(-1, ' ', true, Json::error_handler_t::replace);
-}
-
-std::string json_line(std::string_view kind, Json fields) {
-  Json line{{"schema", std::string(kind).append("/").append(kSchemaVersion)}};
-  for (const auto& field : fields.items()) line[field.key()] = std::move(field.value());
-  return serialise(line) + "\n";
 }
 
 }  // namespace vxs::tools

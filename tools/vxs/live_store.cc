@@ -5,6 +5,7 @@
 
 #include <utility>
 
+#include "daemon/client/query/open_store.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/context.hh"
 
@@ -36,17 +37,17 @@ Result<LivePath> parse_live_path(std::string_view text) {
 std::string find_domain_path(xs_handle* store, const std::string& vm) {
   const std::string domains_dir = "/local/domain";
   unsigned int count = 0;
-  const MallocPtr<char*> domids(xs_directory(store, XBT_NULL, domains_dir.c_str(), &count));
+  const client::MallocPtr<char*> domids(xs_directory(store, XBT_NULL, domains_dir.c_str(), &count));
   for (unsigned int i = 0; domids && i < count; ++i) {
     const std::string domid = domids.get()[i];
     std::string domain_path = domains_dir + '/' + domid;
     if (vm == domid || vm == "dom" + domid) return domain_path;
     if (reader::looks_like_uuid(vm)) {
-      const auto link = read_node(store, domain_path + "/vm");
+      const auto link = client::read_node(store, domain_path + "/vm");
       if (link && *link && strcasecmp((**link).c_str(), ("/vm/" + vm).c_str()) == 0)
         return domain_path;
     }
-    const auto name = read_node(store, domain_path + "/name");
+    const auto name = client::read_node(store, domain_path + "/name");
     if (name && *name &&
         (vm == **name || vm == **name + '/' + domid ||
          vm == fmt::format("{} (dom{})", **name, domid)))

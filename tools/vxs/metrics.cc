@@ -42,7 +42,7 @@ int run(Context& context, const MetricsOptions& options) {
     // Fail at startup rather than at every scrape.
     const auto location = resolve_location(context.common);
     if (!location) return report(context, location.error());
-    if (const auto denied = connect_permission_error(location->socket)) {
+    if (const auto denied = client::connect_permission_error(location->socket)) {
       return report(context, {Error::Kind::kIo, 0, *denied});
     }
     const auto render = [&context] {

@@ -4,15 +4,14 @@
 #include <unistd.h>
 
 #include <array>
-#include <cstdlib>
 #include <fstream>
+#include <optional>
 #include <sstream>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "store/base/read_text.hh"
-#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/output.hh"
 #include "tools/vxs/permission.hh"
 #include "tools/vxs/problems.hh"
@@ -22,48 +21,54 @@ namespace {
 
 using Labels = std::vector<std::pair<std::string_view, std::string_view>>;
 
-/// A metric whose value is copied from the line `key` of the daemon's status.
+/// A metric whose value is copied from the daemon's status.
 struct StatusMetric {
-  std::string_view key, metric, help;
+  std::optional<std::uint64_t> value;
+  std::string_view metric, help;
 };
-constexpr std::array kGauges{
-    StatusMetric{"connections", "connections", "Number of open socket and ring connections."},
-    StatusMetric{"watches", "watches", "Number of registered watches."},
-    StatusMetric{"transactions", "open_transactions", "Number of open transactions."},
-    StatusMetric{"nodes", "nodes", "Number of nodes in the store."},
-    StatusMetric{"tree-bytes", "tree_bytes", "Memory used by the current tree in bytes."},
-    StatusMetric{"snapshot-bytes", "snapshot_bytes",
-                 "Memory used by the snapshots of open transactions in bytes."},
-    StatusMetric{"journal-bytes", "journal_bytes", "Size of the journal in bytes."},
-    StatusMetric{"journal-limit-bytes", "journal_limit_bytes",
-                 "Maximum size of the journal in bytes."},
-    StatusMetric{"poison-requests", "poison_requests",
-                 "Number of saved requests that repeatedly crashed the daemon."},
-    StatusMetric{"unserved-rings", "unserved_guest_rings",
-                 "Number of running guests whose rings could not be attached after a restart."},
-};
-constexpr std::array kCounters{
-    StatusMetric{"restarts", "restarts_total", "Total daemon restarts, including live updates."},
-    StatusMetric{"requests", "requests_total", "Total requests received."},
-    StatusMetric{"commits", "commits_total", "Total changes committed to the store."},
-    StatusMetric{"merges", "merged_transactions_total",
-                 "Total transactions merged with concurrent changes."},
-    StatusMetric{"conflicts", "transaction_conflicts_total",
-                 "Total transactions that failed with a conflict (EAGAIN)."},
-    StatusMetric{"events", "watch_events_total", "Total watch events generated."},
-    StatusMetric{"expired-events", "expired_watch_events_total",
-                 "Total watch events discarded because a guest did not read them in time."},
-    StatusMetric{"dropped-events", "dropped_watch_events_total",
-                 "Total watch events dropped because a queue was full."},
-    StatusMetric{"coalesced-events", "coalesced_watch_events_total",
-                 "Total watch events replaced by an event for a common ancestor."},
-    StatusMetric{"event-floods", "watch_event_floods_total",
-                 "Total floods of watch events caused by guests."},
-    StatusMetric{"rejected-writes", "rejected_writes_total",
-                 "Total writes rejected because the journal could not store them."},
-    StatusMetric{"delayed-writes", "delayed_writes_total",
-                 "Total guest writes delayed by a dom0 transaction."},
-};
+
+std::vector<StatusMetric> status_gauges(const client::Status& daemon) {
+  return {
+      {daemon.connections, "connections", "Number of open socket and ring connections."},
+      {daemon.watches, "watches", "Number of registered watches."},
+      {daemon.transactions, "open_transactions", "Number of open transactions."},
+      {daemon.nodes, "nodes", "Number of nodes in the store."},
+      {daemon.tree_bytes, "tree_bytes", "Memory used by the current tree in bytes."},
+      {daemon.snapshot_bytes, "snapshot_bytes",
+       "Memory used by the snapshots of open transactions in bytes."},
+      {daemon.journal_bytes, "journal_bytes", "Size of the journal in bytes."},
+      {daemon.journal_limit_bytes, "journal_limit_bytes", "Maximum size of the journal in bytes."},
+      {daemon.poison_requests, "poison_requests",
+       "Number of saved requests that repeatedly crashed the daemon."},
+      {daemon.unserved_rings.count, "unserved_guest_rings",
+       "Number of running guests whose rings could not be attached after a restart."},
+  };
+}
+
+std::vector<StatusMetric> status_counters(const client::Status& daemon) {
+  return {
+      {daemon.restarts, "restarts_total", "Total daemon restarts, including live updates."},
+      {daemon.requests, "requests_total", "Total requests received."},
+      {daemon.commits, "commits_total", "Total changes committed to the store."},
+      {daemon.merges, "merged_transactions_total",
+       "Total transactions merged with concurrent changes."},
+      {daemon.conflicts, "transaction_conflicts_total",
+       "Total transactions that failed with a conflict (EAGAIN)."},
+      {daemon.events, "watch_events_total", "Total watch events generated."},
+      {daemon.expired_events, "expired_watch_events_total",
+       "Total watch events discarded because a guest did not read them in time."},
+      {daemon.dropped_events, "dropped_watch_events_total",
+       "Total watch events dropped because a queue was full."},
+      {daemon.coalesced_events, "coalesced_watch_events_total",
+       "Total watch events replaced by an event for a common ancestor."},
+      {daemon.event_floods.count, "watch_event_floods_total",
+       "Total floods of watch events caused by guests."},
+      {daemon.rejected_writes, "rejected_writes_total",
+       "Total writes rejected because the journal could not store them."},
+      {daemon.delayed_writes, "delayed_writes_total",
+       "Total guest writes delayed by a dom0 transaction."},
+  };
+}
 
 std::string quote_label_value(std::string_view value) {
   std::string text = "\"";
@@ -102,7 +107,7 @@ class MetricsWriter {
   std::string text_, name_;
 };
 
-void add_process(MetricsWriter& writer, std::string_view pid) {
+void add_process(MetricsWriter& writer, std::uint64_t pid) {
   // The format is "pid (comm) state ...", where comm may contain any character. Fields 14 and 15
   // are the user and system CPU time.
   const std::string stat = read_text(fmt::format("/proc/{}/stat", pid)).value_or("");
@@ -122,64 +127,65 @@ void add_process(MetricsWriter& writer, std::string_view pid) {
   }
 }
 
-void add_history(MetricsWriter& writer, const HealthSnapshot& health, const DaemonStatus& daemon) {
-  std::string_view state = status_value(daemon, "history");
-  if (state == "unavailable") state = "failing";
+void add_history(MetricsWriter& writer, const HealthSnapshot& health,
+                 const client::Status& daemon) {
+  using enum client::HistoryState;
+  client::HistoryState state = daemon.history.state.value_or(kUnknown);
+  if (state == kUnavailable) state = kFailing;
   writer.begin("history_state", "gauge",
                "State of the history: 1 for the current state, otherwise 0.");
-  for (const std::string_view candidate : {"ok", "suspended", "failing", "crashed", "off"}) {
-    writer.add(candidate == state ? 1 : 0, {{"state", candidate}});
+  for (const client::HistoryState candidate : {kOk, kSuspended, kFailing, kCrashed, kOff}) {
+    writer.add(candidate == state ? 1 : 0, {{"state", to_text(candidate)}});
   }
-  if (state == "off") return;
+  if (state == kOff) return;
   writer.gauge("history_lag_records", "Number of journal records not yet in the history.",
-               status_number(daemon, "history-lag"));
+               daemon.history.lag.value_or(0));
   if (!read_permission_error(health.location.history_dir)) {
     writer.gauge("history_bytes", "Disk usage of the history in bytes.",
                  history_disk_usage(health.location.history_dir));
   }
   writer.gauge("history_min_free_bytes",
                "Free disk space in bytes below which the history is suspended (keep-free).",
-               status_number(daemon, "history-min-free-bytes"));
+               daemon.history.min_free_bytes.value_or(0));
   if (health.location.history_max_bytes != 0) {
     writer.gauge("history_limit_bytes", "Maximum size of the history in bytes (max-size).",
                  health.location.history_max_bytes);
   }
 }
 
-void add_daemon(MetricsWriter& writer, const HealthSnapshot& health, const DaemonStatus& daemon) {
+void add_daemon(MetricsWriter& writer, const HealthSnapshot& health, const client::Status& daemon) {
   writer.begin("build_info", "gauge", "Version and durability mode of the daemon. Always 1.");
-  writer.add(1, {{"version", status_value(daemon, "version")},
-                 {"durability", status_value(daemon, "durability")}});
-  if (const auto supervisor = status_value(daemon, "supervisor");
-      !supervisor.empty() && supervisor != "disabled") {
+  writer.add(1, {{"version", daemon.version.value_or("")},
+                 {"durability", daemon.durability.value_or("")}});
+  if (daemon.supervisor && daemon.supervisor != client::SupervisorState::kDisabled) {
     writer.gauge("supervised",
                  "Whether a supervisor preserves connections across daemon restarts. Absent if "
                  "preserve-connections is off.",
-                 supervisor == "none" ? 0 : 1);
+                 daemon.supervisor == client::SupervisorState::kNone ? 0 : 1);
   }
   writer.gauge("journal_failing",
                "Whether all writes are rejected because the journal cannot be written.",
-               status_value(daemon, "journal") == "failing" ? 1 : 0);
-  if (const auto ring = status_value(daemon, "host-ring"); !ring.empty()) {
+               daemon.journal == client::JournalState::kFailing ? 1 : 0);
+  if (const auto ring = daemon.host_ring.state) {
     writer.gauge("host_ring_up", "Whether the ring of dom0's kernel is served. Absent without Xen.",
-                 ring == "ok" ? 1 : 0);
+                 ring == client::RingState::kOk ? 1 : 0);
   }
-  for (const StatusMetric& entry : kGauges) {
-    writer.gauge(entry.metric, entry.help, status_number(daemon, entry.key));
+  for (const StatusMetric& entry : status_gauges(daemon)) {
+    writer.gauge(entry.metric, entry.help, entry.value.value_or(0));
   }
-  for (const StatusMetric& entry : kCounters) {
+  for (const StatusMetric& entry : status_counters(daemon)) {
     writer.begin(entry.metric, "counter", entry.help);
-    writer.add(status_number(daemon, entry.key));
+    writer.add(entry.value.value_or(0));
   }
   writer.begin("missed_watch_events_total", "counter",
                "Total watch events lost by dom0 or by a guest that reads its ring.");
-  writer.add(status_number(daemon, "missed-events") + status_number(daemon, "guest-missed-events"));
-  if (status_number(daemon, "ring-limit") != 0) {
+  writer.add(daemon.missed_events.count.value_or(0) + daemon.guest_missed_events.count.value_or(0));
+  if (daemon.ring_limit.value_or(0) != 0) {
     writer.gauge("free_ring_slots",
                  "Number of connection slots available to new domains. Absent without Xen.",
-                 status_number(daemon, "free-ring-slots"));
+                 daemon.free_ring_slots.value_or(0));
   }
-  add_process(writer, status_value(daemon, "pid"));
+  if (daemon.pid) add_process(writer, *daemon.pid);
   add_history(writer, health, daemon);
 }
 
@@ -189,7 +195,7 @@ void add_daemon(MetricsWriter& writer, const HealthSnapshot& health, const Daemo
 void add_quota_exceeded(MetricsWriter& writer, const HealthSnapshot& health) {
   const auto add_samples = [&](const auto& get_value) {
     for (const OverQuotaDomain& domain : health.over_quota_domains) {
-      for (const ResourceUsage& resource : domain.exceeded_resources) {
+      for (const client::ResourceUsage& resource : domain.exceeded_resources) {
         writer.add(get_value(resource), {{"domid", std::to_string(domain.domid)},
                                          {"name", domain.name},
                                          {"quota", resource.name}});
@@ -198,10 +204,11 @@ void add_quota_exceeded(MetricsWriter& writer, const HealthSnapshot& health) {
   };
   if (health.over_quota_domains.empty()) return;
   writer.begin("quota_exceeded_total", "counter", "Total times that a domain exceeded a quota.");
-  add_samples([](const ResourceUsage& resource) { return resource.exceeded_count; });
+  add_samples([](const client::ResourceUsage& resource) { return resource.exceeded_count; });
   writer.begin("quota_last_exceeded_timestamp_seconds", "gauge",
                "Unix time at which a domain last exceeded a quota.");
-  add_samples([](const ResourceUsage& resource) { return resource.last_exceeded_us / 1'000'000; });
+  add_samples(
+      [](const client::ResourceUsage& resource) { return resource.last_exceeded_us / 1'000'000; });
 }
 
 void add_free_space(MetricsWriter& writer, const HealthSnapshot& health) {
@@ -239,15 +246,14 @@ void add_problems(MetricsWriter& writer, const HealthSnapshot& health) {
   }
 }
 
-void add_replicator(MetricsWriter& writer, const DaemonStatus& replicator) {
+void add_replicator(MetricsWriter& writer, const client::ReplicatorStatus& replicator) {
   writer.gauge("replication_up", "Whether changes are being replicated to etcd.",
-               status_value(replicator, "etcd") == "ok" ? 1 : 0);
-  const std::string lag(status_value(replicator, "lag-seconds"));
-  if (lag.empty()) return;
+               replicator.etcd == client::ReplicatorStatus::kEtcdOk ? 1 : 0);
+  if (!replicator.lag_seconds) return;
   writer.gauge("replication_lag_seconds", "Age of the state in etcd in seconds.",
-               std::strtod(lag.c_str(), nullptr));
+               *replicator.lag_seconds);
   writer.gauge("replication_lag_records", "Number of journal records not yet in etcd.",
-               status_number(replicator, "lag-records"));
+               replicator.lag_records.value_or(0));
 }
 
 }  // namespace

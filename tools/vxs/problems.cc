@@ -3,15 +3,17 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstdlib>
 
+#include "daemon/client/query/queries.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/history/reader/revision.hh"
-#include "tools/vxs/daemon_state.hh"
 
 namespace vxs::tools {
 namespace {
+
+using client::HistoryState;
+using client::RingState;
 
 constexpr double kMaxReplicationLagSeconds = 60;
 
@@ -26,10 +28,6 @@ std::string format_time_to_second(std::int64_t time_us) {
   return reader::format_local_time(time_us / 1'000'000 * 1'000'000);
 }
 
-std::int64_t status_time(const DaemonStatus& daemon, std::string_view key) {
-  return static_cast<std::int64_t>(status_number(daemon, key));
-}
-
 class ProblemFinder {
  public:
   explicit ProblemFinder(const HealthSnapshot& health) : health_(health) {}
@@ -41,8 +39,8 @@ class ProblemFinder {
       check_host_ring(*health_.daemon);
       check_guest_rings(*health_.daemon);
       check_ring_slots(*health_.daemon);
-      check_missed_events(*health_.daemon, "missed-events", "host");
-      check_missed_events(*health_.daemon, "guest-missed-events", "guest");
+      check_missed_events(health_.daemon->missed_events, "host");
+      check_missed_events(health_.daemon->guest_missed_events, "guest");
       check_event_floods(*health_.daemon);
       check_journal(*health_.daemon);
       check_history(*health_.daemon);
@@ -69,11 +67,11 @@ class ProblemFinder {
   }
 
   void check_daemon_down(const std::string& error) {
-    if (error == not_vxenstored_error(health_.location.socket)) {
+    if (error == client::not_vxenstored_error(health_.location.socket)) {
       add("daemon-down", error + ".",
           "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
           "vxenstored without disconnecting clients or guests.");
-    } else if (is_unresponsive_error(error, health_.location.socket)) {
+    } else if (client::is_unresponsive_error(error, health_.location.socket)) {
       add("daemon-down", error + ".",
           "The daemon or its supervisor is running, and stopping it would disconnect all clients. "
           "See 'journalctl -t xenstored'. If the daemon cannot accept clients, close idle ones "
@@ -106,16 +104,16 @@ class ProblemFinder {
         crashes.last_crash_us);
   }
 
-  void check_host_ring(const DaemonStatus& daemon) {
-    const std::string_view state = status_value(daemon, "host-ring");
-    if (state.empty() || state == "ok") return;
-    const std::int64_t since_us = status_time(daemon, "host-ring-time-us");
+  void check_host_ring(const client::Status& daemon) {
+    const RingState state = daemon.host_ring.state.value_or(RingState::kOk);
+    if (state == RingState::kOk) return;
+    const std::int64_t since_us = daemon.host_ring.time_us.value_or(0);
     add("host-ring-unserved",
         fmt::format("The ring of dom{} has not been served since {}: {}.",
-                    status_number(daemon, "host-ring-domid"), format_time_to_second(since_us),
-                    status_value(daemon, "host-ring-cause")),
+                    daemon.host_ring.domid.value_or(0), format_time_to_second(since_us),
+                    daemon.host_ring.cause.value_or("")),
         fmt::format("Its kernel cannot use Xenstore, so its backends cannot connect devices. {}",
-                    state == "disabled"
+                    state == RingState::kDisabled
                         ? "The ring stays disabled until the kernel resets it; restarting the "
                           "daemon does not help. Save the output of 'dmesg' and 'vxs report', then "
                           "reboot the host."
@@ -124,26 +122,27 @@ class ProblemFinder {
         since_us);
   }
 
-  void check_guest_rings(const DaemonStatus& daemon) {
-    const std::uint64_t count = status_number(daemon, "unserved-rings");
+  void check_guest_rings(const client::Status& daemon) {
+    const std::uint64_t count = daemon.unserved_rings.count.value_or(0);
     if (count == 0) return;
-    const std::int64_t since_us = status_time(daemon, "unserved-rings-time-us");
+    const std::int64_t since_us = daemon.unserved_rings.time_us.value_or(0);
     add("guest-rings-unserved",
         fmt::format("{} ({}) {} been unable to use Xenstore since {}: {}.",
-                    plural(count, "running guest"), status_value(daemon, "unserved-rings-domains"),
+                    plural(count, "running guest"),
+                    to_text(daemon.unserved_rings.domains.value_or(client::DomainList())),
                     count == 1 ? "has" : "have", format_time_to_second(since_us),
-                    status_value(daemon, "unserved-rings-cause")),
+                    daemon.unserved_rings.cause.value_or("")),
         "The daemon could not attach the ring after a restart, and retries every second. See "
         "'journalctl -t xenstored'. A guest can cause this by revoking the grant of its ring page. "
         "If the error persists, restart the guest.",
         since_us);
   }
 
-  void check_ring_slots(const DaemonStatus& daemon) {
-    const std::uint64_t limit = status_number(daemon, "ring-limit");
-    const std::uint64_t free = status_number(daemon, "free-ring-slots");
+  void check_ring_slots(const client::Status& daemon) {
+    const std::uint64_t limit = daemon.ring_limit.value_or(0);
+    const std::uint64_t free = daemon.free_ring_slots.value_or(0);
     if (limit == 0 || free > limit / 10) return;
-    const std::uint64_t rings = status_number(daemon, "rings");
+    const std::uint64_t rings = daemon.rings.value_or(0);
     add("ring-slots-low",
         fmt::format("{} can be started: rings use {} of {} connection slots{}.",
                     free == 0 ? "No more domains" : "Only " + plural(free, "more domain"), rings,
@@ -153,16 +152,14 @@ class ProblemFinder {
         "the number of slots.");
   }
 
-  /// Reports missed watch events from the status lines that start with `key`. `watchers` ("host" or
-  /// "guest") becomes the metric label of that name. The count excludes events that a guest lost by
-  /// not reading its own ring.
-  void check_missed_events(const DaemonStatus& daemon, const std::string& key,
-                           const std::string& watchers) {
-    const std::uint64_t count = status_number(daemon, key);
-    const std::int64_t time_us = status_time(daemon, key + "-time-us");
+  /// `watchers` ("host" or "guest") becomes the metric label of that name. The count excludes
+  /// events that a guest lost by not reading its own ring.
+  void check_missed_events(const client::Status::Incident& missed, const std::string& watchers) {
+    const std::uint64_t count = missed.count.value_or(0);
+    const std::int64_t time_us = missed.time_us.value_or(0);
     if (count == 0 || !is_recent(time_us)) return;
-    const std::string watcher(status_value(daemon, key + "-watcher"));
-    const std::uint64_t domid = status_number(daemon, key + "-domid");
+    const std::string watcher = missed.watcher.value_or("");
+    const std::uint64_t domid = missed.domid.value_or(0);
     std::string advice;
     if (domid != health_.location.control_domid && domid != health_.location.store_domid) {
       advice = fmt::format(
@@ -183,25 +180,24 @@ class ProblemFinder {
     problems_.back().labels = {{"watchers", watchers}};
   }
 
-  void check_event_floods(const DaemonStatus& daemon) {
-    const std::uint64_t count = status_number(daemon, "event-floods");
-    const std::int64_t time_us = status_time(daemon, "event-flood-time-us");
+  void check_event_floods(const client::Status& daemon) {
+    const std::uint64_t count = daemon.event_floods.count.value_or(0);
+    const std::int64_t time_us = daemon.event_floods.time_us.value_or(0);
     if (count == 0 || !is_recent(time_us)) return;
     add("event-flood",
         fmt::format("dom{} flooded {} with watch events at {} ({} in total).",
-                    status_number(daemon, "event-flood-domid"),
-                    status_value(daemon, "event-flood-watcher"), format_time_to_second(time_us),
-                    plural(count, "flood")),
+                    daemon.event_floods.domid.value_or(0), daemon.event_floods.watcher.value_or(""),
+                    format_time_to_second(time_us), plural(count, "flood")),
         "Only the events that this guest caused were coalesced. Run 'vxs top' to see what it "
         "writes, and inspect the guest.",
         time_us);
   }
 
-  void check_journal(const DaemonStatus& daemon) {
-    const std::uint64_t bytes = status_number(daemon, "journal-bytes");
-    const std::uint64_t limit = status_number(daemon, "journal-limit-bytes");
+  void check_journal(const client::Status& daemon) {
+    const std::uint64_t bytes = daemon.journal_bytes.value_or(0);
+    const std::uint64_t limit = daemon.journal_limit_bytes.value_or(0);
     const DiskSpace& space = health_.journal_space;
-    if (status_value(daemon, "journal") == "failing") {
+    if (daemon.journal == client::JournalState::kFailing) {
       add("journal-failing",
           fmt::format("All writes are rejected: cannot write the journal in {}.",
                       health_.journal_dir),
@@ -226,28 +222,28 @@ class ProblemFinder {
     }
   }
 
-  void check_history(const DaemonStatus& daemon) {
-    const std::string_view state = status_value(daemon, "history");
+  void check_history(const client::Status& daemon) {
+    const std::optional<HistoryState> state = daemon.history.state;
     const std::string& directory = health_.location.history_dir;
     const DiskSpace& space = health_.history_space;
-    const std::uint64_t min_free = status_number(daemon, "history-min-free-bytes");
-    if (state == "suspended") {
+    const std::uint64_t min_free = daemon.history.min_free_bytes.value_or(0);
+    if (state == HistoryState::kSuspended) {
       add("history-not-written",
           fmt::format("The history is suspended: low disk space in {}.", directory),
           fmt::format("Xenstore is unaffected. Free space is {}, and keep-free reserves {}. "
                       "Free some disk space; the history then resumes automatically.",
                       space.total == 0 ? "unknown" : format_size(space.free),
                       format_size(min_free)));
-    } else if (state == "failing" || state == "unavailable") {
+    } else if (state == HistoryState::kFailing || state == HistoryState::kUnavailable) {
       add("history-not-written", fmt::format("The history in {} cannot be written.", directory),
           "Xenstore is unaffected. See 'journalctl -t xenstored' for the error.");
-    } else if (state == "crashed") {
+    } else if (state == HistoryState::kCrashed) {
       add("history-not-written",
           "The history is disabled because it repeatedly crashed the daemon.",
           fmt::format("Xenstore is unaffected. Please report this with the daemon's log and {}. "
                       "The history is enabled again after a graceful restart or an upgrade.",
                       directory));
-    } else if (state == "ok" && space.total != 0 && space.free < 2 * min_free) {
+    } else if (state == HistoryState::kOk && space.total != 0 && space.free < 2 * min_free) {
       add("history-disk-low",
           fmt::format("Low disk space for the history: {} free in {}.", format_size(space.free),
                       directory),
@@ -255,36 +251,36 @@ class ProblemFinder {
                       "disk space.",
                       format_size(min_free)));
     }
-    const std::string_view over_quota = status_value(daemon, "history-over-quota-domains");
-    if (!over_quota.empty() && over_quota != "none") {
+    const auto& over_quota = daemon.history.over_quota_domains;
+    if (over_quota && !over_quota->domids.empty()) {
       add("history-quota-exceeded",
-          fmt::format("The history quota was exceeded by {}.", over_quota),
+          fmt::format("The history quota was exceeded by {}.", to_text(*over_quota)),
           "Values written over the quota are omitted from the history. Run 'vxs top' to see the "
           "writes, or raise guest-rate in the [history] section of the configuration.");
     }
   }
 
-  void check_process(const DaemonStatus& daemon) {
-    if (status_value(daemon, "supervisor") == "none") {
+  void check_process(const client::Status& daemon) {
+    if (daemon.supervisor == client::SupervisorState::kNone) {
       add("unsupervised",
           "No supervisor is running: all clients will be disconnected if the daemon exits.",
           "Start the daemon with vxenstored.service, or as 'vxenstored-supervise -- vxenstored -N "
           "…'.");
     }
-    if (const auto count = status_number(daemon, "poison-requests"); count != 0) {
+    if (const auto count = daemon.poison_requests.value_or(0); count != 0) {
       add("poison-requests",
           fmt::format("{} repeatedly crashed the daemon and had to be rejected.",
                       plural(count, "request")),
           fmt::format("Each request is saved in a file; the latest is {}. Attach the files to a "
                       "bug report, then delete them.",
-                      status_value(daemon, "poison-request-file")));
+                      daemon.poison_request_file.value_or("")));
     }
   }
 
   void check_replicator() {
     if (!health_.replicator) return;
-    const std::string_view error = status_value(*health_.replicator, "error");
-    const std::string_view etcd = status_value(*health_.replicator, "etcd");
+    const std::string error = health_.replicator->error.value_or("");
+    const std::string etcd = health_.replicator->etcd.value_or("");
     if (!error.empty()) {
       add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", error),
           "Check that the replicator is running, and see its log: 'systemctl status "
@@ -292,12 +288,12 @@ class ProblemFinder {
     } else if (etcd.starts_with("no quorum")) {
       add("replication-no-quorum", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Requests to an HA store block until etcd has a quorum again. Check the health of etcd.");
-    } else if (!etcd.empty() && etcd != "ok") {
+    } else if (!etcd.empty() && etcd != client::ReplicatorStatus::kEtcdOk) {
       add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Replication resumes automatically once that error is resolved.");
-    } else if (const std::string lag(status_value(*health_.replicator, "lag-seconds"));
-               std::strtod(lag.c_str(), nullptr) > kMaxReplicationLagSeconds) {
-      add("replication-lagging", fmt::format("Replication to etcd lags by {} s.", lag),
+    } else if (const double lag = health_.replicator->lag_seconds.value_or(0);
+               lag > kMaxReplicationLagSeconds) {
+      add("replication-lagging", fmt::format("Replication to etcd lags by {:.1f} s.", lag),
           "If this host fails, its latest changes are lost. Check the health of etcd and the "
           "log of vxenstored-replicate.");
     }
@@ -305,8 +301,8 @@ class ProblemFinder {
 
   void check_guest_quotas() {
     for (const OverQuotaDomain& domain : health_.over_quota_domains) {
-      const ResourceUsage& latest = *std::ranges::max_element(domain.exceeded_resources, {},
-                                                              &ResourceUsage::last_exceeded_us);
+      const client::ResourceUsage& latest = *std::ranges::max_element(
+          domain.exceeded_resources, {}, &client::ResourceUsage::last_exceeded_us);
       const auto last_us = static_cast<std::int64_t>(latest.last_exceeded_us);
       if (!is_recent(last_us)) continue;
       add("guest-quota-exceeded", format_quota_exceeded(domain.label(), latest) + ".",

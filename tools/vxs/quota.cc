@@ -19,7 +19,7 @@ namespace vxs::tools {
 namespace {
 
 /// Returns advice if the domain exceeded the quota or reached 90% of it, otherwise "".
-std::string quota_advice(const std::string& label, const ResourceUsage& resource) {
+std::string quota_advice(const std::string& label, const client::ResourceUsage& resource) {
   if (resource.limit == 0) return {};
   const std::uint64_t suggested = resource.limit * 2;
   if (resource.exceeded_count != 0) {
@@ -32,9 +32,10 @@ std::string quota_advice(const std::string& label, const ResourceUsage& resource
                      format_amount(resource, resource.limit), suggested);
 }
 
-std::vector<std::string> collect_advice(const DomainUsage& domain, const std::string& name) {
+std::vector<std::string> collect_advice(const client::DomainUsage& domain,
+                                        const std::string& name) {
   std::vector<std::string> messages;
-  for (const ResourceUsage& resource : domain.resources) {
+  for (const client::ResourceUsage& resource : domain.resources) {
     if (auto message = quota_advice(domain_label(domain.domid, name), resource); !message.empty()) {
       messages.push_back(std::move(message));
     }
@@ -42,9 +43,9 @@ std::vector<std::string> collect_advice(const DomainUsage& domain, const std::st
   return messages;
 }
 
-Json quota_json(const DomainUsage& domain, const std::string& name) {
+Json quota_json(const client::DomainUsage& domain, const std::string& name) {
   Json resources = Json::array();
-  for (const ResourceUsage& resource : domain.resources) {
+  for (const client::ResourceUsage& resource : domain.resources) {
     resources.push_back(
         {{"name", resource.name},
          {"used", resource.used},
@@ -69,7 +70,7 @@ Json quota_json(const DomainUsage& domain, const std::string& name) {
   return json;
 }
 
-void write_table(Output& out, const DomainUsage& domain, const std::string& name) {
+void write_table(Output& out, const client::DomainUsage& domain, const std::string& name) {
   out.write(Colour::kBold, domain_label(domain.domid, name));
   if (!domain.has_quotas) out.write("  (no quotas: not a connected guest)");
   for (const auto& reason : domain.throttle_reasons) {
@@ -77,7 +78,7 @@ void write_table(Output& out, const DomainUsage& domain, const std::string& name
   }
   out.write(fmt::format("\n  {:<18} {:>10} {:>10} {:>10} {:>8}\n", "QUOTA", "USED", "LIMIT", "PEAK",
                         "EXCEEDED"));
-  for (const ResourceUsage& resource : domain.resources) {
+  for (const client::ResourceUsage& resource : domain.resources) {
     const std::string limit = resource.limit == 0 ? "-" : format_amount(resource, resource.limit);
     out.write(resource.exceeded_count == 0 ? Colour::kNone : Colour::kRed,
               fmt::format("  {:<18} {:>10} {:>10} {:>10} {:>8}\n", printable(resource.name),
@@ -113,18 +114,18 @@ int run(Context& context, const QuotaOptions& options) {
     if (!found) return report(context, found.error());
     domid = *found;
   }
-  const auto domains = query_domain_usage(location->socket, domid);
+  const auto domains = client::query_domain_usage(location->socket, domid);
   if (!domains) return report(context, {Error::Kind::kIo, 0, domains.error()});
   if (domains->empty()) {
     print_error(fmt::format("no quota usage for dom{}: it owns no nodes and is not connected",
                             domid.value_or(0)));
     return kExitFailure;
   }
-  const auto store = open_store(location->socket);
-  for (const DomainUsage& domain : *domains) {
+  const auto store = client::open_store(location->socket);
+  for (const client::DomainUsage& domain : *domains) {
     // An entry without a ring may belong to an earlier instance, which had a different name.
     const std::string name =
-        store && domain.has_quotas ? read_domain_name(store->get(), domain.domid) : "";
+        store && domain.has_quotas ? client::read_domain_name(store->get(), domain.domid) : "";
     if (context.json()) {
       context.out.write(json_line("quota", quota_json(domain, name)));
     } else {

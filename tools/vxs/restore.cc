@@ -11,6 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/client/query/open_store.hh"
+#include "daemon/client/query/queries.hh"
 #include "daemon/host/config/config.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
@@ -187,12 +189,13 @@ class Transaction {
   /// Returns nullopt if the node does not exist.
   Result<std::optional<CurrentNode>> read(const std::string& path) {
     unsigned int size = 0;
-    const MallocPtr<void> value(xs_read(store_, id_, path.c_str(), &size));
+    const client::MallocPtr<void> value(xs_read(store_, id_, path.c_str(), &size));
     if (!value && errno == ENOENT) return std::nullopt;
     if (!value) return io_error(errno_message("read", path));
     CurrentNode node{.value = std::string(static_cast<const char*>(value.get()), size),
                      .perms = {}};
-    const MallocPtr<xs_permissions> perms(xs_get_permissions(store_, id_, path.c_str(), &size));
+    const client::MallocPtr<xs_permissions> perms(
+        xs_get_permissions(store_, id_, path.c_str(), &size));
     if (!perms) return io_error(errno_message("read", path));
     for (unsigned int i = 0; i < size; ++i) {
       const xs_permissions& entry = perms.get()[i];
@@ -422,8 +425,8 @@ Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& o
 /// Returns an error message if the history is not the one that the daemon writes (for example, a
 /// clone of another host's history), otherwise "".
 std::string foreign_history_error(const Location& location) {
-  const auto status = query_daemon_status(location.socket);
-  const std::string daemon_repository(status ? status_value(*status, "history-repository") : "");
+  const auto status = client::query_daemon_status(location.socket);
+  const std::string daemon_repository(status ? status->history.repository.value_or("") : "");
   std::error_code error;
   if (daemon_repository.empty() ||
       std::filesystem::equivalent(daemon_repository, location.history_dir, error))
@@ -449,7 +452,7 @@ int run(Context& context, const RestoreOptions& options) {
     // nodes to restore.
     const auto source = read_source(context, options, i == 0);
     if (!source) return report(context, source.error());
-    const auto store = open_store(location->socket);
+    const auto store = client::open_store(location->socket);
     if (!store) return report(context, {Error::Kind::kIo, 0, store.error()});
     const auto exit_code = try_restore(context, options, *source, store->get());
     if (!exit_code) return report(context, exit_code.error());

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,7 +13,6 @@
 #include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands.hh"
-#include "tools/vxs/daemon_state.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/health_snapshot.hh"
 #include "tools/vxs/json.hh"
@@ -23,30 +23,58 @@
 namespace vxs::tools {
 namespace {
 
-using Lines = std::vector<std::pair<std::string, std::string>>;
+using Lines = client::StatusLines;
 
-Result<Lines> history_lines(const Location& location) {
+/// The history as found on disk, whether or not a daemon is running.
+struct HistoryFiles {
+  std::string repository;
+  Seq seq = 0;
+  std::string commit{};      ///< empty if there are no commits
+  std::int64_t time_us = 0;  ///< of `commit`
+  std::uint64_t failed_transactions = 0, packs = 0, size_bytes = 0;
+};
+
+Result<HistoryFiles> inspect_history(const Location& location) {
   const auto repository = VXS_TRY(reader::Repository::open(location.history_dir));
-  Lines lines{{"repository", location.history_dir}};
+  HistoryFiles history{.repository = location.history_dir};
   const auto head = repository.main_head();
   if (head) {
     const auto commit = VXS_TRY(reader::read_commit(repository, *head));
     const Seq seq = commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
-    lines.emplace_back("seq", std::to_string(seq));
-    lines.emplace_back("commit", commit.id.hex());
-    lines.emplace_back("time-us", std::to_string(commit.time_us));
-  } else if (head.error().kind == Error::Kind::kNotFound) {
-    lines.emplace_back("seq", "0");
-  } else {
+    history.seq = seq;
+    history.commit = commit.id.hex();
+    history.time_us = commit.time_us;
+  } else if (head.error().kind != Error::Kind::kNotFound) {
     return tl::make_unexpected(head.error());
   }
   const auto failed = VXS_TRY(repository.refs("refs/conflicts/"));
-  lines.emplace_back("failed-transactions", std::to_string(failed.size()));
-  const std::string pack_directory = location.history_dir + "/objects/pack";
-  const FileTotals packs = count_files(pack_directory, "pack-", ".pack");
-  lines.emplace_back("packs", std::to_string(packs.count));
-  lines.emplace_back("size-bytes", std::to_string(history_disk_usage(location.history_dir)));
+  history.failed_transactions = failed.size();
+  history.packs = count_files(location.history_dir + "/objects/pack", "pack-", ".pack").count;
+  history.size_bytes = history_disk_usage(location.history_dir);
+  return history;
+}
+
+Lines history_lines(const HistoryFiles& history) {
+  Lines lines{{"repository", history.repository}, {"seq", std::to_string(history.seq)}};
+  if (!history.commit.empty()) {
+    lines.emplace_back("commit", history.commit);
+    lines.emplace_back("time-us", std::to_string(history.time_us));
+  }
+  lines.emplace_back("failed-transactions", std::to_string(history.failed_transactions));
+  lines.emplace_back("packs", std::to_string(history.packs));
+  lines.emplace_back("size-bytes", std::to_string(history.size_bytes));
   return lines;
+}
+
+Json history_files_json(const HistoryFiles& history) {
+  return {
+      {"repository", or_null(history.repository)},
+      {"seq", history.seq},
+      {"commit", or_null(history.commit)},
+      {"time", history.commit.empty() ? Json() : Json(reader::format_utc_time(history.time_us))},
+      {"failed_transactions", history.failed_transactions},
+      {"packs", history.packs},
+      {"size_bytes", history.size_bytes}};
 }
 
 Lines journal_lines(const std::string& directory) {
@@ -56,6 +84,15 @@ Lines journal_lines(const std::string& directory) {
           {"segments", std::to_string(segments.count)},
           {"checkpoints", std::to_string(checkpoints.count)},
           {"size-bytes", std::to_string(segments.bytes + checkpoints.bytes)}};
+}
+
+Json journal_files_json(const std::string& directory) {
+  const FileTotals segments = count_files(directory, "segment-", "");
+  const FileTotals checkpoints = count_files(directory, "checkpoint-", "");
+  return {{"directory", or_null(directory)},
+          {"segments", segments.count},
+          {"checkpoints", checkpoints.count},
+          {"size_bytes", segments.bytes + checkpoints.bytes}};
 }
 
 /// Returns a size or timestamp in human-readable form, or "" for any other value.
@@ -135,7 +172,7 @@ class SummaryWriter {
  public:
   SummaryWriter(Output& out, const HealthSnapshot& health) : out_(out), health_(health) {}
 
-  void write(const Result<Lines>& history) {
+  void write(const Result<HistoryFiles>& history) {
     if (health_.daemon) {
       write_daemon(*health_.daemon);
     } else {
@@ -156,49 +193,50 @@ class SummaryWriter {
     out_.write("\n");
   }
 
-  [[nodiscard]] std::string describe_history(const Lines& history) const {
-    const std::string& directory = health_.location.history_dir;
-    if (status_value(history, "commit").empty()) return fmt::format("no commits in {}", directory);
-    const auto time_us = static_cast<std::int64_t>(status_number(history, "time-us"));
-    return fmt::format("last change #{} at {} in {}", status_value(history, "seq"),
-                       reader::format_local_time(time_us), directory);
+  [[nodiscard]] static std::string describe_history(const HistoryFiles& history) {
+    if (history.commit.empty()) return fmt::format("no commits in {}", history.repository);
+    return fmt::format("last change #{} at {} in {}", history.seq,
+                       reader::format_local_time(history.time_us), history.repository);
   }
 
-  void write_daemon(const DaemonStatus& daemon) {
-    const auto text = [&](std::string_view key) { return status_value(daemon, key); };
-    const auto size = [&](std::string_view key) { return format_size(status_number(daemon, key)); };
-    const auto count = [&](std::string_view key, std::string_view noun) {
-      return plural(status_number(daemon, key), noun);
+  void write_daemon(const client::Status& daemon) {
+    using Number = std::optional<std::uint64_t>;
+    const auto number = [](Number value) { return value ? std::to_string(*value) : ""; };
+    const auto size = [](Number bytes) { return format_size(bytes.value_or(0)); };
+    const auto count = [](Number value, std::string_view noun) {
+      return plural(value.value_or(0), noun);
     };
-    const std::uint64_t watches = status_number(daemon, "watches");
-    row("store", fmt::format("{}, {}, last change #{}", count("nodes", "node"), size("tree-bytes"),
-                             text("seq")));
-    row("clients", fmt::format("{}, {}, {}", count("connections", "connection"),
-                               plural(watches, "watch", "watches"),
-                               count("transactions", "open transaction")));
+    const auto state = [](auto value) { return std::string(value ? to_text(*value) : ""); };
+    row("store", fmt::format("{}, {}, last change #{}", count(daemon.nodes, "node"),
+                             size(daemon.tree_bytes), number(daemon.seq)));
+    row("clients", fmt::format("{}, {}, {}", count(daemon.connections, "connection"),
+                               plural(daemon.watches.value_or(0), "watch", "watches"),
+                               count(daemon.transactions, "open transaction")));
     row("since start",
-        fmt::format("{}, {}, {}, {}", count("requests", "request"), count("commits", "change"),
-                    count("conflicts", "conflict"), count("rejected-writes", "rejected write")));
-    row("journal", fmt::format("{} of {} in {}", size("journal-bytes"), size("journal-limit-bytes"),
-                               health_.journal_dir));
-    row("history", text("history-repository").empty()
-                       ? std::string(text("history"))
-                       : fmt::format("{}, {} behind, {} in {}", text("history"),
-                                     count("history-lag", "change"),
+        fmt::format("{}, {}, {}, {}", count(daemon.requests, "request"),
+                    count(daemon.commits, "change"), count(daemon.conflicts, "conflict"),
+                    count(daemon.rejected_writes, "rejected write")));
+    row("journal", fmt::format("{} of {} in {}", size(daemon.journal_bytes),
+                               size(daemon.journal_limit_bytes), health_.journal_dir));
+    const client::Status::History& history = daemon.history;
+    row("history", !history.repository
+                       ? state(history.state)
+                       : fmt::format("{}, {} behind, {} in {}", state(history.state),
+                                     count(history.lag, "change"),
                                      format_size(history_disk_usage(health_.location.history_dir)),
-                                     text("history-repository")));
-    row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", text("version"), text("pid"),
-                              text("supervisor"), count("restarts", "restart")));
+                                     *history.repository));
+    row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", daemon.version.value_or(""),
+                              number(daemon.pid), state(daemon.supervisor),
+                              count(daemon.restarts, "restart")));
   }
 
-  void write_replicator(const DaemonStatus& replicator) {
-    const std::string_view error = status_value(replicator, "error"),
-                           lag = status_value(replicator, "lag-seconds");
-    row("replication", !error.empty()
-                           ? std::string(error)
-                           : fmt::format("{}, etcd {}{}", status_value(replicator, "role"),
-                                         status_value(replicator, "etcd"),
-                                         lag.empty() ? "" : fmt::format(", lag {} s", lag)));
+  void write_replicator(const client::ReplicatorStatus& replicator) {
+    const std::optional<double> lag = replicator.lag_seconds;
+    row("replication", replicator.error
+                           ? *replicator.error
+                           : fmt::format("{}, etcd {}{}", replicator.role.value_or(""),
+                                         replicator.etcd.value_or(""),
+                                         lag ? fmt::format(", lag {:.1f} s", *lag) : ""));
   }
 
   Output& out_;
@@ -224,7 +262,7 @@ int run(Context& context, const StatusOptions& options) {
   const auto health = take_health_snapshot(context.common);
   if (!health) return report(context, health.error());
   const auto& daemon = health->daemon;
-  const auto history = history_lines(health->location).map_error([](Error error) {
+  const auto history = inspect_history(health->location).map_error([](Error error) {
     error.message = with_permission_hint(std::move(error.message));
     return error;
   });
@@ -233,10 +271,10 @@ int run(Context& context, const StatusOptions& options) {
   const Lines history_error{{"error", history ? "" : history.error().message}};
   const auto sections = [&] {
     std::vector<std::pair<std::string, Lines>> result{
-        {"daemon", daemon ? *daemon : daemon_error},
+        {"daemon", daemon ? to_lines(*daemon) : daemon_error},
         {"journal", journal_lines(health->journal_dir)},
-        {"history", history ? *history : history_error}};
-    if (health->replicator) result.emplace_back("replication", *health->replicator);
+        {"history", history ? history_lines(*history) : history_error}};
+    if (health->replicator) result.emplace_back("replication", to_lines(*health->replicator));
     return result;
   };
   if (context.json()) {
@@ -245,8 +283,8 @@ int run(Context& context, const StatusOptions& options) {
     json["problems"] = problems_json(problems);
     json["daemon"] = daemon ? daemon_status_json(*daemon) : Json();
     json["daemon_error"] = daemon ? Json() : Json(daemon.error());
-    json["journal"] = journal_status_json(journal_lines(health->journal_dir));
-    json["history"] = history ? history_status_json(*history) : Json();
+    json["journal"] = journal_files_json(health->journal_dir);
+    json["history"] = history ? history_files_json(*history) : Json();
     json["history_error"] = history ? Json() : Json(history.error().message);
     json["replication"] = replicator ? replication_status_json(*replicator) : Json();
     context.out.write(json_line("status", json));

@@ -1,17 +1,13 @@
-// Converts the `key: value` lines of a status into the typed objects of `vxs status --json`.
-//
-// Each object has a fixed set of fields. A missing or malformed line becomes null, and unknown
-// lines are ignored.
+// Converts the status of the daemon and the replicator into the objects of `vxs status --json`.
+// Each object has a fixed set of fields. A field that was not reported is null.
 #pragma once
 
-#include "daemon/client/query/queries.hh"
+#include "daemon/client/status.hh"
 #include "tools/vxs/json.hh"
 
 namespace vxs::tools {
 
-[[nodiscard]] Json daemon_status_json(const DaemonStatus& status);
-[[nodiscard]] Json journal_status_json(const DaemonStatus& status);
-[[nodiscard]] Json history_status_json(const DaemonStatus& status);
-[[nodiscard]] Json replication_status_json(const DaemonStatus& status);
+[[nodiscard]] Json daemon_status_json(const client::Status& status);
+[[nodiscard]] Json replication_status_json(const client::ReplicatorStatus& status);
 
 }  // namespace vxs::tools

@@ -14,6 +14,7 @@
 #include <thread>
 #include <utility>
 
+#include "daemon/client/query/open_store.hh"
 #include "store/history/reader/revision.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
@@ -88,7 +89,7 @@ struct Observation {
 /// Watches one node until the condition holds.
 class Waiter {
  public:
-  Waiter(StoreHandle store, Condition condition, Observation& observation)
+  Waiter(client::StoreHandle store, Condition condition, Observation& observation)
       : store_(std::move(store)), condition_(std::move(condition)), observation_(observation) {}
 
   /// Blocks until the condition holds. Returns an error message if a request fails or the
@@ -98,7 +99,7 @@ class Waiter {
       if (!error_.empty()) return tl::make_unexpected(error_);
       while (true) {
         unsigned int count = 0;
-        const MallocPtr<char*> event(xs_read_watch(store_.get(), &count));
+        const client::MallocPtr<char*> event(xs_read_watch(store_.get(), &count));
         if (!event) return tl::make_unexpected("cannot wait: the daemon closed the connection");
         if (is_relevant(*event)) break;
       }
@@ -146,7 +147,7 @@ class Waiter {
     }
     std::optional<std::string> value;
     if (!path.empty()) {
-      auto result = read_node(store_.get(), path);
+      auto result = client::read_node(store_.get(), path);
       if (!result) error_ = result.error();
       if (result) value = *std::move(result);
     }
@@ -157,7 +158,7 @@ class Waiter {
     return error_.empty() && condition_.holds(value);
   }
 
-  StoreHandle store_;
+  client::StoreHandle store_;
   Condition condition_;
   Observation& observation_;
   std::set<std::string> watched_;
@@ -210,7 +211,7 @@ int run(Context& context, const WaitOptions& options) {
   std::future<WaitResult> future = promise.get_future();
   std::thread([promise = std::move(promise), observation, condition = *condition,
                socket = location->socket]() mutable {
-    auto store = open_store(socket);
+    auto store = client::open_store(socket);
     promise.set_value(store ? Waiter(*std::move(store), std::move(condition), *observation).run()
                             : tl::make_unexpected(store.error()));
   }).detach();

@@ -2,4 +2,4 @@ vxs_library(vxs_client_query
   SOURCES
     open_store.cc
     queries.cc
-  LINK vxs_base vxs_protocol vxs_tool PkgConfig::xenstore)
+  LINK vxs_base vxs_client vxs_protocol PkgConfig::xenstore)

@@ -17,7 +17,7 @@ extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
 }
 
-namespace vxs::tools {
+namespace vxs::client {
 namespace {
 
 /// Points libxenstore at `socket` for the lifetime of this object. The previous value is restored
@@ -89,4 +89,4 @@ Result<std::optional<std::string>, std::string> read_node(xs_handle* store,
   return tl::make_unexpected(fmt::format("cannot read {}: {}", path, std::strerror(errno)));
 }
 
-}  // namespace vxs::tools
+}  // namespace vxs::client

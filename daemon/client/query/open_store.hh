@@ -10,7 +10,7 @@
 
 struct xs_handle;
 
-namespace vxs::tools {
+namespace vxs::client {
 
 struct StoreCloser {
   void operator()(xs_handle* handle) const noexcept;
@@ -35,4 +35,4 @@ using MallocPtr = std::unique_ptr<T, FreeDeleter>;
 [[nodiscard]] Result<std::optional<std::string>, std::string> read_node(xs_handle* store,
                                                                         const std::string& path);
 
-}  // namespace vxs::tools
+}  // namespace vxs::client

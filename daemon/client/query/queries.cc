@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <chrono>
 #include <cstring>
 #include <filesystem>
@@ -12,34 +11,20 @@
 #include <future>
 #include <string_view>
 #include <thread>
+#include <utility>
 
+#include "daemon/client/lease_protocol.hh"
 #include "daemon/client/query/open_store.hh"
-#include "store/base/read_text.hh"
-#include "tools/vxs/live_store.hh"
+#include "store/base/result.hh"
 
 extern "C" {  // xenstore.h has no C++ linkage guard.
 #include <xenstore.h>
-
-#include "store/base/result.hh"
 }
 
-namespace vxs::tools {
+namespace vxs::client {
 namespace {
 
 using QueryResult = Result<std::string, std::string>;
-
-DaemonStatus parse_status(std::string_view text) {
-  DaemonStatus status;
-  while (!text.empty()) {
-    const std::size_t end = std::min(text.find('\n'), text.size());
-    const std::string_view line = text.substr(0, end);
-    text.remove_prefix(std::min(end + 1, text.size()));
-    const std::size_t colon = line.find(": ");
-    if (colon == std::string_view::npos) continue;
-    status.emplace_back(line.substr(0, colon), line.substr(colon + 2));
-  }
-  return status;
-}
 
 /// Returns the common prefix of the errors that is_unresponsive_error() recognises.
 std::string unresponsive_error_prefix(const std::string& socket) {
@@ -47,7 +32,7 @@ std::string unresponsive_error_prefix(const std::string& socket) {
 }
 
 std::string timeout_error(const std::string& socket, std::chrono::milliseconds timeout) {
-  const auto lease_socket = std::filesystem::path(socket).replace_filename("lease");
+  const auto lease_socket = std::filesystem::path(socket).replace_filename(kLeaseSocketName);
   std::error_code ignored;
   return fmt::format("{}did not reply within {} s{}", unresponsive_error_prefix(socket),
                      std::chrono::duration_cast<std::chrono::seconds>(timeout).count(),
@@ -72,20 +57,6 @@ QueryResult query_with_timeout(const std::string& socket, std::chrono::milliseco
 }
 
 }  // namespace
-
-std::vector<DomId> parse_domain_list(std::string_view text) {
-  constexpr std::string_view kPrefix = "dom";
-  std::vector<DomId> domids;
-  while (text.starts_with(kPrefix)) {
-    text.remove_prefix(kPrefix.size());
-    const std::size_t end = std::min(text.find(' '), text.size());
-    DomId domid = 0;
-    if (std::from_chars(text.data(), text.data() + end, domid).ec != std::errc()) break;
-    domids.push_back(domid);
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
-  return domids;
-}
 
 std::string not_vxenstored_error(const std::string& socket) {
   return fmt::format("the Xenstore daemon at {} is not vxenstored", socket);
@@ -131,30 +102,42 @@ std::string read_domain_name(xs_handle* store, std::uint64_t domid) {
   return name ? name->value_or("") : "";
 }
 
-std::optional<DaemonStatus> read_replicator_status(const std::string& socket) {
-  namespace fs = std::filesystem;
-  constexpr std::chrono::seconds kStaleAfter{10};  // The replicator writes it every second.
-  const fs::path path = fs::path(socket).replace_filename(kReplicatorStatusName);
-  const auto text = read_text(path);
-  std::error_code error;
-  const auto modified = fs::last_write_time(path, error);
-  if (!text || error) return std::nullopt;
-  const auto age =
-      std::chrono::duration_cast<std::chrono::seconds>(fs::file_time_type::clock::now() - modified);
-  if (age < kStaleAfter) return parse_status(*text);
-  return DaemonStatus{{"error", fmt::format("vxenstored-replicate has not updated its status "
-                                            "for {} s",
-                                            age.count())}};
-}
-
-Result<DaemonStatus, std::string> query_daemon_status(const std::string& socket,
-                                                      std::chrono::milliseconds timeout) {
-  const auto text = VXS_TRY(send_control_command(socket, "vxs-status", {}, timeout));
-  DaemonStatus status = parse_status(text);
-  if (std::ranges::none_of(status, [](const auto& line) { return line.first == "version"; })) {
-    return tl::make_unexpected(not_vxenstored_error(socket));
-  }
+Result<Status, std::string> query_daemon_status(const std::string& socket,
+                                                std::chrono::milliseconds timeout) {
+  const std::string text = VXS_TRY(send_control_command(socket, kStatusCommand, {}, timeout));
+  Status status = parse_status(text);
+  if (!status.version) return tl::make_unexpected(not_vxenstored_error(socket));
   return status;
 }
 
-}  // namespace vxs::tools
+Result<std::vector<DomainUsage>, std::string> query_domain_usage(const std::string& socket,
+                                                                 std::optional<DomId> domid) {
+  std::vector<DomainUsage> domains;
+  for (std::uint64_t first = domid.value_or(0);;) {
+    const std::string arguments = std::to_string(first) + '\0';
+    const std::string text = VXS_TRY(send_control_command(socket, kQuotaCommand, arguments));
+    Page<DomainUsage> page = parse_domain_usage(text);
+    for (DomainUsage& domain : page.entries) {
+      if (!domid || domain.domid == *domid) domains.push_back(std::move(domain));
+    }
+    if (domid || !page.next || page.entries.empty()) return domains;
+    first = *page.next;
+  }
+}
+
+Result<std::vector<Watcher>, std::string> query_watchers(const std::string& socket,
+                                                         const std::string& path) {
+  std::vector<Watcher> watchers;
+  for (std::uint64_t first = 0;;) {
+    const std::string arguments = path + '\0' + std::to_string(first) + '\0';
+    const std::string text = VXS_TRY(send_control_command(socket, kWatchesCommand, arguments));
+    Page<Watcher> page = parse_watchers(text);
+    for (Watcher& watcher : page.entries) watchers.push_back(std::move(watcher));
+    if (!page.next) return watchers;
+    // If a line does not fit into a reply, the daemon returns the same index again. Skip that
+    // watch.
+    first = std::max(*page.next, first + 1);
+  }
+}
+
+}  // namespace vxs::client

@@ -1,0 +1,42 @@
+// CONTROL vxs-status: reports the status of the whole daemon.
+#pragma once
+
+#include <cstdint>
+
+#include "daemon/app/poison_reports.hh"
+#include "daemon/history/history_thread.hh"
+#include "daemon/host/config/config.hh"
+#include "daemon/host/logging/trace_file.hh"
+#include "daemon/server/control.hh"
+#include "daemon/server/domains.hh"
+#include "daemon/server/server.hh"
+#include "daemon/session/session_area.hh"
+#include "daemon/supervisor/client.hh"
+#include "daemon/transport/lease.hh"
+#include "daemon/transport/ring_server.hh"
+#include "store/base/env.hh"
+
+namespace vxs::daemon {
+
+/// The components that the status describes.
+struct StatusSources {
+  const config::Config& config;
+  Env& env;
+  Server& server;
+  const Domains& domains;
+  const SessionArea& session_area;
+  const logging::TraceFile& trace;
+  PoisonReports& poison_reports;
+  std::uint64_t start_number;            ///< counted from 1
+  const supervisor::Client* supervisor;  ///< null without a supervisor
+  const RingServer* rings;               ///< null without Xen
+  const Lease* lease;                    ///< null unless durability is quorum
+  HistoryThread* history;                ///< null if no history is written
+};
+
+/// Returns the text of a client::Status. Also asks the history to publish its commits, because the
+/// client may be waiting for it to catch up. Main thread only. Errors: kInval if there are
+/// arguments.
+[[nodiscard]] ControlResult handle_status_command(const StatusSources& sources, ControlArgs args);
+
+}  // namespace vxs::daemon

@@ -1,0 +1,23 @@
+#include "store/base/json/json_line.hh"
+
+#include <utility>
+
+namespace vxs {
+namespace {
+
+/// See COMPATIBILITY POLICY in vxs-json(5) for the changes that require a new version.
+constexpr std::string_view kSchemaVersion = "v1";
+
+}  // namespace
+
+std::string serialise(const Json& json) {
+  return json.dump(-1, ' ', true, Json::error_handler_t::replace);
+}
+
+std::string json_line(std::string_view kind, Json fields) {
+  Json line{{"schema", std::string(kind).append("/").append(kSchemaVersion)}};
+  for (const auto& field : fields.items()) line[field.key()] = std::move(field.value());
+  return serialise(line) + "\n";
+}
+
+}  // namespace vxs

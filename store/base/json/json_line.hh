@@ -1,0 +1,32 @@
+// The lines of --json output, which both vxs and the replicator (for `vxs fleet`) print.
+// tools/schema/vxs.schema.json defines every object.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include <nlohmann/json.hpp>
+
+namespace vxs {
+
+using Json = nlohmann::ordered_json;
+
+/// Returns null for an empty string.
+[[nodiscard]] inline Json or_null(std::string_view text) {
+  return text.empty() ? Json() : Json(text);
+}
+
+template <typename Value>
+[[nodiscard]] Json or_null(const std::optional<Value>& value) {
+  return value ? Json(*value) : Json();
+}
+
+/// Serialises a value as one line of ASCII, without a newline. Invalid UTF-8 becomes U+FFFD.
+[[nodiscard]] std::string serialise(const Json& json);
+
+/// Returns one line of --json output, including the newline: `"schema": "<kind>/v1"`, followed by
+/// `fields`. `kind` names a definition in the schema.
+[[nodiscard]] std::string json_line(std::string_view kind, Json fields);
+
+}  // namespace vxs
