@@ -1,7 +1,9 @@
 vxs_library(vxs_replication_app
   SOURCES
     config_file.cc
+    daemon_config.cc
     driver.cc
+    exit_status.cc
     fleet_bootstrap.cc
     fleet_list.cc
     fleet_open.cc

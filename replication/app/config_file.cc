@@ -36,12 +36,12 @@ std::optional<std::vector<std::string>> node_to_strings(const toml::node& node) 
   return values;
 }
 
-Result<void, std::string> append_section(const toml::table& table, const std::string& section,
-                                         std::vector<ConfigValue>& result) {
+Result<void> append_section(const toml::table& table, const std::string& section,
+                            std::vector<ConfigValue>& result) {
   for (const auto& [key, node] : table) {
     auto values = node_to_strings(node);
     if (!values) {
-      return tl::unexpected(fmt::format(
+      return invalid(fmt::format(
           "{}: invalid value for {}: expected a string, integer, boolean or an array of these",
           node.source().begin.line, key.str()));
     }
@@ -52,13 +52,12 @@ Result<void, std::string> append_section(const toml::table& table, const std::st
 
 }  // namespace
 
-Result<std::vector<ConfigValue>, std::string> parse_config_text(std::string_view text) {
-  if (config::has_too_many_dots(text))
-    return tl::unexpected(fmt::format("1: {}", config::kTooManyDots));
+Result<std::vector<ConfigValue>> parse_config_text(std::string_view text) {
+  if (config::has_too_many_dots(text)) return invalid(fmt::format("1: {}", config::kTooManyDots));
   const toml::parse_result document = toml::parse(text);
   if (!document) {
     const toml::parse_error& error = document.error();
-    return tl::unexpected(fmt::format("{}: {}", error.source().begin.line, error.description()));
+    return invalid(fmt::format("{}: {}", error.source().begin.line, error.description()));
   }
   std::vector<ConfigValue> result;
   for (const char* section : {"replication", "ha-store"}) {
@@ -70,7 +69,7 @@ Result<std::vector<ConfigValue>, std::string> parse_config_text(std::string_view
   if (fleet == nullptr) return result;
   for (const auto& [name, node] : *fleet) {
     if (node.as_table() == nullptr) {
-      return tl::unexpected(fmt::format(
+      return invalid(fmt::format(
           "{}: invalid entry in [fleet]: expected one section per pool, such as [fleet.paris]",
           node.source().begin.line));
     }

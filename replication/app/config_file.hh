@@ -18,7 +18,6 @@ struct ConfigValue {
 /// Returns the values in [replication], [ha-store] and every [fleet.NAME]. Fails with "LINE:
 /// MESSAGE" if the text is not valid TOML, or if a value is not a string, an integer, a boolean or
 /// an array of these.
-[[nodiscard]] Result<std::vector<ConfigValue>, std::string> parse_config_text(
-    std::string_view text);
+[[nodiscard]] Result<std::vector<ConfigValue>> parse_config_text(std::string_view text);
 
 }  // namespace vxs::replication

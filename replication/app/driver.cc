@@ -55,12 +55,13 @@ class Compactor {
     const auto result = etcd_.compact(recent_revisions_.front());
     recent_revisions_.pop_front();
     // An "already compacted" error is expected, because other hosts compact the same cluster.
-    if (result || has_warned_ || result.error().find("compacted") != std::string::npos) return;
+    if (result || has_warned_ || result.error().message.find("compacted") != std::string::npos)
+      return;
     has_warned_ = true;
     spdlog::warn(
         "cannot compact etcd: {}. Its database will keep growing unless its members run with "
         "--auto-compaction-retention=5m",
-        result.error());
+        result.error().message);
   }
 
  private:
@@ -79,7 +80,7 @@ class Loop {
   Loop(Leader& leader, Etcd& etcd, Host& host, const std::string& status_directory)
       : leader_(leader), etcd_(etcd), host_(host), status_(status_directory) {}
 
-  Result<void, std::string> run() {
+  Result<void> run() {
     while (!is_finished_) {
       Action action = leader_.next_action(now(), current_timestamp());
       std::visit([this](auto& alternative) { execute(alternative); }, action);
@@ -98,7 +99,7 @@ class Loop {
     const auto page = etcd_.read(read);
     // etcd still serves reads when it is full or when we lack write permission, so a successful
     // read must not clear a write error.
-    if (!page || !last_write_failed_) record_result(page ? std::string() : page.error());
+    if (!page || !last_write_failed_) record_result(page ? std::string() : page.error().message);
     leader_.on_reply(sent_at, now(), page);
     host_.process_events(leader_, sent_at);
   }
@@ -120,7 +121,7 @@ class Loop {
     spdlog::info("restored the journal from etcd up to #{} ({}, {})", install.restored.seq,
                  plural(install.restored.files, "file"), format_size(install.restored.bytes));
     if (const auto installed = host_.install(); !installed)
-      return exit_with_error(installed.error());
+      return exit_with_error(installed.error().message);
     leader_.on_installed();
     status_.record_failover();
   }
@@ -135,7 +136,7 @@ class Loop {
 
   void exit_with_error(const std::string& reason) {
     host_.stop();
-    result_ = tl::unexpected(reason);
+    result_ = rejected(reason);
     is_finished_ = true;
   }
   void record_result(const std::string& error) {
@@ -162,14 +163,13 @@ class Loop {
   Time last_success_ = now();
   std::string error_;               ///< error of the last request; empty if it succeeded
   bool last_write_failed_ = false;  ///< the last transaction failed with an error
-  Result<void, std::string> result_;
+  Result<void> result_;
   bool is_finished_ = false;
 };
 
 }  // namespace
 
-Result<void, std::string> run(Leader& leader, Etcd& etcd, Host& host,
-                              const std::string& status_directory) {
+Result<void> run(Leader& leader, Etcd& etcd, Host& host, const std::string& status_directory) {
   return Loop(leader, etcd, host, status_directory).run();
 }
 

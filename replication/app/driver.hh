@@ -22,7 +22,7 @@ class Host {
   /// Fences the previous leader. Returns true if it is safe to fail over.
   virtual bool fence(const LeaderKey& /*previous_leader*/) { return true; }
   /// Moves the restored journal into place.
-  virtual Result<void, std::string> install() { return {}; }
+  virtual Result<void> install() { return {}; }
   /// Called when this host has lost leadership, and after a fatal error.
   virtual void stop() {}
 };
@@ -30,7 +30,7 @@ class Host {
 /// Runs `leader` until it finishes. An error describes a problem that needs an administrator. The
 /// status file for `vxs status` is written to `status_directory`, which should be the directory of
 /// the store's socket; if it is empty, no file is written.
-[[nodiscard]] Result<void, std::string> run(Leader& leader, Etcd& etcd, Host& host,
-                                            const std::string& status_directory = {});
+[[nodiscard]] Result<void> run(Leader& leader, Etcd& etcd, Host& host,
+                               const std::string& status_directory = {});
 
 }  // namespace vxs::replication

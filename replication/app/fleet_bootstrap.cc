@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "replication/app/commands.hh"
+#include "replication/app/daemon_config.hh"
 #include "replication/app/driver.hh"
 #include "replication/app/leader_marker.hh"
 
@@ -32,13 +33,13 @@ class BootstrapHost final : public Host {
 int run(Context& context, const BootstrapOptions& options) {
   std::string directory = options.journal_dir;
   if (directory.empty()) {
-    auto daemon_dir = daemon_journal_dir(context.options);
-    if (!daemon_dir) return report_error(2, daemon_dir.error());
-    directory = *std::move(daemon_dir);
+    const auto daemon = load_daemon_config(context.options.config);
+    if (!daemon) return report_error(kExitUsage, daemon.error().message);
+    directory = daemon->journal_dir;
   }
   const auto env = make_posix_env();
   if (const auto checked = check_uploadable(*env, directory); !checked)
-    return report_error(kExitRefused, checked.error());
+    return report_error(kExitRefused, checked.error().message);
   const auto seq = last_seq(*env, directory);
   if (!seq) return report_error(kExitUnavailable, seq.error().message);
   if (*seq == 0)
@@ -56,7 +57,7 @@ int run(Context& context, const BootstrapOptions& options) {
   leader.resign();  // takes effect once the whole journal is uploaded
   BootstrapHost host(context.signals);
   const auto result = run(leader, context.etcd, host);
-  if (!result) return report_error(kExitRefused, result.error());
+  if (!result) return report_error(kExitRefused, result.error().message);
   if (host.was_interrupted() && leader.key().term == 0) {
     return report_error(kExitUnavailable, "interrupted; etcd was not modified");
   }

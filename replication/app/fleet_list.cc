@@ -27,7 +27,7 @@ struct Row {
 using Rows = std::vector<Row>;
 
 /// Counts the VMs of every store with a single read.
-Result<std::map<std::string, int>, std::string> count_vms(Etcd& etcd) {
+Result<std::map<std::string, int>> count_vms(Etcd& etcd) {
   const auto page = VXS_TRY(etcd.read({.from = std::string(kVmKeyPrefix),
                                        .to = end_of_prefix(kVmKeyPrefix),
                                        .limit = 0,
@@ -43,7 +43,7 @@ Result<std::map<std::string, int>, std::string> count_vms(Etcd& etcd) {
   return counts;
 }
 
-Result<Rows, std::string> read_rows(const Pool& pool) {
+Result<Rows> read_rows(const Pool& pool) {
   const auto stores = VXS_TRY(list_stores(*pool.etcd));
   auto vms = VXS_TRY(count_vms(*pool.etcd));
   std::map<std::string, XenstoreStatus> daemons;  // keyed by host name
@@ -106,7 +106,7 @@ int run(Context& context, const ListOptions& options) {
   Rows rows;
   for (std::size_t i = 0; i < results.size(); ++i) {
     if (!results[i]) {
-      exit_code = report_unreachable(context.pools[i], results[i].error());
+      exit_code = report_unreachable(context.pools[i], results[i].error().message);
       continue;
     }
     rows.insert(rows.end(), results[i]->begin(), results[i]->end());

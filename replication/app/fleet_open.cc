@@ -64,7 +64,7 @@ Result<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
   int error_status = 0;
   for (std::size_t i = 0; i < pools.size(); ++i) {
     if (!matches_store_name(pools[i].qualified_name(name), requested)) continue;
-    if (!results[i]) error_status = report_unreachable(pools[i], results[i].error());
+    if (!results[i]) error_status = report_unreachable(pools[i], results[i].error().message);
     if (results[i] && *results[i]) locations.push_back({&pools[i], **results[i]});
   }
   if (locations.size() == 1) return locations.front();
@@ -80,8 +80,7 @@ Result<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
                                 locations.front().pool->qualified_name(name))));
 }
 
-Result<RestoreResult, std::string> restore(Etcd& etcd, const std::string& store,
-                                           const std::string& directory) {
+Result<RestoreResult> restore(Etcd& etcd, const std::string& store, const std::string& directory) {
   const auto env = make_posix_env();
   JournalRestorer restorer(*env, directory, journal_prefix(store));
   for (int attempts = 1;;) {
@@ -162,7 +161,7 @@ int run(Context& context, const OpenOptions& options) {
   if (directory.path().empty())
     return report_error(kExitUnavailable, "cannot create a temporary directory");
   const auto restored = restore(*location->pool->etcd, store.name, directory.path() + "/journal");
-  if (!restored) return report_error(kExitUnavailable, restored.error());
+  if (!restored) return report_error(kExitUnavailable, restored.error().message);
   if (restored->seq == 0) {
     return report_error(
         kExitRefused,

@@ -24,8 +24,7 @@ using Hosts = std::vector<FleetHost>;
 /// Polling interval of `vxs fleet watch`.
 constexpr Time kWatchInterval = std::chrono::seconds(1);
 
-Result<void, std::string> read_vms(const Pool& pool, const std::string& store, bool last_boot,
-                                   FleetHost& host) {
+Result<void> read_vms(const Pool& pool, const std::string& store, bool last_boot, FleetHost& host) {
   const std::string prefix = vm_prefix(store);
   const auto page = VXS_TRY(pool.etcd->read({.from = prefix, .to = end_of_prefix(prefix)}));
   for (const KeyValue& key : page.keys) {
@@ -44,7 +43,7 @@ Result<void, std::string> read_vms(const Pool& pool, const std::string& store, b
 }
 
 /// Reads the hosts of a pool and their VMs.
-Result<Hosts, std::string> read_hosts(const Pool& pool, bool last_boot) {
+Result<Hosts> read_hosts(const Pool& pool, bool last_boot) {
   const auto stores = VXS_TRY(list_stores(*pool.etcd));
   Hosts hosts;
   for (const StoreEntry& store : stores) {
@@ -77,8 +76,8 @@ class Fleet {
         continue;
       }
       is_complete_ = false;
-      if (errors_[i].empty()) report_unreachable(pools_[i], results[i].error());
-      errors_[i] = results[i].error();
+      if (errors_[i].empty()) report_unreachable(pools_[i], results[i].error().message);
+      errors_[i] = results[i].error().message;
     }
   }
   /// Returns whether every pool replied to the last refresh().

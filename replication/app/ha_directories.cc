@@ -11,24 +11,21 @@
 
 namespace vxs::replication {
 
-Result<void, std::string> wait_for_daemon_exit(const HaDirectories& directories, Time timeout) {
+Result<void> wait_for_daemon_exit(const HaDirectories& directories, Time timeout) {
   for (const std::string& directory : {directories.state, directories.journal()}) {
-    if (const auto created = process::make_directory(directory, process::kPrivateDirectoryMode);
-        !created) {
-      return tl::unexpected(created.error().message);
-    }
+    VXS_TRY(process::make_directory(directory, process::kPrivateDirectoryMode));
     const std::string path = directory + "/" + process::kLockName;
     for (const Time deadline = now() + timeout;;) {
       const auto lock = process::FileLock::try_acquire(path, "HA store lock file");
       if (lock) break;
-      if (now() >= deadline) return tl::unexpected(lock.error().message);
+      if (now() >= deadline) return tl::unexpected(lock.error());
       std::this_thread::sleep_for(std::chrono::milliseconds(2));
     }
   }
   return {};
 }
 
-Result<void, std::string> install_journal(const HaDirectories& directories) {
+Result<void> install_journal(const HaDirectories& directories) {
   namespace fs = std::filesystem;
   const std::string journal = directories.journal();
   std::error_code error;
@@ -36,7 +33,7 @@ Result<void, std::string> install_journal(const HaDirectories& directories) {
   if (!error) fs::rename(journal, journal + ".old", error);
   if (!error) fs::rename(journal + ".new", journal, error);
   if (error) {
-    return tl::unexpected(
+    return io_error(
         fmt::format("cannot install the restored journal {}.new: {}", journal, error.message()));
   }
   return {};

@@ -17,11 +17,10 @@ struct HaDirectories {
 
 /// Waits until no daemon holds the locks on the state and journal directories, creating the
 /// directories if necessary. Fails after `timeout`; the message identifies the lock holder.
-[[nodiscard]] Result<void, std::string> wait_for_daemon_exit(const HaDirectories& directories,
-                                                             Time timeout);
+[[nodiscard]] Result<void> wait_for_daemon_exit(const HaDirectories& directories, Time timeout);
 
 /// Replaces the journal directory with `<journal>.new`, keeping the previous one as
 /// `<journal>.old`.
-[[nodiscard]] Result<void, std::string> install_journal(const HaDirectories& directories);
+[[nodiscard]] Result<void> install_journal(const HaDirectories& directories);
 
 }  // namespace vxs::replication

@@ -4,6 +4,7 @@
 #include <fstream>
 
 #include "replication/app/os.hh"
+#include "store/base/read_text.hh"
 
 namespace vxs::replication {
 namespace {
@@ -13,10 +14,8 @@ constexpr Time kMinSaveInterval = std::chrono::milliseconds(200);
 }  // namespace
 
 std::optional<LeaderKey> read_leader_key(const std::string& path) {
-  std::ifstream file(path);
-  std::string text;
-  std::getline(file, text);
-  return parse_leader_key(text);
+  const std::string text = read_text(path).value_or("");
+  return parse_leader_key(std::string_view(text).substr(0, text.find('\n')));
 }
 
 bool write_leader_key(const std::string& path, const LeaderKey& key) {
@@ -27,10 +26,10 @@ bool write_leader_key(const std::string& path, const LeaderKey& key) {
   return file && std::rename(temp_path.c_str(), path.c_str()) == 0;
 }
 
-Result<LeaderMarker, std::string> LeaderMarker::open(const std::string& directory) {
-  auto lock = process::FileLock::acquire(directory + ".replicator", "replicator lock file");
-  if (!lock) return tl::unexpected(lock.error().message);
-  return LeaderMarker(directory + "/.leader", *std::move(lock));
+Result<LeaderMarker> LeaderMarker::open(const std::string& directory) {
+  auto lock =
+      VXS_TRY(process::FileLock::acquire(directory + ".replicator", "replicator lock file"));
+  return LeaderMarker(directory + "/.leader", std::move(lock));
 }
 
 std::optional<LeaderKey> LeaderMarker::load() const { return read_leader_key(path_); }

@@ -23,7 +23,7 @@ class LeaderMarker {
   /// Locks `<directory>.replicator` for the lifetime of the object, so that only one replicator
   /// uses the directory. Fails if another process holds the lock or the parent directory does not
   /// exist.
-  [[nodiscard]] static Result<LeaderMarker, std::string> open(const std::string& directory);
+  [[nodiscard]] static Result<LeaderMarker> open(const std::string& directory);
 
   [[nodiscard]] std::optional<LeaderKey> load() const;
   /// Saves `key`. Within one term, the file is rewritten at most every 200 ms.

@@ -12,19 +12,19 @@
 
 namespace vxs::replication {
 
-Result<LeaseSocket, std::string> LeaseSocket::listen(const std::string& run_dir) {
+Result<LeaseSocket> LeaseSocket::listen(const std::string& run_dir) {
   const std::string path = run_dir + "/" + client::kLeaseSocketName;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) {
-    return tl::unexpected(fmt::format("cannot listen on {}: socket path is too long", path));
+    return invalid(fmt::format("cannot listen on {}: socket path is too long", path));
   }
   std::memcpy(address.sun_path, path.c_str(), path.size());
   Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   (void)::unlink(path.c_str());
   if (::bind(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
       ::chmod(path.c_str(), 0600) != 0 || ::listen(socket.get(), 4) != 0) {
-    return tl::unexpected(fmt::format("cannot listen on {}: {}", path, std::strerror(errno)));
+    return os_error("cannot listen on", path, errno);
   }
   return LeaseSocket(std::move(socket));
 }

@@ -14,7 +14,7 @@ namespace vxs::replication {
 class LeaseSocket {
  public:
   /// Listens on `<run_dir>/lease`, replacing any existing socket.
-  [[nodiscard]] static Result<LeaseSocket, std::string> listen(const std::string& run_dir);
+  [[nodiscard]] static Result<LeaseSocket> listen(const std::string& run_dir);
 
   /// Returns the descriptors to poll for input.
   [[nodiscard]] std::vector<int> descriptors() const;

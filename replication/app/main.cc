@@ -1,42 +1,12 @@
 // vxenstored-replicate replicates Xenstore to etcd. See tools/man/vxenstored-replicate.8.
-#include <fmt/format.h>
-
 #include <cstdio>
 #include <cstdlib>
-#include <filesystem>
 #include <string>
 #include <variant>
 
-#include "daemon/host/config/options.hh"
 #include "replication/app/commands.hh"
 
 namespace vxs::replication {
-
-int report_error(int code, const std::string& message) {
-  fmt::print(stderr, "vxenstored-replicate: {}\n", message);
-  return code;
-}
-
-namespace {
-
-Result<config::Config, std::string> daemon_config(const Options& options) {
-  std::optional<std::string> file;
-  if (std::filesystem::exists(options.config)) file = options.config;
-  auto config = config::resolve({}, file, config::process_environment());
-  if (!config) return tl::unexpected(config.error().message);
-  return *std::move(config);
-}
-
-}  // namespace
-
-Result<std::string, std::string> daemon_journal_dir(const Options& options) {
-  return daemon_config(options).map([](const auto& config) { return config.journal_dir; });
-}
-
-Result<std::string, std::string> daemon_socket(const Options& options) {
-  return daemon_config(options).map([](const auto& config) { return config.socket_path; });
-}
-
 namespace {
 
 int run_command_line(int argc, char** argv) {
@@ -49,7 +19,9 @@ int run_command_line(int argc, char** argv) {
   std::vector<Pool> pools;
   for (const PoolOptions& pool : options->pools) {
     auto etcd = connect(pool.etcd);
-    if (!etcd) return report_error(2, (pool.name.empty() ? "" : pool.name + ": ") + etcd.error());
+    if (!etcd)
+      return report_error(kExitUsage,
+                          (pool.name.empty() ? "" : pool.name + ": ") + etcd.error().message);
     pools.push_back({pool.name, *std::move(etcd)});
   }
   Context context{*options, *pools.front().etcd, pools, signals};

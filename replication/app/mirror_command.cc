@@ -8,6 +8,7 @@
 
 #include "daemon/host/logging/log.hh"
 #include "replication/app/commands.hh"
+#include "replication/app/daemon_config.hh"
 #include "replication/app/driver.hh"
 #include "replication/app/leader_marker.hh"
 #include "replication/app/vm_publisher.hh"
@@ -70,14 +71,14 @@ int run(Context& context, const MirrorOptions& options) {
   if (options.journal) {
     directory = options.journal_dir;
     if (directory.empty()) {
-      auto daemon_dir = daemon_journal_dir(context.options);
-      if (!daemon_dir) return report_error(2, daemon_dir.error());
-      directory = *std::move(daemon_dir);
+      const auto daemon = load_daemon_config(context.options.config);
+      if (!daemon) return report_error(kExitUsage, daemon.error().message);
+      directory = daemon->journal_dir;
     }
     if (const auto checked = check_uploadable(*env, directory); !checked)
-      return report_error(kExitRefused, checked.error());
+      return report_error(kExitRefused, checked.error().message);
     auto opened = LeaderMarker::open(directory);
-    if (!opened) return report_error(kExitUnavailable, opened.error());
+    if (!opened) return report_error(kExitUnavailable, opened.error().message);
     marker = *std::move(opened);
   }
   Leader leader(*env, {.store = context.options.name,
@@ -87,18 +88,19 @@ int run(Context& context, const MirrorOptions& options) {
                        .interval = options.interval,
                        .journal_dir = directory,
                        .last_written = marker ? marker->load() : std::nullopt});
-  const auto socket = daemon_socket(context.options);
-  if (!socket) return report_error(2, socket.error());
+  const auto daemon = load_daemon_config(context.options.config);
+  if (!daemon) return report_error(kExitUsage, daemon.error().message);
   std::optional<VmPublisher> vms;
   if (options.vms) {
-    setenv("XENSTORED_PATH", socket->c_str(), 1);  // selects the socket that libxenstore uses
+    // Selects the socket that libxenstore uses.
+    setenv("XENSTORED_PATH", daemon->socket_path.c_str(), 1);
     vms.emplace(context.etcd, context.options.name, options.vm_keys);
   }
   logging::start(logging::Target::kStandardError);
   MirrorHost host(context.signals, std::move(marker), vms ? &*vms : nullptr);
   const auto result = run(leader, context.etcd, host, std::filesystem::path(*socket).parent_path());
   logging::stop();
-  return result ? kExitOk : report_error(kExitRefused, result.error());
+  return result ? kExitOk : report_error(kExitRefused, result.error().message);
 }
 
 }  // namespace vxs::replication

@@ -8,12 +8,12 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <limits>
 
 #include "protocol/path.hh"
 #include "replication/app/config_file.hh"
 #include "replication/leader/leader_key.hh"
+#include "store/base/numbers.hh"
 #include "store/base/version.hh"
 
 namespace vxs::replication {
@@ -69,7 +69,7 @@ class TomlConfigReader final : public CLI::ConfigBase {
     for (std::string line; std::getline(input, line);) text += line + '\n';
     if (input.bad()) throw CLI::ConfigError("cannot read the file");
     auto values = parse_config_text(text);
-    if (!values) throw CLI::ConfigError("line " + values.error());
+    if (!values) throw CLI::ConfigError("line " + values.error().message);
     std::vector<CLI::ConfigItem> items;
     for (ConfigValue& value : *values) {
       if (value.section.starts_with("fleet.")) {
@@ -119,10 +119,8 @@ std::string check_vm_key(const std::string& key) {
 /// Returns a validator that accepts decimal integers from `min` to `max`.
 auto check_range(std::uint64_t min, std::uint64_t max) {
   return [min, max](const std::string& text) {
-    std::uint64_t value = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-    const bool is_integer = error == std::errc() && end == text.data() + text.size();
-    if (is_integer && value >= min && value <= max) return std::string();
+    const auto value = parse_integer<std::uint64_t>(text);
+    if (value && *value >= min && *value <= max) return std::string();
     return fmt::format("invalid value '{}': expected an integer from {} to {}", text, min, max);
   };
 }

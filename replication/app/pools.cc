@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "replication/app/commands.hh"
+#include "replication/app/exit_status.hh"
 
 namespace vxs::replication {
 

@@ -96,7 +96,7 @@ class ServingHost final : public Host {
     return status == 0;
   }
 
-  Result<void, std::string> install() override {
+  Result<void> install() override {
     VXS_TRY(wait_for_daemon_exit(directories_, kShutdownTimeout));
     return install_journal(directories_);
   }
@@ -104,7 +104,7 @@ class ServingHost final : public Host {
   void stop() override { stop_daemon(); }
 
   /// Returns an error if the daemon could not serve the store.
-  [[nodiscard]] const Result<void, std::string>& outcome() const noexcept { return outcome_; }
+  [[nodiscard]] const Result<void>& outcome() const noexcept { return outcome_; }
 
  private:
   /// Saves the newest leader key, even on a standby host, so that a rollback of etcd can be
@@ -123,16 +123,14 @@ class ServingHost final : public Host {
   void serve(Leader& leader) {
     marker_.save(leader.key());
     if (supervisor_) return;
-    if (const auto started = start(); !started) return fail(leader, started.error());
+    if (const auto started = start(); !started) return fail(leader, started.error().message);
     spdlog::info("serving store '{}' on {}/socket as leader (term {})", options_.store,
                  options_.run_dir, leader.key().term);
   }
 
-  Result<void, std::string> start() {
+  Result<void> start() {
     VXS_TRY(wait_for_daemon_exit(directories_, kShutdownTimeout));
-    auto socket = LeaseSocket::listen(options_.run_dir);
-    if (!socket) return tl::unexpected(socket.error());
-    socket_ = *std::move(socket);
+    socket_ = VXS_TRY(LeaseSocket::listen(options_.run_dir));
     // --on-reboot overrides the configuration file, whose setting is for the host's own store. The
     // supervisor may outlive this process: it and its daemon exit when the lease socket is closed.
     Subprocess::Options command{
@@ -179,7 +177,7 @@ class ServingHost final : public Host {
 
   /// Stops the daemon and resigns, so that another host can try to serve the store.
   void fail(Leader& leader, const std::string& reason) {
-    outcome_ = tl::unexpected(reason);
+    outcome_ = rejected(reason);
     is_shutting_down_ = true;
     shutdown_deadline_ = now() + kShutdownTimeout;
     stop_daemon();
@@ -203,7 +201,7 @@ class ServingHost final : public Host {
   Time started_at_{}, shutdown_deadline_ = Time::max();
   int supervisor_exits_ = 0;
   bool is_shutting_down_ = false;
-  Result<void, std::string> outcome_;
+  Result<void> outcome_;
   LeaderKey saved_key_;  ///< the key that was last saved
   Time next_save_ = Time::min();
   std::uint64_t last_term_ = 0;  ///< the highest term handled by record_leader()
@@ -222,7 +220,7 @@ int run(Context& context, const ServeOptions& options) {
     return report_error(kExitUnavailable, created.error().message);
   }
   auto marker = LeaderMarker::open(directories.journal());
-  if (!marker) return report_error(kExitUnavailable, marker.error());
+  if (!marker) return report_error(kExitUnavailable, marker.error().message);
   const auto env = make_posix_env();
   const auto seq = last_seq(*env, directories.journal());
   if (!seq) return report_error(kExitUnavailable, seq.error().message);
@@ -241,12 +239,12 @@ int run(Context& context, const ServeOptions& options) {
   ServingHost host(context, options, *std::move(marker));
   const auto result = run(leader, context.etcd, host, options.run_dir);
   logging::stop();
-  if (!result) return report_error(kExitRefused, result.error());
+  if (!result) return report_error(kExitRefused, result.error().message);
   if (host.outcome()) return kExitOk;
   // Let other hosts try first. An immediate restart by the service manager would only repeat the
   // same errors.
   report_error(kExitUnavailable,
-               host.outcome().error() + "; resigning, and waiting 1 minute before exiting");
+               host.outcome().error().message + "; resigning, and waiting 1 minute before exiting");
   wait_readable({context.signals.fd()}, now() + kFailureExitDelay);
   return kExitUnavailable;
 }

@@ -12,14 +12,14 @@ constexpr std::string_view kStoreKeyPrefix = "/vxs/store/";
 
 }  // namespace
 
-Result<std::optional<StoreEntry>, std::string> find_store(Etcd& etcd, const std::string& name) {
+Result<std::optional<StoreEntry>> find_store(Etcd& etcd, const std::string& name) {
   const auto page = VXS_TRY(etcd.read(leader_request(name)));
   const auto leader = VXS_TRY(parse_leader_reply(name, page));
   if (!leader) return std::nullopt;
   return StoreEntry{name, page.keys[0].revision, *leader};
 }
 
-Result<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd) {
+Result<std::vector<StoreEntry>> list_stores(Etcd& etcd) {
   std::vector<StoreEntry> stores;
   // Read one key per store and then skip to the next store, because a journal can have thousands of
   // keys.
@@ -33,9 +33,8 @@ Result<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd) {
     std::string name = page.keys[0].key.substr(kStoreKeyPrefix.size());
     name.resize(std::min(name.find('/'), name.size()));
     from = end_of_prefix(std::string(kStoreKeyPrefix) + name + "/");
-    auto store = find_store(etcd, name);
-    if (!store) return tl::unexpected(store.error());
-    if (*store) stores.push_back(**std::move(store));
+    auto store = VXS_TRY(find_store(etcd, name));
+    if (store) stores.push_back(*std::move(store));
   }
 }
 

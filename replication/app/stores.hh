@@ -18,9 +18,8 @@ struct StoreEntry {
 };
 /// Returns all stores in key order, without reading their journals. Fails if etcd is unreachable or
 /// a store has an unsupported format.
-[[nodiscard]] Result<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd);
+[[nodiscard]] Result<std::vector<StoreEntry>> list_stores(Etcd& etcd);
 /// Returns nullopt if the store does not exist.
-[[nodiscard]] Result<std::optional<StoreEntry>, std::string> find_store(Etcd& etcd,
-                                                                        const std::string& name);
+[[nodiscard]] Result<std::optional<StoreEntry>> find_store(Etcd& etcd, const std::string& name);
 
 }  // namespace vxs::replication

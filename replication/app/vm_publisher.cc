@@ -4,19 +4,17 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <fstream>
 #include <utility>
 
 #include "replication/app/os.hh"
+#include "store/base/read_text.hh"
+#include "store/base/text.hh"
 
 namespace vxs::replication {
 namespace {
 
 std::string read_boot_id() {
-  std::ifstream file("/proc/sys/kernel/random/boot_id");
-  std::string boot_id;
-  std::getline(file, boot_id);
-  return boot_id;
+  return std::string(trim(read_text("/proc/sys/kernel/random/boot_id").value_or("")));
 }
 
 /// Adds the `name` node if it is missing. It is needed to recognise migrating VMs (see

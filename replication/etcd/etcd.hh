@@ -60,10 +60,10 @@ class Etcd {
  public:
   virtual ~Etcd() = default;
   /// Performs a linearizable read, which sees every transaction committed before the call.
-  [[nodiscard]] virtual Result<Page, std::string> read(const ReadRequest& query) = 0;
+  [[nodiscard]] virtual Result<Page> read(const ReadRequest& query) = 0;
   [[nodiscard]] virtual CommitResult commit(const Transaction& transaction) = 0;
   /// Discards the history of all keys before `revision`.
-  [[nodiscard]] virtual Result<void, std::string> compact(std::int64_t revision) = 0;
+  [[nodiscard]] virtual Result<void> compact(std::int64_t revision) = 0;
 };
 
 /// Returns the smallest key that sorts after all keys starting with `prefix`.

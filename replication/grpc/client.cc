@@ -42,21 +42,21 @@ bool is_loopback(const std::string& target) {
          target.starts_with("[::1]:");
 }
 
-Result<Address, std::string> parse_address(const std::string& url, bool insecure) {
+Result<Address> parse_address(const std::string& url, bool insecure) {
   const bool tls = url.starts_with("https://");
   if (!tls && !url.starts_with("http://")) {
-    return tl::unexpected(
+    return invalid(
         fmt::format("invalid etcd URL '{}': expected https:// or http:// at the start", url));
   }
   std::string target = url.substr(tls ? 8 : 7);
   while (target.ends_with('/')) target.pop_back();
   const std::size_t colon = target.rfind(':');
   if (target.empty() || target.find('/') != std::string::npos) {
-    return tl::unexpected(fmt::format("invalid etcd URL '{}': expected https://HOST:PORT", url));
+    return invalid(fmt::format("invalid etcd URL '{}': expected https://HOST:PORT", url));
   }
   if (colon == std::string::npos || target.ends_with(']')) target += ":2379";
   if (!tls && !insecure && !is_loopback(target)) {
-    return tl::unexpected(
+    return invalid(
         fmt::format("refusing unencrypted connection to {}: use https, or set insecure = true "
                     "(--insecure) on a trusted network",
                     url));
@@ -64,30 +64,27 @@ Result<Address, std::string> parse_address(const std::string& url, bool insecure
   return Address{std::move(target), tls};
 }
 
-Result<std::string, std::string> read_pem(const std::string& path) {
+Result<std::string> read_pem(const std::string& path) {
   if (path.empty()) return std::string();
   auto text = read_text(path);
   if (!text) {
-    return tl::unexpected(fmt::format("cannot read {}: {}", path, std::strerror(text.error())));
+    return os_error("cannot read", path, text.error());
   }
   if (text->find("-----BEGIN ") == std::string::npos) {
-    return tl::unexpected(
-        fmt::format("invalid certificate or key file {}: expected PEM format", path));
+    return invalid(fmt::format("invalid certificate or key file {}: expected PEM format", path));
   }
   return *std::move(text);
 }
 
-Result<grpc::SslCredentialsOptions, std::string> load_tls_options(const ClientOptions& options) {
+Result<grpc::SslCredentialsOptions> load_tls_options(const ClientOptions& options) {
   if (options.cert.empty() != options.key.empty()) {
-    return tl::unexpected(std::string("cert and key must be set together"));
+    return invalid("cert and key must be set together");
   }
   grpc::SslCredentialsOptions tls_options;
   for (const auto& [path, text] : {std::pair(&options.ca, &tls_options.pem_root_certs),
                                    std::pair(&options.cert, &tls_options.pem_cert_chain),
                                    std::pair(&options.key, &tls_options.pem_private_key)}) {
-    auto read = read_pem(*path);
-    if (!read) return tl::unexpected(read.error());
-    *text = *std::move(read);
+    *text = VXS_TRY(read_pem(*path));
   }
   return tls_options;
 }
@@ -131,7 +128,7 @@ class Client final : public Etcd {
     members_.push_back({address.target, std::move(channel), std::move(stub)});
   }
 
-  Result<Page, std::string> read(const ReadRequest& query) override {
+  Result<Page> read(const ReadRequest& query) override {
     pb::RangeRequest request;
     request.set_key(query.from);
     request.set_range_end(query.to);
@@ -143,7 +140,7 @@ class Client final : public Etcd {
     for (std::size_t attempt = 0; attempt < members_.size(); ++attempt) {
       if (call(&pb::KV::Stub::Range, request, response, error)) return to_page(response);
     }
-    return tl::unexpected(error);
+    return io_error(error);
   }
 
   CommitResult commit(const Transaction& transaction) override {
@@ -157,12 +154,12 @@ class Client final : public Etcd {
     return result;
   }
 
-  Result<void, std::string> compact(std::int64_t revision) override {
+  Result<void> compact(std::int64_t revision) override {
     pb::CompactionRequest request;
     request.set_revision(revision);
     pb::CompactionResponse response;
     std::string error;
-    if (!call(&pb::KV::Stub::Compact, request, response, error)) return tl::unexpected(error);
+    if (!call(&pb::KV::Stub::Compact, request, response, error)) return io_error(error);
     return {};
   }
 
@@ -250,8 +247,8 @@ class Client final : public Etcd {
 
 }  // namespace
 
-Result<std::unique_ptr<Etcd>, std::string> connect(const ClientOptions& options) {
-  if (options.members.empty()) return tl::unexpected(std::string("no etcd endpoint is configured"));
+Result<std::unique_ptr<Etcd>> connect(const ClientOptions& options) {
+  if (options.members.empty()) return invalid("no etcd endpoint is configured");
   const auto tls_options = VXS_TRY(load_tls_options(options));
   auto client = std::make_unique<Client>();
   for (const std::string& url : options.members) {

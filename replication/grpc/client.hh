@@ -24,6 +24,6 @@ struct ClientOptions {
 /// because they may have been committed. The client is not thread-safe.
 ///
 /// Fails if a URL or a PEM file is invalid; the message includes advice.
-[[nodiscard]] Result<std::unique_ptr<Etcd>, std::string> connect(const ClientOptions& options);
+[[nodiscard]] Result<std::unique_ptr<Etcd>> connect(const ClientOptions& options);
 
 }  // namespace vxs::replication

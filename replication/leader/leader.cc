@@ -138,7 +138,7 @@ void Leader::on_reply(Time sent_at, Time now, const CommitResult& result) {
   next_retry_ = now;
 }
 
-void Leader::on_reply(Time sent_at, Time now, const Result<Page, std::string>& page) {
+void Leader::on_reply(Time sent_at, Time now, const Result<Page>& page) {
   if (!page) {
     read_failed_ = true;
     if (restorer_) restorer_->reduce_page_size();
@@ -149,12 +149,12 @@ void Leader::on_reply(Time sent_at, Time now, const Result<Page, std::string>& p
   if (phase_ == Phase::kStandby) return evaluate_leader_key(sent_at, now, *page);
   if (phase_ == Phase::kRestoring) {
     const auto is_last = restorer_->add_page(*page);
-    if (!is_last) return fail(is_last.error());
+    if (!is_last) return fail(is_last.error().message);
     if (*is_last) check_restored();
   } else if (phase_ == Phase::kListing) {
     mirror_.emplace(env_, options_.journal_dir, journal_prefix_);
     if (const auto resumed = mirror_->resume_from(page->keys); !resumed)
-      return fail(resumed.error());
+      return fail(resumed.error().message);
     phase_ = Phase::kActive;
   }
 }
@@ -238,7 +238,7 @@ void Leader::check_restored() {
 
 void Leader::evaluate_leader_key(Time sent_at, Time now, const Page& page) {
   const auto leader = parse_leader_reply(options_.store, page);
-  if (!leader) return fail(leader.error());
+  if (!leader) return fail(leader.error().message);
   const std::optional<LeaderKey>& key = *leader;
   const std::int64_t revision = key ? page.keys.front().revision : 0;
   const bool is_first_read = revision_ < 0, has_changed = revision != revision_;
@@ -250,7 +250,8 @@ void Leader::evaluate_leader_key(Time sent_at, Time now, const Page& page) {
   revision_ = revision;
   observed_key_ = key;
   next_poll_ = now + options_.ttl / 10;
-  if (auto allowed = check_can_acquire(key); !allowed) return fail(std::move(allowed.error()));
+  if (auto allowed = check_can_acquire(key); !allowed)
+    return fail(std::move(allowed.error().message));
   owns_journal_ = options_.role != Role::kBootstrap && key && last_written_ &&
                   key->id == last_written_->id && key->term == last_written_->term;
   if (key && key->term >= latest_seen_.term) latest_seen_ = *key;
@@ -271,17 +272,16 @@ void Leader::evaluate_leader_key(Time sent_at, Time now, const Page& page) {
 
 /// Returns an error if this host must not become the leader, whether or not the current leader is
 /// alive.
-Result<void, std::string> Leader::check_can_acquire(const std::optional<LeaderKey>& key) const {
+Result<void> Leader::check_can_acquire(const std::optional<LeaderKey>& key) const {
   const bool is_ha = options_.role != Role::kMirror;
   if (key && is_mirror(key->state) == is_ha) {
-    return tl::unexpected(
-        fmt::format("store '{}' already exists in etcd as {}: choose another name", options_.store,
-                    is_ha ? "a host's mirror" : "an HA store"));
+    return rejected(fmt::format("store '{}' already exists in etcd as {}: choose another name",
+                                options_.store, is_ha ? "a host's mirror" : "an HA store"));
   }
   if (!is_ha) return {};
   if (options_.role == Role::kBootstrap) {
     if (!key || key->term == options_.replace_term) return {};
-    return tl::unexpected(fmt::format(
+    return rejected(fmt::format(
         "store '{}' already exists in etcd (host {}, #{}): use --replace {} to overwrite it",
         options_.store, key->host, key->seq, key->term));
   }
@@ -291,7 +291,7 @@ Result<void, std::string> Leader::check_can_acquire(const std::optional<LeaderKe
     const std::string owner =
         is_local ? "this host has records" : latest_seen_.host + " had records";
     const std::string location = is_local ? "on this host" : "on " + latest_seen_.host;
-    return tl::unexpected(fmt::format(
+    return rejected(fmt::format(
         "store '{0}' is missing from etcd, but {1} up to #{2}: run 'vxs fleet bootstrap {0} "
         "--journal-dir {3}' {4} to upload them. To start with an empty store instead, remove that "
         "directory and the file 'last-leader' in the state directory on every host",
@@ -300,7 +300,7 @@ Result<void, std::string> Leader::check_can_acquire(const std::optional<LeaderKe
   const bool is_older = key && (key->term < latest_seen_.term ||
                                 (key->term == latest_seen_.term && key->seq < latest_seen_.seq));
   if (!is_older) return {};
-  return tl::unexpected(
+  return rejected(
       fmt::format("etcd has term {} and #{} for store '{}', but this host has seen term {} and "
                   "#{}: etcd was probably restored from a backup. Run 'vxs fleet bootstrap {} "
                   "--replace {} --journal-dir {}' to upload this host's journal",

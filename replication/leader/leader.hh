@@ -107,7 +107,7 @@ class Leader {
 
   /// Reports the result of a ReadRequest or Commit action. `sent_at` must not be later than the
   /// time at which the request was sent, because the lease is measured from it.
-  void on_reply(Time sent_at, Time now, const Result<Page, std::string>& page);
+  void on_reply(Time sent_at, Time now, const Result<Page>& page);
   void on_reply(Time sent_at, Time now, const CommitResult& result);
   void on_fence_result(Time now, bool ok);
   void on_installed();
@@ -165,8 +165,7 @@ class Leader {
   void start_term();
   void check_restored();
   void evaluate_leader_key(Time sent_at, Time now, const Page& page);
-  [[nodiscard]] Result<void, std::string> check_can_acquire(
-      const std::optional<LeaderKey>& key) const;
+  [[nodiscard]] Result<void> check_can_acquire(const std::optional<LeaderKey>& key) const;
   void acquire();
   void fail(std::string reason);
   [[nodiscard]] LeaderKey::State desired_state() const noexcept;

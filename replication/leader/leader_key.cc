@@ -4,9 +4,10 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
 #include "protocol/escape.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
 namespace vxs::replication {
 namespace {
@@ -18,8 +19,9 @@ constexpr std::array<std::string_view, 5> kStateNames{"mirroring", "stopped", "r
 constexpr std::string_view kFormatPrefix = "format=2 ";
 
 bool parse_number(std::string_view text, std::uint64_t& number) {
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size();
+  const auto parsed = parse_integer<std::uint64_t>(text);
+  if (parsed) number = *parsed;
+  return parsed.has_value();
 }
 
 bool parse_state(std::string_view text, LeaderKey::State& state) {
@@ -75,12 +77,10 @@ std::optional<LeaderKey> parse_leader_key(std::string_view text) {
   LeaderKey key;
   bool has_state = false;
   while (!text.empty()) {
-    const std::string_view field = text.substr(0, text.find(' '));
-    text.remove_prefix(std::min(text.size(), field.size() + 1));
-    const std::size_t equals = field.find('=');
-    if (equals == std::string_view::npos) continue;
-    if (!parse_field(field.substr(0, equals), field.substr(equals + 1), key)) return std::nullopt;
-    has_state = has_state || field.starts_with("state=");
+    const auto field = split_once(consume_until(text, ' '), "=");
+    if (!field) continue;
+    if (!parse_field(field->first, field->second, key)) return std::nullopt;
+    has_state = has_state || field->first == "state";
   }
   if (!is_valid_name(key.host) || key.id.empty() || key.term == 0 || !has_state)
     return std::nullopt;
@@ -92,13 +92,12 @@ ReadRequest leader_request(std::string_view store) {
           .to = end_of_prefix(fmt::format("/vxs/store/{}/", store))};
 }
 
-Result<std::optional<LeaderKey>, std::string> parse_leader_reply(std::string_view store,
-                                                                 const Page& page) {
+Result<std::optional<LeaderKey>> parse_leader_reply(std::string_view store, const Page& page) {
   if (page.keys.empty()) return std::nullopt;
   const KeyValue& last = page.keys.back();
   const auto key = last.key == leader_key_name(store) ? parse_leader_key(last.value) : std::nullopt;
   if (key) return key;
-  return tl::unexpected(fmt::format(
+  return damaged(fmt::format(
       "unsupported format of store '{0}' in etcd ({1} = '{2}'): run the same version of "
       "vxenstored-replicate on all hosts. If the data is from an older version, delete it with "
       "'etcdctl del --prefix /vxs/store/{0}/'; a mirror then uploads its store again, and an HA "

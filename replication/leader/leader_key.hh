@@ -62,7 +62,7 @@ struct LeaderKey {
 [[nodiscard]] ReadRequest leader_request(std::string_view store);
 /// Parses the reply to leader_request(). Returns nullopt if the store does not exist, and an error
 /// message with advice if its format is not supported.
-[[nodiscard]] Result<std::optional<LeaderKey>, std::string> parse_leader_reply(
-    std::string_view store, const Page& page);
+[[nodiscard]] Result<std::optional<LeaderKey>> parse_leader_reply(std::string_view store,
+                                                                  const Page& page);
 
 }  // namespace vxs::replication

@@ -4,10 +4,11 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <functional>
 
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/journal/format.hh"
 
 namespace vxs::replication {
@@ -31,23 +32,16 @@ std::string format_chunk_name(const ChunkName& name) {
 }
 
 std::optional<ChunkName> parse_chunk_name(std::string_view text) {
-  const std::size_t slash = text.find('/');
-  if (slash == std::string_view::npos) return std::nullopt;
-  const std::string_view file = text.substr(0, slash), digits = text.substr(slash + 1);
-  ChunkName name{std::string(file), 0};
-  const auto [end, error] =
-      std::from_chars(digits.data(), digits.data() + digits.size(), name.offset, 16);
-  const bool is_number = error == std::errc() && end == digits.data() + digits.size();
-  if (!is_number || digits.size() != kOffsetDigits || !is_journal_file(file)) return std::nullopt;
-  return name;
+  const std::string_view file = consume_until(text, '/');
+  const auto offset = parse_integer<std::uint64_t>(text, 16);
+  if (!offset || text.size() != kOffsetDigits || !is_journal_file(file)) return std::nullopt;
+  return ChunkName{std::string(file), *offset};
 }
 
 Result<JournalFile> open_journal_file(Env& env, const std::string& directory,
                                       const std::string& name) {
   JournalFile result;
-  auto file = env.open_file(directory + "/" + name, false);
-  if (!file) return tl::unexpected(file.error());
-  result.file = *std::move(file);
+  result.file = VXS_TRY(env.open_file(directory + "/" + name, false));
   const auto size = VXS_TRY(result.file->size());
   std::string head;
   VXS_TRY(result.file->read_at(0, kHeaderPrefixBytes, head));
@@ -103,7 +97,7 @@ Result<Seq> last_seq(Env& env, const std::string& directory) {
   return last;
 }
 
-Result<void, std::string> check_uploadable(Env& env, const std::string& directory) {
+Result<void> check_uploadable(Env& env, const std::string& directory) {
   auto names = env.list_directory(directory);
   if (!names) return {};
   std::sort(names->begin(), names->end(), std::greater<>());  // newest first
@@ -118,7 +112,7 @@ Result<void, std::string> check_uploadable(Env& env, const std::string& director
       continue;
     }
     if (identity.kind == store::SegmentKind::kMapped) return {};
-    return tl::unexpected(
+    return rejected(
         fmt::format("cannot upload the journal in {}: only a journal on a tmpfs with durability = "
                     "\"process\" is supported",
                     directory));

@@ -67,6 +67,6 @@ using Extents = std::map<std::string, Extent>;
 /// Fails if the newest segment in `directory` is not memory-mapped. Other segments have no
 /// published length, so their records would never be uploaded. A missing or unreadable directory
 /// passes.
-[[nodiscard]] Result<void, std::string> check_uploadable(Env& env, const std::string& directory);
+[[nodiscard]] Result<void> check_uploadable(Env& env, const std::string& directory);
 
 }  // namespace vxs::replication

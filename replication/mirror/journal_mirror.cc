@@ -25,11 +25,11 @@ constexpr std::size_t kMaxChunks = 60, kMaxDeletes = 60;
 JournalMirror::JournalMirror(Env& env, std::string directory, std::string prefix)
     : env_(env), directory_(std::move(directory)), prefix_(std::move(prefix)) {}
 
-Result<void, std::string> JournalMirror::resume_from(const std::vector<KeyValue>& keys) {
+Result<void> JournalMirror::resume_from(const std::vector<KeyValue>& keys) {
   for (const KeyValue& key : keys) {
     const auto chunk = parse_chunk_name(std::string_view(key.key).substr(prefix_.size()));
     if (!chunk)
-      return tl::unexpected(
+      return damaged(
           fmt::format("invalid etcd key {}: expected a journal chunk (FILE/OFFSET)", key.key));
     // The listing has no values, so the length of a segment's last chunk is unknown. Setting `end`
     // to the start of that chunk makes next() upload it again.

@@ -41,7 +41,7 @@ class JournalMirror {
 
   /// Resumes from the chunks that an earlier JournalMirror uploaded from the same directory. Call
   /// this before the first next(). Fails if a key is not a valid chunk name.
-  [[nodiscard]] Result<void, std::string> resume_from(const std::vector<KeyValue>& keys);
+  [[nodiscard]] Result<void> resume_from(const std::vector<KeyValue>& keys);
   /// Resumes from the chunks that the directory has just been restored from.
   void resume_from(const Extents& restored);
 

@@ -38,11 +38,10 @@ void JournalRestorer::reduce_page_size() noexcept {
   key_limit_ = std::max(key_limit_ / 2, std::int64_t{1});
 }
 
-Result<bool, std::string> JournalRestorer::add_page(const Page& page) {
+Result<bool> JournalRestorer::add_page(const Page& page) {
   if (revision_ == 0) {
     revision_ = page.revision;
-    if (const auto cleared = clear_directory(); !cleared)
-      return tl::unexpected(cleared.error().message);
+    VXS_TRY(clear_directory());
   }
   std::int64_t bytes = 1;
   for (const KeyValue& chunk : page.keys) {
@@ -56,7 +55,7 @@ Result<bool, std::string> JournalRestorer::add_page(const Page& page) {
     key_limit_ = std::clamp(count * page_bytes_ / bytes, std::int64_t{1}, kMaxKeysPerPage);
     return false;
   }
-  if (const auto closed = close(); !closed) return tl::unexpected(closed.error().message);
+  VXS_TRY(close());
   return true;
 }
 
@@ -70,41 +69,35 @@ Result<void> JournalRestorer::clear_directory() {
   return {};
 }
 
-Result<void, std::string> JournalRestorer::write_chunk(const KeyValue& chunk) {
+Result<void> JournalRestorer::write_chunk(const KeyValue& chunk) {
   const auto name = chunk.key.starts_with(prefix_)
                         ? parse_chunk_name(std::string_view(chunk.key).substr(prefix_.size()))
                         : std::nullopt;
   if (!name)
-    return tl::unexpected(
+    return damaged(
         fmt::format("invalid etcd key {}: expected a journal chunk (FILE/OFFSET)", chunk.key));
-  Result<void> status;
   if (name->file != name_) {
-    if (status = close(); status) status = open(name->file);
+    VXS_TRY(close());
+    VXS_TRY(open(name->file));
     // Checkpoints are uploaded back to front, so skip one whose first chunk is missing.
-    if (status && name->offset != 0 && store::parse_checkpoint_name(name->file)) file_.reset();
-    if (status && file_ == nullptr) end_offset_ = name->offset;
+    if (name->offset != 0 && store::parse_checkpoint_name(name->file)) file_.reset();
+    if (file_ == nullptr) end_offset_ = name->offset;
   }
-  if (!status) return tl::unexpected(status.error().message);
   if (name->offset != end_offset_) {
-    return tl::unexpected(fmt::format("cannot restore {} from etcd: data is missing at offset {}",
-                                      name->file, end_offset_));
+    return damaged(fmt::format("cannot restore {} from etcd: data is missing at offset {}",
+                               name->file, end_offset_));
   }
   end_offset_ += chunk.value.size();
   result_.extents.try_emplace(name->file, Extent{.begin = name->offset}).first->second.end =
       end_offset_;
   if (file_ == nullptr) return {};
-  if (status = file_->write_at(name->offset, chunk.value); !status) {
-    return tl::unexpected(status.error().message);
-  }
-  return {};
+  return file_->write_at(name->offset, chunk.value);
 }
 
 Result<void> JournalRestorer::open(const std::string& name) {
   name_ = name;
   end_offset_ = 0;
-  auto file = env_.create_file(directory_ + "/" + name);
-  if (!file) return tl::unexpected(file.error());
-  file_ = *std::move(file);
+  file_ = VXS_TRY(env_.create_file(directory_ + "/" + name));
   return {};
 }
 

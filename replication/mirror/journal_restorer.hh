@@ -33,13 +33,13 @@ class JournalRestorer {
   /// Writes the chunks in `page` to disk. Returns true if this was the last page and all files are
   /// complete. Fails on an I/O error or if the keys do not form a valid journal; the directory is
   /// then unusable.
-  [[nodiscard]] Result<bool, std::string> add_page(const Page& page);
+  [[nodiscard]] Result<bool> add_page(const Page& page);
 
   [[nodiscard]] const RestoreResult& result() const noexcept { return result_; }
 
  private:
   [[nodiscard]] Result<void> clear_directory();
-  [[nodiscard]] Result<void, std::string> write_chunk(const KeyValue& chunk);
+  [[nodiscard]] Result<void> write_chunk(const KeyValue& chunk);
   [[nodiscard]] Result<void> open(const std::string& name);
   [[nodiscard]] Result<void> close();
 

@@ -31,7 +31,7 @@ TEST(EtcdClient, CommitsOnlyIfGuardIsUnchanged) {
   ASSERT_EQ(first.outcome, Outcome::kCommitted) << first.error;
   EXPECT_EQ(etcd->commit(put("/a/k", "2", 0)).outcome, Outcome::kGuardFailed);
   const auto page = etcd->read({.from = "/a/k"});
-  ASSERT_TRUE(page.has_value()) << page.error();
+  ASSERT_TRUE(page.has_value()) << page.error().message;
   ASSERT_EQ(page->keys.size(), 1u);
   EXPECT_EQ(page->keys[0].value, "1");
   EXPECT_EQ(page->keys[0].revision, first.revision);
@@ -66,13 +66,13 @@ TEST(EtcdClient, PaginatesAtOneRevisionAndDeletesByPrefix) {
   ASSERT_TRUE(etcd->compact(removed.revision));
   page = etcd->read(next_page);
   ASSERT_FALSE(page.has_value());
-  EXPECT_THAT(page.error(), HasSubstr("compacted"));
+  EXPECT_THAT(page.error().message, HasSubstr("compacted"));
 }
 
 TEST(EtcdClient, SurvivesKillAndRestartOfEachMember) {
   EtcdCluster cluster(3);
   const auto etcd = cluster.connect();
-  tl::expected<replication::Page, std::string> page;
+  Result<replication::Page> page;
   const auto can_read = [&] { return (page = etcd->read({.from = "k"})).has_value(); };
   for (std::size_t member = 0; member < 3; ++member) {
     cluster.member(member).kill9();
@@ -108,7 +108,7 @@ TEST(EtcdClient, RejectsInvalidAddresses) {
   const auto connect_error = [](const std::string& address) {
     const auto client =
         replication::connect({.members = {address}, .ca = {}, .cert = {}, .key = {}});
-    return client ? std::string() : client.error();
+    return client ? std::string() : client.error().message;
   };
   EXPECT_EQ(connect_error("http://localhost:2379"), "");
   EXPECT_EQ(connect_error("https://10.0.0.1"), "");
@@ -134,7 +134,7 @@ TEST(EtcdClient, AuthenticatesWithMutualTls) {
       1, {"--client-cert-auth", "--trusted-ca-file", ca, "--cert-file", cert, "--key-file", key});
   const auto with_cert =
       replication::connect({.members = cluster.addresses(), .ca = ca, .cert = cert, .key = key});
-  ASSERT_TRUE(with_cert.has_value()) << with_cert.error();
+  ASSERT_TRUE(with_cert.has_value()) << with_cert.error().message;
   EXPECT_TRUE(support::eventually([&] { return (*with_cert)->read({.from = "k"}).has_value(); }));
   const auto without_cert =
       replication::connect({.members = cluster.addresses(), .ca = ca, .cert = {}, .key = {}});
@@ -143,7 +143,7 @@ TEST(EtcdClient, AuthenticatesWithMutualTls) {
   const auto without_key =
       replication::connect({.members = cluster.addresses(), .ca = ca, .cert = cert, .key = {}});
   ASSERT_FALSE(without_key.has_value());
-  EXPECT_THAT(without_key.error(), HasSubstr("must be set together"));
+  EXPECT_THAT(without_key.error().message, HasSubstr("must be set together"));
 }
 
 }  // namespace

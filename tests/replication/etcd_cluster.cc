@@ -35,12 +35,11 @@ class RetryingClient final : public replication::Etcd {
  public:
   explicit RetryingClient(std::unique_ptr<Etcd> client) : client_(std::move(client)) {}
 
-  tl::expected<replication::Page, std::string> read(
-      const replication::ReadRequest& query) override {
-    tl::expected<replication::Page, std::string> page;
+  Result<replication::Page> read(const replication::ReadRequest& query) override {
+    Result<replication::Page> page;
     support::eventually([&] {
       page = client_->read(query);
-      return page || !is_etcd_timeout(page.error());
+      return page || !is_etcd_timeout(page.error().message);
     });
     return page;
   }
@@ -67,16 +66,17 @@ class RetryingClient final : public replication::Etcd {
     return result;
   }
 
-  tl::expected<void, std::string> compact(std::int64_t revision) override {
-    tl::expected<void, std::string> result;
+  Result<void> compact(std::int64_t revision) override {
+    Result<void> result;
     int attempts = 0;
     support::eventually([&] {
       ++attempts;
       result = client_->compact(revision);
-      return result || !is_etcd_timeout(result.error());
+      return result || !is_etcd_timeout(result.error().message);
     });
     // An attempt that timed out may have succeeded.
-    if (attempts > 1 && !result && result.error().find("compacted") != std::string::npos) return {};
+    if (attempts > 1 && !result && result.error().message.find("compacted") != std::string::npos)
+      return {};
     return result;
   }
 
@@ -223,7 +223,7 @@ std::string EtcdCluster::etcdctl(std::vector<std::string> arguments) const {
 
 std::unique_ptr<replication::Etcd> EtcdCluster::connect() const {
   auto client = replication::connect({.members = addresses_, .ca = {}, .cert = {}, .key = {}});
-  if (!client) throw std::runtime_error(client.error());
+  if (!client) throw std::runtime_error(client.error().message);
   return *std::move(client);
 }
 

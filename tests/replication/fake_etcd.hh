@@ -11,8 +11,7 @@ namespace vxs::test {
 
 class FakeEtcd final : public replication::Etcd {
  public:
-  tl::expected<replication::Page, std::string> read(
-      const replication::ReadRequest& query) override {
+  Result<replication::Page> read(const replication::ReadRequest& query) override {
     replication::Page page{.keys = {}, .more = false, .revision = revision_};
     const auto end = query.to.empty() ? keys_.upper_bound(query.from) : keys_.lower_bound(query.to);
     for (auto key = keys_.lower_bound(query.from); key != end; ++key) {
@@ -40,7 +39,7 @@ class FakeEtcd final : public replication::Etcd {
     return {.outcome = Outcome::kCommitted, .revision = revision_};
   }
 
-  tl::expected<void, std::string> compact(std::int64_t) override { return {}; }
+  Result<void> compact(std::int64_t) override { return {}; }
 
   [[nodiscard]] std::map<std::string, replication::KeyValue>& keys() { return keys_; }
 

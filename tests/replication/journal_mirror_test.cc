@@ -59,7 +59,7 @@ class JournalMirrorTest : public testing::Test {
     JournalRestorer restorer(env_, "/r", kPrefix);
     for (;;) {
       const auto is_last = restorer.add_page(*etcd_.read(restorer.next()));
-      EXPECT_TRUE(is_last.has_value()) << is_last.error();
+      EXPECT_TRUE(is_last.has_value()) << is_last.error().message;
       if (!is_last || *is_last) return restorer.result();
     }
   }
@@ -194,7 +194,7 @@ TEST_F(JournalMirrorTest, RestoreRejectsUnknownKeysAndMissingChunks) {
   JournalRestorer second_restorer(env_, "/r", kPrefix);
   const auto result = second_restorer.add_page(*etcd_.read(second_restorer.next()));
   ASSERT_FALSE(result.has_value());
-  EXPECT_EQ(result.error(),
+  EXPECT_EQ(result.error().message,
             "cannot restore segment-0000000001 from etcd: data is missing at offset 0");
 }
 

@@ -336,8 +336,8 @@ void Simulator::call_etcd(SimulatedHost& host, std::function<Reply()> execute,
 }
 
 void Simulator::handle_action(SimulatedHost& host, const ReadRequest& read) {
-  call_etcd<tl::expected<Page, std::string>>(
-      host, [this, read] { return etcd.read(read); }, tl::unexpected(std::string("timeout")));
+  call_etcd<Result<Page>>(
+      host, [this, read] { return etcd.read(read); }, io_error("timeout"));
 }
 void Simulator::handle_action(SimulatedHost& host, const Commit& commit) {
   call_etcd<CommitResult>(

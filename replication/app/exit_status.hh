@@ -1,0 +1,16 @@
+// The exit statuses of vxenstored-replicate.
+#pragma once
+
+#include <string>
+
+namespace vxs::replication {
+
+inline constexpr int kExitOk = 0;
+inline constexpr int kExitRefused = 1;  ///< nothing was found, or an administrator must intervene
+inline constexpr int kExitUsage = 2;    ///< the command line or the configuration is invalid
+inline constexpr int kExitUnavailable = 3;  ///< etcd or the journal is unavailable
+
+/// Prints "vxenstored-replicate: MESSAGE" to standard error and returns `code`.
+int report_error(int code, const std::string& message);
+
+}  // namespace vxs::replication
