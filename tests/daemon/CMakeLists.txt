@@ -1,4 +1,4 @@
-foreach(folder app watch shell core hypervisor rings domains quota history supervisor swap session
+foreach(folder app client watch shell core hypervisor rings domains quota history supervisor swap session
         live_update quorum)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})

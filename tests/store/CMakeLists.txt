@@ -1,3 +1,8 @@
+vxs_test(store_base_test
+  SOURCES base_bytes_test.cc base_numbers_test.cc base_result_test.cc base_subprocess_test.cc
+    base_text_test.cc
+  LINK vxs_base)
+
 vxs_test(store_tree_test
   SOURCES tree_test.cc tree_large_test.cc tree_model.cc
   LINK vxs_store)
