@@ -1,7 +1,5 @@
 #include "daemon/server/server.hh"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cassert>
 #include <utility>
@@ -20,49 +18,6 @@ namespace {
 Rings& rings_or_null(Rings* rings) {
   static NullRings null_rings;
   return rings != nullptr ? *rings : null_rings;
-}
-
-/// Appends the server's part of the reply to CONTROL vxs-status.
-void append_server_status(Server& server, std::string& text) {
-  const auto& counters = server.counters();
-  const auto line = [&text](std::string_view key, auto value) {
-    text += fmt::format("{}: {}\n", key, value);
-  };
-  line("seq", server.journal().last_seq());
-  line("durable-seq", server.journal().durable_seq());
-  line("journal", server.journal().failing() ? "failing" : "ok");
-  line("journal-bytes", server.journal().bytes());
-  line("connections", server.connection_count());
-  line("watches", server.watches().size());
-  line("transactions", server.branch_count());
-  line("nodes", server.head().tree().node_count());
-  line("tree-bytes", server.head().tree().bytes());
-  line("snapshot-bytes", server.head().snapshot_bytes());
-  line("requests", counters.requests);
-  line("commits", counters.commits);
-  line("merges", counters.merges);
-  line("conflicts", counters.conflicts);
-  line("events", server.delivery().event_count());
-  line("rejected-writes", server.log().rejected_count());
-  line("delayed-writes", server.admission().delayed_writes());
-  const EventLosses& losses = server.delivery().backpressure().losses();
-  line("expired-events", losses.expired);
-  line("dropped-events", losses.dropped);
-  line("coalesced-events", losses.coalesced);
-  for (const auto& [key, missed] : {std::pair("missed-events", &losses.missed),
-                                    std::pair("guest-missed-events", &losses.missed_by_guests)}) {
-    line(key, missed->count);
-    if (missed->count == 0) continue;
-    line(fmt::format("{}-time-us", key), missed->time_us);
-    line(fmt::format("{}-domid", key), missed->domid);
-    line(fmt::format("{}-watcher", key), missed->watcher);
-  }
-  line("event-floods", losses.floods.count);
-  if (losses.floods.count != 0) {
-    line("event-flood-time-us", losses.floods.time_us);
-    line("event-flood-domid", losses.floods.domid);
-    line("event-flood-watcher", losses.floods.watcher);
-  }
 }
 
 }  // namespace
@@ -113,7 +68,6 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
                .control = control_} {
   accounts_.add_tree(head_.tree());
   head_.set_ledger(&accounts_);
-  control_.add_status([this](std::string& text) { append_server_status(*this, text); });
 }
 
 Server::~Server() { head_.set_ledger(nullptr); }

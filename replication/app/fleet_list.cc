@@ -10,8 +10,8 @@
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "replication/vms/fleet_vms.hh"
+#include "store/base/json/json_line.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/json.hh"
 
 namespace vxs::replication {
 namespace {
@@ -27,7 +27,7 @@ struct Row {
 using Rows = std::vector<Row>;
 
 /// Counts the VMs of every store with a single read.
-Result<std::map<std::string, int>, std::string> count_vms(Etcd& etcd) {
+Result<std::map<std::string, int>> count_vms(Etcd& etcd) {
   const auto page = VXS_TRY(etcd.read({.from = std::string(kVmKeyPrefix),
                                        .to = end_of_prefix(kVmKeyPrefix),
                                        .limit = 0,
@@ -43,7 +43,7 @@ Result<std::map<std::string, int>, std::string> count_vms(Etcd& etcd) {
   return counts;
 }
 
-Result<Rows, std::string> read_rows(const Pool& pool) {
+Result<Rows> read_rows(const Pool& pool) {
   const auto stores = VXS_TRY(list_stores(*pool.etcd));
   auto vms = VXS_TRY(count_vms(*pool.etcd));
   std::map<std::string, XenstoreStatus> daemons;  // keyed by host name
@@ -64,20 +64,20 @@ Result<Rows, std::string> read_rows(const Pool& pool) {
 void print_json(const Row& row) {
   const LeaderKey& leader = row.leader;
   const auto time = [](const std::string& text) {
-    return parse_timestamp(text) ? tools::Json(text) : tools::Json();
+    return parse_timestamp(text) ? Json(text) : Json();
   };
   const std::int64_t age = std::time(nullptr) - parse_timestamp(leader.time).value_or(0);
-  const tools::Json line{{"store", row.name},
-                         {"host", leader.host},
-                         {"host_reachable", age <= kUnreachableAfterSeconds},
-                         {"state", state_name(leader.state)},
-                         {"last_seen_time", time(leader.time)},
-                         {"vms", row.vm_count},
-                         {"seq", leader.seq},
-                         {"term", leader.term},
-                         {"xenstore_version", tools::or_null(row.xenstore.version)},
-                         {"xenstore_unreachable_since", time(row.xenstore.unreachable_since)}};
-  fmt::print("{}", tools::json_line("fleet_store", line));
+  const Json line{{"store", row.name},
+                  {"host", leader.host},
+                  {"host_reachable", age <= kUnreachableAfterSeconds},
+                  {"state", state_name(leader.state)},
+                  {"last_seen_time", time(leader.time)},
+                  {"vms", row.vm_count},
+                  {"seq", leader.seq},
+                  {"term", leader.term},
+                  {"xenstore_version", or_null(row.xenstore.version)},
+                  {"xenstore_unreachable_since", time(row.xenstore.unreachable_since)}};
+  fmt::print("{}", json_line("fleet_store", line));
 }
 
 void print_row(const Row& row) {
@@ -106,7 +106,7 @@ int run(Context& context, const ListOptions& options) {
   Rows rows;
   for (std::size_t i = 0; i < results.size(); ++i) {
     if (!results[i]) {
-      exit_code = report_unreachable(context.pools[i], results[i].error());
+      exit_code = report_unreachable(context.pools[i], results[i].error().message);
       continue;
     }
     rows.insert(rows.end(), results[i]->begin(), results[i]->end());

@@ -1,17 +1,22 @@
 // `vxs fleet open`: runs a command against a temporary daemon that serves a copy of a store.
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
 
+#include <cerrno>
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
 #include <thread>
 
+#include "daemon/client/query/queries.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "replication/mirror/journal_restorer.hh"
+#include "store/base/descriptor.hh"
+#include "store/base/read_text.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/daemon_status.hh"
+#include "store/base/subprocess.hh"
 
 namespace vxs::replication {
 namespace {
@@ -59,7 +64,7 @@ Result<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
   int error_status = 0;
   for (std::size_t i = 0; i < pools.size(); ++i) {
     if (!matches_store_name(pools[i].qualified_name(name), requested)) continue;
-    if (!results[i]) error_status = report_unreachable(pools[i], results[i].error());
+    if (!results[i]) error_status = report_unreachable(pools[i], results[i].error().message);
     if (results[i] && *results[i]) locations.push_back({&pools[i], **results[i]});
   }
   if (locations.size() == 1) return locations.front();
@@ -75,8 +80,7 @@ Result<StoreLocation, int> locate_store(const std::vector<Pool>& pools,
                                 locations.front().pool->qualified_name(name))));
 }
 
-Result<RestoreResult, std::string> restore(Etcd& etcd, const std::string& store,
-                                           const std::string& directory) {
+Result<RestoreResult> restore(Etcd& etcd, const std::string& store, const std::string& directory) {
   const auto env = make_posix_env();
   JournalRestorer restorer(*env, directory, journal_prefix(store));
   for (int attempts = 1;;) {
@@ -91,13 +95,19 @@ Result<RestoreResult, std::string> restore(Etcd& etcd, const std::string& store,
   }
 }
 
-Command daemon_command(const std::string& directory) {
-  return {
-      .arguments = {"vxenstored", "--no-fork", "--xen", "off", "--on-reboot", "restore", "--config",
-                    "/dev/null", "--state-dir", directory + "/state", "--journal-dir",
-                    directory + "/journal", "--pid-file", directory + "/pid"},
-      .environment = {{"XENSTORED_RUNDIR", directory}, {"XENSTORED_PATH", directory + "/socket"}},
-      .output = directory + "/log"};
+/// Starts a daemon on the copy in `directory`. Its output goes to the file `log` there.
+Result<Subprocess> start_daemon(const std::string& directory) {
+  const std::string log_path = directory + "/log";
+  const Descriptor log(::open(log_path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
+  if (!log) return os_error("cannot create", log_path, errno);
+  return Subprocess::start(
+      {.arguments = {"vxenstored", "--no-fork", "--xen", "off", "--on-reboot", "restore",
+                     "--config", "/dev/null", "--state-dir", directory + "/state", "--journal-dir",
+                     directory + "/journal", "--pid-file", directory + "/pid"},
+       .environment = {{"XENSTORED_RUNDIR", directory}, {"XENSTORED_PATH", directory + "/socket"}},
+       .descriptors = {{STDOUT_FILENO, log.get()}, {STDERR_FILENO, log.get()}},
+       .parent_death_signal = SIGKILL,
+       .exec_failure_prefix = kExecFailurePrefix});
 }
 
 /// The daemon writes its pid file once it is ready to serve clients.
@@ -109,11 +119,8 @@ bool is_ready(const std::string& directory) {
 /// Waits for the history to catch up with the journal, so that `vxs log` shows the latest change.
 void wait_for_history(const std::string& directory, Seq seq) {
   for (const Time deadline = now() + kHistoryTimeout; now() < deadline;) {
-    const auto status = tools::query_daemon_status(directory + "/socket");
-    if (!status) return;
-    for (const auto& [key, value] : *status) {
-      if (key == "history-seq" && std::strtoull(value.c_str(), nullptr, 10) >= seq) return;
-    }
+    const auto status = client::query_daemon_status(directory + "/socket");
+    if (!status || status->history.seq >= seq) return;
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
 }
@@ -122,16 +129,19 @@ void wait_for_history(const std::string& directory, Seq seq) {
 /// receives a termination signal.
 int wait_for_exit(Subprocess& program, const Signals& signals) {
   for (;;) {
-    wait_readable({program.fd(), signals.fd()}, now() + std::chrono::seconds(60));
+    wait_readable({program.exit_fd(), signals.fd()}, now() + std::chrono::seconds(60));
     if (signals.consume()) program.signal(SIGHUP);
-    if (const auto status = program.wait(std::chrono::milliseconds(0))) return *status;
+    if (const auto status = program.wait_for(std::chrono::milliseconds(0)))
+      return shell_status(*status);
   }
 }
 
-Command user_command(const OpenOptions& options, const std::string& directory) {
-  Command command{
+Subprocess::Options user_command(const OpenOptions& options, const std::string& directory) {
+  Subprocess::Options command{
       .arguments = options.command,
-      .environment = {{"XENSTORED_PATH", directory + "/socket"}, {"XENSTORED_RUNDIR", directory}}};
+      .environment = {{"XENSTORED_PATH", directory + "/socket"}, {"XENSTORED_RUNDIR", directory}},
+      .parent_death_signal = SIGKILL,
+      .exec_failure_prefix = kExecFailurePrefix};
   if (!command.arguments.empty()) return command;
   const char* const shell = std::getenv("SHELL");
   command.arguments = {shell == nullptr || *shell == '\0' ? "/bin/sh" : shell};
@@ -151,7 +161,7 @@ int run(Context& context, const OpenOptions& options) {
   if (directory.path().empty())
     return report_error(kExitUnavailable, "cannot create a temporary directory");
   const auto restored = restore(*location->pool->etcd, store.name, directory.path() + "/journal");
-  if (!restored) return report_error(kExitUnavailable, restored.error());
+  if (!restored) return report_error(kExitUnavailable, restored.error().message);
   if (restored->seq == 0) {
     return report_error(
         kExitRefused,
@@ -161,12 +171,13 @@ int run(Context& context, const OpenOptions& options) {
                     options.store));
   }
 
-  Subprocess daemon(daemon_command(directory.path()));
+  auto daemon = start_daemon(directory.path());
+  if (!daemon) return report_error(kExitUnavailable, daemon.error().message);
   const Time deadline = now() + kStartTimeout;
   while (!is_ready(directory.path())) {
-    if (daemon.wait(std::chrono::milliseconds(5)) || now() > deadline ||
+    if (daemon->wait_for(std::chrono::milliseconds(5)) || now() > deadline ||
         context.signals.consume()) {
-      fmt::print(stderr, "{}", make_posix_env()->read_file(directory.path() + "/log").value_or(""));
+      fmt::print(stderr, "{}", read_text(directory.path() + "/log").value_or(""));
       return report_error(kExitUnavailable,
                           "cannot start a temporary vxenstored on the copy; see its log above");
     }
@@ -174,10 +185,11 @@ int run(Context& context, const OpenOptions& options) {
   wait_for_history(directory.path(), restored->seq);
   fmt::print(stderr, "opened store {} from host {} at #{} (last updated {})\n", options.store,
              store.leader.host, restored->seq, store.leader.time);
-  Subprocess program(user_command(options, directory.path()));
-  const int status = wait_for_exit(program, context.signals);
-  daemon.signal(SIGTERM);
-  (void)daemon.wait(std::chrono::seconds(5));
+  auto program = Subprocess::start(user_command(options, directory.path()));
+  const int status = program ? wait_for_exit(*program, context.signals)
+                             : report_error(kExitUnavailable, program.error().message);
+  daemon->signal(SIGTERM);
+  (void)daemon->wait_for(std::chrono::seconds(5));
   return status;
 }
 

@@ -8,23 +8,23 @@
 #include <cerrno>
 #include <cstring>
 
-#include "daemon/transport/lease.hh"
+#include "daemon/client/lease_protocol.hh"
 
 namespace vxs::replication {
 
-Result<LeaseSocket, std::string> LeaseSocket::listen(const std::string& run_dir) {
-  const std::string path = run_dir + "/" + daemon::kLeaseSocketName;
+Result<LeaseSocket> LeaseSocket::listen(const std::string& run_dir) {
+  const std::string path = run_dir + "/" + client::kLeaseSocketName;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) {
-    return tl::unexpected(fmt::format("cannot listen on {}: socket path is too long", path));
+    return invalid(fmt::format("cannot listen on {}: socket path is too long", path));
   }
   std::memcpy(address.sun_path, path.c_str(), path.size());
   Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   (void)::unlink(path.c_str());
   if (::bind(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
       ::chmod(path.c_str(), 0600) != 0 || ::listen(socket.get(), 4) != 0) {
-    return tl::unexpected(fmt::format("cannot listen on {}: {}", path, std::strerror(errno)));
+    return os_error("cannot listen on", path, errno);
   }
   return LeaseSocket(std::move(socket));
 }
@@ -56,7 +56,7 @@ bool LeaseSocket::receive() {
 
 void LeaseSocket::send(const Lease& lease) {
   if (!daemon_ || lease == sent_) return;
-  const daemon::LeaseMessage message{.seq = lease.seq, .expiry_us = lease.expiry.count()};
+  const client::LeaseMessage message{.seq = lease.seq, .expiry_us = lease.expiry.count()};
   if (::send(daemon_.get(), &message, sizeof message, MSG_NOSIGNAL) == sizeof message)
     sent_ = lease;
 }

@@ -17,6 +17,7 @@
 #include "replication/app/leader_marker.hh"
 #include "replication/app/lease_socket.hh"
 #include "store/base/result.hh"
+#include "store/base/subprocess.hh"
 
 namespace vxs::replication {
 namespace {
@@ -48,7 +49,7 @@ class ServingHost final : public Host {
       const auto socket_fds = socket_->descriptors();
       watched.insert(watched.end(), socket_fds.begin(), socket_fds.end());
     }
-    if (supervisor_) watched.push_back(supervisor_->fd());
+    if (supervisor_) watched.push_back(supervisor_->exit_fd());
     wait_readable(watched, std::min(deadline, shutdown_deadline_));
     if (context_.signals.consume()) begin_shutdown(leader);
     if (socket_ && socket_->receive()) leader.wake();
@@ -71,23 +72,31 @@ class ServingHost final : public Host {
       pos += previous_leader.host.size();
     }
     spdlog::info("running fence command: {}", command);
-    Subprocess program({.arguments = {"/bin/sh", "-c", command}});
+    auto program = Subprocess::start({.arguments = {"/bin/sh", "-c", command},
+                                      .parent_death_signal = SIGKILL,
+                                      .exec_failure_prefix = kExecFailurePrefix});
+    if (!program) {
+      spdlog::error(
+          "cannot start the fence command: {}; failover is postponed until a retry succeeds",
+          program.error().message);
+      return false;
+    }
     // A termination signal interrupts the wait, and the command is then killed. The signal stays
     // pending for process_events().
-    std::vector<pollfd> poll_fds{{.fd = program.fd(), .events = POLLIN, .revents = 0},
+    std::vector<pollfd> poll_fds{{.fd = program->exit_fd(), .events = POLLIN, .revents = 0},
                                  {.fd = context_.signals.fd(), .events = POLLIN, .revents = 0}};
     while (::poll(poll_fds.data(), poll_fds.size(), -1) < 0) {
     }
-    const auto status = program.wait(std::chrono::milliseconds(0));
+    const auto status = program->wait_for(std::chrono::milliseconds(0));
     if (status && *status != 0) {
       spdlog::error(
           "fence command exited with status {}; failover is postponed until a retry succeeds",
-          *status);
+          shell_status(*status));
     }
     return status == 0;
   }
 
-  Result<void, std::string> install() override {
+  Result<void> install() override {
     VXS_TRY(wait_for_daemon_exit(directories_, kShutdownTimeout));
     return install_journal(directories_);
   }
@@ -95,7 +104,7 @@ class ServingHost final : public Host {
   void stop() override { stop_daemon(); }
 
   /// Returns an error if the daemon could not serve the store.
-  [[nodiscard]] const Result<void, std::string>& outcome() const noexcept { return outcome_; }
+  [[nodiscard]] const Result<void>& outcome() const noexcept { return outcome_; }
 
  private:
   /// Saves the newest leader key, even on a standby host, so that a rollback of etcd can be
@@ -114,41 +123,40 @@ class ServingHost final : public Host {
   void serve(Leader& leader) {
     marker_.save(leader.key());
     if (supervisor_) return;
-    if (const auto started = start(); !started) return fail(leader, started.error());
+    if (const auto started = start(); !started) return fail(leader, started.error().message);
     spdlog::info("serving store '{}' on {}/socket as leader (term {})", options_.store,
                  options_.run_dir, leader.key().term);
   }
 
-  Result<void, std::string> start() {
+  Result<void> start() {
     VXS_TRY(wait_for_daemon_exit(directories_, kShutdownTimeout));
-    auto socket = LeaseSocket::listen(options_.run_dir);
-    if (!socket) return tl::unexpected(socket.error());
-    socket_ = *std::move(socket);
+    socket_ = VXS_TRY(LeaseSocket::listen(options_.run_dir));
     // --on-reboot overrides the configuration file, whose setting is for the host's own store. The
     // supervisor may outlive this process: it and its daemon exit when the lease socket is closed.
-    Command command{.arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork",
-                                  "--durability", "quorum", "--xen", "off", "--on-reboot",
-                                  "restore", "--pid-file", options_.run_dir + "/pid", "--state-dir",
-                                  options_.state_dir, "--journal-dir", directories_.journal()},
-                    .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
-                                    {"XENSTORED_PATH", options_.run_dir + "/socket"}},
-                    .survives_parent = true};
+    Subprocess::Options command{
+        .arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork", "--durability",
+                      "quorum", "--xen", "off", "--on-reboot", "restore", "--pid-file",
+                      options_.run_dir + "/pid", "--state-dir", options_.state_dir, "--journal-dir",
+                      directories_.journal()},
+        .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
+                        {"XENSTORED_PATH", options_.run_dir + "/socket"}},
+        .exec_failure_prefix = kExecFailurePrefix};
     if (std::filesystem::exists(context_.options.config)) {
       command.arguments.insert(command.arguments.end(), {"--config", context_.options.config});
     }
-    supervisor_.emplace(command);
+    supervisor_ = VXS_TRY(Subprocess::start(command));
     started_at_ = now();
     return {};
   }
 
   void check_supervisor(Leader& leader) {
-    const auto status = supervisor_->wait(std::chrono::milliseconds(0));
+    const auto status = supervisor_->wait_for(std::chrono::milliseconds(0));
     if (!status) return;
     supervisor_.reset();
     socket_.reset();  // makes a daemon that outlived its supervisor exit too
     if (is_shutting_down_) return leader.resign();
     if (now() - started_at_ > kShutdownTimeout) supervisor_exits_ = 0;
-    spdlog::error("vxenstored-supervise exited with status {}", *status);
+    spdlog::error("vxenstored-supervise exited with status {}", shell_status(*status));
     if (++supervisor_exits_ >= kMaxSupervisorExits)
       fail(leader, "vxenstored keeps exiting (see the errors above)");
   }
@@ -169,7 +177,7 @@ class ServingHost final : public Host {
 
   /// Stops the daemon and resigns, so that another host can try to serve the store.
   void fail(Leader& leader, const std::string& reason) {
-    outcome_ = tl::unexpected(reason);
+    outcome_ = rejected(reason);
     is_shutting_down_ = true;
     shutdown_deadline_ = now() + kShutdownTimeout;
     stop_daemon();
@@ -179,7 +187,7 @@ class ServingHost final : public Host {
   void stop_daemon() {
     socket_.reset();
     if (supervisor_)
-      (void)supervisor_->wait(
+      (void)supervisor_->wait_for(
           std::chrono::duration_cast<std::chrono::milliseconds>(kShutdownTimeout));
     supervisor_.reset();
   }
@@ -193,7 +201,7 @@ class ServingHost final : public Host {
   Time started_at_{}, shutdown_deadline_ = Time::max();
   int supervisor_exits_ = 0;
   bool is_shutting_down_ = false;
-  Result<void, std::string> outcome_;
+  Result<void> outcome_;
   LeaderKey saved_key_;  ///< the key that was last saved
   Time next_save_ = Time::min();
   std::uint64_t last_term_ = 0;  ///< the highest term handled by record_leader()
@@ -212,7 +220,7 @@ int run(Context& context, const ServeOptions& options) {
     return report_error(kExitUnavailable, created.error().message);
   }
   auto marker = LeaderMarker::open(directories.journal());
-  if (!marker) return report_error(kExitUnavailable, marker.error());
+  if (!marker) return report_error(kExitUnavailable, marker.error().message);
   const auto env = make_posix_env();
   const auto seq = last_seq(*env, directories.journal());
   if (!seq) return report_error(kExitUnavailable, seq.error().message);
@@ -231,12 +239,12 @@ int run(Context& context, const ServeOptions& options) {
   ServingHost host(context, options, *std::move(marker));
   const auto result = run(leader, context.etcd, host, options.run_dir);
   logging::stop();
-  if (!result) return report_error(kExitRefused, result.error());
+  if (!result) return report_error(kExitRefused, result.error().message);
   if (host.outcome()) return kExitOk;
   // Let other hosts try first. An immediate restart by the service manager would only repeat the
   // same errors.
   report_error(kExitUnavailable,
-               host.outcome().error() + "; resigning, and waiting 1 minute before exiting");
+               host.outcome().error().message + "; resigning, and waiting 1 minute before exiting");
   wait_readable({context.signals.fd()}, now() + kFailureExitDelay);
   return kExitUnavailable;
 }

@@ -1,11 +1,15 @@
+add_subdirectory(json)
+
 vxs_library(vxs_base
   SOURCES
     crc32c.cc
     env.cc
     keep_free.cc
     posix_env.cc
+    process_exit.cc
     replace_file.cc
     result.cc
+    subprocess.cc
     text.cc
     time_text.cc)
 

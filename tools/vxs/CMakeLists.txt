@@ -6,7 +6,6 @@ vxs_library(vxs_tool
     conflicts.cc
     context.cc
     daemon_state.cc
-    daemon_status.cc
     diff.cc
     diff_starts.cc
     domain_usage.cc
@@ -30,7 +29,6 @@ vxs_library(vxs_tool
     metrics.cc
     metrics_server.cc
     metrics_text.cc
-    open_store.cc
     options.cc
     output.cc
     pager.cc

@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <memory>
 
+#include "daemon/client/query/open_store.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/commands.hh"
@@ -11,7 +12,6 @@
 #include "tools/vxs/health_snapshot.hh"
 #include "tools/vxs/metrics_server.hh"
 #include "tools/vxs/metrics_text.hh"
-#include "tools/vxs/open_store.hh"
 
 namespace vxs::tools {
 namespace {
@@ -42,7 +42,7 @@ int run(Context& context, const MetricsOptions& options) {
     // Fail at startup rather than at every scrape.
     const auto location = resolve_location(context.common);
     if (!location) return report(context, location.error());
-    if (const auto denied = connect_permission_error(location->socket)) {
+    if (const auto denied = client::connect_permission_error(location->socket)) {
       return report(context, {Error::Kind::kIo, 0, *denied});
     }
     const auto render = [&context] {

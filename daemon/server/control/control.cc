@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "daemon/client/domain_usage.hh"
+#include "daemon/client/watcher.hh"
 #include "daemon/server/control/control_check.hh"
 #include "daemon/server/control/control_quota.hh"
 #include "daemon/server/control/control_watches.hh"
@@ -35,9 +37,9 @@ Control::Control(const ControlContext& context, LiveUpdate& live_update) : conte
   add("quota-soft", {.parameters = "[set <name> <val>]", .run = [this](ControlArgs args) {
                        return control_quota_soft(context_, args);
                      }});
-  add("vxs-quota", {.parameters = "[<domid>]",
+  add(client::kQuotaCommand, {.parameters = "[<domid>]",
                     .run = [this](ControlArgs args) { return control_vxs_quota(context_, args); }});
-  add("vxs-watches", {.parameters = "<path> [<number>]", .run = [this](ControlArgs args) {
+  add(client::kWatchesCommand, {.parameters = "<path> [<number>]", .run = [this](ControlArgs args) {
                         return control_vxs_watches(context_, args);
                       }});
   add("live-update",
@@ -48,20 +50,10 @@ Control::Control(const ControlContext& context, LiveUpdate& live_update) : conte
                                              ControlArgs args) {
          return live_update.run(requester, header, args);
        }});
-  add("vxs-status", {.parameters = "", .run = [this](ControlArgs args) -> ControlResult {
-                       if (!args.empty()) return tl::unexpected(ErrorCode::kInval);
-                       std::string text;
-                       for (const auto& provider : status_providers_) provider(text);
-                       return text;
-                     }});
 }
 
 void Control::add(std::string name, Command command) {
   commands_.insert_or_assign(std::move(name), std::move(command));
-}
-
-void Control::add_status(std::function<void(std::string&)> provider) {
-  status_providers_.push_back(std::move(provider));
 }
 
 std::optional<ControlResult> Control::run(Connection& requester, const protocol::Header& header,

@@ -18,7 +18,7 @@
 namespace vxs::daemon {
 
 /// The command table. The constructor registers the built-in commands. The application adds
-/// those that need file access (log, logfile, memreport, and the history lines of vxs-status).
+/// those that need its other parts (log, logfile, memreport, vxs-history and vxs-status).
 class Control {
  public:
   struct Command {
@@ -43,15 +43,12 @@ class Control {
                                                  const protocol::Header& header,
                                                  std::string_view payload) const;
 
-  /// Registers a callback that appends "key: value" lines to the `vxs-status` reply.
-  void add_status(std::function<void(std::string&)> provider);
 
  private:
   [[nodiscard]] ControlResult help(ControlArgs args) const;
 
   const ControlContext context_;
   std::map<std::string, Command, std::less<>> commands_;
-  std::vector<std::function<void(std::string&)>> status_providers_;
 };
 
 }  // namespace vxs::daemon

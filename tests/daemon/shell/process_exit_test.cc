@@ -1,6 +1,6 @@
 // Tests the detection of process exit. These tests also run under old_kernel, which simulates an
 // older kernel.
-#include "daemon/host/process/process_exit.hh"
+#include "store/base/process_exit.hh"
 
 #include <gtest/gtest.h>
 #include <poll.h>
@@ -10,7 +10,7 @@
 #include <array>
 #include <cerrno>
 
-namespace vxs::process {
+namespace vxs {
 namespace {
 
 pid_t spawn_sleeper() {
@@ -62,4 +62,4 @@ TEST(ProcessExit, DetectsExitOfNonChild) {
 }
 
 }  // namespace
-}  // namespace vxs::process
+}  // namespace vxs
