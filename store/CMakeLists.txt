@@ -1,5 +1,4 @@
 add_subdirectory(base)
-add_subdirectory(diagnosis)
 add_subdirectory(history)
 add_subdirectory(journal)
 add_subdirectory(migration)

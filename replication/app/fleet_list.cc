@@ -11,7 +11,7 @@
 #include "replication/app/stores.hh"
 #include "replication/vms/fleet_vms.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/json.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::replication {
 namespace {

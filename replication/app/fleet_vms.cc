@@ -14,7 +14,7 @@
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/json.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::replication {
 namespace {

@@ -26,7 +26,7 @@ vxs_test(vxs_test
   SOURCES command_line_test.cc commands_test.cc daemon_test.cc fixture.cc follow_test.cc untrusted_config_test.cc
     fsck_test.cc live_test.cc log_test.cc manual_test.cc metrics_test.cc secrets_test.cc status_test.cc terminal_test.cc
     baseline_latency_test.cc
-  LINK vxs_tool vxs_tools_test_support nlohmann_json::nlohmann_json util PARTS 2)
+  LINK vxs_tool_commands vxs_tools_test_support nlohmann_json::nlohmann_json util PARTS 2)
 add_dependencies(vxs_test vxs)
 if(TARGET vxenstored)
   add_dependencies(vxs_test vxenstored)
@@ -35,7 +35,7 @@ endif()
 if(TARGET vxenstored)
   vxs_test(vxs_health_test
     SOURCES alerts_test.cc health_test.cc permission_test.cc
-    LINK vxs_tool vxs_tools_test_support nlohmann_json::nlohmann_json util)
+    LINK vxs_tool_commands vxs_tools_test_support nlohmann_json::nlohmann_json util)
   add_dependencies(vxs_health_test fakexen vxenstored vxenstored-supervise vxs)
 endif()
 

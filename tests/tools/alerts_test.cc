@@ -18,8 +18,8 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
-#include "tools/vxs/metrics_text.hh"
-#include "tools/vxs/problems.hh"
+#include "tools/vxs/health/metrics_text.hh"
+#include "tools/vxs/health/problems.hh"
 
 namespace vxs::test {
 namespace {

@@ -1,5 +1,5 @@
 // Tests of BaselineLatency, the median duration of each device connection step on a host.
-#include "tools/vxs/baseline_latency.hh"
+#include "tools/vxs/diagnosis/baseline_latency.hh"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

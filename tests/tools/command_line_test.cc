@@ -6,7 +6,7 @@
 #include <cstdlib>
 
 #include "tests/tools/fixture.hh"
-#include "tools/web/listen.hh"
+#include "tools/vxs/web/listen.hh"
 
 namespace vxs::test {
 namespace {

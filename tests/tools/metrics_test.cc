@@ -20,7 +20,7 @@
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/tools/run_vxs.hh"
-#include "tools/vxs/metrics_text.hh"
+#include "tools/vxs/health/metrics_text.hh"
 
 namespace vxs::test {
 namespace {

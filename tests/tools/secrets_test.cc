@@ -12,8 +12,8 @@
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/tools/fixture.hh"
-#include "tools/vxs/json.hh"
-#include "tools/vxs/report_filter.hh"
+#include "tools/vxs/output/json.hh"
+#include "tools/vxs/output/report_filter.hh"
 
 namespace vxs::test {
 namespace {

@@ -1,7 +1,7 @@
 # The web UI. The server's rules are unit-tested; everything else is tested in a real browser.
 vxs_test(web_server_test
   SOURCES server_test.cc
-  LINK vxs_tool vxs_test_support)
+  LINK vxs_tool_web vxs_test_support)
 
 if(TARGET vxenstored AND VXS_SANITIZE STREQUAL "")
   vxs_executable(web_make_history SOURCES make_history.cc LINK vxs_history_test_support)

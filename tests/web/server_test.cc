@@ -1,14 +1,14 @@
 // Unit tests for the web UI server's access control, query translation and listener
-// (tools/web/access.hh, query.hh and listen.hh).
+// (tools/vxs/web/access.hh, query.hh and listen.hh).
 #include <gmock/gmock.h>
 #include <sys/stat.h>
 
 #include <fstream>
 
 #include "tests/support/temp_dir.hh"
-#include "tools/web/access.hh"
-#include "tools/web/listen.hh"
-#include "tools/web/query.hh"
+#include "tools/vxs/web/access.hh"
+#include "tools/vxs/web/listen.hh"
+#include "tools/vxs/web/query.hh"
 
 namespace vxs::web {
 namespace {

@@ -1,7 +1,7 @@
 # Prometheus alert rules. Add this file to rule_files in prometheus.yml.
 #
 # Each rule in the first group selects one of the problems that `vxs status` reports. Thresholds and
-# time windows belong in tools/vxs/problems.cc, not here. `for: 1m` only delays the notification for
+# time windows belong in tools/vxs/health/problems.cc, not here. `for: 1m` only delays the notification for
 # a condition that may clear between two scrapes.
 groups:
   - name: vxenstored

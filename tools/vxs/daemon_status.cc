@@ -14,7 +14,7 @@
 #include <thread>
 
 #include "store/base/read_text.hh"
-#include "tools/vxs/live_store.hh"
+#include "tools/vxs/context/live_store.hh"
 #include "tools/vxs/open_store.hh"
 
 extern "C" {  // xenstore.h has no C++ linkage guard.

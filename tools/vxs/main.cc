@@ -7,10 +7,10 @@
 #include <iostream>
 #include <variant>
 
-#include "tools/vxs/commands.hh"
-#include "tools/vxs/exit_code.hh"
-#include "tools/vxs/options.hh"
-#include "tools/vxs/output.hh"
+#include "tools/vxs/cli/command_line.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/output.hh"
 
 namespace vxs::tools {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "store/diagnosis/diagnosis.hh"
+#include "tools/vxs/diagnosis/rules/diagnosis.hh"
 
 namespace vxs::diagnosis {
 

@@ -1,0 +1,345 @@
+#include "tools/vxs/cli/help.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <sstream>
+#include <string_view>
+#include <utility>
+
+#include <CLI/CLI.hpp>
+
+namespace vxs::tools {
+namespace {
+
+constexpr std::size_t kHelpColumns = 80;
+
+struct CommandGroup {
+  const char* title;
+  const char* commands;  ///< Space-separated, in display order.
+};
+
+constexpr std::array kCommandGroups{
+    CommandGroup{"Diagnose VMs", "vms why report"},
+    CommandGroup{"Browse the history", "log show diff blame at top conflicts path web"},
+    CommandGroup{"Work with the live store", "wait watches restore"},
+    CommandGroup{"Monitor the daemon", "status quota metrics fleet"},
+    CommandGroup{"Manage the history and journal", "pin retention redact fsck export import"},
+    CommandGroup{"Other commands", "help version"},
+};
+
+/// Placeholders that several commands share. A command's help explains only the ones that it uses.
+constexpr std::array<std::pair<const char*, const char*>, 3> kPlaceholders{{
+    {"REV",
+     "A revision: a sequence number (83, '#83'), commit ID, pin, HEAD, HEAD~3, 23^, or a time (1h, "
+     "'1 hour ago', today, yesterday, 07:24, 2026-11-22T07:24:05, @1700000000)"},
+    {"VM",
+     "A name (web1, web1/7), UUID, domid (7, dom7) or domain instance (dom7#161, web1@07:24)"},
+    {"PATH",
+     "A Xenstore path: absolute, relative to /local/domain/0, or relative to a VM's domain path "
+     "(web1:device/vif/0/state)"},
+}};
+
+/// Pairs of a term and its explanation.
+using HelpRows = std::vector<std::pair<std::string, std::string>>;
+
+std::vector<std::string> split_help_words(const std::string& text) {
+  std::vector<std::string> words;
+  std::istringstream stream(text);
+  for (std::string word; stream >> word;) words.push_back(word);
+  return words;
+}
+
+/// Wraps one paragraph. The caller has already filled the first `indent` columns.
+std::string wrap_help_text(const std::string& text, std::size_t indent) {
+  std::string out;
+  std::size_t column = indent;
+  for (const std::string& word : split_help_words(text)) {
+    if (column > indent && column + 1 + word.size() > kHelpColumns) {
+      out += '\n' + std::string(indent, ' ');
+      column = indent;
+    } else if (column > indent) {
+      out += ' ';
+      ++column;
+    }
+    out += word;
+    column += word.size();
+  }
+  return out + '\n';
+}
+
+std::string help_section(std::string_view title, const HelpRows& rows, std::size_t width = 0) {
+  if (rows.empty()) return {};
+  for (const auto& row : rows) width = std::max(width, row.first.size());
+  std::string out = fmt::format("\n{}:\n", title);
+  for (const auto& [term, text] : rows) {
+    out += fmt::format("  {:<{}}  {}", term, width, wrap_help_text(text, width + 4));
+  }
+  return out;
+}
+
+std::vector<const CLI::App*> all_subcommands(const CLI::App& command) {
+  return command.get_subcommands([](const CLI::App*) { return true; });
+}
+
+std::vector<const CLI::Option*> visible_options(const CLI::App& command) {
+  return command.get_options(
+      [](const CLI::Option* candidate) { return !candidate->get_group().empty(); });
+}
+
+/// Returns the full name of a command, such as "vxs pin add".
+std::string qualified_name(const CLI::App& command) {
+  const CLI::App* const parent = command.get_parent();
+  return parent == nullptr ? command.get_name()
+                           : qualified_name(*parent) + ' ' + command.get_name();
+}
+
+std::string command_summary(const CLI::App& command) {
+  const std::string description = command.get_description();
+  return description.substr(0, description.find('\n'));
+}
+
+/// Returns "--since REV", "--follow" or "PATH". CLI11 appends validators to the type name after a
+/// colon, so a type name must not contain one.
+std::string option_synopsis(const CLI::Option& option) {
+  if (option.get_positional()) return option.get_name(/*positional=*/true);
+  if (option.get_items_expected_max() == 0) return option.get_name();
+  const std::string type = option.get_type_name();
+  return option.get_name() + ' ' + type.substr(0, type.find(':'));
+}
+
+std::string command_synopsis(const CLI::App& command) {
+  const std::string name = qualified_name(command);
+  if (command.get_parent() == nullptr) return name + " [OPTIONS] COMMAND [ARGS...]";
+  if (command.get_prefix_command()) return name + " [OPTIONS] [COMMAND [ARGS...]]";
+  std::string forms;
+  for (const CLI::App* const subcommand : all_subcommands(command)) {
+    forms += (forms.empty() ? "" : "\n       ") + command_synopsis(*subcommand);
+  }
+  if (!forms.empty()) return forms;
+  std::string options;
+  std::string arguments;
+  for (const CLI::Option* const option : visible_options(command)) {
+    std::string text = option_synopsis(*option);
+    if (!option->get_positional()) {
+      if (option->get_required()) options += ' ' + text;
+      continue;
+    }
+    if (option->get_expected_max() > 2) text += "...";
+    arguments += option->get_required() ? ' ' + text : " [" + text + ']';
+  }
+  return name + " [OPTIONS]" + options + arguments;
+}
+
+std::string command_list(const CLI::App& command) {
+  if (command.get_parent() != nullptr) {
+    HelpRows rows;
+    for (const CLI::App* const subcommand : all_subcommands(command)) {
+      rows.emplace_back(subcommand->get_name(), command_summary(*subcommand));
+    }
+    return help_section("Commands", rows);
+  }
+  std::size_t width = 0;
+  for (const CLI::App* const subcommand : all_subcommands(command)) {
+    width = std::max(width, subcommand->get_name().size());
+  }
+  std::string out;
+  for (const CommandGroup& group : kCommandGroups) {
+    HelpRows rows;
+    for (const std::string& name : split_help_words(group.commands)) {
+      rows.emplace_back(name, command_summary(*command.get_subcommand(name)));
+    }
+    out += help_section(group.title, rows, width);
+  }
+  return out;
+}
+
+/// Counts insertions, deletions, substitutions and swaps of adjacent characters.
+std::size_t typo_distance(std::string_view a, std::string_view b) {
+  std::vector cost(a.size() + 1, std::vector<std::size_t>(b.size() + 1));
+  for (std::size_t i = 0; i <= a.size(); ++i) {
+    for (std::size_t j = 0; j <= b.size(); ++j) {
+      if (i == 0 || j == 0) {
+        cost[i][j] = i + j;
+        continue;
+      }
+      cost[i][j] = std::min({cost[i - 1][j] + 1, cost[i][j - 1] + 1,
+                             cost[i - 1][j - 1] + (a[i - 1] == b[j - 1] ? 0U : 1U)});
+      if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1]) {
+        cost[i][j] = std::min(cost[i][j], cost[i - 2][j - 2] + 1);
+      }
+    }
+  }
+  return cost[a.size()][b.size()];
+}
+
+/// Returns "; did you mean '<prefix><name>'?" for the name closest to `typed`, or "".
+std::string did_you_mean(const std::string& typed, const std::vector<std::string>& names,
+                         std::string_view prefix = "") {
+  std::string suggestion;
+  std::size_t best = typed.size() > 4 ? 3 : 2;
+  for (const std::string& name : names) {
+    const bool is_abbreviation = typed.size() > 2 && name.starts_with(typed);
+    const std::size_t distance = is_abbreviation ? 1 : typo_distance(typed, name);
+    if (distance >= best) continue;
+    best = distance;
+    suggestion = fmt::format("; did you mean '{}{}'?", prefix, name);
+  }
+  return suggestion;
+}
+
+std::string describe_unknown_option(const CLI::App& command, const std::string& argument) {
+  const std::string name = argument.substr(0, argument.find('='));
+  if (command.get_option_no_throw(name) != nullptr) {
+    return fmt::format("option '{}' must follow '{}'", name, command.get_name());
+  }
+  std::vector<std::string> names;
+  for (const CLI::App* ancestor = &command; ancestor != nullptr;
+       ancestor = ancestor->get_parent()) {
+    for (const CLI::Option* const option : visible_options(*ancestor)) {
+      names.insert(names.end(), option->get_lnames().begin(), option->get_lnames().end());
+    }
+  }
+  return fmt::format("unknown option '{}'{}", name,
+                     name.starts_with("--") ? did_you_mean(name.substr(2), names, "--") : "");
+}
+
+/// Describes the first argument that no command or option accepted.
+std::optional<std::string> describe_extra_argument(const CLI::App& root) {
+  const CLI::App& command = selected_command(root);
+  for (const std::string& extra : root.remaining()) {
+    if (extra == "--") continue;
+    if (extra.size() > 1 && extra.starts_with('-')) return describe_unknown_option(command, extra);
+    if (!all_subcommands(command).empty()) return describe_unknown_command(command, extra);
+    return fmt::format("unexpected argument '{}'", extra);
+  }
+  return std::nullopt;
+}
+
+/// Splits `text` at the first `separator`.
+std::optional<std::pair<std::string, std::string>> split_message(const std::string& text,
+                                                                 std::string_view separator) {
+  const std::size_t pos = text.find(separator);
+  if (pos == std::string::npos) return std::nullopt;
+  return std::pair(text.substr(0, pos), text.substr(pos + separator.size()));
+}
+
+/// CLI11 exposes the details of an error only as text. Unrecognised messages pass unchanged.
+std::string reword_parser_message(const CLI::ParseError& error) {
+  const std::string kind = error.get_name();
+  const std::string text = error.what();
+  if (const auto names = split_message(text, " excludes "); names && kind == "ExcludesError") {
+    return fmt::format("{} cannot be combined with {}", names->first, names->second);
+  }
+  const auto parts = split_message(text, ": ");
+  if (!parts) return text;
+  const auto& [subject, detail] = *parts;
+  if (kind == "ArgumentMismatch") {
+    if (detail.ends_with("missing")) return fmt::format("option {} requires a value", subject);
+    return fmt::format("too many values for {}", subject);
+  }
+  if (const auto value = split_message(detail, " = "); value && kind == "ConversionError") {
+    return fmt::format("invalid value '{}' for {}: expected a non-negative integer", value->second,
+                       value->first);
+  }
+  if (const auto value = split_message(detail, " not in {"); value && detail.ends_with('}')) {
+    std::string choices = value->second.substr(0, value->second.size() - 1);
+    std::ranges::replace(choices, ',', ' ');
+    return fmt::format("invalid value '{}' for {}: expected one of {}", value->first, subject,
+                       fmt::join(split_help_words(choices), ", "));
+  }
+  return kind == "ValidationError" && detail.starts_with("invalid ") ? detail : text;
+}
+
+}  // namespace
+
+const CLI::App& selected_command(const CLI::App& root) {
+  const auto parsed = root.get_subcommands();
+  return parsed.empty() ? root : selected_command(*parsed.front());
+}
+
+const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name) {
+  for (const CLI::App* const subcommand : all_subcommands(parent)) {
+    if (subcommand->check_name(name)) return subcommand;
+  }
+  return nullptr;
+}
+
+std::string format_help(const CLI::App& command) {
+  const bool is_root = command.get_parent() == nullptr;
+  std::string out;
+  std::istringstream description(command.get_description());
+  for (std::string line; std::getline(description, line);) out += wrap_help_text(line, 0);
+  out += "\nUsage: " + command_synopsis(command) + '\n';
+  out += command_list(command);
+
+  HelpRows arguments;
+  HelpRows options;
+  std::string synopses;  // and the descriptions of arguments, which may use placeholders too
+  for (const CLI::Option* const option : visible_options(command)) {
+    const std::string synopsis = option_synopsis(*option);
+    synopses += synopsis + ' ';
+    if (option->get_positional()) {
+      synopses += option->get_description() + ' ';
+      arguments.emplace_back(synopsis, option->get_description());
+      continue;
+    }
+    const bool has_both_names = !option->get_snames().empty() && !option->get_lnames().empty();
+    const std::string prefix = has_both_names               ? '-' + option->get_snames()[0] + ", "
+                               : synopsis.starts_with("--") ? "    "
+                                                            : "";
+    options.emplace_back(prefix + synopsis, option->get_description());
+  }
+  // CLI11 lists --help first.
+  if (!options.empty()) std::ranges::rotate(options, options.begin() + 1);
+  out += help_section("Arguments", arguments);
+  out += help_section(is_root ? "Global options" : "Options", options);
+
+  HelpRows placeholders;
+  for (const auto& [name, text] : kPlaceholders) {
+    if (is_root || synopses.find(name) != std::string::npos) placeholders.emplace_back(name, text);
+  }
+  out += help_section("Syntax", placeholders);
+  if (const std::string footer = command.get_footer(); !footer.empty()) out += '\n' + footer + '\n';
+  return out + (is_root ? "\nRun 'vxs help COMMAND' for details and examples.\n"
+                        : "\nRun 'vxs help' for the global options.\n");
+}
+
+std::string format_short_usage(const CLI::App& command) {
+  return fmt::format("Usage: {}\nRun '{} --help' for more information.\n",
+                     command_synopsis(command), qualified_name(command));
+}
+
+std::string describe_unknown_command(const CLI::App& parent, const std::string& name) {
+  const bool is_root = parent.get_parent() == nullptr;
+  const std::string prefix = is_root ? "" : parent.get_name() + ' ';
+  std::vector<std::string> names;
+  for (const CLI::App* const subcommand : all_subcommands(parent))
+    names.push_back(subcommand->get_name());
+  // `xl list` and `docker ps` correspond to `vxs vms`.
+  const bool lists_vms = is_root && (name == "list" || name == "ps");
+  return fmt::format("unknown command '{}{}'{}", prefix, name,
+                     did_you_mean(lists_vms ? "vms" : name, names, prefix));
+}
+
+std::string describe_parse_error(const CLI::App& root, const CLI::ParseError& error) {
+  // An unrecognised argument is reported first, because it is the likely cause of any other error.
+  if (auto extra = describe_extra_argument(root)) return *std::move(extra);
+  if (error.get_name() != "RequiredError") return reword_parser_message(error);
+  const CLI::App& command = selected_command(root);
+  if (&command == &root) return "missing command";
+  for (const CLI::Option* const option : command.get_options()) {
+    if (!option->get_required() || option->count() != 0) continue;
+    if (option->get_items_expected_max() == 0) {  // A required flag is a confirmation.
+      return fmt::format("missing option {}, which confirms that this cannot be undone",
+                         option->get_name());
+    }
+    return fmt::format("missing {} {}", option->get_positional() ? "argument" : "option",
+                       option_synopsis(*option));
+  }
+  return error.what();
+}
+
+}  // namespace vxs::tools

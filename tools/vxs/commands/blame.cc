@@ -1,0 +1,76 @@
+// `vxs blame`: shows the commits that last changed the value and the permissions of each node.
+#include "store/history/reader/blame.hh"
+
+#include <fmt/format.h>
+
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/vm.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/context/exit_code.hh"
+
+namespace vxs::tools {
+namespace {
+
+void write_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels,
+                const std::string& text) {
+  out.write(Colour::kYellow, fmt::format("{:>8}", commit.seq()));
+  out.write(Colour::kDim, fmt::format("  {}  ", reader::format_local_time(commit.time_us)));
+  out.write(Colour::kCyan, fmt::format("{:<14}", commit_author(commit, labels)));
+  out.write(" " + text + "\n");
+}
+
+void add_commit(Json& json, const std::string& prefix, const reader::HistoryCommit& commit,
+                reader::VmLabels& labels) {
+  json[prefix + "seq"] = commit.seq();
+  json[prefix + "commit"] = commit.id.hex();
+  json[prefix + "time"] = reader::format_utc_time(commit.time_us);
+  json[prefix + "author"] = commit_author(commit, labels);
+  json[prefix + "domid"] = or_null(reader::domain_of(commit));
+}
+
+void print(Context& context, reader::VmLabels& labels, const reader::BlamedNode& node) {
+  const std::string perms = store::format_permissions(node.perms);
+  if (context.json()) {
+    Json json{{"path", node.path}};
+    add_bytes(json, "value", node.value);
+    add_commit(json, "", node.value_change.commit, labels);
+    json["permissions"] = perms;
+    add_commit(json, "permissions_", node.perms_change.commit, labels);
+    context.out.write(json_line("blame", std::move(json)));
+    return;
+  }
+  write_line(context.out, node.value_change.commit, labels,
+             node.path + " = " + display_value(node.value));
+  if (node.perms_change.commit.id != node.value_change.commit.id) {
+    write_line(context.out, node.perms_change.commit, labels, node.path + " permissions " + perms);
+  }
+}
+
+}  // namespace
+
+int run(Context& context, const BlameOptions& options) {
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  const auto head = repository->main_head();
+  if (!head) return report(context, head.error());
+  const auto resolved = resolve_path(*repository, *head, options.path);
+  if (!resolved) return report(context, resolved.error());
+  const auto tree = tree_at(*repository, *head, *resolved);
+  if (!tree) return report(context, tree.error());
+  const auto node = tree->find(resolved->path);
+  if (!node) return report(context, node.error());
+  if (!*node) {
+    std::string hint = vm_path_hint(*repository, options.path);
+    if (hint.empty()) hint = "; run 'vxs log " + options.path + "' to see whether it was removed";
+    return report(context, {Error::Kind::kNotFound, 0,
+                            "cannot blame " + options.path + ": path does not exist" + hint});
+  }
+  const auto nodes = reader::blame(*repository, *head, resolved->path);
+  if (!nodes) return report(context, nodes.error());
+  reader::VmLabels labels(*repository);
+  for (const reader::BlamedNode& node : *nodes) print(context, labels, node);
+  return kExitOk;
+}
+
+}  // namespace vxs::tools

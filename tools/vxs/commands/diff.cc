@@ -1,0 +1,103 @@
+// `vxs diff`: shows the differences between the trees at two revisions.
+#include "store/history/reader/tree_diff.hh"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "store/history/reader/revision_lookup.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/context/exit_code.hh"
+
+namespace vxs::tools {
+namespace {
+
+Result<store::ObjectId> commit_at(const reader::Repository& repository,
+                                  const std::string& revision) {
+  const auto commit = find_revision(repository, revision);
+  if (!commit) return commit;
+  return warn_if_squashed(repository, *commit, revision).map([&] { return *commit; });
+}
+
+/// Like commit_at(), but a time before the start of the history selects the oldest commit.
+Result<store::ObjectId> commit_at_or_oldest(const reader::Repository& repository,
+                                            const std::string& revision) {
+  const auto commit = commit_at(repository, revision);
+  if (commit || commit.error().kind != Error::Kind::kNotFound) return commit;
+  const auto parsed = reader::parse_simple_revision(revision);
+  if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return commit;
+  return reader::oldest_commit(repository).map([&](const reader::CommitHead& oldest) {
+    print_error(fmt::format(
+        "note: '{}' is older than the history; comparing from its first commit, #{} at {}",
+        revision, oldest.seq, reader::format_local_time(oldest.time_us)));
+    return oldest.id;
+  });
+}
+
+/// Rewrites the operands "A", "A PATH", "A..B" and "A..B PATH" as "A B PATH". An omitted revision
+/// is HEAD.
+Result<DiffOptions> expand_operands(const reader::Repository& repository, DiffOptions options) {
+  if (const auto range = reader::split_range(options.from)) {
+    if (!options.path.empty()) {
+      return invalid("unexpected argument '" + options.path +
+                     "': expected at most one path after a range");
+    }
+    options.path = options.to;
+    options.from = range->from;
+    options.to = range->to;
+  } else if (options.path.empty() && options.to.find_first_of("/:@") != std::string::npos) {
+    // A bare word is never taken as a path, so that a mistyped revision is reported as such.
+    const auto revision = reader::parse_revision(repository, options.to);
+    if (!revision && revision.error().kind == Error::Kind::kInvalid) {
+      std::swap(options.to, options.path);
+    }
+  }
+  if (options.from.empty()) options.from = "HEAD";
+  if (options.to.empty()) options.to = "HEAD";
+  return options;
+}
+
+}  // namespace
+
+int run(Context& context, const DiffOptions& raw_options) {
+  if (raw_options.starts) return diff_starts(context, raw_options);
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  const auto expanded = expand_operands(*repository, raw_options);
+  if (!expanded) return report(context, expanded.error());
+  const DiffOptions& options = *expanded;
+  const auto newer = commit_at(*repository, options.to);
+  if (!newer) return report(context, newer.error());
+  const auto older = commit_at_or_oldest(*repository, options.from);
+  if (!older) return report(context, older.error());
+  const auto resolved =
+      resolve_path(*repository, *newer, options.path.empty() ? "/" : options.path);
+  if (!resolved) return report(context, resolved.error());
+  const std::string& path = resolved->path;
+  const auto from = tree_at(*repository, *older, *resolved);
+  if (!from) return report(context, from.error());
+  const auto to = tree_at(*repository, *newer, *resolved);
+  if (!to) return report(context, to.error());
+  const auto from_node = from->find(path);
+  if (!from_node) return report(context, from_node.error());
+  const auto to_node = to->find(path);
+  if (!to_node) return report(context, to_node.error());
+  if (!*from_node && !*to_node) {
+    return report(context, {Error::Kind::kNotFound, 0,
+                            options.path + " does not exist at either revision" +
+                                vm_path_hint(*repository, options.path)});
+  }
+  const auto result = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {
+    if (context.json()) {
+      context.out.write(json_line("diff", change_json(change)));
+    } else {
+      write_change(context.out, change);
+    }
+    context.out.end_of_item();
+    return context.out.is_open();
+  });
+  return result ? kExitOk : report(context, result.error());
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,152 @@
+// `vxs export`: converts the state in the journal to a Xenstore migration stream.
+#include <fmt/format.h>
+
+#include <charconv>
+#include <cstring>
+
+#include "daemon/server/connection.hh"
+#include "store/base/plural.hh"
+#include "store/base/result.hh"
+#include "store/migration/export_state.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/daemon_status.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+namespace {
+
+namespace migration = store::migration;
+
+/// Returns the newest sequence number that the daemon reports as durable, or 0 if it reports none.
+Seq parse_durable_seq(const DaemonStatus& daemon) {
+  const std::string_view value = status_value(daemon, "durable-seq");
+  Seq seq = 0;
+  (void)std::from_chars(value.data(), value.data() + value.size(), seq);
+  return seq;
+}
+
+/// Replaces `path` atomically by writing a temporary file and renaming it.
+Result<void> write_stream(const std::string& path, std::string_view stream) {
+  VXS_TRY(check_replaceable(path));
+  const auto env = make_posix_env();
+  const std::string temp_path = path + ".tmp";
+  if (const auto written = write_file(*env, temp_path, stream); !written) {
+    return tl::make_unexpected(write_error(path, written.error().code));
+  }
+  if (const auto renamed = env->rename_file(temp_path, path); !renamed) {
+    (void)env->remove_file(temp_path);
+    return tl::make_unexpected(write_error(path, renamed.error().code));
+  }
+  return {};
+}
+
+Json loss_json(const migration::Loss& loss) {
+  using Kind = migration::Loss::Kind;
+  const bool is_watch = loss.kind == Kind::kWatch || loss.kind == Kind::kWatchDepth;
+  const bool is_quota = loss.kind == Kind::kDomainQuota || loss.kind == Kind::kGlobalQuota;
+  const bool has_setting = loss.kind != Kind::kWatch && loss.kind != Kind::kDomain;
+  Json json{{"kind", migration::loss_name(loss.kind)},
+            {"domid", or_null(loss.domid)},
+            {"connection", loss.connection == 0 ? Json() : Json(loss.connection)},
+            {"path", is_watch ? Json(loss.name) : Json()}};
+  add_bytes(json, "token", is_watch ? std::optional<std::string_view>(loss.token) : std::nullopt);
+  json["quota"] = is_quota ? Json(loss.name) : Json();
+  json["setting"] = has_setting ? Json(loss.number) : Json();
+  json["message"] = migration::describe(loss);
+  return json;
+}
+
+void print(Context& context, const ExportOptions& options, Seq seq,
+           const migration::ExportResult& exported) {
+  if (context.json()) {
+    Json losses = Json::array();
+    for (const auto& loss : exported.losses) losses.push_back(loss_json(loss));
+    context.out.write(json_line("export", {{"file", options.file},
+                                           {"stream_version", options.version},
+                                           {"seq", seq},
+                                           {"nodes", exported.nodes},
+                                           {"rings", exported.connections},
+                                           {"watches", exported.watches},
+                                           {"domains", exported.domains},
+                                           {"losses", std::move(losses)}}));
+    return;
+  }
+  for (const auto& loss : exported.losses) {
+    context.out.write(Colour::kYellow, "not exported: ");
+    context.out.write(migration::describe(loss) + "\n");
+  }
+  context.out.write(fmt::format(
+      "Exported {}, {}, {} and {} at #{} to {} (stream version {}){}\n",
+      plural(exported.nodes, "node"), plural(exported.connections, "ring"),
+      plural(exported.watches, "watch", "watches"), plural(exported.domains, "domain"), seq,
+      options.file == "-" ? "standard output" : options.file, options.version,
+      exported.losses.empty() ? "" : "; skipped " + plural(exported.losses.size(), "item")));
+}
+
+}  // namespace
+
+int run(Context& context, const ExportOptions& options) {
+  const bool to_stdout = options.file == "-";
+  if (to_stdout && context.out.is_terminal()) {
+    return report(
+        context,
+        {Error::Kind::kInvalid, 0,
+         "cannot write a binary stream to a terminal: redirect standard output or name a file"});
+  }
+  const auto location = resolve_location(context.common);
+  if (!location) return report(context, location.error());
+  std::string directory = options.journal_dir;
+  Seq daemon_seq = 0;
+  if (directory.empty()) {
+    const auto daemon = query_daemon_status(location->socket);
+    directory = journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
+    if (daemon && status_value(*daemon, "journal-dir") == directory)
+      daemon_seq = parse_durable_seq(*daemon);
+  }
+  StateTree state(location->control_domid);
+  const auto loaded = load_state(directory, state);
+  if (!loaded) return report(context, loaded.error());
+  if (loaded->last_seq < daemon_seq) {
+    return report(
+        context,
+        {Error::Kind::kIo, 0,
+         fmt::format(
+             "cannot export: the running daemon is at #{}, but the journal in {} ends at #{} "
+             "(--durability memory?); stop the daemon first, so that it saves its state",
+             daemon_seq, directory, loaded->last_seq)});
+  }
+  if (loaded->is_fresh) {
+    return report(context, {Error::Kind::kNotFound, 0,
+                            fmt::format("cannot export: no journal in {}", directory)});
+  }
+  migration::ExportOptions export_options;
+  export_options.version =
+      options.version == 1 ? protocol::migration::Version::k1 : protocol::migration::Version::k2;
+  export_options.store_domid = location->store_domid;
+  export_options.offered_features = daemon::kOfferedFeatures;
+  const auto exported = migration::export_state(
+      state.tree(), loaded->system, migration::rings_from_state(loaded->system), export_options);
+  if (!exported) return report(context, {Error::Kind::kIo, 0, exported.error()});
+  if (to_stdout) {
+    context.out.write_raw(exported->stream);
+    context.out.flush();
+    if (!context.out.is_open()) {
+      return report(context, {Error::Kind::kIo, 0,
+                              fmt::format("cannot write to standard output: {}",
+                                          std::strerror(context.out.error()))});
+    }
+    Output stderr_output(context.common.colour, STDERR_FILENO);
+    Context stderr_context{context.common, stderr_output};
+    print(stderr_context, options, loaded->last_seq, *exported);
+    return kExitOk;
+  }
+  if (const auto written = write_stream(options.file, exported->stream); !written) {
+    return report(context, written.error());
+  }
+  print(context, options, loaded->last_seq, *exported);
+  return kExitOk;
+}
+
+}  // namespace vxs::tools

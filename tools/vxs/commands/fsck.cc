@@ -1,0 +1,134 @@
+// `vxs fsck`: checks the integrity of the journal and the history.
+#include <fmt/format.h>
+
+#include <filesystem>
+
+#include "store/base/plural.hh"
+#include "store/history/reader/check.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/json.hh"
+#include "tools/vxs/output/permission.hh"
+
+namespace vxs::tools {
+namespace {
+
+constexpr std::uint64_t kMaxPrinted = 100;
+
+class ProblemReporter {
+ public:
+  explicit ProblemReporter(Context& context) : context_(context) {}
+
+  void add(std::string_view component, const reader::Finding& finding) {
+    if (++problem_count_ > kMaxPrinted) return;
+    if (context_.json()) {
+      context_.out.write(json_line("fsck_problem", {{"component", component},
+                                                    {"message", finding.message},
+                                                    {"advice", or_null(finding.advice)}}));
+    } else {
+      context_.out.write(Colour::kRed, component);
+      context_.out.write(": " + finding.message + "\n");
+      if (!finding.advice.empty()) {
+        context_.out.write(Colour::kDim, "    hint: ");
+        context_.out.write(finding.advice + "\n");
+      }
+    }
+    context_.out.end_of_item();
+  }
+
+  void print_note(std::string_view text) {
+    if (!context_.json()) context_.out.write(std::string(text) + "\n");
+  }
+
+  [[nodiscard]] int finish(const reader::CheckCounts& counts) {
+    if (context_.json()) {
+      context_.out.write(json_line("fsck_summary", {{"problem_count", problem_count_},
+                                                    {"commits", counts.commits},
+                                                    {"failed_transactions", counts.conflicts},
+                                                    {"trees", counts.trees},
+                                                    {"blobs", counts.blobs}}));
+    } else {
+      if (problem_count_ > kMaxPrinted)
+        print_note(fmt::format("... and {} more", problem_count_ - kMaxPrinted));
+      print_note(
+          fmt::format("history: {}, {}, {}, {}: {} found", plural(counts.commits, "commit"),
+                      plural(counts.conflicts, "failed transaction"), plural(counts.trees, "tree"),
+                      plural(counts.blobs, "value"),
+                      problem_count_ == 0 ? "no problems" : plural(problem_count_, "problem")));
+    }
+    return problem_count_ == 0 ? kExitOk : kExitFailure;
+  }
+
+ private:
+  Context& context_;
+  std::uint64_t problem_count_ = 0;
+};
+
+std::string select_journal_dir(const CommonOptions& common, const Location& location,
+                               const FsckOptions& options) {
+  if (!options.journal_dir.empty()) return options.journal_dir;
+  const auto daemon = query_daemon_status(location.socket);
+  return journal_directory(common, location, daemon ? &*daemon : nullptr);
+}
+
+/// Loads the journal as the daemon would at start-up, and returns whether a journal exists. A
+/// permission error is returned as an error, because it is not evidence of damage.
+Result<bool> check_journal(const std::string& directory, const Location& location,
+                           ProblemReporter& reporter) {
+  StateTree state(location.control_domid);
+  const auto loaded = load_state(directory, state);
+  if (!loaded) {
+    if (is_permission_error(loaded.error().message)) return tl::make_unexpected(loaded.error());
+    reporter.add("journal", {loaded.error().message, ""});
+    return true;
+  }
+  if (loaded->is_fresh) {
+    reporter.print_note(fmt::format(
+        "journal: not found in {} (use --journal-dir to check another directory)", directory));
+    return false;
+  }
+  for (const std::string& note : loaded->notes) reporter.print_note("journal: " + note);
+  reporter.print_note(fmt::format("journal: {} and {} at #{} (checkpoint at #{} plus {}) in {}",
+                                  plural(state.tree().node_count(), "node"),
+                                  plural(loaded->system.domains.size(), "domain"), loaded->last_seq,
+                                  loaded->checkpoint_seq,
+                                  plural(loaded->records_replayed, "record"), directory));
+  return true;
+}
+
+}  // namespace
+
+int run(Context& context, const FsckOptions& options) {
+  const auto location = resolve_location(context.common);
+  if (!location) return report(context, location.error());
+  ProblemReporter reporter(context);
+  // A clone has no journal.
+  bool has_journal = false;
+  if (context.common.repository.empty() || !context.common.state_dir.empty() ||
+      !options.journal_dir.empty()) {
+    const auto checked =
+        check_journal(select_journal_dir(context.common, *location, options), *location, reporter);
+    if (!checked) return report(context, checked.error());
+    has_journal = *checked;
+  }
+  reader::CheckCounts counts;
+  std::error_code error;
+  if (has_journal && !std::filesystem::exists(location->history_dir, error) && !error) {
+    reporter.print_note("history: no repository at " + location->history_dir);
+    return reporter.finish(counts);
+  }
+  const auto repository = reader::Repository::open(location->history_dir);
+  if (!repository) return report(context, repository.error());
+  counts = reader::check_history(
+      *repository, [&](const reader::Finding& finding) { reporter.add("history", finding); });
+  if (!has_journal && counts.commits == 0) {
+    reporter.add(
+        "history",
+        {"refs/heads/main does not point to a commit; if this is a copy, its refs may be missing",
+         "copy the whole repository, or use git clone"});
+  }
+  return reporter.finish(counts);
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,178 @@
+// `vxs import`: creates the initial checkpoint of an empty journal directory from a Xenstore
+// migration stream.
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <ctime>
+#include <filesystem>
+#include <optional>
+
+#include "daemon/host/config/quota.hh"
+#include "daemon/host/process/file_lock.hh"
+#include "daemon/host/process/instance.hh"
+#include "daemon/server/connection.hh"
+#include "store/base/plural.hh"
+#include "store/base/result.hh"
+#include "store/journal/checkpoint.hh"
+#include "store/migration/finalise_import.hh"
+#include "store/migration/import_state.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/json.hh"
+#include "tools/vxs/output/permission.hh"
+
+namespace vxs::tools {
+namespace {
+
+namespace migration = store::migration;
+
+/// Whether the directory contains anything other than the lock file. A failed hot swap leaves only
+/// the lock file behind, and importing the stream that it could not read must remain possible.
+bool has_contents(const std::string& directory) {
+  std::error_code error;
+  const auto entries = std::filesystem::directory_iterator(directory, error);
+  return !error && std::any_of(begin(entries), end(entries), [](const auto& entry) {
+    return entry.path().filename() != process::kLockName;
+  });
+}
+
+/// Fails unless both directories are empty or missing. Otherwise the daemon could mistake the old
+/// journal or history for a newer state than the imported one.
+Result<void> check_directories_empty(const std::string& journal, const std::string& history) {
+  for (const std::string& directory : {journal, history}) {
+    if (const auto denied = read_permission_error(directory)) return io_error(*denied);
+    if (!has_contents(directory)) continue;
+    return rejected(
+        fmt::format("cannot import: {} is not empty; stop the daemon and move the directory away, "
+                    "or use --journal-dir and --state-dir to import elsewhere",
+                    directory));
+  }
+  return {};
+}
+
+/// Acquires the journal directory's lock if the lock file exists. A daemon may be running even
+/// though it has not yet written anything to the directory.
+Result<std::optional<process::FileLock>> lock_journal_directory(const std::string& directory) {
+  const std::string path = directory + "/" + process::kLockName;
+  std::error_code ignored;  // If the directory is inaccessible, writing to it reports the error.
+  if (!std::filesystem::exists(path, ignored)) return std::nullopt;
+  auto lock = process::FileLock::acquire(path, "journal directory lock");
+  if (!lock) return rejected(lock.error().message);
+  return std::optional(*std::move(lock));
+}
+
+/// Reads a whole file, or standard input if `path` is "-".
+Result<std::string> read_import_input(const std::string& path) {
+  if (path != "-") {
+    auto bytes = make_posix_env()->read_file(path);
+    if (!bytes) return io_error(bytes.error().message);
+    return *std::move(bytes);
+  }
+  if (::isatty(STDIN_FILENO) == 1) {
+    return invalid(
+        "cannot read a binary stream from a terminal: redirect standard input or name a file");
+  }
+  std::string bytes;
+  std::array<char, 64 << 10> chunk;
+  for (;;) {
+    const ssize_t count = ::read(STDIN_FILENO, chunk.data(), chunk.size());
+    if (count == 0) return bytes;
+    if (count > 0) {
+      bytes.append(chunk.data(), static_cast<std::size_t>(count));
+    } else if (errno != EINTR) {
+      return io_error(fmt::format("cannot read standard input: {}", std::strerror(errno)));
+    }
+  }
+}
+
+Result<migration::ImportResult> read_stream(const std::string& path, StateTree& state,
+                                            const migration::ImportOptions& options) {
+  const auto bytes = VXS_TRY(read_import_input(path));
+  auto imported = migration::import_state(bytes, options, state.perms(), state.tree());
+  if (!imported) {
+    return io_error(fmt::format("cannot import {}: {}", path == "-" ? "standard input" : path,
+                                imported.error().message));
+  }
+  migration::finalise_offline_import(state.tree(), options, *imported);
+  return std::move(*imported);
+}
+
+Result<void> write_state(const std::string& directory, StateTree& state,
+                         const migration::ImportOptions& options,
+                         const migration::ImportResult& imported, ConnectionId last_connection) {
+  const auto env = make_posix_env();
+  if (const auto created = env->make_directories(directory); !created) {
+    return io_error(created.error().message);
+  }
+  store::CheckpointMeta meta;
+  meta.seq = options.seq;
+  meta.time_us = std::int64_t{std::time(nullptr)} * 1'000'000;
+  meta.boot_id = current_boot_id();
+  meta.last_connection = last_connection;
+  meta.clean_shutdown = true;
+  const auto written =
+      store::write_checkpoint(*env, directory, meta, state.tree(), imported.system);
+  if (!written) return io_error(written.error().message);
+  return {};
+}
+
+void print(Context& context, const std::string& directory,
+           const migration::ImportResult& imported) {
+  const auto version = static_cast<unsigned>(imported.version);
+  if (context.json()) {
+    context.out.write(json_line("import", {{"journal_dir", directory},
+                                           {"stream_version", version},
+                                           {"nodes", imported.nodes},
+                                           {"rings", imported.connections.size()},
+                                           {"watches", imported.watches},
+                                           {"domains", imported.system.domains.size()},
+                                           {"notes", imported.notes}}));
+    return;
+  }
+  for (const std::string& note : imported.notes) {
+    context.out.write(Colour::kYellow, "note: ");
+    context.out.write(note + "\n");
+  }
+  context.out.write(fmt::format(
+      "Imported {}, {}, {} and {} into {} (stream version {})\n", plural(imported.nodes, "node"),
+      plural(imported.connections.size(), "ring"), plural(imported.watches, "watch", "watches"),
+      plural(imported.system.domains.size(), "domain"), directory, version));
+}
+
+}  // namespace
+
+int run(Context& context, const ImportOptions& options) {
+  const auto location = resolve_location(context.common);
+  if (!location) return report(context, location.error());
+  const std::string& directory =
+      options.journal_dir.empty() ? location->journal_dir : options.journal_dir;
+  if (const auto checked = check_directories_empty(directory, location->history_dir); !checked) {
+    return report(context, checked.error());
+  }
+  const auto lock = lock_journal_directory(directory);
+  if (!lock) return report(context, lock.error());
+  migration::ImportOptions import_options;
+  import_options.store_domid = location->store_domid;
+  import_options.control_domid = location->control_domid;
+  import_options.offered_features = daemon::kOfferedFeatures;
+  for (const auto& info : config::quota_infos()) {
+    import_options.default_quotas.push_back({.name = info.name, .value = info.default_value});
+  }
+  StateTree state(location->control_domid);
+  const auto imported = read_stream(options.file, state, import_options);
+  if (!imported) return report(context, imported.error());
+  ConnectionId last_connection = 0;
+  for (const auto& connection : imported->connections)
+    last_connection = std::max(last_connection, connection.id);
+  const auto written = write_state(directory, state, import_options, *imported, last_connection);
+  if (!written) return report(context, written.error());
+  print(context, directory, *imported);
+  return kExitOk;
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,102 @@
+// `vxs pin add`, `vxs pin list` and `vxs pin rm`: manage named revisions that do not expire.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iostream>
+
+#include "store/history/format/epochs.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/history_command.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+namespace {
+
+// Asks the daemon to execute a history command. Returns the exit code.
+int execute_in_daemon(const Location& location, const std::vector<std::string>& args) {
+  const auto result = run_history_command(location, args, [](auto, auto) {});
+  if (result) return kExitOk;
+  print_error(result.error());
+  // The daemon reports errors only as text. These messages are from HistoryWriter::pin() and
+  // unpin().
+  if (result.error().starts_with("invalid pin name")) return kExitUsage;
+  if (result.error().find("' already exists") != std::string::npos ||
+      result.error().starts_with("cannot create pin"))
+    return kExitFailure;
+  const bool is_missing_pin =
+      args.front() == "unpin" && result.error().ends_with("' does not exist");
+  return is_missing_pin ? kExitFailure : kExitUnavailable;
+}
+
+Seq pinned_seq(const reader::HistoryCommit& commit) {
+  return commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
+}
+
+std::string pin_json_line(const std::string& name, const reader::HistoryCommit& commit) {
+  return json_line("pin", {{"name", name},
+                           {"seq", pinned_seq(commit)},
+                           {"commit", commit.id.hex()},
+                           {"time", reader::format_utc_time(commit.time_us)},
+                           {"subject", commit.subject}});
+}
+
+}  // namespace
+
+int run(Context& context, const PinOptions& options) {
+  const auto location = resolve_location(context.common);
+  if (!location) return report(context, location.error());
+  if (options.remove) return execute_in_daemon(*location, {"unpin", options.name});
+  if (reader::parse_simple_revision(options.name)) {
+    return report(context, {Error::Kind::kInvalid, 0,
+                            "invalid pin name '" + options.name +
+                                "': expected a name that is not itself a revision"});
+  }
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  const auto commit =
+      find_revision(*repository, options.revision.empty() ? "now" : options.revision);
+  if (!commit) return report(context, commit.error());
+  const auto pinned = reader::read_commit(*repository, *commit);
+  if (!pinned) return report(context, pinned.error());
+  const int exit_code = execute_in_daemon(*location, {"pin", options.name, commit->hex()});
+  if (exit_code != kExitOk) return exit_code;
+  context.out.write(context.json()
+                        ? pin_json_line(options.name, *pinned)
+                        : fmt::format("Pinned #{} as {}\n", pinned_seq(*pinned), options.name));
+  return kExitOk;
+}
+
+int run(Context& context, const PinListOptions&) {
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  const auto refs = repository->refs(store::kPinRefPrefix);
+  if (!refs) return report(context, refs.error());
+  std::vector<std::pair<std::string, reader::HistoryCommit>> pins;
+  std::size_t width = 0;
+  for (const auto& [name, target] : *refs) {
+    auto commit = reader::read_commit(*repository, target);
+    if (!commit) return report(context, commit.error());
+    pins.emplace_back(name.substr(store::kPinRefPrefix.size()), *std::move(commit));
+    width = std::max(width, pins.back().first.size());
+  }
+  if (pins.empty() && !context.json()) std::cerr << "no pins; create one with 'vxs pin add NAME'\n";
+  std::ranges::stable_sort(pins, std::ranges::greater{},
+                           [](const auto& pin) { return pin.second.time_us; });
+  for (const auto& [name, commit] : pins) {
+    if (context.json()) {
+      context.out.write(pin_json_line(name, commit));
+      continue;
+    }
+    TerminalLine line(context.out);
+    line.write(Colour::kBold, fmt::format("{:<{}}", name, width));
+    line.write(Colour::kDim, fmt::format("  {}", reader::format_local_time(commit.time_us)));
+    line.write(Colour::kYellow, fmt::format("  #{:<8}", pinned_seq(commit)));
+    line.write(Colour::kNone, commit.subject);
+    context.out.write("\n");
+  }
+  return kExitOk;
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,77 @@
+// `vxs redact`: asks the daemon to remove secret values from the history.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iostream>
+#include <utility>
+#include <vector>
+
+#include "daemon/host/config/config.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/result.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/history_command.hh"
+
+namespace vxs::tools {
+namespace {
+
+constexpr const char* kCompletionMessage =
+    "Removed {0} from the history in {1}. New commits are redacted too.\n"
+    "All commit IDs have changed. Existing clones still contain the old values: clone again.\n"
+    "An archive also keeps them. New commits go to new branches there: delete the other branches\n"
+    "and refs/epochs in the archive, then run 'git gc --prune=now'.\n"
+    "The live store, its journal and its checkpoints still contain the current values:\n"
+    "change any secret that was exposed.\n";
+
+/// Converts the argument to a redaction pattern. A glob is passed on unchanged, and the daemon
+/// validates it.
+Result<std::string> resolve_pattern(const Context& context, const std::string& text) {
+  if (text.find('*') != std::string::npos) return text;
+  if (text.find(':') == std::string::npos) return canonical_path(text);
+  const auto repository = VXS_TRY(open_history(context));
+  const auto head = VXS_TRY(repository.main_head());
+  return resolve_path(repository, head, text).map([](const ResolvedPath& target) {
+    return target.path;
+  });
+}
+
+// Prints the progress in steps of 10%. `last_tenths` holds the step that was printed last.
+void show_progress(std::uint64_t done, std::uint64_t total, std::uint64_t& last_tenths) {
+  const std::uint64_t tenths = 10 * done / std::max<std::uint64_t>(1, total);
+  if (std::exchange(last_tenths, tenths) == tenths) return;
+  std::cerr << fmt::format("rewriting the history: {} of about {}\n", format_size(done),
+                           format_size(total));
+}
+
+}  // namespace
+
+int run(Context& context, const RedactOptions& options) {
+  const auto location = resolve_location(context.common);
+  if (!location) return report(context, location.error());
+  // Without a path, apply the rules of the default configuration.
+  std::vector<std::string> args = config::Config().redaction_rules();
+  std::string subject = "VNC passwords, clipboard contents and disk credentials";
+  if (options.path) {
+    const auto pattern = resolve_pattern(context, *options.path);
+    if (!pattern) return report(context, pattern.error());
+    subject = "the values of " + *pattern;
+    args = {*pattern};
+  }
+  args.insert(args.begin(), "redact");
+  std::uint64_t last_tenths = ~std::uint64_t{0};
+  const auto result = run_history_command(*location, args,
+                                          [&last_tenths](std::uint64_t bytes, std::uint64_t total) {
+                                            show_progress(bytes, total, last_tenths);
+                                          });
+  if (!result) {
+    print_error(result.error());
+    return kExitUnavailable;
+  }
+  if (!context.json()) {
+    context.out.write(fmt::format(kCompletionMessage, subject, location->history_dir));
+  }
+  return kExitOk;
+}
+
+}  // namespace vxs::tools

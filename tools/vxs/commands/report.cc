@@ -1,0 +1,225 @@
+// `vxs report`: collects diagnostics for a bug report, with secrets masked.
+#include <fmt/format.h>
+#include <sys/utsname.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdio>
+#include <fstream>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "daemon/host/config/config.hh"
+#include "store/base/result.hh"
+#include "store/base/version.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision.hh"
+#include "store/history/redact/redaction.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/since.hh"
+#include "tools/vxs/diagnosis/instance_format.hh"
+#include "tools/vxs/output/report_filter.hh"
+
+namespace vxs::tools {
+namespace {
+
+constexpr std::uint64_t kMaxVms = 30;
+constexpr std::uint64_t kDefaultMaxCommits = 500;
+constexpr const char* kDaemonLogCommand =
+    "journalctl --no-pager --output=short-iso --lines=300 SYSLOG_IDENTIFIER=xenstored + "
+    "_SYSTEMD_UNIT=vxenstored.service _SYSTEMD_UNIT=vxenstored-replicate.service "
+    "_SYSTEMD_UNIT=vxenstored-ha.service _SYSTEMD_UNIT=vxenstored-archive.service 2>/dev/null";
+
+std::string first_line(const std::string& file) {
+  std::ifstream stream(file);
+  std::string line;
+  std::getline(stream, line);
+  return line;
+}
+
+/// Returns PRETTY_NAME from os-release(5) without its quotes, or "" if it is missing.
+std::string os_name() {
+  constexpr std::string_view kKey = "PRETTY_NAME=";
+  std::ifstream stream("/etc/os-release");
+  for (std::string line; std::getline(stream, line);) {
+    if (!line.starts_with(kKey)) continue;
+    const std::string name = line.substr(kKey.size());
+    const bool is_quoted = name.starts_with('"') || name.starts_with('\'');
+    return is_quoted ? name.substr(1, name.size() - 2) : name;
+  }
+  return {};
+}
+
+std::vector<std::pair<std::string, std::string>> host_details() {
+  utsname host{};
+  uname(&host);
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  const std::string xen = "/sys/hypervisor/version/";
+  std::string version = first_line(xen + "major");
+  if (!version.empty()) version += '.' + first_line(xen + "minor") + first_line(xen + "extra");
+  return {{"vxs", std::string(vxs::version())},
+          {"time", reader::format_utc_time(
+                       std::chrono::duration_cast<std::chrono::microseconds>(now).count())},
+          {"system", os_name()},
+          {"kernel", fmt::format("{} {} {}", host.sysname, host.release, host.machine)},
+          {"xen", version.empty() ? "none" : version},
+          {"boot", current_boot_id()}};
+}
+
+/// Converts the labelled strings of host_details() to the fields of a "report_host" object.
+Json host_json(const Json& details) {
+  const auto field = [&](const char* label) {
+    const std::string text = details.at(label);
+    return text == "none" ? Json() : or_null(text);
+  };
+  return {{"vxs_version", field("vxs")},   {"time", field("time")},
+          {"os_release", field("system")}, {"kernel", field("kernel")},
+          {"xen_version", field("xen")},   {"boot_id", field("boot")}};
+}
+
+/// Returns true if the node's value only describes the interaction of drivers and the toolstack,
+/// and so contains no private data.
+bool is_safe_to_show(std::string_view path) {
+  constexpr std::array<std::string_view, 11> kNames{
+      "state",       "online",  "hotplug-status", "hotplug-error", "error",   "frontend",
+      "frontend-id", "backend", "backend-id",     "domid",         "shutdown"};
+  return std::ranges::find(kNames, path.substr(path.rfind('/') + 1)) != kNames.end();
+}
+
+class Report {
+ public:
+  Report(Context& context, const ReportOptions& options) : context_(context), options_(options) {}
+
+  void write() {
+    begin_section("host");
+    Json json;
+    for (const auto& [key, value] : host_details()) {
+      json[key] = value;
+      if (!context_.json()) context_.out.write(fmt::format("{:<8} {}\n", key + ':', value));
+    }
+    if (context_.json()) context_.out.write(json_line("report_host", host_json(json)));
+    begin_section("vxs status --all");
+    (void)run(context_, StatusOptions{.all = true});
+    begin_section("vxs quota");
+    (void)run(context_, QuotaOptions{});
+    if (!options_.vm.empty()) {
+      begin_section("vxs why " + options_.vm);
+      WhyOptions why;
+      why.vm = options_.vm;
+      (void)run(context_, why);
+    }
+    begin_section("vxs vms");
+    VmsOptions vms;
+    vms.limit = kMaxVms;
+    (void)run(context_, vms);
+    begin_section(options_.values ? "vxs log -p" : "vxs log -p (most values hidden)");
+    if (const auto result = write_log(); !result) (void)report(context_, result.error());
+    begin_section("daemon log");
+    write_daemon_log();
+  }
+
+ private:
+  void begin_section(const std::string& title) {
+    if (context_.json()) {
+      context_.out.write(json_line("report_section", {{"title", title}}));
+    } else {
+      context_.out.write(std::exchange(is_first_section_, false) ? "" : "\n");
+      context_.out.write(Colour::kBold, "=== " + title);
+      context_.out.write("\n");
+    }
+  }
+
+  Result<void> write_log() {
+    const auto repository = VXS_TRY(open_history(context_));
+    const auto head = VXS_TRY(repository.main_head());
+    reader::LogFilter filter;
+    VXS_TRY(set_range(repository, options_.since, "", filter));
+    reader::VmLabels labels(repository);
+    std::uint64_t commits = 0;
+    return reader::walk_log(repository, head, filter, [&](const auto& entry) {
+      write_commit(entry.commit, labels);
+      return !options_.since.empty() || ++commits < kDefaultMaxCommits;
+    });
+  }
+
+  void write_commit(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+    Json requests = Json::array();
+    for (const auto& [key, value] : commit.trailers) {
+      if (key == "Request") requests.push_back(hide_value(value));
+      if (key == "Domain-Event" || key == "Conflicts-With") requests.push_back(key + ": " + value);
+    }
+    const std::string author = commit_author(commit, labels);
+    if (context_.json()) {
+      context_.out.write(
+          json_line("report_commit", {{"seq", commit.seq()},
+                                      {"time", reader::format_utc_time(commit.time_us)},
+                                      {"author", author},
+                                      {"details", std::move(requests)}}));
+      return;
+    }
+    context_.out.write(
+        fmt::format("#{}  {}  {}\n", commit.seq(), format_timestamp_ms(commit.time_us), author));
+    for (const auto& request : requests) {
+      context_.out.write("    " + request.get<std::string>() + "\n");
+    }
+  }
+
+  /// Returns a Request trailer with its value replaced by "(hidden)", unless the value may be
+  /// shown.
+  [[nodiscard]] std::string hide_value(const std::string& request) const {
+    std::string_view rest = request;
+    const std::string_view op = reader::take_word(rest);
+    const std::string_view path = reader::take_word(rest);
+    if (rest.empty() || op == "perms" || !path.starts_with('/')) return request;
+    if ((options_.values || is_safe_to_show(path)) && !secrets_.hides(path, rest)) return request;
+    return fmt::format("{} {} (hidden)", op, path);
+  }
+
+  void write_daemon_log() {
+    struct PipeCloser {
+      void operator()(std::FILE* pipe) const noexcept { pclose(pipe); }
+    };
+    const std::unique_ptr<std::FILE, PipeCloser> pipe(popen(kDaemonLogCommand, "r"));
+    if (!pipe) return;
+    // The filter needs whole lines, however long.
+    std::string line;
+    const auto write_line = [&] {
+      if (context_.json())
+        line = json_line("report_log", {{"line", line.substr(0, line.find('\n'))}});
+      context_.out.write(line);
+      line.clear();
+    };
+    for (int c = 0; (c = std::fgetc(pipe.get())) != EOF;) {
+      line += static_cast<char>(c);
+      if (c == '\n') write_line();
+    }
+    if (!line.empty()) write_line();
+  }
+
+  Context& context_;
+  const ReportOptions& options_;
+  /// The history contains these secrets if it was written with `redact-secrets` disabled.
+  const store::Redaction secrets_{
+      std::vector<std::string>(config::kSecretPatterns.begin(), config::kSecretPatterns.end())};
+  bool is_first_section_ = true;
+};
+
+}  // namespace
+
+int run(Context& context, const ReportOptions& options) {
+  context.out.filter_lines([is_json = context.json()](std::string_view line) {
+    return filter_report_line(line, is_json);
+  });
+  Report(context, options).write();
+  context.out.flush();
+  return kExitOk;
+}
+
+}  // namespace vxs::tools

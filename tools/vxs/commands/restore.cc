@@ -1,0 +1,465 @@
+// `vxs restore`: restores a subtree from the history to the running store in one transaction.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <iostream>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "daemon/host/config/config.hh"
+#include "store/base/numbers.hh"
+#include "store/base/plural.hh"
+#include "store/history/format/domain_file.hh"
+#include "store/history/format/xen_path.hh"
+#include "store/history/git/tree_object.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/vm.hh"
+#include "store/history/redact/redaction.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/commits/later_writers.hh"
+#include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/live_store.hh"
+#include "tools/vxs/diagnosis/instance_format.hh"
+
+extern "C" {  // xenstore.h does not declare C linkage
+#include <xenstore.h>
+
+#include "store/base/result.hh"
+}
+
+namespace vxs::tools {
+namespace {
+
+using Perms = std::vector<protocol::PermEntry>;
+
+/// A node in the running store or in the latest commit.
+struct CurrentNode {
+  std::optional<std::string> value;  ///< nullopt if the value is not in the history
+  Perms perms;                       ///< without incarnations, as in the wire protocol
+};
+
+/// A node at the revision that is being restored.
+struct OldNode {
+  std::string path, value;
+  bool has_value = true;  ///< false if the value is not in the history
+  Perms wire_perms;       ///< the original permissions, without incarnations
+  Perms perms;            ///< the permissions to restore, which exclude destroyed domains
+  std::optional<CurrentNode> at_head;  ///< the same node in the latest commit, if it exists
+};
+
+Perms without_incarnations(Perms perms) {
+  for (protocol::PermEntry& entry : perms) entry.incarnation = 0;
+  return perms;
+}
+
+/// Returns the incarnation of `domid` in the tree `root`, or nullopt if the domain does not exist.
+std::optional<Incarnation> read_incarnation(const reader::Repository& repository,
+                                            const store::ObjectId& root, DomId domid) {
+  const std::string text = reader::domain_file(repository, root, domid);
+  return parse_integer<Incarnation>(store::domain_file_value(text, "incarnation"));
+}
+
+/// Reads a subtree at a past revision and determines which values and permissions can be restored.
+class OldTreeReader {
+ public:
+  OldTreeReader(const reader::Repository& repository, const store::ObjectId& head_root,
+                const reader::TreeView& tree)
+      : repository_(repository), head_tree_(repository, head_root), tree_(tree) {}
+
+  Result<std::vector<OldNode>> read(const std::string& path) {
+    // Read the ancestors too. They are restored only if they no longer exist.
+    for (std::size_t slash = path.find('/', 1); slash != std::string::npos;
+         slash = path.find('/', slash + 1)) {
+      VXS_TRY(add(path.substr(0, slash)));
+    }
+    ancestor_count_ = nodes_.size();
+    const auto subtree_root = VXS_TRY(add(path));
+    for (std::vector<Item> stack{{path, subtree_root}}; !stack.empty();) {
+      const Item item = std::move(stack.back());
+      stack.pop_back();
+      const auto children = VXS_TRY(tree_.children_in_order(item.node));
+      const std::string prefix = item.path == "/" ? item.path : item.path + '/';
+      for (const reader::HistoryChild& child : children) {
+        VXS_TRY(add(prefix + child.name, child.node));
+        stack.push_back({prefix + child.name, child.node});
+      }
+    }
+    return std::move(nodes_);
+  }
+  /// Returns how many of the leading nodes from read() are ancestors of the path.
+  [[nodiscard]] std::size_t ancestor_count() const noexcept { return ancestor_count_; }
+
+ private:
+  struct Item {
+    std::string path;
+    reader::HistoryNode node;
+  };
+
+  Result<reader::HistoryNode> add(const std::string& path) {
+    const auto node = VXS_TRY(tree_.find(path));
+    if (!node)
+      return not_found("cannot restore " + path + ": the path did not exist at that revision");
+    return add(path, *node).map([&] { return *node; });
+  }
+
+  Result<void> add(const std::string& path, const reader::HistoryNode& node) {
+    OldNode old;
+    old.path = path;
+    bool is_omitted = false;
+    const auto value = VXS_TRY(tree_.value(node, &is_omitted));
+    const auto meta = VXS_TRY(tree_.meta(node));
+    old.has_value = !is_omitted;
+    if (old.has_value) old.value = value;
+    old.perms = without_destroyed_domains(meta.perms);
+    old.wire_perms = without_incarnations(meta.perms);
+    auto at_head = read_at_head(path);
+    if (!at_head) return tl::make_unexpected(at_head.error());
+    old.at_head = *std::move(at_head);
+    nodes_.push_back(std::move(old));
+    return {};
+  }
+
+  Result<std::optional<CurrentNode>> read_at_head(const std::string& path) {
+    const auto node = VXS_TRY(head_tree_.find(path));
+    if (!node) return std::nullopt;
+    bool is_omitted = false;
+    auto value = head_tree_.value(*node, &is_omitted);
+    if (!value) return tl::make_unexpected(value.error());
+    const auto meta = VXS_TRY(head_tree_.meta(*node));
+    CurrentNode at_head{.value = {}, .perms = without_incarnations(meta.perms)};
+    if (!is_omitted) at_head.value = *std::move(value);
+    return at_head;
+  }
+
+  /// Removes the entries of destroyed domains, so that a new domain with the same domid does not
+  /// inherit their access.
+  Perms without_destroyed_domains(const Perms& perms) {
+    Perms filtered;
+    for (protocol::PermEntry entry : perms) {
+      const bool is_destroyed =
+          entry.incarnation != 0 && current_incarnation(entry.domid) != entry.incarnation;
+      if (is_destroyed && !filtered.empty()) continue;
+      if (is_destroyed) entry = {};  // every node needs an owner, so use dom0
+      entry.incarnation = 0;
+      filtered.push_back(entry);
+    }
+    return filtered;
+  }
+
+  std::optional<Incarnation> current_incarnation(DomId domid) {
+    const auto [it, inserted] = incarnations_.try_emplace(domid);
+    if (inserted) it->second = read_incarnation(repository_, head_tree_.root(), domid);
+    return it->second;
+  }
+
+  const reader::Repository& repository_;
+  reader::TreeView head_tree_;  ///< the tree of the latest commit
+  const reader::TreeView& tree_;
+  std::map<DomId, std::optional<Incarnation>> incarnations_;
+  std::vector<OldNode> nodes_;
+  std::size_t ancestor_count_ = 0;
+};
+
+std::string errno_message(std::string_view action, const std::string& path) {
+  return fmt::format("cannot {} {}: {}", action, path, std::strerror(errno));
+}
+
+/// A transaction on the running daemon. The destructor aborts it unless commit() was called.
+class Transaction {
+ public:
+  explicit Transaction(xs_handle* store) : store_(store), id_(xs_transaction_start(store)) {}
+  ~Transaction() {
+    if (id_ != 0) xs_transaction_end(store_, id_, true);
+  }
+  Transaction(const Transaction&) = delete;
+  Transaction& operator=(const Transaction&) = delete;
+
+  [[nodiscard]] bool is_open() const noexcept { return id_ != 0; }
+
+  /// Returns nullopt if the node does not exist.
+  Result<std::optional<CurrentNode>> read(const std::string& path) {
+    unsigned int size = 0;
+    const MallocPtr<void> value(xs_read(store_, id_, path.c_str(), &size));
+    if (!value && errno == ENOENT) return std::nullopt;
+    if (!value) return io_error(errno_message("read", path));
+    CurrentNode node{.value = std::string(static_cast<const char*>(value.get()), size),
+                     .perms = {}};
+    const MallocPtr<xs_permissions> perms(xs_get_permissions(store_, id_, path.c_str(), &size));
+    if (!perms) return io_error(errno_message("read", path));
+    for (unsigned int i = 0; i < size; ++i) {
+      const xs_permissions& entry = perms.get()[i];
+      node.perms.push_back({.domid = static_cast<DomId>(entry.id),
+                            .access = static_cast<protocol::Access>(entry.perms & 3U),
+                            .incarnation = 0});
+    }
+    return node;
+  }
+
+  Result<void> write(const reader::NodeChange& change) {
+    const std::string& path = change.path;
+    const std::string& value = *change.new_value;
+    if (change.value_changed() && !xs_write(store_, id_, path.c_str(), value.data(),
+                                            static_cast<unsigned int>(value.size()))) {
+      return io_error(errno_message("write", path));
+    }
+    if (!change.perms_changed()) return {};
+    std::vector<xs_permissions> perms;
+    for (const protocol::PermEntry& entry : change.new_perms) {
+      perms.push_back({.id = entry.domid, .perms = static_cast<unsigned int>(entry.access)});
+    }
+    if (xs_set_permissions(store_, id_, path.c_str(), perms.data(),
+                           static_cast<unsigned int>(perms.size()))) {
+      return {};
+    }
+    return io_error(errno_message("set the permissions of", path));
+  }
+
+  /// Returns false if the transaction conflicted with another change and must be retried.
+  Result<bool> commit() {
+    if (xs_transaction_end(store_, std::exchange(id_, 0), false)) return true;
+    if (errno == EAGAIN) return false;
+    return io_error(fmt::format("cannot commit the transaction: {}; nothing was changed",
+                                std::strerror(errno)));
+  }
+
+ private:
+  xs_handle* store_;
+  xs_transaction_t id_;
+};
+
+struct RestoreStep {
+  reader::NodeChange change;
+  std::string refusal;
+};
+
+bool is_driver_node(std::string_view path) {
+  const store::XenPath parsed = store::parse_xen_path(path);
+  const bool is_device_node = parsed.side == store::XenPath::Side::kFrontend ||
+                              parsed.side == store::XenPath::Side::kBackend;
+  return (is_device_node && !parsed.subpath.empty()) || parsed.subpath.starts_with("store/") ||
+         parsed.subpath.starts_with("console/");
+}
+
+/// Returns true if the latest commit matches the node in the running store.
+bool is_up_to_date(const std::optional<CurrentNode>& at_head,
+                   const std::optional<CurrentNode>& current) {
+  if (!at_head || !current) return at_head.has_value() == current.has_value();
+  return at_head->perms == current->perms && (!at_head->value || at_head->value == current->value);
+}
+
+/// Returns the reason to refuse the change, or "" if it is allowed.
+std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
+                           const LaterWriters& writers) {
+  if (is_driver_node(change.path))
+    return "a driver uses this node and does not expect an older value";
+  if (change.created && !old.has_value) return "the value is not in the history";
+  if (change.perms_changed() && old.perms != old.wire_perms)
+    return "the permissions refer to a destroyed domain";
+  return change.created ? writers.describe_recreate_conflict(change.path)
+                        : writers.describe_conflict(change.path);
+}
+
+/// Compares `nodes` with the running store and returns the changes that restore them. Adds one
+/// message to `skipped` for each value that cannot be restored.
+Result<std::vector<RestoreStep>> plan_restore(Transaction& transaction,
+                                              const std::vector<OldNode>& nodes,
+                                              std::size_t ancestor_count,
+                                              const LaterWriters& writers,
+                                              std::vector<std::string>& skipped) {
+  std::vector<RestoreStep> steps;
+  for (std::size_t i = 0; i < nodes.size(); ++i) {
+    const OldNode& old = nodes[i];
+    const auto current = VXS_TRY(transaction.read(old.path));
+    if (current && i < ancestor_count) continue;
+    if (!old.has_value) {
+      skipped.push_back(fmt::format(
+          "skipped the value of {}: it is masked or omitted in the history; {}", old.path,
+          current ? "the node keeps its current value"
+                  : "--force creates the node with an empty value"));
+    }
+    RestoreStep step;
+    reader::NodeChange& change = step.change;
+    change.path = old.path;
+    change.new_value = old.value;
+    change.new_perms = old.perms;
+    change.created = !current;
+    if (current) {
+      change.old_value = current->value;
+      change.old_perms = current->perms;
+      if (!old.has_value) change.new_value = change.old_value;
+      if (change.old_perms == old.wire_perms) change.new_perms = old.wire_perms;
+      if (!change.value_changed() && !change.perms_changed()) continue;
+    }
+    step.refusal = is_up_to_date(old.at_head, current)
+                       ? refusal_reason(change, old, writers)
+                       : "the node has a recent change that is not in the history yet";
+    steps.push_back(std::move(step));
+  }
+  return steps;
+}
+
+/// Returns the change for display. Its values come from the live store, so they may hold secrets.
+reader::NodeChange without_secrets(reader::NodeChange change, const store::Redaction& secrets) {
+  for (std::optional<std::string>* value : {&change.old_value, &change.new_value}) {
+    if (!*value) continue;
+    if (secrets.hides(change.path, **value)) {
+      *value = store::kRedacted;
+    } else if (auto masked = secrets.mask(change.path, **value)) {
+      *value = std::move(masked);
+    }
+  }
+  return change;
+}
+
+void print_steps(Context& context, const std::vector<RestoreStep>& steps, bool is_applied) {
+  const store::Redaction secrets(config::Config().redaction_rules());
+  for (const RestoreStep& step : steps) {
+    const reader::NodeChange displayed = without_secrets(step.change, secrets);
+    if (context.json()) {
+      Json json = change_json(displayed);
+      json["op"] = change_json(step.change)["op"];  // masking can make the two values equal
+      json["refusal_reason"] = or_null(step.refusal);
+      json["applied"] = is_applied;
+      context.out.write(json_line("restore", json));
+      continue;
+    }
+    if (step.change.value_changed() && !displayed.value_changed()) {
+      context.out.write(Colour::kYellow,
+                        fmt::format("    ~ {}: only a masked secret differs", displayed.path));
+      context.out.write("\n");
+    }
+    write_change(context.out, displayed);
+    if (!step.refusal.empty()) {
+      context.out.write(Colour::kRed,
+                        (is_applied ? "      forced: " : "      refused: ") + step.refusal);
+      context.out.write("\n");
+    }
+  }
+  context.out.flush();
+}
+
+/// The nodes to restore, and the clients that have changed them since the revision.
+struct RestoreSource {
+  std::vector<OldNode> nodes;
+  std::size_t ancestor_count = 0;
+  LaterWriters writers;
+};
+
+Result<RestoreSource> read_source(const Context& context, const RestoreOptions& options,
+                                  bool is_first_attempt) {
+  const auto repository = VXS_TRY(open_history(context));
+  const auto head = VXS_TRY(repository.main_head());
+  const auto head_commit = VXS_TRY(reader::read_commit_head(repository, head));
+  const auto target = VXS_TRY(resolve_path(repository, head, options.path));
+  const auto commit = VXS_TRY(find_revision(repository, options.revision));
+  if (is_first_attempt) {
+    VXS_TRY(warn_if_squashed(repository, commit, options.revision));
+  }
+  const auto old_commit = VXS_TRY(reader::read_commit_head(repository, commit));
+  const auto tree = VXS_TRY(tree_at(repository, commit, target));
+  if (target.path.starts_with('@')) {
+    return invalid(
+        "cannot restore " + target.path +
+        ": special nodes have no value; use xenstore-chmod to set their watch permissions");
+  }
+  OldTreeReader old_reader(repository, head_commit.tree, tree);
+  auto nodes = old_reader.read(target.path);
+  if (!nodes) {
+    return tl::unexpected(Error{nodes.error().kind, 0,
+                                nodes.error().message + vm_path_hint(repository, options.path)});
+  }
+  auto writers = LaterWriters::read(repository, head, target.path, old_commit.seq);
+  if (!writers) return tl::make_unexpected(writers.error());
+  return RestoreSource{*std::move(nodes), old_reader.ancestor_count(), *std::move(writers)};
+}
+
+/// Makes one attempt to restore the nodes. Returns the exit code, or nullopt after a conflict.
+Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& options,
+                                       const RestoreSource& source, xs_handle* store) {
+  Transaction transaction(store);
+  if (!transaction.is_open()) {
+    return io_error(fmt::format("cannot start a transaction: {}", std::strerror(errno)));
+  }
+  std::vector<std::string> skipped;
+  const auto steps = VXS_TRY(
+      plan_restore(transaction, source.nodes, source.ancestor_count, source.writers, skipped));
+  const auto refused_count =
+      std::ranges::count_if(steps, [](const RestoreStep& step) { return !step.refusal.empty(); });
+  const bool should_apply = options.apply && (refused_count == 0 || options.force);
+  if (should_apply) {
+    for (const RestoreStep& step : steps) {
+      VXS_TRY(transaction.write(step.change));
+    }
+    const auto result = VXS_TRY(transaction.commit());
+    if (!result) return std::nullopt;
+  }
+  print_steps(context, steps, should_apply);
+  for (const std::string& message : skipped) std::cerr << "vxs: " << printable(message) << '\n';
+  if (steps.empty()) {
+    std::cerr << (skipped.empty() ? "nothing to restore: the nodes already match that revision\n"
+                                  : "nothing else to restore\n");
+  } else if (refused_count != 0 && !options.force) {
+    std::cerr << "vxs: nothing was changed because "
+              << plural(static_cast<std::uint64_t>(refused_count), "node was", "nodes were")
+              << " refused; restore a narrower path or use --force\n";
+    return kExitFailure;
+  } else if (!options.apply) {
+    std::cerr << "dry run, nothing was changed; use --apply to restore\n";
+  } else if (!context.json()) {
+    std::cerr << "restored " << plural(steps.size(), "node") << '\n';
+  }
+  return kExitOk;
+}
+
+/// Returns an error message if the history is not the one that the daemon writes (for example, a
+/// clone of another host's history), otherwise "".
+std::string foreign_history_error(const Location& location) {
+  const auto status = query_daemon_status(location.socket);
+  const std::string daemon_repository(status ? status_value(*status, "history-repository") : "");
+  std::error_code error;
+  if (daemon_repository.empty() ||
+      std::filesystem::equivalent(daemon_repository, location.history_dir, error))
+    return {};
+  return fmt::format(
+      "cannot restore from {}: the daemon at {} writes its history to {}; use --force to restore "
+      "from another history",
+      location.history_dir, location.socket, daemon_repository);
+}
+
+}  // namespace
+
+int run(Context& context, const RestoreOptions& options) {
+  const auto location = resolve_location(context.common);
+  if (!location) return report(context, location.error());
+  if (const std::string message = foreign_history_error(*location);
+      !message.empty() && !options.force) {
+    return report(context, {Error::Kind::kRejected, 0, message});
+  }
+  constexpr int kMaxAttempts = 20;
+  for (int i = 0; i < kMaxAttempts; ++i) {
+    // Read the history again for each attempt, because the conflicting change may have affected the
+    // nodes to restore.
+    const auto source = read_source(context, options, i == 0);
+    if (!source) return report(context, source.error());
+    const auto store = open_store(location->socket);
+    if (!store) return report(context, {Error::Kind::kIo, 0, store.error()});
+    const auto exit_code = try_restore(context, options, *source, store->get());
+    if (!exit_code) return report(context, exit_code.error());
+    if (*exit_code) return **exit_code;
+  }
+  return report(context,
+                {Error::Kind::kIo, 0,
+                 fmt::format("cannot restore {0}: the transaction conflicted {1} times and nothing "
+                             "was changed; run 'vxs log --follow {0}' to see the other writers",
+                             options.path, kMaxAttempts)});
+}
+
+}  // namespace vxs::tools

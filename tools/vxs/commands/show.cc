@@ -1,0 +1,132 @@
+// `vxs show`: prints one commit and its changes.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "store/base/result.hh"
+#include "store/history/reader/commit_records.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/context/exit_code.hh"
+
+namespace vxs::tools {
+namespace {
+
+using namespace std::string_view_literals;
+
+struct Selection {
+  store::ObjectId commit;
+  Seq seq = 0;  // selects one record of the commit; 0 selects the whole commit
+};
+
+Result<Selection> find_commit(const reader::Repository& repository, const std::string& text) {
+  const auto revision = VXS_TRY(reader::parse_revision(repository, text));
+  const bool by_seq = revision.kind == reader::Revision::Kind::kSeq;
+  const auto id = VXS_TRY(by_seq ? reader::find_seq(repository, revision.seq)
+                                 : reader::resolve_revision(repository, revision));
+  return Selection{id, by_seq ? revision.seq : 0};
+}
+
+/// Reads the entry to show. For a merge commit, this is the transaction that was merged.
+Result<reader::LogEntry> read_entry(const reader::Repository& repository,
+                                    const Selection& selection) {
+  const store::ObjectId& id = selection.commit;
+  auto commit = reader::read_commit(repository, id);
+  if (!commit) return tl::make_unexpected(commit.error());
+  if (commit->record_range() && selection.seq != 0) {
+    if (auto record = reader::find_record(*commit, selection.seq)) {
+      return reader::LogEntry{*std::move(record), {}};
+    }
+  }
+  if (!commit->is_merge()) return reader::LogEntry{*std::move(commit), {}};
+  auto branch = reader::read_commit(repository, commit->parents[1]);
+  if (!branch) return tl::make_unexpected(branch.error());
+  return reader::LogEntry{*std::move(branch), id};
+}
+
+/// Copies the Started-By trailer into `commit`. Only the first commit of a connection records which
+/// process started the client.
+Result<void> add_started_by(const reader::Repository& repository, reader::HistoryCommit& commit) {
+  const Seq first_seq = reader::parse_connection_trailer(commit).first_seq;
+  if (first_seq == 0) return {};
+  const auto id = reader::find_seq(repository, first_seq);
+  if (!id && id.error().kind == Error::Kind::kNotFound) return {};
+  if (!id) return tl::make_unexpected(id.error());
+  auto first_entry = VXS_TRY(read_entry(repository, {*id, first_seq}));
+  const std::string_view started_by = first_entry.commit.trailer("Started-By");
+  const auto connection =
+      std::ranges::find(commit.trailers, "Connection", &std::pair<std::string, std::string>::first);
+  if (!started_by.empty()) commit.trailers.emplace(connection + 1, "Started-By", started_by);
+  return {};
+}
+
+void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& labels) {
+  const reader::HistoryCommit& commit = entry.commit;
+  out.write(Colour::kYellow, "commit " + commit.id.hex());
+  out.write("\n");
+  const auto field = [&](std::string_view name, std::string_view value) {
+    if (value.empty()) return;
+    out.write(Colour::kDim, fmt::format("{:<16}", fmt::format("{}:", name)));
+    out.write(std::string(value) + "\n");
+  };
+  if (commit.enclosing_range) {
+    const std::string range =
+        fmt::format("#{} to #{}", commit.enclosing_range->first, commit.enclosing_range->last);
+    if (commit.enclosing_range->is_aggregate) {
+      field("Aggregated",
+            "last change to this node by " + commit_author(commit, labels) + " from " + range);
+    } else {
+      field("Squashed", "this commit contains " + range);
+    }
+  }
+  field("Time", reader::format_local_time(commit.time_us));
+  if (!entry.merge.is_null()) field("Merged-By", entry.merge.hex());
+  for (const auto& [key, value] : commit.trailers) {
+    constexpr std::array kShownSeparately{"Request"sv, "Became-Directory"sv, "Record"sv, "Time"sv};
+    if (std::ranges::find(kShownSeparately, key) == kShownSeparately.end()) field(key, value);
+  }
+  out.write("\n    ");
+  out.write(Colour::kBold, commit.subject);
+  out.write("\n\n");
+  if (const auto cause = reader::conflict_cause(commit)) {
+    out.write(fmt::format("    transaction failed: {}\n    discarded changes:\n",
+                          describe_cause(commit, *cause, labels)));
+  }
+}
+
+}  // namespace
+
+int run(Context& context, const ShowOptions& options) {
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  const auto selection = find_commit(*repository, options.revision);
+  if (!selection) return report(context, selection.error());
+  auto entry = read_entry(*repository, *selection);
+  if (!entry) return report(context, entry.error());
+  if (const auto added = add_started_by(*repository, entry->commit); !added) {
+    return report(context, added.error());
+  }
+  reader::VmLabels labels(*repository);
+  if (context.json()) {
+    const auto json = entry_json(*repository, *entry, labels, true);
+    if (!json) return report(context, json.error());
+    context.out.write(json_line("commit", *json));
+    return kExitOk;
+  }
+  write_header(context.out, *entry, labels);
+  if (entry->commit.enclosing_range) {
+    write_requests(context.out, entry->commit);
+    return kExitOk;
+  }
+  const auto result =
+      for_each_change(*repository, entry->commit, "/", [&](const reader::NodeChange& change) {
+        write_change(context.out, change);
+        return context.out.is_open();
+      });
+  return result ? kExitOk : report(context, result.error());
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,267 @@
+// `vxs status`: prints the current problems and a summary of the daemon, journal and history.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "store/base/byte_size.hh"
+#include "store/base/numbers.hh"
+#include "store/base/plural.hh"
+#include "store/base/result.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/health/health_snapshot.hh"
+#include "tools/vxs/health/problems.hh"
+#include "tools/vxs/health/status_json.hh"
+#include "tools/vxs/output/json.hh"
+#include "tools/vxs/output/permission.hh"
+
+namespace vxs::tools {
+namespace {
+
+using Lines = std::vector<std::pair<std::string, std::string>>;
+
+Result<Lines> history_lines(const Location& location) {
+  const auto repository = VXS_TRY(reader::Repository::open(location.history_dir));
+  Lines lines{{"repository", location.history_dir}};
+  const auto head = repository.main_head();
+  if (head) {
+    const auto commit = VXS_TRY(reader::read_commit(repository, *head));
+    const Seq seq = commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
+    lines.emplace_back("seq", std::to_string(seq));
+    lines.emplace_back("commit", commit.id.hex());
+    lines.emplace_back("time-us", std::to_string(commit.time_us));
+  } else if (head.error().kind == Error::Kind::kNotFound) {
+    lines.emplace_back("seq", "0");
+  } else {
+    return tl::make_unexpected(head.error());
+  }
+  const auto failed = VXS_TRY(repository.refs("refs/conflicts/"));
+  lines.emplace_back("failed-transactions", std::to_string(failed.size()));
+  const std::string pack_directory = location.history_dir + "/objects/pack";
+  const FileTotals packs = count_files(pack_directory, "pack-", ".pack");
+  lines.emplace_back("packs", std::to_string(packs.count));
+  lines.emplace_back("size-bytes", std::to_string(history_disk_usage(location.history_dir)));
+  return lines;
+}
+
+Lines journal_lines(const std::string& directory) {
+  const FileTotals segments = count_files(directory, "segment-", "");
+  const FileTotals checkpoints = count_files(directory, "checkpoint-", "");
+  return {{"directory", directory},
+          {"segments", std::to_string(segments.count)},
+          {"checkpoints", std::to_string(checkpoints.count)},
+          {"size-bytes", std::to_string(segments.bytes + checkpoints.bytes)}};
+}
+
+/// Returns a size or timestamp in human-readable form, or "" for any other value.
+std::string format_value(std::string_view key, std::string_view value) {
+  const auto number = parse_integer<std::int64_t>(value);
+  if (!number || *number < 1024) return {};
+  if (key.ends_with("bytes")) return format_size(static_cast<std::uint64_t>(*number));
+  return key.ends_with("time-us") ? reader::format_local_time(*number) : "";
+}
+
+void write_section(Output& out, std::string_view name, const Lines& lines) {
+  out.write(Colour::kBold, name);
+  out.write("\n");
+  for (const auto& [key, value] : lines) {
+    out.write(fmt::format("  {:<28} ", fmt::format("{}:", key)));
+    out.write(value);
+    if (const auto readable = format_value(key, value); !readable.empty()) {
+      out.write(" (" + readable + ")");
+    }
+    out.write("\n");
+  }
+}
+
+/// Rows available for problems on a 24-row terminal. The rest are left for the summary and the
+/// shell prompt.
+constexpr std::size_t kMaxProblemRows = 14;
+constexpr std::size_t kColumns = 79;
+
+/// Wraps `text` into lines of at most kColumns bytes. The first line starts with `prefix`, and the
+/// others are indented.
+std::vector<std::string> wrap_text(std::string_view prefix, std::string_view text) {
+  std::vector<std::string> lines{std::string(prefix)};
+  bool line_has_words = false;
+  while (!text.empty()) {
+    const std::size_t end = std::min(text.find(' '), text.size());
+    const std::string_view word = text.substr(0, end);
+    if (line_has_words && lines.back().size() + 1 + word.size() > kColumns) {
+      lines.emplace_back("  ");
+      line_has_words = false;
+    }
+    if (std::exchange(line_has_words, true)) lines.back() += ' ';
+    lines.back() += word;
+    text.remove_prefix(std::min(end + 1, text.size()));
+  }
+  return lines;
+}
+
+/// Prints as many problems as fit into `rows` lines. `complete` is false if some checks were
+/// skipped.
+void write_problems(Output& out, const std::vector<Problem>& problems, bool complete,
+                    std::size_t rows) {
+  if (problems.empty() && complete) out.write(Colour::kGreen, "No problems found.\n");
+  if (problems.empty() && !complete)
+    out.write("No problems found, but some checks were skipped.\n");
+  for (std::size_t i = 0; i < problems.size(); ++i) {
+    const Problem& problem = problems[i];
+    const auto message = wrap_text("! ", printable(problem.message));
+    const auto advice = wrap_text("  ", printable(problem.advice));
+    const std::size_t needed = message.size() + advice.size();
+    if (needed + (i + 1 < problems.size() ? 1 : 0) > rows) {
+      out.write(fmt::format("! {} not shown; run 'vxs status --all'.\n",
+                            plural(problems.size() - i, "more problem")));
+      break;
+    }
+    rows -= needed;
+    for (const auto& line : message) {
+      out.write(problem.is_critical() ? Colour::kRed : Colour::kYellow, line);
+      out.write("\n");
+    }
+    for (const auto& line : advice) out.write(line + "\n");
+  }
+  out.write("\n");
+}
+
+/// Prints one row for each component, truncated at the terminal's width.
+class SummaryWriter {
+ public:
+  SummaryWriter(Output& out, const HealthSnapshot& health) : out_(out), health_(health) {}
+
+  void write(const Result<Lines>& history) {
+    if (health_.daemon) {
+      write_daemon(*health_.daemon);
+    } else {
+      const FileTotals segments = count_files(health_.journal_dir, "segment-", "");
+      row("journal", fmt::format("{}, {} in {}", plural(segments.count, "segment"),
+                                 format_size(segments.bytes), health_.journal_dir));
+      row("history", history ? describe_history(*history) : history.error().message);
+    }
+    if (health_.replicator) write_replicator(*health_.replicator);
+    row("", "Run 'vxs status --all' for details.");
+  }
+
+ private:
+  void row(std::string_view name, const std::string& text) {
+    TerminalLine line(out_);
+    line.write(Colour::kBold, fmt::format("{:<13}", name));
+    line.write(Colour::kNone, text);
+    out_.write("\n");
+  }
+
+  [[nodiscard]] std::string describe_history(const Lines& history) const {
+    const std::string& directory = health_.location.history_dir;
+    if (status_value(history, "commit").empty()) return fmt::format("no commits in {}", directory);
+    const auto time_us = static_cast<std::int64_t>(status_number(history, "time-us"));
+    return fmt::format("last change #{} at {} in {}", status_value(history, "seq"),
+                       reader::format_local_time(time_us), directory);
+  }
+
+  void write_daemon(const DaemonStatus& daemon) {
+    const auto text = [&](std::string_view key) { return status_value(daemon, key); };
+    const auto size = [&](std::string_view key) { return format_size(status_number(daemon, key)); };
+    const auto count = [&](std::string_view key, std::string_view noun) {
+      return plural(status_number(daemon, key), noun);
+    };
+    const std::uint64_t watches = status_number(daemon, "watches");
+    row("store", fmt::format("{}, {}, last change #{}", count("nodes", "node"), size("tree-bytes"),
+                             text("seq")));
+    row("clients", fmt::format("{}, {}, {}", count("connections", "connection"),
+                               plural(watches, "watch", "watches"),
+                               count("transactions", "open transaction")));
+    row("since start",
+        fmt::format("{}, {}, {}, {}", count("requests", "request"), count("commits", "change"),
+                    count("conflicts", "conflict"), count("rejected-writes", "rejected write")));
+    row("journal", fmt::format("{} of {} in {}", size("journal-bytes"), size("journal-limit-bytes"),
+                               health_.journal_dir));
+    row("history", text("history-repository").empty()
+                       ? std::string(text("history"))
+                       : fmt::format("{}, {} behind, {} in {}", text("history"),
+                                     count("history-lag", "change"),
+                                     format_size(history_disk_usage(health_.location.history_dir)),
+                                     text("history-repository")));
+    row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", text("version"), text("pid"),
+                              text("supervisor"), count("restarts", "restart")));
+  }
+
+  void write_replicator(const DaemonStatus& replicator) {
+    const std::string_view error = status_value(replicator, "error"),
+                           lag = status_value(replicator, "lag-seconds");
+    row("replication", !error.empty()
+                           ? std::string(error)
+                           : fmt::format("{}, etcd {}{}", status_value(replicator, "role"),
+                                         status_value(replicator, "etcd"),
+                                         lag.empty() ? "" : fmt::format(", lag {} s", lag)));
+  }
+
+  Output& out_;
+  const HealthSnapshot& health_;
+};
+
+Json problems_json(const std::vector<Problem>& problems) {
+  Json list = Json::array();
+  for (const Problem& problem : problems) {
+    list.push_back(
+        {{"problem", problem.kind.name},
+         {"severity", to_string(problem.kind.severity)},
+         {"time", problem.time_us == 0 ? Json() : Json(reader::format_utc_time(problem.time_us))},
+         {"message", problem.message},
+         {"advice", problem.advice}});
+  }
+  return list;
+}
+
+}  // namespace
+
+int run(Context& context, const StatusOptions& options) {
+  const auto health = take_health_snapshot(context.common);
+  if (!health) return report(context, health.error());
+  const auto& daemon = health->daemon;
+  const auto history = history_lines(health->location).map_error([](Error error) {
+    error.message = with_permission_hint(std::move(error.message));
+    return error;
+  });
+  const auto problems = find_problems(*health);
+  const Lines daemon_error{{"error", daemon ? "" : daemon.error()}};
+  const Lines history_error{{"error", history ? "" : history.error().message}};
+  const auto sections = [&] {
+    std::vector<std::pair<std::string, Lines>> result{
+        {"daemon", daemon ? *daemon : daemon_error},
+        {"journal", journal_lines(health->journal_dir)},
+        {"history", history ? *history : history_error}};
+    if (health->replicator) result.emplace_back("replication", *health->replicator);
+    return result;
+  };
+  if (context.json()) {
+    const auto& replicator = health->replicator;
+    Json json;
+    json["problems"] = problems_json(problems);
+    json["daemon"] = daemon ? daemon_status_json(*daemon) : Json();
+    json["daemon_error"] = daemon ? Json() : Json(daemon.error());
+    json["journal"] = journal_status_json(journal_lines(health->journal_dir));
+    json["history"] = history ? history_status_json(*history) : Json();
+    json["history_error"] = history ? Json() : Json(history.error().message);
+    json["replication"] = replicator ? replication_status_json(*replicator) : Json();
+    context.out.write(json_line("status", json));
+  } else if (options.all) {
+    write_problems(context.out, problems, health->permission_errors.empty(), ~std::size_t{0});
+    for (const auto& [name, lines] : sections()) write_section(context.out, name, lines);
+  } else {
+    write_problems(context.out, problems, health->permission_errors.empty(), kMaxProblemRows);
+    SummaryWriter(context.out, *health).write(history);
+  }
+  context.out.flush();
+  for (const std::string& denied : health->permission_errors) print_error(denied);
+  if (!daemon && !history) return kExitUnavailable;
+  if (std::ranges::any_of(problems, &Problem::is_critical)) return kExitFailure;
+  return health->permission_errors.empty() ? kExitOk : kExitUnavailable;
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,255 @@
+// `vxs top`: ranks clients or paths by their number of changes.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <unordered_map>
+#include <vector>
+
+#include "store/base/numbers.hh"
+#include "store/base/plural.hh"
+#include "store/base/result.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/since.hh"
+#include "tools/vxs/diagnosis/instance_format.hh"
+
+namespace vxs::tools {
+namespace {
+
+/// Number of recent commits that are counted if --since is not given.
+constexpr std::uint64_t kDefaultCommitCount = 10'000;
+
+/// Returns a key for the author of a commit: "7#161" (domid and incarnation) for a guest, or a dot
+/// followed by the display name, such as ".xl[812]". VM names are resolved only for the rows that
+/// are printed, because the lookup costs more than the counting.
+std::string writer_key(const reader::HistoryCommit& commit) {
+  const auto domid = reader::domain_of(commit);
+  if (!domid) return ".daemon";
+  const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
+  if (!connection.command.empty()) {
+    return '.' + escape_line_breaks(format_process(connection, commit.trailer("Started-By")));
+  }
+  if (*domid == 0) return ".dom0 kernel";
+  return fmt::format("{}#{}", *domid, commit.trailer("Incarnation"));
+}
+
+/// Returns the number of requests that a coalesced entry represents: 118 for "… ×118", otherwise 1.
+std::uint64_t repeat_count(const reader::CommitRequest& request) {
+  constexpr std::string_view kMultiplicationSign = "×";
+  const std::size_t pos = request.new_value.rfind(kMultiplicationSign);
+  if (pos == std::string::npos) return 1;
+  const std::string_view count =
+      std::string_view(request.new_value).substr(pos + kMultiplicationSign.size());
+  return parse_integer<std::uint64_t>(count).value_or(1);
+}
+
+/// Returns the number of requests that a commit counts but does not list ("… and 12 more").
+std::uint64_t count_unlisted_requests(const reader::HistoryCommit& commit) {
+  constexpr std::string_view kPrefix = "… and ";
+  std::uint64_t count = 0;
+  for (const auto& [key, value] : commit.trailers) {
+    if (key != "Request" || !value.starts_with(kPrefix)) continue;
+    const std::string_view rest = std::string_view(value).substr(kPrefix.size());
+    count += parse_integer<std::uint64_t>(rest.substr(0, rest.find(' '))).value_or(0);
+  }
+  return count;
+}
+
+/// Statistics for one writer or one path.
+struct Tally {
+  std::uint64_t changes = 0;
+  std::int64_t first_us = 0, last_us = 0;
+  store::ObjectId newest_commit;  ///< used to look up the VM's name
+  /// Changes per path (for a writer) or per writer (for a path).
+  std::map<std::string, std::uint64_t, std::less<>> breakdown;
+  std::uint64_t peak = 0;                  ///< highest number of changes in one second
+  std::uint64_t current_second_count = 0;  ///< changes in the second that contains first_us
+
+  /// Records `count` changes. Must be called in order from newest to oldest.
+  void add(std::int64_t time_us, std::uint64_t count) {
+    constexpr std::int64_t kMicrosPerSecond = 1'000'000;
+    if (changes == 0) last_us = time_us;
+    if (time_us / kMicrosPerSecond != first_us / kMicrosPerSecond) current_second_count = 0;
+    first_us = time_us;
+    changes += count;
+    current_second_count += count;
+    peak = std::max(peak, current_second_count);
+  }
+
+  [[nodiscard]] const std::pair<const std::string, std::uint64_t>& top_entry() const {
+    return *std::ranges::max_element(breakdown, {}, [](const auto& entry) { return entry.second; });
+  }
+};
+using Tallies = std::unordered_map<std::string, Tally>;
+
+class Top {
+ public:
+  Top(Context& context, const TopOptions& options, const reader::Repository& repository)
+      : context_(context),
+        options_(options),
+        repository_(repository),
+        labels_(repository),
+        by_path_(options.by == "path") {}
+
+  Result<void> count() {
+    const auto head = VXS_TRY(repository_.main_head());
+    reader::LogFilter filter;
+    VXS_TRY(set_range(repository_, options_.since, options_.until, filter));
+    std::uint64_t remaining = options_.since.empty() ? kDefaultCommitCount : ~std::uint64_t{0};
+    filter.index_visitor = [&](const reader::IndexedRecord& record) {
+      const bool is_added = remaining > 1 && try_add_from_index(record);
+      if (is_added) --remaining;
+      return is_added;
+    };
+    return reader::walk_log(repository_, head, filter, [&](const auto& entry) {
+      add(entry.commit);
+      return --remaining > 0;
+    });
+  }
+
+  [[nodiscard]] bool empty() const noexcept { return tallies_.empty(); }
+
+  Result<void> print() {
+    std::vector<const Tallies::value_type*> rows;
+    for (const auto& tally : tallies_) {
+      if (!tally.second.breakdown.empty()) rows.push_back(&tally);
+    }
+    std::ranges::sort(rows, [](const auto* a, const auto* b) {
+      return std::tie(b->second.changes, a->first) < std::tie(a->second.changes, b->first);
+    });
+    if (options_.limit != 0 && rows.size() > options_.limit) rows.resize(options_.limit);
+    std::vector<reader::HistoryCommit> commits;
+    for (const auto* const row : rows) {
+      auto commit = reader::read_commit(repository_, row->second.newest_commit);
+      if (!commit) return tl::make_unexpected(commit.error());
+      name_width_ = std::max(name_width_, display_name(*commit, row->first).size());
+      commits.push_back(*std::move(commit));
+    }
+    if (!context_.json()) print_header();
+    for (std::size_t i = 0; i < rows.size(); ++i)
+      print(commits[i], rows[i]->first, rows[i]->second);
+    return {};
+  }
+
+ private:
+  /// Fast path for the most common commit, a single write by a guest. The index has all the
+  /// required data except the guest's incarnation, which comes from `guests_`. Returns false if the
+  /// caller must read the commit instead.
+  bool try_add_from_index(const reader::IndexedRecord& record) {
+    using Kind = store::CommitKey::Kind;
+    const auto& keys = record.keys;
+    if (keys.size() != 2 || keys[0].kind != Kind::kDomain || keys[1].kind != Kind::kNodeWritten)
+      return false;
+    const auto guest = guests_.find(parse_integer<DomId>(keys[0].text).value_or(0));
+    if (guest == guests_.end()) return false;
+    add(record.id, record.time_us, guest->second, keys[1].text, 1);
+    return true;
+  }
+
+  void add(const reader::HistoryCommit& commit) {
+    const reader::CommitRequests parsed = reader::parse_requests(commit);
+    const DomId domid = reader::domain_of(commit).value_or(0);
+    if (parsed.category == "gap" || parsed.category == "snapshot") guests_.clear();
+    if (!commit.trailer("Domain-Event").empty()) guests_.erase(domid);
+    if (parsed.requests.empty()) return;
+    const std::string writer = writer_key(commit);
+    // Do not cache the author of a squashed or aggregate commit: the author may be an earlier
+    // instance of the domain.
+    if (domid != 0 && !commit.enclosing_range) guests_[domid] = writer;
+    const std::uint64_t unlisted_count = parsed.complete ? 0 : count_unlisted_requests(commit);
+    if (!by_path_ && unlisted_count != 0) tallies_[writer].add(commit.time_us, unlisted_count);
+    changes_ += unlisted_count;
+    for (const reader::CommitRequest& request : parsed.requests) {
+      if (!request.implicit)
+        add(commit.id, commit.time_us, writer, request.path, repeat_count(request));
+    }
+  }
+
+  void add(const store::ObjectId& commit, std::int64_t time_us, std::string_view writer,
+           std::string_view path, std::uint64_t count) {
+    if (last_us_ == 0) last_us_ = time_us;
+    first_us_ = time_us;
+    Tally& tally = tallies_[key_.assign(by_path_ ? path : writer)];
+    if (tally.newest_commit.is_null()) tally.newest_commit = commit;
+    tally.add(time_us, count);
+    tally.breakdown[key_.assign(by_path_ ? writer : path)] += count;
+    changes_ += count;
+  }
+
+  void print_header() {
+    context_.out.write(fmt::format("{} from {} to {}\n", plural(changes_, "change"),
+                                   format_timestamp_ms(first_us_), format_timestamp_ms(last_us_)));
+    TerminalLine(context_.out)
+        .write(Colour::kBold,
+               fmt::format(" CHANGES    PEAK/S  {:<{}}  {}", by_path_ ? "PATH" : "CLIENT",
+                           name_width_, by_path_ ? "TOP CLIENT" : "TOP PATH"));
+    context_.out.write("\n");
+  }
+
+  /// Converts a writer key or a path to its display form, such as "web1 (dom7)" or
+  /// "web1:data/load".
+  std::string display_name(const reader::HistoryCommit& commit, const std::string& key) {
+    if (key.starts_with('.')) return key.substr(1);
+    if (key.starts_with('/') || key.starts_with('@')) return labels_.path(commit, key);
+    const auto domid = parse_integer<DomId>(key.substr(0, key.find('#')));
+    return labels_.label(commit, domid.value_or(0));
+  }
+
+  void print(const reader::HistoryCommit& commit, const std::string& key, const Tally& tally) {
+    const auto& [top_key, top_changes] = tally.top_entry();
+    if (context_.json()) {
+      Json json{{"group_by", by_path_ ? "path" : "author"},
+                {"author", display_name(commit, by_path_ ? top_key : key)},
+                {"path", by_path_ ? key : top_key},
+                {"change_count", tally.changes},
+                {"pair_change_count", top_changes},
+                {"peak_per_second", tally.peak},
+                {"start_time", reader::format_utc_time(tally.first_us)},
+                {"end_time", reader::format_utc_time(tally.last_us)}};
+      context_.out.write(json_line("top", std::move(json)));
+      return;
+    }
+    TerminalLine line(context_.out);
+    line.write(Colour::kNone, fmt::format("{:>8}  {:>8}  ", tally.changes, tally.peak));
+    line.write(Colour::kCyan, fmt::format("{:<{}}", display_name(commit, key), name_width_));
+    line.write(Colour::kNone, "  " + display_name(commit, top_key));
+    context_.out.write("\n");
+  }
+
+  Context& context_;
+  const TopOptions& options_;
+  const reader::Repository& repository_;
+  reader::VmLabels labels_;
+  bool by_path_;
+  std::size_t name_width_ = 20;  ///< width of the CLIENT or PATH column; grows to fit
+  Tallies tallies_;
+  /// The writer_key() of each guest at the current position of the walk.
+  std::unordered_map<DomId, std::string> guests_;
+  std::string key_;  ///< reused to avoid an allocation for each lookup
+  std::uint64_t changes_ = 0;
+  std::int64_t first_us_ = 0, last_us_ = 0;
+};
+
+}  // namespace
+
+int run(Context& context, const TopOptions& options) {
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  Top top(context, options, *repository);
+  if (const auto result = top.count(); !result) return report(context, result.error());
+  if (top.empty()) {
+    return report(context, {Error::Kind::kNotFound, 0, "no writes found in this range"});
+  }
+  const auto result = top.print();
+  return result ? kExitOk : report(context, result.error());
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,91 @@
+// `vxs web`: serves the read-only web UI.
+#include <fmt/format.h>
+#include <pwd.h>
+#include <unistd.h>
+
+#include <array>
+#include <cstdlib>
+#include <string>
+#include <vector>
+
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/json.hh"
+#include "tools/vxs/web/access.hh"
+#include "tools/vxs/web/listen.hh"
+#include "tools/vxs/web/server.hh"
+
+namespace vxs::tools {
+namespace {
+
+/// Local port of the suggested SSH tunnel if the server listens on a Unix socket.
+constexpr int kDefaultTunnelPort = 8642;
+
+std::string local_hostname() {
+  std::array<char, 256> name{};
+  ::gethostname(name.data(), name.size() - 1);
+  return name.data();
+}
+
+/// Returns the start of the command line for the vxs subprocesses that serve API requests. They
+/// inherit the global options of this process.
+std::vector<std::string> subprocess_args(const CommonOptions& common) {
+  std::vector<std::string> args{"vxs", "--json", "--color=never"};
+  if (!common.state_dir.empty()) args.push_back("--state-dir=" + common.state_dir);
+  if (!common.config.empty()) args.push_back("--config=" + common.config);
+  if (!common.repository.empty()) args.push_back("--repository=" + common.repository);
+  return args;
+}
+
+void print_instructions(Context& context, const web::Listener& listener, const std::string& token) {
+  const int port = listener.port == 0 ? kDefaultTunnelPort : listener.port;
+  // The token goes in the URL fragment, which browsers do not send to the server.
+  const std::string url =
+      fmt::format("http://localhost:{}/#host={}{}&token={}", port, local_hostname(),
+                  context.common.repository.empty() ? "" : "&copy=1", token);
+  const passwd* const user = ::getpwuid(::geteuid());
+  const std::string ssh =
+      fmt::format("ssh -CN -L {}:{} {}@{}", port,
+                  listener.port == 0 ? listener.path : fmt::format("localhost:{}", port),
+                  user == nullptr ? "root" : user->pw_name, local_hostname());
+  if (context.json()) {
+    context.out.write(json_line("web", {{"url", url}, {"ssh_command", ssh}}));
+  } else {
+    context.out.write(fmt::format(
+        "{}\n    {}\n",
+        listener.port == 0 ? "To open the web UI, run this on the machine with your browser:"
+                           : "If your browser is on another machine, first run this there:",
+        ssh));
+    context.out.write(fmt::format("Then open:\n    {}\nPress Ctrl-C to stop the server.\n", url));
+  }
+  context.out.flush();
+}
+
+}  // namespace
+
+int run(Context& context, const WebOptions& options) {
+  const auto location = resolve_location(context.common);
+  if (!location) return report(context, location.error());
+  // Fail before printing the URL if the history is unreadable, because the web UI could only show
+  // that error.
+  if (const auto history = open_history(context); !history) return report(context, history.error());
+  const std::string listen_address =
+      options.listen.empty() ? location->run_dir + "/web.socket" : options.listen;
+  auto listener = web::listen_on(listen_address);
+  if (!listener) {
+    using Kind = Error::Kind;
+    const Kind kind = listener.error().starts_with("invalid ") ? Kind::kInvalid : Kind::kIo;
+    return report(context, {kind, 0, std::move(listener.error())});
+  }
+  const std::string token = web::make_token();
+  // Lower the priority, so that the web UI does not take CPU time from the daemon and the guests.
+  constexpr int kNiceIncrement = 10;
+  (void)!::nice(kNiceIncrement);
+  web::Server server(std::move(listener->socket), token, subprocess_args(context.common));
+  print_instructions(context, *listener, token);
+  server.run();
+  if (!listener->path.empty()) ::unlink(listener->path.c_str());
+  return kExitOk;
+}
+
+}  // namespace vxs::tools

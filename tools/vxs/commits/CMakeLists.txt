@@ -1,0 +1,7 @@
+vxs_library(vxs_tool_commits
+  SOURCES
+    entry.cc
+    entry_summary.cc
+    terminal_log.cc
+  LINK vxs_base vxs_history_format vxs_history_reader vxs_protocol vxs_tool_context
+    vxs_tool_diagnosis vxs_tool_output)

@@ -1,0 +1,64 @@
+// Formats commits and node changes as text and as JSON for `log`, `show`, `diff` and `conflicts`.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "store/base/result.hh"
+#include "store/history/reader/change_log.hh"
+#include "store/history/reader/requests.hh"
+#include "store/history/reader/tree_diff.hh"
+#include "store/history/reader/vm.hh"
+#include "tools/vxs/context/context.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+
+/// Returns the author of a commit for display: "xl", "web1 (dom7)", "dom0 kernel" or "daemon". A
+/// change made through xenstore-write is attributed to the calling script, such as "vif-bridge".
+[[nodiscard]] std::string commit_author(const reader::HistoryCommit& commit,
+                                        reader::VmLabels& labels);
+
+/// Formats the client process as "xl[7963]". For a helper such as xenstore-write, returns the
+/// calling script instead if `started_by` (the Started-By trailer) identifies it. The result is
+/// unescaped and may contain arbitrary bytes.
+[[nodiscard]] std::string format_process(const reader::CommitConnection& connection,
+                                         std::string_view started_by);
+
+/// Writes the sequence number, time, abbreviated commit ID and subject, without a newline.
+void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
+
+/// Writes the commit's subject without a newline, or its keys and values if lists_keys() is true.
+void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
+
+/// Returns a description such as "READ /a conflicts with #8 by dom3".
+[[nodiscard]] std::string describe_cause(const reader::HistoryCommit& failed,
+                                         const reader::ConflictCause& cause,
+                                         reader::VmLabels& labels);
+
+/// Writes a change as an indented line with a marker: "+" created, "-" removed, "~" value changed,
+/// "p" permissions changed. A change that needs two markers takes two lines.
+void write_change(Output& out, const reader::NodeChange& change);
+
+/// Writes one line for each request in a record of a squashed or aggregate commit. A tree diff
+/// cannot be used, because it would include the changes of the other records.
+void write_requests(Output& out, const reader::HistoryCommit& commit);
+
+/// Returns the operation name of a change: create, write, rm, perms, write_perms or replace.
+[[nodiscard]] std::string change_op(const reader::NodeChange& change);
+[[nodiscard]] Json change_json(const reader::NodeChange& change);
+
+/// Returns the fields of a "commit" object. `with_changes` fills in "changes", except for a record
+/// of a squashed or aggregate commit, which has "requests" instead. Otherwise trees are read only
+/// if the commit does not list all its requests. Errors: kUnreadable.
+[[nodiscard]] Result<Json> entry_json(const reader::Repository& repository,
+                                      const reader::LogEntry& entry, reader::VmLabels& labels,
+                                      bool with_changes);
+
+/// Calls `visit` for each change at or below `path` between the commit and its first parent, until
+/// `visit` returns false. Errors: kUnreadable.
+[[nodiscard]] Result<void> for_each_change(
+    const reader::Repository& repository, const reader::HistoryCommit& commit,
+    std::string_view path, const std::function<bool(const reader::NodeChange&)>& visit);
+
+}  // namespace vxs::tools

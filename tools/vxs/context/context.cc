@@ -1,0 +1,197 @@
+#include "tools/vxs/context/context.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <iostream>
+
+#include "daemon/host/config/options.hh"
+#include "daemon/host/config/settings.hh"
+#include "protocol/escape.hh"
+#include "protocol/path.hh"
+#include "store/base/env.hh"
+#include "store/base/result.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/history_sync.hh"
+#include "tools/vxs/output/permission.hh"
+
+namespace vxs::tools {
+
+Result<Location> resolve_location(const CommonOptions& common) {
+  const auto apply_overrides = [&](config::Config& config) {
+    if (!common.state_dir.empty()) config.state_dir = common.state_dir;
+  };
+  std::optional<std::string> file;
+  if (!common.config.empty()) file = common.config;
+  const auto config = config::resolve(apply_overrides, file, config::process_environment());
+  if (!config) {
+    const std::string& text = config.error().message;
+    return is_permission_error(text) ? io_error(text) : invalid(text);
+  }
+  Location location;
+  location.state_dir = config->state_dir;
+  location.history_dir = common.repository.empty() ? config->history_dir() : common.repository;
+  location.history_max_bytes =
+      config->history_max_bytes(make_posix_env()->space(location.history_dir));
+  location.journal_dir = config->journal_dir;
+  location.run_dir = config->run_dir;
+  location.socket = config->socket_path;
+  location.store_domid = config->store_domid;
+  location.control_domid = config->control_domid;
+  return location;
+}
+
+Result<reader::Repository> open_history(const Context& context) {
+  const auto location = VXS_TRY(resolve_location(context.common));
+  if (const auto result = sync_history(location.history_dir); !result) {
+    print_error("warning: recent changes may be missing: " + result.error());
+  }
+  // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the
+  // hashes.
+  git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
+  // Consecutive commits share nearly all their objects, but libgit2 does not cache blobs by
+  // default.
+  constexpr std::size_t kMaxCachedObjectBytes = 16 << 10;
+  constexpr ssize_t kCacheBytes = 32 << 20;
+  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
+  git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
+  git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
+  return reader::Repository::open(location.history_dir);
+}
+
+std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitHead& head) {
+  if (!common.repository.empty()) return head.time_us;
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return std::max<std::int64_t>(head.time_us,
+                                std::chrono::duration_cast<std::chrono::microseconds>(now).count());
+}
+
+Result<store::ObjectId> find_revision(const reader::Repository& repository,
+                                      std::string_view revision) {
+  const auto parsed = VXS_TRY(reader::parse_revision(repository, revision));
+  return reader::resolve_revision(repository, parsed);
+}
+
+Result<void> warn_if_squashed(const reader::Repository& repository, const store::ObjectId& commit,
+                              std::string_view text) {
+  const auto revision = reader::parse_simple_revision(text);
+  if (!revision || revision->kind != reader::Revision::Kind::kSeq) return {};
+  const auto head = VXS_TRY(reader::read_commit_head(repository, commit));
+  if (head.is_squashed && revision->seq < head.seq) {
+    print_error(
+        fmt::format("note: #{} to #{} are squashed into one commit, so this is the tree at #{}; "
+                    "run 'vxs show {}' to see the individual change",
+                    head.first_seq, head.seq, head.seq, revision->seq));
+  }
+  return {};
+}
+
+Result<reader::TreeView> tree_at(const reader::Repository& repository,
+                                 const store::ObjectId& commit, const ResolvedPath& resolved) {
+  const auto head = VXS_TRY(reader::read_commit_head(repository, commit));
+  const reader::TreeView tree(repository, head.tree);
+  return reader::instance_exists(tree, resolved.vm).map([&](bool exists) {
+    return exists ? tree : reader::TreeView(repository, {});
+  });
+}
+
+Result<std::string> canonical_path(std::string_view path) {
+  if (path.size() > 1 && path.ends_with('/')) path.remove_suffix(1);
+  protocol::PathContext rules;
+  rules.is_privileged = true;
+  rules.allow_special = true;
+  std::string scratch;
+  const auto canonical = protocol::canonicalize_path(path, rules, scratch);
+  if (!canonical) {
+    return invalid(fmt::format(
+        "invalid path '{}': expected a Xenstore path such as /local/domain/0/name or web1:name",
+        protocol::escaped(path)));
+  }
+  return std::string(*canonical);
+}
+
+Result<reader::DomainInstance> find_vm(const reader::Repository& repository, std::string_view text,
+                                       bool search_history) {
+  const auto head = VXS_TRY(repository.main_head());
+  return reader::find_vm(repository, head, text, search_history);
+}
+
+Result<ResolvedPath> resolve_path(const reader::Repository& repository, const store::ObjectId& head,
+                                  std::string_view text) {
+  std::size_t colon = text.rfind(':');
+  if (colon == std::string_view::npos) {
+    auto path = canonical_path(text);
+    if (!path) return tl::make_unexpected(path.error());
+    return ResolvedPath{.path = *std::move(path)};
+  }
+  // In "web1@22:35" the colon belongs to the time and does not start a path.
+  const std::string_view rest = text.substr(colon + 1);
+  const bool is_time = !rest.empty() && text.find('@') < colon &&
+                       rest.find_first_not_of("0123456789.") == std::string_view::npos;
+  if (is_time) colon = text.size();
+  const auto vm = VXS_TRY(reader::find_vm(repository, head, text.substr(0, colon)));
+  std::string full_path = fmt::format("/local/domain/{}", vm.domid);
+  if (!is_time && !rest.empty())
+    full_path += (rest.starts_with('/') ? "" : "/") + std::string(rest);
+  auto path = canonical_path(full_path);
+  if (!path) return tl::make_unexpected(path.error());
+  return ResolvedPath{.path = *std::move(path), .vm = vm};
+}
+
+std::string vm_path_hint(const reader::Repository& repository, std::string_view text) {
+  const bool is_vm =
+      text.find_first_of("/:") == std::string_view::npos && find_vm(repository, text);
+  return is_vm ? fmt::format("; did you mean '{}:'?", text) : "";
+}
+
+Result<void> check_replaceable(const std::string& path) {
+  std::error_code ignored;  // Writing the file reports any error.
+  const auto status = std::filesystem::symlink_status(path, ignored);
+  if (!std::filesystem::exists(status) || std::filesystem::is_regular_file(status)) return {};
+  return io_error("cannot write " + path + ": not a regular file; use - for standard output");
+}
+
+Error write_error(const std::string& path, int error) {
+  return {Error::Kind::kIo, 0, fmt::format("cannot write {}: {}", path, std::strerror(error))};
+}
+
+void print_error(const std::string& message) {
+  std::cerr << "vxs: " << printable(with_permission_hint(message)) << '\n';
+}
+
+int report(Context& context, const Error& error) {
+  context.out.flush();
+  print_error(error.message);
+  switch (error.kind) {
+    case Error::Kind::kNotFound:
+    case Error::Kind::kRejected:
+      return kExitFailure;
+    case Error::Kind::kInvalid:
+      return kExitUsage;
+    case Error::Kind::kIo:
+    case Error::Kind::kDamaged:
+      break;
+  }
+  return kExitUnavailable;
+}
+
+std::string display_value(std::string_view value) {
+  const bool plain = !value.empty() && std::all_of(value.begin(), value.end(), [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+           std::string_view("_./:@%+,=-").find(c) != std::string_view::npos;
+  });
+  if (plain) return std::string(value);
+  std::string quoted = "\"";
+  for (const char c : protocol::escaped(value)) {
+    if (c == '"') quoted += '\\';
+    quoted += c;
+  }
+  return quoted + '"';
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,101 @@
+// The context that is passed to every subcommand, and shared helpers for opening the history,
+// resolving revision, VM and path arguments, and reporting errors.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "protocol/ids.hh"
+#include "store/base/result.hh"
+#include "store/history/reader/commit.hh"
+#include "store/history/reader/repository.hh"
+#include "store/history/reader/revision.hh"
+#include "store/history/reader/tree_view.hh"
+#include "store/history/reader/vm.hh"
+#include "tools/vxs/cli/command_line.hh"
+#include "tools/vxs/output/output.hh"
+
+namespace vxs::tools {
+
+namespace reader = store::reader;
+
+/// The global options and the output stream. Both must outlive the context.
+struct Context {
+  const CommonOptions& common;
+  Output& out;
+  [[nodiscard]] bool json() const noexcept { return common.json; }
+};
+
+/// The daemon's paths and the settings that vxs needs from its configuration.
+struct Location {
+  std::string state_dir, history_dir, journal_dir, run_dir, socket;
+  std::uint64_t history_max_bytes = 0;  ///< Size limit of the history; 0 means unlimited.
+  DomId store_domid = 0, control_domid = 0;
+};
+/// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kUsage
+/// (invalid configuration file), kUnreadable (permission denied).
+[[nodiscard]] Result<Location> resolve_location(const CommonOptions& common);
+
+/// Opens the history repository after waiting for the daemon to publish all acknowledged changes
+/// (see history_sync.hh). Prints a warning on stderr if recent changes may be missing.
+[[nodiscard]] Result<reader::Repository> open_history(const Context& context);
+
+/// Returns the time up to which the history is complete, in microseconds since 1970, given its
+/// newest commit `head`. This is normally the current time. With --repository it is the time of
+/// `head`, because a clone may be stale.
+[[nodiscard]] std::int64_t history_as_of_us(const CommonOptions& common,
+                                            const reader::CommitHead& head);
+
+/// Resolves a revision (REV), including a pin name, to a commit.
+[[nodiscard]] Result<store::ObjectId> find_revision(const reader::Repository& repository,
+                                                    std::string_view revision);
+/// Prints a note on stderr if the revision `text`, which resolved to `commit`, is a sequence number
+/// inside a squashed commit. Such a record has no tree of its own, so the caller shows the tree of
+/// a later record.
+[[nodiscard]] Result<void> warn_if_squashed(const reader::Repository& repository,
+                                            const store::ObjectId& commit, std::string_view text);
+/// Resolves a VM argument at HEAD. See store/history/reader/vm.hh for the syntax and the errors.
+[[nodiscard]] Result<reader::DomainInstance> find_vm(const reader::Repository& repository,
+                                                     std::string_view text,
+                                                     bool search_history = true);
+
+/// A resolved PATH argument. If the argument named a VM, `vm` is that domain instance. It is needed
+/// because domids are reused, so the same path may belong to another VM at another revision.
+struct ResolvedPath {
+  std::string path;
+  reader::DomainInstance vm{};
+};
+/// Resolves a PATH argument: either a form that canonical_path() accepts, or a path relative to a
+/// VM's domain path, such as "web1:device/vif/0/state". The VM is looked up at the commit `head`.
+/// Returns the errors of canonical_path() and find_vm().
+[[nodiscard]] Result<ResolvedPath> resolve_path(const reader::Repository& repository,
+                                                const store::ObjectId& head, std::string_view text);
+/// Returns "; did you mean 'web1:'?" if the PATH argument `text` is the name of a VM, otherwise "".
+[[nodiscard]] std::string vm_path_hint(const reader::Repository& repository, std::string_view text);
+/// Returns the tree of `commit`, or an empty tree if `resolved` names a domain instance that does
+/// not exist in that commit.
+[[nodiscard]] Result<reader::TreeView> tree_at(const reader::Repository& repository,
+                                               const store::ObjectId& commit,
+                                               const ResolvedPath& resolved = {});
+
+/// Canonicalises a Xenstore path that is absolute or relative to /local/domain/0. A trailing slash
+/// is ignored. Errors: kUsage.
+[[nodiscard]] Result<std::string> canonical_path(std::string_view path);
+
+/// Checks that `path` is a regular file or does not exist. Renaming a temporary file over anything
+/// else would destroy a device, FIFO or symbolic link. Errors: kUnreadable.
+[[nodiscard]] Result<void> check_replaceable(const std::string& path);
+/// Returns the error for a failure to write the output file `path`, given the errno value.
+[[nodiscard]] Error write_error(const std::string& path, int error);
+
+/// Prints "vxs: <message>" on stderr, with the hint for permission errors (permission.hh).
+void print_error(const std::string& message);
+/// Flushes the output, prints the error on stderr and returns the corresponding exit code.
+int report(Context& context, const Error& error);
+
+/// Formats a value for display on one line. The value is escaped and quoted if it is empty or
+/// contains special characters.
+[[nodiscard]] std::string display_value(std::string_view value);
+
+}  // namespace vxs::tools

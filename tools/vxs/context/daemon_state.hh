@@ -1,0 +1,59 @@
+// Locates the daemon's journal, loads the stored state from it, and reads fields of the daemon's
+// status.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "store/base/result.hh"
+#include "store/journal/journal.hh"
+#include "store/tree/perm_set.hh"
+#include "store/tree/tree.hh"
+#include "tools/vxs/context/context.hh"
+#include "tools/vxs/daemon_status.hh"
+
+namespace vxs::tools {
+
+/// A tree together with the permission table and statistics that it refers to. It initially
+/// contains "/" and the special nodes (conformance C7, C8). Not copyable or movable.
+class StateTree {
+ public:
+  explicit StateTree(DomId control_domid);
+  StateTree(const StateTree&) = delete;
+  StateTree& operator=(const StateTree&) = delete;
+
+  [[nodiscard]] store::PermTable& perms() noexcept { return perms_; }
+  [[nodiscard]] store::Tree& tree() noexcept { return tree_; }
+
+ private:
+  store::TreeStats stats_;
+  store::PermTable perms_;
+  store::Tree tree_;
+};
+
+/// Loads the state that a daemon would recover from the journal in `directory` if it started now.
+/// Safe to call while a daemon is running. Fails with kUnreadable if the journal is inaccessible or
+/// corrupt; the message then gives the position of the corruption.
+[[nodiscard]] Result<store::RecoveryReport> load_state(const std::string& directory,
+                                                       StateTree& state);
+
+/// Returns the journal directory for `location`. `daemon` is null if no daemon responds.
+///
+/// If the running daemon uses this state directory, returns the directory that the daemon reports.
+/// Otherwise, with --state-dir, returns the journal inside that directory, because it may be a copy
+/// and the configured journal may belong to another daemon. Without --state-dir, returns the
+/// configured directory.
+[[nodiscard]] std::string journal_directory(const CommonOptions& common, const Location& location,
+                                            const DaemonStatus* daemon);
+
+/// Returns the value of the status line `key`, or "" if it is missing. The result points into
+/// `status`.
+[[nodiscard]] std::string_view status_value(const DaemonStatus& status, std::string_view key);
+/// Like status_value(), but parses the value as a number. Returns 0 if it is not a number.
+[[nodiscard]] std::uint64_t status_number(const DaemonStatus& status, std::string_view key);
+
+/// Returns the kernel's boot ID, or "" if it cannot be read.
+[[nodiscard]] std::string current_boot_id();
+
+}  // namespace vxs::tools

@@ -1,0 +1,68 @@
+#include "tools/vxs/context/history_command.hh"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <sstream>
+#include <thread>
+
+#include "store/base/result.hh"
+#include "tools/vxs/daemon_status.hh"
+#include "tools/vxs/output/permission.hh"
+
+namespace vxs::tools {
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+/// Maximum time to wait without a progress report. The history writer may be lagging behind the
+/// store or waiting for a lock.
+constexpr std::chrono::seconds kProgressTimeout{30};
+constexpr std::chrono::milliseconds kPollInterval{100};
+
+Result<std::string, std::string> send_history_request(const Location& location,
+                                                      const std::vector<std::string>& args) {
+  std::string arguments;
+  for (const std::string& arg : args) arguments.append(arg).push_back('\0');
+  auto reply = send_control_command(location.socket, "vxs-history", arguments);
+  if (reply || is_permission_error(reply.error())) return reply;
+  return tl::make_unexpected(
+      reply.error() + "; start vxenstored first, because only the daemon can modify the history");
+}
+
+}  // namespace
+
+Result<void, std::string> run_history_command(
+    const Location& location, const std::vector<std::string>& args,
+    const std::function<void(std::uint64_t done, std::uint64_t total)>& on_progress) {
+  const auto command_id = VXS_TRY(send_history_request(location, args));
+  std::string reply = command_id;
+  for (auto last_progress = Clock::now(); !reply.starts_with("error ");) {
+    const auto next = VXS_TRY(send_history_request(location, {"status", command_id}));
+    reply = next;
+    if (reply == "done") return {};
+    std::istringstream text(reply);
+    std::string state;
+    std::uint64_t done = 0;
+    std::uint64_t total = 0;
+    if (text >> state >> done >> total) {
+      on_progress(done, total);
+      last_progress = Clock::now();
+    }
+    if (reply == "unknown") {
+      return tl::make_unexpected(
+          std::string("the daemon restarted before the command finished; a redaction resumes "
+                      "automatically. Repeat the command to wait for completion"));
+    }
+    if (Clock::now() - last_progress > kProgressTimeout) {
+      return tl::make_unexpected(fmt::format(
+          "timed out after {} s waiting for the history writer; the command stays queued and runs "
+          "when the history resumes. See 'vxs status' and the daemon's log",
+          kProgressTimeout.count()));
+    }
+    std::this_thread::sleep_for(kPollInterval);
+  }
+  return tl::make_unexpected(reply.substr(reply.find(' ') + 1));
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,104 @@
+#include "tools/vxs/context/history_sync.hh"
+
+#include <fmt/format.h>
+#include <poll.h>
+#include <sys/inotify.h>
+#include <unistd.h>
+
+#include <array>
+#include <chrono>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include "store/base/result.hh"
+#include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/daemon_status.hh"
+
+namespace vxs::tools {
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+constexpr std::chrono::seconds kSyncTimeout{2};
+constexpr std::chrono::milliseconds kQueryInterval{10};
+/// Back off after a failed query, because each query to a hung daemon leaks a thread.
+constexpr std::chrono::seconds kRetryDelay{60};
+constexpr int kInotifyTimeoutMs = 10'000;
+constexpr int kPollIntervalMs = 200;
+
+bool is_same_directory(std::string_view path, const std::string& repository) {
+  std::error_code ignored;
+  return std::filesystem::equivalent(path, repository, ignored);
+}
+
+/// Returns the socket of the daemon that writes to `repository`, or "" if there is no such daemon
+/// or the repository is a copy.
+std::string find_daemon_socket(const std::string& repository) {
+  std::ifstream file(repository + "/vxenstored/socket");
+  std::string socket, recorded_repository;
+  const bool has_writer = std::getline(file, socket) && std::getline(file, recorded_repository);
+  return has_writer && is_same_directory(recorded_repository, repository) ? socket : std::string();
+}
+
+}  // namespace
+
+Result<void, std::string> sync_history(const std::string& repository) {
+  const std::string socket = find_daemon_socket(repository);
+  if (socket.empty()) return {};
+  const auto deadline = Clock::now() + kSyncTimeout;
+  for (std::optional<Seq> target_seq;;) {
+    // A status query also makes the daemon publish its history.
+    const auto status = VXS_TRY(query_daemon_status(socket, kSyncTimeout));
+    if (!is_same_directory(status_value(status, "history-repository"), repository)) return {};
+    if (!target_seq) target_seq = status_number(status, "durable-seq");
+    const Seq history_seq = status_number(status, "history-seq");
+    if (history_seq >= *target_seq) return {};
+    const std::string_view state = status_value(status, "history");
+    if (state != "ok") {
+      return tl::make_unexpected(
+          fmt::format("the history is {} at #{}, but the store is at #{}; see the daemon's log",
+                      state, history_seq, *target_seq));
+    }
+    if (Clock::now() >= deadline) {
+      return tl::make_unexpected(fmt::format("the history is still at #{}, but the store is at #{}",
+                                             history_seq, *target_seq));
+    }
+    std::this_thread::sleep_for(kQueryInterval);
+  }
+}
+
+HistoryWatcher::HistoryWatcher(std::string repository)
+    : repository_(std::move(repository)), inotify_fd_(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC)) {
+  (void)watch_directories();
+}
+
+bool HistoryWatcher::watch_directories() {
+  const auto watch = [this](const char* directory) {
+    return ::inotify_add_watch(inotify_fd_.get(), (repository_ + directory).c_str(),
+                               IN_MOVED_TO | IN_DELETE) >= 0;
+  };
+  // Records that need no commit only update the last-seq file in this directory. A clone does not
+  // have the directory.
+  (void)watch("/vxenstored");
+  return watch("/refs/heads");
+}
+
+void HistoryWatcher::wait() {
+  // Add the watches again, because a directory may have been replaced.
+  const bool is_watched = watch_directories();
+  // One query is enough: the request to publish stays pending until the daemon has a new change.
+  const std::string socket = Clock::now() < next_query_time_ ? "" : find_daemon_socket(repository_);
+  if (!socket.empty() && !query_daemon_status(socket, kSyncTimeout))
+    next_query_time_ = Clock::now() + kRetryDelay;
+  pollfd poll_fd{inotify_fd_.get(), POLLIN, 0};
+  (void)::poll(&poll_fd, 1, is_watched ? kInotifyTimeoutMs : kPollIntervalMs);
+  std::array<char, 4096> events;
+  while (::read(inotify_fd_.get(), events.data(), events.size()) > 0) {
+  }
+}
+
+}  // namespace vxs::tools

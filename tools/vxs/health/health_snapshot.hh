@@ -1,0 +1,57 @@
+// Collects the state of the daemon, the replicator and their filesystems for `vxs status` and
+// `vxs metrics`.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "daemon/host/process/crash_record.hh"
+#include "store/base/env.hh"
+#include "store/base/result.hh"
+#include "tools/vxs/context/context.hh"
+#include "tools/vxs/daemon_status.hh"
+#include "tools/vxs/domain_usage.hh"
+
+namespace vxs::tools {
+
+/// A domain that has exceeded a quota since the daemon started.
+struct OverQuotaDomain {
+  std::uint64_t domid = 0;
+  std::string name;                               ///< unescaped; empty if the domain has no name
+  std::vector<ResourceUsage> exceeded_resources;  ///< the resources whose quotas it exceeded
+  /// Returns "web1 (dom7)", or "dom7" if the domain has no name.
+  [[nodiscard]] std::string label() const;
+};
+
+struct FileTotals {
+  std::uint64_t count = 0, bytes = 0;
+};
+/// Returns the number and total size of the regular files in `directory` whose names have the given
+/// prefix and suffix. Both are 0 if the directory cannot be read.
+[[nodiscard]] FileTotals count_files(const std::string& directory, std::string_view prefix,
+                                     std::string_view suffix);
+/// Returns the total size in bytes of the pack directory of a history repository.
+[[nodiscard]] std::uint64_t history_disk_usage(const std::string& repository);
+
+struct HealthSnapshot {
+  Location location;
+  std::int64_t time_us = 0;                         ///< when the snapshot was taken
+  Result<DaemonStatus, std::string> daemon;         ///< the status, or why the query failed
+  std::optional<DaemonStatus> replicator;           ///< nullopt if no replicator is running
+  std::vector<OverQuotaDomain> over_quota_domains;  ///< most recent first, at most 20
+  process::CrashRecord crashes;
+  std::string journal_dir;
+  DiskSpace history_space, journal_space;  ///< `total_crashes` is 0 if unknown
+  /// An error message for each file or directory that this user may not read. The snapshot is
+  /// incomplete if there are any.
+  std::vector<std::string> permission_errors;
+};
+/// Takes a snapshot. If the daemon is unresponsive, blocks until the query times out. Errors:
+/// kUsage if the configuration file is invalid; kUnreadable if this user may not query the daemon,
+/// so that its state is unknown.
+[[nodiscard]] Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common);
+
+}  // namespace vxs::tools

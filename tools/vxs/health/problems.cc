@@ -1,0 +1,334 @@
+#include "tools/vxs/health/problems.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "store/base/byte_size.hh"
+#include "store/base/plural.hh"
+#include "store/history/reader/revision.hh"
+#include "tools/vxs/context/daemon_state.hh"
+
+namespace vxs::tools {
+namespace {
+
+constexpr double kMaxReplicationLagSeconds = 60;
+
+/// An entry of kProblemKinds, selected by name. An unknown name does not compile.
+struct KnownProblem {
+  consteval KnownProblem(const char* name)  // NOLINT(google-explicit-constructor)
+      : kind(*std::ranges::find(kProblemKinds, std::string_view(name), &ProblemKind::name)) {}
+  ProblemKind kind;
+};
+
+std::string format_time_to_second(std::int64_t time_us) {
+  return reader::format_local_time(time_us / 1'000'000 * 1'000'000);
+}
+
+std::int64_t status_time(const DaemonStatus& daemon, std::string_view key) {
+  return static_cast<std::int64_t>(status_number(daemon, key));
+}
+
+class ProblemFinder {
+ public:
+  explicit ProblemFinder(const HealthSnapshot& health) : health_(health) {}
+
+  std::vector<Problem> find() {
+    if (!health_.daemon) check_daemon_down(health_.daemon.error());
+    check_crashes();
+    if (health_.daemon) {
+      check_host_ring(*health_.daemon);
+      check_guest_rings(*health_.daemon);
+      check_ring_slots(*health_.daemon);
+      check_missed_events(*health_.daemon, "missed-events", "host");
+      check_missed_events(*health_.daemon, "guest-missed-events", "guest");
+      check_event_floods(*health_.daemon);
+      check_journal(*health_.daemon);
+      check_history(*health_.daemon);
+      check_process(*health_.daemon);
+    }
+    check_replicator();
+    check_guest_quotas();
+    std::ranges::stable_sort(problems_, {},
+                             [](const Problem& problem) { return problem.kind.severity; });
+    return std::move(problems_);
+  }
+
+ private:
+  void add(KnownProblem problem, std::string message, std::string advice,
+           std::int64_t time_us = 0) {
+    problems_.push_back({.kind = problem.kind,
+                         .message = std::move(message),
+                         .advice = std::move(advice),
+                         .time_us = time_us});
+  }
+
+  [[nodiscard]] bool is_recent(std::int64_t time_us) const {
+    return time_us > 0 && time_us > health_.time_us - kRecentWindowUs;
+  }
+
+  void check_daemon_down(const std::string& error) {
+    if (error == not_vxenstored_error(health_.location.socket)) {
+      add("daemon-down", error + ".",
+          "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
+          "vxenstored without disconnecting clients or guests.");
+    } else if (is_unresponsive_error(error, health_.location.socket)) {
+      add("daemon-down", error + ".",
+          "The daemon or its supervisor is running, and stopping it would disconnect all clients. "
+          "See 'journalctl -t xenstored'. If the daemon cannot accept clients, close idle ones "
+          "('ss -xp' lists them) or shut down a domain.");
+    } else {
+      add("daemon-down", error + ".",
+          "Xenstore requests block or fail until the daemon is back; guests keep running. See "
+          "'journalctl -t xenstored'. If no daemon is running, run 'systemctl start vxenstored' if "
+          "that unit is enabled. Otherwise, run 'systemctl restart xen' on Debian, or Xen's "
+          "launch-xenstore script ('systemctl cat xenstored' shows its path).");
+    }
+  }
+
+  void check_crashes() {
+    const process::CrashRecord& crashes = health_.crashes;
+    if (!is_recent(crashes.last_crash_us)) return;
+    const std::string last =
+        fmt::format("{} ({})", format_time_to_second(crashes.last_crash_us), crashes.cause);
+    add("daemon-crashed",
+        crashes.crashes_in_series == 1
+            ? fmt::format("The daemon crashed at {}.", last)
+            : fmt::format("The daemon crashed {} times since {}, most recently at {}.",
+                          crashes.crashes_in_series, format_time_to_second(crashes.series_start_us),
+                          last),
+        fmt::format("{} Find the cause with 'journalctl -t xenstored', and attach the output of "
+                    "'vxs report' to a bug report.",
+                    health_.daemon ? "It has been restarted."
+                                   : "If the supervisor is running, do not stop it: it holds the "
+                                     "connections and keeps restarting the daemon."),
+        crashes.last_crash_us);
+  }
+
+  void check_host_ring(const DaemonStatus& daemon) {
+    const std::string_view state = status_value(daemon, "host-ring");
+    if (state.empty() || state == "ok") return;
+    const std::int64_t since_us = status_time(daemon, "host-ring-time-us");
+    add("host-ring-unserved",
+        fmt::format("The ring of dom{} has not been served since {}: {}.",
+                    status_number(daemon, "host-ring-domid"), format_time_to_second(since_us),
+                    status_value(daemon, "host-ring-cause")),
+        fmt::format("Its kernel cannot use Xenstore, so its backends cannot connect devices. {}",
+                    state == "disabled"
+                        ? "The ring stays disabled until the kernel resets it; restarting the "
+                          "daemon does not help. Save the output of 'dmesg' and 'vxs report', then "
+                          "reboot the host."
+                        : "The daemon retries every second. Check that xenfs is mounted on "
+                          "/proc/xen, and see 'journalctl -t xenstored'."),
+        since_us);
+  }
+
+  void check_guest_rings(const DaemonStatus& daemon) {
+    const std::uint64_t count = status_number(daemon, "unserved-rings");
+    if (count == 0) return;
+    const std::int64_t since_us = status_time(daemon, "unserved-rings-time-us");
+    add("guest-rings-unserved",
+        fmt::format("{} ({}) {} been unable to use Xenstore since {}: {}.",
+                    plural(count, "running guest"), status_value(daemon, "unserved-rings-domains"),
+                    count == 1 ? "has" : "have", format_time_to_second(since_us),
+                    status_value(daemon, "unserved-rings-cause")),
+        "The daemon could not attach the ring after a restart, and retries every second. See "
+        "'journalctl -t xenstored'. A guest can cause this by revoking the grant of its ring page. "
+        "If the error persists, restart the guest.",
+        since_us);
+  }
+
+  void check_ring_slots(const DaemonStatus& daemon) {
+    const std::uint64_t limit = status_number(daemon, "ring-limit");
+    const std::uint64_t free = status_number(daemon, "free-ring-slots");
+    if (limit == 0 || free > limit / 10) return;
+    const std::uint64_t rings = status_number(daemon, "rings");
+    add("ring-slots-low",
+        fmt::format("{} can be started: rings use {} of {} connection slots{}.",
+                    free == 0 ? "No more domains" : "Only " + plural(free, "more domain"), rings,
+                    limit, rings + free < limit ? ", and socket clients occupy further slots" : ""),
+        "Without a free connection slot, INTRODUCE fails with ENOSPC. Shut down or migrate "
+        "domains, or close idle clients. An address space limit (LimitAS) on the daemon reduces "
+        "the number of slots.");
+  }
+
+  /// Reports missed watch events from the status lines that start with `key`. `watchers` ("host" or
+  /// "guest") becomes the metric label of that name. The count excludes events that a guest lost by
+  /// not reading its own ring.
+  void check_missed_events(const DaemonStatus& daemon, const std::string& key,
+                           const std::string& watchers) {
+    const std::uint64_t count = status_number(daemon, key);
+    const std::int64_t time_us = status_time(daemon, key + "-time-us");
+    if (count == 0 || !is_recent(time_us)) return;
+    const std::string watcher(status_value(daemon, key + "-watcher"));
+    const std::uint64_t domid = status_number(daemon, key + "-domid");
+    std::string advice;
+    if (domid != health_.location.control_domid && domid != health_.location.store_domid) {
+      advice = fmt::format(
+          "dom{0} exceeded its memory quota. Check 'vxs quota {0}', raise 'memory' in the "
+          "[quota] section of the configuration, and re-attach devices that did not connect.",
+          domid);
+    } else if (watcher.find("(pid ") != std::string_view::npos) {
+      advice = "The client stopped reading until its event queue was full. Restart that client.";
+    } else {
+      advice =
+          "The kernel stopped reading until its event queue was full. Re-attach devices that did "
+          "not connect.";
+    }
+    add("events-missed",
+        fmt::format("{} could not be delivered, most recently at {} to {}.",
+                    plural(count, "watch event"), format_time_to_second(time_us), watcher),
+        std::move(advice), time_us);
+    problems_.back().labels = {{"watchers", watchers}};
+  }
+
+  void check_event_floods(const DaemonStatus& daemon) {
+    const std::uint64_t count = status_number(daemon, "event-floods");
+    const std::int64_t time_us = status_time(daemon, "event-flood-time-us");
+    if (count == 0 || !is_recent(time_us)) return;
+    add("event-flood",
+        fmt::format("dom{} flooded {} with watch events at {} ({} in total).",
+                    status_number(daemon, "event-flood-domid"),
+                    status_value(daemon, "event-flood-watcher"), format_time_to_second(time_us),
+                    plural(count, "flood")),
+        "Only the events that this guest caused were coalesced. Run 'vxs top' to see what it "
+        "writes, and inspect the guest.",
+        time_us);
+  }
+
+  void check_journal(const DaemonStatus& daemon) {
+    const std::uint64_t bytes = status_number(daemon, "journal-bytes");
+    const std::uint64_t limit = status_number(daemon, "journal-limit-bytes");
+    const DiskSpace& space = health_.journal_space;
+    if (status_value(daemon, "journal") == "failing") {
+      add("journal-failing",
+          fmt::format("All writes are rejected: cannot write the journal in {}.",
+                      health_.journal_dir),
+          "Reads still work. If the filesystem is full, free some space. If 'vxs fsck' reports "
+          "corruption, see 'journalctl -t xenstored' for recovery instructions.");
+    }
+    if (space.total != 0 && space.free + bytes < limit) {
+      add("journal-disk-low",
+          fmt::format("Low disk space for the journal: {} free in {}.", format_size(space.free),
+                      health_.journal_dir),
+          fmt::format("The journal may grow by another {}, and all writes are rejected if the "
+                      "filesystem fills up. Free some disk space.",
+                      format_size(limit - bytes)));
+    }
+    if (limit != 0 && bytes > limit / 4 * 3) {
+      add("journal-nearly-full",
+          fmt::format(
+              "The journal is nearly full ({} of {}). Guests that write heavily are throttled.",
+              format_size(bytes), format_size(limit)),
+          "The journal shrinks when the history catches up. If the problem persists, raise "
+          "journal-max-size in the configuration.");
+    }
+  }
+
+  void check_history(const DaemonStatus& daemon) {
+    const std::string_view state = status_value(daemon, "history");
+    const std::string& directory = health_.location.history_dir;
+    const DiskSpace& space = health_.history_space;
+    const std::uint64_t min_free = status_number(daemon, "history-min-free-bytes");
+    if (state == "suspended") {
+      add("history-not-written",
+          fmt::format("The history is suspended: low disk space in {}.", directory),
+          fmt::format("Xenstore is unaffected. Free space is {}, and keep-free reserves {}. "
+                      "Free some disk space; the history then resumes automatically.",
+                      space.total == 0 ? "unknown" : format_size(space.free),
+                      format_size(min_free)));
+    } else if (state == "failing" || state == "unavailable") {
+      add("history-not-written", fmt::format("The history in {} cannot be written.", directory),
+          "Xenstore is unaffected. See 'journalctl -t xenstored' for the error.");
+    } else if (state == "crashed") {
+      add("history-not-written",
+          "The history is disabled because it repeatedly crashed the daemon.",
+          fmt::format("Xenstore is unaffected. Please report this with the daemon's log and {}. "
+                      "The history is enabled again after a graceful restart or an upgrade.",
+                      directory));
+    } else if (state == "ok" && space.total != 0 && space.free < 2 * min_free) {
+      add("history-disk-low",
+          fmt::format("Low disk space for the history: {} free in {}.", format_size(space.free),
+                      directory),
+          fmt::format("The history is suspended when free space falls to {} (keep-free). Free some "
+                      "disk space.",
+                      format_size(min_free)));
+    }
+    const std::string_view over_quota = status_value(daemon, "history-over-quota-domains");
+    if (!over_quota.empty() && over_quota != "none") {
+      add("history-quota-exceeded",
+          fmt::format("The history quota was exceeded by {}.", over_quota),
+          "Values written over the quota are omitted from the history. Run 'vxs top' to see the "
+          "writes, or raise guest-rate in the [history] section of the configuration.");
+    }
+  }
+
+  void check_process(const DaemonStatus& daemon) {
+    if (status_value(daemon, "supervisor") == "none") {
+      add("unsupervised",
+          "No supervisor is running: all clients will be disconnected if the daemon exits.",
+          "Start the daemon with vxenstored.service, or as 'vxenstored-supervise -- vxenstored -N "
+          "…'.");
+    }
+    if (const auto count = status_number(daemon, "poison-requests"); count != 0) {
+      add("poison-requests",
+          fmt::format("{} repeatedly crashed the daemon and had to be rejected.",
+                      plural(count, "request")),
+          fmt::format("Each request is saved in a file; the latest is {}. Attach the files to a "
+                      "bug report, then delete them.",
+                      status_value(daemon, "poison-request-file")));
+    }
+  }
+
+  void check_replicator() {
+    if (!health_.replicator) return;
+    const std::string_view error = status_value(*health_.replicator, "error");
+    const std::string_view etcd = status_value(*health_.replicator, "etcd");
+    if (!error.empty()) {
+      add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", error),
+          "Check that the replicator is running, and see its log: 'systemctl status "
+          "vxenstored-replicate vxenstored-ha'.");
+    } else if (etcd.starts_with("no quorum")) {
+      add("replication-no-quorum", fmt::format("Replication to etcd has stopped: {}.", etcd),
+          "Requests to an HA store block until etcd has a quorum again. Check the health of etcd.");
+    } else if (!etcd.empty() && etcd != "ok") {
+      add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", etcd),
+          "Replication resumes automatically once that error is resolved.");
+    } else if (const std::string lag(status_value(*health_.replicator, "lag-seconds"));
+               std::strtod(lag.c_str(), nullptr) > kMaxReplicationLagSeconds) {
+      add("replication-lagging", fmt::format("Replication to etcd lags by {} s.", lag),
+          "If this host fails, its latest changes are lost. Check the health of etcd and the "
+          "log of vxenstored-replicate.");
+    }
+  }
+
+  void check_guest_quotas() {
+    for (const OverQuotaDomain& domain : health_.over_quota_domains) {
+      const ResourceUsage& latest = *std::ranges::max_element(domain.exceeded_resources, {},
+                                                              &ResourceUsage::last_exceeded_us);
+      const auto last_us = static_cast<std::int64_t>(latest.last_exceeded_us);
+      if (!is_recent(last_us)) continue;
+      add("guest-quota-exceeded", format_quota_exceeded(domain.label(), latest) + ".",
+          fmt::format("Run 'vxs quota {}' to see its usage.", domain.domid), last_us);
+      problems_.back().labels = {
+          {"domid", std::to_string(domain.domid)}, {"name", domain.name}, {"quota", latest.name}};
+    }
+  }
+
+  const HealthSnapshot& health_;
+  std::vector<Problem> problems_;
+};
+
+}  // namespace
+
+std::string_view to_string(Severity severity) {
+  constexpr std::array<std::string_view, 3> kNames{"critical", "warning", "info"};
+  return kNames.at(static_cast<std::size_t>(severity));
+}
+
+std::vector<Problem> find_problems(const HealthSnapshot& health) {
+  return ProblemFinder(health).find();
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,8 @@
+vxs_library(vxs_tool_output
+  SOURCES
+    json.cc
+    output.cc
+    pager.cc
+    permission.cc
+    report_filter.cc
+  LINK vxs_base vxs_protocol nlohmann_json::nlohmann_json)

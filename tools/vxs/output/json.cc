@@ -1,0 +1,82 @@
+#include "tools/vxs/output/json.hh"
+
+#include <algorithm>
+#include <utility>
+
+namespace vxs::tools {
+namespace {
+
+/// See COMPATIBILITY POLICY in vxs-json(5) for the changes that require a new version.
+constexpr std::string_view kSchemaVersion = "v1";
+
+constexpr std::string_view kBase64Digits =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+
+bool is_utf8(std::string_view bytes) {
+  try {
+    (void)Json(bytes).dump();
+    return true;
+  } catch (const Json::exception&) {
+    return false;
+  }
+}
+
+}  // namespace
+
+std::string encode_base64(std::string_view bytes) {
+  std::string text;
+  for (std::size_t i = 0; i < bytes.size(); i += 3) {
+    const std::size_t count = std::min<std::size_t>(3, bytes.size() - i);
+    std::uint32_t group = 0;
+    for (std::size_t j = 0; j < 3; ++j) {
+      group = group << 8 | (j < count ? static_cast<unsigned char>(bytes[i + j]) : 0u);
+    }
+    for (std::size_t j = 0; j < 4; ++j) {
+      text += j <= count ? kBase64Digits[group >> (18 - 6 * j) & 63] : '=';
+    }
+  }
+  return text;
+}
+
+std::string decode_base64(std::string_view text) {
+  std::string bytes;
+  std::size_t group = 0;
+  unsigned bits = 0;
+  for (const char c : text) {
+    const std::size_t digit = kBase64Digits.find(c);
+    if (digit == std::string_view::npos) continue;
+    group = group << 6 | digit;
+    bits += 6;
+    if (bits < 8) continue;
+    bits -= 8;
+    bytes += static_cast<char>(group >> bits & 0xff);
+  }
+  return bytes;
+}
+
+void add_bytes(Json& json, const std::string& key, std::optional<std::string_view> bytes) {
+  if (!bytes || is_utf8(*bytes)) {
+    json[key] = or_null(bytes);
+  } else {
+    json[key] = Json::parse(serialise(*bytes));
+    json[key + std::string(kBase64Suffix)] = encode_base64(*bytes);
+  }
+}
+
+std::string snake_case(std::string_view name) {
+  std::string value(name);
+  std::ranges::replace(value, '-', '_');
+  return value;
+}
+
+std::string serialise(const Json& json) {
+  return json.dump(-1, ' ', true, Json::error_handler_t::replace);
+}
+
+std::string json_line(std::string_view kind, Json fields) {
+  Json line{{"schema", std::string(kind).append("/").append(kSchemaVersion)}};
+  for (const auto& field : fields.items()) line[field.key()] = std::move(field.value());
+  return serialise(line) + "\n";
+}
+
+}  // namespace vxs::tools

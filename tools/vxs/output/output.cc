@@ -1,0 +1,174 @@
+#include "tools/vxs/output/output.hh"
+
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+#include <utility>
+
+namespace vxs::tools {
+namespace {
+
+constexpr std::size_t kBufferBytes = 64 << 10;
+/// end_of_item() flushes the buffer if this much time has passed since the last flush.
+constexpr std::chrono::milliseconds kFlushInterval{50};
+/// The only non-ASCII characters that are not escaped: the arrow and ellipsis of commit subjects.
+constexpr std::array<std::string_view, 2> kAllowedUtf8{"\xe2\x86\x92", "\xe2\x80\xa6"};
+
+std::string_view escape_sequence(Colour colour) {
+  switch (colour) {
+    case Colour::kRed:
+      return "\x1b[31m";
+    case Colour::kGreen:
+      return "\x1b[32m";
+    case Colour::kYellow:
+      return "\x1b[33m";
+    case Colour::kBlue:
+      return "\x1b[34m";
+    case Colour::kMagenta:
+      return "\x1b[35m";
+    case Colour::kCyan:
+      return "\x1b[36m";
+    case Colour::kBold:
+      return "\x1b[1m";
+    case Colour::kDim:
+      return "\x1b[2m";
+    case Colour::kNone:
+      break;
+  }
+  return "";
+}
+
+void append_printable(std::string& out, std::string_view text) {
+  static constexpr char kHex[] = "0123456789abcdef";
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    const auto byte = static_cast<unsigned char>(text[i]);
+    if ((byte >= 0x20 && byte < 0x7f) || byte == '\n' || byte == '\t') {
+      out += text[i];
+    } else if (std::find(kAllowedUtf8.begin(), kAllowedUtf8.end(), text.substr(i, 3)) !=
+               kAllowedUtf8.end()) {
+      out += text.substr(i, 3);
+      i += 2;
+    } else {
+      out += "\\x";
+      out += kHex[byte >> 4];
+      out += kHex[byte & 15];
+    }
+  }
+}
+
+}  // namespace
+
+std::string printable(std::string_view text) {
+  std::string out;
+  append_printable(out, text);
+  return out;
+}
+
+Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::steady_clock::now()) {
+  const char* const no_color = std::getenv("NO_COLOR");
+  is_terminal_ = isatty(fd_) == 1;
+  winsize size{};
+  if (is_terminal_ && ioctl(fd_, TIOCGWINSZ, &size) == 0) width_ = size.ws_col;
+  const char* const columns = std::getenv("COLUMNS");
+  if (is_terminal_ && columns != nullptr && std::atoi(columns) > 0) {
+    width_ = static_cast<std::size_t>(std::atoi(columns));
+  }
+  const bool auto_colours = is_terminal_ && (no_color == nullptr || *no_color == '\0');
+  colours_ = mode == ColourMode::kAlways || (mode == ColourMode::kAuto && auto_colours);
+}
+
+Output::~Output() {
+  if (filter_ && !buffer_.empty() && !buffer_.ends_with('\n')) buffer_ += '\n';
+  flush();
+}
+
+void Output::start_pager() {
+  flush();
+  if (is_terminal_) pager_.emplace();
+}
+
+void Output::filter_lines(LineFilter filter) {
+  flush();
+  filter_ = std::move(filter);
+  colours_ = false;
+  width_ = 0;
+}
+
+void Output::write(std::string_view text) {
+  append_printable(buffer_, text);
+  if (buffer_.size() >= kBufferBytes) flush();
+}
+
+void Output::write(Colour colour, std::string_view text) {
+  if (!colours_ || colour == Colour::kNone) return write(text);
+  buffer_ += escape_sequence(colour);
+  append_printable(buffer_, text);
+  buffer_ += "\x1b[0m";
+  if (buffer_.size() >= kBufferBytes) flush();
+}
+
+void TerminalLine::write(Colour colour, std::string_view text) {
+  if (out_.width() == 0) return out_.write(colour, text);
+  const std::string escaped = printable(text);
+  const auto starts_character = [](char c) {
+    return (static_cast<unsigned char>(c) & 0xc0) != 0x80;
+  };
+  // `end` is the number of bytes that fit. `ellipsis_start` leaves one column for an ellipsis.
+  std::size_t end = 0;
+  std::size_t ellipsis_start = 0;
+  std::size_t columns = 0;
+  for (; end < escaped.size(); ++end) {
+    if (!starts_character(escaped[end])) continue;
+    if (columns + 1 == columns_left_) ellipsis_start = end;
+    if (columns == columns_left_) break;
+    ++columns;
+  }
+  if (columns_left_ == 0) return;
+  if (end == escaped.size()) {
+    out_.write(colour, escaped);
+    columns_left_ -= columns;
+    return;
+  }
+  out_.write(colour, escaped.substr(0, ellipsis_start) + "…");
+  columns_left_ = 0;
+}
+
+void Output::write_raw(std::string_view bytes) {
+  buffer_ += bytes;
+  if (buffer_.size() >= kBufferBytes) flush();
+}
+
+void Output::end_of_item() {
+  if (std::chrono::steady_clock::now() - last_flush_ >= kFlushInterval) flush();
+}
+
+void Output::flush() {
+  // With a filter, an incomplete line stays in the buffer.
+  const std::size_t ready = filter_ ? buffer_.rfind('\n') + 1 : buffer_.size();
+  std::string_view remaining = std::string_view(buffer_).substr(0, ready);
+  std::string filtered;
+  if (filter_) {
+    while (!remaining.empty()) {
+      const std::size_t end = remaining.find('\n');
+      filtered.append(filter_(remaining.substr(0, end))).push_back('\n');
+      remaining.remove_prefix(end + 1);
+    }
+    remaining = filtered;
+  }
+  while (!remaining.empty() && is_open()) {
+    const ssize_t written = ::write(fd_, remaining.data(), remaining.size());
+    if (written >= 0) {
+      remaining.remove_prefix(static_cast<std::size_t>(written));
+    } else if (errno != EINTR) {
+      error_ = errno;
+    }
+  }
+  buffer_.erase(0, ready);
+  last_flush_ = std::chrono::steady_clock::now();
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,100 @@
+// Buffered standard output for vxs, with optional colours and protection against terminal escape
+// sequences in guest-controlled data.
+//
+// Only printable ASCII, newline, tab, and the arrow and ellipsis used in commit subjects are
+// written unchanged. Every other byte is printed as \xNN. The only escape sequences in the output
+// are the colour codes that Output adds itself. write_raw(), used for --raw, bypasses the escaping.
+#pragma once
+
+#include <unistd.h>
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "tools/vxs/output/pager.hh"
+
+namespace vxs::tools {
+
+enum class Colour : std::uint8_t {
+  kNone,
+  kRed,
+  kGreen,
+  kYellow,
+  kBlue,
+  kMagenta,
+  kCyan,
+  kBold,
+  kDim
+};
+enum class ColourMode : std::uint8_t { kAuto, kAlways, kNever };
+
+/// Writes escaped text to a file descriptor, which it does not own. Not thread-safe.
+class Output {
+ public:
+  /// With ColourMode::kAuto, colours are enabled if `fd` is a terminal and NO_COLOR is not set.
+  explicit Output(ColourMode mode, int fd = STDOUT_FILENO);
+  ~Output();
+  Output(const Output&) = delete;
+  Output& operator=(const Output&) = delete;
+
+  /// Sends all further output through the user's pager if this is a terminal. Colours and width
+  /// remain those of the terminal. The destructor waits for the pager. Standard output only.
+  void start_pager();
+
+  /// Takes a line without its newline and returns the line to print.
+  using LineFilter = std::function<std::string(std::string_view line)>;
+  /// Passes all further output through `filter`, in whole lines. Disables colours and truncation at
+  /// the terminal's edge, which could hide text from the filter.
+  void filter_lines(LineFilter filter);
+  /// True after filter_lines(). Wrapping a line could then hide text from the filter.
+  [[nodiscard]] bool is_filtered() const noexcept { return static_cast<bool>(filter_); }
+
+  void write(std::string_view text);
+  void write(Colour colour, std::string_view text);
+  /// Writes `bytes` without escaping them.
+  void write_raw(std::string_view bytes);
+  /// Marks the end of an item, such as a log entry. Flushes the buffer if it has not been flushed
+  /// recently, so that a slow command shows its output promptly.
+  void end_of_item();
+  void flush();
+  [[nodiscard]] bool is_terminal() const noexcept { return is_terminal_; }
+  /// Returns the terminal's width in columns, or 0 if it is unknown or this is not a terminal.
+  [[nodiscard]] std::size_t width() const noexcept { return width_; }
+  /// Returns false after a write has failed, typically because the reader closed the pipe. Commands
+  /// should then stop without reporting an error.
+  [[nodiscard]] bool is_open() const noexcept { return error_ == 0; }
+  /// Returns the errno of the failed write, or 0.
+  [[nodiscard]] int error() const noexcept { return error_; }
+
+ private:
+  int fd_;
+  std::optional<Pager> pager_;
+  int error_ = 0;
+  bool colours_ = false;
+  bool is_terminal_ = false;
+  std::size_t width_ = 0;
+  std::string buffer_;
+  LineFilter filter_;
+  std::chrono::steady_clock::time_point last_flush_;
+};
+
+/// Writes one line in several parts, and truncates it with an ellipsis at the terminal's width. The
+/// caller writes the newline.
+class TerminalLine {
+ public:
+  explicit TerminalLine(Output& out) : out_(out), columns_left_(out.width()) {}
+  void write(Colour colour, std::string_view text);
+
+ private:
+  Output& out_;
+  std::size_t columns_left_;  ///< 0 if the line is full or `out_` has no width
+};
+
+/// Escapes `text` as Output::write() does. Use it for other streams, such as standard error.
+[[nodiscard]] std::string printable(std::string_view text);
+
+}  // namespace vxs::tools

@@ -1,0 +1,47 @@
+# The web UI of `vxs web`. Its files are embedded in the binary unmodified.
+set(page
+  app.js changes.js client.js conflicts.js hosts.js icon.svg index.html keyboard.js lanes.js log.js
+  preact.js route.js search.js style.css time.js timeline.js tree.js vm_panel.js writers.js)
+set(labels "")
+set(rows "")
+set(files "")
+foreach(name ${page})
+  string(MAKE_C_IDENTIFIER "vxs_page_${name}" label)
+  set(file ${CMAKE_CURRENT_SOURCE_DIR}/page/${name})
+  list(APPEND files ${file})
+  string(APPEND labels "asm(\".pushsection .rodata\\n${label}: .incbin \\\"${file}\\\"\\n\"\n"
+    "    \"${label}_end: .byte 0\\n.popsection\");\n"
+    "extern \"C\" const char ${label}[], ${label}_end[];\n")
+  string(APPEND rows "      Asset{\"${name}\", {${label}, ${label}_end}},\n")
+endforeach()
+file(GENERATE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/assets.cc CONTENT "#include \"tools/vxs/web/assets.hh\"
+
+#include <array>
+
+${labels}
+namespace vxs::web {
+
+std::span<const Asset> assets() {
+  static const std::array kAssets{
+${rows}  };
+  return kAssets;
+}
+
+}  // namespace vxs::web
+")
+set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/assets.cc PROPERTIES OBJECT_DEPENDS "${files}")
+add_library(vxs_web_assets STATIC ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
+target_link_libraries(vxs_web_assets PRIVATE vxs_flags)
+# Bypass ccache, which does not track files included with .incbin.
+set_target_properties(vxs_web_assets PROPERTIES CXX_COMPILER_LAUNCHER "")
+
+vxs_library(vxs_tool_web
+  SOURCES
+    access.cc
+    command_response.cc
+    listen.cc
+    metrics_server.cc
+    query.cc
+    server.cc
+  LINK vxs_base PkgConfig::libevent nlohmann_json::nlohmann_json vxs_http)
+target_link_libraries(vxs_tool_web PRIVATE vxs_web_assets)

@@ -1,0 +1,205 @@
+#include "tools/vxs/web/command_response.hh"
+
+#include <fcntl.h>
+#include <spawn.h>
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <csignal>
+#include <nlohmann/json.hpp>
+#include <system_error>
+#include <utility>
+
+namespace vxs::web {
+namespace {
+
+constexpr std::size_t kChunkBytes = 32 << 10;
+constexpr std::size_t kMaxStderrBytes = 4 << 10;
+/// Interval at which a response sends an empty line, so that each side notices if the other has
+/// disconnected.
+constexpr timeval kKeepaliveInterval{5, 0};
+/// Connection timeout while the child runs. It is long because evhttp closes a connection on which
+/// the client sends nothing, even while a response is being streamed.
+constexpr int kStreamTimeoutSeconds = 86'400;
+constexpr int kIdleTimeoutSeconds = 50;
+
+struct Pipe {
+  Descriptor read, write;
+};
+Pipe make_pipe() {
+  std::array<int, 2> fds{};
+  if (::pipe2(fds.data(), O_CLOEXEC) != 0) {
+    throw std::system_error(errno, std::generic_category(), "pipe");
+  }
+  return {Descriptor(fds[0]), Descriptor(fds[1])};
+}
+
+/// Spawns another vxs process. /proc/self/exe refers to the running binary even after a package
+/// upgrade.
+pid_t spawn_vxs(std::vector<std::string> args, int stdout_fd, int stderr_fd) {
+  std::vector<char*> argv;
+  for (std::string& arg : args) argv.push_back(arg.data());
+  argv.push_back(nullptr);
+  posix_spawn_file_actions_t actions;
+  ::posix_spawn_file_actions_init(&actions);
+  ::posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+  ::posix_spawn_file_actions_adddup2(&actions, stdout_fd, STDOUT_FILENO);
+  ::posix_spawn_file_actions_adddup2(&actions, stderr_fd, STDERR_FILENO);
+  pid_t child = 0;
+  const int error =
+      ::posix_spawn(&child, "/proc/self/exe", &actions, nullptr, argv.data(), environ);
+  ::posix_spawn_file_actions_destroy(&actions);
+  if (error != 0) throw std::system_error(error, std::generic_category(), "cannot start vxs");
+  return child;
+}
+
+int reap_child(pid_t child) {
+  int status = 0;
+  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
+  }
+  return status;
+}
+
+/// Maps a vxs exit code (tools/vxs/context/exit_code.hh) to an HTTP status.
+int http_status(int exit_code) {
+  constexpr std::array<int, 3> kStatuses{200, 404, 400};
+  const auto index = static_cast<std::size_t>(exit_code);
+  return index < kStatuses.size() ? kStatuses[index] : 500;
+}
+
+}  // namespace
+
+CommandResponse::CommandResponse(event_base* base, evhttp_request* request,
+                                 std::vector<std::string> args, std::function<void()> on_done)
+    : request_(request), on_done_(std::move(on_done)) {
+  Pipe stdout_pipe = make_pipe();
+  Pipe stderr_pipe = make_pipe();
+  child_ = spawn_vxs(std::move(args), stdout_pipe.write.get(), stderr_pipe.write.get());
+  stdout_pipe_ = std::move(stdout_pipe.read);
+  stderr_pipe_ = std::move(stderr_pipe.read);
+  stdout_ready_.reset(event_new(
+      base, stdout_pipe_.get(), EV_READ,
+      [](evutil_socket_t, short, void* self) {
+        static_cast<CommandResponse*>(self)->read_stdout();
+      },
+      this));
+  stderr_ready_.reset(event_new(
+      base, stderr_pipe_.get(), EV_READ | EV_PERSIST,
+      [](evutil_socket_t, short, void* self) {
+        static_cast<CommandResponse*>(self)->read_stderr();
+      },
+      this));
+  keepalive_timer_.reset(event_new(
+      base, -1, EV_PERSIST,
+      [](evutil_socket_t, short, void* self) {
+        auto& response = *static_cast<CommandResponse*>(self);
+        if (!response.is_sending_) response.send("\n");
+      },
+      this));
+  event_add(stdout_ready_.get(), nullptr);
+  event_add(stderr_ready_.get(), nullptr);
+  event_add(keepalive_timer_.get(), &kKeepaliveInterval);
+  evhttp_connection* const connection = evhttp_request_get_connection(request);
+  evhttp_connection_set_timeout(connection, kStreamTimeoutSeconds);
+  evhttp_connection_set_closecb(
+      connection,
+      [](evhttp_connection*, void* self) {
+        static_cast<CommandResponse*>(self)->handle_disconnect();
+      },
+      this);
+}
+
+CommandResponse::~CommandResponse() {
+  if (request_ != nullptr) {
+    evhttp_connection_set_closecb(evhttp_request_get_connection(request_), nullptr, nullptr);
+  }
+  if (child_ == 0) return;
+  ::kill(child_, SIGKILL);
+  reap_child(child_);
+}
+
+void CommandResponse::read_stdout() {
+  std::array<char, kChunkBytes> chunk;
+  const ssize_t bytes_read = ::read(stdout_pipe_.get(), chunk.data(), chunk.size());
+  if (bytes_read > 0) return send({chunk.data(), static_cast<std::size_t>(bytes_read)});
+  stdout_ready_.reset();
+  stdout_pipe_.reset();
+  if (!stderr_pipe_) finish();
+}
+
+void CommandResponse::read_stderr() {
+  std::array<char, kMaxStderrBytes> chunk;
+  const ssize_t bytes_read = ::read(stderr_pipe_.get(), chunk.data(), chunk.size());
+  if (bytes_read > 0) {
+    const std::size_t remaining = kMaxStderrBytes - stderr_text_.size();
+    stderr_text_.append(chunk.data(), std::min(static_cast<std::size_t>(bytes_read), remaining));
+    return;
+  }
+  stderr_ready_.reset();
+  stderr_pipe_.reset();
+  if (!stdout_pipe_) finish();
+}
+
+/// Sends one chunk. The next chunk is read only after this one has been written to the socket, so a
+/// slow client slows the child down and no output accumulates in the server.
+void CommandResponse::send(std::string_view bytes) {
+  if (!headers_sent_) evhttp_send_reply_start(request_, HTTP_OK, "OK");
+  headers_sent_ = true;
+  is_sending_ = true;
+  const Buffer buffer(evbuffer_new());
+  evbuffer_add(buffer.get(), bytes.data(), bytes.size());
+  evhttp_send_reply_chunk_with_cb(
+      request_, buffer.get(),
+      [](evhttp_connection*, void* self) {
+        auto& response = *static_cast<CommandResponse*>(self);
+        response.is_sending_ = false;
+        if (response.stdout_ready_) event_add(response.stdout_ready_.get(), nullptr);
+      },
+      this);
+}
+
+std::string CommandResponse::format_final_line(int exit_code) const {
+  std::string text = stderr_text_;
+  constexpr std::string_view kPrefix = "vxs: ";
+  for (std::size_t pos = 0; (pos = text.find(kPrefix, pos)) != std::string::npos;) {
+    if (pos == 0 || text[pos - 1] == '\n') {
+      text.erase(pos, kPrefix.size());
+    } else {
+      ++pos;
+    }
+  }
+  while (text.ends_with('\n')) text.pop_back();
+  if (text.empty() && (exit_code == 0 || headers_sent_)) return {};
+  if (text.empty()) text = "vxs exited without output";
+  const nlohmann::json line{{exit_code == 0 ? "note" : "error", text}};
+  return line.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
+}
+
+void CommandResponse::finish() {
+  const int status = reap_child(std::exchange(child_, 0));
+  const int exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 3;
+  const std::string line = format_final_line(exit_code);
+  evhttp_request* const request = std::exchange(request_, nullptr);
+  evhttp_connection* const connection = evhttp_request_get_connection(request);
+  evhttp_connection_set_closecb(connection, nullptr, nullptr);
+  evhttp_connection_set_timeout(connection, kIdleTimeoutSeconds);
+  const Buffer buffer(evbuffer_new());
+  evbuffer_add(buffer.get(), line.data(), line.size());
+  if (headers_sent_) {
+    if (!line.empty()) evhttp_send_reply_chunk(request, buffer.get());
+    evhttp_send_reply_end(request);
+  } else {
+    evhttp_send_reply(request, http_status(exit_code), nullptr, buffer.get());
+  }
+  std::exchange(on_done_, nullptr)();
+}
+
+void CommandResponse::handle_disconnect() {
+  // evhttp has already detached the request from its connection, so this only frees it.
+  evhttp_send_reply_end(std::exchange(request_, nullptr));
+  std::exchange(on_done_, nullptr)();
+}
+
+}  // namespace vxs::web

@@ -1,0 +1,86 @@
+#include "tools/vxs/web/query.hh"
+
+#include <algorithm>
+#include <array>
+
+namespace vxs::web {
+namespace {
+
+/// An API endpoint and the parameters that it accepts. Lists are space-separated.
+struct Endpoint {
+  std::string_view name;
+  std::string_view options{};     ///< limit=20 becomes --limit=20
+  std::string_view flags{};       ///< patch=1 becomes --patch
+  std::string_view operands{};    ///< Positional arguments, in command-line order.
+  std::string_view subcommand{};  ///< The vxs subcommand, if it differs from `name`.
+};
+
+constexpr std::array kEndpoints{
+    Endpoint{.name = "vms", .options = "since limit", .flags = "orphans", .operands = "vm"},
+    Endpoint{.name = "why", .operands = "vm device"},
+    Endpoint{.name = "log",
+             .options = "since until by domain vm op value limit pin",
+             .flags = "patch follow",
+             .operands = "path"},
+    Endpoint{.name = "show", .operands = "commit"},
+    Endpoint{.name = "at", .options = "depth", .operands = "rev action path"},
+    Endpoint{.name = "diff", .flags = "starts", .operands = "from to path"},
+    Endpoint{.name = "blame", .operands = "path"},
+    Endpoint{.name = "conflicts", .options = "since domain"},
+    Endpoint{.name = "top", .options = "by since until limit"},
+    Endpoint{.name = "watches", .operands = "path"},
+    Endpoint{.name = "status"},
+    Endpoint{.name = "quota", .operands = "vm"},
+    Endpoint{.name = "retention"},
+    Endpoint{.name = "pins", .subcommand = "pin list"},
+    Endpoint{.name = "fleet", .subcommand = "fleet vms"},
+};
+
+std::vector<std::string_view> split(std::string_view names) {
+  std::vector<std::string_view> list;
+  while (!names.empty()) {
+    const std::size_t end = std::min(names.find(' '), names.size());
+    list.push_back(names.substr(0, end));
+    names.remove_prefix(std::min(end + 1, names.size()));
+  }
+  return list;
+}
+
+bool contains_name(std::string_view names, std::string_view name) {
+  const auto list = split(names);
+  return std::ranges::find(list, name) != list.end();
+}
+
+}  // namespace
+
+std::optional<std::vector<std::string>> query_to_args(std::string_view command,
+                                                      const QueryParams& params) {
+  const auto* const endpoint = std::ranges::find(kEndpoints, command, &Endpoint::name);
+  if (endpoint == kEndpoints.end()) return std::nullopt;
+  std::vector<std::string> args;
+  for (const auto word :
+       split(endpoint->subcommand.empty() ? endpoint->name : endpoint->subcommand)) {
+    args.emplace_back(word);
+  }
+  for (const auto& [name, value] : params) {
+    // A NUL byte would truncate the argument.
+    if (value.find('\0') != std::string::npos) return std::nullopt;
+    if (contains_name(endpoint->options, name)) {
+      args.push_back("--" + name + '=' + value);
+    } else if (contains_name(endpoint->flags, name)) {
+      args.push_back("--" + name);
+    } else if (!contains_name(endpoint->operands, name)) {
+      return std::nullopt;
+    }
+  }
+  if (endpoint->operands.empty()) return args;
+  args.emplace_back("--");
+  for (const std::string_view operand : split(endpoint->operands)) {
+    for (const auto& [name, value] : params) {
+      if (name == operand) args.push_back(value);
+    }
+  }
+  return args;
+}
+
+}  // namespace vxs::web
