@@ -15,15 +15,6 @@
 
 namespace vxs::tools {
 
-struct CommonOptions {
-  std::string state_dir;   ///< --state-dir
-  std::string config;      ///< --config
-  std::string repository;  ///< --repository
-  ColourMode colour = ColourMode::kAuto;
-  bool json = false;
-  bool no_pager = false;
-};
-
 struct LogOptions {
   std::vector<std::string> paths;  ///< the FILTER operands; empty selects all changes
   bool patch = false, follow = false, commits = false;

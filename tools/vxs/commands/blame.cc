@@ -7,7 +7,10 @@
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/display.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {

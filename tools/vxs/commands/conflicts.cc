@@ -12,6 +12,7 @@
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/since.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {

@@ -9,6 +9,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {

@@ -17,6 +17,8 @@
 #include "tools/vxs/diagnosis/instance_format.hh"
 #include "tools/vxs/diagnosis/instance_reader.hh"
 #include "tools/vxs/diagnosis/rules/diagnosis.hh"
+#include "tools/vxs/output/display.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {

@@ -19,6 +19,7 @@
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/context/since.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {

@@ -21,10 +21,12 @@
 #include "store/history/redact/redaction.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/since.hh"
-#include "tools/vxs/diagnosis/instance_format.hh"
+#include "tools/vxs/output/display.hh"
+#include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/report_filter.hh"
 
 namespace vxs::tools {

@@ -27,12 +27,12 @@
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/live_store.hh"
-#include "tools/vxs/diagnosis/instance_format.hh"
 
 extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
 
 #include "store/base/result.hh"
+#include "tools/vxs/output/json.hh"
 }
 
 namespace vxs::tools {

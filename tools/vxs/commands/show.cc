@@ -10,7 +10,9 @@
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {

@@ -19,7 +19,8 @@
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/since.hh"
-#include "tools/vxs/diagnosis/instance_format.hh"
+#include "tools/vxs/output/display.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {

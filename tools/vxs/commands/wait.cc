@@ -18,6 +18,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/live_store.hh"
+#include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
 extern "C" {  // xenstore.h does not declare C linkage

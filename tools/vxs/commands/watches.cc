@@ -16,7 +16,7 @@
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/live_store.hh"
 #include "tools/vxs/daemon_status.hh"
-#include "tools/vxs/diagnosis/instance_format.hh"
+#include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {

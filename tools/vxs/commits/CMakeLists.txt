@@ -3,5 +3,5 @@ vxs_library(vxs_tool_commits
     entry.cc
     entry_summary.cc
     terminal_log.cc
-  LINK vxs_base vxs_history_format vxs_history_reader vxs_protocol vxs_tool_context
-    vxs_tool_diagnosis vxs_tool_output)
+  LINK vxs_base vxs_history_format vxs_history_reader vxs_protocol vxs_tool_context vxs_tool_output
+    nlohmann_json::nlohmann_json)

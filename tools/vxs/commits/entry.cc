@@ -9,6 +9,8 @@
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commits/entry_summary.hh"
+#include "tools/vxs/output/display.hh"
+#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {
@@ -52,14 +54,6 @@ std::string describe_cause(const reader::HistoryCommit& failed, const reader::Co
   if (!cause.seq) return text + "an unknown change from before a daemon restart";
   return text + fmt::format("#{} by {}", *cause.seq,
                             cause.domid ? labels.label(failed, *cause.domid) : "an unknown domain");
-}
-
-std::string commit_author(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
-  if (!reader::domain_of(commit)) return "daemon";
-  const reader::CommitView view(commit);
-  const store::MessageParts& parts = view.parts();
-  if (parts.by_daemon || !parts.origin.command.empty()) return store::format_actor(parts);
-  return parts.origin.domid == 0 ? "dom0 kernel" : labels.label(commit, parts.origin.domid);
 }
 
 std::string format_process(const reader::CommitConnection& connection,

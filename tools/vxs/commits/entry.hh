@@ -1,8 +1,12 @@
 // Formats commits and node changes as text and as JSON for `log`, `show`, `diff` and `conflicts`.
 #pragma once
 
+#include <functional>
 #include <string>
+#include <string_view>
 #include <vector>
+
+#include <nlohmann/json_fwd.hpp>
 
 #include "store/base/result.hh"
 #include "store/history/reader/change_log.hh"
@@ -10,14 +14,8 @@
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/context/context.hh"
-#include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
-
-/// Returns the author of a commit for display: "xl", "web1 (dom7)", "dom0 kernel" or "daemon". A
-/// change made through xenstore-write is attributed to the calling script, such as "vif-bridge".
-[[nodiscard]] std::string commit_author(const reader::HistoryCommit& commit,
-                                        reader::VmLabels& labels);
 
 /// Formats the client process as "xl[7963]". For a helper such as xenstore-write, returns the
 /// calling script instead if `started_by` (the Started-By trailer) identifies it. The result is
@@ -46,14 +44,15 @@ void write_requests(Output& out, const reader::HistoryCommit& commit);
 
 /// Returns the operation name of a change: create, write, rm, perms, write_perms or replace.
 [[nodiscard]] std::string change_op(const reader::NodeChange& change);
-[[nodiscard]] Json change_json(const reader::NodeChange& change);
+[[nodiscard]] nlohmann::ordered_json change_json(const reader::NodeChange& change);
 
 /// Returns the fields of a "commit" object. `with_changes` fills in "changes", except for a record
 /// of a squashed or aggregate commit, which has "requests" instead. Otherwise trees are read only
 /// if the commit does not list all its requests. Errors: kUnreadable.
-[[nodiscard]] Result<Json> entry_json(const reader::Repository& repository,
-                                      const reader::LogEntry& entry, reader::VmLabels& labels,
-                                      bool with_changes);
+[[nodiscard]] Result<nlohmann::ordered_json> entry_json(const reader::Repository& repository,
+                                                        const reader::LogEntry& entry,
+                                                        reader::VmLabels& labels,
+                                                        bool with_changes);
 
 /// Calls `visit` for each change at or below `path` between the commit and its first parent, until
 /// `visit` returns false. Errors: kUnreadable.

@@ -12,9 +12,12 @@
 #include "store/history/format/xen_path.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
-#include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/output/display.hh"
 
 namespace vxs::tools {
+
+namespace reader = store::reader;
+
 namespace {
 
 using store::ChangeDescription;
@@ -168,6 +171,14 @@ std::string list_errors(const reader::Repository& repository, const reader::Hist
                      format_key_value(repository, commit, change));
   }
   return join_with_commas(errors);
+}
+
+std::string commit_author(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+  if (!reader::domain_of(commit)) return "daemon";
+  const reader::CommitView view(commit);
+  const store::MessageParts& parts = view.parts();
+  if (parts.by_daemon || !parts.origin.command.empty()) return store::format_actor(parts);
+  return parts.origin.domid == 0 ? "dom0 kernel" : labels.label(commit, parts.origin.domid);
 }
 
 EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabels& labels) {

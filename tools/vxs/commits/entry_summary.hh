@@ -20,6 +20,11 @@ struct EntrySummary {
   bool is_error = false;  ///< A hotplug script or driver reported an error.
 };
 
+/// Returns the author of a commit for display: "xl", "web1 (dom7)", "dom0 kernel" or "daemon". A
+/// change made through xenstore-write is attributed to the calling script, such as "vif-bridge".
+[[nodiscard]] std::string commit_author(const store::reader::HistoryCommit& commit,
+                                        store::reader::VmLabels& labels);
+
 /// Whether summarise_entry() lists the commit's keys and values. It does so if the commit changes a
 /// few keys, or one key that reports an error, and does not add or remove a VM or device.
 [[nodiscard]] bool lists_keys(const store::reader::HistoryCommit& commit);

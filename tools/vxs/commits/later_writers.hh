@@ -17,7 +17,8 @@
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commits/entry.hh"
-#include "tools/vxs/diagnosis/instance_format.hh"
+#include "tools/vxs/commits/entry_summary.hh"
+#include "tools/vxs/output/display.hh"
 
 namespace vxs::tools {
 

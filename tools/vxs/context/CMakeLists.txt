@@ -5,6 +5,7 @@ vxs_library(vxs_tool_context
     history_command.cc
     history_sync.cc
     live_store.cc
+    location.cc
     since.cc
-  LINK vxs_base vxs_history_reader vxs_host_config vxs_journal vxs_protocol vxs_tool vxs_tool_cli
+  LINK vxs_base vxs_history_reader vxs_host_config vxs_journal vxs_protocol vxs_tool
     vxs_tool_output vxs_tree PkgConfig::xenstore)

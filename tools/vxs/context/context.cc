@@ -4,16 +4,12 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstdio>
 #include <cstring>
 #include <filesystem>
 #include <iostream>
 
-#include "daemon/host/config/options.hh"
-#include "daemon/host/config/settings.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
-#include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -21,30 +17,6 @@
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
-
-Result<Location> resolve_location(const CommonOptions& common) {
-  const auto apply_overrides = [&](config::Config& config) {
-    if (!common.state_dir.empty()) config.state_dir = common.state_dir;
-  };
-  std::optional<std::string> file;
-  if (!common.config.empty()) file = common.config;
-  const auto config = config::resolve(apply_overrides, file, config::process_environment());
-  if (!config) {
-    const std::string& text = config.error().message;
-    return is_permission_error(text) ? io_error(text) : invalid(text);
-  }
-  Location location;
-  location.state_dir = config->state_dir;
-  location.history_dir = common.repository.empty() ? config->history_dir() : common.repository;
-  location.history_max_bytes =
-      config->history_max_bytes(make_posix_env()->space(location.history_dir));
-  location.journal_dir = config->journal_dir;
-  location.run_dir = config->run_dir;
-  location.socket = config->socket_path;
-  location.store_domid = config->store_domid;
-  location.control_domid = config->control_domid;
-  return location;
-}
 
 Result<reader::Repository> open_history(const Context& context) {
   const auto location = VXS_TRY(resolve_location(context.common));
@@ -178,20 +150,6 @@ int report(Context& context, const Error& error) {
       break;
   }
   return kExitUnavailable;
-}
-
-std::string display_value(std::string_view value) {
-  const bool plain = !value.empty() && std::all_of(value.begin(), value.end(), [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           std::string_view("_./:@%+,=-").find(c) != std::string_view::npos;
-  });
-  if (plain) return std::string(value);
-  std::string quoted = "\"";
-  for (const char c : protocol::escaped(value)) {
-    if (c == '"') quoted += '\\';
-    quoted += c;
-  }
-  return quoted + '"';
 }
 
 }  // namespace vxs::tools

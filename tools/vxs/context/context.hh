@@ -6,14 +6,13 @@
 #include <string>
 #include <string_view>
 
-#include "protocol/ids.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/tree_view.hh"
 #include "store/history/reader/vm.hh"
-#include "tools/vxs/cli/command_line.hh"
+#include "tools/vxs/context/location.hh"
 #include "tools/vxs/output/output.hh"
 
 namespace vxs::tools {
@@ -26,16 +25,6 @@ struct Context {
   Output& out;
   [[nodiscard]] bool json() const noexcept { return common.json; }
 };
-
-/// The daemon's paths and the settings that vxs needs from its configuration.
-struct Location {
-  std::string state_dir, history_dir, journal_dir, run_dir, socket;
-  std::uint64_t history_max_bytes = 0;  ///< Size limit of the history; 0 means unlimited.
-  DomId store_domid = 0, control_domid = 0;
-};
-/// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kUsage
-/// (invalid configuration file), kUnreadable (permission denied).
-[[nodiscard]] Result<Location> resolve_location(const CommonOptions& common);
 
 /// Opens the history repository after waiting for the daemon to publish all acknowledged changes
 /// (see history_sync.hh). Prints a warning on stderr if recent changes may be missing.
@@ -93,9 +82,5 @@ struct ResolvedPath {
 void print_error(const std::string& message);
 /// Flushes the output, prints the error on stderr and returns the corresponding exit code.
 int report(Context& context, const Error& error);
-
-/// Formats a value for display on one line. The value is escaped and quoted if it is empty or
-/// contains special characters.
-[[nodiscard]] std::string display_value(std::string_view value);
 
 }  // namespace vxs::tools

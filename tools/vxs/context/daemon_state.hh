@@ -10,7 +10,7 @@
 #include "store/journal/journal.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
-#include "tools/vxs/context/context.hh"
+#include "tools/vxs/context/location.hh"
 #include "tools/vxs/daemon_status.hh"
 
 namespace vxs::tools {

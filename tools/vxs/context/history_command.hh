@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "store/base/result.hh"
-#include "tools/vxs/context/context.hh"
+#include "tools/vxs/context/location.hh"
 
 namespace vxs::tools {
 

@@ -14,8 +14,8 @@ constexpr std::size_t kMinSamples = 3;
 // More samples would not improve the estimate.
 constexpr std::size_t kMaxSamples = 1000;
 
-/// Describes a write as tools/vxs/diagnosis/rules does, such as "frontend Connected". Returns "" if the write
-/// is not a device step.
+/// Describes a write as tools/vxs/diagnosis/rules does, such as "frontend Connected". Returns "" if
+/// the write is not a device step.
 std::string describe_step(const store::XenPath& path, std::string_view value) {
   const bool is_frontend = path.side == store::XenPath::Side::kFrontend;
   if (path.subpath == "hotplug-status") {

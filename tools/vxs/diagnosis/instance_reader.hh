@@ -1,4 +1,5 @@
-// Reconstructs a domain instance from the history, as input for the rules in tools/vxs/diagnosis/rules.
+// Reconstructs a domain instance from the history, as input for the rules in
+// tools/vxs/diagnosis/rules.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +12,7 @@
 #include "store/history/index/commit_keys.hh"
 #include "store/history/reader/repository.hh"
 #include "store/history/reader/tree_view.hh"
-#include "tools/vxs/cli/command_line.hh"
+#include "tools/vxs/context/location.hh"
 #include "tools/vxs/diagnosis/baseline_latency.hh"
 #include "tools/vxs/diagnosis/rules/instance_history.hh"
 

@@ -1,8 +1,9 @@
 vxs_library(vxs_tool_output
   SOURCES
+    display.cc
     json.cc
     output.cc
     pager.cc
     permission.cc
     report_filter.cc
-  LINK vxs_base vxs_protocol nlohmann_json::nlohmann_json)
+  LINK vxs_base vxs_history_reader vxs_protocol nlohmann_json::nlohmann_json)

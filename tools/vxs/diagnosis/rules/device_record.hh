@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "tools/vxs/diagnosis/rules/diagnosis.hh"
+#include "tools/vxs/diagnosis/rules/findings.hh"
 #include "tools/vxs/diagnosis/rules/instance_history.hh"
 
 namespace vxs::diagnosis {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "tools/vxs/diagnosis/rules/device_record.hh"
-#include "tools/vxs/diagnosis/rules/diagnosis.hh"
+#include "tools/vxs/diagnosis/rules/findings.hh"
 #include "tools/vxs/diagnosis/rules/instance_history.hh"
 
 namespace vxs::diagnosis {

@@ -1,0 +1,33 @@
+// The global options of vxs, and the paths of the daemon that they select.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "protocol/ids.hh"
+#include "store/base/result.hh"
+#include "tools/vxs/output/output.hh"
+
+namespace vxs::tools {
+
+/// An empty string means that the option was not given.
+struct CommonOptions {
+  std::string state_dir;   ///< --state-dir
+  std::string config;      ///< --config
+  std::string repository;  ///< --repository
+  ColourMode colour = ColourMode::kAuto;
+  bool json = false;
+  bool no_pager = false;
+};
+
+/// The daemon's paths and the settings that vxs needs from its configuration.
+struct Location {
+  std::string state_dir, history_dir, journal_dir, run_dir, socket;
+  std::uint64_t history_max_bytes = 0;  ///< Size limit of the history; 0 means unlimited.
+  DomId store_domid = 0, control_domid = 0;
+};
+/// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kInvalid
+/// (invalid configuration file), kIo (permission denied).
+[[nodiscard]] Result<Location> resolve_location(const CommonOptions& common);
+
+}  // namespace vxs::tools
