@@ -15,5 +15,5 @@ vxs_library(vxs_tool
   LINK vxs_base vxs_history_reader vxs_host_config vxs_protocol vxs_tool_context
     PkgConfig::xenstore)
 
-vxs_executable(vxs SOURCES main.cc LINK vxs_tool_commands)
+vxs_executable(vxs SOURCES main.cc LINK vxs_tool_cli vxs_tool_commands vxs_tool_context vxs_tool_output)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tools)

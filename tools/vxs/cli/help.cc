@@ -5,30 +5,23 @@
 #include <algorithm>
 #include <array>
 #include <optional>
-#include <sstream>
 #include <string_view>
 #include <utility>
 
 #include <CLI/CLI.hpp>
+
+#include "store/base/text.hh"
 
 namespace vxs::tools {
 namespace {
 
 constexpr std::size_t kHelpColumns = 80;
 
-struct CommandGroup {
-  const char* title;
-  const char* commands;  ///< Space-separated, in display order.
-};
-
-constexpr std::array kCommandGroups{
-    CommandGroup{"Diagnose VMs", "vms why report"},
-    CommandGroup{"Browse the history", "log show diff blame at top conflicts path web"},
-    CommandGroup{"Work with the live store", "wait watches restore"},
-    CommandGroup{"Monitor the daemon", "status quota metrics fleet"},
-    CommandGroup{"Manage the history and journal", "pin retention redact fsck export import"},
-    CommandGroup{"Other commands", "help version"},
-};
+/// Decides between commands that are equally similar to a mistyped name: the earlier one is
+/// suggested. Commands that are not listed come last.
+constexpr std::string_view kSuggestionOrder =
+    "why vms top restore wait watches report web log show at diff blame conflicts path status "
+    "metrics quota retention fsck pin redact export import";
 
 /// Placeholders that several commands share. A command's help explains only the ones that it uses.
 constexpr std::array<std::pair<const char*, const char*>, 3> kPlaceholders{{
@@ -45,18 +38,11 @@ constexpr std::array<std::pair<const char*, const char*>, 3> kPlaceholders{{
 /// Pairs of a term and its explanation.
 using HelpRows = std::vector<std::pair<std::string, std::string>>;
 
-std::vector<std::string> split_help_words(const std::string& text) {
-  std::vector<std::string> words;
-  std::istringstream stream(text);
-  for (std::string word; stream >> word;) words.push_back(word);
-  return words;
-}
-
 /// Wraps one paragraph. The caller has already filled the first `indent` columns.
-std::string wrap_help_text(const std::string& text, std::size_t indent) {
+std::string wrap_help_text(std::string_view text, std::size_t indent) {
   std::string out;
   std::size_t column = indent;
-  for (const std::string& word : split_help_words(text)) {
+  for (const std::string_view word : split_nonempty(text, ' ')) {
     if (column > indent && column + 1 + word.size() > kHelpColumns) {
       out += '\n' + std::string(indent, ' ');
       column = indent;
@@ -146,12 +132,13 @@ std::string command_list(const CLI::App& command) {
     width = std::max(width, subcommand->get_name().size());
   }
   std::string out;
-  for (const CommandGroup& group : kCommandGroups) {
-    HelpRows rows;
-    for (const std::string& name : split_help_words(group.commands)) {
-      rows.emplace_back(name, command_summary(*command.get_subcommand(name)));
-    }
-    out += help_section(group.title, rows, width);
+  HelpRows rows;
+  const auto subcommands = all_subcommands(command);
+  for (std::size_t i = 0; i < subcommands.size(); ++i) {
+    const std::string& group = subcommands[i]->get_group();
+    rows.emplace_back(subcommands[i]->get_name(), command_summary(*subcommands[i]));
+    const bool ends_group = i + 1 == subcommands.size() || subcommands[i + 1]->get_group() != group;
+    if (ends_group) out += help_section(group, std::exchange(rows, {}), width);
   }
   return out;
 }
@@ -218,39 +205,30 @@ std::optional<std::string> describe_extra_argument(const CLI::App& root) {
   return std::nullopt;
 }
 
-/// Splits `text` at the first `separator`.
-std::optional<std::pair<std::string, std::string>> split_message(const std::string& text,
-                                                                 std::string_view separator) {
-  const std::size_t pos = text.find(separator);
-  if (pos == std::string::npos) return std::nullopt;
-  return std::pair(text.substr(0, pos), text.substr(pos + separator.size()));
-}
-
 /// CLI11 exposes the details of an error only as text. Unrecognised messages pass unchanged.
 std::string reword_parser_message(const CLI::ParseError& error) {
   const std::string kind = error.get_name();
   const std::string text = error.what();
-  if (const auto names = split_message(text, " excludes "); names && kind == "ExcludesError") {
+  if (const auto names = split_once(text, " excludes "); names && kind == "ExcludesError") {
     return fmt::format("{} cannot be combined with {}", names->first, names->second);
   }
-  const auto parts = split_message(text, ": ");
+  const auto parts = split_once(text, ": ");
   if (!parts) return text;
   const auto& [subject, detail] = *parts;
   if (kind == "ArgumentMismatch") {
     if (detail.ends_with("missing")) return fmt::format("option {} requires a value", subject);
     return fmt::format("too many values for {}", subject);
   }
-  if (const auto value = split_message(detail, " = "); value && kind == "ConversionError") {
+  if (const auto value = split_once(detail, " = "); value && kind == "ConversionError") {
     return fmt::format("invalid value '{}' for {}: expected a non-negative integer", value->second,
                        value->first);
   }
-  if (const auto value = split_message(detail, " not in {"); value && detail.ends_with('}')) {
-    std::string choices = value->second.substr(0, value->second.size() - 1);
-    std::ranges::replace(choices, ',', ' ');
+  if (const auto value = split_once(detail, " not in {"); value && detail.ends_with('}')) {
+    const std::string_view choices = value->second.substr(0, value->second.size() - 1);
     return fmt::format("invalid value '{}' for {}: expected one of {}", value->first, subject,
-                       fmt::join(split_help_words(choices), ", "));
+                       fmt::join(split(choices, ','), ", "));
   }
-  return kind == "ValidationError" && detail.starts_with("invalid ") ? detail : text;
+  return kind == "ValidationError" && detail.starts_with("invalid ") ? std::string(detail) : text;
 }
 
 }  // namespace
@@ -270,8 +248,8 @@ const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name)
 std::string format_help(const CLI::App& command) {
   const bool is_root = command.get_parent() == nullptr;
   std::string out;
-  std::istringstream description(command.get_description());
-  for (std::string line; std::getline(description, line);) out += wrap_help_text(line, 0);
+  const std::string description = command.get_description();
+  for (const std::string_view line : split_lines(description)) out += wrap_help_text(line, 0);
   out += "\nUsage: " + command_synopsis(command) + '\n';
   out += command_list(command);
 
@@ -318,6 +296,10 @@ std::string describe_unknown_command(const CLI::App& parent, const std::string& 
   std::vector<std::string> names;
   for (const CLI::App* const subcommand : all_subcommands(parent))
     names.push_back(subcommand->get_name());
+  const auto order = split(kSuggestionOrder, ' ');
+  std::ranges::stable_sort(names, {}, [&](std::string_view candidate) {
+    return std::ranges::find(order, candidate) - order.begin();
+  });
   // `xl list` and `docker ps` correspond to `vxs vms`.
   const bool lists_vms = is_root && (name == "list" || name == "ps");
   return fmt::format("unknown command '{}{}'{}", prefix, name,

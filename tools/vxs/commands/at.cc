@@ -1,4 +1,6 @@
 // `vxs at`: reads a node or lists a subtree at a given revision.
+#include <cstdint>
+#include <string>
 #include <vector>
 
 #include "protocol/escape.hh"
@@ -9,6 +11,14 @@
 
 namespace vxs::tools {
 namespace {
+
+struct AtOptions {
+  std::string revision, path;
+  std::string action;  ///< "ls" or "read"
+  bool raw = false;
+  bool permissions = false;  ///< ls: also print the permissions
+  std::uint64_t depth = 0;   ///< ls: maximum number of levels below the path; 0: no limit
+};
 
 class NodePrinter {
  public:
@@ -91,8 +101,6 @@ class NodePrinter {
   std::vector<Item> stack_;
 };
 
-}  // namespace
-
 int run(Context& context, const AtOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
@@ -113,9 +121,27 @@ int run(Context& context, const AtOptions& options) {
                             options.path + " does not exist at revision " + options.revision});
   }
   NodePrinter printer(context, options, *tree);
-  const auto result =
-      options.list ? printer.print_subtree(path, **node) : printer.print_value(path, **node);
+  const auto result = options.action == "ls" ? printer.print_subtree(path, **node)
+                                             : printer.print_value(path, **node);
   return result ? kExitOk : report(context, result.error());
+}
+
+}  // namespace
+
+Command at_command() {
+  Command command("at", "Read or list nodes at a past revision");
+  AtOptions& options = command.runs<AtOptions>(run);
+  command.add("REV", &options.revision, "Sequence number, commit, pin or time").required();
+  command.add("ACTION", &options.action, "ls or read").required().one_of({"ls", "read"});
+  command.add("PATH", &options.path, "Xenstore path").required();
+  command.add("--raw", &options.raw, "Print the value without escaping or a newline (read)");
+  command.add("-p,--permissions", &options.permissions, "Show permissions (ls)");
+  command.add("--depth", &options.depth, "Descend at most COUNT levels (ls; 0: all)")
+      .takes("COUNT");
+  command.uses_pager = [&options] { return options.action == "ls"; };
+  command.examples = {"vxs at '10 minutes ago' ls web1:device",
+                      "vxs at 83^ read /local/domain/1/name"};
+  return command;
 }
 
 }  // namespace vxs::tools

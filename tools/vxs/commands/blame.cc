@@ -15,6 +15,10 @@
 namespace vxs::tools {
 namespace {
 
+struct BlameOptions {
+  std::string path;
+};
+
 void write_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels,
                 const std::string& text) {
   out.write(Colour::kYellow, fmt::format("{:>8}", commit.seq()));
@@ -50,8 +54,6 @@ void print(Context& context, reader::VmLabels& labels, const reader::BlamedNode&
   }
 }
 
-}  // namespace
-
 int run(Context& context, const BlameOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
@@ -74,6 +76,17 @@ int run(Context& context, const BlameOptions& options) {
   reader::VmLabels labels(*repository);
   for (const reader::BlamedNode& node : *nodes) print(context, labels, node);
   return kExitOk;
+}
+
+}  // namespace
+
+Command blame_command() {
+  Command command("blame", "Show who last changed each node in a subtree");
+  BlameOptions& options = command.runs<BlameOptions>(run);
+  command.add("PATH", &options.path, "Xenstore path").required();
+  command.use_pager();
+  command.examples = {"vxs blame /local/domain/0/backend/vif/1/0", "vxs blame web1:memory/target"};
+  return command;
 }
 
 }  // namespace vxs::tools

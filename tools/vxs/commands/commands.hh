@@ -1,39 +1,51 @@
-// Entry points of the vxs subcommands. Each returns the process exit code (exit_code.hh).
+// The commands of vxs. NAME_command() is defined in NAME.cc.
 #pragma once
 
-#include "tools/vxs/cli/command_line.hh"
-#include "tools/vxs/context/context.hh"
+#include <vector>
+
+#include "tools/vxs/cli/command.hh"
 
 namespace vxs::tools {
 
-int run(Context& context, const LogOptions& options);
-int run(Context& context, const ShowOptions& options);
-int run(Context& context, const AtOptions& options);
-int run(Context& context, const DiffOptions& options);
-int run(Context& context, const BlameOptions& options);
-int run(Context& context, const ConflictsOptions& options);
-int run(Context& context, const PathOptions& options);
-int run(Context& context, const StatusOptions& options);
-int run(Context& context, const MetricsOptions& options);
-int run(Context& context, const QuotaOptions& options);
-int run(Context& context, const FsckOptions& options);
-int run(Context& context, const ExportOptions& options);
-int run(Context& context, const ImportOptions& options);
-int run(Context& context, const FleetOptions& options);
-int run(Context& context, const WhyOptions& options);
-int run(Context& context, const RetentionOptions& options);
-int run(Context& context, const PinOptions& options);
-int run(Context& context, const PinListOptions& options);
-int run(Context& context, const RedactOptions& options);
-int run(Context& context, const VmsOptions& options);
-int run(Context& context, const RestoreOptions& options);
-int run(Context& context, const WaitOptions& options);
-int run(Context& context, const TopOptions& options);
-int run(Context& context, const WatchesOptions& options);
-int run(Context& context, const ReportOptions& options);
-int run(Context& context, const WebOptions& options);
+Command at_command();
+Command blame_command();
+Command conflicts_command();
+Command diff_command();
+Command export_command();
+Command fleet_command();
+Command fsck_command();
+Command import_command();
+Command log_command();
+Command metrics_command();
+Command path_command();
+Command pin_command();
+Command quota_command();
+Command redact_command();
+Command report_command();
+Command restore_command();
+Command retention_command();
+Command show_command();
+Command status_command();
+Command top_command();
+Command vms_command();
+Command wait_command();
+Command watches_command();
+Command web_command();
+Command why_command();
 
-/// Implements `vxs diff --starts`.
-int diff_starts(Context& context, const DiffOptions& options);
+/// Returns the commands in the order in which `vxs help` lists them.
+[[nodiscard]] inline std::vector<CommandGroup> all_commands() {
+  return {
+      {"Diagnose VMs", {vms_command, why_command, report_command}},
+      {"Browse the history",
+       {log_command, show_command, diff_command, blame_command, at_command, top_command,
+        conflicts_command, path_command, web_command}},
+      {"Work with the live store", {wait_command, watches_command, restore_command}},
+      {"Monitor the daemon", {status_command, quota_command, metrics_command, fleet_command}},
+      {"Manage the history and journal",
+       {pin_command, retention_command, redact_command, fsck_command, export_command,
+        import_command}},
+  };
+}
 
 }  // namespace vxs::tools

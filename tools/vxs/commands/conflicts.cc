@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <string>
 
 #include "store/base/result.hh"
 #include "store/history/reader/commit_records.hh"
@@ -16,6 +17,11 @@
 
 namespace vxs::tools {
 namespace {
+
+struct ConflictsOptions {
+  std::string since;
+  std::string domain;  ///< a VM; default: all domains
+};
 
 /// Returns the failed transactions in the history, newest first. Errors: kUnreadable.
 Result<std::vector<reader::HistoryCommit>> failed_transactions(
@@ -72,8 +78,6 @@ void write_conflict(Output& out, const reader::HistoryCommit& commit, const std:
   out.write("\n");
 }
 
-}  // namespace
-
 int run(Context& context, const ConflictsOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
@@ -104,6 +108,23 @@ int run(Context& context, const ConflictsOptions& options) {
     context.out.end_of_item();
   }
   return kExitOk;
+}
+
+}  // namespace
+
+Command conflicts_command() {
+  Command command(
+      "conflicts",
+      "List failed transactions and the changes they conflicted with\n\n"
+      "Lists transactions that failed with EAGAIN, newest first. The history retains the last "
+      "1,000, and at most 50 per domain.");
+  ConflictsOptions& options = command.runs<ConflictsOptions>(run);
+  command.add("--since", &options.since, "Show conflicts after this revision").takes("REV");
+  command.add("--domain", &options.domain, "Show only conflicts that this domain lost or caused")
+      .takes("VM");
+  command.use_pager();
+  command.examples = {"vxs conflicts --since 1h", "vxs conflicts --domain web1"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -3,16 +3,23 @@
 
 #include <fmt/format.h>
 
+#include <string>
 #include <utility>
 
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commands/diff_starts.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {
+
+struct DiffOptions {
+  std::string from, to, path;
+  bool starts = false;  ///< `from` and `to` name VMs whose starts are compared
+};
 
 Result<store::ObjectId> commit_at(const reader::Repository& repository,
                                   const std::string& revision) {
@@ -59,10 +66,8 @@ Result<DiffOptions> expand_operands(const reader::Repository& repository, DiffOp
   return options;
 }
 
-}  // namespace
-
 int run(Context& context, const DiffOptions& raw_options) {
-  if (raw_options.starts) return diff_starts(context, raw_options);
+  if (raw_options.starts) return diff_starts(context, raw_options.from, raw_options.to);
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
   const auto expanded = expand_operands(*repository, raw_options);
@@ -99,6 +104,25 @@ int run(Context& context, const DiffOptions& raw_options) {
     return context.out.is_open();
   });
   return result ? kExitOk : report(context, result.error());
+}
+
+}  // namespace
+
+Command diff_command() {
+  Command command("diff", "Compare two revisions or two VM starts");
+  DiffOptions& options = command.runs<DiffOptions>(run);
+  command.add("A", &options.from, "Old REV, or a range A..B; with --starts, a VM").required();
+  command.add("B", &options.to, "New REV (default: HEAD); with --starts, a VM");
+  command.add("PATH", &options.path, "Compare only this subtree");
+  command
+      .add("--starts", &options.starts,
+           "Compare the starts of VMs A and B, such as a good and a failed one")
+      .needs("B")
+      .excludes("PATH");
+  command.use_pager();
+  command.examples = {"vxs diff HEAD~3", "vxs diff 10..20", "vxs diff yesterday /tool",
+                      "vxs diff --starts web1 mail1"};
+  return command;
 }
 
 }  // namespace vxs::tools

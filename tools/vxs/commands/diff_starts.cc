@@ -1,5 +1,5 @@
-// `vxs diff --starts`: compares the start-up of two domain instances, typically a successful one
-// and a failed one.
+#include "tools/vxs/commands/diff_starts.hh"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "store/history/format/xen_path.hh"
-#include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
@@ -231,12 +230,12 @@ std::vector<Difference> compare(const StartSnapshot& good, const StartSnapshot& 
 
 }  // namespace
 
-int diff_starts(Context& context, const DiffOptions& options) {
+int diff_starts(Context& context, const std::string& first_vm, const std::string& second_vm) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto first = load_instance(context.common, *repository, options.from);
+  const auto first = load_instance(context.common, *repository, first_vm);
   if (!first) return report(context, first.error());
-  const auto second = load_instance(context.common, *repository, options.to);
+  const auto second = load_instance(context.common, *repository, second_vm);
   if (!second) return report(context, second.error());
   const StartSnapshot good(*first);
   const StartSnapshot bad(*second);

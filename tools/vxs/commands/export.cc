@@ -3,6 +3,7 @@
 
 #include <charconv>
 #include <cstring>
+#include <string>
 
 #include "daemon/server/connection.hh"
 #include "store/base/plural.hh"
@@ -18,6 +19,12 @@ namespace vxs::tools {
 namespace {
 
 namespace migration = store::migration;
+
+struct ExportOptions {
+  std::string file;
+  std::string journal_dir;  ///< default: the daemon's journal
+  unsigned version = 2;
+};
 
 /// Returns the newest sequence number that the daemon reports as durable, or 0 if it reports none.
 Seq parse_durable_seq(const DaemonStatus& daemon) {
@@ -85,8 +92,6 @@ void print(Context& context, const ExportOptions& options, Seq seq,
       exported.losses.empty() ? "" : "; skipped " + plural(exported.losses.size(), "item")));
 }
 
-}  // namespace
-
 int run(Context& context, const ExportOptions& options) {
   const bool to_stdout = options.file == "-";
   if (to_stdout && context.out.is_terminal()) {
@@ -147,6 +152,31 @@ int run(Context& context, const ExportOptions& options) {
   }
   print(context, options, loaded->last_seq, *exported);
   return kExitOk;
+}
+
+}  // namespace
+
+Command export_command() {
+  Command command(
+      "export",
+      "Write the store to a Xenstore migration stream\n\n"
+      "Reads nodes, domains, guest watches and quotas from the journal, and reports anything that "
+      "the stream cannot represent. The daemon may be running, unless it uses --durability "
+      "memory.");
+  ExportOptions& options = command.runs<ExportOptions>(run);
+  command.add("FILE", &options.file, "File to replace atomically, or - for standard output")
+      .required();
+  command
+      .add("--stream-version", &options.version,
+           "Write version 1 (for C xenstored) or 2 (default; for 'vxs import'). C xenstored "
+           "4.22 also reads version 2, unless a watch has a depth")
+      .takes("VERSION")
+      .one_of({"1", "2"});
+  command.add("--journal-dir", &options.journal_dir, "Read this journal (default: the daemon's)")
+      .takes("DIR");
+  command.examples = {"vxs export --stream-version 1 state.dump",
+                      "vxs export - | gzip > state.dump.gz"};
+  return command;
 }
 
 }  // namespace vxs::tools

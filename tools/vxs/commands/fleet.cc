@@ -5,6 +5,8 @@
 #include <cstdlib>
 #include <cstring>
 #include <iostream>
+#include <string>
+#include <vector>
 
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -12,9 +14,11 @@
 namespace vxs::tools {
 namespace {
 
-constexpr const char* kProgram = "vxenstored-replicate";
+struct FleetOptions {
+  std::vector<std::string> arguments;  ///< passed to `vxenstored-replicate fleet`
+};
 
-}  // namespace
+constexpr const char* kProgram = "vxenstored-replicate";
 
 int run(Context& context, const FleetOptions& options) {
   std::vector<std::string> args{kProgram};
@@ -37,6 +41,25 @@ int run(Context& context, const FleetOptions& options) {
             << "\nhint: vxs fleet needs " << kProgram
             << ", which is packaged separately because it depends on gRPC\n";
   return kExitUnavailable;
+}
+
+}  // namespace
+
+Command fleet_command() {
+  Command command("fleet",
+                  "Inspect the hosts, VMs and stores in etcd\n\n"
+                  "Without a command, lists the stores. Run 'vxs fleet COMMAND --help' or see "
+                  "vxenstored-replicate(8) for the options.");
+  FleetOptions& options = command.runs<FleetOptions>(run);
+  command.forwarded_arguments = &options.arguments;
+  command.notes =
+      "Commands:\n"
+      "  vms [PATTERN]        List VMs and the hosts they run on\n"
+      "  watch                Print all VMs, then each change, as JSON lines\n"
+      "  open STORE [-- CMD]  Run CMD or a shell on a temporary copy of a store\n"
+      "  bootstrap STORE      Create an HA store in etcd from a journal\n";
+  command.examples = {"vxs fleet vms 'web*'", "vxs fleet open host-a -- vxs log -n 3"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <filesystem>
+#include <string>
 
 #include "store/base/plural.hh"
 #include "store/history/reader/check.hh"
@@ -13,6 +14,10 @@
 
 namespace vxs::tools {
 namespace {
+
+struct FsckOptions {
+  std::string journal_dir;  ///< default: the daemon's journal
+};
 
 constexpr std::uint64_t kMaxPrinted = 100;
 
@@ -97,8 +102,6 @@ Result<bool> check_journal(const std::string& directory, const Location& locatio
   return true;
 }
 
-}  // namespace
-
 int run(Context& context, const FsckOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
@@ -129,6 +132,21 @@ int run(Context& context, const FsckOptions& options) {
          "copy the whole repository, or use git clone"});
   }
   return reporter.finish(counts);
+}
+
+}  // namespace
+
+Command fsck_command() {
+  Command command(
+      "fsck",
+      "Check the integrity of the journal and the history\n\n"
+      "Reads the journal as the daemon does at start-up and verifies every reachable object in the "
+      "history. Changes nothing. Exits with status 1 if it finds a problem.");
+  FsckOptions& options = command.runs<FsckOptions>(run);
+  command.add("--journal-dir", &options.journal_dir, "Check this journal (default: the daemon's)")
+      .takes("DIR");
+  command.examples = {"vxs fsck", "vxs fsck --repository /backup/history.git"};
+  return command;
 }
 
 }  // namespace vxs::tools

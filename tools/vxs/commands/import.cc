@@ -10,6 +10,7 @@
 #include <ctime>
 #include <filesystem>
 #include <optional>
+#include <string>
 
 #include "daemon/host/config/quota.hh"
 #include "daemon/host/process/file_lock.hh"
@@ -30,6 +31,11 @@ namespace vxs::tools {
 namespace {
 
 namespace migration = store::migration;
+
+struct ImportOptions {
+  std::string file;
+  std::string journal_dir;  ///< default: the daemon's journal
+};
 
 /// Whether the directory contains anything other than the lock file. A failed hot swap leaves only
 /// the lock file behind, and importing the stream that it could not read must remain possible.
@@ -144,8 +150,6 @@ void print(Context& context, const std::string& directory,
       plural(imported.system.domains.size(), "domain"), directory, version));
 }
 
-}  // namespace
-
 int run(Context& context, const ImportOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
@@ -173,6 +177,25 @@ int run(Context& context, const ImportOptions& options) {
   if (!written) return report(context, written.error());
   print(context, directory, *imported);
   return kExitOk;
+}
+
+}  // namespace
+
+Command import_command() {
+  Command command(
+      "import",
+      "Create a new store from a migration stream\n\n"
+      "Reads a version 1 or 2 stream, or an oxenstored database, and writes a journal that "
+      "vxenstored loads at its next start. Fails if a journal or history already exists. Import on "
+      "the host that wrote the stream, without rebooting in between.");
+  ImportOptions& options = command.runs<ImportOptions>(run);
+  command.add("FILE", &options.file, "File to read, or - for standard input").required();
+  command
+      .add("--journal-dir", &options.journal_dir,
+           "Create the journal here (default: from the configuration)")
+      .takes("DIR");
+  command.examples = {"vxs import state.dump", "zcat state.dump.gz | vxs import -"};
+  return command;
 }
 
 }  // namespace vxs::tools

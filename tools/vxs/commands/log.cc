@@ -2,8 +2,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "protocol/path_glob.hh"
@@ -23,6 +25,17 @@
 
 namespace vxs::tools {
 namespace {
+
+struct LogOptions {
+  std::vector<std::string> paths;  ///< the FILTER operands; empty selects all changes
+  LogMatcher::Criteria match;
+  bool patch = false, follow = false, commits = false;
+  std::string since, until;
+  std::string domain;       ///< select changes made by this VM
+  std::uint64_t limit = 0;  ///< 0: no limit
+  std::string pin;          ///< select only the changes that this pin retains
+  bool reverse = false, oneline = false;
+};
 
 /// Number of past entries that --follow prints if no limit or start is given, as in tail(1).
 constexpr std::uint64_t kFollowBacklog = 10;
@@ -284,7 +297,7 @@ Result<void> apply_operand(const reader::Repository& repository, const std::stri
   const auto set_end = [&](const std::string& revision) {
     return set_once(options.until, revision, "end of the range", text);
   };
-  if (is_punctuated_vm_name(repository, text)) return set_once(options.vm, text, "VM", text);
+  if (is_punctuated_vm_name(repository, text)) return set_once(options.match.vm, text, "VM", text);
   if (const auto range = reader::split_range(text)) {
     return set_once(options.since, range->from, "start of the range", text).and_then([&] {
       return set_end(range->to);
@@ -303,7 +316,7 @@ Result<void> apply_operand(const reader::Repository& repository, const std::stri
           "ambiguous argument '{0}': both a VM and a revision; use '--vm {0}' or '--until {0}'",
           text));
     }
-    if (vm) return set_once(options.vm, text, "VM", text);
+    if (vm) return set_once(options.match.vm, text, "VM", text);
     const bool is_vm_syntax = text.find_first_of("#(") != std::string::npos;
     if (is_vm_syntax || vm.error().kind == Kind::kIo) return tl::make_unexpected(vm.error());
   }
@@ -316,8 +329,6 @@ Result<void> apply_operand(const reader::Repository& repository, const std::stri
   options.paths.push_back(text);
   return {};
 }
-
-}  // namespace
 
 int run(Context& context, const LogOptions& raw_options) {
   if (const auto valid = check_op(raw_options.op); !valid) return report(context, valid.error());
@@ -348,15 +359,66 @@ int run(Context& context, const LogOptions& raw_options) {
     // Changes to a single path can be found by comparing trees, without parsing every commit.
     filter.path = resolved_paths->front().path;
     restrict_range(filter, resolved_paths->front().vm.from_seq, resolved_paths->front().vm.to_seq);
-    if (options.op.empty() && options.value.empty()) resolved_paths->clear();
+    if (options.match.op.empty() && options.match.value.empty()) resolved_paths->clear();
   }
-  const auto matcher = LogMatcher::create(*repository, options, *std::move(resolved_paths));
+  const auto matcher = LogMatcher::create(*repository, options.match, *std::move(resolved_paths));
   if (!matcher) return report(context, matcher.error());
   filter.key_filters = matcher->index_predicates();
   if (matcher->selected_vm())
     restrict_range(filter, matcher->selected_vm()->from_seq, matcher->selected_vm()->to_seq);
   LogPrinter printer(context, options, *repository, filter, *matcher);
   return options.follow ? printer.follow() : printer.list();
+}
+
+}  // namespace
+
+Command log_command() {
+  Command command(
+      "log",
+      "List changes, newest first\n\n"
+      "On a terminal, the columns are the time, sequence number, author, VM and change. In a pipe "
+      "or file, they are the sequence number, full time, commit ID and subject.");
+  LogOptions& options = command.runs<LogOptions>(run);
+  command.add("FILTER", &options.paths,
+              "Select a PATH, glob, VM, range (A..B) or last REV to show. A number is a REV; "
+              "write dom7 for a domain. A PATH includes its descendants, but a glob does not: "
+              "* matches within one component and ** any number of components");
+  command.add("-p,--patch", &options.patch, "Show the changed values and permissions");
+  command.add("--since", &options.since, "Show changes after this revision or time").takes("REV");
+  command.add("--until", &options.until, "Show changes up to this revision or time").takes("REV");
+  command
+      .add("--by,--author", &options.match.by,
+           "Show changes made by this command, process or VM (alias: --author)")
+      .takes("COMMAND|PID|VM");
+  command.add("--domain", &options.domain, "Show changes made by this domain").takes("VM");
+  command.add("--vm", &options.match.vm, "Show this VM's nodes, devices and domain events")
+      .takes("VM");
+  command
+      .add("--op", &options.match.op,
+           "Show one operation (create, write, rm, perms), domain event (introduced, "
+           "shutdown, resumed, uuid-changed, released) or internal commit type (snapshot, "
+           "gap, split)")
+      .takes("OP");
+  command.add("--value", &options.match.value, "Show changes whose new value contains TEXT")
+      .takes("TEXT");
+  command
+      .add("--grep", &options.match.grep,
+           "Search subjects, paths and new values with an extended regular expression")
+      .takes("REGEX");
+  command.add("-i,--ignore-case", &options.match.ignore_case, "Ignore case in --grep");
+  command.add("--commits", &options.commits, "Show commit IDs on a terminal too");
+  command.add("--oneline", &options.oneline, "Show only sequence numbers and subjects");
+  command.add("-r,--reverse", &options.reverse, "Show the oldest change first");
+  command
+      .add("-n,--limit", &options.limit, "Show only the newest COUNT changes (or -COUNT; 0: all)")
+      .takes("COUNT");
+  command.add("--pin", &options.pin, "Show the changes that this pin retains").takes("NAME");
+  command.add("-f,--follow", &options.follow, "Keep printing new changes as they happen");
+  command.uses_pager = [&options] { return !options.follow; };
+  command.examples = {"vxs log -5", "vxs log web1 --since '1 hour ago'",
+                      "vxs log -p 80..HEAD /tool", "vxs log -i --grep 'bridge|hotplug'",
+                      "vxs log -f 'web1:device/*/*/state'"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -88,16 +88,16 @@ std::string check_complexity(std::string_view pattern) {
 }
 
 /// Uses POSIX regular expressions because std::regex can overflow the stack on long values.
-Result<std::shared_ptr<regex_t>> compile_grep(const LogOptions& options) {
-  if (const std::string reason = check_complexity(options.grep); !reason.empty()) {
+Result<std::shared_ptr<regex_t>> compile_grep(const LogMatcher::Criteria& criteria) {
+  if (const std::string reason = check_complexity(criteria.grep); !reason.empty()) {
     return invalid("invalid regular expression for --grep: " + reason);
   }
   auto regex = std::make_unique<regex_t>();
-  const int flags = REG_EXTENDED | REG_NOSUB | (options.ignore_case ? REG_ICASE : 0);
-  if (const int error = regcomp(regex.get(), options.grep.c_str(), flags); error != 0) {
+  const int flags = REG_EXTENDED | REG_NOSUB | (criteria.ignore_case ? REG_ICASE : 0);
+  if (const int error = regcomp(regex.get(), criteria.grep.c_str(), flags); error != 0) {
     std::array<char, 128> cause{};
     regerror(error, regex.get(), cause.data(), cause.size());
-    return invalid(fmt::format("invalid regular expression '{}': {}", options.grep, cause.data()));
+    return invalid(fmt::format("invalid regular expression '{}': {}", criteria.grep, cause.data()));
   }
   return std::shared_ptr<regex_t>(regex.release(), [](regex_t* compiled) {
     regfree(compiled);
@@ -138,25 +138,25 @@ Result<void> check_op(std::string_view op) {
 }
 
 Result<LogMatcher> LogMatcher::create(const reader::Repository& repository,
-                                      const LogOptions& options, std::vector<ResolvedPath> paths) {
+                                      const Criteria& criteria, std::vector<ResolvedPath> paths) {
   LogMatcher matcher(repository);
   matcher.paths_ = std::move(paths);
-  matcher.op_ = options.op;
-  matcher.value_ = protocol::escaped(options.value);
-  matcher.by_ = protocol::escaped(options.by);
-  if (!options.grep.empty()) {
-    auto grep = compile_grep(options);
+  matcher.op_ = criteria.op;
+  matcher.value_ = protocol::escaped(criteria.value);
+  matcher.by_ = protocol::escaped(criteria.by);
+  if (!criteria.grep.empty()) {
+    auto grep = compile_grep(criteria);
     if (!grep) return tl::make_unexpected(grep.error());
     matcher.grep_ = *std::move(grep);
   }
-  if (!options.vm.empty()) {
-    const auto vm = VXS_TRY(find_vm(repository, options.vm));
+  if (!criteria.vm.empty()) {
+    const auto vm = VXS_TRY(find_vm(repository, criteria.vm));
     matcher.selected_vm_ = vm;
   }
-  if (options.by.empty() || is_number(options.by)) return matcher;
+  if (criteria.by.empty() || is_number(criteria.by)) return matcher;
   // A bare name such as "xl" is not looked up among past VMs. To select a past VM, the user must
   // include its domid, as in "web1/7".
-  const auto vm = find_vm(repository, options.by, reader::parse_vm_label(options.by).has_value());
+  const auto vm = find_vm(repository, criteria.by, reader::parse_vm_label(criteria.by).has_value());
   if (vm) {
     matcher.by_vm_ = *vm;
   } else if (vm.error().kind == Error::Kind::kIo) {

@@ -13,7 +13,6 @@
 #include "store/base/result.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/vm.hh"
-#include "tools/vxs/cli/command_line.hh"
 #include "tools/vxs/context/context.hh"
 
 namespace vxs::tools {
@@ -23,11 +22,19 @@ namespace vxs::tools {
 
 class LogMatcher {
  public:
+  /// An empty string matches all commits.
+  struct Criteria {
+    std::string vm;             ///< select changes related to this VM
+    std::string by, op, value;  ///< filter by author, operation and new value
+    std::string grep;           ///< a POSIX extended regular expression
+    bool ignore_case = false;   ///< applies to `grep`
+  };
+
   /// Creates a matcher. A commit must touch at least one of `paths`, which may be glob patterns
   /// (protocol/path_glob.hh); an empty list matches all commits. `repository` must outlive the
   /// matcher. Errors: those of find_vm(), and kUsage for an invalid --grep.
   [[nodiscard]] static Result<LogMatcher> create(const reader::Repository& repository,
-                                                 const LogOptions& options,
+                                                 const Criteria& criteria,
                                                  std::vector<ResolvedPath> paths);
 
   /// Returns index predicates that preselect candidate commits (see LogFilter::key_filters). The

@@ -3,6 +3,7 @@
 
 #include <filesystem>
 #include <memory>
+#include <string>
 
 #include "store/base/env.hh"
 #include "store/base/result.hh"
@@ -11,10 +12,16 @@
 #include "tools/vxs/health/health_snapshot.hh"
 #include "tools/vxs/health/metrics_text.hh"
 #include "tools/vxs/open_store.hh"
+#include "tools/vxs/web/listen.hh"
 #include "tools/vxs/web/metrics_server.hh"
 
 namespace vxs::tools {
 namespace {
+
+struct MetricsOptions {
+  std::string output;  ///< file to replace; default: standard output
+  std::string listen;  ///< address on which to serve HTTP
+};
 
 /// Atomically replaces `path` with a world-readable file that contains `text`. node_exporter
 /// ignores the temporary file because its name does not end in ".prom".
@@ -34,8 +41,6 @@ Result<void> replace_file(const std::string& path, std::string_view text) {
   if (!result) (void)env->remove_file(temp_path);
   return result;
 }
-
-}  // namespace
 
 int run(Context& context, const MetricsOptions& options) {
   if (!options.listen.empty()) {
@@ -65,6 +70,27 @@ int run(Context& context, const MetricsOptions& options) {
   const auto written = replace_file(options.output, format_metrics(*health));
   if (written) return kExitOk;
   return report(context, write_error(options.output, written.error().code));
+}
+
+}  // namespace
+
+Command metrics_command() {
+  Command command(
+      "metrics",
+      "Export Prometheus metrics\n\n"
+      "Prints the metrics once, writes them to a file for node_exporter's textfile collector, or "
+      "serves them over HTTP at /metrics.");
+  MetricsOptions& options = command.runs<MetricsOptions>(run);
+  command.add("--output", &options.output, "Replace this file atomically (-: standard output)")
+      .takes("FILE");
+  command.add("--listen", &options.listen, "Serve HTTP on [HOST:]PORT (default host: 127.0.0.1)")
+      .takes("ADDRESS")
+      .normalised_by(web::with_loopback_host)
+      .excludes("--output");
+  command.supports_json = false;
+  command.examples = {"vxs metrics --listen 9817",
+                      "vxs metrics --output /var/lib/prometheus/node-exporter/vxenstored.prom"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -7,6 +7,11 @@
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
+namespace {
+
+struct PathOptions {
+  std::string path, revision;
+};
 
 int run(Context& context, const PathOptions& options) {
   const auto repository = open_history(context);
@@ -38,6 +43,22 @@ int run(Context& context, const PathOptions& options) {
     context.out.write(trace->git_path + "\n");
   }
   return trace->node ? kExitOk : kExitFailure;
+}
+
+}  // namespace
+
+Command path_command() {
+  Command command(
+      "path",
+      "Print a node's location in the Git repository\n\n"
+      "A node with children is a directory, and its value is in the file .value. If the node does "
+      "not exist, prints the location that it would have and exits with status 1.");
+  PathOptions& options = command.runs<PathOptions>(run);
+  command.add("PATH", &options.path, "Node to locate").required();
+  command.add("--at", &options.revision, "Use this revision (default: HEAD)").takes("REV");
+  command.examples = {"vxs path web1:name",
+                      "git -C /var/lib/vxenstored/history.git show main:$(vxs path /tool/a)"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <iostream>
+#include <string>
 
 #include "store/history/format/epochs.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -13,6 +14,11 @@
 
 namespace vxs::tools {
 namespace {
+
+struct PinOptions {
+  std::string name, revision;  ///< the default revision is HEAD
+  bool remove = false;
+};
 
 // Asks the daemon to execute a history command. Returns the exit code.
 int execute_in_daemon(const Location& location, const std::vector<std::string>& args) {
@@ -42,8 +48,6 @@ std::string pin_json_line(const std::string& name, const reader::HistoryCommit& 
                            {"subject", commit.subject}});
 }
 
-}  // namespace
-
 int run(Context& context, const PinOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
@@ -68,7 +72,7 @@ int run(Context& context, const PinOptions& options) {
   return kExitOk;
 }
 
-int run(Context& context, const PinListOptions&) {
+int list_pins(Context& context) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
   const auto refs = repository->refs(store::kPinRefPrefix);
@@ -97,6 +101,57 @@ int run(Context& context, const PinListOptions&) {
     context.out.write("\n");
   }
   return kExitOk;
+}
+
+Command pin_add_command() {
+  Command command(
+      "add",
+      "Pin a revision\n\n"
+      "Pins share 5% of the history's size limit; if they need more, each pin preserves only its "
+      "newest changes. Requires a running daemon.");
+  PinOptions& options = command.runs<PinOptions>(run);
+  command
+      .add("NAME", &options.name,
+           "Name of the pin: a letter, followed by letters, digits, '-', '_' or '.'")
+      .required();
+  command.add("REV", &options.revision, "Revision to pin (default: HEAD)");
+  command.examples = {"vxs pin add before-upgrade", "vxs pin add outage 07:24"};
+  return command;
+}
+
+Command pin_list_command() {
+  Command command("list", "List pins, newest first (alias: ls)");
+  command.action = list_pins;
+  command.alias = "ls";
+  command.use_pager();
+  command.examples = {"vxs pin list"};
+  return command;
+}
+
+Command pin_rm_command() {
+  Command command("rm", "Remove a pin\n\nRequires a running daemon.");
+  PinOptions& options = command.runs<PinOptions>(run);
+  command.add("NAME", &options.name, "Pin to remove").required();
+  options.remove = true;
+  command.examples = {"vxs pin rm before-upgrade"};
+  return command;
+}
+
+}  // namespace
+
+Command pin_command() {
+  Command command(
+      "pin",
+      "Name revisions and protect them from expiry\n\n"
+      "A pin preserves a revision and every change in the ten minutes before it. Its name is valid "
+      "wherever a revision is expected. The last three crashes of each VM are pinned "
+      "automatically. Without a command, lists the pins.");
+  command.action = list_pins;
+  command.subcommands = {pin_add_command(), pin_list_command(), pin_rm_command()};
+  command.use_pager();
+  command.examples = {"vxs pin add before-upgrade", "vxs diff before-upgrade HEAD",
+                      "vxs pin rm before-upgrade"};
+  return command;
 }
 
 }  // namespace vxs::tools

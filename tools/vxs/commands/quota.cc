@@ -1,4 +1,6 @@
 // `vxs quota`: shows the resource usage and quotas of each domain.
+#include "tools/vxs/commands/quota.hh"
+
 #include <fmt/format.h>
 
 #include <charconv>
@@ -132,6 +134,19 @@ int run(Context& context, const QuotaOptions& options) {
     }
   }
   return kExitOk;
+}
+
+Command quota_command() {
+  Command command(
+      "quota",
+      "Show each domain's resource usage and quotas\n\n"
+      "For each resource, shows the current usage, the limit, the peak usage and how often the "
+      "quota was exceeded since the daemon started.");
+  QuotaOptions& options = command.runs<QuotaOptions>(run);
+  command.add("VM", &options.domain, "Domain to show (default: all)");
+  command.use_pager();
+  command.examples = {"vxs quota", "vxs quota web1"};
+  return command;
 }
 
 }  // namespace vxs::tools

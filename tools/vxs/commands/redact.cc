@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <iostream>
+#include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -15,6 +17,11 @@
 
 namespace vxs::tools {
 namespace {
+
+struct RedactOptions {
+  std::optional<std::string> path;  ///< a path or a glob pattern
+  bool history = false;             ///< mandatory flag that confirms the rewrite
+};
 
 constexpr const char* kCompletionMessage =
     "Removed {0} from the history in {1}. New commits are redacted too.\n"
@@ -44,8 +51,6 @@ void show_progress(std::uint64_t done, std::uint64_t total, std::uint64_t& last_
                            format_size(total));
 }
 
-}  // namespace
-
 int run(Context& context, const RedactOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
@@ -72,6 +77,25 @@ int run(Context& context, const RedactOptions& options) {
     context.out.write(fmt::format(kCompletionMessage, subject, location->history_dir));
   }
   return kExitOk;
+}
+
+}  // namespace
+
+Command redact_command() {
+  Command command(
+      "redact",
+      "Remove secret values from the history\n\n"
+      "Rewrites every commit without the matching values, and redacts them in new commits too. "
+      "Node names and permissions remain. Requires a running daemon and enough free space for a "
+      "second copy of the history. This cannot be undone.");
+  RedactOptions& options = command.runs<RedactOptions>(run);
+  command.add("PATH|GLOB", &options.path,
+              "Path or pattern to redact (default: known secrets and credentials)");
+  command.add("--history", &options.history, "Confirm the rewrite, which changes all commit IDs")
+      .required();
+  command.examples = {"vxs redact --history",
+                      "vxs redact --history '/local/domain/*/data/password'"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -20,6 +20,10 @@
 #include "store/history/reader/revision.hh"
 #include "store/history/redact/redaction.hh"
 #include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commands/quota.hh"
+#include "tools/vxs/commands/status.hh"
+#include "tools/vxs/commands/vms.hh"
+#include "tools/vxs/commands/why.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/context/daemon_state.hh"
@@ -31,6 +35,12 @@
 
 namespace vxs::tools {
 namespace {
+
+struct ReportOptions {
+  std::string vm;     ///< VM to diagnose, if any
+  std::string since;  ///< default: the most recent commits
+  bool values = false;
+};
 
 constexpr std::uint64_t kMaxVms = 30;
 constexpr std::uint64_t kDefaultMaxCommits = 500;
@@ -213,8 +223,6 @@ class Report {
   bool is_first_section_ = true;
 };
 
-}  // namespace
-
 int run(Context& context, const ReportOptions& options) {
   context.out.filter_lines([is_json = context.json()](std::string_view line) {
     return filter_report_line(line, is_json);
@@ -222,6 +230,29 @@ int run(Context& context, const ReportOptions& options) {
   Report(context, options).write();
   context.out.flush();
   return kExitOk;
+}
+
+}  // namespace
+
+Command report_command() {
+  Command command(
+      "report",
+      "Collect diagnostics for a bug report\n\n"
+      "Prints host details, status, quotas, recent VMs, recent changes and the daemon's log. Most "
+      "values are hidden, but VM names, paths and command names are included. Review the report "
+      "before you share it.");
+  ReportOptions& options = command.runs<ReportOptions>(run);
+  command.add("VM", &options.vm, "Include the output of 'vxs why' for this VM");
+  command
+      .add("--since", &options.since,
+           "Include all changes after this revision (default: the last 500 commits)")
+      .takes("REV");
+  command.add("--values", &options.values,
+              "Print all values; credentials and known secrets stay masked");
+  command.use_pager();
+  command.examples = {"vxs report web1 > report.txt",
+                      "vxs report --since 1h --values > report.txt"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -8,6 +8,7 @@
 #include <iostream>
 #include <map>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -37,6 +38,11 @@ extern "C" {  // xenstore.h does not declare C linkage
 
 namespace vxs::tools {
 namespace {
+
+struct RestoreOptions {
+  std::string path, revision;
+  bool apply = false, force = false;
+};
 
 using Perms = std::vector<protocol::PermEntry>;
 
@@ -434,8 +440,6 @@ std::string foreign_history_error(const Location& location) {
       location.history_dir, location.socket, daemon_repository);
 }
 
-}  // namespace
-
 int run(Context& context, const RestoreOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
@@ -460,6 +464,32 @@ int run(Context& context, const RestoreOptions& options) {
                  fmt::format("cannot restore {0}: the transaction conflicted {1} times and nothing "
                              "was changed; run 'vxs log --follow {0}' to see the other writers",
                              options.path, kMaxAttempts)});
+}
+
+}  // namespace
+
+Command restore_command() {
+  Command command(
+      "restore",
+      "Restore nodes and their permissions from the history\n\n"
+      "Restores PATH and its descendants in one transaction. Nodes created after the revision are "
+      "kept. Without --apply, only prints the changes.\n\n"
+      "Undoes one client's changes: the first client to change PATH after the revision. To protect "
+      "other work, refuses nodes that a second client has changed, that a driver uses, that "
+      "belonged to a "
+      "destroyed domain, or whose value is not in the history. If any node is refused, changes "
+      "nothing and exits with status 1.");
+  RestoreOptions& options = command.runs<RestoreOptions>(run);
+  command.add("PATH", &options.path, "Subtree to restore").required();
+  command.add("--at", &options.revision, "Restore from this revision").takes("REV").required();
+  command.add("--apply", &options.apply, "Write the changes to the store");
+  command.add("--dry-run", Option::Ignored{}, "Only print the changes (default)")
+      .excludes("--apply");
+  command.add("--force", &options.force,
+              "Restore refused nodes too, and accept another host's history");
+  command.examples = {"vxs restore /tool/backup --at 5m",
+                      "vxs restore /tool/backup --at 1234 --apply"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -74,9 +74,7 @@ void write_rows(Output& out, const std::array<RetentionRow, 3>& rows, std::uint6
   }
 }
 
-}  // namespace
-
-int run(Context& context, const RetentionOptions&) {
+int show_retention(Context& context) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   const auto repository = open_history(context);
@@ -100,6 +98,19 @@ int run(Context& context, const RetentionOptions&) {
                                       "[history]).\n",
                                       format_size(max_size)));
   return kExitOk;
+}
+
+}  // namespace
+
+Command retention_command() {
+  Command command("retention",
+                  "Show how far back the history reaches\n\n"
+                  "Shows the age, size and daily growth of the full history and of its rollups, "
+                  "and estimates the retention period at the configured size limit. The "
+                  "estimate needs one hour of history.");
+  command.action = show_retention;
+  command.examples = {"vxs retention"};
+  return command;
 }
 
 }  // namespace vxs::tools

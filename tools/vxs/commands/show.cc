@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <string>
 
 #include "store/base/result.hh"
 #include "store/history/reader/commit_records.hh"
@@ -16,6 +17,10 @@
 
 namespace vxs::tools {
 namespace {
+
+struct ShowOptions {
+  std::string revision = "HEAD";
+};
 
 using namespace std::string_view_literals;
 
@@ -99,8 +104,6 @@ void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& 
   }
 }
 
-}  // namespace
-
 int run(Context& context, const ShowOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
@@ -129,6 +132,17 @@ int run(Context& context, const ShowOptions& options) {
         return context.out.is_open();
       });
   return result ? kExitOk : report(context, result.error());
+}
+
+}  // namespace
+
+Command show_command() {
+  Command command("show", "Show a commit and its changes");
+  ShowOptions& options = command.runs<ShowOptions>(run);
+  command.add("REV", &options.revision, "Revision to show (default: HEAD)");
+  command.use_pager();
+  command.examples = {"vxs show", "vxs show 83", "vxs show HEAD~2"};
+  return command;
 }
 
 }  // namespace vxs::tools

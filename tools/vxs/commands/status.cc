@@ -1,4 +1,6 @@
 // `vxs status`: prints the current problems and a summary of the daemon, journal and history.
+#include "tools/vxs/commands/status.hh"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -262,6 +264,19 @@ int run(Context& context, const StatusOptions& options) {
   if (!daemon && !history) return kExitUnavailable;
   if (std::ranges::any_of(problems, &Problem::is_critical)) return kExitFailure;
   return health->permission_errors.empty() ? kExitOk : kExitUnavailable;
+}
+
+Command status_command() {
+  Command command(
+      "status",
+      "Show the daemon's health and current problems\n\n"
+      "Lists problems with advice, most severe first, then summarises the store, clients, journal "
+      "and history. Exits with status 1 if a problem is critical.");
+  StatusOptions& options = command.runs<StatusOptions>(run);
+  command.add("--all", &options.all, "Show every problem and every status field");
+  command.uses_pager = [&options] { return options.all; };
+  command.examples = {"vxs status", "vxs status --all --json"};
+  return command;
 }
 
 }  // namespace vxs::tools

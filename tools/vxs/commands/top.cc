@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
@@ -24,6 +25,12 @@
 
 namespace vxs::tools {
 namespace {
+
+struct TopOptions {
+  std::string by = "client";  ///< "client" or "path"
+  std::string since, until;
+  std::uint64_t limit = 20;  ///< 0: no limit
+};
 
 /// Number of recent commits that are counted if --since is not given.
 constexpr std::uint64_t kDefaultCommitCount = 10'000;
@@ -239,8 +246,6 @@ class Top {
   std::int64_t first_us_ = 0, last_us_ = 0;
 };
 
-}  // namespace
-
 int run(Context& context, const TopOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
@@ -251,6 +256,30 @@ int run(Context& context, const TopOptions& options) {
   }
   const auto result = top.print();
   return result ? kExitOk : report(context, result.error());
+}
+
+}  // namespace
+
+Command top_command() {
+  Command command(
+      "top",
+      "Rank clients or paths by number of changes\n\n"
+      "Shows the number of changes and the peak rate for each client (a VM or process) or each "
+      "path.");
+  TopOptions& options = command.runs<TopOptions>(run);
+  command.add("--by", &options.by, "Group by client (default) or path")
+      .takes("KEY")
+      .one_of({"client", "path"});
+  command
+      .add("--since", &options.since,
+           "Count changes after this revision (default: the last 10,000 commits)")
+      .takes("REV");
+  command.add("--until", &options.until, "Count changes up to this revision").takes("REV");
+  command.add("-n,--limit", &options.limit, "Show at most COUNT rows (default: 20; 0: all)")
+      .takes("COUNT");
+  command.use_pager();
+  command.examples = {"vxs top --since 1h", "vxs top --by path -n 5"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -1,4 +1,6 @@
 // `vxs vms`: lists current and past domain instances.
+#include "tools/vxs/commands/vms.hh"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -299,6 +301,24 @@ int run(Context& context, const VmsOptions& options) {
                 {Error::Kind::kNotFound, 0,
                  options.vm.empty() ? "no matching VMs in the history"
                                     : "no VM matching '" + options.vm + "' in the history"});
+}
+
+Command vms_command() {
+  Command command(
+      "vms",
+      "List current and past VMs\n\n"
+      "Prints one line per domain instance, newest first, with its start time, duration, devices "
+      "and state.");
+  VmsOptions& options = command.runs<VmsOptions>(run);
+  command.add("VM", &options.vm, "List only the instances of this VM");
+  command.add("--since", &options.since, "List only VMs that existed after this revision")
+      .takes("REV");
+  command.add("-n,--limit", &options.limit, "List at most COUNT VMs (0: all)").takes("COUNT");
+  command.add("--orphans", &options.orphans,
+              "List only destroyed VMs with orphaned nodes, and those nodes");
+  command.use_pager();
+  command.examples = {"vxs vms --since today", "vxs vms web1", "vxs vms --orphans"};
+  return command;
 }
 
 }  // namespace vxs::tools

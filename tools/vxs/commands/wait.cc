@@ -11,6 +11,7 @@
 #include <mutex>
 #include <optional>
 #include <set>
+#include <string>
 #include <thread>
 #include <utility>
 
@@ -27,6 +28,11 @@ extern "C" {  // xenstore.h does not declare C linkage
 
 namespace vxs::tools {
 namespace {
+
+struct WaitOptions {
+  std::string condition;
+  std::string timeout;  ///< a duration such as "10s"; default: no timeout
+};
 
 constexpr const char* kDomainsDirectory = "/local/domain";
 
@@ -192,8 +198,6 @@ void print_result(Context& context, const WaitOptions& options, Observation& obs
   }
 }
 
-}  // namespace
-
 int run(Context& context, const WaitOptions& options) {
   const auto condition = parse_condition(options.condition);
   if (!condition) return report(context, condition.error());
@@ -223,6 +227,28 @@ int run(Context& context, const WaitOptions& options) {
   if (!result) return report(context, {Error::Kind::kIo, 0, result.error()});
   print_result(context, options, *observation, true);
   return kExitOk;
+}
+
+}  // namespace
+
+Command wait_command() {
+  Command command(
+      "wait",
+      "Wait until a node exists, is removed or has a value\n\n"
+      "Watches the node and prints it when the condition is true. The path may belong to a VM that "
+      "does not exist yet. Exits with status 1 on timeout.");
+  WaitOptions& options = command.runs<WaitOptions>(run);
+  command
+      .add("CONDITION", &options.condition,
+           "'PATH = VALUE', 'PATH != VALUE', PATH (exists) or '!PATH' (does not exist)")
+      .required();
+  command
+      .add("--timeout", &options.timeout,
+           "Fail after this long, such as 10s or 2m30s (default: no timeout)")
+      .takes("DURATION");
+  command.examples = {"vxs wait 'web1:device/vif/0/state = 4' --timeout 10s",
+                      "vxs wait '!/local/domain/7'"};
+  return command;
 }
 
 }  // namespace vxs::tools

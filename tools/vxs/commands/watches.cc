@@ -22,6 +22,10 @@
 namespace vxs::tools {
 namespace {
 
+struct WatchesOptions {
+  std::string path;
+};
+
 /// One line of the reply to CONTROL vxs-watches (see daemon/server/control_watches.hh).
 struct Watcher {
   std::uint64_t connection = 0, pid = 0, sent = 0, merged = 0, coalesced = 0, dropped = 0,
@@ -135,8 +139,6 @@ Json watcher_json(const Watcher& watcher) {
   return json;
 }
 
-}  // namespace
-
 int run(Context& context, const WatchesOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
@@ -180,6 +182,21 @@ int run(Context& context, const WatchesOptions& options) {
     print_line(context.out, watcher);
   }
   return kExitOk;
+}
+
+}  // namespace
+
+Command watches_command() {
+  Command command(
+      "watches",
+      "List the clients that watch a node\n\n"
+      "Shows how many watch events were delivered, merged, coalesced or dropped on each connection "
+      "since the daemon started, and how many are unread.");
+  WatchesOptions& options = command.runs<WatchesOptions>(run);
+  command.add("PATH", &options.path, "Watched node").required();
+  command.use_pager();
+  command.examples = {"vxs watches web1:device/vif/0/state", "vxs watches @releaseDomain"};
+  return command;
 }
 
 }  // namespace vxs::tools

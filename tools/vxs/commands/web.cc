@@ -18,6 +18,10 @@
 namespace vxs::tools {
 namespace {
 
+struct WebOptions {
+  std::string listen;  ///< default: a socket in the daemon's run directory
+};
+
 /// Local port of the suggested SSH tunnel if the server listens on a Unix socket.
 constexpr int kDefaultTunnelPort = 8642;
 
@@ -61,8 +65,6 @@ void print_instructions(Context& context, const web::Listener& listener, const s
   context.out.flush();
 }
 
-}  // namespace
-
 int run(Context& context, const WebOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
@@ -86,6 +88,26 @@ int run(Context& context, const WebOptions& options) {
   server.run();
   if (!listener->path.empty()) ::unlink(listener->path.c_str());
   return kExitOk;
+}
+
+}  // namespace
+
+Command web_command() {
+  Command command(
+      "web",
+      "Serve the web UI\n\n"
+      "Serves a read-only web UI until interrupted, and prints its URL and an SSH command for "
+      "remote access. The URL contains a new access token each time. Anyone with the token can "
+      "read all of Xenstore, including secrets.");
+  WebOptions& options = command.runs<WebOptions>(run);
+  command
+      .add("--listen", &options.listen,
+           "Listen on this port of 127.0.0.1 (0: any free port) or on this Unix socket "
+           "(default: web.socket in the run directory)")
+      .takes("PORT|SOCKET")
+      .normalised_by(web::with_loopback_host);
+  command.examples = {"vxs web", "vxs web --listen 8080"};
+  return command;
 }
 
 }  // namespace vxs::tools

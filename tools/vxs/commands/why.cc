@@ -1,4 +1,6 @@
 // `vxs why`: explains why a VM or one of its devices failed to start.
+#include "tools/vxs/commands/why.hh"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -296,6 +298,23 @@ int run(Context& context, const WhyOptions& options) {
     explanation.write_text();
   }
   return explanation.is_connected() ? kExitOk : kExitFailure;
+}
+
+Command why_command() {
+  Command command(
+      "why",
+      "Explain why a VM or one of its devices failed to start\n\n"
+      "Reports the earliest failure and the steps that led to it. Exits with status 0 if all "
+      "required devices connected, and 1 otherwise.");
+  WhyOptions& options = command.runs<WhyOptions>(run);
+  command.add("VM", &options.vm, "VM to diagnose; VM@REV selects an earlier instance").required();
+  command
+      .add("DEVICE", &options.device,
+           "Show every step for one device (vif0, vif8.0, xvda) or device type (vbd)")
+      .at_most(2);
+  command.use_pager();
+  command.examples = {"vxs why web1", "vxs why web1 vif0", "vxs why web1@07:24"};
+  return command;
 }
 
 }  // namespace vxs::tools

@@ -88,4 +88,14 @@ Result listen_on(const std::string& address) {
       address));
 }
 
+std::string with_loopback_host(std::string address) {
+  const std::size_t port = address.rfind(':') + 1;  // 0 if there is no colon
+  const std::string host = address.substr(0, port);
+  const bool has_port = parse_integer<std::uint16_t>(address.substr(port)).has_value();
+  if (has_port && (host.empty() || host == ":" || host == "localhost:")) {
+    address.replace(0, port, "127.0.0.1:");
+  }
+  return address;
+}
+
 }  // namespace vxs::web

@@ -20,4 +20,8 @@ struct Listener {
 /// returns a message for the user.
 [[nodiscard]] Result<Listener, std::string> listen_on(const std::string& address);
 
+/// Expands "8080", ":8080" and "localhost:8080" to "127.0.0.1:8080". Returns any other
+/// address unchanged.
+[[nodiscard]] std::string with_loopback_host(std::string address);
+
 }  // namespace vxs::web

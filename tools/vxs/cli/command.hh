@@ -1,0 +1,123 @@
+// The description of a vxs command: its help text, its options and the function that it runs.
+//
+// These are plain values. command_line.cc translates them for CLI11, so that the commands do not
+// include CLI11, which takes several seconds to compile.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "tools/vxs/context/context.hh"
+
+namespace vxs::tools {
+
+/// A flag, an option with a value, or a positional argument.
+struct Option {
+  /// The target of a flag that is accepted but has no effect.
+  struct Ignored {};
+  /// The variable that receives the value, exactly as the user typed it. A bool makes the option a
+  /// flag. Only a positional argument may be empty, so an empty string means "not given".
+  using Target = std::variant<Ignored, bool*, unsigned*, std::uint64_t*, std::string*,
+                              std::optional<std::string>*, std::vector<std::string>*>;
+  using Normaliser = std::string (*)(std::string);
+
+  /// Names the value in the help, such as "REV". A "COUNT" must not be negative.
+  Option& takes(std::string name) {
+    value_name = std::move(name);
+    return *this;
+  }
+  /// A required flag is a confirmation of something that cannot be undone.
+  Option& required() {
+    is_required = true;
+    return *this;
+  }
+  Option& one_of(std::vector<std::string> values) {
+    choices = std::move(values);
+    return *this;
+  }
+  /// Limits the number of values that a vector receives.
+  Option& at_most(int count) {
+    max_values = count;
+    return *this;
+  }
+  Option& normalised_by(Normaliser function) {
+    normalise = function;
+    return *this;
+  }
+  /// `name` is an option that was added to the same command earlier.
+  Option& needs(std::string name) {
+    needed = std::move(name);
+    return *this;
+  }
+  /// `name` is an option that was added to the same command earlier.
+  Option& excludes(std::string name) {
+    excluded = std::move(name);
+    return *this;
+  }
+
+  std::string names;  ///< "-n,--limit", or "PATH" for a positional argument
+  Target target;
+  std::string help;
+  std::string value_name{};
+  bool is_required = false;
+  std::vector<std::string> choices{};
+  std::optional<int> max_values{};
+  Normaliser normalise = nullptr;
+  std::string needed{}, excluded{};
+};
+
+struct Command {
+  Command(std::string command_name, std::string help)
+      : name(std::move(command_name)), description(std::move(help)) {}
+
+  /// Makes `run` the action, and returns the options that it will receive. They live as long as
+  /// this command or a copy of it.
+  template <typename Options>
+  Options& runs(int (*run)(Context&, const Options&)) {
+    const auto parsed = std::make_shared<Options>();
+    action = [run, parsed](Context& context) { return run(context, *parsed); };
+    return *parsed;
+  }
+
+  /// Adds an option. The result is valid until the next call.
+  Option& add(std::string names, Option::Target target, std::string help) {
+    options.push_back({.names = std::move(names), .target = target, .help = std::move(help)});
+    return options.back();
+  }
+
+  void use_pager() {
+    uses_pager = [] { return true; };
+  }
+
+  std::string name, alias;
+  /// The first line is the summary in the command list. Later paragraphs appear only in the
+  /// command's own help, which wraps them.
+  std::string description;
+  std::string notes;  ///< Whole lines that the help prints verbatim before the examples.
+  std::vector<std::string> examples;
+  std::vector<Option> options;
+  std::vector<Command> subcommands;
+
+  /// Runs the command and returns the exit code (exit_code.hh).
+  std::function<int(Context&)> action;
+  /// Called after parsing. Use a pager only for a read-only command whose output is finite and may
+  /// be long. Empty: no pager.
+  std::function<bool()> uses_pager;
+  bool supports_json = true;
+  /// If not null, receives the arguments that vxs does not recognise, for another program.
+  std::vector<std::string>* forwarded_arguments = nullptr;
+};
+
+/// A section of the command list in `vxs help`.
+struct CommandGroup {
+  std::string title;
+  std::vector<Command (*)()> commands;
+};
+
+}  // namespace vxs::tools

@@ -1,0 +1,15 @@
+// `vxs status`, which `vxs report` also runs.
+#pragma once
+
+#include "tools/vxs/context/context.hh"
+
+namespace vxs::tools {
+
+struct StatusOptions {
+  bool all = false;  ///< print every problem and every status field
+};
+
+/// Returns the exit code.
+int run(Context& context, const StatusOptions& options);
+
+}  // namespace vxs::tools
