@@ -34,6 +34,9 @@ inline constexpr std::size_t kRingConnection = 2068;
 inline constexpr std::size_t kRingError = 2072;
 inline constexpr std::size_t kRingEvtchnPort = 2076;
 
+/// All the bits that are defined for the `features` word (A19).
+inline constexpr std::uint32_t kAllRingFeatures = 15;
+
 /// Values of the `connection` word (A20, A21). The guest writes 1 and the daemon resets it to 0.
 inline constexpr std::uint32_t kRingConnected = 0;
 inline constexpr std::uint32_t kRingReconnect = 1;

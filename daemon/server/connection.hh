@@ -19,6 +19,7 @@
 #include "protocol/error.hh"
 #include "protocol/ids.hh"
 #include "protocol/path.hh"
+#include "protocol/ring_page.hh"
 #include "protocol/wire.hh"
 #include "store/base/result.hh"
 #include "store/state/record.hh"
@@ -45,7 +46,7 @@ enum Feature : std::uint32_t {
 /// The Feature bits of a socket client: all except kFeatureReconnect.
 inline constexpr std::uint32_t kSocketFeatures = 14;
 /// The Feature bits that are offered to a ring by default: all of them.
-inline constexpr std::uint32_t kOfferedFeatures = 15;
+inline constexpr std::uint32_t kOfferedFeatures = protocol::kAllRingFeatures;
 
 /// The limit, in bytes, on unsent output caused by a client's own requests. See
 /// Connection::is_backed_up().

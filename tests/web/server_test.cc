@@ -104,11 +104,11 @@ TEST(WebListener, SocketIsAccessibleOnlyToOwner) {
   const std::string path = dir.path() + "/web.socket";
   {
     const auto listener = listen_on(path);
-    ASSERT_TRUE(listener) << listener.error();
+    ASSERT_TRUE(listener) << listener.error().message;
     struct stat file {};
     ASSERT_EQ(::stat(path.c_str(), &file), 0);
     EXPECT_EQ(file.st_mode & 0777, 0600U);
-    EXPECT_THAT(listen_on(path).error(),
+    EXPECT_THAT(listen_on(path).error().message,
                 HasSubstr(path + ": another 'vxs web' is using this socket"));
   }
   EXPECT_TRUE(listen_on(path)) << "a stale socket is replaced";
@@ -118,19 +118,19 @@ TEST(WebListener, DoesNotReplaceRegularFile) {
   const support::TempDir dir;
   const std::string path = dir.path() + "/file";
   std::ofstream(path) << "text";
-  EXPECT_THAT(listen_on(path).error(), HasSubstr("cannot listen on " + path));
+  EXPECT_THAT(listen_on(path).error().message, HasSubstr("cannot listen on " + path));
   EXPECT_EQ(std::ifstream(path).get(), 't');
 }
 
 TEST(WebListener, ListensOnlyOnLoopback) {
   const auto listener = listen_on("127.0.0.1:0");
-  ASSERT_TRUE(listener) << listener.error();
+  ASSERT_TRUE(listener) << listener.error().message;
   EXPECT_GT(listener->port, 0);
   for (const char* const address : {"0.0.0.0:80", ":80", "80", "", "relative/path",
                                     "localhost:", "localhost:70000", "127.0.0.1:80x", "[::]:80"}) {
     const auto rejected = listen_on(address);
     ASSERT_FALSE(rejected) << address;
-    EXPECT_THAT(rejected.error(), HasSubstr("invalid listen address")) << address;
+    EXPECT_THAT(rejected.error().message, HasSubstr("invalid listen address")) << address;
   }
 }
 

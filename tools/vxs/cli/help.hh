@@ -1,7 +1,5 @@
 // Formats the help and the usage errors of vxs from its CLI11 command tree.
-//
-// The first line of a command's description is its summary in the command list. Later paragraphs
-// appear only in the command's own help. Descriptions are wrapped; footers are printed verbatim.
+// Descriptions are wrapped; footers are printed verbatim.
 #pragma once
 
 #include <string>

@@ -117,8 +117,8 @@ int run(Context& context, const AtOptions& options) {
   const auto node = tree->find(path);
   if (!node) return report(context, node.error());
   if (!*node) {
-    return report(context, {Error::Kind::kNotFound, 0,
-                            options.path + " does not exist at revision " + options.revision});
+    return report(context,
+                  not_found(options.path + " does not exist at revision " + options.revision));
   }
   NodePrinter printer(context, options, *tree);
   const auto result = options.action == "ls" ? printer.print_subtree(path, **node)

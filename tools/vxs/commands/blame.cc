@@ -68,8 +68,8 @@ int run(Context& context, const BlameOptions& options) {
   if (!*node) {
     std::string hint = vm_path_hint(*repository, options.path);
     if (hint.empty()) hint = "; run 'vxs log " + options.path + "' to see whether it was removed";
-    return report(context, {Error::Kind::kNotFound, 0,
-                            "cannot blame " + options.path + ": path does not exist" + hint});
+    return report(context,
+                  not_found("cannot blame " + options.path + ": path does not exist" + hint));
   }
   const auto nodes = reader::blame(*repository, *head, resolved->path);
   if (!nodes) return report(context, nodes.error());

@@ -23,15 +23,14 @@ struct ConflictsOptions {
   std::string domain;  ///< a VM; default: all domains
 };
 
-/// Returns the failed transactions in the history, newest first. Errors: kUnreadable.
+/// Returns the failed transactions in the history, newest first. Errors: kIo, kDamaged.
 Result<std::vector<reader::HistoryCommit>> failed_transactions(
     const reader::Repository& repository) {
   const auto refs = VXS_TRY(repository.refs("refs/conflicts/"));
   std::vector<reader::HistoryCommit> failed;
   for (const auto& ref : refs) {
-    auto commit = reader::read_commit(repository, ref.target);
-    if (!commit) return tl::make_unexpected(commit.error());
-    failed.push_back(*std::move(commit));
+    auto commit = VXS_TRY(reader::read_commit(repository, ref.target));
+    failed.push_back(std::move(commit));
   }
   std::sort(failed.begin(), failed.end(),
             [](const auto& a, const auto& b) { return a.seq() > b.seq(); });

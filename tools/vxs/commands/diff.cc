@@ -90,9 +90,8 @@ int run(Context& context, const DiffOptions& raw_options) {
   const auto to_node = to->find(path);
   if (!to_node) return report(context, to_node.error());
   if (!*from_node && !*to_node) {
-    return report(context, {Error::Kind::kNotFound, 0,
-                            options.path + " does not exist at either revision" +
-                                vm_path_hint(*repository, options.path)});
+    return report(context, not_found(options.path + " does not exist at either revision" +
+                                     vm_path_hint(*repository, options.path)));
   }
   const auto result = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {
     if (context.json()) {

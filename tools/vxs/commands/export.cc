@@ -5,7 +5,7 @@
 #include <cstring>
 #include <string>
 
-#include "daemon/server/connection.hh"
+#include "protocol/ring_page.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/migration/export_state.hh"
@@ -40,11 +40,11 @@ Result<void> write_stream(const std::string& path, std::string_view stream) {
   const auto env = make_posix_env();
   const std::string temp_path = path + ".tmp";
   if (const auto written = write_file(*env, temp_path, stream); !written) {
-    return tl::make_unexpected(write_error(path, written.error().code));
+    return os_error("cannot write", path, written.error().code);
   }
   if (const auto renamed = env->rename_file(temp_path, path); !renamed) {
     (void)env->remove_file(temp_path);
-    return tl::make_unexpected(write_error(path, renamed.error().code));
+    return os_error("cannot write", path, renamed.error().code);
   }
   return {};
 }
@@ -97,8 +97,8 @@ int run(Context& context, const ExportOptions& options) {
   if (to_stdout && context.out.is_terminal()) {
     return report(
         context,
-        {Error::Kind::kInvalid, 0,
-         "cannot write a binary stream to a terminal: redirect standard output or name a file"});
+        invalid(
+            "cannot write a binary stream to a terminal: redirect standard output or name a file"));
   }
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
@@ -123,24 +123,22 @@ int run(Context& context, const ExportOptions& options) {
              daemon_seq, directory, loaded->last_seq)});
   }
   if (loaded->is_fresh) {
-    return report(context, {Error::Kind::kNotFound, 0,
-                            fmt::format("cannot export: no journal in {}", directory)});
+    return report(context, not_found(fmt::format("cannot export: no journal in {}", directory)));
   }
   migration::ExportOptions export_options;
   export_options.version =
       options.version == 1 ? protocol::migration::Version::k1 : protocol::migration::Version::k2;
   export_options.store_domid = location->store_domid;
-  export_options.offered_features = daemon::kOfferedFeatures;
+  export_options.offered_features = protocol::kAllRingFeatures;
   const auto exported = migration::export_state(
       state.tree(), loaded->system, migration::rings_from_state(loaded->system), export_options);
-  if (!exported) return report(context, {Error::Kind::kIo, 0, exported.error()});
+  if (!exported) return report(context, io_error(exported.error()));
   if (to_stdout) {
     context.out.write_raw(exported->stream);
     context.out.flush();
     if (!context.out.is_open()) {
-      return report(context, {Error::Kind::kIo, 0,
-                              fmt::format("cannot write to standard output: {}",
-                                          std::strerror(context.out.error()))});
+      return report(context, io_error(fmt::format("cannot write to standard output: {}",
+                                                  std::strerror(context.out.error()))));
     }
     Output stderr_output(context.common.colour, STDERR_FILENO);
     Context stderr_context{context.common, stderr_output};

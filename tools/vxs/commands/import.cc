@@ -15,7 +15,7 @@
 #include "daemon/host/config/quota.hh"
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/instance.hh"
-#include "daemon/server/connection.hh"
+#include "protocol/ring_page.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/journal/checkpoint.hh"
@@ -163,7 +163,7 @@ int run(Context& context, const ImportOptions& options) {
   migration::ImportOptions import_options;
   import_options.store_domid = location->store_domid;
   import_options.control_domid = location->control_domid;
-  import_options.offered_features = daemon::kOfferedFeatures;
+  import_options.offered_features = protocol::kAllRingFeatures;
   for (const auto& info : config::quota_infos()) {
     import_options.default_quotas.push_back({.name = info.name, .value = info.default_value});
   }

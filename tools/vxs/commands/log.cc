@@ -129,12 +129,11 @@ class LogPrinter {
            commit.enclosing_range ? std::make_unique<reader::HistoryCommit>(commit) : nullptr});
       return limit == 0 || matches.size() < limit;
     });
-    if (!result) return tl::make_unexpected(result.error());
+    VXS_TRY(result);
     for (auto it = matches.rbegin(); it != matches.rend() && should_continue(); ++it) {
-      auto commit = it->record ? Result<reader::HistoryCommit>(*it->record)
-                               : reader::read_commit(repository_, it->id);
-      if (!commit) return tl::make_unexpected(commit.error());
-      print({*std::move(commit), it->merge});
+      auto commit = VXS_TRY(it->record ? Result<reader::HistoryCommit>(*it->record)
+                                       : reader::read_commit(repository_, it->id));
+      print({std::move(commit), it->merge});
     }
     return matches.size();
   }
@@ -197,7 +196,7 @@ class LogPrinter {
     const bool is_bare_word = options_.paths.size() == 1 &&
                               options_.paths.front().find_first_of("/:@") == std::string::npos;
     if (is_bare_word) text += ", and no VM or pin is named '" + options_.paths.front() + "'";
-    return report(context_, {Error::Kind::kNotFound, 0, text});
+    return report(context_, not_found(text));
   }
 
   Context& context_;
@@ -234,10 +233,10 @@ Result<std::vector<ResolvedPath>> resolve_paths(const reader::Repository& reposi
   if (arguments.empty()) return resolved_paths;
   const auto head = VXS_TRY(repository.main_head());
   for (const std::string& text : arguments) {
-    auto resolved = text.find('*') == std::string::npos ? resolve_path(repository, head, text)
-                                                        : resolve_glob(repository, head, text);
-    if (!resolved) return tl::make_unexpected(resolved.error());
-    resolved_paths.push_back(*std::move(resolved));
+    auto resolved =
+        VXS_TRY(text.find('*') == std::string::npos ? resolve_path(repository, head, text)
+                                                    : resolve_glob(repository, head, text));
+    resolved_paths.push_back(std::move(resolved));
   }
   return resolved_paths;
 }
@@ -331,7 +330,8 @@ Result<void> apply_operand(const reader::Repository& repository, const std::stri
 }
 
 int run(Context& context, const LogOptions& raw_options) {
-  if (const auto valid = check_op(raw_options.op); !valid) return report(context, valid.error());
+  if (const auto valid = check_op(raw_options.match.op); !valid)
+    return report(context, valid.error());
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
   LogOptions options = raw_options;

@@ -5,10 +5,10 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
 #include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/reader/requests.hh"
@@ -67,10 +67,10 @@ std::string check_complexity(std::string_view pattern) {
       size += size - atom_start;
     } else if (c == '{') {
       const std::string_view bounds = pattern.substr(i, pattern.find('}', i) - i);
-      std::uint16_t count = 1;
       // The last number is the largest: {N}, {N,} or {M,N}.
       const std::size_t last = bounds.find_last_of("{,", bounds.size() - 2) + 1;
-      (void)std::from_chars(bounds.data() + last, bounds.data() + bounds.size(), count);
+      std::string_view digits = bounds.substr(last);
+      const std::uint16_t count = consume_integer<std::uint16_t>(digits).value_or(1);
       size += (size - atom_start) * count;
       i += bounds.size();
     } else if (c == '*' || c == '?') {
@@ -145,9 +145,7 @@ Result<LogMatcher> LogMatcher::create(const reader::Repository& repository,
   matcher.value_ = protocol::escaped(criteria.value);
   matcher.by_ = protocol::escaped(criteria.by);
   if (!criteria.grep.empty()) {
-    auto grep = compile_grep(criteria);
-    if (!grep) return tl::make_unexpected(grep.error());
-    matcher.grep_ = *std::move(grep);
+    matcher.grep_ = VXS_TRY(compile_grep(criteria));
   }
   if (!criteria.vm.empty()) {
     const auto vm = VXS_TRY(find_vm(repository, criteria.vm));
@@ -192,7 +190,7 @@ Result<bool> LogMatcher::matches_vm(const reader::HistoryCommit& commit) const {
     found = belongs_to_vm(change.path, domid);
     return !found;
   });
-  if (!result) return tl::make_unexpected(result.error());
+  VXS_TRY(result);
   return found;
 }
 
@@ -218,7 +216,7 @@ Result<bool> LogMatcher::matches_grep(const reader::HistoryCommit& commit) const
     found = search(change.path) || search(protocol::escaped(change.new_value.value_or("")));
     return !found;
   });
-  if (!result) return tl::make_unexpected(result.error());
+  VXS_TRY(result);
   return found;
 }
 
@@ -321,7 +319,7 @@ Result<bool> LogMatcher::matches(const reader::HistoryCommit& commit) const {
                                        std::string::npos);
         return !found;
       });
-  if (!result) return tl::make_unexpected(result.error());
+  VXS_TRY(result);
   return found;
 }
 

@@ -17,7 +17,7 @@
 
 namespace vxs::tools {
 
-/// Validates the value of --op; "" is valid. Errors: kUsage, listing the valid values.
+/// Validates the value of --op; "" is valid. Errors: kInvalid, listing the valid values.
 [[nodiscard]] Result<void> check_op(std::string_view op);
 
 class LogMatcher {
@@ -32,7 +32,7 @@ class LogMatcher {
 
   /// Creates a matcher. A commit must touch at least one of `paths`, which may be glob patterns
   /// (protocol/path_glob.hh); an empty list matches all commits. `repository` must outlive the
-  /// matcher. Errors: those of find_vm(), and kUsage for an invalid --grep.
+  /// matcher. Errors: those of find_vm(), and kInvalid for an invalid --grep.
   [[nodiscard]] static Result<LogMatcher> create(const reader::Repository& repository,
                                                  const Criteria& criteria,
                                                  std::vector<ResolvedPath> paths);
@@ -42,7 +42,7 @@ class LogMatcher {
   [[nodiscard]] std::vector<store::KeyPredicate> index_predicates() const;
 
   /// Whether the commit passes all filters. Trees are read only if the commit message does not list
-  /// every change in full. Errors: kUnreadable.
+  /// every change in full. Errors: kIo, kDamaged.
   [[nodiscard]] Result<bool> matches(const reader::HistoryCommit& commit) const;
 
   /// Returns the instance selected by --vm, or nullopt without that option.

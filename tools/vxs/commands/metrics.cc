@@ -55,7 +55,7 @@ int run(Context& context, const MetricsOptions& options) {
       if (!health) print_error(health.error().message);
       return health ? format_metrics(*health) : std::string();
     };
-    return report(context, serve_metrics(options.listen, render).error());
+    return report(context, web::serve_metrics(options.listen, render).error());
   }
   const auto health = take_health_snapshot(context.common);
   if (!health) return report(context, health.error());
@@ -69,7 +69,7 @@ int run(Context& context, const MetricsOptions& options) {
   }
   const auto written = replace_file(options.output, format_metrics(*health));
   if (written) return kExitOk;
-  return report(context, write_error(options.output, written.error().code));
+  return report(context, os_error("cannot write", options.output, written.error().code));
 }
 
 }  // namespace

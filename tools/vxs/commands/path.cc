@@ -25,9 +25,8 @@ int run(Context& context, const PathOptions& options) {
   const auto tree = tree_at(*repository, *commit, *target);
   if (!tree) return report(context, tree.error());
   if (tree->root().is_null()) {
-    return report(context,
-                  {Error::Kind::kNotFound, 0,
-                   "cannot locate " + options.path + ": the VM does not exist at this revision"});
+    return report(context, not_found("cannot locate " + options.path +
+                                     ": the VM does not exist at this revision"));
   }
   const auto trace = reader::trace_path(*repository, reader::TracedPath(path), tree->root());
   if (!trace) return report(context, trace.error());

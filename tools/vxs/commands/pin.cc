@@ -53,9 +53,8 @@ int run(Context& context, const PinOptions& options) {
   if (!location) return report(context, location.error());
   if (options.remove) return execute_in_daemon(*location, {"unpin", options.name});
   if (reader::parse_simple_revision(options.name)) {
-    return report(context, {Error::Kind::kInvalid, 0,
-                            "invalid pin name '" + options.name +
-                                "': expected a name that is not itself a revision"});
+    return report(context, invalid("invalid pin name '" + options.name +
+                                   "': expected a name that is not itself a revision"));
   }
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());

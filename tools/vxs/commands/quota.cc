@@ -3,12 +3,12 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -93,9 +93,7 @@ void write_table(Output& out, const DomainUsage& domain, const std::string& name
 /// Resolves a VM argument to a domid. Names are looked up in the history; a numeric domid works
 /// without a history.
 Result<DomId> find_domid(const Context& context, const std::string& text) {
-  DomId domid = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), domid);
-  if (error == std::errc{} && end == text.data() + text.size()) return domid;
+  if (const auto domid = parse_integer<DomId>(text)) return *domid;
   const auto repository = VXS_TRY(open_history(context));
   const auto vm = VXS_TRY(find_vm(repository, text));
   const auto head = VXS_TRY(repository.main_head());

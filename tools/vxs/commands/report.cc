@@ -6,14 +6,15 @@
 #include <array>
 #include <chrono>
 #include <cstdio>
-#include <fstream>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "daemon/host/config/config.hh"
+#include "store/base/read_text.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/base/version.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
@@ -50,21 +51,17 @@ constexpr const char* kDaemonLogCommand =
     "_SYSTEMD_UNIT=vxenstored-ha.service _SYSTEMD_UNIT=vxenstored-archive.service 2>/dev/null";
 
 std::string first_line(const std::string& file) {
-  std::ifstream stream(file);
-  std::string line;
-  std::getline(stream, line);
-  return line;
+  const std::string text = read_text(file).value_or("");
+  return text.substr(0, text.find('\n'));
 }
 
 /// Returns PRETTY_NAME from os-release(5) without its quotes, or "" if it is missing.
 std::string os_name() {
-  constexpr std::string_view kKey = "PRETTY_NAME=";
-  std::ifstream stream("/etc/os-release");
-  for (std::string line; std::getline(stream, line);) {
-    if (!line.starts_with(kKey)) continue;
-    const std::string name = line.substr(kKey.size());
+  const std::string text = read_text("/etc/os-release").value_or("");
+  for (std::string_view name : split_lines(text)) {
+    if (!consume_prefix(name, "PRETTY_NAME=")) continue;
     const bool is_quoted = name.starts_with('"') || name.starts_with('\'');
-    return is_quoted ? name.substr(1, name.size() - 2) : name;
+    return std::string(is_quoted ? name.substr(1, name.size() - 2) : name);
   }
   return {};
 }

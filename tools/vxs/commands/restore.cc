@@ -126,9 +126,7 @@ class OldTreeReader {
     if (old.has_value) old.value = value;
     old.perms = without_destroyed_domains(meta.perms);
     old.wire_perms = without_incarnations(meta.perms);
-    auto at_head = read_at_head(path);
-    if (!at_head) return tl::make_unexpected(at_head.error());
-    old.at_head = *std::move(at_head);
+    old.at_head = VXS_TRY(read_at_head(path));
     nodes_.push_back(std::move(old));
     return {};
   }
@@ -137,11 +135,10 @@ class OldTreeReader {
     const auto node = VXS_TRY(head_tree_.find(path));
     if (!node) return std::nullopt;
     bool is_omitted = false;
-    auto value = head_tree_.value(*node, &is_omitted);
-    if (!value) return tl::make_unexpected(value.error());
+    auto value = VXS_TRY(head_tree_.value(*node, &is_omitted));
     const auto meta = VXS_TRY(head_tree_.meta(*node));
     CurrentNode at_head{.value = {}, .perms = without_incarnations(meta.perms)};
-    if (!is_omitted) at_head.value = *std::move(value);
+    if (!is_omitted) at_head.value = std::move(value);
     return at_head;
   }
 
@@ -382,9 +379,8 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
     return tl::unexpected(Error{nodes.error().kind, 0,
                                 nodes.error().message + vm_path_hint(repository, options.path)});
   }
-  auto writers = LaterWriters::read(repository, head, target.path, old_commit.seq);
-  if (!writers) return tl::make_unexpected(writers.error());
-  return RestoreSource{*std::move(nodes), old_reader.ancestor_count(), *std::move(writers)};
+  auto writers = VXS_TRY(LaterWriters::read(repository, head, target.path, old_commit.seq));
+  return RestoreSource{*std::move(nodes), old_reader.ancestor_count(), std::move(writers)};
 }
 
 /// Makes one attempt to restore the nodes. Returns the exit code, or nullopt after a conflict.
@@ -445,7 +441,7 @@ int run(Context& context, const RestoreOptions& options) {
   if (!location) return report(context, location.error());
   if (const std::string message = foreign_history_error(*location);
       !message.empty() && !options.force) {
-    return report(context, {Error::Kind::kRejected, 0, message});
+    return report(context, rejected(message));
   }
   constexpr int kMaxAttempts = 20;
   for (int i = 0; i < kMaxAttempts; ++i) {
@@ -459,11 +455,10 @@ int run(Context& context, const RestoreOptions& options) {
     if (!exit_code) return report(context, exit_code.error());
     if (*exit_code) return **exit_code;
   }
-  return report(context,
-                {Error::Kind::kIo, 0,
-                 fmt::format("cannot restore {0}: the transaction conflicted {1} times and nothing "
+  return report(context, io_error(fmt::format(
+                             "cannot restore {0}: the transaction conflicted {1} times and nothing "
                              "was changed; run 'vxs log --follow {0}' to see the other writers",
-                             options.path, kMaxAttempts)});
+                             options.path, kMaxAttempts)));
 }
 
 }  // namespace
@@ -476,9 +471,8 @@ Command restore_command() {
       "kept. Without --apply, only prints the changes.\n\n"
       "Undoes one client's changes: the first client to change PATH after the revision. To protect "
       "other work, refuses nodes that a second client has changed, that a driver uses, that "
-      "belonged to a "
-      "destroyed domain, or whose value is not in the history. If any node is refused, changes "
-      "nothing and exits with status 1.");
+      "belonged to a destroyed domain, or whose value is not in the history. If any node is "
+      "refused, changes nothing and exits with status 1.");
   RestoreOptions& options = command.runs<RestoreOptions>(run);
   command.add("PATH", &options.path, "Subtree to restore").required();
   command.add("--at", &options.revision, "Restore from this revision").takes("REV").required();

@@ -41,17 +41,15 @@ Result<Selection> find_commit(const reader::Repository& repository, const std::s
 Result<reader::LogEntry> read_entry(const reader::Repository& repository,
                                     const Selection& selection) {
   const store::ObjectId& id = selection.commit;
-  auto commit = reader::read_commit(repository, id);
-  if (!commit) return tl::make_unexpected(commit.error());
-  if (commit->record_range() && selection.seq != 0) {
-    if (auto record = reader::find_record(*commit, selection.seq)) {
+  auto commit = VXS_TRY(reader::read_commit(repository, id));
+  if (commit.record_range() && selection.seq != 0) {
+    if (auto record = reader::find_record(commit, selection.seq)) {
       return reader::LogEntry{*std::move(record), {}};
     }
   }
-  if (!commit->is_merge()) return reader::LogEntry{*std::move(commit), {}};
-  auto branch = reader::read_commit(repository, commit->parents[1]);
-  if (!branch) return tl::make_unexpected(branch.error());
-  return reader::LogEntry{*std::move(branch), id};
+  if (!commit.is_merge()) return reader::LogEntry{std::move(commit), {}};
+  auto branch = VXS_TRY(reader::read_commit(repository, commit.parents[1]));
+  return reader::LogEntry{std::move(branch), id};
 }
 
 /// Copies the Started-By trailer into `commit`. Only the first commit of a connection records which

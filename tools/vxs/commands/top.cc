@@ -136,10 +136,9 @@ class Top {
     if (options_.limit != 0 && rows.size() > options_.limit) rows.resize(options_.limit);
     std::vector<reader::HistoryCommit> commits;
     for (const auto* const row : rows) {
-      auto commit = reader::read_commit(repository_, row->second.newest_commit);
-      if (!commit) return tl::make_unexpected(commit.error());
-      name_width_ = std::max(name_width_, display_name(*commit, row->first).size());
-      commits.push_back(*std::move(commit));
+      auto commit = VXS_TRY(reader::read_commit(repository_, row->second.newest_commit));
+      name_width_ = std::max(name_width_, display_name(commit, row->first).size());
+      commits.push_back(std::move(commit));
     }
     if (!context_.json()) print_header();
     for (std::size_t i = 0; i < rows.size(); ++i)
@@ -252,7 +251,7 @@ int run(Context& context, const TopOptions& options) {
   Top top(context, options, *repository);
   if (const auto result = top.count(); !result) return report(context, result.error());
   if (top.empty()) {
-    return report(context, {Error::Kind::kNotFound, 0, "no writes found in this range"});
+    return report(context, not_found("no writes found in this range"));
   }
   const auto result = top.print();
   return result ? kExitOk : report(context, result.error());

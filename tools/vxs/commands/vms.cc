@@ -297,10 +297,9 @@ int run(Context& context, const VmsOptions& options) {
   VmLister lister(context, options, *repository);
   if (const auto result = lister.run(); !result) return report(context, result.error());
   if (lister.count() != 0) return kExitOk;
-  return report(context,
-                {Error::Kind::kNotFound, 0,
-                 options.vm.empty() ? "no matching VMs in the history"
-                                    : "no VM matching '" + options.vm + "' in the history"});
+  return report(context, not_found(options.vm.empty()
+                                       ? "no matching VMs in the history"
+                                       : "no VM matching '" + options.vm + "' in the history"));
 }
 
 Command vms_command() {

@@ -77,9 +77,7 @@ Result<Condition> parse_condition(std::string_view text) {
     condition.kind = Condition::Kind::kAbsent;
     target = trim(target.substr(1));
   }
-  auto parsed = parse_live_path(target);
-  if (!parsed) return tl::make_unexpected(parsed.error());
-  condition.target = *std::move(parsed);
+  condition.target = VXS_TRY(parse_live_path(target));
   return condition;
 }
 
@@ -203,9 +201,8 @@ int run(Context& context, const WaitOptions& options) {
   if (!condition) return report(context, condition.error());
   const auto timeout = reader::parse_duration(options.timeout);
   if (!timeout && !options.timeout.empty()) {
-    return report(context, {Error::Kind::kInvalid, 0,
-                            "invalid timeout '" + options.timeout +
-                                "': expected a duration such as 10s or 2m30s"});
+    return report(context, invalid("invalid timeout '" + options.timeout +
+                                   "': expected a duration such as 10s or 2m30s"));
   }
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());

@@ -74,11 +74,7 @@ int run(Context& context, const WebOptions& options) {
   const std::string listen_address =
       options.listen.empty() ? location->run_dir + "/web.socket" : options.listen;
   auto listener = web::listen_on(listen_address);
-  if (!listener) {
-    using Kind = Error::Kind;
-    const Kind kind = listener.error().starts_with("invalid ") ? Kind::kInvalid : Kind::kIo;
-    return report(context, {kind, 0, std::move(listener.error())});
-  }
+  if (!listener) return report(context, listener.error());
   const std::string token = web::make_token();
   // Lower the priority, so that the web UI does not take CPU time from the daemon and the guests.
   constexpr int kNiceIncrement = 10;

@@ -287,8 +287,7 @@ int run(Context& context, const WhyOptions& options) {
   const std::string device_name = fmt::format("{}", fmt::join(options.device, " "));
   std::vector<const Device*> devices = select_devices(diagnosis, instance->domid, device_name);
   if (!device_name.empty() && devices.empty()) {
-    return report(context, Error{Error::Kind::kNotFound, 0,
-                                 unknown_device_error(*instance, diagnosis, device_name)});
+    return report(context, not_found(unknown_device_error(*instance, diagnosis, device_name)));
   }
   const Explanation explanation(context, *instance, diagnosis, *baseline, std::move(devices),
                                 !device_name.empty());

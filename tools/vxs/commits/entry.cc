@@ -168,7 +168,7 @@ Result<Json> entry_json(const reader::Repository& repository, const reader::LogE
           if (with_changes) changes.push_back(change_json(change));
           return true;
         });
-    if (!result) return tl::make_unexpected(result.error());
+    VXS_TRY(result);
   }
   const reader::CommitConnection connection = reader::parse_connection_trailer(commit);
   Json paths = Json::array();

@@ -48,14 +48,14 @@ void write_requests(Output& out, const reader::HistoryCommit& commit);
 
 /// Returns the fields of a "commit" object. `with_changes` fills in "changes", except for a record
 /// of a squashed or aggregate commit, which has "requests" instead. Otherwise trees are read only
-/// if the commit does not list all its requests. Errors: kUnreadable.
+/// if the commit does not list all its requests. Errors: kIo, kDamaged.
 [[nodiscard]] Result<nlohmann::ordered_json> entry_json(const reader::Repository& repository,
                                                         const reader::LogEntry& entry,
                                                         reader::VmLabels& labels,
                                                         bool with_changes);
 
 /// Calls `visit` for each change at or below `path` between the commit and its first parent, until
-/// `visit` returns false. Errors: kUnreadable.
+/// `visit` returns false. Errors: kIo, kDamaged.
 [[nodiscard]] Result<void> for_each_change(
     const reader::Repository& repository, const reader::HistoryCommit& commit,
     std::string_view path, const std::function<bool(const reader::NodeChange&)>& visit);

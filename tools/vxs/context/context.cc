@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstring>
 #include <filesystem>
 #include <iostream>
 
@@ -97,9 +96,8 @@ Result<ResolvedPath> resolve_path(const reader::Repository& repository, const st
                                   std::string_view text) {
   std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) {
-    auto path = canonical_path(text);
-    if (!path) return tl::make_unexpected(path.error());
-    return ResolvedPath{.path = *std::move(path)};
+    auto path = VXS_TRY(canonical_path(text));
+    return ResolvedPath{.path = std::move(path)};
   }
   // In "web1@22:35" the colon belongs to the time and does not start a path.
   const std::string_view rest = text.substr(colon + 1);
@@ -110,9 +108,8 @@ Result<ResolvedPath> resolve_path(const reader::Repository& repository, const st
   std::string full_path = fmt::format("/local/domain/{}", vm.domid);
   if (!is_time && !rest.empty())
     full_path += (rest.starts_with('/') ? "" : "/") + std::string(rest);
-  auto path = canonical_path(full_path);
-  if (!path) return tl::make_unexpected(path.error());
-  return ResolvedPath{.path = *std::move(path), .vm = vm};
+  auto path = VXS_TRY(canonical_path(full_path));
+  return ResolvedPath{.path = std::move(path), .vm = vm};
 }
 
 std::string vm_path_hint(const reader::Repository& repository, std::string_view text) {
@@ -126,10 +123,6 @@ Result<void> check_replaceable(const std::string& path) {
   const auto status = std::filesystem::symlink_status(path, ignored);
   if (!std::filesystem::exists(status) || std::filesystem::is_regular_file(status)) return {};
   return io_error("cannot write " + path + ": not a regular file; use - for standard output");
-}
-
-Error write_error(const std::string& path, int error) {
-  return {Error::Kind::kIo, 0, fmt::format("cannot write {}: {}", path, std::strerror(error))};
 }
 
 void print_error(const std::string& message) {

@@ -69,18 +69,21 @@ struct ResolvedPath {
                                                const ResolvedPath& resolved = {});
 
 /// Canonicalises a Xenstore path that is absolute or relative to /local/domain/0. A trailing slash
-/// is ignored. Errors: kUsage.
+/// is ignored. Errors: kInvalid.
 [[nodiscard]] Result<std::string> canonical_path(std::string_view path);
 
 /// Checks that `path` is a regular file or does not exist. Renaming a temporary file over anything
-/// else would destroy a device, FIFO or symbolic link. Errors: kUnreadable.
+/// else would destroy a device, FIFO or symbolic link. Errors: kIo.
 [[nodiscard]] Result<void> check_replaceable(const std::string& path);
-/// Returns the error for a failure to write the output file `path`, given the errno value.
-[[nodiscard]] Error write_error(const std::string& path, int error);
 
 /// Prints "vxs: <message>" on stderr, with the hint for permission errors (permission.hh).
 void print_error(const std::string& message);
 /// Flushes the output, prints the error on stderr and returns the corresponding exit code.
 int report(Context& context, const Error& error);
+/// Reports the result of a function such as not_found().
+template <typename E>
+int report(Context& context, const tl::unexpected<E>& error) {
+  return report(context, error.value());
+}
 
 }  // namespace vxs::tools

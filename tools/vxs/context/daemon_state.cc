@@ -3,8 +3,9 @@
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 
+#include "store/base/read_text.hh"
+#include "store/base/text.hh"
 #include "store/journal/load_state.hh"
 #include "tools/vxs/output/permission.hh"
 
@@ -66,10 +67,7 @@ std::uint64_t status_number(const DaemonStatus& status, std::string_view key) {
 }
 
 std::string current_boot_id() {
-  std::ifstream file("/proc/sys/kernel/random/boot_id");
-  std::string boot_id;
-  std::getline(file, boot_id);
-  return boot_id;
+  return std::string(trim(read_text("/proc/sys/kernel/random/boot_id").value_or("")));
 }
 
 }  // namespace vxs::tools

@@ -33,7 +33,7 @@ class StateTree {
 };
 
 /// Loads the state that a daemon would recover from the journal in `directory` if it started now.
-/// Safe to call while a daemon is running. Fails with kUnreadable if the journal is inaccessible or
+/// Safe to call while a daemon is running. Fails with kIo if the journal is inaccessible or
 /// corrupt; the message then gives the position of the corruption.
 [[nodiscard]] Result<store::RecoveryReport> load_state(const std::string& directory,
                                                        StateTree& state);

@@ -8,13 +8,14 @@
 #include <array>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
 #include <optional>
 #include <string_view>
 #include <thread>
 #include <utility>
 
+#include "store/base/read_text.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/daemon_status.hh"
 
@@ -38,10 +39,11 @@ bool is_same_directory(std::string_view path, const std::string& repository) {
 /// Returns the socket of the daemon that writes to `repository`, or "" if there is no such daemon
 /// or the repository is a copy.
 std::string find_daemon_socket(const std::string& repository) {
-  std::ifstream file(repository + "/vxenstored/socket");
-  std::string socket, recorded_repository;
-  const bool has_writer = std::getline(file, socket) && std::getline(file, recorded_repository);
-  return has_writer && is_same_directory(recorded_repository, repository) ? socket : std::string();
+  // The first line is the socket and the second is the repository.
+  const std::string text = read_text(repository + "/vxenstored/socket").value_or("");
+  const auto lines = split_lines(text);
+  const bool has_writer = lines.size() >= 2 && is_same_directory(lines[1], repository);
+  return has_writer ? std::string(lines[0]) : std::string();
 }
 
 }  // namespace

@@ -19,7 +19,7 @@ struct LivePath {
   /// "/device/vif/0/state".
   std::string path;
 };
-/// Parses a PATH argument without looking up the VM. Errors: kUsage.
+/// Parses a PATH argument without looking up the VM. Errors: kInvalid.
 [[nodiscard]] Result<LivePath> parse_live_path(std::string_view text);
 /// Returns the domain path of `vm` (see LivePath::vm), or "" if no such VM exists.
 [[nodiscard]] std::string find_domain_path(xs_handle* store, const std::string& vm);

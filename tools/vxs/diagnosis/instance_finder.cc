@@ -87,9 +87,7 @@ class InstanceFinder {
   /// nodes.
   Result<void> find_existing_domids() {
     const reader::TreeView tree(repository_, newest_.tree);
-    auto existing_domids = list_domids(tree, "/local/domain");
-    if (!existing_domids) return tl::make_unexpected(existing_domids.error());
-    existing_domids_ = *std::move(existing_domids);
+    existing_domids_ = VXS_TRY(list_domids(tree, "/local/domain"));
     for (const DomId domid : existing_domids_) pending_instances_.emplace(domid, newest_.seq);
     if (!query_.orphans_only) return {};
     std::vector<std::string> directories{"/libxl"};

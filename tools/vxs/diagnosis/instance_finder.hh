@@ -28,7 +28,7 @@ struct InstanceQuery {
 
 /// Calls `visit`, newest first and until it returns false, for each instance that exists in
 /// `newest` or existed during the query's range. The results are candidates: they may include
-/// duplicates and instances that do not match the query. Errors: kUnreadable.
+/// duplicates and instances that do not match the query. Errors: kIo, kDamaged.
 [[nodiscard]] Result<void> find_instances(
     const store::reader::Repository& repository, const store::reader::CommitHead& newest,
     const InstanceQuery& query, const std::function<bool(const InstanceLocation&)>& visit);

@@ -129,8 +129,8 @@ class InstanceReader {
             position = scanned.value_or(position);
             return scanned && position == Position::kWithin;
           });
-      if (!result) return tl::make_unexpected(result.error());
-      if (!scanned) return tl::make_unexpected(scanned.error());
+      VXS_TRY(result);
+      VXS_TRY(scanned);
       // If the walk reached the start of the history, the creation is not recorded.
       const bool reached_history_start = position == Position::kWithin;
       if (reached_history_start && commits_.empty()) break;
@@ -336,10 +336,9 @@ class InstanceReader {
   }
 
   Result<void> add_orphaned_nodes(InstanceHistory& instance, const ObjectId& tree) {
-    auto nodes = collect_vm_nodes(reader::TreeView(repository_, tree), domid_);
-    if (!nodes) return tl::make_unexpected(nodes.error());
-    for (const NodeChange& node : *nodes) current_nodes_.insert_or_assign(node.path, node);
-    instance.orphaned_nodes = *std::move(nodes);
+    auto nodes = VXS_TRY(collect_vm_nodes(reader::TreeView(repository_, tree), domid_));
+    for (const NodeChange& node : nodes) current_nodes_.insert_or_assign(node.path, node);
+    instance.orphaned_nodes = std::move(nodes);
     return {};
   }
 
@@ -473,7 +472,7 @@ Result<std::vector<NodeChange>> collect_vm_nodes(const reader::TreeView& tree, D
           }
           return true;
         });
-    if (!result) return tl::make_unexpected(result.error());
+    VXS_TRY(result);
   }
   return nodes;
 }

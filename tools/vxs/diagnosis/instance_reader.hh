@@ -1,5 +1,4 @@
-// Reconstructs a domain instance from the history, as input for the rules in
-// tools/vxs/diagnosis/rules.
+// Reconstructs a domain instance from the history, as input for the rules in rules/.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +23,7 @@ namespace vxs::tools {
 /// current.
 ///
 /// Reads every commit that affects the instance. If `baseline` is not null, a few hundred other
-/// commits are read to fill it in. Errors: kNotFound (no such domain at that point), kUnreadable.
+/// commits are read to fill it in. Errors: kNotFound (no such domain at that point), kIo, kDamaged.
 [[nodiscard]] Result<diagnosis::InstanceHistory> read_instance(
     const store::reader::Repository& repository, const store::ObjectId& head, DomId domid, Seq seq,
     std::int64_t now_us, BaselineLatency* baseline);
@@ -45,7 +44,7 @@ namespace vxs::tools {
 [[nodiscard]] bool belongs_to_vm(std::string_view path, DomId domid);
 
 /// Returns the nodes under the VM's domain path, toolstack directory and dom0 backends. Errors:
-/// kUnreadable.
+/// kIo, kDamaged.
 [[nodiscard]] Result<std::vector<diagnosis::NodeChange>> collect_vm_nodes(
     const store::reader::TreeView& tree, DomId domid);
 

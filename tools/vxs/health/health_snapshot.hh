@@ -50,7 +50,7 @@ struct HealthSnapshot {
   std::vector<std::string> permission_errors;
 };
 /// Takes a snapshot. If the daemon is unresponsive, blocks until the query times out. Errors:
-/// kUsage if the configuration file is invalid; kUnreadable if this user may not query the daemon,
+/// kInvalid if the configuration file is invalid; kIo if this user may not query the daemon,
 /// so that its state is unknown.
 [[nodiscard]] Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common);
 

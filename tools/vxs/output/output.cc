@@ -9,6 +9,8 @@
 #include <cstdlib>
 #include <utility>
 
+#include "store/base/text.hh"
+
 namespace vxs::tools {
 namespace {
 
@@ -153,9 +155,7 @@ void Output::flush() {
   std::string filtered;
   if (filter_) {
     while (!remaining.empty()) {
-      const std::size_t end = remaining.find('\n');
-      filtered.append(filter_(remaining.substr(0, end))).push_back('\n');
-      remaining.remove_prefix(end + 1);
+      filtered.append(filter_(consume_until(remaining, '\n'))).push_back('\n');
     }
     remaining = filtered;
   }

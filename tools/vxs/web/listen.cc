@@ -18,28 +18,25 @@
 namespace vxs::web {
 namespace {
 
-using Result = tl::expected<Listener, std::string>;
-
-Result listen_error(const std::string& address) {
-  return tl::make_unexpected(
-      fmt::format("cannot listen on {}: {}; use --listen to choose another address", address,
-                  std::strerror(errno)));
+tl::unexpected<Error> listen_error(const std::string& address) {
+  return io_error(fmt::format("cannot listen on {}: {}; use --listen to choose another address",
+                              address, std::strerror(errno)));
 }
 
-Result listen_on_path(const std::string& path) {
+Result<Listener> listen_on_path(const std::string& path) {
   sockaddr_un addr{};
   addr.sun_family = AF_UNIX;
   if (path.size() >= sizeof addr.sun_path) {
-    return tl::make_unexpected("cannot listen on " + path + ": the socket path is too long");
+    return io_error("cannot listen on " + path + ": the socket path is too long");
   }
   path.copy(addr.sun_path, path.size());
   const auto* const address = reinterpret_cast<const sockaddr*>(&addr);
   constexpr int kType = SOCK_STREAM | SOCK_CLOEXEC;
   const Descriptor probe(::socket(AF_UNIX, kType, 0));
   if (::connect(probe.get(), address, sizeof addr) == 0) {
-    return tl::make_unexpected("cannot listen on " + path +
-                               ": another 'vxs web' is using this socket; use that server, or "
-                               "choose another address with --listen");
+    return io_error("cannot listen on " + path +
+                    ": another 'vxs web' is using this socket; use that server, or "
+                    "choose another address with --listen");
   }
   struct stat file {};
   if (::lstat(path.c_str(), &file) == 0 && S_ISSOCK(file.st_mode)) ::unlink(path.c_str());
@@ -53,7 +50,7 @@ Result listen_on_path(const std::string& path) {
   return Listener{std::move(socket), path, 0};
 }
 
-Result listen_on_port(const std::string& address, std::uint16_t port) {
+Result<Listener> listen_on_port(const std::string& address, std::uint16_t port) {
   sockaddr_in addr{};
   addr.sin_family = AF_INET;
   addr.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
@@ -75,14 +72,14 @@ Result listen_on_port(const std::string& address, std::uint16_t port) {
 
 }  // namespace
 
-Result listen_on(const std::string& address) {
+Result<Listener> listen_on(const std::string& address) {
   if (address.starts_with('/')) return listen_on_path(address);
   for (const std::string_view host : {"127.0.0.1:", "localhost:"}) {
     if (!address.starts_with(host)) continue;
     const auto port = parse_integer<std::uint16_t>(std::string_view(address).substr(host.size()));
     if (port) return listen_on_port(address, *port);
   }
-  return tl::make_unexpected(fmt::format(
+  return invalid(fmt::format(
       "invalid listen address '{}': expected PORT (0 to 65535), 127.0.0.1:PORT or an absolute "
       "socket path; use an SSH tunnel for remote access",
       address));

@@ -16,9 +16,9 @@ struct Listener {
 };
 
 /// Listens on `address`, which is an absolute socket path, "127.0.0.1:PORT" or "localhost:PORT".
-/// Port 0 selects any free port. A stale socket left by a previous server is replaced. On failure,
-/// returns a message for the user.
-[[nodiscard]] Result<Listener, std::string> listen_on(const std::string& address);
+/// Port 0 selects any free port. A stale socket left by a previous server is replaced. Errors:
+/// kInvalid if `address` has another form; kIo if it cannot be used.
+[[nodiscard]] Result<Listener> listen_on(const std::string& address);
 
 /// Expands "8080", ":8080" and "localhost:8080" to "127.0.0.1:8080". Returns any other
 /// address unchanged.

@@ -10,27 +10,19 @@
 #include <array>
 #include <cerrno>
 #include <cstdint>
-#include <cstring>
-#include <memory>
 #include <optional>
 
 #include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
+#include "tools/vxs/web/event_handles.hh"
 
-namespace vxs::tools {
+namespace vxs::web {
 namespace {
-
-namespace reader = store::reader;
 
 /// Just below Prometheus's default scrape timeout of ten seconds.
 constexpr unsigned kRenderTimeoutSeconds = 9;
 constexpr int kClientTimeoutSeconds = 10;
 constexpr int kMaxRequestBytes = 8192;
-
-struct LibeventDeleter {
-  void operator()(event_base* base) const noexcept { event_base_free(base); }
-  void operator()(evhttp* http) const noexcept { evhttp_free(http); }
-};
 
 struct Address {
   std::string host;
@@ -104,10 +96,10 @@ Result<void> serve_metrics(const std::string& address, const std::function<std::
                     "127.0.0.1:9817 or [::]:9817",
                     address));
   }
-  const std::unique_ptr<event_base, LibeventDeleter> base(event_base_new());
-  const std::unique_ptr<evhttp, LibeventDeleter> http(base ? evhttp_new(base.get()) : nullptr);
+  const EventBase base(event_base_new());
+  const HttpServer http(base ? evhttp_new(base.get()) : nullptr);
   if (!http || evhttp_bind_socket(http.get(), endpoint->host.c_str(), endpoint->port) != 0) {
-    return io_error(fmt::format("cannot listen on {}: {}", address, std::strerror(errno)));
+    return os_error("cannot listen on", address, errno);
   }
   evhttp_set_allowed_methods(http.get(), EVHTTP_REQ_GET | EVHTTP_REQ_HEAD);
   evhttp_set_timeout(http.get(), kClientTimeoutSeconds);
@@ -120,4 +112,4 @@ Result<void> serve_metrics(const std::string& address, const std::function<std::
   return io_error("the metrics server stopped unexpectedly");
 }
 
-}  // namespace vxs::tools
+}  // namespace vxs::web

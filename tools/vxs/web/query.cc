@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "store/base/text.hh"
+
 namespace vxs::web {
 namespace {
 
@@ -36,18 +38,8 @@ constexpr std::array kEndpoints{
     Endpoint{.name = "fleet", .subcommand = "fleet vms"},
 };
 
-std::vector<std::string_view> split(std::string_view names) {
-  std::vector<std::string_view> list;
-  while (!names.empty()) {
-    const std::size_t end = std::min(names.find(' '), names.size());
-    list.push_back(names.substr(0, end));
-    names.remove_prefix(std::min(end + 1, names.size()));
-  }
-  return list;
-}
-
 bool contains_name(std::string_view names, std::string_view name) {
-  const auto list = split(names);
+  const auto list = split_nonempty(names, ' ');
   return std::ranges::find(list, name) != list.end();
 }
 
@@ -59,7 +51,7 @@ std::optional<std::vector<std::string>> query_to_args(std::string_view command,
   if (endpoint == kEndpoints.end()) return std::nullopt;
   std::vector<std::string> args;
   for (const auto word :
-       split(endpoint->subcommand.empty() ? endpoint->name : endpoint->subcommand)) {
+       split_nonempty(endpoint->subcommand.empty() ? endpoint->name : endpoint->subcommand, ' ')) {
     args.emplace_back(word);
   }
   for (const auto& [name, value] : params) {
@@ -75,7 +67,7 @@ std::optional<std::vector<std::string>> query_to_args(std::string_view command,
   }
   if (endpoint->operands.empty()) return args;
   args.emplace_back("--");
-  for (const std::string_view operand : split(endpoint->operands)) {
+  for (const std::string_view operand : split_nonempty(endpoint->operands, ' ')) {
     for (const auto& [name, value] : params) {
       if (name == operand) args.push_back(value);
     }
