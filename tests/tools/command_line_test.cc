@@ -7,7 +7,7 @@
 
 #include "store/base/version.hh"
 #include "tests/tools/fixture.hh"
-#include "tools/web/listen.hh"
+#include "tools/vxs/web/listen.hh"
 
 namespace vxs::test {
 namespace {

@@ -1,3 +1,12 @@
+add_subdirectory(cli)
+add_subdirectory(commands)
+add_subdirectory(commits)
+add_subdirectory(context)
+add_subdirectory(diagnosis)
+add_subdirectory(health)
+add_subdirectory(output)
+add_subdirectory(web)
+
 vxs_library(vxs_tool
   SOURCES
     at.cc
@@ -58,5 +67,5 @@ vxs_library(vxs_tool
     vxs_server vxs_tool_web vxs_tree CLI11::CLI11 PkgConfig::libevent PkgConfig::xenstore
     nlohmann_json::nlohmann_json vxs_http)
 
-vxs_executable(vxs SOURCES main.cc LINK vxs_tool)
+vxs_executable(vxs SOURCES main.cc LINK vxs_tool_cli vxs_tool_commands vxs_tool_context vxs_tool_output)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tools)

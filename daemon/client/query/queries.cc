@@ -16,6 +16,7 @@
 #include "daemon/client/lease_protocol.hh"
 #include "daemon/client/query/open_store.hh"
 #include "store/base/result.hh"
+#include "tools/vxs/context/live_store.hh"
 
 extern "C" {  // xenstore.h has no C++ linkage guard.
 #include <xenstore.h>

@@ -20,7 +20,7 @@ enum Feature : std::uint32_t {
 /// The Feature bits of a socket client: all except kFeatureReconnect.
 inline constexpr std::uint32_t kSocketFeatures = 14;
 /// The Feature bits that are offered to a ring by default: all of them.
-inline constexpr std::uint32_t kOfferedFeatures = 15;
+inline constexpr std::uint32_t kOfferedFeatures = protocol::kAllRingFeatures;
 
 struct Peer {
   ConnectionId id = 0;

@@ -20,6 +20,7 @@
 #include "protocol/error.hh"
 #include "protocol/ids.hh"
 #include "protocol/path.hh"
+#include "protocol/ring_page.hh"
 #include "protocol/wire.hh"
 #include "store/base/result.hh"
 #include "store/state/record.hh"

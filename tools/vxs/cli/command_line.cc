@@ -1,0 +1,233 @@
+#include "tools/vxs/cli/command_line.hh"
+
+#include <array>
+#include <cstdlib>
+#include <ctime>
+#include <iostream>
+#include <map>
+#include <type_traits>
+#include <utility>
+#include <variant>
+
+#include <CLI/CLI.hpp>
+
+#include "store/base/version.hh"
+#include "tools/vxs/cli/help.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/output.hh"
+
+namespace vxs::tools {
+namespace {
+
+/// The variables that receive the global options.
+struct GlobalOptions {
+  CommonOptions common;
+  std::string colour = "auto";
+};
+
+void add_global_options(CLI::App& app, GlobalOptions& globals) {
+  auto& [common, colour] = globals;
+  app.add_option("--state-dir", common.state_dir,
+                 "Use this state directory (default: from the configuration)")
+      ->type_name("DIR");
+  app.add_option("--config", common.config, "Read this vxenstored configuration file")
+      ->type_name("FILE");
+  app.add_option("--repository", common.repository,
+                 "Read this history repository, such as a clone (default: "
+                 "<state-dir>/history.git)")
+      ->type_name("DIR");
+  app.add_option("--color", colour,
+                 "Use colour: auto (default), always or never; always if WHEN is omitted")
+      ->type_name("WHEN")
+      ->check(CLI::IsMember({"auto", "always", "never"}));
+  app.add_flag_callback(
+      "--utc",
+      [] {
+        setenv("TZ", "UTC0", 1);
+        tzset();
+      },
+      "Print and interpret times in UTC");
+  app.add_flag("--json", common.json, "Print one JSON object per line");
+  app.add_flag("--no-pager", common.no_pager, "Do not use a pager ($VXS_PAGER, $PAGER or less)");
+}
+
+void add_option(CLI::App& app, const Option& option) {
+  CLI::Option* const added = std::visit(
+      [&]<typename Target>([[maybe_unused]] Target target) {
+        if constexpr (std::is_same_v<Target, Option::Ignored>) {
+          return app.add_flag(option.names)->description(option.help);
+        } else if constexpr (std::is_same_v<Target, bool*>) {
+          return app.add_flag(option.names, *target, option.help);
+        } else {
+          return app.add_option(option.names, *target, option.help);
+        }
+      },
+      option.target);
+  added->required(option.is_required);
+  if (!option.value_name.empty()) added->type_name(option.value_name);
+  if (!option.choices.empty()) added->check(CLI::IsMember(option.choices));
+  if (option.max_values) added->expected(0, *option.max_values);
+  if (option.normalise != nullptr) added->transform(option.normalise);
+  if (!option.needed.empty()) added->needs(app.get_option(option.needed));
+  if (!option.excluded.empty()) added->excludes(app.get_option(option.excluded));
+}
+
+/// The command that each CLI11 subcommand was created from.
+using CommandMap = std::map<const CLI::App*, Command>;
+
+/// Adds `command` and its subcommands to `parent` and to `commands`.
+CLI::App& add_command(CLI::App& parent, Command command, GlobalOptions& globals,
+                      CommandMap& commands) {
+  CLI::App& app = *parent.add_subcommand(command.name, command.description);
+  if (!command.alias.empty()) app.alias(command.alias);
+  for (const Option& option : command.options) add_option(app, option);
+  if (command.forwarded_arguments != nullptr) {
+    app.prefix_command()->fallthrough(false);
+    // Without fallthrough, the global options must be declared again.
+    app.option_defaults()->group("");
+    add_global_options(app, globals);
+  }
+  std::string footer = command.notes.empty() ? "Examples:" : command.notes + "\nExamples:";
+  for (const std::string& example : command.examples) footer += "\n  " + example;
+  app.footer(footer);
+  for (const Command& subcommand : command.subcommands) {
+    add_command(app, subcommand, globals, commands);
+  }
+  commands.emplace(&app, std::move(command));
+  return app;
+}
+
+/// Returns `vxs help` and `vxs version`. They have no action: parse_command_line() runs them.
+std::array<Command, 2> built_in_commands(std::vector<std::string>& help_topic) {
+  Command help("help", "Show help for vxs or for a command");
+  help.add("COMMAND", &help_topic, "Command to describe");
+  help.examples = {"vxs help log", "vxs help pin add"};
+  help.supports_json = false;
+  Command version("version", "Print the version");
+  version.examples = {"vxs version"};
+  version.supports_json = false;
+  return {std::move(help), std::move(version)};
+}
+
+/// Rejects values that CLI11 accepts: an empty string, which usually comes from an unset shell
+/// variable, and a negative count, which would wrap around.
+void add_value_checks(CLI::App& command) {
+  for (CLI::Option* const option : command.get_options()) {
+    if (option->get_positional() || option->get_items_expected_max() == 0) continue;
+    const bool is_count = option->get_type_name() == "COUNT";
+    option->check([is_count, name = option->get_name()](const std::string& value) -> std::string {
+      if (!value.empty() && !(is_count && value.starts_with('-'))) return {};
+      return "invalid value '" + value + "' for " + name + ": expected " +
+             (is_count ? "a non-negative integer" : "a non-empty value");
+    });
+  }
+  for (CLI::App* const subcommand : command.get_subcommands([](CLI::App*) { return true; }))
+    add_value_checks(*subcommand);
+}
+
+/// Replaces --color without a value by --color=always. An option with an optional value would
+/// consume the command name in `vxs --color log`.
+std::vector<const char*> expand_bare_colour(const CLI::App& app, int argc,
+                                            const char* const* argv) {
+  std::vector<const char*> args(argv, argv + argc);
+  for (std::size_t i = 1; i < args.size() && std::string_view(args[i]) != "--"; ++i) {
+    if (std::string_view(args[i]) != "--color") continue;
+    const bool is_bare = i + 1 == args.size() || args[i + 1][0] == '-' || args[i + 1][0] == '/' ||
+                         find_subcommand(app, args[i + 1]) != nullptr;
+    if (is_bare) args[i] = "--color=always";
+  }
+  return args;
+}
+
+int print_usage_error(const CLI::App& command, const std::string& message) {
+  std::cerr << "vxs: " << printable(message) << '\n' << format_short_usage(command);
+  return kExitUsage;
+}
+
+/// Implements `vxs help [COMMAND...]`. Returns the exit code.
+int print_help_topic(const CLI::App& app, const std::vector<std::string>& topic) {
+  const CLI::App* command = &app;
+  for (const std::string& name : topic) {
+    if (command->get_prefix_command()) break;  // its subcommands belong to another program
+    const CLI::App* const subcommand = find_subcommand(*command, name);
+    if (subcommand == nullptr) {
+      return print_usage_error(*command, describe_unknown_command(*command, name));
+    }
+    command = subcommand;
+  }
+  std::cout << format_help(*command);
+  return kExitOk;
+}
+
+}  // namespace
+
+std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& groups, int argc,
+                                             const char* const* argv, int& exit_code) {
+  CLI::App app("Inspect and manage vxenstored and its history", "vxs");
+  const std::string version = "vxs " + std::string(vxs::version());
+  app.set_help_flag("-h,--help", "Show help");
+  app.require_subcommand(1);
+  app.fallthrough();
+  GlobalOptions globals;
+  add_global_options(app, globals);
+  app.set_version_flag("--version", version, "Print the version");
+  CommandMap commands;
+  for (const CommandGroup& group : groups) {
+    for (const auto describe : group.commands) {
+      add_command(app, describe(), globals, commands).group(group.title);
+    }
+  }
+  std::vector<std::string> help_topic;
+  for (const Command& command : built_in_commands(help_topic)) {
+    add_command(app, command, globals, commands).group("Other commands");
+  }
+  add_value_checks(app);
+  // Set last, because subcommands inherit the footer when they are created.
+  app.footer(
+      "Exit status:\n"
+      "  0  Success\n"
+      "  1  Nothing matched, or a problem was found\n"
+      "  2  Invalid command line or configuration\n"
+      "  3  The daemon, journal or history cannot be accessed");
+  exit_code = kExitOk;
+  if (argc <= 1) {
+    std::cout << format_help(app);
+    return std::nullopt;
+  }
+  try {
+    app.parse(argc, expand_bare_colour(app, argc, argv).data());
+  } catch (const CLI::ParseError& error) {
+    const CLI::App& command = selected_command(app);
+    // `vxs lgo --help` and `vxs export --version 1 FILE` are mistakes and must not succeed.
+    const bool has_extras = app.remaining_size() != 0;
+    if (error.get_name() == "CallForVersion" && !has_extras) {
+      std::cout << version << '\n';
+    } else if (error.get_name() == "CallForHelp" && (!has_extras || &command != &app)) {
+      std::cout << format_help(command);
+    } else {
+      exit_code = print_usage_error(command, describe_parse_error(app, error));
+    }
+    return std::nullopt;
+  }
+  const CLI::App& selected = selected_command(app);
+  Command& command = commands.at(&selected);
+  if (globals.common.json && !command.supports_json) {
+    exit_code = print_usage_error(selected, "'" + command.name + "' does not support --json");
+    return std::nullopt;
+  }
+  if (app.got_subcommand("help")) {
+    exit_code = print_help_topic(app, help_topic);
+    return std::nullopt;
+  }
+  if (app.got_subcommand("version")) {
+    std::cout << version << '\n';
+    return std::nullopt;
+  }
+  if (command.forwarded_arguments != nullptr) *command.forwarded_arguments = selected.remaining();
+  globals.common.colour = globals.colour == "always"  ? ColourMode::kAlways
+                          : globals.colour == "never" ? ColourMode::kNever
+                                                      : ColourMode::kAuto;
+  return Invocation{globals.common, std::move(command), format_short_usage(selected)};
+}
+
+}  // namespace vxs::tools

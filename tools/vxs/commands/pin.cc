@@ -1,0 +1,154 @@
+// `vxs pin add`, `vxs pin list` and `vxs pin rm`: manage named revisions that do not expire.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iostream>
+#include <string>
+
+#include "store/history/format/epochs.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/history_command.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+namespace {
+
+struct PinOptions {
+  std::string name, revision;  ///< the default revision is HEAD
+  bool remove = false;
+};
+
+// Asks the daemon to execute a history command. Returns the exit code.
+int execute_in_daemon(const Location& location, const std::vector<std::string>& args) {
+  const auto result = run_history_command(location, args, [](auto, auto) {});
+  if (result) return kExitOk;
+  print_error(result.error());
+  // The daemon reports errors only as text. These messages are from store::Pins::add() and
+  // unpin().
+  if (result.error().starts_with("invalid pin name")) return kExitUsage;
+  if (result.error().find("' already exists") != std::string::npos ||
+      result.error().starts_with("cannot create pin"))
+    return kExitFailure;
+  const bool is_missing_pin =
+      args.front() == "unpin" && result.error().ends_with("' does not exist");
+  return is_missing_pin ? kExitFailure : kExitUnavailable;
+}
+
+Seq pinned_seq(const reader::HistoryCommit& commit) { return commit.message.newest_seq(); }
+
+std::string pin_json_line(const std::string& name, const reader::HistoryCommit& commit) {
+  return json_line("pin", {{"name", name},
+                           {"seq", pinned_seq(commit)},
+                           {"commit", commit.id.hex()},
+                           {"time", reader::format_utc_time(commit.time_us)},
+                           {"subject", commit.subject}});
+}
+
+int run(Context& context, const PinOptions& options) {
+  const auto location = resolve_location(context.common);
+  if (!location) return report(context, location.error());
+  if (options.remove) return execute_in_daemon(*location, {"unpin", options.name});
+  if (reader::parse_simple_revision(options.name)) {
+    return report(context, invalid("invalid pin name '" + options.name +
+                                   "': expected a name that is not itself a revision"));
+  }
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  const auto commit =
+      find_revision(*repository, options.revision.empty() ? "now" : options.revision);
+  if (!commit) return report(context, commit.error());
+  const auto pinned = reader::read_commit(*repository, *commit);
+  if (!pinned) return report(context, pinned.error());
+  const int exit_code = execute_in_daemon(*location, {"pin", options.name, commit->hex()});
+  if (exit_code != kExitOk) return exit_code;
+  context.out.write(context.json()
+                        ? pin_json_line(options.name, *pinned)
+                        : fmt::format("Pinned #{} as {}\n", pinned_seq(*pinned), options.name));
+  return kExitOk;
+}
+
+int list_pins(Context& context) {
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  const auto refs = repository->refs(store::kPinRefPrefix);
+  if (!refs) return report(context, refs.error());
+  std::vector<std::pair<std::string, reader::HistoryCommit>> pins;
+  std::size_t width = 0;
+  for (const auto& [name, target] : *refs) {
+    auto commit = reader::read_commit(*repository, target);
+    if (!commit) return report(context, commit.error());
+    pins.emplace_back(name.substr(store::kPinRefPrefix.size()), *std::move(commit));
+    width = std::max(width, pins.back().first.size());
+  }
+  if (pins.empty() && !context.json()) std::cerr << "no pins; create one with 'vxs pin add NAME'\n";
+  std::ranges::stable_sort(pins, std::ranges::greater{},
+                           [](const auto& pin) { return pin.second.time_us; });
+  for (const auto& [name, commit] : pins) {
+    if (context.json()) {
+      context.out.write(pin_json_line(name, commit));
+      continue;
+    }
+    TerminalLine line(context.out);
+    line.write(Colour::kBold, fmt::format("{:<{}}", name, width));
+    line.write(Colour::kDim, fmt::format("  {}", reader::format_local_time(commit.time_us)));
+    line.write(Colour::kYellow, fmt::format("  #{:<8}", pinned_seq(commit)));
+    line.write(Colour::kNone, commit.subject);
+    context.out.write("\n");
+  }
+  return kExitOk;
+}
+
+Command pin_add_command() {
+  Command command(
+      "add",
+      "Pin a revision\n\n"
+      "Pins share 5% of the history's size limit; if they need more, each pin preserves only its "
+      "newest changes. Requires a running daemon.");
+  PinOptions& options = command.runs<PinOptions>(run);
+  command
+      .add("NAME", &options.name,
+           "Name of the pin: a letter, followed by letters, digits, '-', '_' or '.'")
+      .required();
+  command.add("REV", &options.revision, "Revision to pin (default: HEAD)");
+  command.examples = {"vxs pin add before-upgrade", "vxs pin add outage 07:24"};
+  return command;
+}
+
+Command pin_list_command() {
+  Command command("list", "List pins, newest first (alias: ls)");
+  command.action = list_pins;
+  command.alias = "ls";
+  command.use_pager();
+  command.examples = {"vxs pin list"};
+  return command;
+}
+
+Command pin_rm_command() {
+  Command command("rm", "Remove a pin\n\nRequires a running daemon.");
+  PinOptions& options = command.runs<PinOptions>(run);
+  command.add("NAME", &options.name, "Pin to remove").required();
+  options.remove = true;
+  command.examples = {"vxs pin rm before-upgrade"};
+  return command;
+}
+
+}  // namespace
+
+Command pin_command() {
+  Command command(
+      "pin",
+      "Name revisions and protect them from expiry\n\n"
+      "A pin preserves a revision and every change in the ten minutes before it. Its name is valid "
+      "wherever a revision is expected. The last three crashes of each VM are pinned "
+      "automatically. Without a command, lists the pins.");
+  command.action = list_pins;
+  command.subcommands = {pin_add_command(), pin_list_command(), pin_rm_command()};
+  command.use_pager();
+  command.examples = {"vxs pin add before-upgrade", "vxs diff before-upgrade HEAD",
+                      "vxs pin rm before-upgrade"};
+  return command;
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,106 @@
+#include "tools/vxs/context/history_sync.hh"
+
+#include <fmt/format.h>
+#include <poll.h>
+#include <sys/inotify.h>
+#include <unistd.h>
+
+#include <array>
+#include <chrono>
+#include <filesystem>
+#include <optional>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include "daemon/client/query/queries.hh"
+#include "store/base/read_text.hh"
+#include "store/base/result.hh"
+#include "store/base/text.hh"
+#include "tools/vxs/context/daemon_state.hh"
+
+namespace vxs::tools {
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+constexpr std::chrono::seconds kSyncTimeout{2};
+constexpr std::chrono::milliseconds kQueryInterval{10};
+/// Back off after a failed query, because each query to a hung daemon leaks a thread.
+constexpr std::chrono::seconds kRetryDelay{60};
+constexpr int kInotifyTimeoutMs = 10'000;
+constexpr int kPollIntervalMs = 200;
+
+bool is_same_directory(std::string_view path, const std::string& repository) {
+  std::error_code ignored;
+  return std::filesystem::equivalent(path, repository, ignored);
+}
+
+/// Returns the socket of the daemon that writes to `repository`, or "" if there is no such daemon
+/// or the repository is a copy.
+std::string find_daemon_socket(const std::string& repository) {
+  // The first line is the socket and the second is the repository.
+  const std::string text = read_text(repository + "/vxenstored/socket").value_or("");
+  const auto lines = split_lines(text);
+  const bool has_writer = lines.size() >= 2 && is_same_directory(lines[1], repository);
+  return has_writer ? std::string(lines[0]) : std::string();
+}
+
+}  // namespace
+
+Result<void, std::string> sync_history(const std::string& repository) {
+  const std::string socket = find_daemon_socket(repository);
+  if (socket.empty()) return {};
+  const auto deadline = Clock::now() + kSyncTimeout;
+  for (std::optional<Seq> target_seq;;) {
+    // A status query also makes the daemon publish its history.
+    const auto status = VXS_TRY(client::query_daemon_status(socket, kSyncTimeout));
+    if (!is_same_directory(status.history.repository.value_or(""), repository)) return {};
+    if (!target_seq) target_seq = status.durable_seq.value_or(0);
+    const Seq history_seq = status.history.seq.value_or(0);
+    if (history_seq >= *target_seq) return {};
+    const auto state = status.history.state.value_or(client::HistoryState::kUnknown);
+    if (state != client::HistoryState::kOk) {
+      return tl::make_unexpected(
+          fmt::format("the history is {} at #{}, but the store is at #{}; see the daemon's log",
+                      to_text(state), history_seq, *target_seq));
+    }
+    if (Clock::now() >= deadline) {
+      return tl::make_unexpected(fmt::format("the history is still at #{}, but the store is at #{}",
+                                             history_seq, *target_seq));
+    }
+    std::this_thread::sleep_for(kQueryInterval);
+  }
+}
+
+HistoryWatcher::HistoryWatcher(std::string repository)
+    : repository_(std::move(repository)), inotify_fd_(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC)) {
+  (void)watch_directories();
+}
+
+bool HistoryWatcher::watch_directories() {
+  const auto watch = [this](const char* directory) {
+    return ::inotify_add_watch(inotify_fd_.get(), (repository_ + directory).c_str(),
+                               IN_MOVED_TO | IN_DELETE) >= 0;
+  };
+  // Records that need no commit only update the last-seq file in this directory. A clone does not
+  // have the directory.
+  (void)watch("/vxenstored");
+  return watch("/refs/heads");
+}
+
+void HistoryWatcher::wait() {
+  // Add the watches again, because a directory may have been replaced.
+  const bool is_watched = watch_directories();
+  // One query is enough: the request to publish stays pending until the daemon has a new change.
+  const std::string socket = Clock::now() < next_query_time_ ? "" : find_daemon_socket(repository_);
+  if (!socket.empty() && !client::query_daemon_status(socket, kSyncTimeout))
+    next_query_time_ = Clock::now() + kRetryDelay;
+  pollfd poll_fd{inotify_fd_.get(), POLLIN, 0};
+  (void)::poll(&poll_fd, 1, is_watched ? kInotifyTimeoutMs : kPollIntervalMs);
+  std::array<char, 4096> events;
+  while (::read(inotify_fd_.get(), events.data(), events.size()) > 0) {
+  }
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,274 @@
+#include "tools/vxs/health/metrics_text.hh"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <array>
+#include <fstream>
+#include <optional>
+#include <sstream>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "store/base/read_text.hh"
+#include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/health/problems.hh"
+#include "tools/vxs/output/output.hh"
+#include "tools/vxs/output/permission.hh"
+
+namespace vxs::tools {
+namespace {
+
+using Labels = std::vector<std::pair<std::string_view, std::string_view>>;
+
+/// A metric whose value is copied from the daemon's status.
+struct StatusMetric {
+  std::optional<std::uint64_t> value;
+  std::string_view metric, help;
+};
+
+std::vector<StatusMetric> status_gauges(const client::Status& daemon) {
+  return {
+      {daemon.connections, "connections", "Number of open socket and ring connections."},
+      {daemon.watches, "watches", "Number of registered watches."},
+      {daemon.transactions, "open_transactions", "Number of open transactions."},
+      {daemon.nodes, "nodes", "Number of nodes in the store."},
+      {daemon.tree_bytes, "tree_bytes", "Memory used by the current tree in bytes."},
+      {daemon.snapshot_bytes, "snapshot_bytes",
+       "Memory used by the snapshots of open transactions in bytes."},
+      {daemon.journal_bytes, "journal_bytes", "Size of the journal in bytes."},
+      {daemon.journal_limit_bytes, "journal_limit_bytes", "Maximum size of the journal in bytes."},
+      {daemon.poison_requests, "poison_requests",
+       "Number of saved requests that repeatedly crashed the daemon."},
+      {daemon.unserved_rings.count, "unserved_guest_rings",
+       "Number of running guests whose rings could not be attached after a restart."},
+  };
+}
+
+std::vector<StatusMetric> status_counters(const client::Status& daemon) {
+  return {
+      {daemon.restarts, "restarts_total", "Total daemon restarts, including live updates."},
+      {daemon.requests, "requests_total", "Total requests received."},
+      {daemon.commits, "commits_total", "Total changes committed to the store."},
+      {daemon.merges, "merged_transactions_total",
+       "Total transactions merged with concurrent changes."},
+      {daemon.conflicts, "transaction_conflicts_total",
+       "Total transactions that failed with a conflict (EAGAIN)."},
+      {daemon.events, "watch_events_total", "Total watch events generated."},
+      {daemon.expired_events, "expired_watch_events_total",
+       "Total watch events discarded because a guest did not read them in time."},
+      {daemon.dropped_events, "dropped_watch_events_total",
+       "Total watch events dropped because a queue was full."},
+      {daemon.coalesced_events, "coalesced_watch_events_total",
+       "Total watch events replaced by an event for a common ancestor."},
+      {daemon.event_floods.count, "watch_event_floods_total",
+       "Total floods of watch events caused by guests."},
+      {daemon.rejected_writes, "rejected_writes_total",
+       "Total writes rejected because the journal could not store them."},
+      {daemon.delayed_writes, "delayed_writes_total",
+       "Total guest writes delayed by a dom0 transaction."},
+  };
+}
+
+std::string quote_label_value(std::string_view value) {
+  std::string text = "\"";
+  for (const char c : printable(value)) {
+    if (c == '\\' || c == '"') text += '\\';
+    text += c == '\n' ? ' ' : c;
+  }
+  return text + '"';
+}
+
+class MetricsWriter {
+ public:
+  /// Starts a metric. Subsequent calls to add() append its samples.
+  void begin(std::string_view metric, std::string_view type, std::string_view help) {
+    name_ = fmt::format("vxenstored_{}", metric);
+    text_ += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name_, help, type);
+  }
+  template <typename Number>
+  void add(Number value, const Labels& labels = {}) {
+    text_ += name_;
+    char separator = '{';
+    for (const auto& [label, label_value] : labels) {
+      text_ += fmt::format("{}{}={}", std::exchange(separator, ','), label,
+                           quote_label_value(label_value));
+    }
+    text_ += fmt::format("{} {}\n", separator == ',' ? "}" : "", value);
+  }
+  template <typename Number>
+  void gauge(std::string_view metric, std::string_view help, Number value) {
+    begin(metric, "gauge", help);
+    add(value);
+  }
+  [[nodiscard]] std::string take() { return std::move(text_); }
+
+ private:
+  std::string text_, name_;
+};
+
+void add_process(MetricsWriter& writer, std::uint64_t pid) {
+  // The format is "pid (comm) state ...", where comm may contain any character. Fields 14 and 15
+  // are the user and system CPU time.
+  const std::string stat = read_text(fmt::format("/proc/{}/stat", pid)).value_or("");
+  std::istringstream fields(stat.substr(stat.rfind(')') + 1));
+  std::string skipped;
+  for (int field = 3; field < 14; ++field) fields >> skipped;
+  double user = 0, system = 0;
+  if (fields >> user >> system) {
+    writer.begin("cpu_seconds_total", "counter",
+                 "Total user and system CPU time of the daemon in seconds.");
+    writer.add((user + system) / static_cast<double>(::sysconf(_SC_CLK_TCK)));
+  }
+  std::uint64_t size = 0, resident = 0;
+  if (std::ifstream(fmt::format("/proc/{}/statm", pid)) >> size >> resident) {
+    writer.gauge("resident_memory_bytes", "Resident memory of the daemon in bytes.",
+                 resident * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE)));
+  }
+}
+
+void add_history(MetricsWriter& writer, const HealthSnapshot& health,
+                 const client::Status& daemon) {
+  using enum client::HistoryState;
+  client::HistoryState state = daemon.history.state.value_or(kUnknown);
+  if (state == kUnavailable) state = kFailing;
+  writer.begin("history_state", "gauge",
+               "State of the history: 1 for the current state, otherwise 0.");
+  for (const client::HistoryState candidate : {kOk, kSuspended, kFailing, kCrashed, kOff}) {
+    writer.add(candidate == state ? 1 : 0, {{"state", to_text(candidate)}});
+  }
+  if (state == kOff) return;
+  writer.gauge("history_lag_records", "Number of journal records not yet in the history.",
+               daemon.history.lag.value_or(0));
+  if (!read_permission_error(health.location.history_dir)) {
+    writer.gauge("history_bytes", "Disk usage of the history in bytes.",
+                 history_disk_usage(health.location.history_dir));
+  }
+  writer.gauge("history_min_free_bytes",
+               "Free disk space in bytes below which the history is suspended (keep-free).",
+               daemon.history.min_free_bytes.value_or(0));
+  if (health.location.history_max_bytes != 0) {
+    writer.gauge("history_limit_bytes", "Maximum size of the history in bytes (max-size).",
+                 health.location.history_max_bytes);
+  }
+}
+
+void add_daemon(MetricsWriter& writer, const HealthSnapshot& health, const client::Status& daemon) {
+  writer.begin("build_info", "gauge", "Version and durability mode of the daemon. Always 1.");
+  writer.add(1, {{"version", daemon.version.value_or("")},
+                 {"durability", daemon.durability.value_or("")}});
+  if (daemon.supervisor && daemon.supervisor != client::SupervisorState::kDisabled) {
+    writer.gauge("supervised",
+                 "Whether a supervisor preserves connections across daemon restarts. Absent if "
+                 "preserve-connections is off.",
+                 daemon.supervisor == client::SupervisorState::kNone ? 0 : 1);
+  }
+  writer.gauge("journal_failing",
+               "Whether all writes are rejected because the journal cannot be written.",
+               daemon.journal == client::JournalState::kFailing ? 1 : 0);
+  if (const auto ring = daemon.host_ring.state) {
+    writer.gauge("host_ring_up", "Whether the ring of dom0's kernel is served. Absent without Xen.",
+                 ring == client::RingState::kOk ? 1 : 0);
+  }
+  for (const StatusMetric& entry : status_gauges(daemon)) {
+    writer.gauge(entry.metric, entry.help, entry.value.value_or(0));
+  }
+  for (const StatusMetric& entry : status_counters(daemon)) {
+    writer.begin(entry.metric, "counter", entry.help);
+    writer.add(entry.value.value_or(0));
+  }
+  writer.begin("missed_watch_events_total", "counter",
+               "Total watch events lost by dom0 or by a guest that reads its ring.");
+  writer.add(daemon.missed_events.count.value_or(0) + daemon.guest_missed_events.count.value_or(0));
+  if (daemon.ring_limit.value_or(0) != 0) {
+    writer.gauge("free_ring_slots",
+                 "Number of connection slots available to new domains. Absent without Xen.",
+                 daemon.free_ring_slots.value_or(0));
+  }
+  if (daemon.pid) add_process(writer, *daemon.pid);
+  add_history(writer, health, daemon);
+}
+
+/// Exports only the domains that have exceeded a quota, so that well-behaved domains add no time
+/// series. The timestamp is needed to detect the first occurrence, because increase() does not
+/// register a counter that first appears with the value 1.
+void add_quota_exceeded(MetricsWriter& writer, const HealthSnapshot& health) {
+  const auto add_samples = [&](const auto& get_value) {
+    for (const OverQuotaDomain& domain : health.over_quota_domains) {
+      for (const client::ResourceUsage& resource : domain.exceeded_resources) {
+        writer.add(get_value(resource), {{"domid", std::to_string(domain.domid)},
+                                         {"name", domain.name},
+                                         {"quota", resource.name}});
+      }
+    }
+  };
+  if (health.over_quota_domains.empty()) return;
+  writer.begin("quota_exceeded_total", "counter", "Total times that a domain exceeded a quota.");
+  add_samples([](const client::ResourceUsage& resource) { return resource.exceeded_count; });
+  writer.begin("quota_last_exceeded_timestamp_seconds", "gauge",
+               "Unix time at which a domain last exceeded a quota.");
+  add_samples(
+      [](const client::ResourceUsage& resource) { return resource.last_exceeded_us / 1'000'000; });
+}
+
+void add_free_space(MetricsWriter& writer, const HealthSnapshot& health) {
+  const std::array<std::pair<std::string_view, const DiskSpace*>, 2> volumes{
+      {{"history", &health.history_space}, {"journal", &health.journal_space}}};
+  writer.begin("filesystem_free_bytes", "gauge",
+               "Free space in bytes on the filesystem of the history or journal.");
+  for (const auto& [volume, space] : volumes) {
+    if (space->total != 0) writer.add(space->free, {{"volume", volume}});
+  }
+}
+
+void add_crashes(MetricsWriter& writer, const process::CrashRecord& crashes) {
+  writer.begin("crashes_total", "counter", "Total daemon crashes recorded by the supervisor.");
+  writer.add(crashes.total_crashes);
+  if (crashes.total_crashes == 0) return;
+  writer.gauge("last_crash_timestamp_seconds", "Unix time of the last daemon crash.",
+               crashes.last_crash_us / 1'000'000);
+}
+
+/// The alert rules use only this metric, so they cannot disagree with `vxs status`.
+void add_problems(MetricsWriter& writer, const HealthSnapshot& health) {
+  const std::vector<Problem> problems = find_problems(health);
+  writer.begin("problem", "gauge", "Whether vxs status reports this problem.");
+  for (const ProblemKind& kind : kProblemKinds) {
+    bool present = false;
+    for (const Problem& problem : problems) {
+      if (problem.kind.name != kind.name) continue;
+      Labels labels{{"problem", kind.name}};
+      for (const auto& [label, value] : problem.labels) labels.emplace_back(label, value);
+      writer.add(1, labels);
+      present = true;
+    }
+    if (!present) writer.add(0, {{"problem", kind.name}});
+  }
+}
+
+void add_replicator(MetricsWriter& writer, const client::ReplicatorStatus& replicator) {
+  writer.gauge("replication_up", "Whether changes are being replicated to etcd.",
+               replicator.etcd == client::ReplicatorStatus::kEtcdOk ? 1 : 0);
+  if (!replicator.lag_seconds) return;
+  writer.gauge("replication_lag_seconds", "Age of the state in etcd in seconds.",
+               *replicator.lag_seconds);
+  writer.gauge("replication_lag_records", "Number of journal records not yet in etcd.",
+               replicator.lag_records.value_or(0));
+}
+
+}  // namespace
+
+std::string format_metrics(const HealthSnapshot& health) {
+  MetricsWriter writer;
+  writer.gauge("up", "Whether vxenstored responds to requests.", health.daemon ? 1 : 0);
+  if (health.daemon) add_daemon(writer, health, *health.daemon);
+  add_problems(writer, health);
+  add_crashes(writer, health.crashes);
+  add_quota_exceeded(writer, health);
+  add_free_space(writer, health);
+  if (health.replicator) add_replicator(writer, *health.replicator);
+  return writer.take();
+}
+
+}  // namespace vxs::tools
