@@ -31,7 +31,7 @@ replication_packages=(libgrpc++-dev protobuf-compiler-grpc etcd-server etcd-clie
 web_packages=(chromium fonts-dejavu-core curl)
 command -v npm >/dev/null || web_packages+=(nodejs npm)
 
-# For tests/xen: the emulator and the contents of the emulated system.
+# For tests/system/xen: the emulator and the contents of the emulated system.
 xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libxen-dev bash util-linux mount)
 
 # For `tools/package deb`.

@@ -4,7 +4,7 @@
 // A crash point is a single nop instruction, so tests run the same binary that is shipped. Its
 // address and name are stored in an ELF section that is not loaded. A test replaces the nop with a
 // breakpoint in the running process. SIGTRAP then terminates the process as SIGKILL would, without
-// running any more of its code (tests/crash/preserved/crash_points.hh).
+// running any more of its code (tests/support/crash_points.hh).
 #pragma once
 
 #if defined(__x86_64__) || defined(__aarch64__)

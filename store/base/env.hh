@@ -1,5 +1,5 @@
 // The store's file system interface, modelled on LevelDB's Env. All writes go through it, so that a
-// fault-injecting implementation (tests/store/fault_env.hh) can fail, tear, delay or lose writes
+// fault-injecting implementation (tests/support/store/fault_env.hh) can fail, tear, delay or lose writes
 // and simulate a power failure.
 //
 // Implementations are thread-safe: the journal, checkpoint and history threads call them

@@ -13,7 +13,7 @@
 #include "daemon/host/event_loop.hh"
 #include "daemon/session/session_area.hh"
 #include "daemon/transport/socket_server.hh"
-#include "tests/daemon/core/fake_journal.hh"
+#include "tests/support/daemon/fake_journal.hh"
 
 namespace {
 

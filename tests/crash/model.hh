@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "tests/crash/store_dump.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {

@@ -1,7 +1,7 @@
 // Tests a crash while the daemon is closing a connection.
 #include <gtest/gtest.h>
 
-#include "tests/crash/preserved/crash_points.hh"
+#include "tests/support/crash_points.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"

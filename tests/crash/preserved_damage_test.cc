@@ -10,7 +10,7 @@
 
 #include "daemon/session/layout.hh"
 #include "store/base/descriptor.hh"
-#include "tests/daemon/session/support.hh"
+#include "tests/support/daemon/session_area.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"

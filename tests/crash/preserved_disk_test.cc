@@ -17,10 +17,10 @@
 #include <vector>
 
 #include "tests/crash/failing_disk.hh"
-#include "tests/crash/store_dump.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/small_mount.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
 

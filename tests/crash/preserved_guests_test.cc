@@ -10,11 +10,11 @@
 #include <thread>
 #include <vector>
 
-#include "tests/crash/store_dump.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
 

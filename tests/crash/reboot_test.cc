@@ -11,10 +11,10 @@
 #include <thread>
 #include <vector>
 
-#include "tests/crash/repository.hh"
-#include "tests/crash/store_dump.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/history/repository.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"

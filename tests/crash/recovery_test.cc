@@ -7,10 +7,10 @@
 #include <fstream>
 #include <thread>
 
-#include "tests/crash/repository.hh"
-#include "tests/crash/store_dump.hh"
 #include "tests/support/disk_stall_monitor.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/history/repository.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 

@@ -5,8 +5,8 @@
 #include <stdexcept>
 #include <thread>
 
-#include "tests/crash/repository.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/history/repository.hh"
 
 namespace vxs::test {
 namespace {

@@ -14,7 +14,7 @@
 #include <thread>
 #include <vector>
 
-#include "tests/crash/preserved/crash_points.hh"
+#include "tests/support/crash_points.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"

@@ -11,8 +11,8 @@
 #include "store/journal/checkpoint.hh"
 #include "store/journal/checkpoint_format.hh"
 #include "tests/fuzz/check.hh"
-#include "tests/fuzz/memory_env.hh"
 #include "tests/fuzz/small_tree.hh"
+#include "tests/support/store/memory_env.hh"
 
 namespace {
 

@@ -7,7 +7,7 @@
 
 #include "protocol/path.hh"
 #include "tests/fuzz/check.hh"
-#include "tests/protocol/reference_path_rules.hh"
+#include "tests/support/protocol/reference_path_rules.hh"
 
 namespace {
 

@@ -11,10 +11,10 @@
 
 #include "daemon/server/server.hh"
 #include "daemon/transport/ring_server.hh"
-#include "tests/daemon/core/fake_journal.hh"
 #include "tests/fuzz/check.hh"
-#include "tests/support/memory_hypervisor.hh"
-#include "tests/support/ring_guest.hh"
+#include "tests/support/daemon/fake_journal.hh"
+#include "tests/support/daemon/memory_hypervisor.hh"
+#include "tests/support/daemon/ring_guest.hh"
 
 namespace {
 

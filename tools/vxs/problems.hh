@@ -27,7 +27,7 @@ struct ProblemKind {
   Severity severity;
 };
 
-/// Every kind of problem. Each needs an alert of the same severity; tests/tools/alerts_test.cc
+/// Every kind of problem. Each needs an alert of the same severity; tests/integration/tools/vxs/alerts_test.cc
 /// checks that.
 inline constexpr std::array kProblemKinds{
     ProblemKind{"daemon-down", Severity::kCritical},

@@ -6,11 +6,11 @@
 #include <string>
 #include <vector>
 
-#include "tests/crash/preserved/crash_point_tracer.hh"
-#include "tests/crash/preserved/crash_points.hh"
 #include "tests/crash/preserved/host.hh"
 #include "tests/crash/preserved/options.hh"
 #include "tests/crash/preserved/request_tracker.hh"
+#include "tests/support/crash_point_tracer.hh"
+#include "tests/support/crash_points.hh"
 
 namespace vxs::test::preserved {
 

@@ -1,6 +1,6 @@
 // Tests that the documented crash points match those in the binaries, and that arming a crash point
 // works.
-#include "tests/crash/preserved/crash_points.hh"
+#include "tests/support/crash_points.hh"
 
 #include <gtest/gtest.h>
 #include <poll.h>
@@ -15,7 +15,7 @@
 #include <stdexcept>
 
 #include "store/base/crash_point.hh"
-#include "tests/crash/preserved/crash_point_tracer.hh"
+#include "tests/support/crash_point_tracer.hh"
 
 namespace vxs::test::preserved {
 namespace {

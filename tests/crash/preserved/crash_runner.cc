@@ -20,7 +20,7 @@
 #include <string>
 #include <string_view>
 
-#include "tests/crash/preserved/crash_points.hh"
+#include "tests/support/crash_points.hh"
 
 namespace {
 

@@ -5,7 +5,7 @@
 #include <cstring>
 #include <utility>
 
-#include "tests/crash/store_dump.hh"
+#include "tests/support/store_dump.hh"
 
 namespace vxs::test::preserved {
 namespace {

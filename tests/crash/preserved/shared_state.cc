@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "tests/crash/store_dump.hh"
+#include "tests/support/store_dump.hh"
 
 namespace vxs::test::preserved {
 

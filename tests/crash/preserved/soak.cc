@@ -4,7 +4,7 @@
 #include <stdexcept>
 #include <thread>
 
-#include "tests/crash/store_dump.hh"
+#include "tests/support/store_dump.hh"
 
 namespace vxs::test::preserved {
 namespace {

@@ -1,0 +1,45 @@
+#include "tests/integration/conformance/fixture.hh"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "tests/support/daemon_ready.hh"
+
+namespace vxs::conformance {
+
+std::unique_ptr<VxenstoredProcess> Conformance::daemon_;
+
+void Conformance::start_daemon(VxenstoredOptions options) {
+  options.parent_dir = "/dev/shm";
+  if (std::getenv("VXS_SUPERVISED") != nullptr) {
+    options.wrapper = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise", "--"};
+  }
+  daemon_ = std::make_unique<VxenstoredProcess>(options);
+}
+
+pid_t Conformance::daemon_pid() {
+  Client client = connect();
+  return std::stoi(status(client, "pid"));
+}
+
+void Conformance::TearDownTestSuite() {
+  const auto status = daemon_->terminate();
+  EXPECT_TRUE(status == 0) << "the daemon did not shut down cleanly:\n" << daemon_->output();
+  daemon_.reset();
+}
+
+std::string Conformance::test_path(const std::string& suffix) {
+  std::string name = testing::UnitTest::GetInstance()->current_test_info()->name();
+  std::ranges::replace(name, '/', '-');  // Names of parameterised tests contain a slash.
+  return "/" + name + suffix;
+}
+
+std::string Conformance::status(Client& client, const std::string& key) {
+  const std::string text = "\n" + client.control({"vxs-status"});
+  const auto begin = text.find("\n" + key + ": ");
+  if (begin == std::string::npos) return "no " + key + " in" + text;
+  const auto value_pos = begin + key.size() + 3;
+  return text.substr(value_pos, text.find('\n', value_pos) - value_pos);
+}
+
+}  // namespace vxs::conformance

@@ -1,0 +1,91 @@
+#include "tests/integration/daemon/app/quorum/host.hh"
+
+#include <signal.h>
+
+#include <filesystem>
+#include <fstream>
+
+#include "daemon/host/process/file_lock.hh"
+#include "tests/support/contents.hh"
+#include "tests/support/daemon_ready.hh"
+
+namespace vxs::test {
+
+void Host::become_leader() {
+  remote_.revoke_leader();
+  std::filesystem::remove_all(journal());
+  remote_.restore(journal());
+  start();
+  wait_until_ready();
+}
+
+/// Waits for the state lock, which a previous daemon on this host may hold until it has exited.
+void Host::await_lock() const {
+  const std::string lock = dir() + "/state/.lock";
+  const bool is_free = !std::filesystem::exists(lock) || support::eventually([&] {
+    return process::FileLock::try_acquire(lock, "state").has_value();
+  });
+  if (!is_free) throw std::runtime_error("another process still holds " + lock);
+}
+
+void Host::start() {
+  replicator_.reset();
+  await_lock();
+  replicator_ = std::make_unique<Replicator>(remote_, dir());
+  const std::string bin_dir = support::required_env("VXS_BUILD_DIR") + "/daemon/";
+  support::Command command;
+  const std::string timeout_ms = std::to_string(kStartTimeout.count());
+  command.argv = {bin_dir + "vxenstored-supervise",
+                  "--backoff-max",
+                  "20",
+                  "--start-timeout",
+                  timeout_ms,
+                  "--",
+                  bin_dir + "vxenstored",
+                  "-N",
+                  "--durability",
+                  "quorum"};
+  command.argv.insert(command.argv.end(), args_.begin(), args_.end());
+  command.env["XENSTORED_RUNDIR"] = dir();
+  command.output = dir() + "/output";
+  supervisor_.emplace(command);
+}
+
+void Host::wait_until_ready() {
+  support::wait_for_daemon_ready(*supervisor_, socket(), dir() + "/output",
+                                 support::kDefaultTimeout);
+}
+
+pid_t Host::daemon() const {
+  const std::string supervisor = std::to_string(supervisor_->pid());
+  std::ifstream children("/proc/" + supervisor + "/task/" + supervisor + "/children");
+  pid_t first_child = 0;
+  children >> first_child;
+  return first_child;
+}
+
+void Host::kill_daemon() const {
+  const bool killed = support::eventually([&] {
+    const pid_t pid = daemon();
+    return pid > 0 && ::kill(pid, SIGKILL) == 0;
+  });
+  if (!killed) throw std::runtime_error("cannot kill the daemon: it is not running");
+}
+
+void Host::signal_all(int signal_number) const {
+  supervisor_->signal(signal_number);
+  if (const pid_t pid = daemon(); pid > 0) ::kill(pid, signal_number);
+}
+
+void Host::crash() {
+  if (!supervisor_) return;
+  supervisor_->signal(SIGSTOP);  // so that it cannot restart the daemon
+  if (const pid_t pid = daemon(); pid > 0) ::kill(pid, SIGKILL);
+  supervisor_->kill9();
+  supervisor_.reset();
+  replicator_.reset();
+}
+
+std::string Host::output() const { return support::contents(dir() + "/output"); }
+
+}  // namespace vxs::test

@@ -1,0 +1,463 @@
+// Tests for supervisor crashes, re-exec and hot swaps with the real daemon under a simulated
+// systemd. Each request must receive exactly one reply, in order (docs/explanation/durability.md).
+//
+// IDs such as H7 in test names refer to docs/internals/conformance.md.
+#include <gmock/gmock.h>
+#include <linux/kcmp.h>
+#include <signal.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <functional>
+#include <memory>
+#include <ranges>
+#include <string>
+#include <vector>
+
+#include "daemon/supervisor/message.hh"
+#include "tests/support/crash_point_tracer.hh"
+#include "tests/support/crash_points.hh"
+#include "tests/support/fake_guest.hh"
+#include "tests/support/fake_machine.hh"
+#include "tests/support/fakexen_library.hh"
+#include "tests/support/requests.hh"
+#include "tests/support/supervisor/supervised.hh"
+#include "tests/support/temp_dir.hh"
+#include "tests/support/wire_client.hh"
+
+namespace vxs::supervisor_test {
+namespace {
+
+using support::WireClient;
+using support::zstrings;
+using testing::Contains;
+using testing::Not;
+
+bool is_client(const std::string& name) { return supervisor::client_number(name).has_value(); }
+
+class RealDaemonUnderSystemd : public ::testing::Test {
+ protected:
+  [[nodiscard]] LaunchOptions launch() const {
+    return {
+        .options = {"--backoff-max", "0"},
+        .env = {{"NOTIFY_SOCKET", systemd_.address()},
+                {"VXENSTORED_MANAGED", "1"},
+                {"XENSTORED_RUNDIR", dir_.path()}},
+        .command = {program_, "--no-fork", "--xen", "off", "--state-dir", dir_.path() + "/state",
+                    "--journal-dir", dir_.path() + "/journal", "--pid-file", dir_.path() + "/pid"},
+        .listen_fds = systemd_.listen_fds()};
+  }
+  [[nodiscard]] std::string socket() const { return dir_.path() + "/socket"; }
+  // Connects a client and makes sure that its connection is in systemd's descriptor store.
+  std::unique_ptr<WireClient> client() {
+    std::unique_ptr<WireClient> conn;
+    (void)systemd_.read();
+    EXPECT_TRUE(eventually([&] {
+      try {
+        conn = std::make_unique<WireClient>(socket());
+      } catch (const support::WireError&) {
+      }
+      return conn != nullptr;
+    }));
+    EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+    // The reply above proves that systemd's notification has arrived: the supervisor notifies
+    // systemd of a new connection before it notifies the daemon, and systemd's queue was empty.
+    (void)systemd_.read();
+    return conn;
+  }
+  /// Makes the supervisor reach the crash point `point`. Does not wait for replies to the requests
+  /// that it sends.
+  void trigger_crash_point(const std::string& point, WireClient& trigger,
+                           std::unique_ptr<WireClient>& new_client) {
+    const auto control = [&](std::uint32_t id, std::initializer_list<std::string_view> args) {
+      trigger.send({.type = 0, .req_id = id, .tx_id = 0, .payload = zstrings(args)});
+    };
+    if (point == "supervisor-accepting" || point == "supervisor-accepted" ||
+        point == "manager-notified") {
+      new_client = std::make_unique<WireClient>(socket());
+      try {
+        new_client->send(
+            {.type = support::kGetDomainPath, .req_id = 9, .tx_id = 0, .payload = zstrings({"9"})});
+      } catch (const support::WireError&) {
+        EXPECT_NE(point, "manager-notified") << "the connection should be in systemd's store";
+      }
+    } else if (point == "supervisor-released") {
+      trigger = WireClient(socket());
+    } else if (point == "supervisor-exec-read" || point == "supervisor-trial-started" ||
+               point == "supervisor-taken-over") {
+      control(1, {"live-update", "-f", program_});
+      control(2, {"live-update", "-s"});
+    } else {
+      ASSERT_EQ(::kill(supervised_->daemon(), SIGKILL), 0);
+    }
+  }
+
+  const std::string program_ = std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
+  support::TempDir dir_{"/dev/shm"};
+  FakeSystemd systemd_;
+  std::unique_ptr<Supervised> supervised_;
+};
+
+TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
+  supervised_ = std::make_unique<Supervised>(launch());
+  const auto conn = client();
+  const auto other = client();
+  ASSERT_EQ(other->call(support::kWatch, zstrings({"/watched", "t"})).error(), "");
+  ASSERT_EQ(other->drain().size(), 1U);
+  auto points = supervisor_crash_points(true);
+  const auto others = supervisor_crash_points(false);
+  points.insert(points.end(), others.begin(), others.end());
+  // This point requires a failed live update, which manager_test.cc covers.
+  std::erase(points, "supervisor-falling-back");
+  std::uint32_t round = 0;
+  for (const auto& point : points) {
+    SCOPED_TRACE(point);
+    auto trigger = client();
+    const std::string name = std::to_string(++round);
+    const auto tx = static_cast<std::uint32_t>(
+        std::stoul(conn->call(support::kTransactionStart, zstrings({""})).payload));
+    ASSERT_EQ(conn->call(support::kWrite, zstrings({"/data"}) + name, tx).error(), "");
+    // Wait until the previous round's clients have been removed from the store. Otherwise their
+    // removal could trigger the crash point.
+    if (point == "manager-notified") {
+      ASSERT_TRUE(eventually([&] {
+        (void)systemd_.read();
+        return std::ranges::count_if(std::views::keys(systemd_.store), is_client) == 3;
+      }));
+    }
+    ASSERT_TRUE(supervised_->arm_crash_point(point));
+    conn->send({.type = support::kWrite,
+                .req_id = 100 + round,
+                .tx_id = 0,
+                .payload = zstrings({"/watched"}) + name});
+    std::unique_ptr<WireClient> new_client;
+    trigger_crash_point(point, *trigger, new_client);
+    const auto status = supervised_->wait();
+    ASSERT_TRUE(status && WIFSIGNALED(*status) && WTERMSIG(*status) == SIGTRAP);
+    (void)systemd_.read();
+    supervised_->restart(launch());
+    EXPECT_EQ(conn->reply(kDefaultTimeout).req_id, 100 + round);
+    EXPECT_EQ(conn->call(support::kRead, zstrings({"/watched"})).payload, name);
+    EXPECT_EQ(conn->call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "");
+    EXPECT_EQ(conn->call(support::kRead, zstrings({"/data"})).payload, name);
+    EXPECT_FALSE(conn->receive(milliseconds(0)).has_value()) << "unexpected extra reply";
+    // The watch event is delivered at least once, and may be duplicated (D14).
+    EXPECT_FALSE(other->drain().empty());
+    if (point == "supervisor-exec-read" || point == "supervisor-trial-started" ||
+        point == "supervisor-taken-over") {
+      EXPECT_EQ(trigger->reply().req_id, 1U);
+      EXPECT_EQ(trigger->reply().req_id, 2U) << "expected exactly one reply to the update request";
+      EXPECT_EQ(trigger->call(support::kGetDomainPath, zstrings({"2"})).error(), "");
+    }
+    if (point == "manager-notified") {
+      EXPECT_EQ(new_client->reply().req_id, 9U);
+    }
+  }
+}
+
+/// Simulates a package upgrade that replaces the supervisor binary and then runs a live update.
+class ReexecUnderSystemd : public RealDaemonUnderSystemd {
+ protected:
+  ReexecUnderSystemd() {
+    std::filesystem::copy_file(built_supervisor_, installed_supervisor_);
+    LaunchOptions first = launch();
+    first.program = installed_supervisor_;
+    first.env["WATCHDOG_USEC"] = "600000000";
+    supervised_ = std::make_unique<Supervised>(first);
+  }
+  void update_to(const std::string& script, WireClient& requester) {
+    std::filesystem::remove(installed_supervisor_);
+    std::ofstream(installed_supervisor_) << "#!/bin/bash\n" << script;
+    std::filesystem::permissions(installed_supervisor_, std::filesystem::perms::owner_all);
+    ASSERT_EQ(requester.call(0, zstrings({"live-update", "-f", program_})).error(), "");
+    ASSERT_EQ(requester.call(0, zstrings({"live-update", "-s"})).error(), "");
+  }
+  /// Starts a re-exec and pauses it in a wrapper script, after the old supervisor binary has
+  /// stopped and before the new one starts. finish_reexec() resumes it.
+  void begin_reexec(WireClient& requester) {
+    update_to("[ $1 != --version ] || exit 0\necho between\nuntil [ -e " + dir_.path() +
+                  "/go ]; do sleep 0.01; done\nexec " + built_supervisor_ + " \"$@\"\n",
+              requester);
+    ASSERT_TRUE(wait_for_log("between"));
+  }
+  void finish_reexec() const { std::ofstream(dir_.path() + "/go").flush(); }
+  /// Like eventually(), but also processes systemd notifications.
+  bool wait_until(const std::function<bool()>& condition) {
+    return eventually([&] {
+      (void)systemd_.read();
+      return condition();
+    });
+  }
+  bool wait_for_log(const std::string& text) {
+    return wait_until([&] { return supervised_->output().find(text) != std::string::npos; });
+  }
+
+  const std::string built_supervisor_ = program_ + "-supervise";
+  const std::string installed_supervisor_ = dir_.path() + "/vxenstored-supervise";
+};
+
+TEST_F(ReexecUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
+  const auto long_lived = client();
+  auto short_lived = client();
+  begin_reexec(*long_lived);
+  (void)systemd_.read();
+  systemd_.states.clear();
+  systemd_.removed.clear();
+  short_lived.reset();
+  ASSERT_EQ(write(*long_lived, "/a", "1"), "");
+  finish_reexec();
+  EXPECT_TRUE(wait_until([&] { return std::ranges::any_of(systemd_.removed, is_client); }));
+  const auto new_client = client();
+  EXPECT_TRUE(wait_until(
+      [&] { return std::ranges::count_if(std::views::keys(systemd_.store), is_client) == 2; }));
+  EXPECT_EQ(std::ranges::count_if(systemd_.removed, is_client), 1);
+  EXPECT_THAT(systemd_.states, Contains("WATCHDOG=1"));
+  EXPECT_EQ(systemd_.collisions + systemd_.unknown_removals, 0U);
+
+  supervised_->restart(launch());
+  EXPECT_EQ(read(*long_lived, "/a"), "1");
+  EXPECT_EQ(read(*new_client, "/a"), "1");
+}
+
+TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
+  const auto long_lived = client();
+  update_to(
+      "[ $1 != --version ] || { read daemon _ </proc/$PPID/task/$PPID/children; kill -9 $daemon; "
+      "exit; }\nexec " +
+          built_supervisor_ + " \"$@\"\n",
+      *long_lived);
+  EXPECT_TRUE(wait_for_log("resuming after a supervisor re-exec"));
+  EXPECT_TRUE(wait_for_log("after a crash (signal 9)"));
+  EXPECT_EQ(write(*long_lived, "/a", "1"), "");
+  EXPECT_EQ(read(*client(), "/a"), "1");
+}
+
+// Regression test: the new supervisor exited because it could not monitor a daemon that a shell had
+// already reaped.
+TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonReapedDuringReexec) {
+  const auto long_lived = client();
+  update_to(
+      "[ $1 != --version ] || exit 0\nread daemon _ </proc/$$/task/$$/children\nkill -9 $daemon\n"
+      "while [ -e /proc/$daemon ]; do sleep 0.01; done\nexec " +
+          built_supervisor_ + " \"$@\"\n",
+      *long_lived);
+  ASSERT_TRUE(wait_for_log("after a crash (signal 9)")) << supervised_->output();
+  EXPECT_EQ(write(*long_lived, "/a", "1"), "");
+  EXPECT_EQ(read(*client(), "/a"), "1");
+}
+
+TEST_F(ReexecUnderSystemd, H7_RejectsBinaryThatFailsToRun) {
+  update_to("exit 127\n", *client());
+  EXPECT_TRUE(wait_for_log("--version check failed; continuing with the current version"));
+  EXPECT_EQ(write(*client(), "/a", "1"), "");
+}
+
+class GuestsUnderSystemd : public RealDaemonUnderSystemd {
+ protected:
+  [[nodiscard]] LaunchOptions with_guests() const {
+    LaunchOptions on_xen = launch();
+    *(std::find(on_xen.command.begin(), on_xen.command.end(), "--xen") + 1) = "on";
+    support::Command command;
+    support::preload_fakexen(machine_.dir(), command);
+    on_xen.env.insert(command.env.begin(), command.env.end());
+    return on_xen;
+  }
+  support::FakeMachine machine_;
+};
+
+// Simulates `systemctl restart`. While the service is stopped, systemd holds all descriptors,
+// including the session area, and the checkpoint also contains the ring state.
+TEST_F(GuestsUnderSystemd, ServiceRestartIsTransparent) {
+  supervised_ = std::make_unique<Supervised>(with_guests());
+  const auto dom0 = client();
+  machine_.create_domain(1);
+  ASSERT_EQ(support::create_domain_path(*dom0, 1), "");
+  support::FakeGuest guest(machine_.machine(), 1);
+  ASSERT_EQ(dom0->call(support::kIntroduce, guest.introduce_payload()).error(), "");
+  const std::string large_value(1900, 'm');
+  for (const std::string round : {"1", "2", "3"}) {
+    const auto tx = begin(guest);
+    ASSERT_EQ(write(guest, "in" + round, "value", tx), "");
+    const std::string bytes =
+        support::encode({support::kWrite, 70, 0, zstrings({"half" + round}) + large_value});
+    const std::size_t sent = guest.send_some(std::string_view(bytes).substr(0, 900));
+    ASSERT_TRUE(guest.wait_for_field(support::GuestPage::kReqCons,
+                                     guest.page().get(support::GuestPage::kReqProd)));
+    supervised_->signal(SIGTERM);
+    const auto status = supervised_->wait();
+    ASSERT_TRUE(status && WIFEXITED(*status) && WEXITSTATUS(*status) == 0);
+    (void)systemd_.read();
+    supervised_->restart(with_guests());
+    guest.send_bytes(std::string_view(bytes).substr(sent));
+    EXPECT_EQ(guest.reply(kDefaultTimeout).req_id, 70U);
+    EXPECT_EQ(end(guest, tx), "");
+    EXPECT_TRUE(read(guest, "half" + round) == large_value);
+    EXPECT_EQ(read(*dom0, "/local/domain/1/in" + round), "value")
+        << "dom0 should still be connected";
+  }
+}
+
+// Regression test: each new daemon passed the listening socket and the event channel device to the
+// supervisor again, which briefly removed them from systemd's store.
+TEST_F(GuestsUnderSystemd, Bug_InheritedDescriptorsStayInStore) {
+  supervised_ = std::make_unique<Supervised>(with_guests());
+  const auto dom0 = client();
+  const auto is_listener = [](const std::string& name) { return name.starts_with("listen"); };
+  ASSERT_EQ(std::count_if(systemd_.store.begin(), systemd_.store.end(),
+                          [&](const auto& entry) { return is_listener(entry.first); }),
+            1);
+  ASSERT_TRUE(systemd_.store.contains("evtchn"));
+  systemd_.removed.clear();
+  for (int i = 0; i < 3; ++i) {
+    ASSERT_EQ(::kill(supervised_->daemon(), SIGKILL), 0);
+    ASSERT_EQ(dom0->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+    (void)systemd_.read();
+  }
+  EXPECT_TRUE(std::none_of(systemd_.removed.begin(), systemd_.removed.end(), is_listener));
+  // Comparing descriptors other than sockets requires kcmp(), which a container may forbid.
+  if (::syscall(SYS_kcmp, ::getpid(), ::getpid(), KCMP_FILE, 0, 0) != 0) return;
+  EXPECT_THAT(systemd_.removed, Not(Contains("evtchn")));
+}
+
+// After the daemon recreates a deleted socket, the store must contain only the new one, which is
+// then used when systemd restarts the service.
+TEST_F(RealDaemonUnderSystemd, A1_RecreatedSocketReplacesStoredOne) {
+  supervised_ = std::make_unique<Supervised>(launch());
+  const auto conn = client();
+  ASSERT_TRUE(std::filesystem::remove(socket()));
+  const auto other = client();
+  const auto listeners = [&] {
+    (void)systemd_.read();
+    return std::count_if(systemd_.store.begin(), systemd_.store.end(),
+                         [](const auto& entry) { return entry.first.starts_with("listen"); });
+  };
+  EXPECT_TRUE(eventually([&] { return listeners() == 1; }));
+  supervised_->signal(SIGKILL);
+  ASSERT_TRUE(supervised_->wait());
+  (void)systemd_.read();
+  supervised_->restart(launch());
+  EXPECT_EQ(client()->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+  EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+  EXPECT_EQ(other->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+}
+
+class HotSwapUnderSystemd : public GuestsUnderSystemd {
+ protected:
+  void SetUp() override { supervised_ = std::make_unique<Supervised>(with_guests()); }
+
+  // Creates a hot swap target and returns its path. If `runnable` is false, exec fails for it.
+  [[nodiscard]] std::string create_swap_target(bool runnable = true) const {
+    std::string file = dir_.path() + (runnable ? "/other" : "/garbage");
+    std::ofstream out(file, std::ios::binary);
+    runnable ? void(out << std::ifstream("/bin/sleep", std::ios::binary).rdbuf())
+             : void(out << "\x7f"
+                           "ELF invalid header");
+    out << "state_dump";  // Marks a binary that accepts a state stream.
+    out.close();
+    std::filesystem::permissions(file, std::filesystem::perms::owner_all);
+    return file;
+  }
+  static void request_update(const std::string& file, WireClient& trigger) {
+    trigger.send(
+        {.type = 0, .req_id = 1, .tx_id = 0, .payload = zstrings({"live-update", "-f", file})});
+    trigger.send({.type = 0, .req_id = 2, .tx_id = 0, .payload = zstrings({"live-update", "-s"})});
+  }
+
+  // Requests a hot swap to a program other than vxenstored, crashes the supervisor at `point`, and
+  // restarts it.
+  void crash_during_swap(const std::string& point, WireClient& trigger) {
+    const std::string file = create_swap_target(point != "supervisor-exec-failed");
+    ASSERT_TRUE(supervised_->arm_crash_point(point));
+    request_update(file, trigger);
+    std::optional<int> status;
+    ASSERT_TRUE(eventually([&] {
+      (void)systemd_.read();  // The supervisor blocks until systemd reads.
+      status = supervised_->wait(milliseconds(1));
+      return status.has_value();
+    }));
+    ASSERT_TRUE(WIFSIGNALED(*status) && WTERMSIG(*status) == SIGTRAP);
+    (void)systemd_.read();
+    supervised_->restart(with_guests());
+  }
+};
+
+TEST_F(HotSwapUnderSystemd, ClientsSurviveSupervisorCrashDuringHotSwap) {
+  const auto conn = client();
+  ASSERT_EQ(conn->call(support::kWatch, zstrings({"/w", "t"})).error(), "");
+  ASSERT_EQ(conn->drain().size(), 1U);
+  for (const std::string point : {"supervisor-hold-read", "supervisor-held",
+                                  "supervisor-handover-read", "supervisor-handover-started"}) {
+    SCOPED_TRACE(point);
+    const auto trigger = client();
+    ASSERT_EQ(conn->call(support::kWrite, zstrings({"/w"}) + point).error(), "");
+    crash_during_swap(point, *trigger);
+    if (HasFatalFailure()) return;
+    EXPECT_EQ(trigger->reply(kDefaultTimeout).req_id, 1U);
+    const auto reply = trigger->reply(kDefaultTimeout);
+    EXPECT_EQ(reply.req_id, 2U);
+    EXPECT_NE(reply.payload, zstrings({"OK"}));
+    EXPECT_EQ(trigger->call(support::kGetDomainPath, zstrings({"2"})).error(), "");
+    EXPECT_EQ(conn->call(support::kRead, zstrings({"/w"})).payload, point);
+    EXPECT_FALSE(conn->drain().empty());
+    EXPECT_FALSE(conn->receive(milliseconds(0)).has_value()) << "unexpected extra reply";
+  }
+}
+
+// The supervisor is killed after the daemon has quiesced, so the daemon must exit in order to be
+// restarted.
+TEST_F(HotSwapUnderSystemd, Bug_OrphanedDaemonLogsThatServiceManagerRestartsIt) {
+  const auto conn = client();
+  ASSERT_EQ(conn->call(support::kWrite, zstrings({"/w"}) + "1").error(), "");
+  const auto trigger = client();
+  const std::string file = create_swap_target();
+  const std::string binary = std::filesystem::canonical(program_).string();
+  {
+    test::preserved::CrashPointTracer suspension(
+        supervised_->daemon(), binary,
+        test::preserved::read_crash_points(binary).at("swap-quiesced"),
+        test::preserved::CrashPointTracer::Mode::kStopProcess);
+    request_update(file, *trigger);
+    ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
+    supervised_->signal(SIGKILL);
+    ASSERT_TRUE(supervised_->wait().has_value());
+  }
+  EXPECT_TRUE(eventually([&] {
+    return supervised_->output().find("the service manager will restart both") != std::string::npos;
+  }));
+  EXPECT_EQ(supervised_->output().find("no supervisor is running"), std::string::npos);
+  (void)systemd_.read();
+  supervised_->restart(with_guests());
+  EXPECT_EQ(trigger->reply(kDefaultTimeout).req_id, 1U);
+  EXPECT_EQ(trigger->reply(kDefaultTimeout).req_id, 2U);
+  EXPECT_EQ(conn->call(support::kRead, zstrings({"/w"})).payload, "1");
+}
+
+// Just before it executes the new program, the supervisor clears systemd's descriptor store. A
+// crash after that step closes all connections, but the state is preserved.
+TEST_F(HotSwapUnderSystemd, CrashAfterClearingStoreClosesConnectionsButKeepsState) {
+  for (const std::string point : {"supervisor-store-cleared", "supervisor-exec-prepared",
+                                  "supervisor-exec-failed", "supervisor-renamed"}) {
+    SCOPED_TRACE(point);
+    const auto conn = client();
+    const auto trigger = client();
+    ASSERT_EQ(conn->call(support::kWrite, zstrings({"/w"}) + point).error(), "");
+    crash_during_swap(point, *trigger);
+    if (HasFatalFailure()) return;
+    EXPECT_TRUE(conn->closed_by_peer(kDefaultTimeout));
+    const auto found = client()->call(support::kRead, zstrings({"/w"}));
+    if (point != "supervisor-renamed") {
+      EXPECT_EQ(found.payload, point);
+      continue;
+    }
+    EXPECT_EQ(found.error(), "ENOENT");
+    EXPECT_TRUE(std::filesystem::exists(dir_.path() + "/state_dump"));
+  }
+}
+
+}  // namespace
+}  // namespace vxs::supervisor_test

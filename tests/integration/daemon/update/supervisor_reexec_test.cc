@@ -1,0 +1,88 @@
+// A package upgrade also replaces the supervisor binary. After a live update, the running
+// supervisor must re-execute the new one.
+//
+// IDs such as H7 in test names refer to docs/internals/conformance.md.
+#include <gtest/gtest.h>
+
+#include <csignal>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <string>
+
+#include "tests/integration/daemon/update/update_fixture.hh"
+#include "tests/support/temp_dir.hh"
+
+namespace vxs::test {
+namespace {
+
+namespace fs = std::filesystem;
+
+/// Runs vxenstored in daemon mode, where the supervisor and the daemon use the same binary.
+class SupervisorReexec : public testing::Test {
+ protected:
+  SupervisorReexec() {
+    install();
+    support::Command command;
+    command.argv = {program_, "--pid-file", dir_.path() + "/pid", "--xen", "off"};
+    command.env["XENSTORED_RUNDIR"] = dir_.path();
+    command.unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"};
+    support::ChildProcess launcher(command);
+    EXPECT_EQ(launcher.wait(kDefaultTimeout), 0);
+  }
+  ~SupervisorReexec() override {
+    const pid_t supervisor_pid = pid();
+    ::kill(supervisor_pid, SIGTERM);
+    EXPECT_TRUE(eventually([&] { return ::kill(supervisor_pid, 0) != 0; }));
+  }
+
+  /// Replaces the binary by renaming a new file over it, as a package manager does.
+  void install() const {
+    fs::copy_file(std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored",
+                  program_ + ".new");
+    fs::rename(program_ + ".new", program_);
+  }
+  [[nodiscard]] pid_t pid() const {
+    pid_t supervisor = 0;
+    std::ifstream(dir_.path() + "/pid") >> supervisor;
+    return supervisor;
+  }
+  [[nodiscard]] bool runs_installed_binary(pid_t process) const {
+    std::error_code ignored;
+    return fs::read_symlink("/proc/" + std::to_string(process) + "/exe", ignored) == program_;
+  }
+  [[nodiscard]] WireClient client() const { return WireClient(dir_.path() + "/socket"); }
+  static std::string write(WireClient& client, const std::string& value) {
+    return client.call(support::kWrite, zstrings({"/a"}) + value).error();
+  }
+
+  support::TempDir dir_{"/dev/shm"};
+  const std::string program_ = dir_.path() + "/vxenstored";
+};
+
+TEST_F(SupervisorReexec, H7_SupervisorSwitchesToInstalledBinary) {
+  const pid_t before = pid();
+  WireClient old_client = client();
+  ASSERT_EQ(old_client.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
+  ASSERT_EQ(old_client.drain().size(), 1U);
+  install();
+  ASSERT_FALSE(runs_installed_binary(before));
+  UpdateCommand update(dir_.path(), {program_});
+  ASSERT_EQ(update.wait(), 0) << update.output();
+  EXPECT_TRUE(eventually([&] { return runs_installed_binary(before); }));
+  WireClient new_client = client();
+  EXPECT_EQ(write(new_client, "1"), "");
+  EXPECT_EQ(old_client.drain().size(), 1U);
+  EXPECT_EQ(pid(), before);
+
+  // The new supervisor holds all the descriptors of the old one, so clients survive a daemon crash.
+  pid_t daemon = 0;
+  const std::string process = std::to_string(before);
+  ASSERT_TRUE(std::ifstream("/proc/" + process + "/task/" + process + "/children") >> daemon);
+  ASSERT_EQ(::kill(daemon, SIGKILL), 0);
+  EXPECT_EQ(write(new_client, "2"), "");
+  EXPECT_EQ(old_client.drain().size(), 1U);
+}
+
+}  // namespace
+}  // namespace vxs::test

@@ -1,0 +1,153 @@
+#include "tests/integration/daemon/update/update_fixture.hh"
+
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <thread>
+
+#include "tests/support/contents.hh"
+#include "tests/support/xen_program.hh"
+
+namespace vxs::test {
+namespace {
+
+std::string build_dir() { return std::getenv("VXS_BUILD_DIR"); }
+
+support::Command control_command(const std::string& rundir, const std::vector<std::string>& args,
+                                 const std::string& output) {
+  support::Command command;
+  command.argv = {support::xen_program("xenstore-control"), "live-update"};
+  command.argv.insert(command.argv.end(), args.begin(), args.end());
+  command.env["XENSTORED_RUNDIR"] = rundir;
+  command.unset = {"XENSTORED_PATH"};
+  command.output = output;
+  return command;
+}
+
+support::VxenstoredOptions supervised_options(std::vector<std::string> extra_args,
+                                              const std::string& parent,
+                                              const std::string& machine) {
+  support::VxenstoredOptions options;
+  options.wrapper = {build_dir() + "/daemon/vxenstored-supervise", "--backoff-max", "20", "--"};
+  options.parent_dir = parent;
+  options.args = std::move(extra_args);
+  options.machine = machine;
+  return options;
+}
+
+}  // namespace
+
+UpdateCommand::UpdateCommand(const std::string& rundir, const std::vector<std::string>& args)
+    : output_(rundir + "/control-output"), process_(control_command(rundir, args, output_)) {}
+
+int UpdateCommand::wait(std::chrono::milliseconds timeout) {
+  const auto status = process_.wait(timeout);
+  return status && WIFEXITED(*status) ? WEXITSTATUS(*status) : -1;
+}
+
+std::string UpdateCommand::output() const { return support::contents(output_); }
+
+LiveUpdate::LiveUpdate(std::vector<std::string> extra_args, const std::string& parent,
+                       const std::string& machine)
+    : supervisor(supervised_options(std::move(extra_args), parent, machine)) {}
+
+LiveUpdate::~LiveUpdate() {
+  if (supervisor.terminate(kDefaultTimeout)) return;
+  // A daemon whose supervisor is killed starts a new one, so kill every process of this test.
+  for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
+    const std::string pid = entry.path().filename().string();
+    if (pid.find_first_not_of("0123456789") != std::string::npos) continue;
+    if (support::contents(entry.path() / "cmdline").find(supervisor.dir() + "/") !=
+        std::string::npos) {
+      ::kill(static_cast<pid_t>(std::stol(pid)), SIGKILL);
+    }
+  }
+}
+
+void LiveUpdate::TearDown() {
+  if (HasFailure()) std::printf("daemon log:\n%s\n", supervisor.output().c_str());
+}
+
+pid_t LiveUpdate::daemon() const {
+  const std::string pid = std::to_string(supervisor.pid());
+  pid_t first = 0;
+  eventually([&] {
+    std::ifstream children("/proc/" + pid + "/task/" + pid + "/children");
+    return static_cast<bool>(children >> first);
+  });
+  return first;
+}
+
+std::vector<pid_t> LiveUpdate::children() const {
+  const std::string pid = std::to_string(supervisor.pid());
+  std::ifstream file("/proc/" + pid + "/task/" + pid + "/children");
+  return {std::istream_iterator<pid_t>(file), std::istream_iterator<pid_t>()};
+}
+
+std::string LiveUpdate::daemon_binary() const {
+  std::error_code ignored;
+  return std::filesystem::read_symlink("/proc/" + std::to_string(daemon()) + "/exe", ignored);
+}
+
+void LiveUpdate::kill_daemon() const {
+  const pid_t pid = daemon();
+  if (::kill(pid, SIGKILL) != 0) return;
+  while (::kill(pid, 0) == 0) std::this_thread::sleep_for(1ms);
+}
+
+std::string LiveUpdate::copy_vxenstored(const std::string& name) const {
+  const std::string copy = supervisor.dir() + "/" + name;
+  const char* const override_path = std::getenv("VXS_UPDATE_TO");
+  std::filesystem::copy_file(override_path ? override_path : build_dir() + "/daemon/vxenstored",
+                             copy);
+  return copy;
+}
+
+void LiveUpdate::set_dummy_mode(const std::string& mode) const {
+  std::ofstream(supervisor.dir() + "/update-mode") << mode << "\n";
+}
+
+std::string LiveUpdate::dummy_binary() {
+  return build_dir() + "/tests/integration/daemon/update/update_dummy";
+}
+
+LiveUpdate::Result LiveUpdate::update(std::vector<std::string> args) const {
+  UpdateCommand command(supervisor.dir(), args);
+  Result result;
+  result.code = command.wait();
+  result.output = command.output();
+  return result;
+}
+
+void LiveUpdate::expect_old_binary_restarted(pid_t before) {
+  EXPECT_NE(daemon_binary().find("/daemon/vxenstored"), std::string::npos) << daemon_binary();
+  EXPECT_NE(daemon(), before) << "the daemon should have been restarted";
+  WireClient new_client = client();
+  EXPECT_EQ(write(new_client, "/after", "1"), "");
+}
+
+std::string LiveUpdate::write(FrameClient& client, std::string_view path, std::string_view value,
+                              std::uint32_t tx) {
+  return client.call(support::kWrite, zstrings({path}) + std::string(value), tx).error();
+}
+
+std::string LiveUpdate::read(FrameClient& client, std::string_view path, std::uint32_t tx) {
+  const auto reply = client.call(support::kRead, zstrings({path}), tx);
+  return reply.is_error() ? reply.error() : reply.payload;
+}
+
+std::uint32_t LiveUpdate::start_tx(FrameClient& client) {
+  return static_cast<std::uint32_t>(
+      std::stoul(client.call(support::kTransactionStart, zstrings({""})).payload));
+}
+
+std::string LiveUpdate::commit(FrameClient& client, std::uint32_t tx) {
+  return client.call(support::kTransactionEnd, zstrings({"T"}), tx).error();
+}
+
+}  // namespace vxs::test

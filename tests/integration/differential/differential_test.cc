@@ -1,0 +1,269 @@
+// Entry points of the differential tests. See README.md for the design. IDs in test names,
+// such as G1, refer to docs/internals/conformance.md.
+
+#include <gtest/gtest.h>
+
+#include <array>
+#include <cstdlib>
+#include <iostream>
+#include <set>
+
+#include "tests/integration/differential/intended.hh"
+#include "tests/integration/differential/overlap.hh"
+#include "tests/integration/differential/runner.hh"
+#include "tests/integration/differential/servers.hh"
+#include "tests/support/fake_guest.hh"
+#include "tests/support/stock_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
+#include "tests/support/wire_client.hh"
+#include "tests/support/xen_program.hh"
+
+namespace vxs::differential {
+namespace {
+
+uint64_t number_from_env(const char* name, uint64_t default_value) {
+  const char* text = std::getenv(name);
+  return text == nullptr ? default_value : std::strtoull(text, nullptr, 0);
+}
+
+uint64_t seed() { return number_from_env("VXS_DIFF_SEED", 20260803); }
+// Enough steps for a run to produce all required outcomes.
+constexpr size_t kSteps = 10'000;
+constexpr size_t kQuotaSteps = 5'000;
+size_t steps(size_t default_value = kSteps) {
+  return number_from_env("VXS_DIFF_STEPS", default_value);
+}
+// Length of the runs between two stock daemons, which check the harness for false positives.
+constexpr size_t kStockSteps = 2'000;
+std::chrono::seconds shrink_time() {
+  return std::chrono::seconds(number_from_env("VXS_DIFF_SHRINK_SECONDS", 60));
+}
+
+RunResult expect_no_difference(const DaemonPair& daemons, uint64_t run_seed, size_t count,
+                               Workload workload = Workload::kSockets) {
+  RunResult result = run_random(daemons, run_seed, count, workload);
+  for (const auto& [entry, occurrences] : result.intended_counts) {
+    std::cout << "intended difference (" << occurrences << "x): " << entry << "\n";
+  }
+  if (!result.difference) return result;
+  const auto shrunk = shrink(daemons, result, shrink_time());
+  ADD_FAILURE() << "VXS_DIFF_SEED=" << run_seed << ", step " << result.steps.size() << ": "
+                << result.difference->signature() << "\n"
+                << transcript(daemons, shrunk);
+  return result;
+}
+
+class DifferentialTest : public ::testing::Test {};
+
+/// The table of intended differences describes C xenstored 4.17 (Debian 12). Later versions differ
+/// from vxenstored in other ways, so these tests are skipped for them.
+class CompareWithXen417 : public DifferentialTest {
+ protected:
+  void SetUp() override {
+    const std::string reference = support::xen_program("xenstored");
+    if (reference.find("/xen-4.17/") == std::string::npos) {
+      GTEST_SKIP() << "requires C xenstored 4.17, found " << reference;
+    }
+  }
+};
+
+template <typename Outcomes>
+void expect_outcomes(const RunResult& result, const Outcomes& required) {
+  for (const char* outcome : required) EXPECT_GT(result.outcomes.count(outcome), 0U) << outcome;
+}
+
+// Minimum coverage of a run: a reply to each message type, and each error that random requests are
+// expected to trigger.
+constexpr std::array<const char*, 53> kRequiredOutcomes = {"READ OK",
+                                                           "READ ENOENT",
+                                                           "READ EINVAL",
+                                                           "WRITE OK",
+                                                           "WRITE EINVAL",
+                                                           "WRITE ENOENT",
+                                                           "MKDIR OK",
+                                                           "MKDIR EINVAL",
+                                                           "RM OK",
+                                                           "RM ENOENT",
+                                                           "RM EINVAL",
+                                                           "DIRECTORY OK",
+                                                           "DIRECTORY ENOENT",
+                                                           "DIRECTORY EINVAL",
+                                                           "DIRECTORY E2BIG",
+                                                           "DIRECTORY_PART OK",
+                                                           "DIRECTORY_PART ENOENT",
+                                                           "DIRECTORY_PART EINVAL",
+                                                           "DIRECTORY_PART(all) OK",
+                                                           "GET_PERMS OK",
+                                                           "GET_PERMS ENOENT",
+                                                           "GET_PERMS EINVAL",
+                                                           "SET_PERMS OK",
+                                                           "SET_PERMS ENOENT",
+                                                           "SET_PERMS EINVAL",
+                                                           "WATCH OK",
+                                                           "WATCH EEXIST",
+                                                           "WATCH EINVAL",
+                                                           "UNWATCH OK",
+                                                           "UNWATCH ENOENT",
+                                                           "UNWATCH EINVAL",
+                                                           "RESET_WATCHES OK",
+                                                           "TRANSACTION_START OK",
+                                                           "TRANSACTION_START EBUSY",
+                                                           "TRANSACTION_START ENOENT",
+                                                           "TRANSACTION_END OK",
+                                                           "TRANSACTION_END EINVAL",
+                                                           "TRANSACTION_END ENOENT",
+                                                           "GET_DOMAIN_PATH OK",
+                                                           "GET_DOMAIN_PATH EINVAL",
+                                                           "IS_DOMAIN_INTRODUCED OK",
+                                                           "IS_DOMAIN_INTRODUCED EINVAL",
+                                                           "INTRODUCE EINVAL",
+                                                           "RELEASE EINVAL",
+                                                           "RELEASE ENOENT",
+                                                           "RESUME EINVAL",
+                                                           "RESUME ENOENT",
+                                                           "SET_TARGET ENOENT",
+                                                           "CONTROL OK",
+                                                           "CONTROL EINVAL",
+                                                           "WATCH_EVENT ENOSYS",
+                                                           "ERROR ENOSYS",
+                                                           "65535 ENOSYS"};
+
+TEST_F(DifferentialTest, TwoStockDaemonsShowNoDifference) {
+  expect_no_difference({stock_c(), stock_c(), false}, seed(), kStockSteps);
+}
+
+TEST_F(CompareWithXen417, VxenstoredMatchesStock) {
+  const RunResult result = expect_no_difference({stock_c(), vxenstored(), true}, seed(), steps());
+  if (result.difference || steps() < kSteps) return;
+  expect_outcomes(result, kRequiredOutcomes);
+  EXPECT_GT(result.events, 5000U);
+}
+
+// Additional outcomes that a run with guests must produce.
+constexpr std::array<const char*, 34> kRequiredGuestOutcomes = {"(create) OK",
+                                                                "(shutdown) OK",
+                                                                "(resume) OK",
+                                                                "(soft reset) OK",
+                                                                "(destroy) OK",
+                                                                "INTRODUCE OK",
+                                                                "INTRODUCE EINVAL",
+                                                                "INTRODUCE EACCES",
+                                                                "RELEASE OK",
+                                                                "RELEASE ENOENT",
+                                                                "RELEASE EACCES",
+                                                                "RESUME OK",
+                                                                "RESUME ENOENT",
+                                                                "RESUME EACCES",
+                                                                "SET_TARGET OK",
+                                                                "SET_TARGET ENOENT",
+                                                                "SET_TARGET EACCES",
+                                                                "IS_DOMAIN_INTRODUCED OK",
+                                                                "IS_DOMAIN_INTRODUCED EACCES",
+                                                                "GET_DOMAIN_PATH OK",
+                                                                "CONTROL EACCES",
+                                                                "READ EACCES",
+                                                                "WRITE EACCES",
+                                                                "MKDIR EACCES",
+                                                                "RM EACCES",
+                                                                "DIRECTORY EACCES",
+                                                                "GET_PERMS EACCES",
+                                                                "SET_PERMS EACCES",
+                                                                "SET_PERMS EPERM",
+                                                                "SET_PERMS ENOENT",
+                                                                "WRITE ENOSPC",
+                                                                "TRANSACTION_START OK",
+                                                                "TRANSACTION_END OK",
+                                                                "WATCH EEXIST"};
+
+TEST_F(DifferentialTest, TwoStockDaemonsWithGuestsShowNoDifference) {
+  expect_no_difference({stock_c_on_machine(), stock_c_on_machine(), false}, seed(), kStockSteps,
+                       Workload::kGuests);
+}
+
+TEST_F(CompareWithXen417, VxenstoredMatchesStockWithGuests) {
+  const RunResult result = expect_no_difference(
+      {stock_c_on_machine(), vxenstored_on_machine(), true}, seed(), steps(), Workload::kGuests);
+  if (result.difference || steps() < kSteps) return;
+  expect_outcomes(result, kRequiredGuestOutcomes);
+  EXPECT_GT(result.events, 2000U);
+}
+
+constexpr std::array<const char*, 5> kRequiredQuotaOutcomes = {
+    "WATCH E2BIG", "TRANSACTION_START ENOSPC", "SET_PERMS ENOSPC", "WRITE ENOSPC", "MKDIR ENOSPC"};
+
+TEST_F(DifferentialTest, G1_TwoStockDaemonsWithSmallQuotasShowNoDifference) {
+  expect_no_difference({stock_c_with_small_quotas(), stock_c_with_small_quotas(), false}, seed(),
+                       kStockSteps, Workload::kSmallQuotas);
+}
+
+TEST_F(CompareWithXen417, G1_VxenstoredMatchesStockWithSmallQuotas) {
+  const RunResult result =
+      expect_no_difference({stock_c_with_small_quotas(), vxenstored_with_small_quotas(), true},
+                           seed(), steps(kQuotaSteps), Workload::kSmallQuotas);
+  if (result.difference || steps(kQuotaSteps) < kQuotaSteps) return;
+  expect_outcomes(result, kRequiredQuotaOutcomes);
+}
+
+// Checks that the harness detects differences in domain destruction.
+TEST_F(DifferentialTest, F9_DetectsKeepOrphansWithShortTranscript) {
+  const DaemonPair daemons{stock_c_on_machine(), stock_c_keeping_orphans_on_machine(), false};
+  const RunResult result = run_random(daemons, seed(), 5000, Workload::kGuests);
+  ASSERT_TRUE(result.difference);
+  const auto shrunk = shrink(daemons, result, std::chrono::minutes(10));
+  EXPECT_LE(shrunk.size(), 8U) << transcript(daemons, shrunk);
+  const std::string text = transcript(daemons, shrunk);
+  const bool destroys_domain =
+      text.find("(destroy)") != std::string::npos || text.find("RELEASE") != std::string::npos;
+  EXPECT_TRUE(destroys_domain) << text;
+}
+
+// Checks that the harness detects differences and shrinks them to a few steps. oxenstored differs
+// from C xenstored in directory order, errors and events.
+TEST_F(DifferentialTest, DetectsOxenstoredWithShortTranscript) {
+  const DaemonPair daemons{stock_c(), stock_ocaml(), false};
+  const RunResult result = run_random(daemons, seed(), 2000);
+  ASSERT_TRUE(result.difference);
+  const auto shrunk = shrink(daemons, result, std::chrono::minutes(10));
+  EXPECT_LE(shrunk.size(), 4U) << transcript(daemons, shrunk);
+  EXPECT_NE(transcript(daemons, shrunk).find("subject:"), std::string::npos);
+}
+
+void expect_matches_model(const StartServer& start, Overlap overlap, size_t count) {
+  const auto planned = random_transactions(seed(), count, overlap);
+  const ModelResult result = run_against_model(start, planned);
+  EXPECT_GT(result.commits, 0U);
+  if (overlap == Overlap::kAlways && count >= 1000) {
+    EXPECT_GT(result.conflicts, 0U);
+  }
+  if (result.failure.empty()) return;
+  const StillFails still_fails =
+      [&](const std::vector<Step>& steps) -> std::optional<std::vector<Step>> {
+    ModelResult rerun = run_against_model(start, steps);
+    if (rerun.failure.empty()) return std::nullopt;
+    return std::move(rerun.steps);
+  };
+  const auto shrunk = shrink(result.steps, still_fails, shrink_time());
+  const ModelResult last = run_against_model(start, shrunk);
+  FAIL() << "VXS_DIFF_SEED=" << seed() << "\n" << last.transcript << last.failure;
+}
+
+TEST_F(DifferentialTest, StockMatchesModelWithoutOverlappingTransactions) {
+  expect_matches_model(stock_c(), Overlap::kNever, std::min<size_t>(steps(), 5'000));
+}
+
+TEST_F(DifferentialTest, E4_VxenstoredMatchesModelWithOverlappingTransactions) {
+  expect_matches_model(vxenstored(), Overlap::kAlways, steps(5'000));
+}
+
+TEST(IntendedDifferences, TableIsBoundedAndEntriesAreUniqueAndCiteItems) {
+  const auto entries = intended_differences();
+  EXPECT_LE(entries.size(), kMaxIntendedDifferences);
+  std::set<std::string_view> descriptions;
+  for (const IntendedDifference& entry : entries) {
+    EXPECT_FALSE(entry.item.empty());
+    EXPECT_TRUE(descriptions.insert(entry.description).second) << entry.description;
+  }
+}
+
+}  // namespace
+}  // namespace vxs::differential

@@ -1,0 +1,448 @@
+#include "tests/integration/replication/simulation.hh"
+
+#include <fmt/format.h>
+
+#include <array>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <queue>
+#include <random>
+
+#include "replication/leader/leader.hh"
+#include "replication/mirror/journal_chunks.hh"
+#include "tests/support/replication/fake_etcd.hh"
+#include "tests/support/replication/journal_builder.hh"
+#include "tests/support/store/memory_env.hh"
+
+namespace vxs::test {
+namespace {
+
+using namespace vxs::replication;
+using std::chrono::milliseconds;
+
+constexpr int kHosts = 3, kKeys = 2;
+constexpr Time kSimulatedTtl = milliseconds(1000), kCallTimeout = milliseconds(300);
+constexpr Time kFaultsEnd = milliseconds(3500), kEnd = milliseconds(7000);
+constexpr std::size_t kRecordsPerSegment = 8;
+
+struct Simulator;
+
+// A simulated daemon that stores two registers and writes a journal with the real file layout.
+class SimulatedDaemon {
+ public:
+  SimulatedDaemon(Simulator& simulator, Env& env)
+      : simulator_(simulator), env_(env), journal_(env, "/d") {
+    recover();
+  }
+
+  void request(int key, bool is_write);
+  void set_lease(const Lease& lease);
+  // Sends the held replies that the lease permits at `local_now`, the time on the host's clock.
+  void release(Time local_now);
+  void stop();
+  [[nodiscard]] Seq last_record_seq() const { return seq_; }
+
+ private:
+  struct HeldReply {
+    Operation operation;
+    Seq depends_on;
+  };
+  void recover();
+  void checkpoint();
+
+  Simulator& simulator_;
+  Env& env_;
+  JournalBuilder journal_;
+  std::array<std::uint64_t, kKeys> values_{};
+  Seq seq_ = 0, checkpoint_seq_ = 0;
+  std::size_t records_in_segment_ = 0;
+  std::uint64_t segment_ = 0;
+  Lease lease_;
+  std::deque<HeldReply> held_;
+};
+
+struct SimulatedHost {
+  int number = 0;
+  double clock_rate = 1;
+  Time clock_offset{};
+  fuzz::MemoryEnv env;
+  std::optional<LeaderKey> leader_marker;
+  std::optional<Leader> leader;
+  std::unique_ptr<SimulatedDaemon> daemon;
+  std::uint64_t generation = 0;  // incremented on each kill, which cancels pending events
+  std::uint64_t request_id = 0;  // replies to earlier requests are ignored
+  Time partitioned_until{}, hung_until{};
+};
+
+struct Simulator {
+  explicit Simulator(const FaultSchedule& initial_schedule)
+      : schedule(initial_schedule), random(initial_schedule.seed) {}
+
+  SimulationResult run();
+  void schedule_at(Time when, std::function<void()> handler) {
+    events.push({when, ++next_id, std::move(handler)});
+  }
+  // Schedules an event on `host`. It is postponed while the host hangs, and cancelled if the
+  // replicator is killed first.
+  void schedule_on_host(SimulatedHost& host, Time when, std::function<void()> handler);
+  Time random_duration(std::int64_t from_ms, std::int64_t to_ms) {
+    return Time(from_ms * 1000 +
+                static_cast<std::int64_t>(
+                    random() % static_cast<std::uint64_t>((to_ms - from_ms) * 1000 + 1)));
+  }
+  bool chance(unsigned percent) { return random() % 100 < percent; }
+  Time local_time(const SimulatedHost& host) const {
+    return host.clock_offset +
+           Time(static_cast<std::int64_t>(static_cast<double>(now.count()) * host.clock_rate));
+  }
+
+  void start(SimulatedHost& host);
+  void kill(SimulatedHost& host);
+  void step(SimulatedHost& host);
+  void update_daemon(SimulatedHost& host);
+  void handle_action(SimulatedHost& host, const Wait& wait);
+  void handle_action(SimulatedHost& host, const ReadRequest& read);
+  void handle_action(SimulatedHost& host, const Commit& commit);
+  void handle_action(SimulatedHost& host, const Fence& fence);
+  void handle_action(SimulatedHost& host, const Install& install);
+  void handle_action(SimulatedHost& host, const StepDown& step_down);
+  void handle_action(SimulatedHost& host, const Fail& failure);
+  void handle_action(SimulatedHost& host, const Exit& action);
+  template <typename Reply>
+  void call_etcd(SimulatedHost& host, std::function<Reply()> execute, Reply timeout_reply);
+  void inject_fault();
+  void send_client_request();
+  void fail(const std::string& message) {
+    if (result.violation.empty()) result.violation = message;
+  }
+
+  const FaultSchedule& schedule;
+  std::mt19937_64 random;
+  Time now{};
+  struct Event {
+    Time when;
+    std::uint64_t id;
+    std::function<void()> handler;
+    bool operator<(const Event& other) const {
+      return std::tie(when, id) > std::tie(other.when, other.id);
+    }
+  };
+  std::priority_queue<Event> events;
+  std::uint64_t next_id = 0, next_value = 0;
+  FakeEtcd etcd;
+  Time etcd_unavailable_until{};
+  // Vary the proportion of writes. A read is held behind any write that is not yet durable, so runs
+  // with few writes have more reads that could be stale.
+  unsigned write_percent = static_cast<unsigned>(5 + random() % 45);
+  std::array<SimulatedHost, kHosts> hosts;
+  std::vector<Operation> history;
+  SimulationResult result;
+};
+
+std::string encode(int key, std::uint64_t value) {
+  std::string bytes(16, '\0');
+  store::store_le(bytes.data(), static_cast<std::uint64_t>(key));
+  store::store_le(bytes.data() + 8, value);
+  return bytes;
+}
+
+std::vector<std::string> list_sorted(Env& env, const std::string& directory) {
+  auto names = *env.list_directory(directory);
+  std::sort(names.begin(), names.end());
+  return names;
+}
+
+constexpr std::size_t kCheckpointBytes = store::kIdentityBytes + kKeys * 8;
+
+void SimulatedDaemon::recover() {
+  for (const std::string& name : list_sorted(env_, "/d")) {
+    const auto checkpoint_seq = store::parse_checkpoint_name(name);
+    const std::string file = *env_.read_file("/d/" + name);
+    if (checkpoint_seq) {
+      if (file.size() != kCheckpointBytes) simulator_.fail("a checkpoint is corrupt");
+      for (std::size_t key = 0; key < kKeys; ++key) {
+        values_[key] = store::load_le<std::uint64_t>(file.data() + store::kIdentityBytes + key * 8);
+      }
+      seq_ = checkpoint_seq_ = *checkpoint_seq;
+    }
+    const auto number = store::parse_segment_name(name);
+    if (!number) continue;
+    segment_ = *number;
+    const std::uint64_t published_end = store::decode_published_length(file);
+    for (std::uint64_t pos = store::kSegmentHeaderBytes; pos < published_end;) {
+      const char* const frame = file.data() + pos;
+      pos += store::stored_frame_bytes(frame);
+      const Seq seq = store::load_le<Seq>(frame + 8);
+      if (seq <= seq_) continue;
+      if (seq != seq_ + 1) simulator_.fail("the journal has a gap");
+      seq_ = seq;
+      values_.at(store::load_le<std::uint64_t>(frame + 24)) =
+          store::load_le<std::uint64_t>(frame + 32);
+    }
+  }
+  records_in_segment_ = kRecordsPerSegment;  // start a new segment after every restart
+}
+
+void SimulatedDaemon::request(int key, bool is_write) {
+  Operation operation{.key = key,
+                      .value = values_[static_cast<std::size_t>(key)],
+                      .begin = simulator_.now.count(),
+                      .end = kNever,
+                      .is_write = is_write};
+  if (is_write) {
+    if (records_in_segment_++ >= kRecordsPerSegment) {
+      records_in_segment_ = 1;
+      journal_.begin_segment(++segment_, simulator_.random() | 1, seq_ + 1);
+      if (simulator_.chance(50)) checkpoint();
+    }
+    operation.value = values_[static_cast<std::size_t>(key)] = ++simulator_.next_value;
+    journal_.append(++seq_, encode(key, operation.value));
+  }
+  held_.push_back({operation, seq_});
+}
+
+// Like the real daemon, checkpoints only durable state, and deletes the segments that the previous
+// checkpoint covers.
+void SimulatedDaemon::checkpoint() {
+  if (lease_.seq < seq_ || seq_ <= checkpoint_seq_) return;
+  for (const std::string& name : list_sorted(env_, "/d")) {
+    const auto number = store::parse_segment_name(name);
+    if (!number || *number >= segment_) continue;
+    RecordCursor records;
+    const auto file = open_journal_file(env_, "/d", name);
+    (void)records.advance(*file->file, file->bytes);
+    if (records.seq <= checkpoint_seq_) journal_.remove(name);
+  }
+  std::string state;
+  for (const std::uint64_t value : values_) {
+    state.append(8, '\0');
+    store::store_le(state.data() + state.size() - 8, value);
+  }
+  journal_.checkpoint(seq_, static_cast<std::uint32_t>(simulator_.random() | 1), state);
+  checkpoint_seq_ = seq_;
+}
+
+void SimulatedDaemon::set_lease(const Lease& lease) {
+  if (lease.seq > seq_) simulator_.fail("the lease covers records that this daemon does not have");
+  lease_ = lease;
+}
+
+void SimulatedDaemon::release(Time local_now) {
+  while (!held_.empty()) {
+    HeldReply& oldest = held_.front();
+    if (!simulator_.schedule.ignores_lease_expiry && local_now >= lease_.expiry) return;
+    if (!simulator_.schedule.ignores_lease_seq && lease_.seq < oldest.depends_on) return;
+    oldest.operation.end = simulator_.now.count();
+    simulator_.history.push_back(oldest.operation);
+    ++simulator_.result.replies;
+    held_.pop_front();
+  }
+}
+
+void SimulatedDaemon::stop() {
+  for (const HeldReply& reply : held_) {
+    if (reply.operation.is_write) simulator_.history.push_back(reply.operation);
+  }
+}
+
+void Simulator::schedule_on_host(SimulatedHost& host, Time when, std::function<void()> handler) {
+  schedule_at(when, [this, &host, generation = host.generation, callback = std::move(handler)] {
+    if (host.generation != generation) return;
+    if (now < host.hung_until) return schedule_on_host(host, host.hung_until, callback);
+    callback();
+  });
+}
+
+void Simulator::start(SimulatedHost& host) {
+  host.leader.emplace(host.env, LeaderOptions{.store = "s",
+                                              .host = fmt::format("h{}", host.number),
+                                              .id = fmt::format("{}", ++next_id),
+                                              .role = LeaderOptions::Role::kServe,
+                                              .ttl = kSimulatedTtl,
+                                              .interval = kSimulatedTtl / 6,
+                                              .journal_dir = "/d",
+                                              .last_written = host.leader_marker,
+                                              .local_seq = *last_seq(host.env, "/d")});
+  step(host);
+}
+
+void Simulator::kill(SimulatedHost& host) {
+  if (host.daemon) host.daemon->stop();
+  host.daemon.reset();
+  host.leader.reset();
+  ++host.generation;
+}
+
+void Simulator::step(SimulatedHost& host) {
+  Action action = host.leader->next_action(local_time(host), {});
+  std::visit([&](auto& alternative) { handle_action(host, alternative); }, action);
+}
+
+// Updates the daemon after each reply from etcd, as the real driver does.
+void Simulator::update_daemon(SimulatedHost& host) {
+  if (!host.leader->is_active()) return;
+  if (!host.daemon) {
+    host.daemon = std::make_unique<SimulatedDaemon>(*this, host.env);
+    host.leader_marker = host.leader->key();
+    ++result.failovers;
+  }
+  host.daemon->set_lease(host.leader->lease());
+  host.daemon->release(local_time(host));
+}
+
+void Simulator::handle_action(SimulatedHost& host, const Wait& wait) {
+  const double remaining =
+      static_cast<double>((wait.deadline - local_time(host)).count()) / host.clock_rate;
+  const Time until =
+      now + std::clamp(Time(static_cast<std::int64_t>(remaining) + 1), Time(1), kSimulatedTtl);
+  schedule_on_host(host, until, [this, &host] { step(host); });
+}
+
+// Simulates one call to etcd. `execute` runs when the request arrives, unless it is lost. If no
+// reply arrives before the client's timeout, the host receives `timeout_reply` instead.
+template <typename Reply>
+void Simulator::call_etcd(SimulatedHost& host, std::function<Reply()> execute,
+                          Reply timeout_reply) {
+  const Time sent_at = local_time(host);
+  const std::uint64_t id = ++host.request_id;
+  const auto deliver = [this, &host, sent_at, id](const Reply& reply) {
+    if (id != host.request_id) return;
+    ++host.request_id;
+    host.leader->on_reply(sent_at, local_time(host), reply);
+    update_daemon(host);
+    step(host);
+  };
+  const Time deadline = now + kCallTimeout;
+  const auto time_out = [this, &host, deliver, timeout_reply, deadline] {
+    schedule_on_host(host, std::max(now, deadline),
+                     [deliver, timeout_reply] { deliver(timeout_reply); });
+  };
+  if (now < host.partitioned_until || chance(1)) return time_out();
+  const Time arrival =
+      std::max(now + (chance(3) ? random_duration(100, 2000) : Time(200 + random() % 5000)),
+               etcd_unavailable_until);
+  if (arrival >= deadline) time_out();
+  const bool is_duplicated = chance(1);
+  schedule_at(arrival, [this, &host, execute = std::move(execute), deliver, time_out, is_duplicated,
+                        timed_out = arrival >= deadline, generation = host.generation] {
+    const Reply reply = execute();
+    if (is_duplicated) (void)execute();
+    if (generation != host.generation || timed_out) return;
+    if (now < host.partitioned_until || chance(1)) return time_out();
+    schedule_on_host(host, now + Time(200 + random() % 3000), [deliver, reply] { deliver(reply); });
+  });
+}
+
+void Simulator::handle_action(SimulatedHost& host, const ReadRequest& read) {
+  call_etcd<tl::expected<Page, std::string>>(
+      host, [this, read] { return etcd.read(read); }, tl::unexpected(std::string("timeout")));
+}
+void Simulator::handle_action(SimulatedHost& host, const Commit& commit) {
+  call_etcd<CommitResult>(
+      host, [this, transaction = *commit.transaction] { return etcd.commit(transaction); }, {});
+}
+void Simulator::handle_action(SimulatedHost& host, const Fence& /*fence*/) {
+  host.leader->on_fence_result(local_time(host), !chance(5));
+  step(host);
+}
+void Simulator::handle_action(SimulatedHost& host, const Install& /*install*/) {
+  for (const std::string& name : list_sorted(host.env, "/d")) {
+    (void)host.env.remove_file("/d/" + name);
+  }
+  for (const std::string& name : list_sorted(host.env, "/d.new")) {
+    (void)host.env.rename_file("/d.new/" + name, "/d/" + name);
+  }
+  host.leader_marker.reset();
+  host.leader->on_installed();
+  step(host);
+}
+void Simulator::handle_action(SimulatedHost& host, const StepDown& /*step_down*/) {
+  if (host.daemon) host.daemon->stop();
+  host.daemon.reset();
+  host.leader->on_stepped_down();
+  step(host);
+}
+void Simulator::handle_action(SimulatedHost& /*host*/, const Fail& failure) {
+  fail(failure.reason);
+}
+void Simulator::handle_action(SimulatedHost& /*host*/, const Exit& /*action*/) {
+  fail("a replicator exited unexpectedly");
+}
+
+void Simulator::inject_fault() {
+  std::size_t victim = random() % kHosts;
+  for (std::size_t i = 0; i < kHosts; ++i) {  // prefer a host that is serving
+    if (hosts.at(i).daemon && chance(60)) victim = i;
+  }
+  SimulatedHost& host = hosts.at(victim);
+  const Time until = now + random_duration(50, 2500);
+  switch (random() % 6) {
+    case 0:  // the replicator crashes, which also kills its daemon
+      kill(host);
+      schedule_on_host(host, now + random_duration(1, 1500), [this, &host] { start(host); });
+      break;
+    case 1:  // the host crashes and loses its journal
+      kill(host);
+      host.env = {};
+      host.leader_marker.reset();
+      schedule_on_host(host, until, [this, &host] { start(host); });
+      break;
+    case 2:
+      host.hung_until = until;
+      break;
+    case 3:
+    case 4:
+      host.partitioned_until = until;
+      break;
+    default:  // etcd is unavailable during a leader election
+      etcd_unavailable_until = now + random_duration(50, 1500);
+  }
+}
+
+// Sends one request to the daemon of a random host, which may be a previous leader.
+void Simulator::send_client_request() {
+  SimulatedHost& host = hosts.at(random() % kHosts);
+  if (host.daemon && now >= host.hung_until) {
+    host.daemon->request(static_cast<int>(random() % kKeys), chance(write_percent));
+    host.daemon->release(local_time(host));
+    host.leader->wake();
+  }
+}
+
+SimulationResult Simulator::run() {
+  for (int i = 0; i < kHosts; ++i) {
+    SimulatedHost& host = hosts.at(static_cast<std::size_t>(i));
+    host.number = i;
+    host.clock_rate = 0.9 + static_cast<double>(random() % 200) / 1000;
+    host.clock_offset = random_duration(0, 1'000'000);
+    schedule_at(random_duration(0, 20), [this, &host] { start(host); });
+  }
+  for (Time when = milliseconds(30); when < kEnd; when += random_duration(1, 90))
+    schedule_at(when, [this] { send_client_request(); });
+  for (Time when = random_duration(100, 1200); when < kFaultsEnd;
+       when += random_duration(50, 1800)) {
+    schedule_at(when, [this] { inject_fault(); });
+  }
+  std::size_t replies_before = 0;
+  schedule_at(kEnd - milliseconds(1000), [&] { replies_before = result.replies; });
+  while (!events.empty() && events.top().when < kEnd && result.violation.empty()) {
+    now = events.top().when;
+    const std::function<void()> handler = std::move(const_cast<Event&>(events.top()).handler);
+    events.pop();
+    handler();
+  }
+  result.recovered = result.replies > replies_before;
+  for (SimulatedHost& host : hosts) {
+    if (host.daemon) host.daemon->stop();
+  }
+  if (result.violation.empty()) result.violation = find_violation(history);
+  return result;
+}
+
+}  // namespace
+
+SimulationResult simulate(const FaultSchedule& schedule) { return Simulator(schedule).run(); }
+
+}  // namespace vxs::test

@@ -1,0 +1,65 @@
+#include "tests/integration/scenario/drivers.hh"
+
+#include <stdexcept>
+
+#include "tests/support/requests.hh"
+
+namespace vxs::scenario {
+namespace {
+
+using support::read;
+
+void write(support::FrameClient& client, const std::string& path, const std::string& value) {
+  const std::string error = support::write(client, path, value);
+  if (!error.empty()) throw std::runtime_error("write " + path + ": " + error);
+}
+
+}  // namespace
+
+bool step_backend(support::FrameClient& kernel, const Device& device) {
+  const std::string current_state = read(kernel, device.backend + "/state");
+  const std::string peer_state = read(kernel, device.frontend + "/state");
+  const auto switch_state = [&](const char* new_state) {
+    write(kernel, device.backend + "/state", new_state);
+    return true;
+  };
+  if (current_state == "1") {
+    write(kernel, device.backend + "/feature-" + (device.kind == "vif" ? "sg" : "flush-cache"),
+          "1");
+    return switch_state("2");
+  }
+  if (current_state == "2" && (peer_state == "3" || peer_state == "4")) {
+    const bool has_disk =
+        read(kernel, device.backend + "/physical-device").find(':') != std::string::npos;
+    const bool hotplug_done = read(kernel, device.backend + "/hotplug-status") == "connected";
+    const bool is_ready =
+        device.has_qemu_backend || (device.kind == "vbd" ? has_disk : hotplug_done);
+    return is_ready && switch_state("4");
+  }
+  if (peer_state == "5" && current_state != "5" && current_state != "6") return switch_state("5");
+  if (peer_state == "6" && current_state == "5") return switch_state("6");
+  return peer_state == "1" && current_state == "6" &&
+         switch_state("2");  // Another frontend driver is starting.
+}
+
+bool step_frontend(support::FrameClient& guest, const Device& device) {
+  const std::string current_state = read(guest, device.frontend + "/state");
+  const std::string peer_state = read(guest, device.backend + "/state");
+  const bool is_net = device.kind == "vif";
+  if (current_state == "1" && peer_state == "2") {
+    const std::uint32_t tx = support::begin(guest);
+    support::write(guest, device.frontend + (is_net ? "/tx-ring-ref" : "/ring-ref"), "768", tx);
+    if (is_net) support::write(guest, device.frontend + "/rx-ring-ref", "769", tx);
+    support::write(guest, device.frontend + "/event-channel", "9", tx);
+    support::end(guest, tx);
+    // The write fails if the scenario has revoked the guest's permission.
+    return support::write(guest, device.frontend + "/state", is_net ? "4" : "3").empty();
+  }
+  if (current_state == "3" && peer_state == "4") {
+    write(guest, device.frontend + "/state", "4");
+    return true;
+  }
+  return false;
+}
+
+}  // namespace vxs::scenario

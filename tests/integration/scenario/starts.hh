@@ -1,0 +1,23 @@
+// The VM starts in the scenario: ten that fail, each for a different reason, and ten that succeed.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "tests/integration/scenario/vm.hh"
+
+namespace vxs::scenario {
+
+struct StartCase {
+  std::string vm;                               ///< The VM's name.
+  std::string cause, device, message_fragment;  ///< Expected `vxs why` result; empty on success.
+  /// Simulates the start. The returned VM must stay alive until the scenario ends.
+  std::function<std::unique_ptr<Vm>(Host& host, std::uint32_t domid)> simulate;
+};
+
+[[nodiscard]] std::vector<StartCase> failing_starts();
+[[nodiscard]] std::vector<StartCase> healthy_starts();
+
+}  // namespace vxs::scenario

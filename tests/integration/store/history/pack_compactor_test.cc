@@ -1,0 +1,361 @@
+// Tests pack compaction directly, including superseded, damaged and missing packs and concurrent
+// readers.
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <chrono>
+#include <filesystem>
+#include <fstream>
+#include <memory>
+#include <sstream>
+#include <thread>
+
+#include "store/history/format/epochs.hh"
+#include "store/history/git/git_processes.hh"
+#include "store/history/git/pack_merger.hh"
+#include "tests/integration/store/history/packs_fixture.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/store/failing_env.hh"
+
+namespace vxs::history_test {
+namespace {
+
+// A git process that keeps the repository open until this object is destroyed.
+class LongRunningReader {
+ public:
+  explicit LongRunningReader(const std::string& repository)
+      : pipe_(popen(("git -C '" + repository + "' cat-file --batch >/dev/null").c_str(), "w")) {
+    EXPECT_TRUE(support::eventually([&] { return store::is_in_use_by_git(repository); }));
+  }
+  ~LongRunningReader() { pclose(pipe_); }
+  LongRunningReader(const LongRunningReader&) = delete;
+  LongRunningReader& operator=(const LongRunningReader&) = delete;
+
+ private:
+  FILE* pipe_;
+};
+
+// Regression test. Continuous compaction caused continuous deletion of packs five minutes later, so
+// any fsck that took longer than the interval between two deletions failed.
+TEST_F(PackCompactionTest, Bug_KeepsSupersededPacksForReadersUntilTimeout) {
+  using std::chrono::seconds;
+  for (const bool reader_exits : {true, false}) {
+    make_packs(8, 200);
+    store::RepositoryFiles files(*env, repository, false);
+    auto objects = store::ObjectStore::open(repository);
+    ASSERT_TRUE(objects);
+    store::PackCompactor compactor(files, *objects);
+    ASSERT_TRUE(compactor.open());
+    while (*compactor.step()) continue;
+    const std::size_t total_packs = packs_on_disk(repository);
+    const auto due = store::PackCompactor::Clock::now() + store::PackCompactor::kGracePeriod;
+    auto reader = std::make_unique<LongRunningReader>(repository);
+    EXPECT_FALSE(*compactor.step(due));
+    EXPECT_EQ(packs_on_disk(repository), total_packs);
+    if (reader_exits) reader.reset();
+    EXPECT_TRUE(
+        *compactor.step(due + (reader_exits ? seconds(1) : store::PackCompactor::kMaxReaderWait)));
+    EXPECT_EQ(packs_on_disk(repository), compactor.pack_count());
+    reopen();
+  }
+}
+
+// Compaction copies each byte once per size tier. A flood of writes can pass through all tiers
+// within one grace period, so the total size of the superseded packs must be limited.
+TEST_F(PackCompactionTest, LimitsSizeOfSupersededPacks) {
+  make_packs(14, 512U << 10U, 8);
+  StandaloneCompactor packs(*env, repository);
+  while (*packs.compactor.step()) continue;
+  EXPECT_EQ(packs.compactor.pack_count(), 1U);
+  EXPECT_EQ(packs_on_disk(repository), 1U + 11U) << "11 of the 14 superseded packs should remain";
+  EXPECT_EQ(fsck_errors(repository), "");
+}
+
+// Regression test. The packs of an ended epoch must be compacted in a single merge, because every
+// further merge writes all their data to disk again.
+TEST_F(PackCompactionTest, Bug_CopiesPacksOfEndedEpochOnce) {
+  make_packs(30, 200);
+  StandaloneCompactor packs(*env, repository);
+  ASSERT_TRUE(packs.compactor.seal_group(store::epoch_pack_group(30)));
+  while (*packs.compactor.step()) continue;
+  EXPECT_EQ(packs.compactor.pack_count(), 1U);
+  EXPECT_EQ(packs_on_disk(repository), 30U + 1U);
+}
+
+// A host with five changes per second produces a 45 KB pack every ten seconds.
+TEST_F(PackCompactionTest, Bug_DoesNotMergeCompactedPackWithLowerTier) {
+  make_packs(2 * 24, 45'000);
+  StandaloneCompactor packs(*env, repository);
+  while (*packs.compactor.step()) continue;
+  EXPECT_EQ(packs.compactor.pack_count(), 2U);
+  EXPECT_EQ(packs_on_disk(repository), 2U * 24U + 2U);
+}
+
+// Regression test. The one-hour wait for readers restarted whenever the repository was opened,
+// which happens every two seconds if the disk is full.
+TEST_F(PackCompactionTest, Bug_ReaderTimeoutSurvivesReopen) {
+  make_packs(8, 200);
+  writer.reset();
+  StandaloneCompactor packs(*env, repository);
+  while (*packs.compactor.step()) continue;
+  const auto listed = packs.files.read_state("obsolete");
+  ASSERT_TRUE(listed && !listed->empty());
+  // Move the deadlines two hours into the past.
+  std::istringstream lines(*listed);
+  std::string updated;
+  std::int64_t deadline = 0;
+  for (std::string name; lines >> name >> deadline;) {
+    updated += name + ' ' + std::to_string(deadline - 7200) + '\n';
+  }
+  ASSERT_TRUE(packs.files.write_state("obsolete", updated));
+  const LongRunningReader reader(repository);
+  ASSERT_TRUE(packs.compactor.open());
+  EXPECT_TRUE(*packs.compactor.remove_expired());
+  EXPECT_EQ(packs_on_disk(repository), packs.compactor.pack_count());
+}
+
+// A process can exit after its /proc file has been opened and before it is read.
+TEST_F(PackCompactionTest, Bug_ReaderScanToleratesExitingProcesses) {
+  std::atomic<bool> done = false;
+  std::thread forker([&] {
+    while (!done) {
+      const pid_t child = fork();
+      if (child == 0) _exit(0);
+      waitpid(child, nullptr, 0);
+    }
+  });
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(1);
+  while (std::chrono::steady_clock::now() < deadline) {
+    EXPECT_FALSE(store::is_in_use_by_git(repository));
+  }
+  done = true;
+  forker.join();
+}
+
+// Compaction needs space for both the old and the new packs. Without enough free space it must not
+// start, because it would repeatedly fill the disk and fail.
+TEST_F(PackCompactionTest, SkipsCompactionWithoutEnoughFreeSpace) {
+  make_packs(8, 200);
+  writer.reset();
+  FailingEnv disk(*env);
+  StandaloneCompactor packs(disk, repository);
+  const std::size_t before = packs.compactor.pack_count();
+  disk.set_space({.free = 100, .total = 1'000'000});
+  EXPECT_FALSE(*packs.compactor.step());
+  EXPECT_TRUE(packs.compactor.reduce_backlog());
+  EXPECT_EQ(packs.compactor.pack_count(), before);
+  disk.set_space({});
+  while (*packs.compactor.step()) continue;
+  EXPECT_LT(packs.compactor.pack_count(), before);
+}
+
+TEST_F(PackCompactionTest, PackLimitAppliesAcrossPackGroups) {
+  std::vector<std::string> known;
+  for (const char* group : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
+    reopen();
+    make_packs(7, 100);
+    StandaloneCompactor packs(*env, repository);
+    for (const std::string& name : pack_names()) {
+      if (std::ranges::find(known, name) != known.end()) continue;
+      ASSERT_TRUE(packs.files.set_pack_group(name, group));
+      known.push_back(name);
+    }
+  }
+  // No pack group contains eight packs of similar size.
+  EXPECT_LE(StandaloneCompactor(*env, repository).compactor.pack_count(), 49U);
+}
+
+TEST_F(PackCompactionTest, DamagedPackIsReportedOnceAndSkipped) {
+  for (int i = 0; i < 8; ++i) {
+    scenario.write("/a", std::string(200, static_cast<char>('a' + i)));
+    flush();
+  }
+  writer.reset();
+  std::string victim;
+  for (const auto& entry : std::filesystem::directory_iterator(repository + "/objects/pack")) {
+    if (entry.path().extension() == ".pack") victim = entry.path();
+  }
+  ASSERT_EQ(
+      shell("printf 'zzzz' | dd of='" + victim + "' bs=1 seek=40 conv=notrunc status=none").status,
+      0);
+  store::RepositoryFiles files(*env, repository, false);
+  auto objects = store::ObjectStore::open(repository);
+  store::PackCompactor compactor(files, *objects);
+  ASSERT_TRUE(compactor.open());
+  const auto step = compactor.step();
+  ASSERT_FALSE(step);
+  EXPECT_EQ(step.error().kind, Error::Kind::kDamaged);
+  const auto next = compactor.step();
+  ASSERT_TRUE(next);
+  EXPECT_FALSE(*next);
+  EXPECT_EQ(packs_on_disk(repository), 8U);
+}
+
+TEST_F(PackCompactionTest, CompactionKeepsDeltaChainsShort) {
+  // Each pack starts with a full copy of the same directory. After compaction, the delta chains of
+  // later packs extend the chain of the first pack.
+  for (int pack = 0; pack < 8; ++pack) {
+    for (int i = 0; i < 40; ++i) {
+      scenario.write("/dir/key" + std::to_string(i % 20), std::to_string(pack * 100 + i));
+    }
+    flush();
+  }
+  ASSERT_TRUE(*writer->maintain());
+  EXPECT_EQ(repository_errors(repository), "");
+  const std::string verify = shell("git verify-pack -v $(ls -S '" + repository +
+                                   "'/objects/pack/*.idx | head -1) | grep '^chain' | tail -1")
+                                 .text;
+  ASSERT_TRUE(verify.starts_with("chain length = ")) << verify;
+  EXPECT_LE(std::stoul(verify.substr(15)), store::PackMerger::kMaxMergedDepth);
+}
+
+// Regression test. Reopening the writer, which can happen every two seconds, restarted the grace
+// period.
+TEST_F(PackCompactionTest, Bug_GracePeriodSurvivesReopen) {
+  make_packs(8, 200);
+  store::RepositoryFiles files(*env, repository, false);
+  auto objects = store::ObjectStore::open(repository);
+  ASSERT_TRUE(objects);
+  {
+    store::PackCompactor compactor(files, *objects);
+    ASSERT_TRUE(compactor.open());
+    ASSERT_TRUE(*compactor.step());
+  }
+  ASSERT_EQ(packs_on_disk(repository), 9U);
+  reopen();
+  EXPECT_EQ(packs_on_disk(repository), 9U);
+  writer.reset();
+  // Move the deadlines back to simulate five minutes passing.
+  const auto listed = files.read_state("obsolete");
+  ASSERT_TRUE(listed);
+  std::istringstream lines(*listed);
+  std::string updated;
+  std::string name;
+  std::int64_t deadline = 0;
+  while (lines >> name >> deadline) updated += name + ' ' + std::to_string(deadline - 300) + '\n';
+  ASSERT_TRUE(files.write_state("obsolete", updated));
+  reopen();  // maintain() is not called while the disk is full.
+  EXPECT_EQ(packs_on_disk(repository), 1U);
+  EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
+  EXPECT_EQ(repository_errors(repository), "");
+}
+
+// Regression test. The removal of superseded packs started by writing a file, which failed on a
+// full disk.
+TEST_F(PackCompactionTest, Bug_RemovesSupersededPacksOnFullDisk) {
+  make_packs(8, 200);
+  FailingEnv failing(*env);
+  store::RepositoryFiles files(failing, repository, false);
+  auto objects = store::ObjectStore::open(repository);
+  ASSERT_TRUE(objects);
+  {
+    store::PackCompactor compactor(files, *objects);
+    ASSERT_TRUE(compactor.open());
+    while (*compactor.step()) continue;
+  }
+  store::PackCompactor compactor(files, *objects);
+  ASSERT_TRUE(compactor.open());
+  const auto later = store::PackCompactor::Clock::now() + store::PackCompactor::kGracePeriod;
+  failing.set_disk_full(true);
+  EXPECT_FALSE(compactor.remove_expired(later)) << "writing the list of obsolete packs should fail";
+  EXPECT_EQ(packs_on_disk(repository), 1U);
+  EXPECT_EQ(repository_errors(repository), "");
+  EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
+}
+
+// A multi-pack index that lists a deleted pack makes git fail to find objects.
+TEST_F(PackCompactionTest, Bug_RemovesStaleMultiPackIndex) {
+  make_packs(8, 200);
+  StandaloneCompactor packs(*env, repository);
+  while (*packs.compactor.step()) continue;
+  git_ok(repository, "multi-pack-index write");
+  while (*packs.compactor.step(store::PackCompactor::Clock::now() +
+                               store::PackCompactor::kGracePeriod))
+    continue;
+  EXPECT_EQ(packs_on_disk(repository), 1U);
+  EXPECT_FALSE(std::filesystem::exists(pack_path("multi-pack-index")));
+  EXPECT_EQ(fsck_errors(repository), "");
+}
+
+// Simulates a crash after the compacted pack became visible, but before the superseded packs were
+// recorded.
+TEST_F(PackCompactionTest, Bug_RepeatedCompactionDoesNotDuplicatePack) {
+  make_packs(8, 20'000);
+  store::RepositoryFiles files(*env, repository, false);
+  auto objects = store::ObjectStore::open(repository);
+  ASSERT_TRUE(objects);
+  {
+    store::PackCompactor compactor(files, *objects);
+    ASSERT_TRUE(compactor.open());
+    ASSERT_TRUE(*compactor.step());
+  }
+  ASSERT_EQ(packs_on_disk(repository), 9U);
+  const std::string obsolete = *files.read_state("obsolete");
+  ASSERT_TRUE(files.write_state("obsolete", ""));
+  {
+    // Compacting the same packs again in a different order could produce a different pack. If that
+    // was too large to be merged with the first, both would remain.
+    const std::vector<std::string> names = pack_names();
+    const auto compacted = std::ranges::find_if(
+        names, [&](const std::string& name) { return obsolete.find(name) == std::string::npos; });
+    ASSERT_TRUE(files.write_state("repack-state", *compacted + '\n' + obsolete));
+    store::PackCompactor compactor(files, *objects);
+    ASSERT_TRUE(compactor.open());
+    EXPECT_EQ(compactor.pack_count(), 1U) << "repack-state identifies the superseded packs";
+  }
+  ASSERT_TRUE(files.write_state("repack-state", "pack-nonexistent\n" + obsolete));
+  store::PackCompactor compactor(files, *objects);
+  ASSERT_TRUE(compactor.open());
+  EXPECT_EQ(compactor.pack_count(), 9U);
+  while (*compactor.step()) continue;
+  EXPECT_EQ(compactor.pack_count(), 1U);
+  EXPECT_EQ(packs_on_disk(repository), 9U) << "compaction should reproduce the same pack";
+  EXPECT_EQ(repository_errors(repository), "");
+}
+
+TEST_F(PackCompactionTest, Bug_PackWithMissingFileIsReportedOnceAndSkipped) {
+  make_packs(8, 200);
+  const auto names = pack_names();
+  store::RepositoryFiles files(*env, repository, false);
+  auto objects = store::ObjectStore::open(repository);
+  ASSERT_TRUE(objects);
+  for (const char* suffix : {".idx", ".pack"}) {
+    store::PackCompactor compactor(files, *objects);
+    ASSERT_TRUE(compactor.open());
+    const std::string path = pack_path(names[3]) + suffix;
+    std::filesystem::rename(path, path + ".away");
+    const auto step = compactor.step();
+    ASSERT_FALSE(step) << suffix;
+    EXPECT_EQ(step.error().kind, Error::Kind::kDamaged) << suffix;
+    const auto next = compactor.step();
+    ASSERT_TRUE(next) << suffix;
+    EXPECT_FALSE(*next) << suffix;
+    store::PackCompactor reopened(files, *objects);
+    EXPECT_TRUE(reopened.open()) << suffix;
+    std::filesystem::rename(path + ".away", path);
+  }
+}
+
+// Regression test. Non-delta objects were still appended in memory after writing had failed.
+TEST_F(PackCompactionTest, Bug_MergeFailsImmediatelyOnWriteError) {
+  make_packs(1, 20'000);
+  FailingEnv failing(*env);
+  store::RepositoryFiles files(failing, repository, false);
+  auto objects = store::ObjectStore::open(repository);
+  ASSERT_TRUE(objects);
+  const std::string name = pack_names().at(0);
+  auto pack = env->open_file(pack_path(name) + ".pack", false);
+  const auto index = env->read_file(pack_path(name) + ".idx");
+  ASSERT_TRUE(pack && index);
+  failing.set_disk_full(true);
+  store::PackMerger merge(*objects, files.spool("merge", 1000));
+  ASSERT_TRUE(merge.begin(name, *std::move(pack), *index));
+  std::uint64_t budget = 100'000;
+  const auto result = merge.copy(budget);
+  ASSERT_FALSE(result);
+  EXPECT_EQ(result.error().kind, Error::Kind::kIo);
+}
+
+}  // namespace
+}  // namespace vxs::history_test

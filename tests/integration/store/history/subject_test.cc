@@ -1,0 +1,146 @@
+// Checks that commit subjects describe changes in terms of VMs and devices where the paths allow
+// it.
+#include "tests/support/history/history_fixture.hh"
+
+namespace vxs::history_test {
+namespace {
+
+using store::ChangeKind;
+using store::CommitKind;
+
+const std::string kDomainPath = "/local/domain/3";
+const std::string kFrontend = "/local/domain/3/device/vif/0";
+const std::string kBackend = "/local/domain/0/backend/vif/3/0";
+
+class SubjectTest : public HistoryFixture {
+ protected:
+  SubjectTest() {
+    for (const char* path : {"/local/domain/0/backend", "/libxl", "/vm"}) scenario.write(path, "");
+    flush();
+  }
+  OwnedChange create(const std::string& path, const std::string& value = "",
+                     bool implicit = false) {
+    return {ChangeKind::kCreate, path, value, scenario.perms({{0, protocol::Access::kNone, 0}}),
+            implicit};
+  }
+  static OwnedRecord& set_process(OwnedRecord& record, std::string_view command,
+                                  std::string_view started_by = {}) {
+    record.commit.origin.pid = 812;
+    record.commit.origin.command = command;
+    record.commit.origin.started_by = started_by;
+    return record;
+  }
+  void create_vm(const std::string& name) {
+    set_process(scenario.commit({create(kDomainPath), create(kDomainPath + "/name", name),
+                                 create(kDomainPath + "/device"), create("/libxl/3"),
+                                 create("/vm/1a2b"), create("/vm/1a2b/uuid", "1a2b")},
+                                CommitKind::kTransaction),
+                "xl");
+  }
+  void add_vif() {
+    set_process(scenario.commit({create(kDomainPath + "/device/vif", "", true), create(kFrontend),
+                                 create(kFrontend + "/state", "1"),
+                                 create("/local/domain/0/backend/vif", "", true),
+                                 create("/local/domain/0/backend/vif/3", "", true),
+                                 create(kBackend), create(kBackend + "/state", "1")},
+                                CommitKind::kTransaction),
+                "xl");
+  }
+  std::string subject() {
+    flush();
+    return log("-1 --format=%s main");
+  }
+};
+
+TEST_F(SubjectTest, DescribesVmLifecycle) {
+  create_vm("web2");
+  EXPECT_EQ(subject(), "xl: create web2 (dom3)\n");
+  add_vif();
+  EXPECT_EQ(subject(), "xl: add vif0 to web2 (dom3)\n");
+  scenario.write(kBackend + "/state", "2");
+  EXPECT_EQ(subject(), "dom0: set vif0 backend to InitWait on web2 (dom3)\n");
+  set_process(scenario.write(kBackend + "/hotplug-status", "connected"), "xenstore-write",
+              "unit=systemd-udevd.service pid=790 command=vif-bridge");
+  EXPECT_EQ(subject(), "vif-bridge: set vif0 hotplug-status to connected on web2 (dom3)\n");
+  set_process(scenario.write("/tool/x", "1"), "xenstore-write",
+              "unit=command=xl.service pid=790 command=sh");
+  EXPECT_EQ(subject(), "sh: create /tool/x 1\n") << "unit names are untrusted";
+  scenario.write(kFrontend + "/state", "4", 3);
+  EXPECT_EQ(subject(), "web2 (dom3): set vif0 frontend to Connected\n");
+  set_process(scenario.write(kFrontend + "/state", "5"), "xl");
+  EXPECT_EQ(subject(), "xl: set vif0 frontend to Closing on web2 (dom3)\n");
+  scenario.write(kDomainPath + "/data/ready", "1", 3);
+  EXPECT_EQ(subject(), "web2 (dom3): create data/ready 1\n");
+  set_process(scenario.commit({{ChangeKind::kRemove, kFrontend, "", {}, false},
+                               {ChangeKind::kRemove, kBackend, "", {}, false}},
+                              CommitKind::kTransaction),
+              "xl");
+  EXPECT_EQ(subject(), "xl: remove vif0 from web2 (dom3)\n");
+  set_process(scenario.remove(kDomainPath), "xl");
+  EXPECT_EQ(subject(), "xl: remove web2 (dom3)\n");
+  set_process(scenario.remove("/libxl/3"), "xl");
+  EXPECT_EQ(subject(), "xl: rm /libxl/3\n");
+  EXPECT_EQ(repository_errors(repository), "");
+}
+
+TEST_F(SubjectTest, SummarisesUnrelatedChangesByLargestGroups) {
+  create_vm("web2");
+  scenario.commit({create(kDomainPath + "/a"), create(kDomainPath + "/b"), create("/libxl/3/c"),
+                   create("/vm/1a2b/d"), create("/vm/1a2b/e"), create("/tool")},
+                  CommitKind::kTransaction);
+  EXPECT_EQ(subject(), "dom0: update 3 nodes of web2 (dom3), 2 under /vm/1a2b, 1 elsewhere\n");
+}
+
+TEST_F(SubjectTest, IgnoresMisleadingVmNamesAndEscapesBytes) {
+  create_vm("dom7");
+  EXPECT_EQ(subject(), "xl: create dom3\n");
+  scenario.write(kDomainPath + "/name", "a\x1b[2J\nSeq: 9");
+  flush();
+  add_vif();
+  EXPECT_EQ(subject(), "xl: add vif0 to \"a\\x1b[2J\\nSeq: 9\" (dom3)\n");
+  scenario.write(kDomainPath + "/name", "daemon");
+  flush();
+  scenario.write(kFrontend + "/state", "4", 3);
+  EXPECT_EQ(subject(), "dom3: set vif0 frontend to Connected\n");
+}
+
+TEST_F(SubjectTest, MultiNodeCommitNamesTheVmAndTheDevice) {
+  create_vm("web2");
+  add_vif();
+  const auto update = [&](const std::string& directory, const std::string& key, DomId domid) {
+    scenario
+        .commit({create(directory + '/' + key + '1'), create(directory + '/' + key + '2')},
+                CommitKind::kTransaction)
+        .commit.origin.domid = domid;
+    return subject();
+  };
+  EXPECT_EQ(update(kBackend, "a", 0), "dom0: update 2 nodes of vif0 backend on web2 (dom3)\n");
+  EXPECT_EQ(update(kFrontend, "a", 3), "web2 (dom3): update 2 nodes of vif0 frontend\n");
+  EXPECT_EQ(update(kDomainPath, "a", 0),
+            "dom0: update 2 nodes of web2 (dom3) under /local/domain/3\n");
+  EXPECT_EQ(update(kDomainPath, "b", 3), "web2 (dom3): update 2 nodes under /local/domain/3\n");
+}
+
+TEST_F(SubjectTest, TruncatesLongGuestControlledNames) {
+  create_vm("web2");
+  scenario.write(kDomainPath + "/device/" + std::string(200, 'x') + "/" + std::string(300, 'y'),
+                 "1", 3);
+  EXPECT_EQ(subject(), "web2 (dom3): add " + std::string(32, 'x') + "…/" + std::string(32, 'y') +
+                           "… to web2 (dom3)\n");
+}
+
+// The VM name in a subject must not depend on when the writer was opened.
+TEST_F(SubjectTest, UsesCurrentVmNameAfterRestartAndRename) {
+  create_vm("web2");
+  flush();
+  reopen();
+  set_process(scenario.remove(kDomainPath), "xl");
+  EXPECT_EQ(subject(), "xl: remove web2 (dom3)\n");
+  scenario.write(kDomainPath + "/name", "db1");
+  flush();
+  scenario.write(kDomainPath + "/x", "1", 3);
+  EXPECT_EQ(subject(), "db1 (dom3): create x 1\n");
+}
+
+}  // namespace
+}  // namespace vxs::history_test

@@ -1,0 +1,221 @@
+// Tests the journal with the POSIX Env on tmpfs and on disk, including real SIGKILLs. IDs such as
+// G4 in test names refer to docs/internals/conformance.md.
+#include <gtest/gtest.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+#include <random>
+#include <string>
+
+#include "store/journal/checkpoint.hh"
+#include "store/journal/format.hh"
+#include "store/journal/tail.hh"
+#include "tests/support/store/workload.hh"
+
+namespace vxs::store::test {
+namespace {
+
+struct Mode {
+  const char* name;
+  Durability durability;
+  const char* parent;
+};
+
+class PosixJournal : public ::testing::TestWithParam<Mode> {
+ protected:
+  PosixJournal() : env(make_posix_env()) {
+    std::string pattern = std::string(GetParam().parent) + "/vxs-XXXXXX";
+    const char* created = ::mkdtemp(pattern.data());
+    directory = created != nullptr ? created : "";
+  }
+  ~PosixJournal() override {
+    std::error_code ignored;
+    std::filesystem::remove_all(directory, ignored);
+  }
+  [[nodiscard]] JournalOptions options() const {
+    JournalOptions options = small_options(GetParam().durability);
+    options.directory = directory + "/a/journal";
+    options.segment_bytes = 65536;
+    options.budget_bytes = 64U << 20;
+    return options;
+  }
+
+  std::unique_ptr<Env> env;
+  std::string directory;
+};
+
+INSTANTIATE_TEST_SUITE_P(Policies, PosixJournal,
+                         ::testing::Values(Mode{"ProcessTmpfs", Durability::kProcess, "/dev/shm"},
+                                           Mode{"ProcessDisk", Durability::kProcess, "/tmp"},
+                                           Mode{"Disk", Durability::kDisk, "/tmp"}),
+                         [](const auto& info) { return info.param.name; });
+
+TEST_P(PosixJournal, RecoversAndKeepsFilesPrivate) {
+  ASSERT_FALSE(directory.empty());
+  Workload w(*env, options(), 1);
+  ASSERT_TRUE(w.open()) << w.error.message;
+  for (int i = 0; i < 3000; ++i) {
+    ASSERT_TRUE(w.commit());
+    if (i % 100 == 0) {
+      ASSERT_TRUE(w.wait_durable());
+    }
+    if (i == 1000) {
+      ASSERT_TRUE(w.checkpoint());
+    }
+  }
+  ASSERT_TRUE(w.wait_durable());
+  for (const auto& entry : std::filesystem::directory_iterator(w.options.directory)) {
+    EXPECT_EQ(entry.status().permissions(), std::filesystem::perms(0600)) << entry.path();
+  }
+  EXPECT_EQ(std::filesystem::status(w.options.directory).permissions(),
+            std::filesystem::perms(0700));
+  ASSERT_TRUE(w.open()) << w.error.message;
+  EXPECT_EQ(w.report.checkpoint_seq, 1001U);
+  EXPECT_EQ(w.journal->last_seq(), 3000U);
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(3000));
+}
+
+TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
+  Workload w(*env, options(), 1);
+  ASSERT_TRUE(w.open()) << w.error.message;
+  CheckpointLocation location(w.options.directory);
+  location.overflow_directory = directory + "/disk/checkpoints";
+  location.segment_reserve = [] {
+    return ~std::uint64_t{0} / 2;
+  };  // never enough space for a checkpoint
+  const auto on_disk = [&] { return env->list_directory(location.overflow_directory)->size(); };
+  for (int i = 1; i <= 900; ++i) {
+    ASSERT_TRUE(w.commit());
+    if (i % 300 != 0) continue;
+    ASSERT_TRUE(w.wait_durable());
+    const CheckpointMeta meta{.seq = w.journal->last_seq(), .boot_id = kBoot, .start_count = 1};
+    // Write twice, so that the second checkpoint replaces a valid one with the same sequence
+    // number.
+    for (int attempt = 0; attempt < 2; ++attempt) {
+      const auto written = write_checkpoint(*env, location, meta, w.store->tree, w.system);
+      ASSERT_TRUE(written) << written.error().message;
+    }
+    w.journal->checkpoint_done(meta.seq);
+  }
+  EXPECT_EQ(on_disk(), 2U) << "older checkpoints should be deleted";
+  EXPECT_FALSE(has_dangling_checkpoint(*env, w.options.directory));
+  ASSERT_TRUE(w.open()) << w.error.message;
+  EXPECT_EQ(w.report.checkpoint_seq, 900U);
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(900));
+
+  // If the newest checkpoint is deleted from the disk, recovery uses the previous one and the
+  // journal records.
+  const std::string newest = w.options.directory + "/" + checkpoint_name(900);
+  ASSERT_TRUE(env->remove_file(env->link_target(newest)));
+  EXPECT_TRUE(has_dangling_checkpoint(*env, w.options.directory));
+  ASSERT_TRUE(w.open()) << w.error.message;
+  EXPECT_EQ(w.report.checkpoint_seq, 600U);
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(900));
+
+  // If a reboot wipes the journal directory, the checkpoints on disk are ignored. The next
+  // checkpoint deletes them.
+  w.journal.reset();
+  std::filesystem::remove_all(w.options.directory);
+  ASSERT_TRUE(w.open()) << w.error.message;
+  EXPECT_TRUE(w.report.is_fresh);
+  EXPECT_EQ(on_disk(), 1U);
+  const CheckpointMeta meta{.seq = 1, .boot_id = kBoot, .start_count = 1};
+  location.segment_reserve = {};
+  ASSERT_TRUE(write_checkpoint(*env, location, meta, w.store->tree, w.system));
+  EXPECT_EQ(on_disk(), 0U);
+  EXPECT_TRUE(env->link_target(w.options.directory + "/" + checkpoint_name(1)).empty());
+}
+
+// The child process reports each durable sequence number through a pipe, as the daemon would in a
+// reply, and is killed at a random point.
+TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
+  ASSERT_FALSE(directory.empty());
+  std::mt19937_64 random(42);
+  Seq acknowledged = 0;
+  for (int round = 0; round < 15; ++round) {
+    int pipe_fds[2];
+    ASSERT_EQ(::pipe(pipe_fds), 0);
+    const pid_t child = ::fork();
+    if (child == 0) {
+      ::close(pipe_fds[0]);
+      Workload w(*env, options(), 99 + static_cast<std::uint64_t>(round));
+      if (!w.open()) ::_exit(1);
+      for (;;) {
+        if (w.journal->wants_preparation()) w.journal->prepare();
+        for (int i = 0; i < 3; ++i) {
+          if (!w.commit()) ::_exit(2);
+        }
+        if (!w.wait_durable()) ::_exit(3);
+        const Seq durable = w.journal->durable_seq();
+        if (::write(pipe_fds[1], &durable, sizeof durable) != sizeof durable) ::_exit(4);
+      }
+    }
+    ASSERT_GT(child, 0);
+    ::close(pipe_fds[1]);
+    Seq durable = 0;
+    const auto kill_after = 1 + random() % 300;
+    for (std::uint64_t i = 0;
+         i < kill_after && ::read(pipe_fds[0], &durable, sizeof durable) == sizeof durable; ++i) {
+      acknowledged = durable;
+    }
+    ::kill(child, SIGKILL);
+    while (::read(pipe_fds[0], &durable, sizeof durable) == sizeof durable) acknowledged = durable;
+    ::close(pipe_fds[0]);
+    int status = 0;
+    ASSERT_EQ(::waitpid(child, &status, 0), child);
+    ASSERT_TRUE(WIFSIGNALED(status)) << "the child exited with status " << WEXITSTATUS(status);
+
+    Workload w(*env, options(), 1);
+    ASSERT_TRUE(w.open()) << w.error.message;
+    ASSERT_GE(w.journal->last_seq(), acknowledged);
+    acknowledged = w.journal->last_seq();
+  }
+  EXPECT_GT(acknowledged, 100U);
+}
+
+TEST_P(PosixJournal, FileSizeLimitCausesErrorInsteadOfSignal) {
+  ASSERT_FALSE(directory.empty());
+  // A test cannot create a full disk without root, so use RLIMIT_FSIZE, which causes EFBIG.
+  const pid_t child = ::fork();
+  ASSERT_GE(child, 0);
+  if (child == 0) {
+    ::signal(SIGXFSZ, SIG_IGN);
+    Workload w(*env, options(), 5);
+    if (!w.open()) ::_exit(1);
+    const rlimit limit{4096, 4096};
+    ::setrlimit(RLIMIT_FSIZE, &limit);
+    for (int i = 0; i < 5000 && !w.journal->failing(); ++i) {
+      (void)w.commit();
+      (void)w.wait_durable();
+    }
+    if (!w.journal->failing()) ::_exit(2);
+    if (w.journal->probe()) ::_exit(3);
+    const Seq last = w.journal->last_seq();
+    const std::uint64_t hash = w.store->tree.state_hash();
+    if (!w.open() || w.journal->last_seq() != last || !w.journal->failing()) ::_exit(4);
+    ::_exit(w.store->tree.state_hash() == hash ? 0 : 5);
+  }
+  int status = 0;
+  ASSERT_EQ(::waitpid(child, &status, 0), child);
+  ASSERT_TRUE(WIFEXITED(status)) << "signal " << WTERMSIG(status);
+  EXPECT_EQ(WEXITSTATUS(status), 0);
+}
+
+TEST(PosixEnv, ReportsErrnoAndPath) {
+  const auto env = make_posix_env();
+  const auto missing = env->read_file("/nonexistent/vxs");
+  ASSERT_FALSE(missing.has_value());
+  EXPECT_EQ(missing.error().code, ENOENT);
+  EXPECT_EQ(missing.error().message, "open /nonexistent/vxs: No such file or directory");
+  EXPECT_TRUE(env->is_memory_file_system("/dev/shm"));
+  EXPECT_FALSE(env->is_memory_file_system("/nonexistent"));
+  EXPECT_NE(env->random_bits(), env->random_bits());
+}
+
+}  // namespace
+}  // namespace vxs::store::test

@@ -1,0 +1,274 @@
+#!/usr/bin/python3
+"""Runs every vxs command with --json and validates each line against tools/schema/vxs.schema.json.
+
+The commands run on the recorded host of tests/integration/scenario, on a live daemon and, if replication is built,
+on an etcd server. The test fails if the schema defines a kind that no command printed.
+Requires VXS_BUILD_DIR.
+"""
+
+import contextlib
+import json
+import os
+import pathlib
+import re
+import select
+import shutil
+import socket
+import struct
+import subprocess
+import tempfile
+import time
+import unittest
+
+import jsonschema
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
+SCHEMA = json.loads((ROOT / "tools/schema/vxs.schema.json").read_text())
+KINDS = {kind["$ref"].split("/")[-1] for kind in SCHEMA["oneOf"]}
+REPLICATE = BUILD / "replication/vxenstored-replicate"
+TIMEOUT = 60  # seconds
+XS_WATCH, XS_WRITE, XS_WATCH_EVENT = 4, 11, 15
+
+# Maps names to command-line arguments. A name that is not listed is used as the command.
+COMMANDS = {
+    "vms": ["vms"],
+    "pin add": ["pin", "add"],
+    "pin list": ["pin", "list"],
+    "mirror": ["mirror"],
+    "export v1": ["export", "--stream-version", "1"],
+}
+
+FORMATS = jsonschema.FormatChecker(formats=())
+
+
+@FORMATS.checks("date-time")
+def is_utc_timestamp(value):
+    return not isinstance(value, str) or re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,6})?Z", value)
+
+
+def validator(kind):
+    schema = {"$defs": SCHEMA["$defs"], "$ref": f"#/$defs/{kind}"}
+    return jsonschema.Draft202012Validator(schema, format_checker=FORMATS)
+
+
+def subschemas(schema):
+    """Yields a schema and all schemas nested in it."""
+    yield schema
+    children = [*schema.get("$defs", {}).values(), *schema.get("properties", {}).values()]
+    for child in children + ([schema["items"]] if "items" in schema else []):
+        yield from subschemas(child)
+
+
+def eventually(check):
+    deadline = time.monotonic() + TIMEOUT
+    while not (result := check()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"condition not met after {TIMEOUT} s")
+        time.sleep(0.1)
+    return result
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return server.getsockname()[1]
+
+
+def request(client, message_type, payload):
+    """Sends a Xenstore request and checks that it succeeds."""
+    client.sendall(struct.pack("=4I", message_type, 0, 0, len(payload)) + payload)
+    reply_type = XS_WATCH_EVENT
+    while reply_type == XS_WATCH_EVENT:
+        reply_type, _, _, size = struct.unpack("=4I", client.recv(16, socket.MSG_WAITALL))
+        reply = client.recv(size, socket.MSG_WAITALL)
+    assert reply_type == message_type, reply
+
+
+class SchemaTest(unittest.TestCase):
+    def test_is_valid_json_schema(self):
+        jsonschema.Draft202012Validator.check_schema(SCHEMA)
+
+    def test_fields_are_documented_required_and_snake_case(self):
+        for schema in subschemas(SCHEMA):
+            for value in filter(None, schema.get("enum", [])):
+                self.assertRegex(value, r"^[a-z][a-z0-9_]*$")
+            if "properties" not in schema:
+                continue
+            self.assertIs(schema["additionalProperties"], False)
+            for name, field in schema["properties"].items():
+                self.assertRegex(name, r"^[a-z][a-z0-9_]*$")
+                self.assertTrue(field.keys() & {"description", "$ref", "const"}, name)
+                self.assertEqual(name in schema["required"], not name.endswith("_base64"), name)
+
+    def test_man_page_is_up_to_date(self):
+        subprocess.run([ROOT / "tools/schema/update-man", "--check"], check=True)
+
+
+class OutputTest(unittest.TestCase):
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="vxs-json-")))
+        (self.dir / "bin").mkdir()
+        (self.dir / "run").mkdir()
+        self.env = os.environ | {
+            "XENSTORED_RUNDIR": str(self.dir / "run"),
+            "XENSTORED_PATH": "",
+            "PATH": os.pathsep.join([str(self.dir / "bin"), str(REPLICATE.parent), os.environ["PATH"]]),
+        }
+        self.seen = set()
+
+    def validate(self, line):
+        self.assertTrue(line.isascii() and line.startswith('{"schema":"'), line)
+        value = json.loads(line)
+        kind = value["schema"].split("/")[0]
+        self.assertIn(kind, KINDS)
+        errors = [f"{error.json_path}: {error.message}" for error in validator(kind).iter_errors(value)]
+        self.assertEqual(errors, [], line)
+        self.seen.add(kind)
+        return value
+
+    def command_line(self, command, arguments, options):
+        return [BUILD / "tools/vxs", "--json", *options, *COMMANDS.get(command, [command]), *map(str, arguments)]
+
+    def vxs(self, command, *arguments, options=(), may_be_empty=False):
+        """Runs a command and returns its validated objects."""
+        argv = self.command_line(command, arguments, options)
+        result = subprocess.run(argv, env=self.env, capture_output=True, text=True, timeout=TIMEOUT)
+        self.assertTrue(result.stdout or may_be_empty, result)
+        return [self.validate(line) for line in result.stdout.splitlines()]
+
+    @contextlib.contextmanager
+    def background(self, argv, **options):
+        with subprocess.Popen(argv, env=self.env, **options) as process:
+            try:
+                yield process
+            finally:
+                process.terminate()
+
+    @contextlib.contextmanager
+    def stream(self, command, *arguments, options=()):
+        """Starts a long-running command and yields a function that returns its next object."""
+        argv = self.command_line(command, arguments, options)
+        with self.background(argv, stdout=subprocess.PIPE, bufsize=0) as process:
+
+            def read():
+                self.assertTrue(select.select([process.stdout], [], [], TIMEOUT)[0], argv)
+                return self.validate(process.stdout.readline().decode())
+
+            yield read
+
+    def check_recorded_host(self):
+        subprocess.run(
+            [BUILD / "tests/integration/scenario/scenario_test", "--gtest_filter=*.TopReportsBusiestWriter"],
+            env=os.environ | {"VXS_SCENARIO_OUTPUT": str(self.dir), "VXS_SOURCE_DIR": str(ROOT)},
+            check=True,
+        )
+        repository = self.dir / "history.git"
+
+        def vxs(*arguments):
+            return self.vxs(*arguments, options=["--repository", repository])
+
+        vms = [vm for vm in vxs("vms") if vm["incarnation"]]
+        ids = {f"dom{vm['domid']}#{vm['incarnation']}": vm["healthy"] for vm in vms}
+        for instance in ids:
+            self.assertTrue(all(device["steps"] for device in vxs("why", instance)[0]["devices"]))
+        vxs("diff", "--starts", max(ids, key=ids.get), min(ids, key=ids.get))
+        commits = vxs("log", "-p")
+        self.assertTrue(any(commit["process"] for commit in commits))
+        self.assertTrue(any(commit["started_by"] for commit in commits))
+        vxs("log", "-n", 20)
+        conflict = vxs("conflicts")[0]
+        self.assertTrue(vxs("show", conflict["commit"])[0]["conflicts_with"])
+        vxs("diff", commits[len(commits) // 2]["commit"], "now")
+        vxs("at", "now", "ls", "/local")
+        vxs("blame", "/local")
+        vxs("top")
+        vxs("top", "--by", "path")
+        vxs("path", "/local")
+        vxs("path", "/missing")
+        vxs("retention")
+        vxs("status")
+        self.assertEqual(vxs("fsck")[-1]["problem_count"], 0)
+        # fsck reports a repository without refs as damaged.
+        subprocess.run(["git", "--git-dir", repository, "update-ref", "-d", "refs/heads/main"], check=True)
+        self.assertNotEqual(vxs("fsck")[-1]["problem_count"], 0)
+
+    def check_daemon(self, client):
+        def write(value):
+            request(client, XS_WRITE, b"/tool/x\0" + value)
+
+        def history_has(value):
+            nodes = self.vxs("at", "now", "read", "/tool/x", may_be_empty=True)
+            return nodes and nodes[0]["value"] == value and nodes[0]
+
+        write(b"a\xff")
+        self.assertEqual(eventually(lambda: history_has("a\ufffd"))["value_base64"], "Yf8=")
+        self.vxs("blame", "/tool/x")
+        self.assertTrue(self.vxs("wait", "/tool/x")[0]["satisfied"])
+        self.assertIsNone(self.vxs("wait", "--timeout", "1s", "/missing")[0]["value"])
+        self.assertEqual(self.vxs("pin add", "before")[0]["name"], "before")
+        eventually(lambda: self.vxs("pin list", may_be_empty=True))
+        write(b"b")
+        eventually(lambda: history_has("b"))
+        self.assertFalse(self.vxs("restore", "/tool/x", "--at", "before")[0]["applied"])
+        with self.stream("log", "--follow", "-n", 1) as read:
+            read()
+        with self.stream("web", "--listen", "127.0.0.1:0") as read:
+            read()
+        request(client, XS_WATCH, b"/tool\0token\xff\0")
+        self.vxs("watches", "/tool/x")
+        self.vxs("quota")
+        self.vxs("retention")
+        self.vxs("status", "--all")
+        self.vxs("fsck")
+        journalctl = self.dir / "bin/journalctl"
+        journalctl.write_text("#!/bin/sh\necho 'a log line'\n")
+        journalctl.chmod(0o755)
+        self.assertEqual(self.vxs("report")[-1]["line"], "a log line")
+        state = self.dir / "state.stream"
+        self.assertTrue(self.vxs("export v1", state)[0]["losses"])
+        imported = self.dir / "imported"
+        self.vxs("import", "--journal-dir", imported / "journal", state, options=["--state-dir", imported])
+        self.assertEqual(self.vxs("redact", "/tool/x", may_be_empty=True), [])
+
+    def check_fleet(self):
+        url, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
+        config = self.dir / "fleet.toml"
+        config.write_text(f"[replication]\netcd = ['{url}']\n")
+        options = ["--config", config]
+        etcd = ["etcd", "--data-dir", self.dir / "etcd", "--listen-peer-urls", peer]
+        etcd += ["--listen-client-urls", url, "--advertise-client-urls", url]
+        etcdctl = ["etcdctl", "--endpoints", url]
+        with self.background(etcd, stderr=subprocess.DEVNULL):
+            with self.background([REPLICATE, *options, "--name", "host-a", *COMMANDS["mirror"]]):
+                eventually(lambda: self.vxs("fleet", options=options, may_be_empty=True))
+                self.vxs("status")
+            # This host has no Xen, so add a VM by hand now that the mirror has stopped.
+            key = "/vxs/vm/host-a/11111111-2222-3333-4444-555555555555"
+            vm = {"domid": 7, "name": "web1", "since": "2026-12-19T23:00:01Z"}
+            subprocess.run([*etcdctl, "put", key, json.dumps(vm)], check=True)
+            self.assertEqual(self.vxs("fleet", "vms", options=options)[0]["vm"], "web1")
+            with self.stream("fleet", "watch", options=options) as read:
+                self.assertFalse(read()["removed"])
+                subprocess.run([*etcdctl, "del", key], check=True)
+                eventually(lambda: read()["removed"])
+
+    def test_every_kind_is_printed_and_valid(self):
+        expected = set(KINDS)
+        with self.subTest("recorded host"):
+            self.check_recorded_host()
+        daemon = [BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off"]
+        with self.background(daemon), socket.socket(socket.AF_UNIX) as client:
+            eventually(lambda: client.connect_ex(str(self.dir / "run/socket")) == 0)
+            with self.subTest("live daemon"):
+                self.check_daemon(client)
+            if REPLICATE.exists() and shutil.which("etcd"):
+                with self.subTest("fleet"):
+                    self.check_fleet()
+            else:
+                print("skipping vxs fleet: vxenstored-replicate or etcd is missing")
+                expected -= {"fleet_store", "fleet_vm"}
+        self.assertEqual(self.seen, expected)
+
+
+if __name__ == "__main__":
+    unittest.main()

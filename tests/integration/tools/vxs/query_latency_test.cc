@@ -1,0 +1,80 @@
+// Measures the CPU time of history queries. The history is that of a host that periodically starts
+// VMs while guests write. It has 20,000 changes by default, and one million changes when run by
+// `tests/long queries`.
+#include <gtest/gtest.h>
+#include <sys/resource.h>
+
+#include <cstdio>
+#include <cstdlib>
+
+#include "tests/support/history/busy_history.hh"
+#include "tests/support/run_vxs.hh"
+#include "tests/support/temp_dir.hh"
+
+namespace vxs::history_test {
+namespace {
+
+// Returns the CPU time that all terminated child processes have used.
+double children_cpu_ms() {
+  rusage usage{};
+  getrusage(RUSAGE_CHILDREN, &usage);
+  const auto ms = [](const timeval& time) {
+    return static_cast<double>(time.tv_sec) * 1e3 + static_cast<double>(time.tv_usec) / 1e3;
+  };
+  return ms(usage.ru_utime) + ms(usage.ru_stime);
+}
+
+class QueryLatencyTest : public ::testing::Test {
+ protected:
+  void measure(std::vector<std::string> arguments, const std::string& expected_output) {
+    std::string command_line = "vxs";
+    for (const std::string& argument : arguments) command_line += ' ' + argument;
+    SCOPED_TRACE(command_line);
+    arguments.insert(arguments.begin(), {"--repository", repository});
+    const double before = children_cpu_ms();
+    const test::VxsResult outcome = test::run_vxs(arguments);
+    const double cpu_ms = children_cpu_ms() - before;
+    std::printf("%7.1f ms  %s\n", cpu_ms, command_line.c_str());
+    EXPECT_NE(outcome.out.find(expected_output), std::string::npos)
+        << outcome.out.substr(0, 500) << outcome.err;
+    const double threshold_ms = std::getenv("VXS_THRESHOLDS") != nullptr ? 100 : 1000;
+    EXPECT_LE(cpu_ms, threshold_ms);
+  }
+
+  support::TempDir scratch{"/dev/shm"};
+  std::string repository = scratch.path() + "/history.git";
+};
+
+TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
+  BusyHistoryOptions options;
+  if (const char* const changes = std::getenv("VXS_CHANGES")) options.changes = std::atoi(changes);
+  const std::string middle = std::to_string(write_busy_history(repository, options) / 2);
+  measure({"log", "-n", "20"}, "data/key");
+  measure({"log", "/tool/seldom"}, "create /tool/seldom 1");
+  measure({"log", "early:"}, "dom0: create early (dom2)");
+  measure({"log", "first:device"}, "frontend to Connected");
+  measure({"log", "--domain", "early"}, "frontend to Connected");
+  measure({"log", "--by", "first", "-n", "20"}, "key");
+  measure({"log", "--value", "xenbr3", "-n", "1", "/local/domain/0/backend/vif/*/0/bridge"}, "vm");
+  measure({"log", "--value", "br7"}, "xenbr7");
+  measure({"log", "--op", "perms", "first:data"}, "perms");
+  measure({"log", "--vm", "early"}, "early");
+  measure({"log", "--until", middle, "-n", "3"}, middle);
+  measure({"log", "--since", "@1700000000", "--until", "@1700000002", "/local"}, "early");
+  measure({"show", middle}, "Seq:");
+  measure({"at", middle, "read", "/tool/seldom"}, "1");
+  measure({"at", "@1700000060", "ls", "/local/domain/1"}, "first");
+  measure({"diff", "20", middle, "/tool"}, "");
+  measure({"blame", "/local/domain/1"}, "/local/domain/1/name = first");
+  measure({"vms", "-n", "10"}, "vm");
+  measure({"vms", "early"}, "early (dom2)");
+  measure({"vms", "--orphans"}, "orphan (dom32000)");
+  measure({"top"}, "changes");
+  measure({"diff", "--starts", "first", "early"}, "");
+  measure({"why", "first"}, "first (dom1)");
+  measure({"why", "early"}, "early (dom2)");
+  measure({"why", "vm40"}, "vm40 (dom40)");
+}
+
+}  // namespace
+}  // namespace vxs::history_test

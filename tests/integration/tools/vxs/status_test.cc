@@ -1,0 +1,216 @@
+// Tests of `vxs status` against a fake daemon.
+
+#include <gmock/gmock.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+#include <nlohmann/json.hpp>
+
+#include <array>
+#include <chrono>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "tests/integration/tools/vxs/fixture.hh"
+
+namespace vxs::test {
+namespace {
+
+using namespace std::string_literals;
+using testing::HasSubstr;
+
+/// A fake daemon that sends a fixed reply to the first request of each client.
+class FakeDaemon {
+ public:
+  FakeDaemon(const std::string& path, std::uint32_t reply_type, std::string reply)
+      : reply_type_(reply_type), reply_(std::move(reply)) {
+    listener_ = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    sockaddr_un address{};
+    address.sun_family = AF_UNIX;
+    std::strncpy(address.sun_path, path.c_str(), sizeof address.sun_path - 1);
+    bind(listener_, reinterpret_cast<const sockaddr*>(&address), sizeof address);
+    listen(listener_, 10);
+    thread_ = std::thread([this] { serve(); });
+  }
+  ~FakeDaemon() {
+    shutdown(listener_, SHUT_RDWR);
+    thread_.join();
+    close(listener_);
+  }
+  FakeDaemon(const FakeDaemon&) = delete;
+  FakeDaemon& operator=(const FakeDaemon&) = delete;
+
+  /// The most recent request. Read it only after vxs has exited.
+  std::array<std::uint32_t, 4> header{};
+  std::string payload;
+  /// Replies that override the default, keyed by request payload. Set them before starting vxs.
+  std::map<std::string, std::string> reply_overrides{};
+
+ private:
+  void serve() {
+    for (int peer = 0; (peer = accept(listener_, nullptr, nullptr)) >= 0; close(peer)) {
+      if (recv(peer, header.data(), 16, MSG_WAITALL) != 16) continue;
+      payload.resize(header[3]);
+      if (recv(peer, payload.data(), payload.size(), MSG_WAITALL) < 0) continue;
+      const auto match = reply_overrides.find(payload);
+      const std::string& reply = match == reply_overrides.end() ? reply_ : match->second;
+      const std::array<std::uint32_t, 4> reply_header{reply_type_, header[1], header[2],
+                                                      static_cast<std::uint32_t>(reply.size())};
+      if (send(peer, reply_header.data(), 16, MSG_NOSIGNAL) == 16) {
+        (void)!send(peer, reply.data(), reply.size(), MSG_NOSIGNAL);
+      }
+    }
+  }
+
+  int listener_ = -1;
+  std::uint32_t reply_type_;
+  std::string reply_;
+  std::thread thread_;
+};
+
+class StatusTest : public SampleTest {
+ protected:
+  StatusTest() { std::filesystem::create_directory(dir_.path() + "/run"); }
+  [[nodiscard]] std::string socket_path() const { return dir_.path() + "/run/socket"; }
+};
+
+/// Undoes the line wrapping of `vxs status`.
+std::string unwrap_lines(std::string text) {
+  for (std::size_t pos = 0; (pos = text.find("\n  ", pos)) != std::string::npos;) {
+    text.replace(pos, 3, " ");
+  }
+  return text;
+}
+
+TEST_F(StatusTest, ReportsMissingDaemonAndShowsHistory) {
+  const VxsResult run = vxs({"status"});
+  EXPECT_EQ(run.exit_code, 1) << run.err;
+  EXPECT_THAT(unwrap_lines(run.out), HasSubstr("! cannot connect to " + socket_path()));
+  EXPECT_THAT(unwrap_lines(run.out),
+              HasSubstr("If no daemon is running, run 'systemctl start vxenstored'"));
+  EXPECT_THAT(run.out, HasSubstr("last change #11 at "));
+  const VxsResult all = vxs({"status", "--all"});
+  EXPECT_THAT(all.out, HasSubstr("  seq:                         11\n"));
+  EXPECT_THAT(all.out, HasSubstr("  failed-transactions:         1\n"));
+}
+
+TEST_F(StatusTest, AllPrintsEveryDaemonStatusLine) {
+  FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nlag: 0.2 s\nweird key: \x1b[31m\n\0"s);
+  const VxsResult run = vxs({"status", "--all"});
+  EXPECT_EQ(run.exit_code, 0) << run.out;
+  EXPECT_EQ(daemon.header[0], 0u);  // XS_CONTROL
+  EXPECT_EQ(daemon.payload, std::string("vxs-status\0", 11));
+  EXPECT_THAT(run.out, HasSubstr("No problems found.\n"));
+  EXPECT_THAT(run.out, HasSubstr("  lag:                         0.2 s\n"));
+  EXPECT_THAT(run.out, HasSubstr("  weird key:                   \\x1b[31m\n"));
+}
+
+TEST_F(StatusTest, JsonIsOneObjectWithAllSections) {
+  FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nhistory: suspended\n\0"s);
+  const auto entries = parse_json_lines(vxs({"status", "--json"}).out);
+  ASSERT_EQ(entries.size(), 1u);
+  EXPECT_EQ(entries[0]["daemon"]["seq"], 15);
+  EXPECT_EQ(entries[0]["history"]["seq"], 11);
+  EXPECT_TRUE(entries[0]["journal"].contains("directory"));
+  ASSERT_EQ(entries[0]["problems"].size(), 1u);
+  EXPECT_EQ(entries[0]["problems"][0]["severity"], "critical");
+}
+
+TEST_F(StatusTest, JsonValuesAreTyped) {
+  FakeDaemon daemon(
+      socket_path(), 0,
+      "version: 1\nnodes: many\ntrace: off\nevent-flood-time-us: 1700000000000000\n"
+      "unserved-rings-domains: dom5 dom7 and 3 more\nquota-exceeded-domains: none\n\0"s);
+  std::ofstream(dir_.path() + "/run/replicator-status") << "etcd: ok\nseq: 0\nlag-seconds: 0.2\n";
+  const auto status = parse_json_lines(vxs({"status", "--json"}).out).at(0);
+  const auto& fields = status.at("daemon");
+  EXPECT_EQ(fields.at("version"), "1");
+  EXPECT_THAT(fields.at("event_flood_time").get<std::string>(),
+              testing::MatchesRegex("2023-11-14T22:13:20([.]0+)?Z"));
+  EXPECT_EQ(fields.at("unserved_rings_domains").dump(), "[5,7]");
+  EXPECT_EQ(fields.at("quota_exceeded_domains").dump(), "[]");
+  for (const char* key : {"nodes", "trace_file", "supervisor_pid"}) {
+    EXPECT_TRUE(fields.at(key).is_null()) << key;
+  }
+  EXPECT_TRUE(status.at("daemon_error").is_null());
+  EXPECT_EQ(status.at("replication").at("lag_seconds"), 0.2);
+  EXPECT_EQ(status.at("replication").at("lag_records"), 0);
+}
+
+TEST_F(StatusTest, JsonReportsMissingDaemonAsNull) {
+  const auto status = parse_json_lines(vxs({"status", "--json"}).out).at(0);
+  EXPECT_TRUE(status.at("daemon").is_null());
+  EXPECT_TRUE(status.at("replication").is_null());
+  EXPECT_THAT(status.at("daemon_error").get<std::string>(), HasSubstr(socket_path()));
+}
+
+TEST_F(StatusTest, DetectsOtherXenstoreDaemons) {
+  // The replies of C xenstored, oxenstored and an arbitrary other daemon.
+  for (const auto& [type, reply] :
+       {std::pair{16U, "EINVAL\0"s}, {0U, "OK\0"s}, {0U, "error: unknown\n\0"s}}) {
+    std::filesystem::remove(socket_path());
+    FakeDaemon daemon(socket_path(), type, reply);
+    const VxsResult run = vxs({"status"});
+    EXPECT_EQ(run.exit_code, 1) << reply;
+    EXPECT_THAT(unwrap_lines(run.out),
+                HasSubstr("! the Xenstore daemon at " + socket_path() + " is not vxenstored"));
+    EXPECT_THAT(unwrap_lines(run.out), HasSubstr("vxenstored-enable"));
+    EXPECT_THAT(unwrap_lines(run.out), testing::Not(HasSubstr("systemctl")));
+    EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_up 0\n")) << reply;
+  }
+}
+
+TEST_F(StatusTest, QuotaDetectsOxenstoredOkReply) {
+  FakeDaemon daemon(socket_path(), 0, "OK\0"s);
+  const VxsResult run = vxs({"quota"});
+  EXPECT_NE(run.exit_code, 0) << run.out;
+  EXPECT_THAT(run.err, HasSubstr("is not vxenstored"));
+}
+
+TEST_F(StatusTest, WarnsWhenFreeSpaceIsBelowJournalLimit) {
+  std::filesystem::create_directory(dir_.path() + "/journal");
+  FakeDaemon daemon(socket_path(), 0,
+                    "version: 1\njournal-bytes: 90\njournal-limit-bytes: 1000000000000000000\n\0"s);
+  EXPECT_THAT(vxs({"status"}).out, HasSubstr("! Low disk space for the journal"));
+}
+
+// However many problems there are, the most severe comes first and the output fits on one screen.
+TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  const auto now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+  std::string status =
+      "version: 1\nseq: 15\njournal: ok\nnodes: 12034\njournal-bytes: 90\njournal-limit-bytes: "
+      "100\n"
+      "supervisor: none\npoison-requests: 2\npoison-request-file: "
+      "/var/lib/vxenstored/poison/20261220\n"
+      "history: suspended\nhistory-repository: /var/lib/vxenstored/history.git\n"
+      "history-over-quota-domains: dom5\nquota-exceeded-domains: ";
+  FakeDaemon daemon(socket_path(), 0, "");
+  for (int domid = 5; domid < 15; ++domid) {
+    status += "dom" + std::to_string(domid) + ' ';
+    const std::string request = "vxs-quota" + std::string(1, '\0') + std::to_string(domid) + '\0';
+    daemon.reply_overrides[request] = "domid " + std::to_string(domid) +
+                                      "\nlimited 1\nnodes 1000 1000 1000 " + "12 " +
+                                      std::to_string(now_us) + "\n" + '\0';
+  }
+  daemon.reply_overrides[std::string("vxs-status\0", 11)] = status + "and 3 more\n" + '\0';
+
+  const VxsResult run = vxs({"status"});
+  EXPECT_EQ(run.exit_code, 1);
+  EXPECT_THAT(run.out, testing::StartsWith("! The history is suspended: "));
+  EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run 'vxs status --all'.\n"));
+  EXPECT_LE(lines(run.out).size(), 23u) << "one row is reserved for the prompt\n" << run.out;
+  const VxsResult all = vxs({"status", "--all"});
+  EXPECT_THAT(unwrap_lines(all.out),
+              HasSubstr("! dom14 exceeded its 'nodes' quota (1000) 12 times"));
+  EXPECT_THAT(unwrap_lines(all.out), HasSubstr("! No supervisor is running"));
+}
+
+}  // namespace
+}  // namespace vxs::test

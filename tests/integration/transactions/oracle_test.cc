@@ -1,0 +1,207 @@
+// Compares transactions with the oracle on random histories. Checks that every committed history
+// equals its serial execution in commit order, and that a transaction never conflicts if its replay
+// produces the same replies. VXS_ORACLE_STEPS sets the number of random steps; the default is a
+// short run for CI.
+#include <gtest/gtest.h>
+#include <rapidcheck.h>
+
+#include <cstdlib>
+#include <memory>
+#include <optional>
+
+#include "tests/support/transactions/oracle.hh"
+#include "tests/support/transactions/steps.hh"
+#include "transactions/branch.hh"
+#include "transactions/branch_set.hh"
+#include "transactions/head.hh"
+
+namespace vxs::transactions::test {
+namespace {
+
+using protocol::PermEntry;
+
+constexpr std::size_t kSlots = 5;
+constexpr int kMeanSteps = 250;
+
+/// The state of one open transaction in both the real implementation and the oracle.
+struct Slot {
+  std::unique_ptr<Branch> branch;
+  Caller caller;
+  OracleTree view;  ///< the base with `log` applied
+  std::vector<OracleRequest> log;
+  std::vector<OracleReply> replies;
+  Seq base_seq = 0;
+  bool wrote = false;
+  bool doomed = false;
+  std::optional<std::pair<OracleTree, Seq>> target{};  ///< the target of a rebase in progress
+};
+
+class Harness {
+ public:
+  Harness() : head_(stats_, table_, initial_tree(), 0), oracle_(kRoot, kRoot, kRoot) {}
+  ~Harness() {
+    for (auto& slot : slots_) slot.reset();
+  }
+
+  void run(const Step& step) {
+    auto& slot = slots_[step[0] % kSlots];
+    switch (step[1] % 16) {
+      case 0:
+      case 1:
+      case 2:
+        return start_or_end(slot, step);
+      case 3:
+        return rebase(slot, step[2] % 8);
+      case 4:
+      case 5:
+      case 6:
+        return run_outside(step);
+      default:
+        if (slot) return run_inside(*slot, step);
+        return run_outside(step);
+    }
+  }
+
+  void check_head() const { RC_ASSERT(same_content(head_.tree(), oracle_)); }
+
+ private:
+  inline static const std::vector<PermEntry> kRoot{{.domid = 0, .access = protocol::Access::kRead}};
+
+  store::Tree initial_tree() {
+    const auto perms = table_.intern(kRoot);
+    return {stats_, perms, perms, perms};
+  }
+
+  void run_outside(const Step& step) {
+    const Caller& caller = callers()[step[7] % callers().size()];
+    const OracleRequest request = make_request(step);
+    std::vector<store::Change> changes;
+    std::string scratch;
+    const Operation operation = make_operation(request, table_);
+    const auto actual = to_oracle_reply(
+        request.kind, evaluate(head_.tree(), table_, caller, operation, changes, scratch));
+    bool wrote = false;
+    RC_ASSERT(actual == oracle_.run(caller, request, wrote));
+    RC_ASSERT(wrote == !changes.empty());
+    if (wrote) RC_ASSERT(head_.commit(changes, ++seq_, caller.domid));
+  }
+
+  void start_or_end(std::optional<Slot>& slot, const Step& step) {
+    if (slot) return end(slot);
+    const Caller& caller = callers()[step[7] % callers().size()];
+    slot.emplace(Slot{.branch = std::make_unique<Branch>(1, head_, caller),
+                      .caller = caller,
+                      .view = oracle_,
+                      .log = {},
+                      .replies = {},
+                      .base_seq = seq_});
+  }
+
+  void run_inside(Slot& slot, const Step& step) {
+    const OracleRequest request = make_request(step);
+    std::string scratch;
+    const Operation operation = make_operation(request, table_);
+    const auto actual =
+        to_oracle_reply(request.kind, slot.branch->execute(table_, operation, scratch));
+    bool wrote = false;
+    const auto expected = slot.view.run(slot.caller, request, wrote);
+    RC_ASSERT(actual == expected);
+    slot.wrote = slot.wrote || wrote;
+    slot.log.push_back(request);
+    slot.replies.push_back(expected);
+  }
+
+  /// Replays the slot's log on a copy of a tree. Returns the resulting tree and whether all replies
+  /// were unchanged.
+  static std::pair<OracleTree, bool> replay_log(const Slot& slot, OracleTree view, bool& wrote) {
+    bool same = true;
+    for (std::size_t i = 0; i < slot.log.size(); ++i) {
+      same = view.run(slot.caller, slot.log[i], wrote) == slot.replies[i] && same;
+    }
+    return {std::move(view), same};
+  }
+
+  /// Performs one batch of a rebase. `steps` is the work budget, or 0 for unlimited. Between
+  /// batches, the branch remains in use and other clients commit.
+  void rebase(std::optional<Slot>& slot, std::size_t steps) {
+    if (!slot || (!slot->target && slot->base_seq == seq_)) return;
+    if (!slot->target) slot->target.emplace(oracle_, seq_);
+    slot->branch->rebase(head_, steps == 0 ? ~std::size_t{0} : steps);
+    bool wrote = false;
+    auto [view, same] = replay_log(*slot, slot->target->first, wrote);
+    if (slot->branch->is_rebasing()) {
+      // The branch may be doomed before the rebase finishes, as soon as a conflict is found.
+      if (!slot->branch->doomed()) return;
+      RC_ASSERT(slot->doomed || !same);
+      slot->doomed = true;
+      return;
+    }
+    slot->doomed = slot->doomed || !same;
+    RC_ASSERT(slot->branch->doomed() == slot->doomed);
+    slot->view = std::move(view);
+    slot->wrote = wrote;
+    slot->base_seq = slot->target->second;
+    slot->target.reset();
+  }
+
+  void end(std::optional<Slot>& slot) {
+    const Decision decision = slot->branch->decide(head_);
+    if (slot->doomed) {
+      RC_ASSERT(decision.kind == Decision::Kind::kConflict);
+    } else if (!slot->wrote) {
+      RC_ASSERT(decision.kind == Decision::Kind::kNoChanges);
+    } else {
+      bool wrote = false;
+      auto [after, same] = replay_log(*slot, oracle_, wrote);
+      if (!same) {
+        RC_ASSERT(decision.kind == Decision::Kind::kConflict);
+        RC_ASSERT(!decision.conflict->path.empty());
+        RC_ASSERT(decision.conflict->blocking_seq > decision.base_seq);
+      } else {
+        RC_ASSERT(decision.kind ==
+                  (wrote ? Decision::Kind::kCommit : Decision::Kind::kAlreadyApplied));
+        oracle_ = std::move(after);
+        if (wrote) {
+          const bool base_is_head = slot->base_seq == seq_;
+          RC_ASSERT((decision.commit == store::CommitKind::kTransaction) == base_is_head);
+          slot->branch->release_trees();
+          RC_ASSERT(head_.commit(decision.changes, ++seq_, slot->caller.domid));
+        }
+      }
+    }
+    slot.reset();
+    check_head();
+  }
+
+  store::TreeStats stats_;
+  store::PermTable table_;
+  Head head_;
+  OracleTree oracle_;
+  Seq seq_ = 0;
+  std::array<std::optional<Slot>, kSlots> slots_;
+};
+
+#if defined(VXS_ASAN) || defined(VXS_TSAN)
+constexpr std::size_t kSteps = 100'000;
+#else
+constexpr std::size_t kSteps = 1'000'000;
+#endif
+
+TEST(Oracle, Transactions_CommitsIfAndOnlyIfReplayGivesSameReplies) {
+  const char* text = std::getenv("VXS_ORACLE_STEPS");
+  const std::size_t steps = text != nullptr ? std::strtoull(text, nullptr, 10) : kSteps;
+  const auto cases = static_cast<int>(steps / kMeanSteps);
+  std::size_t steps_run = 0;
+  const std::string report = check_histories(cases, 4 * kMeanSteps, [&](const auto& history) {
+    Harness harness;
+    for (const Step& step : history) harness.run(step);
+    harness.check_head();
+    steps_run += history.size();
+  });
+  EXPECT_EQ(report, "");
+  std::printf("%d cases, %zu steps\n", cases, steps_run);
+  EXPECT_GE(steps_run, steps / 4);
+}
+
+}  // namespace
+}  // namespace vxs::transactions::test

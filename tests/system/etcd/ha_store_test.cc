@@ -1,0 +1,344 @@
+// Tests the HA store with real daemons and a real etcd of up to three members. Crashes, hangs and
+// network partitions must never lose an acknowledged write or cause a stale read.
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+
+#include <algorithm>
+#include <csignal>
+#include <cstdlib>
+#include <fstream>
+#include <map>
+
+#include "replication/leader/leader_key.hh"
+#include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/temp_dir.hh"
+#include "tests/support/wire_client.hh"
+#include "tests/system/etcd/etcd_cluster.hh"
+#include "tests/system/etcd/ha_host.hh"
+#include "tests/system/etcd/load_generator.hh"
+#include "tests/system/etcd/replicate.hh"
+
+namespace vxs::test {
+namespace {
+
+using support::eventually;
+using support::zstrings;
+using testing::HasSubstr;
+
+// A small quota, so that the database fills up quickly.
+const std::vector<std::string> kSmallQuota{"--quota-backend-bytes", "8388608"};
+const std::vector<std::string> kQuickElections{
+    "--election-timeout", "500", "--heartbeat-interval", "50", "--quota-backend-bytes", "16777216"};
+
+// Returns an empty string if the host is not serving.
+std::string read(const HaHost& host, const std::string& path) {
+  try {
+    support::WireClient client(host.socket());
+    return client.call(support::kRead, zstrings({path})).payload;
+  } catch (const support::WireError&) {
+    return {};
+  }
+}
+bool write(const HaHost& host, const std::string& path, const std::string& value) {
+  try {
+    support::WireClient client(host.socket());
+    return !client.call(support::kWrite, zstrings({path}) + value).is_error();
+  } catch (const support::WireError&) {
+    return false;
+  }
+}
+
+TEST(HaStore, GracefulFailoverPreservesAllWrites) {
+  EtcdCluster etcd(1);
+  HaHost a(etcd, "a");
+  ASSERT_TRUE(eventually([&] { return write(a, "/ha/web1", "config"); })) << a.log();
+  HaHost b(etcd, "b");
+  const std::int64_t begin = steady_ns();
+  a.replicator().signal(SIGTERM);
+  ASSERT_TRUE(eventually([&] { return read(b, "/ha/web1") == "config"; })) << a.log() << b.log();
+  fmt::print("failover took {} ms\n", (steady_ns() - begin) / 1'000'000);
+  EXPECT_EQ(a.replicator().wait(support::kDefaultTimeout), 0) << a.log();
+  // Fail back to the first host, whose directory contains an outdated journal.
+  ASSERT_TRUE(write(b, "/ha/web1", "new"));
+  a.start();
+  b.replicator().signal(SIGTERM);
+  ASSERT_TRUE(eventually([&] { return read(a, "/ha/web1") == "new"; })) << a.log() << b.log();
+}
+
+TEST(HaStore, RecoversOnSameHostAfterDaemonOrReplicatorCrash) {
+  EtcdCluster etcd(1);
+  HaHost a(etcd, "a");
+  ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
+  {
+    support::WireClient client(a.socket());
+    const pid_t daemon = a.daemon_pid();
+    kill(daemon, SIGKILL);
+    EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).payload, "1") << a.log();
+    EXPECT_NE(a.daemon_pid(), daemon);
+  }
+  a.replicator().kill9();  // this also terminates the daemon
+  a.start();
+  ASSERT_TRUE(eventually([&] { return read(a, "/a") == "1"; })) << a.log();
+  EXPECT_TRUE(write(a, "/a", "2"));
+}
+
+TEST(HaStore, StopsServingAndSuggestsBootstrapIfEtcdIsWiped) {
+  EtcdCluster etcd(1);
+  HaHost a(etcd, "a");
+  ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
+  ASSERT_EQ(
+      etcd.connect_with_retries()
+          ->commit(
+              {.guard = "/none", .guard_revision = 0, .deleted_prefixes = {"/vxs/"}, .puts = {}})
+          .outcome,
+      replication::CommitResult::Outcome::kCommitted);
+  EXPECT_NE(a.replicator().wait(support::kDefaultTimeout).value_or(0), 0);
+  EXPECT_THAT(a.log(), HasSubstr("'vxs fleet bootstrap ha --journal-dir "));
+  EXPECT_EQ(read(a, "/a"), "");
+}
+
+TEST(HaStore, CorruptJournalIsNeitherServedNorModified) {
+  EtcdCluster etcd(1);
+  HaHost a(etcd, "a");
+  ASSERT_TRUE(eventually([&] { return write(a, "/a", std::string(3000, 'x')); })) << a.log();
+  ASSERT_TRUE(write(a, "/a", "1"));
+  a.kill_all();
+  const auto client = etcd.connect_with_retries();
+  const replication::ReadRequest journal{
+      .from = replication::journal_prefix("ha"),
+      .to = replication::end_of_prefix(replication::journal_prefix("ha"))};
+  auto damaged = client->read(journal)->keys;
+  // Corrupt the middle of the large value, whose record is not the last one in the journal.
+  for (auto& chunk : damaged) {
+    const std::size_t pos = chunk.value.find(std::string(1000, 'x'));
+    if (pos != std::string::npos) chunk.value[pos + 500] = 'y';
+    ASSERT_EQ(client
+                  ->commit({.guard = "/none",
+                            .guard_revision = 0,
+                            .deleted_prefixes = {},
+                            .puts = {{chunk.key, chunk.value}}})
+                  .outcome,
+              replication::CommitResult::Outcome::kCommitted);
+  }
+  HaHost b(etcd, "b");
+  ASSERT_TRUE(eventually(
+      [&] { return b.log().find("waiting 1 minute before exiting") != std::string::npos; }));
+  EXPECT_EQ(read(b, "/a"), "");
+  // Compare the journals, ignoring each segment's published length, which is in its first chunk.
+  const auto contents = [](std::vector<replication::KeyValue> chunks) {
+    std::map<std::string, std::string> result;
+    for (auto& chunk : chunks) {
+      if (chunk.key.ends_with("/0000000000")) chunk.value.replace(1024, 8, 8, '\0');
+      result[chunk.key] = chunk.value;
+    }
+    return result;
+  };
+  EXPECT_TRUE(contents(client->read(journal)->keys) == contents(damaged)) << b.log();
+}
+
+// After a failover, the new leader must recreate the previous leader's commits with the same
+// hashes, although its host name and boot ID differ. The test runs the archive script by hand; in
+// production, a timer runs it on each host. The standby's commits differ from the leader's commits
+// only if the standby fetched some of them too late.
+TEST(HaStore, HistoryContinuesWithSameCommitsAfterFailover) {
+  EtcdCluster etcd(1);
+  const support::TempDir dir;
+  const std::string server = dir.path() + "/server.git";
+  const auto git = [](const std::string& repository, std::vector<std::string> args) {
+    args.insert(args.begin(), {"git", "--git-dir", repository});
+    return run_program(args);
+  };
+  const auto history = [](const HaHost& host) { return host.state_dir() + "/history.git"; };
+  const auto head = [&](const HaHost& host) {
+    return git(history(host), {"rev-parse", "main"}).out.substr(0, 40);
+  };
+  const auto archive = [&](const HaHost& host) {
+    return run_program({"env", "HA_ARCHIVE=file://" + server, "HA_HISTORY=" + history(host),
+                        support::required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
+  };
+  ASSERT_EQ(git(server, {"init", "--quiet", "--bare"}).exit_code, 0);
+  // Use a long TTL so that failover happens only when the leader resigns, even if a loaded machine
+  // delays its heartbeats.
+  const std::vector<std::string> long_ttl{"--ttl-ms", "10000"};
+  HaHost a(etcd, "a", long_ttl);
+  ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
+  ASSERT_TRUE(eventually([&] {
+    return git(history(a), {"log", "-1", "--format=%s", "main"}).out.ends_with(" create /a 1\n");
+  })) << git(history(a), {"log", "main"}).out;
+
+  std::ofstream(dir.path() + "/boot") << "another\n";
+  const std::map<std::string, std::string> machine_env{
+      {"LD_PRELOAD", support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so"},
+      {"FAKE_BOOT_ID_FILE", dir.path() + "/boot"},
+      {"FAKE_HOSTNAME", "machine-b"}};
+  for (const auto& [name, value] : machine_env) setenv(name.c_str(), value.c_str(), 1);
+  HaHost b(etcd, "b", long_ttl);
+  for (const auto& [name, value] : machine_env) unsetenv(name.c_str());
+
+  EXPECT_EQ(archive(a).err, "");
+  EXPECT_EQ(archive(b).err, "");
+  const std::string fetched = head(b);  // read it now: host b starts committing once host a stops
+  EXPECT_EQ(fetched, head(a));
+  for (int i = 0; i < 20; ++i) ASSERT_TRUE(write(a, "/a", std::to_string(i)));
+  a.replicator().signal(SIGTERM);
+  EXPECT_EQ(a.replicator().wait(support::kDefaultTimeout), 0) << a.log();
+  const std::string last = head(a);
+  ASSERT_NE(last, fetched);
+  ASSERT_TRUE(eventually([&] { return write(b, "/b", "2"); })) << b.log();
+  EXPECT_TRUE(eventually([&] {
+    const std::string subject = git(history(b), {"log", "-1", "--format=%ce %s", "main"}).out;
+    return subject.starts_with("vxenstored@machine-b ") && subject.ends_with(" create /b 2\n");
+  })) << b.log();
+  EXPECT_EQ(git(history(b), {"merge-base", "--is-ancestor", last, "main"}).exit_code, 0)
+      << git(history(b), {"log", "--all", "--format=fuller"}).out;
+
+  // Reverse the roles: the first host is now the standby.
+  a.start();
+  EXPECT_EQ(archive(b).err, "");
+  EXPECT_EQ(archive(a).err, "");
+  EXPECT_EQ(head(a), head(b));
+  EXPECT_EQ(git(server, {"for-each-ref", "--format=%(refname)"}).out, "refs/heads/main\n");
+}
+
+// Runs `vxs status --all` for the host.
+CompletedProcess status(const HaHost& host) {
+  return run_program({"env", "XENSTORED_PATH=" + host.socket(), "vxs", "--state-dir",
+                      host.state_dir(), "status", "--all"});
+}
+
+TEST(HaStore, HoldsRepliesAndLogsRemedyWhileEtcdIsFull) {
+  EtcdCluster etcd(1, kSmallQuota);
+  HaHost a(etcd, "a");
+  ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
+  CompletedProcess healthy;
+  ASSERT_TRUE(eventually([&] {
+    healthy = status(a);
+    return testing::Matches(testing::ContainsRegex("lag-records: +0\n"))(healthy.out);
+  })) << healthy.out;
+  EXPECT_EQ(healthy.exit_code, 0) << healthy.out << healthy.err;
+  EXPECT_THAT(healthy.out, testing::ContainsRegex("role: +leader\n +etcd: +ok\n +leader: +a\n"));
+
+  etcd.fill();
+  support::WireClient client(a.socket());
+  client.send(
+      {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/a"}) + "2"});
+  ASSERT_TRUE(eventually([&] { return a.log().find("etcdctl alarm disarm") != std::string::npos; }))
+      << a.log();
+  // The status shows the error of the most recent call, which may be a timeout, so retry.
+  CompletedProcess unhealthy;
+  eventually([&] {
+    unhealthy = status(a);
+    return unhealthy.out.find("space exceeded") != std::string::npos;
+  });
+  EXPECT_EQ(unhealthy.exit_code, 1) << unhealthy.out << unhealthy.err;
+  EXPECT_THAT(unhealthy.out,
+              testing::ContainsRegex("etcd: +no quorum for [0-9]+ s: .*space exceeded"));
+  EXPECT_THROW((void)client.reply(std::chrono::milliseconds(1)), support::WireError);
+
+  etcd.reclaim_space();
+  ASSERT_TRUE(eventually([&] { return read(a, "/a") == "2"; })) << a.log();
+  const std::string log = a.log();
+  EXPECT_EQ(log.find("alarm disarm"), log.rfind("alarm disarm")) << log;
+}
+
+struct HaCluster {
+  HaCluster() {
+    for (const char* name : {"a", "b", "c"}) hosts.push_back(std::make_unique<HaHost>(etcd, name));
+  }
+  // Returns the host that is serving according to the leader key, or nullptr.
+  HaHost* current_leader() {
+    const auto page = client->read({.from = replication::leader_key_name("ha")});
+    if (!page || page->keys.empty()) return nullptr;
+    const auto key = replication::parse_leader_key(page->keys[0].value);
+    for (const auto& host : hosts) {
+      if (key && key->host == host->name() &&
+          key->state == replication::LeaderKey::State::kServing) {
+        return host.get();
+      }
+    }
+    return nullptr;
+  }
+
+  std::string logs() const {
+    std::string combined;
+    for (const auto& host : hosts) combined += "---- " + host->name() + "\n" + host->log();
+    return combined;
+  }
+
+  EtcdCluster etcd{3, kQuickElections};
+  std::unique_ptr<replication::Etcd> client = etcd.connect();
+  std::vector<std::unique_ptr<HaHost>> hosts;
+};
+
+struct Fault {
+  const char* name;
+  bool kills_host = false, kills_etcd_leader = false;
+  bool fills_etcd = false;
+  void (*inject)(HaHost&) = [](HaHost&) {};
+};
+const Fault kFaults[]{
+    {.name = "leader killed", .kills_host = true},
+    {.name = "leader hangs", .inject = [](HaHost& host) { host.signal_all(SIGSTOP); }},
+    {.name = "leader partitioned", .inject = [](HaHost& host) { host.partition(); }},
+    {.name = "etcd's leader killed", .kills_etcd_leader = true},
+    {.name = "replicator hangs", .inject = [](HaHost& host) { host.replicator().signal(SIGSTOP); }},
+    {.name = "leader and etcd's leader killed", .kills_host = true, .kills_etcd_leader = true},
+    {.name = "etcd full", .fills_etcd = true},
+};
+
+// Fills etcd, checks that no new write is acknowledged while it is full, and then reclaims the
+// space.
+void fill_etcd_temporarily(const EtcdCluster& etcd, const LoadGenerator& load) {
+  etcd.fill();
+  std::this_thread::sleep_for(std::chrono::milliseconds(300));  // let all members see the alarm
+  const std::int64_t begin = steady_ns();
+  std::this_thread::sleep_for(std::chrono::milliseconds(700));
+  EXPECT_LT(load.last_acked_write_start(), begin)
+      << "a write was acknowledged although etcd was full";
+  etcd.reclaim_space();
+}
+
+TEST(HaStore, StaysLinearizableUnderFaults) {
+  const char* const configured = std::getenv("VXS_FAULTS");
+  const std::size_t fault_count =
+      configured == nullptr ? 2 * std::size(kFaults) : std::strtoull(configured, nullptr, 10);
+  HaCluster cluster;
+  std::vector<std::string> sockets;
+  for (const auto& host : cluster.hosts) sockets.push_back(host->socket());
+  LoadGenerator load(sockets, 6);
+  ASSERT_TRUE(eventually([&] { return load.last_acked_write_start() > 0; }))
+      << cluster.hosts[0]->log();
+
+  std::map<std::string, std::vector<std::int64_t>> outage_ms;
+  for (std::size_t i = 0; i < fault_count; ++i) {
+    const Fault& fault = kFaults[i % std::size(kFaults)];
+    HaHost* victim = nullptr;
+    ASSERT_TRUE(eventually([&] { return (victim = cluster.current_leader()) != nullptr; }));
+    const std::size_t etcd_leader = fault.kills_etcd_leader ? cluster.etcd.leader() : 0;
+    fault.inject(*victim);
+    if (fault.fills_etcd) fill_etcd_temporarily(cluster.etcd, load);
+    if (fault.kills_etcd_leader) cluster.etcd.member(etcd_leader).kill9();
+    if (fault.kills_host) victim->kill_all();
+    const std::int64_t begin = steady_ns();
+    const bool recovered = eventually([&] { return load.last_acked_write_start() > begin; });
+    outage_ms[fault.name].push_back((steady_ns() - begin) / 1'000'000);
+    victim->signal_all(SIGCONT);
+    victim->heal_partition();
+    ASSERT_TRUE(recovered) << fault.name << '\n' << cluster.logs();
+    if (fault.kills_host) victim->start();
+    if (fault.kills_etcd_leader) cluster.etcd.restart(etcd_leader);
+    std::this_thread::sleep_for(std::chrono::milliseconds(300));
+  }
+  const auto history = load.stop();
+  EXPECT_EQ(find_violation(history), "") << cluster.logs();
+  fmt::print("{} operations\n", history.size());
+  for (auto& [name, times] : outage_ms) {
+    std::sort(times.begin(), times.end());
+    fmt::print("{}: recovered after {} ms (median), {} ms (maximum of {})\n", name,
+               times[times.size() / 2], times.back(), times.size());
+  }
+}
+
+}  // namespace
+}  // namespace vxs::test

@@ -1,0 +1,83 @@
+#include "tests/system/etcd/load_generator.hh"
+
+#include <fmt/format.h>
+
+#include <chrono>
+
+#include "tests/support/wire_client.hh"
+
+namespace vxs::test {
+namespace {
+
+constexpr int kKeys = 5;
+// How long a client waits for a hung host before it picks a host again.
+constexpr std::chrono::milliseconds kReplyTimeout{200};
+
+support::Frame send_request(support::WireClient& client, std::uint32_t type,
+                            const std::string& payload) {
+  client.send({.type = type, .req_id = 1, .tx_id = 0, .payload = payload});
+  return client.reply(kReplyTimeout);
+}
+
+}  // namespace
+
+std::int64_t steady_ns() {
+  return std::chrono::steady_clock::now().time_since_epoch() / std::chrono::nanoseconds(1);
+}
+
+LoadGenerator::LoadGenerator(std::vector<std::string> sockets, int clients)
+    : sockets_(std::move(sockets)), histories_(static_cast<std::size_t>(clients)) {
+  for (int i = 0; i < clients; ++i) threads_.emplace_back([this, i] { run(i); });
+}
+
+std::vector<Operation> LoadGenerator::stop() {
+  stopping_ = true;
+  for (std::thread& thread : threads_) {
+    if (thread.joinable()) thread.join();
+  }
+  std::vector<Operation> all;
+  for (const auto& history : histories_) all.insert(all.end(), history.begin(), history.end());
+  return all;
+}
+
+void LoadGenerator::run(int client_index) {
+  std::mt19937 random(static_cast<std::uint32_t>(client_index));
+  while (!stopping_) {
+    try {
+      run_connection(sockets_.at(random() % sockets_.size()), random,
+                     histories_.at(static_cast<std::size_t>(client_index)));
+    } catch (const support::WireError&) {  // this host is not, or is no longer, the leader
+      std::this_thread::sleep_for(std::chrono::milliseconds(5));
+    }
+  }
+}
+
+void LoadGenerator::run_connection(const std::string& socket, std::mt19937& random,
+                                   std::vector<Operation>& history) {
+  support::WireClient client(socket);
+  for (int i = 0; i < 200 && !stopping_; ++i) {
+    Operation operation{.key = static_cast<int>(random() % kKeys), .is_write = random() % 2 == 0};
+    const std::string path = fmt::format("/k{}", operation.key);
+    operation.begin = steady_ns();
+    if (operation.is_write) {
+      operation.value = ++next_value_;
+      history.push_back(operation);  // the write may take effect even if no reply arrives
+      const auto reply = send_request(client, support::kWrite,
+                                      support::zstrings({path}) + std::to_string(operation.value));
+      if (reply.is_error()) throw support::WireError(reply.error());
+      history.back().end = steady_ns();
+      std::int64_t latest = last_acked_write_start_;
+      while (latest < operation.begin &&
+             !last_acked_write_start_.compare_exchange_weak(latest, operation.begin)) {
+      }
+    } else {
+      const auto reply = send_request(client, support::kRead, support::zstrings({path}));
+      if (reply.is_error() && reply.error() != "ENOENT") throw support::WireError(reply.error());
+      operation.value = reply.is_error() ? 0 : std::stoull(reply.payload);
+      operation.end = steady_ns();
+      history.push_back(operation);
+    }
+  }
+}
+
+}  // namespace vxs::test

@@ -1,0 +1,225 @@
+// Measures the latency and resource usage of the web UI, with a real daemon on a long history. Run it with
+// `tests/system/web/run performance`.
+//
+// In strict mode (VXS_THRESHOLDS is set), the thresholds apply to wall-clock time, so the machine must be idle.
+// Otherwise they apply to CPU time, because other tests run in parallel.
+import assert from 'node:assert/strict';
+import { readdir, readFile } from 'node:fs/promises';
+import { after, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { gzipSync } from 'node:zlib';
+import { openPage, startBrowser, startDaemon, startServer, timeoutMs } from './support.mjs';
+
+const dir = process.env.VXS_WEB_RUNDIR; // Contains state/history.git.
+const isStrict = process.env.VXS_THRESHOLDS !== undefined;
+const repeats = isStrict ? 100 : 3;
+let daemon;
+let server;
+let browser;
+let newestSeq; // Taken from the generated history, before any test writes.
+let newestDomid;
+
+/// The thresholds assume an idle machine. They are ten times higher outside strict mode.
+const assertBelow = (value, threshold, label) =>
+  assert.ok(value < threshold * (isStrict ? 1 : 10), `${label}: ${value}, threshold ${threshold}`);
+const report = (...parts) => console.log(parts.join(' '));
+/// Returns the nearest-rank quantile. `fraction` is between 0 and 1.
+const quantile = (values, fraction) => [...values].sort((a, b) => a - b)[Math.ceil(fraction * values.length) - 1];
+
+const readProc = (pid, name) => readFile(`/proc/${pid}/${name}`, 'utf8').catch(() => '');
+async function childrenOf(pid) {
+  const threads = await readdir(`/proc/${pid}/task`).catch(() => []);
+  const lists = await Promise.all(threads.map((thread) => readProc(pid, `task/${thread}/children`)));
+  return lists.join(' ').split(' ').filter(Boolean);
+}
+/// Returns the CPU time of a process (including exited threads) and of its reaped children, in
+/// milliseconds with a resolution of 10 ms.
+async function cpuTimes(pid) {
+  const fields = (await readProc(pid, 'stat')).replace(/.*\) /s, '').split(' ').map(Number);
+  return fields.length < 15 ? { self: 0, children: 0 } : { self: 10 * (fields[11] + fields[12]), children: 10 * (fields[13] + fields[14]) };
+}
+/// The server runs each query in a child process.
+const queryCpuMs = async () => (await cpuTimes(server.pid)).children;
+const cpuMs = async (pid) => (await cpuTimes(pid)).self;
+/// Returns the total CPU time of all running descendants of a process.
+async function descendantCpuMs(pid) {
+  const children = await childrenOf(pid);
+  const times = await Promise.all(children.map(async (child) => (await cpuMs(child)) + (await descendantCpuMs(child))));
+  return times.reduce((sum, ms) => sum + ms, 0);
+}
+/// Returns the anonymous RSS. Mapped history files are excluded, because they belong to the page cache.
+async function anonRssMiB(pid) {
+  return Number(/RssAnon:\s+(\d+)/.exec(await readProc(pid, 'status'))?.[1] ?? 0) / 1024;
+}
+
+/// Runs an API query. Returns the result rows, and the wall-clock and CPU time in milliseconds.
+async function query(command, params = {}) {
+  const cpu = await queryCpuMs();
+  const start = performance.now();
+  const response = await fetch(`${server.origin}/api/${command}?${new URLSearchParams(params)}`, {
+    headers: { Authorization: `Bearer ${server.token}` },
+  });
+  const text = await response.text();
+  const wall = performance.now() - start;
+  const rows = text.split('\n').filter(Boolean).map((line) => JSON.parse(line));
+  return { rows, wall, cpu: (await queryCpuMs()) - cpu };
+}
+
+before(async () => {
+  daemon = await startDaemon(dir);
+  server = await startServer([], daemon.environment);
+  const { rows } = await query('vms', { limit: 1 });
+  newestDomid = rows[0].domid;
+  newestSeq = (await query('log', { vm: `dom${newestDomid}`, limit: 1 })).rows[0].seq;
+});
+after(async () => {
+  await browser?.close();
+  await server?.stop();
+  await daemon?.stop();
+});
+
+/// The revision and the VM for repetition `i`, spread evenly over the history.
+const seq = (i) => Math.floor((newestSeq * (i + 1)) / (repeats + 1));
+const vm = (i) => `dom${3 + Math.floor(((newestDomid - 3) * i) / repeats)}`;
+
+/// The queries that the UI sends, with the parameters that it uses.
+const queries = {
+  'newest VMs': () => ['vms', { limit: 40 }],
+  'VM by name': (i) => ['vms', { vm: `vm${3 + i}`, limit: 20 }],
+  'VM diagnosis': (i) => ['why', { vm: vm(i) }],
+  'comparison of two starts': (i) => ['diff', { starts: 1, from: vm(i), to: vm(0) }],
+  'recent changes of a VM': (i) => ['log', { vm: vm(i), limit: 15 }],
+  'newest changes': () => ['log', { limit: 200 }],
+  'changes by path': (i) => ['log', { path: `/local/domain/${3 + i}`, limit: 20 }],
+  'changes by writer': (i) => ['log', { by: vm(i), limit: 200 }],
+  'changes by value': (i) => ['log', { value: `xenbr${i % 5}`, limit: 10 }],
+  'permission changes': () => ['log', { op: 'perms', limit: 200 }],
+  'changes in a revision range': (i) => ['log', { since: seq(i) - 20, until: seq(i), limit: 8 }],
+  'single change': (i) => ['show', { commit: seq(i) }],
+  'nodes at a revision': (i) => ['at', { rev: seq(i), action: 'ls', path: '/', depth: 1 }],
+  'VMs at a revision': (i) => ['at', { rev: seq(i), action: 'ls', path: '/local/domain', depth: 2 }],
+  'current value of a node': () => ['at', { rev: 'now', action: 'read', path: '/tool/seldom' }],
+  'failed transactions': () => ['conflicts'],
+  'top writers': () => ['top', { limit: 50 }],
+  'top paths': () => ['top', { by: 'path', limit: 100 }],
+  // The history ended some minutes ago, so the range is a sequence number: ten minutes at 50 changes per second.
+  'top writers in ten minutes': () => ['top', { since: Math.max(1, newestSeq - 30_000), limit: 100 }],
+  'other hosts': () => ['fleet'],
+};
+
+test('each query completes within 100 ms', async () => {
+  let slowest = 0;
+  for (const [name, makeQuery] of Object.entries(queries)) {
+    const results = [];
+    for (let i = 0; i < repeats; ++i) {
+      const result = await query(...makeQuery(i));
+      const error = result.rows.at(-1)?.error;
+      assert.ok(name === 'other hosts' || error === undefined, `${name}: ${error}`);
+      results.push(result);
+    }
+    const cpu = results.map((result) => result.cpu);
+    const wall = results.map((result) => result.wall);
+    const mean = cpu.reduce((sum, value) => sum + value) / repeats;
+    report(`${name}: CPU mean ${mean.toFixed(1)} ms, p99 ${quantile(cpu, 0.99)} ms;`,
+      `wall median ${quantile(wall, 0.5).toFixed()} ms, p99 ${quantile(wall, 0.99).toFixed()} ms`);
+    slowest = Math.max(slowest, quantile(isStrict ? wall : cpu, 0.99));
+  }
+  assertBelow(slowest, 100, 'slowest query (ms)');
+});
+
+/// Runs in the page before the UI's scripts and records when the first VM is rendered.
+function recordFirstRender() {
+  const check = (_, observer) => {
+    if (!document.querySelector('.lane.vm')) return;
+    observer.disconnect();
+    requestAnimationFrame(() => setTimeout(() => (globalThis.firstRender = performance.now())));
+  };
+  new MutationObserver(check).observe(document, { childList: true, subtree: true });
+}
+
+test('the first VM is rendered within 500 ms', async () => {
+  browser = await startBrowser(); // Started only now, because its start-up would compete with the queries for CPU.
+  const times = [];
+  const cpuCosts = [];
+  for (let i = 0; i < (isStrict ? 20 : 2); ++i) {
+    const context = await browser.newContext();
+    const page = await context.newPage();
+    page.setDefaultTimeout(timeoutMs);
+    await page.goto(`${server.origin}/icon.svg`); // Start the renderer process before measuring.
+    await page.addInitScript(recordFirstRender);
+    // The descendants include the browser, the server and the server's query processes.
+    const before = (await descendantCpuMs(process.pid)) + (await queryCpuMs());
+    await page.goto(server.address);
+    const renderTime = await page.waitForFunction(() => globalThis.firstRender, null, { polling: 100 });
+    cpuCosts.push((await descendantCpuMs(process.pid)) + (await queryCpuMs()) - before);
+    times.push(await renderTime.jsonValue());
+    await context.close();
+  }
+  report(`first render: browser and server CPU ${quantile(cpuCosts, 0.5).toFixed()} ms;`,
+    `wall median ${quantile(times, 0.5).toFixed()} ms, min ${Math.min(...times).toFixed()} ms`);
+  assertBelow(quantile(isStrict ? times : cpuCosts, 0.5), 500, 'time to first render (ms)');
+});
+
+test('a change is displayed within 1 s', async () => {
+  const page = await openPage(browser, server, { path: '#/log' });
+  await page.locator('.state.live').waitFor();
+  const times = [];
+  for (let i = 0; i < (isStrict ? 20 : 5); ++i) {
+    await sleep(1500);
+    const start = performance.now();
+    await daemon.write('/tool/now', `text${i}`);
+    // A locator would poll only twice per second.
+    await page.waitForFunction((text) => document.querySelector('.change')?.textContent.includes(text), `text${i}`, { polling: 20 });
+    times.push(performance.now() - start);
+  }
+  await page.context().close();
+  report(`write to display: median ${quantile(times, 0.5).toFixed()} ms, max ${Math.max(...times).toFixed()} ms`);
+  if (isStrict) assert.ok(Math.max(...times) < 1000);
+});
+
+test('the compressed assets are smaller than 60 kB', async () => {
+  const page = await openPage(browser, server, { path: '#/log' }); // The default view renders before all assets have loaded.
+  await page.locator('.change').first().waitFor();
+  const urls = await page.evaluate(() => performance.getEntriesByType('resource').map((entry) => entry.name));
+  await page.context().close();
+  const files = [`${server.origin}/`, ...new Set(urls.filter((url) => !url.includes('/api/')))];
+  let bytes = 0;
+  for (const url of files) bytes += gzipSync(Buffer.from(await (await fetch(url)).arrayBuffer())).length;
+  report(`${files.length} files, ${(bytes / 1024).toFixed(1)} KiB compressed`);
+  assert.ok(files.length > 10);
+  assert.ok(bytes < 60_000);
+});
+
+test('an idle page uses almost no CPU, and the server uses little memory', async () => {
+  const seconds = isStrict ? 60 : 5;
+  const measureCpu = async (pids) => {
+    const sum = async () => (await Promise.all(pids.map(cpuMs))).reduce((total, ms) => total + ms, 0);
+    const before = await sum();
+    await sleep(seconds * 1000);
+    return (await sum()) - before;
+  };
+  const baseline = await measureCpu([daemon.pid]);
+  const page = await openPage(browser, server);
+  let maxAnonRss = 0;
+  await page.locator('.state.live').waitFor();
+  for (let i = 0; i < 40; ++i) {
+    const pids = [server.pid, ...(await childrenOf(server.pid))];
+    maxAnonRss = Math.max(maxAnonRss, (await Promise.all(pids.map(anonRssMiB))).reduce((sum, value) => sum + value, 0));
+    await sleep(50);
+  }
+  let readers;
+  for (let attempts = 0; (readers = await childrenOf(server.pid)).length !== 1 && attempts < 600; ++attempts) await sleep(100);
+  assert.equal(readers.length, 1, 'only the process that follows the log remains');
+  const queryCpuBefore = await queryCpuMs();
+  const requestedPaths = [];
+  page.on('request', (request) => requestedPaths.push(new URL(request.url()).pathname));
+  const cost = (await measureCpu([daemon.pid, server.pid, ...readers])) + (await queryCpuMs()) - queryCpuBefore;
+  assert.deepEqual(requestedPaths.filter((path) => path !== '/api/status'), []);
+  const peak = Number(/VmHWM:\s+(\d+)/.exec(await readProc(server.pid, 'status'))[1]) / 1024;
+  await page.context().close();
+  report(`idle for ${seconds} s: CPU ${baseline.toFixed(1)} ms for the daemon, ${cost.toFixed(1)} ms in total with an open page`);
+  report(`memory: server peak ${peak.toFixed(1)} MiB; anonymous RSS with queries during page load ${maxAnonRss.toFixed(1)} MiB`);
+  // The threshold is 0.1% of a CPU, which is too small to measure in a run of a few seconds.
+  if (isStrict) assert.ok(cost - baseline <= seconds, `idle page used ${cost - baseline} ms of CPU in ${seconds} s`);
+  assert.ok(peak < 50);
+});

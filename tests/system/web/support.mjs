@@ -1,0 +1,116 @@
+// Shared helpers for the web UI tests. They start the daemon, the web server and Debian's Chromium.
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+
+const build = process.env.VXS_BUILD_DIR;
+if (!build) throw new Error('VXS_BUILD_DIR is not set: run tests/system/web/run');
+// `run` installs playwright-core in the build directory to keep the source tree clean.
+const { chromium } = createRequire(`${build}/tests/web/npm/`)('playwright-core');
+
+/// Default timeout. It is long because the machine may be loaded and `vxs web` runs at low priority.
+export const timeoutMs = Number(process.env.VXS_WEB_TIMEOUT_MS ?? 300_000);
+
+/// Starts a daemon that keeps all its files in `dir`.
+/// Returns {environment, pid, write(path, value), waitForHistory(), stop()}.
+export async function startDaemon(dir) {
+  const environment = { ...process.env, XENSTORED_RUNDIR: dir, XENSTORED_PATH: `${dir}/socket` };
+  // With --preserve-connections off, the UI does not warn about the missing supervisor.
+  const options = ['--no-fork', '--xen', 'off', '--preserve-connections', 'off', '--pid-file', `${dir}/pid`];
+  const child = spawn(`${build}/daemon/vxenstored`, options, {
+    env: environment,
+    stdio: 'inherit',
+  });
+  const write = (path, value) => promisify(execFile)('xenstore-write', [path, value], { env: environment });
+  for (let attempts = 0; ; ++attempts) {
+    try {
+      await write('/tool/ready', '1');
+      break;
+    } catch (error) {
+      if (attempts === 300) throw error;
+      await sleep(100);
+    }
+  }
+  return {
+    environment,
+    pid: child.pid,
+    write,
+    /// Waits until the history has caught up. vxs itself waits for only two seconds.
+    async waitForHistory() {
+      for (const deadline = performance.now() + timeoutMs; ; await sleep(100)) {
+        // If vxs exits with a non-zero status, the error object contains its output.
+        const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', 'status'], { env: environment })
+          .catch((error) => error);
+        if (JSON.parse(stdout).daemon?.history_lag_records === 0) return;
+        if (performance.now() > deadline) throw new Error(`timed out waiting for the history: ${stdout}`);
+      }
+    },
+    async stop() {
+      child.kill('SIGTERM');
+      if (child.exitCode === null) await once(child, 'exit');
+    },
+  };
+}
+
+/// Starts `vxs web` with the given global options, on `port` or by default on a free port.
+/// Returns {address, origin, token, ssh, pid, stop()}.
+export async function startServer(options, environment = {}, port = 0) {
+  const child = spawn(`${build}/tools/vxs`, [...options, '--json', 'web', '--listen', `127.0.0.1:${port}`], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+    env: { ...process.env, ...environment },
+  });
+  const [line] = await Promise.race([
+    once(createInterface(child.stdout), 'line'),
+    once(child, 'exit').then(() => {
+      throw new Error('vxs web exited unexpectedly');
+    }),
+  ]);
+  const { url: address, ssh_command: ssh } = JSON.parse(line);
+  const url = new URL(address);
+  return {
+    address,
+    ssh,
+    pid: child.pid,
+    origin: url.origin,
+    token: new URLSearchParams(url.hash.slice(1)).get('token'),
+    async stop() {
+      child.kill('SIGTERM');
+      const [code] = child.exitCode === null ? await once(child, 'exit') : [child.exitCode];
+      return code;
+    },
+  };
+}
+
+export const startBrowser = () =>
+  chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox', '--disable-gpu'] });
+
+/// Opens the UI in a new browser context, then navigates to `path` (such as #/log) if it is given.
+/// Exceptions and console errors are collected in `page.errors`. If VXS_WEB_ASSETS names a directory,
+/// the UI files are loaded from there, so that they can be changed without a rebuild.
+export async function openPage(browser, server, { path = '', ...options } = {}) {
+  const context = await browser.newContext({ viewport: { width: 1280, height: 720 }, timezoneId: 'UTC', ...options });
+  const page = await context.newPage();
+  page.setDefaultTimeout(timeoutMs);
+  page.errors = [];
+  page.on('pageerror', (error) => page.errors.push(String(error)));
+  page.on('console', (message) => {
+    // The browser logs responses such as 404 as errors, but the UI expects and handles them.
+    const isError = message.type() === 'error' && !message.text().startsWith('Failed to load resource');
+    if (isError) page.errors.push(message.text());
+  });
+  const assetDir = process.env.VXS_WEB_ASSETS;
+  if (assetDir) {
+    await page.route(new RegExp(`^${server.origin}/[^/]*$`), async (route) => {
+      const name = new URL(route.request().url()).pathname.slice(1) || 'index.html';
+      const response = await route.fetch();
+      await route.fulfill({ response, body: await readFile(`${assetDir}/${name}`) });
+    });
+  }
+  await page.goto(server.address);
+  if (path) await page.goto(`${server.origin}/${path}`);
+  return page;
+}

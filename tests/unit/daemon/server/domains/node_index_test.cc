@@ -1,0 +1,105 @@
+// Tests for NodeIndex, which is built incrementally after a restart while the tree keeps changing.
+#include "daemon/server/node_index.hh"
+
+#include <gtest/gtest.h>
+
+#include <random>
+#include <string>
+#include <vector>
+
+#include "tests/unit/daemon/server/domains/referring_nodes.hh"
+
+namespace vxs::test {
+namespace {
+
+using daemon::NodeIndex;
+using protocol::PermEntry;
+using store::Change;
+using store::ChangeKind;
+
+class Index : public testing::Test {
+ protected:
+  [[nodiscard]] store::PermRef perms(DomId owner, DomId reader) {
+    const std::vector<PermEntry> entries{{.domid = owner, .access = protocol::Access::kNone},
+                                         {.domid = reader, .access = protocol::Access::kRead}};
+    return table_.intern(entries);
+  }
+  void change(ChangeKind kind, const std::string& path, DomId owner = 0) {
+    const Change change{
+        .kind = kind, .path = path, .value = {}, .perms = perms(owner, DomId(owner + 1))};
+    ASSERT_TRUE(tree_.apply(change, ++seq_)) << path;
+    index_.apply(std::span(&change, 1));
+  }
+  // Applies a random change that is valid for the current tree.
+  void apply_random_change() {
+    std::vector<std::string> paths;
+    tree_.walk([&](std::string_view path, const store::Node&) {
+      paths.emplace_back(path);
+      return true;
+    });
+    const std::string& path = paths[random_() % paths.size()];
+    const auto owner = static_cast<DomId>(random_() % 5);
+    switch (random_() % 4) {
+      case 0:
+        if (path != "/") return change(ChangeKind::kRemove, path);
+        [[fallthrough]];
+      case 1:
+        return change(ChangeKind::kSetPerms, path, owner);
+      default: {
+        const std::string child =
+            (path == "/" ? path : path + "/") + "n" + std::to_string(random_() % 8);
+        if (tree_.find(child) == nullptr) change(ChangeKind::kCreate, child, owner);
+      }
+    }
+  }
+
+  void expect_index_matches_tree() {
+    for (DomId domid = 1; domid < 7; ++domid) {
+      EXPECT_EQ(nodes_from_index(index_, domid), nodes_from_tree(tree_, domid)) << domid;
+    }
+  }
+
+  store::PermTable table_;
+  store::TreeStats stats_;
+  daemon::Domains domains_{0, {}};
+  store::Tree tree_{stats_, perms(0, 0), perms(0, 0), perms(0, 0)};
+  NodeIndex index_{domains_};
+  std::mt19937 random_{7};
+  Seq seq_ = 0;
+};
+
+TEST_F(Index, MatchesTreeWhenBuiltDuringChanges) {
+  for (int round = 0; round < 200; ++round) {
+    for (int i = 0; i < 40; ++i) apply_random_change();
+    index_.start_build(tree_);
+    EXPECT_FALSE(index_.complete());
+    for (int steps = 0; !index_.build(tree_, 3); ++steps) {
+      ASSERT_LT(steps, 10'000);
+      apply_random_change();
+    }
+    EXPECT_TRUE(index_.complete());
+    for (int i = 0; i < 10; ++i) apply_random_change();
+    expect_index_matches_tree();
+    if (HasFailure()) return;
+  }
+}
+
+TEST_F(Index, FinishCompletesPartialBuild) {
+  for (int i = 0; i < 300; ++i) apply_random_change();
+  index_.start_build(tree_);
+  (void)index_.build(tree_, 2);
+  index_.finish(tree_);
+  expect_index_matches_tree();
+}
+
+TEST_F(Index, RestartingBuildDiscardsPartialIndex) {
+  for (int i = 0; i < 300; ++i) apply_random_change();
+  index_.start_build(tree_);
+  (void)index_.build(tree_, 20);
+  index_.start_build(tree_);
+  index_.finish(tree_);
+  expect_index_matches_tree();
+}
+
+}  // namespace
+}  // namespace vxs::test

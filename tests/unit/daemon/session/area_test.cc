@@ -1,0 +1,235 @@
+// Tests for SessionArea: slot allocation, adoption by a successor, and poison request detection.
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "tests/support/daemon/session_area.hh"
+
+namespace vxs::daemon::test {
+namespace {
+
+using testing::HasSubstr;
+
+TEST(SessionArea, HeaderFieldsSurviveRestart) {
+  auto area = make_area();
+  EXPECT_EQ(area->published_seq(), 0U);
+  EXPECT_EQ(area->restarts(), 0U);
+  area->set_published_seq(42);
+  area->set_hash_seed(0x1234);
+  area = restart(std::move(area));
+  area = restart(std::move(area));
+  EXPECT_EQ(area->published_seq(), 42U);
+  EXPECT_EQ(area->hash_seed(), 0x1234U);
+  EXPECT_EQ(area->restarts(), 2U);
+  EXPECT_EQ(area->open_count(), 0U);
+  EXPECT_EQ(area->slot_count(), kSmallArea.slots);
+}
+
+TEST(SessionArea, DefaultSizeAreaIsSparse) {
+  auto area = make_area({});
+  EXPECT_LT(allocated_pages(area->fd()), 20U);
+  open_slot(*area, 1);
+  area = restart(std::move(area));
+  EXPECT_NE(find_slot(*area, 1), nullptr);
+  EXPECT_LT(allocated_pages(area->fd()), 25U) << "adoption must not touch free slots";
+}
+
+TEST(SessionArea, OpenSlotFailsWhenFull) {
+  auto area = make_area();
+  for (ConnectionId id = 1; id <= kSmallArea.slots; ++id) open_slot(*area, id);
+  const auto rejected = area->open_slot({.connection = 99, .peer = {}});
+  ASSERT_FALSE(rejected.has_value());
+  EXPECT_EQ(rejected.error(), ENOSPC);
+  EXPECT_EQ(area->open_slots().size(), kSmallArea.slots);
+  area->close_slot(*find_slot(*area, 3));
+  EXPECT_EQ(area->open_count(), kSmallArea.slots - 1);
+  open_slot(*area, 99);
+  area = restart(std::move(area));
+  EXPECT_EQ(area->open_count(), kSmallArea.slots);
+  EXPECT_EQ(find_slot(*area, 3), nullptr);
+  EXPECT_NE(find_slot(*area, 99), nullptr);
+}
+
+TEST(SessionArea, ReusedSlotStartsEmpty) {
+  auto area = make_area();
+  SocketPair pair = make_socket_pair();
+  SessionSlot& first = open_slot(*area, 1);
+  write_all(pair.peer.get(), "half a requ");
+  ASSERT_TRUE(first.receive(pair.local.get()).has_value());
+  ASSERT_TRUE(first.output().append(pattern(1, 100'000)));
+  ASSERT_TRUE(first.log().append("log"));
+  auto progress = first.progress();
+  progress.handled = 9;
+  progress.out_end = first.output().end();
+  progress.log_end = first.log().end();
+  first.publish(progress);
+  first.set_next_tx(5);
+  area->close_slot(first);
+  for (const bool restarted : {false, true}) {
+    SessionSlot& next = open_slot(*area, restarted ? 3 : 2);
+    EXPECT_EQ(next.input(next.progress().in_begin), "");
+    EXPECT_EQ(next.output().view(), "");
+    EXPECT_EQ(next.log().view(), "");
+    EXPECT_EQ(next.progress().handled, 0U);
+    EXPECT_EQ(next.next_tx(), 0U);
+    area->close_slot(next);
+    area = restart(std::move(area));
+  }
+}
+
+TEST(SessionArea, ClosingSlotsFreesMemory) {
+  auto area = make_area({.slots = 100, .output_limit = 1 << 20, .log_limit = 1 << 20});
+  const std::uint64_t before = allocated_pages(area->fd());
+  for (ConnectionId id = 1; id <= 100; ++id) {
+    SessionSlot& slot = open_slot(*area, id);
+    ASSERT_TRUE(slot.output().append(pattern(id, 300'000)));
+    ASSERT_TRUE(slot.log().append(pattern(id, 50'000)));
+  }
+  EXPECT_GT(allocated_pages(area->fd()), before + 8000);
+  for (SessionSlot* slot : area->open_slots()) area->close_slot(*slot);
+  EXPECT_LE(allocated_pages(area->fd()), before + 32 * 6)
+      << "only a few slots may stay allocated for reuse";
+  area = restart(std::move(area));
+  EXPECT_LE(allocated_pages(area->fd()), before);
+}
+
+TEST(SessionArea, ConnectionChurnLeaksNoMemory) {
+  auto area = make_area();
+  std::uint64_t after_first = 0;
+  for (ConnectionId id = 1; id <= 2000; ++id) {
+    SessionSlot& slot = open_slot(*area, id);
+    ASSERT_TRUE(slot.output().append("a reply"));
+    area->close_slot(slot);
+    if (id == 1) after_first = allocated_pages(area->fd());
+    if (id % 500 == 0) area = restart(std::move(area));
+  }
+  EXPECT_LE(allocated_pages(area->fd()), after_first);
+}
+
+// --- Poison request detection ------------------------------------------------------
+
+class SessionPoison : public testing::Test {
+ protected:
+  void crash_and_restart() { area_ = restart(std::move(area_)); }
+  SessionSlot& slot() { return *find_slot(*area_, 5); }
+  void publish_handled(std::uint64_t ordinal) {
+    auto progress = slot().progress();
+    progress.handled = ordinal;
+    slot().publish(progress);
+  }
+  void SetUp() override {
+    open_slot(*area_, 4);
+    open_slot(*area_, 5);
+  }
+  std::unique_ptr<SessionArea> area_ = make_area();
+};
+
+TEST_F(SessionPoison, CountsCrashesInSameRequest) {
+  publish_handled(7);
+  for (unsigned crashes = 1; crashes <= 20; ++crashes) {
+    area_->begin_request(slot(), 8);
+    crash_and_restart();
+    ASSERT_TRUE(area_->crash().has_value());
+    EXPECT_EQ(area_->crash()->slot, slot().index());
+    EXPECT_EQ(area_->crash()->ordinal, 8U);
+    EXPECT_EQ(area_->crash()->count, std::min(crashes, 15U));
+  }
+}
+
+TEST_F(SessionPoison, IgnoresCrashesOutsideRequests) {
+  area_->begin_request(slot(), 1);
+  area_->end_request();
+  crash_and_restart();
+  EXPECT_FALSE(area_->crash().has_value());
+  area_->begin_request(slot(), 1);
+  publish_handled(1);
+  crash_and_restart();
+  EXPECT_FALSE(area_->crash().has_value())
+      << "the reply was published, so the request is not executed again";
+}
+
+TEST_F(SessionPoison, IgnoresCrashesDuringRecovery) {
+  area_->begin_request(slot(), 1);
+  for (int i = 0; i < 5; ++i) {
+    crash_and_restart();
+    EXPECT_EQ(area_->crash()->count, 1U);
+  }
+}
+
+TEST_F(SessionPoison, DifferentRequestResetsCount) {
+  area_->begin_request(slot(), 1);
+  crash_and_restart();
+  area_->begin_request(slot(), 2);
+  crash_and_restart();
+  EXPECT_EQ(area_->crash()->ordinal, 2U);
+  EXPECT_EQ(area_->crash()->count, 1U);
+  area_->begin_request(*find_slot(*area_, 4), 2);
+  crash_and_restart();
+  EXPECT_EQ(area_->crash()->slot, find_slot(*area_, 4)->index());
+  EXPECT_EQ(area_->crash()->count, 1U);
+}
+
+TEST_F(SessionPoison, ClosingConnectionClearsCrashRecord) {
+  area_->begin_request(slot(), 1);
+  crash_and_restart();
+  area_->close_slot(slot());
+  EXPECT_FALSE(area_->crash().has_value());
+  crash_and_restart();
+  EXPECT_FALSE(area_->crash().has_value());
+}
+
+TEST_F(SessionPoison, HandlesOrdinalsBeyondFortyBits) {
+  const std::uint64_t last = (std::uint64_t{3} << 40) - 1;
+  publish_handled(last);
+  area_->begin_request(slot(), last + 1);
+  crash_and_restart();
+  ASSERT_TRUE(area_->crash().has_value());
+  EXPECT_EQ(area_->crash()->ordinal, last + 1);
+}
+
+// --- Invalid areas -----------------------------------------------------------------
+
+std::string adopt_error(int fd) {
+  const auto area = SessionArea::adopt(Descriptor(::dup(fd)));
+  return area ? "" : area.error();
+}
+
+TEST(SessionAreaAdopt, RejectsUnsealedFile) {
+  const Descriptor file(::open("/dev/zero", O_RDWR | O_CLOEXEC));
+  EXPECT_THAT(adopt_error(file.get()), HasSubstr("not a sealed memfd"));
+  const Descriptor unsealed(::memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING));
+  EXPECT_THAT(adopt_error(unsealed.get()), HasSubstr("not a sealed memfd"));
+  EXPECT_THAT(adopt_error(-1), HasSubstr("not a sealed memfd"));
+}
+
+TEST(SessionAreaAdopt, RejectsUnrelatedMemfd) {
+  const Descriptor other(::memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING));
+  ASSERT_EQ(::fcntl(other.get(), F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW), 0);
+  EXPECT_NE(adopt_error(other.get()), "");
+}
+
+TEST(SessionAreaAdopt, RejectsCorruptHeader) {
+  const auto area = make_area();
+  const RawArea raw(area->fd());
+  const auto original = raw.header();
+  EXPECT_EQ(adopt_error(area->fd()), "");
+  raw.header().magic ^= 1;
+  EXPECT_THAT(adopt_error(area->fd()), HasSubstr("not a session area"));
+  raw.header() = original;
+  raw.header().version = session_layout::kVersion + 1;
+  EXPECT_THAT(adopt_error(area->fd()), HasSubstr("unsupported layout version"));
+  raw.header() = original;
+  raw.header().slots += 1;
+  EXPECT_THAT(adopt_error(area->fd()), HasSubstr("corrupt header"));
+  raw.header().checksum = session_layout::checksum(raw.header());
+  EXPECT_THAT(adopt_error(area->fd()), HasSubstr("size does not match"));
+  raw.header() = original;
+  EXPECT_EQ(adopt_error(area->fd()), "");
+}
+
+}  // namespace
+}  // namespace vxs::daemon::test

@@ -1,0 +1,63 @@
+// Tests `process` durability on a disk when segments from an earlier boot precede segments from the
+// current boot. A reboot may have lost data from the former, but not from the latter.
+#include <gtest/gtest.h>
+
+#include "tests/unit/store/journal/recovery_fixture.hh"
+
+namespace vxs::store::test {
+namespace {
+
+class EarlierBoot : public RecoveryTest {
+ protected:
+  // Writes several segments in one boot, then 10 records in the next boot.
+  void write_across_two_boots(Workload& w) {
+    fill(w, 300);
+    earlier_segments_ = segments();
+    ASSERT_GE(earlier_segments_.size(), 3U);
+    w.options.boot_id = kOtherBoot;
+    ASSERT_TRUE(w.open()) << w.error.message;
+    ASSERT_EQ(w.journal->last_seq(), 300U);
+    for (int i = 0; i < 10; ++i) ASSERT_TRUE(w.commit());
+    ASSERT_TRUE(w.wait_durable());
+    kill(w);
+  }
+
+  // Expects recovery to report damage. The earlier segments were intact when this boot read them,
+  // so the reboot cannot explain missing data.
+  void expect_damage(Workload& w) {
+    const auto before = segments();
+    ASSERT_FALSE(w.open());
+    EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
+    EXPECT_EQ(segments(), before) << "segments with records acknowledged in this boot must be kept";
+    w.options.boot_id = "boot-03";
+    ASSERT_TRUE(w.open()) << w.error.message;
+    EXPECT_LT(w.journal->last_seq(), 300U) << "records need not survive a reboot";
+  }
+
+  std::vector<std::string> earlier_segments_;
+};
+
+TEST_F(EarlierBoot, Bug_CorruptRecordBeforeCurrentBootIsDamage) {
+  Workload w(env, small_options(Durability::kProcess), 3);
+  ASSERT_NO_FATAL_FAILURE(write_across_two_boots(w));
+  env.damage(earlier_segments_[1], kSegmentHeaderBytes + 100);
+  expect_damage(w);
+}
+
+TEST_F(EarlierBoot, Bug_CorruptHeaderBeforeCurrentBootIsDamage) {
+  Workload w(env, small_options(Durability::kProcess), 4);
+  ASSERT_NO_FATAL_FAILURE(write_across_two_boots(w));
+  env.damage(earlier_segments_[1], 9);
+  env.damage(earlier_segments_[1], 30);
+  expect_damage(w);
+}
+
+TEST_F(EarlierBoot, Bug_MissingSegmentBeforeCurrentBootIsDamage) {
+  Workload w(env, small_options(Durability::kProcess), 5);
+  ASSERT_NO_FATAL_FAILURE(write_across_two_boots(w));
+  ASSERT_TRUE(env.remove_file(earlier_segments_[1]));
+  expect_damage(w);
+}
+
+}  // namespace
+}  // namespace vxs::store::test

@@ -1,1 +1,0 @@
-"""Support modules for tests/xen/run."""
