@@ -1,41 +1,23 @@
-# TEMPORARY: lets the old test build files work until the tests are reorganised.
-foreach(old vxs_store:vxs_state vxs_history:vxs_history_writer vxs_hypervisor:vxs_xen vxs_config:vxs_host_config
-    vxs_process:vxs_host_process vxs_logging:vxs_host_logging vxs_session_area:vxs_session
-    vxs_supervisor_client:vxs_supervisor vxs_supervisor_channel:vxs_supervisor)
-  string(REPLACE ":" ";" old ${old})
-  list(GET old 0 from)
-  list(GET old 1 to)
-  if(NOT TARGET ${from})
-    add_library(${from} ALIAS ${to})
-  endif()
-endforeach()
-add_library(vxs_replication INTERFACE)
-target_link_libraries(vxs_replication INTERFACE vxs_replication_leader vxs_replication_mirror vxs_replication_vms)
-if(TARGET vxs_replication_grpc)
-  add_library(vxs_etcd ALIAS vxs_replication_grpc)
-endif()
-add_library(vxs_test_precompiled STATIC ${PROJECT_SOURCE_DIR}/tools/cmake/precompiled.cc)
-target_link_libraries(vxs_test_precompiled PRIVATE vxs_flags GTest::gmock)
-target_precompile_headers(vxs_test_precompiled PRIVATE ${PROJECT_SOURCE_DIR}/tools/cmake/precompiled.hh <random> <regex> <gmock/gmock.h>)
-function(vxs_test name)
-  cmake_parse_arguments(A "" "TIMEOUT;PARTS" "SOURCES;LINK;LABELS" ${ARGN})
-  add_executable(${name} ${A_SOURCES})
-  target_link_libraries(${name} PRIVATE vxs_flags ${A_LINK} vxs_migration_stream vxs_default_paths GTest::gtest GTest::gmock GTest::gtest_main)
-  target_precompile_headers(${name} REUSE_FROM vxs_test_precompiled)
-  add_test(NAME ${name} COMMAND ${name})
-endfunction()
-# Use mold if available: it links the more than 100 test programs ten times faster than ld.
+# tests/README.md describes the tiers and labels.
+include(cmake/VxsTests.cmake)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 0) # TMP
+
+# Use mold if available: it links the test programs ten times faster than ld.
 find_program(VXS_MOLD mold)
 if(VXS_MOLD AND NOT CMAKE_CROSSCOMPILING)
   add_link_options(-fuse-ld=mold)
 endif()
 
-foreach(folder support protocol store transactions daemon replication tools conformance fakexen differential
-        crash fuzz abuse scenario web xen)
-  add_subdirectory(${folder})
-endforeach()
+add_subdirectory(fakexen)
+add_subdirectory(support)
+
+add_subdirectory(lint)
+add_subdirectory(unit)
+add_subdirectory(fuzz)
+add_subdirectory(integration)
+add_subdirectory(crash)
 # Sanitizer builds are neither benchmarked nor packaged.
-if(VXS_SANITIZE STREQUAL "")
+if(NOT VXS_SANITIZE)
   add_subdirectory(bench)
-  add_subdirectory(packages)
+  add_subdirectory(system)
 endif()

@@ -1,11 +1,32 @@
 # The load generator, the recovery benchmark, and one Google Benchmark binary for each micro_*.cc.
+set(VXS_TIER bench)
 
 vxs_library(vxs_bench
-  SOURCES thresholds.cc block_script.cc bulk.cc closed_loop.cc connection.cc cpu_meter.cc echo_server.cc
-          generator.cc guest_host.cc meter.cc process.cc ring_connection.cc ring_guests.cc ring_load.cc
-          ring_sessions.cc runner.cc sample_tree.cc server.cc simple_scripts.cc supervised.cc
-          vm_lifecycle.cc vm_sessions.cc
-          wire.cc workload.cc
+  SOURCES
+    block_script.cc
+    bulk.cc
+    closed_loop.cc
+    connection.cc
+    cpu_meter.cc
+    echo_server.cc
+    generator.cc
+    guest_host.cc
+    meter.cc
+    process.cc
+    ring_connection.cc
+    ring_guests.cc
+    ring_load.cc
+    ring_sessions.cc
+    runner.cc
+    sample_tree.cc
+    server.cc
+    simple_scripts.cc
+    supervised.cc
+    thresholds.cc
+    vm_lifecycle.cc
+    vm_sessions.cc
+    wire.cc
+    workload.cc
   LINK vxs_fake_machine vxs_default_paths Threads::Threads)
 
 vxs_executable(loadgen
@@ -28,25 +49,20 @@ vxs_executable(instructions
   SOURCES instructions.cc
   LINK vxs_bench fmt::fmt CLI11::CLI11)
 
-
 vxs_test(bench_test SOURCES bench_test.cc LINK vxs_bench)
 
 file(GLOB VXS_MICRO_BENCHMARKS CONFIGURE_DEPENDS micro_*.cc)
 foreach(source ${VXS_MICRO_BENCHMARKS})
   get_filename_component(name ${source} NAME_WE)
-  vxs_executable(${name} SOURCES ${source} LINK benchmark::benchmark benchmark::benchmark_main)
-  foreach(library vxs_protocol vxs_store vxs_journal vxs_history vxs_transactions vxs_session_area vxs_server vxs_transport)
-    if(TARGET ${library})
-      target_link_libraries(${name} PRIVATE ${library})
-    endif()
-  endforeach()
+  vxs_executable(${name} SOURCES ${source} LINK vxs_app benchmark::benchmark benchmark::benchmark_main)
 endforeach()
 
 # These tests allow ten times the project's thresholds and discount time spent waiting for a CPU, so
 # that they detect regressions rather than noise from concurrent tests. They are skipped in
 # sanitizer builds, where the instrumentation dominates the timings.
 if(VXS_SANITIZE STREQUAL "")
-  add_dependencies(loadgen fakexen)
+  add_dependencies(bench_tests loadgen restart update)
+  add_dependencies(loadgen fakexen vxenstored)
   add_test(NAME bench_quick COMMAND loadgen --quick --default-thresholds --threshold-factor 10)
   add_test(NAME bench_thresholds_reject_c_xenstored
     COMMAND loadgen --quick --servers c,vxs --workloads write-1,siblings-8,watches-0,watches-10000

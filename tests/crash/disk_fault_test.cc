@@ -15,6 +15,7 @@
 #include "tests/crash/failing_disk.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/history/repository.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
@@ -260,7 +261,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
   };
   std::ofstream(control_file) << std::string(sizeof(FailingDisk), '\0');
   daemon_->options().env["LD_PRELOAD"] =
-      support::required_env("VXS_BUILD_DIR") + "/tests/crash/libfailing_disk.so";
+      support::helper_path("libfailing_disk.so");
   daemon_->options().env["FAILING_DISK"] = control_file;
   for (const bool is_full : {true, false}) {
     SCOPED_TRACE(is_full);

@@ -34,7 +34,7 @@ using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
-constexpr std::uint64_t kMiB = 1U << 20;
+constexpr std::uint64_t kMebibyte = 1U << 20;
 constexpr auto kFloodTimeout = 5min;  // A loaded machine needs a long time to write the flood.
 
 /// Simulates another program on the same file system by repeatedly writing small files.
@@ -105,9 +105,9 @@ class FullDisk : public testing::TestWithParam<std::string> {
  protected:
   static void SetUpTestSuite() { unshare_mount_namespace(); }
 
-  FullDisk() : mount_(dir_.path() + "/disk", 128 * kMiB) {
+  FullDisk() : mount_(dir_.path() + "/disk", 128 * kMebibyte) {
     // The test deletes this ballast later to simulate an administrator freeing space.
-    mount_.fill(80 * kMiB);
+    mount_.fill(80 * kMebibyte);
     daemon_ = std::make_unique<VxenstoredProcess>(support::VxenstoredOptions{
         .args = {"--durability", GetParam()}, .parent_dir = dir_.path() + "/disk"});
     client_ = std::make_unique<WireClient>(daemon_->socket_path());
@@ -218,7 +218,7 @@ INSTANTIATE_TEST_SUITE_P(Durability, FullDisk, testing::Values("process", "disk"
 TEST(FullTraceDisk, TraceLeavesFreeSpace) {
   unshare_mount_namespace();
   const support::TempDir dir;
-  const SmallMount mount(dir.path() + "/disk", 40 * kMiB);
+  const SmallMount mount(dir.path() + "/disk", 40 * kMebibyte);
   VxenstoredProcess daemon;
   WireClient client(daemon.socket_path());
   Neighbour neighbour(dir.path() + "/disk/neighbour");

@@ -30,7 +30,7 @@ using support::write;
 using support::zstrings;
 using testing::ElementsAre;
 
-class LostJournal : public testing::Test {
+class LostJournalWithGuests : public testing::Test {
  protected:
   // Creates and introduces a guest, with the nodes and permissions that libxl would write.
   FakeGuest& add_guest(std::uint32_t domid) {
@@ -79,7 +79,7 @@ class LostJournal : public testing::Test {
 
 // Regression test: after the journal was lost, the nodes of all running guests were silently
 // removed.
-TEST_F(LostJournal, Bug_KeepsNodesOfRunningDomainsAndRemovesOrphans) {
+TEST_F(LostJournalWithGuests, Bug_KeepsNodesOfRunningDomainsAndRemovesOrphans) {
   FakeGuest& guest5 = add_guest(5);
   for (const std::uint32_t domid : {6U, 7U}) (void)add_guest(domid);
   ASSERT_EQ(daemon_.terminate(), 0);
@@ -113,7 +113,7 @@ TEST_F(LostJournal, Bug_KeepsNodesOfRunningDomainsAndRemovesOrphans) {
 
 // Regression test: the nodes of running guests were removed if the previous daemon had run without
 // Xen, because such a daemon does not track domains.
-TEST_F(LostJournal, Bug_KeepsGuestNodesAcrossStartWithoutXen) {
+TEST_F(LostJournalWithGuests, Bug_KeepsGuestNodesAcrossStartWithoutXen) {
   FakeGuest& guest5 = add_guest(5);
   ASSERT_EQ(daemon_.terminate(), 0);
   const std::string machine = std::exchange(daemon_.options().machine, "");

@@ -16,6 +16,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/ext4_disk.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/history/repository.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
@@ -32,7 +33,7 @@ using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
-std::string read_file(const std::string& file) {
+std::string read_image_file(const std::string& file) {
   std::string bytes(fs::file_size(file), '\0');
   std::ifstream(file, std::ios::binary)
       .read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
@@ -51,10 +52,10 @@ class PowerCut : public testing::Test {
   void snapshot_disk(VxenstoredProcess& daemon) {
     ASSERT_EQ(::kill(daemon.pid(), SIGSTOP), 0);
     std::string before;
-    std::string current = read_file(image_);
+    std::string current = read_image_file(image_);
     do {
       before = std::move(current);
-      current = read_file(image_);
+      current = read_image_file(image_);
     } while (before != current);
     ASSERT_EQ(::kill(daemon.pid(), SIGCONT), 0);
     std::ofstream(snapshot_, std::ios::binary | std::ios::trunc) << current;
@@ -102,7 +103,7 @@ TEST_F(PowerCut, AcknowledgedWritesSurviveReboot) {
   const std::string boot_id_file = dir_.path() + "/boot";
   std::ofstream(boot_id_file) << "boot-1\n";
   const std::string library =
-      support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so";
+      support::helper_path("libother_boot.so");
   VxenstoredProcess daemon({.args = {"--durability", "disk", "--on-reboot", "restore"},
                             .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}},
                             .parent_dir = dir_.path() + "/mounted"});

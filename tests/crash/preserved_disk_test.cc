@@ -19,6 +19,7 @@
 #include "tests/crash/failing_disk.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/supervised_daemon.hh"
@@ -42,7 +43,7 @@ constexpr int kClients = 6;
 constexpr int kRequests = 25;  // Per client and batch.
 // Writes must resume within 2 s. A loaded machine can miss this limit, so it is only enforced with
 // VXS_THRESHOLDS=1.
-const auto kResumeTimeout =
+const auto kPreservedResumeTimeout =
     std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kDefaultTimeout;
 
 // A client that writes increasing numbers to its own node and tracks the last acknowledged one.
@@ -124,14 +125,14 @@ class PreservedDiskFault : public testing::TestWithParam<const char*> {
     const auto begin = Clock::now();
     for (auto& writer : writers_) {
       do {
-        ASSERT_LT(Clock::now() - begin, kResumeTimeout) << "writes did not resume";
+        ASSERT_LT(Clock::now() - begin, kPreservedResumeTimeout) << "writes did not resume";
         writer->send(1);
         ASSERT_NO_FATAL_FAILURE(writer->receive());
         if (!writer->last_was_acknowledged()) std::this_thread::sleep_for(20ms);
       } while (!writer->last_was_acknowledged());
     }
     const auto elapsed = Clock::now() - begin;
-    EXPECT_LT(elapsed, kResumeTimeout);
+    EXPECT_LT(elapsed, kPreservedResumeTimeout);
     max_resume_ms_ = std::max(max_resume_ms_, elapsed / 1ms);
     RecordProperty("resume_ms", static_cast<int>(max_resume_ms_));
   }
@@ -201,7 +202,7 @@ class FailingDiskTest : public PreservedDiskFault {
     // Uses /tmp, which is on a disk rather than a tmpfs.
     VxenstoredOptions daemon_options = options();
     daemon_options.env["LD_PRELOAD"] =
-        support::required_env("VXS_BUILD_DIR") + "/tests/crash/libfailing_disk.so";
+        support::helper_path("libfailing_disk.so");
     daemon_options.env["FAILING_DISK"] = control_file_;
     return daemon_options;
   }

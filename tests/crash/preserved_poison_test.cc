@@ -9,6 +9,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
@@ -30,7 +31,7 @@ using support::zstrings;
 VxenstoredOptions with_planted_bug() {
   VxenstoredOptions options{.parent_dir = "/dev/shm"};
   options.env["LD_PRELOAD"] =
-      support::required_env("VXS_BUILD_DIR") + "/tests/crash/libplanted_bug.so";
+      support::helper_path("libplanted_bug.so");
   return options;
 }
 

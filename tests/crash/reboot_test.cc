@@ -13,6 +13,7 @@
 
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/history/repository.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
@@ -27,14 +28,14 @@ using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
-struct JournalSetup {
+struct RebootSetup {
   std::string name;
   std::string parent_dir;
   std::string durability;
   bool journal_survives;  // False simulates a journal on a tmpfs.
 };
 
-class Reboot : public testing::TestWithParam<JournalSetup> {
+class Reboot : public testing::TestWithParam<RebootSetup> {
  protected:
   Reboot() : boot_id_file_(dir_.path() + "/boot"), daemon_(options()) {}
 
@@ -44,7 +45,7 @@ class Reboot : public testing::TestWithParam<JournalSetup> {
     options.args = {"--durability", GetParam().durability, "--on-reboot", "reset"};
     options.parent_dir = GetParam().parent_dir;
     options.env = {
-        {"LD_PRELOAD", support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so"},
+        {"LD_PRELOAD", support::helper_path("libother_boot.so")},
         {"FAKE_BOOT_ID_FILE", boot_id_file_}};
     return options;
   }
@@ -149,10 +150,10 @@ TEST_P(Reboot, Bug_NextDaemonRecordsMissedReset) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Kinds, Reboot,
-                         testing::Values(JournalSetup{"LostOnReboot", "/dev/shm", "process", false},
-                                         JournalSetup{"Mapped", "/dev/shm", "process", true},
-                                         JournalSetup{"File", "/tmp", "process", true},
-                                         JournalSetup{"Disk", "/tmp", "disk", true}),
+                         testing::Values(RebootSetup{"LostOnReboot", "/dev/shm", "process", false},
+                                         RebootSetup{"Mapped", "/dev/shm", "process", true},
+                                         RebootSetup{"File", "/tmp", "process", true},
+                                         RebootSetup{"Disk", "/tmp", "disk", true}),
                          [](const auto& info) { return info.param.name; });
 
 // The journal is lost without a reboot.

@@ -29,7 +29,7 @@ struct JournalSetup {
   std::string durability;
 };
 
-std::string write(WireClient& client, const std::string& path, const std::string& value,
+std::string try_write(WireClient& client, const std::string& path, const std::string& value,
                   std::uint32_t tx_id = 0) {
   return client.call(support::kWrite, zstrings({path}) + value, tx_id).error();
 }
@@ -103,7 +103,7 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
     auto conn = client();
     auto other = client();
     for (int i = 0; i < 40; ++i) {
-      ASSERT_EQ(write(conn, root + "/dir" + std::to_string(i % 5) + "/k" + std::to_string(40 - i),
+      ASSERT_EQ(try_write(conn, root + "/dir" + std::to_string(i % 5) + "/k" + std::to_string(40 - i),
                       std::string(static_cast<std::size_t>(i * 7), static_cast<char>(i))),
                 "");
     }
@@ -116,8 +116,8 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
       const auto id = static_cast<std::uint32_t>(
           std::stoul(conn.call(support::kTransactionStart, zstrings({""})).payload));
       assert_ok(conn.call(support::kRead, zstrings({root + "/dir4/k1"}), id));
-      ASSERT_EQ(write(conn, root + "/tx/a", "from the transaction", id), "");
-      ASSERT_EQ(write(other, root + (conflict ? "/dir4/k1" : "/common"), "competing"), "");
+      ASSERT_EQ(try_write(conn, root + "/tx/a", "from the transaction", id), "");
+      ASSERT_EQ(try_write(other, root + (conflict ? "/dir4/k1" : "/common"), "competing"), "");
       const auto end_reply = conn.call(support::kTransactionEnd, zstrings({"T"}), id);
       ASSERT_EQ(end_reply.error(), conflict ? "EAGAIN" : "");
     }
@@ -145,7 +145,7 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
   void expect_writes_continue(std::uint64_t min_generation) {
     {
       auto conn = client();
-      ASSERT_EQ(write(conn, "/a/common", "later"), "");
+      ASSERT_EQ(try_write(conn, "/a/common", "later"), "");
       EXPECT_GT(dump_store(conn, "/a/common").begin()->second.generation, min_generation);
     }
     expect_history_matches_store();
@@ -315,7 +315,7 @@ TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
   daemon_.restart();
   {
     auto conn = client();
-    ASSERT_EQ(write(conn, "/a/common", "written with --history off"), "");
+    ASSERT_EQ(try_write(conn, "/a/common", "written with --history off"), "");
   }
   const auto before = dump();
   ASSERT_FALSE(before.contains("/old"));
@@ -342,7 +342,7 @@ TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
 TEST_P(Recovery, StaleHistoryWithLowerSeqContinuesFromCurrentState) {
   {
     auto conn = client();
-    ASSERT_EQ(write(conn, "/old", "1"), "");
+    ASSERT_EQ(try_write(conn, "/old", "1"), "");
   }
   wait_for_history_sync();
   daemon_.kill9();
@@ -368,7 +368,7 @@ TEST_P(Recovery, HistoryRecordsChangesMadeWhileDisabled) {
   daemon_.restart();
   {
     auto conn = client();
-    ASSERT_EQ(write(conn, "/a/untracked", "1"), "");
+    ASSERT_EQ(try_write(conn, "/a/untracked", "1"), "");
   }
   const auto before = dump();
   daemon_.options().args = args;
@@ -396,11 +396,11 @@ TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
     auto conn = client();
     const auto after = dump_store(conn);
     EXPECT_TRUE(after.contains("/a/dir0/k40"));  // Written before the damaged record.
-    EXPECT_EQ(write(conn, "/a/refused", "x"), "EIO");
+    EXPECT_EQ(try_write(conn, "/a/refused", "x"), "EIO");
     EXPECT_EQ(conn.call(support::kRm, zstrings({"/a"})).error(), "EIO");
     const auto id = static_cast<std::uint32_t>(
         std::stoul(conn.call(support::kTransactionStart, zstrings({""})).payload));
-    EXPECT_EQ(write(conn, "/a/refused", "x", id), "");
+    EXPECT_EQ(try_write(conn, "/a/refused", "x", id), "");
     EXPECT_EQ(conn.call(support::kTransactionEnd, zstrings({"T"}), id).error(), "EIO");
     EXPECT_EQ(difference(after, dump_store(conn)), "");
     EXPECT_EQ(status_value(conn, "journal"), "failing");
@@ -472,7 +472,7 @@ TEST_P(MemoryRecovery, AfterKill9_RestoresLatestCommitInsteadOfOlderCheckpoint) 
   for (int i = 0; i < 3; ++i) {
     {
       auto conn = client();
-      ASSERT_EQ(write(conn, "/a/common", "run " + std::to_string(i)), "");
+      ASSERT_EQ(try_write(conn, "/a/common", "run " + std::to_string(i)), "");
     }
     wait_for_history_sync();
     const auto before = dump();

@@ -19,6 +19,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -45,7 +46,7 @@ class StoppedRings : public testing::TestWithParam<const char*> {
             {.args = {"--durability", GetParam(), "--preserve-connections", preserve_connections},
              .parent_dir = "/dev/shm",
              .wrapper = {build_path("/daemon/vxenstored-supervise"), "--backoff-max", "0", "--",
-                         build_path("/tests/crash/crash_runner"), control_file_},
+                         support::helper_path("crash_runner"), control_file_},
              .machine = machine_.dir()}) {
     connect();
   }

@@ -1,9 +1,19 @@
 # This library is preloaded into the distribution's uninstrumented binaries, so it must be built
 # without sanitizers.
-add_library(fakexen SHARED dom0.cc domains.cc evtchn.cc gnttab.cc limits.cc machine.cc machine_ports.cc
-  paths.cc current_machine.cc xencall.cc xenctrl.cc)
+add_library(fakexen SHARED
+  current_machine.cc
+  dom0.cc
+  domains.cc
+  evtchn.cc
+  gnttab.cc
+  limits.cc
+  machine.cc
+  machine_ports.cc
+  paths.cc
+  xencall.cc
+  xenctrl.cc)
 target_link_libraries(fakexen PRIVATE vxs_flags)
-target_compile_options(fakexen PRIVATE -fno-sanitize=all -O2)
+target_compile_options(fakexen PRIVATE -fno-sanitize=all)
 # Link the C++ runtime statically and hide its symbols, so that they cannot clash with those of the
 # host program.
 target_link_options(fakexen PRIVATE -fno-sanitize=all -static-libstdc++ -static-libgcc
@@ -13,11 +23,12 @@ set_target_properties(fakexen PROPERTIES LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR
 set_target_properties(fakexen PROPERTIES CXX_EXTENSIONS ON DISABLE_PRECOMPILE_HEADERS ON)
 
 # The simulated machine for guests and tests, built with the same sanitizers as they are.
-vxs_library(vxs_fake_machine SOURCES machine.cc machine_ports.cc)
+vxs_library(vxs_fake_machine
+  SOURCES
+    machine.cc
+    machine_ports.cc)
 set_target_properties(vxs_fake_machine PROPERTIES CXX_EXTENSIONS ON DISABLE_PRECOMPILE_HEADERS ON)
 
 # Well-behaved and malicious guest workloads. fake-guest runs one of them in a separate process.
-vxs_library(vxs_guest_modes SOURCES guest_modes.cc LINK vxs_test_support)
+vxs_test_library(vxs_guest_modes SOURCES guest_modes.cc LINK vxs_test_support)
 vxs_executable(fake-guest SOURCES fake_guest.cc LINK vxs_guest_modes CLI11::CLI11)
-vxs_test(fake_guest_test SOURCES fake_guest_test.cc LINK vxs_test_support TIMEOUT 120)
-add_dependencies(fake_guest_test fakexen fake-guest)

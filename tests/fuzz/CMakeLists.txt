@@ -1,3 +1,5 @@
+set(VXS_TIER unit)
+
 # vxs_fuzz_target(NAME LIBRARIES...): with VXS_FUZZ, builds the fuzzer fuzz_NAME from fuzz_NAME.cc.
 # Otherwise, adds a test that replays corpus/NAME.
 add_custom_target(fuzzers)
@@ -8,9 +10,9 @@ function(vxs_fuzz_target name)
     add_dependencies(fuzzers fuzz_${name})
   else()
     vxs_executable(fuzz_replay_${name} SOURCES fuzz_${name}.cc replay_main.cc LINK ${ARGN})
-    add_test(NAME fuzz_replay_${name}
-      COMMAND fuzz_replay_${name} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name})
-    set_tests_properties(fuzz_replay_${name} PROPERTIES TIMEOUT 600)
+    vxs_add_test(fuzz_replay_${name}
+      COMMAND fuzz_replay_${name} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name}
+      LABELS sanitize)
   endif()
 endfunction()
 
@@ -20,8 +22,7 @@ vxs_fuzz_target(path vxs_protocol)
 vxs_fuzz_target(permissions vxs_protocol)
 vxs_fuzz_target(wire vxs_protocol)
 
-vxs_library(fuzz_support SOURCES memory_env.cc LINK vxs_journal)
-vxs_fuzz_target(checkpoint fuzz_support)
+vxs_fuzz_target(checkpoint vxs_journal vxs_test_env)
 vxs_fuzz_target(branch_log vxs_transactions)
 vxs_fuzz_target(journal_record vxs_journal)
 vxs_fuzz_target(journal_segment vxs_journal)

@@ -1,27 +1,84 @@
-
 add_library(vxs_default_paths_object OBJECT default_paths.c)
-target_compile_definitions(vxs_default_paths_object PRIVATE BUILD_DIR="${CMAKE_BINARY_DIR}" SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+target_compile_definitions(vxs_default_paths_object PRIVATE
+  BUILD_DIR="${PROJECT_BINARY_DIR}" SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 add_library(vxs_default_paths INTERFACE)
 target_link_libraries(vxs_default_paths INTERFACE $<TARGET_OBJECTS:vxs_default_paths_object>)
+add_dependencies(vxs_default_paths vxs_default_paths_object)
 
-vxs_library(vxs_test_support
-  SOURCES child_process.cc daemon_ready.cc fake_guest.cc ext4_disk.cc fake_machine.cc fakexen_library.cc frame_client.cc
-          small_mount.cc stock_daemon.cc supervised_daemon.cc temp_dir.cc vxenstored_process.cc
-          wire_client.cc
-  LINK vxs_fake_machine vxs_default_paths)
+vxs_test_library(vxs_test_support
+  SOURCES
+    child_process.cc
+    crash_point_tracer.cc
+    crash_points.cc
+    daemon_ready.cc
+    ext4_disk.cc
+    fake_guest.cc
+    fake_machine.cc
+    fakexen_library.cc
+    frame_client.cc
+    run_vxs.cc
+    small_mount.cc
+    stock_daemon.cc
+    stock_host.cc
+    store_dump.cc
+    supervised_daemon.cc
+    temp_dir.cc
+    vxenstored_process.cc
+    wire_client.cc
+  LINK vxs_base vxs_default_paths vxs_fake_machine util)
+
+# Each of these libraries depends on one part of the product.
+
+vxs_test_library(vxs_test_env
+  SOURCES
+    store/fault_env.cc
+    store/memory_env.cc
+  LINK vxs_base)
+
+vxs_test_library(vxs_test_tree
+  SOURCES store/tree_model.cc
+  LINK vxs_tree)
+
+vxs_test_library(vxs_test_journal
+  SOURCES
+    store/state_changes.cc
+    store/workload.cc
+  LINK vxs_journal vxs_test_env)
+
+vxs_test_library(vxs_test_history
+  SOURCES
+    history/busy_history.cc
+    history/git_tool.cc
+    history/layout_repo.cc
+    history/repository.cc
+    history/sample_history.cc
+    history/scenario.cc
+    history/tree_image.cc
+  LINK vxs_history_reader vxs_history_writer vxs_journal vxs_test_support)
+
+vxs_test_library(vxs_test_oracle
+  SOURCES transactions/oracle.cc
+  LINK vxs_transactions)
+
+vxs_test_library(vxs_test_session
+  SOURCES daemon/session_area.cc
+  LINK vxs_session)
+
+vxs_test_library(vxs_test_supervisor
+  SOURCES supervisor/supervised.cc
+  LINK vxs_supervisor vxs_test_support)
+
+# Implements only the daemon's side of the supervisor protocol.
+vxs_test_program(fake_daemon
+  SOURCES supervisor/fake_daemon.cc
+  LINK vxs_supervisor)
 
 # Runs a program without the system calls that were added after Linux 4.19.
-vxs_executable(old_kernel SOURCES old_kernel.cc)
+vxs_test_program(old_kernel
+  SOURCES old_kernel.cc)
 
-# Preloaded library that simulates a disk that stalls periodically.
-add_library(slow_disk SHARED slow_disk.cc)
-target_link_libraries(slow_disk PRIVATE vxs_flags)
+# Makes the daemon see a different boot ID, to simulate a reboot.
+vxs_preload_library(other_boot other_boot.cc)
 
-vxs_test(support_test
-  SOURCES stock_daemon_test.cc stock_rings_test.cc vxenstored_process_test.cc wire_client_test.cc
-  LINK vxs_test_support
-  TIMEOUT 120)
-add_dependencies(support_test fakexen)
-if(TARGET vxenstored)
-  add_dependencies(support_test vxenstored)
-endif()
+# Simulates a disk that stalls periodically.
+vxs_preload_library(slow_disk slow_disk.cc)

@@ -9,6 +9,7 @@
 
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
 
 namespace vxs::test::preserved {
@@ -91,7 +92,7 @@ CrashPointPlan::CrashPointPlan(const Options& options, const Host& host)
       host_(host),
       program_(support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored"),
       supervisor_(support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise"),
-      runner_(support::required_env("VXS_BUILD_DIR") + "/tests/crash/crash_runner"),
+      runner_(support::helper_path("crash_runner")),
       offsets_(read_crash_points(program_)),
       supervisor_offsets_(read_crash_points(supervisor_)),
       steps_(crash_steps(options)) {

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/helper_path.hh"
 
 namespace vxs::test::preserved {
 namespace {
@@ -27,7 +28,7 @@ support::VxenstoredOptions process_options(const Options& options, const std::st
   process.machine = machine;
   if (options.slow_disk) {
     process.env = {
-        {"LD_PRELOAD", support::required_env("VXS_BUILD_DIR") + "/tests/support/libslow_disk.so"},
+        {"LD_PRELOAD", support::helper_path("libslow_disk.so")},
         {"SLOW_DISK", "3000/10000"}};
   }
   if (options.supervised) {
@@ -37,8 +38,7 @@ support::VxenstoredOptions process_options(const Options& options, const std::st
     // Disable the restart backoff, because the kills are deliberate.
     process.wrapper = {program, "--backoff-max", "0", "--"};
     if (options.crash_points != 0) {
-      process.wrapper.push_back(support::required_env("VXS_BUILD_DIR") +
-                                "/tests/crash/crash_runner");
+      process.wrapper.push_back(support::helper_path("crash_runner"));
       process.wrapper.push_back(options.control_file);
     }
     process.args.insert(process.args.end(),

@@ -24,7 +24,7 @@ seconds flood_time(int default_seconds) {
   return seconds(env != nullptr ? std::atoi(env) : default_seconds);
 }
 
-std::string run(const std::string& command) {
+std::string output_of(const std::string& command) {
   std::string text;
   FILE* pipe = popen(command.c_str(), "r");
   if (pipe == nullptr) return text;
@@ -121,7 +121,7 @@ class JournalSpace : public Abuse {
     // nothing matches.
     const std::string revisions = " main --glob='refs/epochs/*' --not --branches='rollup/1[m]'";
     const std::string log =
-        run("git -C " + daemon().history_dir() + " log --author='^dom0 ' --format=%B" + revisions);
+        output_of("git -C " + daemon().history_dir() + " log --author='^dom0 ' --format=%B" + revisions);
     int missing = 0;
     for (int i = 1; i <= write_count_; ++i) {
       if (log.find("→" + counter_value(i) + '\n') == std::string::npos &&
@@ -133,7 +133,7 @@ class JournalSpace : public Abuse {
     EXPECT_EQ(log.find("Squashed:"), std::string::npos)
         << "dom0 did not cause the lag, so its commits must not be squashed";
     EXPECT_EQ(
-        run("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" + revisions),
+        output_of("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" + revisions),
         "");
     EXPECT_EQ(rm(dom0(), kCounterPath), kOk);
   }

@@ -8,12 +8,13 @@
 #include "tests/integration/conformance/fixture.hh"
 #include "tests/integration/conformance/run_client.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::conformance {
 namespace {
 
-class Clients : public Conformance {
+class Clients : public UnsupervisedConformance {
  protected:
   /// Runs a client and returns its output. Fails the test unless the exit status is `code`.
   static std::string run(const std::vector<std::string>& argv, int code = 0) {
@@ -173,7 +174,7 @@ TEST_F(Clients, E5_C4_TestXenstorePasses) {
 }
 
 TEST_F(Clients, K1_K2_SupportsAllLibxenstoreCalls) {
-  EXPECT_EQ(run({required_env("VXS_BUILD_DIR") + "/tests/integration/conformance/libxenstore_client"}),
+  EXPECT_EQ(run({support::helper_path("libxenstore_client")}),
             "all passed\n");
 }
 

@@ -1,7 +1,7 @@
 #include "tests/integration/conformance/fixture.hh"
 
 #include <algorithm>
-#include <cstdlib>
+#include <utility>
 
 #include "tests/support/daemon_ready.hh"
 
@@ -10,10 +10,12 @@ namespace vxs::conformance {
 std::unique_ptr<VxenstoredProcess> Conformance::daemon_;
 
 void Conformance::start_daemon(VxenstoredOptions options) {
+  options.wrapper = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise", "--"};
+  start_unsupervised_daemon(std::move(options));
+}
+
+void Conformance::start_unsupervised_daemon(VxenstoredOptions options) {
   options.parent_dir = "/dev/shm";
-  if (std::getenv("VXS_SUPERVISED") != nullptr) {
-    options.wrapper = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise", "--"};
-  }
   daemon_ = std::make_unique<VxenstoredProcess>(options);
 }
 

@@ -1,6 +1,5 @@
 // The base fixture for conformance tests. The tests of a suite share one daemon, and each test uses
-// a separate subtree. If VXS_SUPERVISED is set in the environment, the daemon runs under a
-// supervisor.
+// a separate subtree. The daemon runs under a supervisor, as on a real host.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -26,6 +25,7 @@ class Conformance : public testing::Test {
  protected:
   static void SetUpTestSuite() { start_daemon({}); }
   static void start_daemon(VxenstoredOptions options);
+  static void start_unsupervised_daemon(VxenstoredOptions options);
   static void TearDownTestSuite();
 
   [[nodiscard]] static VxenstoredProcess& daemon() { return *daemon_; }
@@ -47,6 +47,13 @@ class Conformance : public testing::Test {
 
  private:
   static std::unique_ptr<VxenstoredProcess> daemon_;
+};
+
+/// Runs the daemon without a supervisor. The only difference is which process accepts clients and
+/// holds their sessions.
+class UnsupervisedConformance : public Conformance {
+ protected:
+  static void SetUpTestSuite() { start_unsupervised_daemon({}); }
 };
 
 }  // namespace vxs::conformance

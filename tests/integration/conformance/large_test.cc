@@ -14,7 +14,7 @@ using std::chrono::steady_clock;
 
 constexpr std::uint32_t kChildren = 100'000;
 
-class Large : public Conformance {
+class Large : public UnsupervisedConformance {
  protected:
   /// Sends the `count` requests built by `make(i)` in pipelined batches. Returns the elapsed time
   /// in seconds.

@@ -68,6 +68,7 @@ class DebianHost : public ::testing::Test {
       if (pid > 0) ::kill(pid, SIGTERM);
     }
     for (int i = 0; i < 3000 && ::waitpid(-1, nullptr, WNOHANG) >= 0; ++i) ::usleep(10'000);
+    (void)::prctl(PR_SET_CHILD_SUBREAPER, 0);
   }
 
   [[nodiscard]] std::string host_path(const std::string& name) const {

@@ -182,7 +182,7 @@ class BadClients {
   std::thread thread_;
 };
 
-class Limits : public Conformance {};
+class Limits : public UnsupervisedConformance {};
 
 TEST_F(Limits, J14_BadClientsHaveBoundedLatencyAndMemoryImpact) {
   Client client = connect();

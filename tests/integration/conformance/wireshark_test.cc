@@ -27,7 +27,7 @@ using testing::UnorderedElementsAre;
 using testing::UnorderedElementsAreArray;
 using Rows = std::vector<std::string>;
 
-constexpr std::uint32_t kGuest = 5;
+constexpr std::uint32_t kCapturedGuest = 5;
 const std::string kSource = support::required_env("VXS_SOURCE_DIR");
 
 using support::contents;
@@ -40,9 +40,9 @@ class Wireshark : public testing::Test {
     std::filesystem::copy(kSource + "/tools/wireshark/xenstore.lua", plugins);
     prctl(PR_SET_NAME, "xl");  // The daemon uses the process name to identify the client.
     dom0_.emplace(daemon_.socket_path());
-    machine_.create_domain(kGuest);
-    EXPECT_EQ(create_domain_path(*dom0_, kGuest), "");
-    guest_.emplace(machine_.machine(), kGuest);
+    machine_.create_domain(kCapturedGuest);
+    EXPECT_EQ(create_domain_path(*dom0_, kCapturedGuest), "");
+    guest_.emplace(machine_.machine(), kCapturedGuest);
     EXPECT_EQ(dom0_->request(kIntroduce, guest_->introduce_payload()), kOk);
   }
 

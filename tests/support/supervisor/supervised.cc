@@ -23,6 +23,7 @@
 #include "daemon/host/process/signals.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/crash_points.hh"
+#include "tests/support/helper_path.hh"
 
 namespace vxs::supervisor_test {
 namespace {
@@ -103,7 +104,7 @@ void Supervised::start(const LaunchOptions& launch) {
   args.insert(args.end(), launch.options.begin(), launch.options.end());
   args.emplace_back("--");
   if (launch.command.empty()) {
-    args.push_back(build_dir() + "/tests/integration/daemon/supervisor/fake_daemon");
+    args.push_back(support::helper_path("fake_daemon"));
     args.push_back(socket());
   }
   args.insert(args.end(), launch.command.begin(), launch.command.end());

@@ -12,6 +12,7 @@
 #include "replication/leader/leader_key.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
@@ -169,7 +170,7 @@ TEST(HaStore, HistoryContinuesWithSameCommitsAfterFailover) {
 
   std::ofstream(dir.path() + "/boot") << "another\n";
   const std::map<std::string, std::string> machine_env{
-      {"LD_PRELOAD", support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so"},
+      {"LD_PRELOAD", support::helper_path("libother_boot.so")},
       {"FAKE_BOOT_ID_FILE", dir.path() + "/boot"},
       {"FAKE_HOSTNAME", "machine-b"}};
   for (const auto& [name, value] : machine_env) setenv(name.c_str(), value.c_str(), 1);

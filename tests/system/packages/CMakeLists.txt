@@ -1,9 +1,13 @@
-add_test(NAME packages_lifecycle COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lifecycle ${CMAKE_BINARY_DIR})
-set_tests_properties(packages_lifecycle PROPERTIES COST 50 TIMEOUT 1200)
+vxs_add_test(packages_lifecycle
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lifecycle ${PROJECT_BINARY_DIR}
+  RUNS fakexen vxenstored vxenstored-supervise vxs
+  PROPERTIES COST 50)
 
 if(TARGET static_programs)
-  add_test(NAME packages_static COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/static ${CMAKE_BINARY_DIR})
-  set_tests_properties(packages_static PROPERTIES TIMEOUT 600)
+  vxs_add_test(packages_static
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/static ${PROJECT_BINARY_DIR}
+    RUNS old_kernel static_programs)
+  # Unlike the other programs that tests run, the static ones are not built by default.
   add_custom_target(packages_static ALL)
-  add_dependencies(packages_static static_programs old_kernel)
+  add_dependencies(packages_static static_programs)
 endif()

@@ -25,6 +25,7 @@
 #include "daemon/app/listener.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/fakexen_library.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/supervised_daemon.hh"
@@ -38,10 +39,7 @@ using namespace support;
 using namespace std::chrono_literals;
 using testing::HasSubstr;
 
-bool eventually(const std::function<bool()>& condition) {
-  for (int i = 0; i < 3000 && !condition(); ++i) std::this_thread::sleep_for(10ms);
-  return condition();
-}
+using support::eventually;
 
 int count(const std::string& text, const std::string& part) {
   int found = 0;

@@ -14,6 +14,7 @@
 
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -106,7 +107,7 @@ TEST(Rotation, DoesNotDelayRequests) {
       {.args = {"--state-dir", dir.path() + "/state", "--config", configuration},
        .env = {{"SLOW_DISK", "900/1000"},
                {"LD_PRELOAD",
-                support::required_env("VXS_BUILD_DIR") + "/tests/support/libslow_disk.so"}},
+                support::helper_path("libslow_disk.so")}},
        .parent_dir = "/dev/shm"});
   const std::string epochs = dir.path() + "/state/history.git/refs/epochs";
   Flood flood(daemon.socket_path());

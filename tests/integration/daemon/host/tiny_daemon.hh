@@ -16,6 +16,7 @@
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/temp_dir.hh"
 
 #include <gtest/gtest.h>
@@ -36,9 +37,8 @@ class TinyDaemonTest : public ::testing::Test {
   support::ChildProcess start(const std::vector<std::string>& arguments,
                               std::map<std::string, std::string> env = {},
                               const std::string& output_name = "output") {
-    const char* build = std::getenv("VXS_BUILD_DIR");
     support::Command command;
-    command.argv = {std::string(build ? build : ".") + "/tests/daemon/shell/tiny_daemon"};
+    command.argv = {support::helper_path("tiny_daemon")};
     command.argv.insert(command.argv.end(), arguments.begin(), arguments.end());
     command.env = std::move(env);
     command.env.try_emplace("XENSTORED_RUNDIR", temp_path("run"));

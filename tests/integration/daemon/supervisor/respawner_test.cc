@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <memory>
 
+#include "tests/support/helper_path.hh"
 #include "tests/support/supervisor/supervised.hh"
 
 namespace vxs::supervisor_test {
@@ -85,10 +86,9 @@ TEST(SupervisorCrash, ClientsSurviveEachCrashPointWhileServing) {
 // started without them.
 TEST(SupervisorCrash, Bug_PreservesArgumentLongerThanOneMessage) {
   LaunchOptions launch;
-  const std::string build = std::getenv("VXS_BUILD_DIR");
   const support::TempDir dir;
   const std::string socket = dir.path() + "/socket";
-  launch.command = {build + "/tests/integration/daemon/supervisor/fake_daemon", socket, std::string(5000, 'w')};
+  launch.command = {support::helper_path("fake_daemon"), socket, std::string(5000, 'w')};
   Supervised supervised(launch);
   Client client(socket);
   const auto args_size = client.call(Op::kArgsSize);

@@ -13,6 +13,7 @@
 #include <thread>
 
 #include "daemon/supervisor/message.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/supervisor/supervised.hh"
 
 namespace vxs::supervisor_test {
@@ -406,9 +407,8 @@ TEST(Supervisor, BacksOffExponentiallyBetweenFailedStarts) {
 
 TEST(Supervisor, RestartsOriginalBinaryAfterFileIsReplaced) {
   support::TempDir dir;
-  const char* build = std::getenv("VXS_BUILD_DIR");
   const std::string copy = dir.path() + "/fake";
-  std::filesystem::copy_file(std::string(build) + "/tests/integration/daemon/supervisor/fake_daemon", copy);
+  std::filesystem::copy_file(support::helper_path("fake_daemon"), copy);
   Supervised supervised({.command = {copy, dir.path() + "/socket"}});
   Client client(dir.path() + "/socket");
   ASSERT_EQ(client.call(Op::kStarts), 1U);

@@ -11,6 +11,7 @@
 #include <thread>
 
 #include "tests/support/contents.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::test {
@@ -113,7 +114,7 @@ void LiveUpdate::set_dummy_mode(const std::string& mode) const {
 }
 
 std::string LiveUpdate::dummy_binary() {
-  return build_dir() + "/tests/integration/daemon/update/update_dummy";
+  return support::helper_path("update_dummy");
 }
 
 LiveUpdate::Result LiveUpdate::update(std::vector<std::string> args) const {

@@ -10,7 +10,7 @@
 namespace vxs::history_test {
 namespace {
 
-constexpr const char* kSecret = "hunter2-the-secret";
+constexpr const char* kSecretValue = "hunter2-the-secret";
 
 class RedactionTest : public HistoryFixture {
  protected:
@@ -32,17 +32,17 @@ class RedactionTest : public HistoryFixture {
 };
 
 TEST_F(RedactionTest, NoObjectContainsSecret) {
-  scenario.write("/vm/1/password", kSecret);                      // Create.
-  scenario.write("/vm/1/password", std::string(kSecret) + "-2");  // Overwrite.
-  scenario.write("/keys/deep/er", std::string("x-") + kSecret);   // Matched by **.
-  scenario.write("/keys/deep/er/child", std::string(kSecret));    // Leaf becomes a directory.
-  scenario.write("/keys/deep/er", std::string(kSecret) + "-3");   // Value of a directory.
+  scenario.write("/vm/1/password", kSecretValue);                      // Create.
+  scenario.write("/vm/1/password", std::string(kSecretValue) + "-2");  // Overwrite.
+  scenario.write("/keys/deep/er", std::string("x-") + kSecretValue);   // Matched by **.
+  scenario.write("/keys/deep/er/child", std::string(kSecretValue));    // Leaf becomes a directory.
+  scenario.write("/keys/deep/er", std::string(kSecretValue) + "-3");   // Value of a directory.
   const Seq base = scenario.last_seq();
   scenario.write("/other", "plain");
-  scenario.commit({{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecret) + "-4", {}}},
+  scenario.commit({{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecretValue) + "-4", {}}},
                   store::CommitKind::kMerge, 3, base);  // Transaction branch.
   scenario.conflict(
-      {{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecret) + "-5", {}}}, 3, base,
+      {{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecretValue) + "-5", {}}}, 3, base,
       "/other", scenario.last_seq());  // Failed transaction.
   flush();
   const std::string objects = all_objects();
@@ -56,7 +56,7 @@ TEST_F(RedactionTest, RedactsSquashedCommitsAndSnapshots) {
   squash_rate = 1;
   reopen();
   scenario.time_step_us = 10;
-  for (int i = 0; i < 50; ++i) scenario.write("/vm/1/password", kSecret + std::to_string(i), 1);
+  for (int i = 0; i < 50; ++i) scenario.write("/vm/1/password", kSecretValue + std::to_string(i), 1);
   flush();
   const auto result =
       writer->add_snapshot(scenario.tree(), scenario.last_seq() + 10, 0, scenario.last_seq(),
@@ -68,11 +68,11 @@ TEST_F(RedactionTest, RedactsSquashedCommitsAndSnapshots) {
 
 TEST_F(RedactionTest, NewRulesApplyFromNextRecord) {
   scenario.write("/new/name", "written-earlier");
-  scenario.write("/vm/1/password", kSecret);
+  scenario.write("/vm/1/password", kSecretValue);
   flush();
   writer->redact({"/new/**"});
-  scenario.write("/new/name", kSecret);
-  scenario.write("/new/other", kSecret);
+  scenario.write("/new/name", kSecretValue);
+  scenario.write("/new/other", kSecretValue);
   scenario.write("/vm/1/password", "not-a-secret");
   flush();
   const std::string objects = all_objects();
@@ -84,7 +84,7 @@ TEST_F(RedactionTest, NewRulesApplyFromNextRecord) {
 }
 
 TEST_F(RedactionTest, LoadingTreeReportsRedactedValues) {
-  scenario.write("/vm/1/password", kSecret);
+  scenario.write("/vm/1/password", kSecretValue);
   scenario.write("/vm/1/name", "<redacted>");  // A guest can write the marker itself.
   scenario.write("/keys/empty", "");
   flush();
@@ -134,7 +134,7 @@ TEST_F(RedactionTest, CredentialsAreMaskedInEveryKindOfCommit) {
 TEST_F(RedactionTest, NewCommitsDoNotRepeatASecretStoredBeforeTheRule) {
   writer->redact({});
   scenario.write("/a/params", "iscsi://u%hunter2-whose-end-is-beyond-the-displayed-bytes@h/i/0");
-  scenario.write("/a/password", kSecret);
+  scenario.write("/a/password", kSecretValue);
   flush();
   writer->redact({"credentials", "/a/password"});
   scenario.write("/a/params", "");
@@ -157,8 +157,8 @@ TEST(Redaction, GuestCannotForgeMarker) {
 // Regression test. If the journal ended before the history did, redacted values were restored as
 // empty strings even though the older state had them.
 TEST_F(RedactionTest, Bug_LoadingTreeRestoresRedactedValuesFromOlderState) {
-  scenario.write("/vm/1/password", kSecret);
-  scenario.write("/vm/2/password", kSecret);
+  scenario.write("/vm/1/password", kSecretValue);
+  scenario.write("/vm/2/password", kSecretValue);
   const store::Tree tree = scenario.tree();
   const store::OlderState older{tree, scenario.last_seq()};
   scenario.write("/vm/1/name", "later");
@@ -172,7 +172,7 @@ TEST_F(RedactionTest, Bug_LoadingTreeRestoresRedactedValuesFromOlderState) {
   std::vector<std::string> missing;
   ASSERT_TRUE(store::load_tree_from_history(repository, perms, loaded, missing, &older));
   EXPECT_EQ(missing, (std::vector<std::string>{"/vm/1/password", "/vm/2/password"}));
-  EXPECT_EQ(loaded.find("/vm/1/password")->value(), kSecret);
+  EXPECT_EQ(loaded.find("/vm/1/password")->value(), kSecretValue);
   EXPECT_EQ(loaded.find("/vm/2/password")->value(), "") << "the node was recreated";
   EXPECT_EQ(loaded.find("/vm/1/name")->value(), "later");
 }

@@ -15,7 +15,7 @@
 namespace vxs::store::test {
 namespace {
 
-struct Mode {
+struct CrashMode {
   const char* name;
   Durability durability;
   bool memory_file_system;
@@ -27,7 +27,7 @@ std::uint64_t rounds() {
   return value != nullptr ? std::strtoull(value, nullptr, 10) : 60;
 }
 
-class JournalCrashes : public ::testing::TestWithParam<Mode> {
+class JournalCrashes : public ::testing::TestWithParam<CrashMode> {
  protected:
   // Simulates one run of the daemon with a random number of steps. Leaves the journal open.
   static void run_random_steps(FaultEnv& env, Workload& w, bool faults) {
@@ -74,17 +74,17 @@ class JournalCrashes : public ::testing::TestWithParam<Mode> {
 
 INSTANTIATE_TEST_SUITE_P(
     Policies, JournalCrashes,
-    ::testing::Values(Mode{"ProcessMappedKill", Durability::kProcess, true, false},
-                      Mode{"ProcessFileKill", Durability::kProcess, false, false},
-                      Mode{"ProcessFilePowerCut", Durability::kProcess, false, true},
-                      Mode{"DiskKill", Durability::kDisk, false, false},
-                      Mode{"DiskPowerCut", Durability::kDisk, false, true},
-                      Mode{"MemoryKill", Durability::kMemory, true, false},
-                      Mode{"QuorumKill", Durability::kQuorum, true, false}),
+    ::testing::Values(CrashMode{"ProcessMappedKill", Durability::kProcess, true, false},
+                      CrashMode{"ProcessFileKill", Durability::kProcess, false, false},
+                      CrashMode{"ProcessFilePowerCut", Durability::kProcess, false, true},
+                      CrashMode{"DiskKill", Durability::kDisk, false, false},
+                      CrashMode{"DiskPowerCut", Durability::kDisk, false, true},
+                      CrashMode{"MemoryKill", Durability::kMemory, true, false},
+                      CrashMode{"QuorumKill", Durability::kQuorum, true, false}),
     [](const auto& info) { return info.param.name; });
 
 TEST_P(JournalCrashes, AcknowledgedRecordsSurviveEveryCrash) {
-  const Mode& mode = GetParam();
+  const CrashMode& mode = GetParam();
   for (std::uint64_t seed = 1; seed <= rounds(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     FaultEnv env(seed);

@@ -20,13 +20,13 @@
 namespace vxs::store::test {
 namespace {
 
-struct Mode {
+struct PosixMode {
   const char* name;
   Durability durability;
   const char* parent;
 };
 
-class PosixJournal : public ::testing::TestWithParam<Mode> {
+class PosixJournal : public ::testing::TestWithParam<PosixMode> {
  protected:
   PosixJournal() : env(make_posix_env()) {
     std::string pattern = std::string(GetParam().parent) + "/vxs-XXXXXX";
@@ -50,9 +50,9 @@ class PosixJournal : public ::testing::TestWithParam<Mode> {
 };
 
 INSTANTIATE_TEST_SUITE_P(Policies, PosixJournal,
-                         ::testing::Values(Mode{"ProcessTmpfs", Durability::kProcess, "/dev/shm"},
-                                           Mode{"ProcessDisk", Durability::kProcess, "/tmp"},
-                                           Mode{"Disk", Durability::kDisk, "/tmp"}),
+                         ::testing::Values(PosixMode{"ProcessTmpfs", Durability::kProcess, "/dev/shm"},
+                                           PosixMode{"ProcessDisk", Durability::kProcess, "/tmp"},
+                                           PosixMode{"Disk", Durability::kDisk, "/tmp"}),
                          [](const auto& info) { return info.param.name; });
 
 TEST_P(PosixJournal, RecoversAndKeepsFilesPrivate) {

@@ -46,7 +46,7 @@ void call_ok(FrameClient& client, std::uint32_t type, const std::string& payload
   const Frame reply = client.call(type, payload);
   ASSERT_FALSE(reply.is_error()) << type_name(type) << " " << payload << ": " << reply.error();
 }
-void write(FrameClient& client, const std::string& path, std::string_view value) {
+void write_ok(FrameClient& client, const std::string& path, std::string_view value) {
   call_ok(client, kWrite, zstrings({path}).append(value));
 }
 
@@ -81,9 +81,9 @@ void create_domain_nodes(WireClient& dom0, const fakexen::Domain& domain) {
   const std::string id = std::to_string(domain.domid);
   call_ok(dom0, kMkdir, zstrings({path}));
   call_ok(dom0, kSetPerms, zstrings({path, "n0", "r" + id}));
-  write(dom0, path + "/vm", "/vm/" + uuid);
-  write(dom0, path + "/store/port", std::to_string(domain.store_port));
-  write(dom0, path + "/store/ring-ref", "1044476");
+  write_ok(dom0, path + "/vm", "/vm/" + uuid);
+  write_ok(dom0, path + "/store/port", std::to_string(domain.store_port));
+  write_ok(dom0, path + "/store/ring-ref", "1044476");
   call_ok(dom0, kMkdir, zstrings({path + "/data"}));
   call_ok(dom0, kSetPerms, zstrings({path + "/data", "n" + id}));
 }
@@ -166,15 +166,15 @@ class ImportFromStock : public StreamTest {
 TEST_F(ImportFromStock, H8_PreservesTreeGuestsAndWatches) {
   WireClient dom0(stock_->socket_path());
   FakeGuest& dom5 = guests_[0];
-  write(dom0, "/tool/binary", std::string("a\0b\xff", 4));
-  write(dom0, "/tool/z/deep", "");
-  write(dom0, "/tool/a", "after z");
+  write_ok(dom0, "/tool/binary", std::string("a\0b\xff", 4));
+  write_ok(dom0, "/tool/z/deep", "");
+  write_ok(dom0, "/tool/a", "after z");
   call_ok(dom0, kSetPerms,
           zstrings({"/tool/a", "b0", "r5", "w6", "n77"}));  // dom77 does not exist.
   call_ok(dom0, kSetPerms, zstrings({"@releaseDomain", "n0", "r5"}));
   call_ok(dom0, kSetTarget, zstrings({"6", "5"}));
   call_ok(dom0, kWatch, zstrings({"/tool", "dom0"}));
-  write(dom5, "data/mine", "five");
+  write_ok(dom5, "data/mine", "five");
   call_ok(dom5, kSetPerms, zstrings({"data/mine", "n5", "r6"}));
   call_ok(dom5, kWatch, zstrings({"data", "relative"}));
   call_ok(dom5, kWatch, zstrings({domain_path(5) + "/data/mine", "absolute"}));
@@ -209,7 +209,7 @@ TEST_F(ImportFromStock, H8_PreservesTreeGuestsAndWatches) {
   EXPECT_EQ(dom5.call(kRead, zstrings({"data/mine"})).payload, "five");
   EXPECT_EQ(dom5.call(kRead, zstrings({"/tool/binary"})).error(), "EACCES");
   EXPECT_EQ(dom5.call(kRead, zstrings({"/tool/a"})).payload, "after z");
-  write(guests_[1], domain_path(5) + "/data/mine", "by six");
+  write_ok(guests_[1], domain_path(5) + "/data/mine", "by six");
   EXPECT_THAT(dom5.drain(std::chrono::milliseconds(100)),
               testing::UnorderedElementsAre(Event{"data/mine", "relative"},
                                             Event{domain_path(5) + "/data/mine", "absolute"}));
@@ -228,8 +228,8 @@ TEST_F(ImportFromStock, H8_DoesNotGuessDomainIdentityWithoutToolstackNodes) {
   WireClient dom0(stock_->socket_path());
   call_ok(dom0, kRm, zstrings({domain_path(6) + "/store"}));
   call_ok(dom0, kRm, zstrings({domain_path(5) + "/vm"}));
-  write(guests_[0], "data/mine", "five");
-  write(guests_[1], "data/mine", "six");
+  write_ok(guests_[0], "data/mine", "five");
+  write_ok(guests_[1], "data/mine", "six");
   dump(dom0);
   const VxsResult run = vxs(vxenstored_->dir(), {"import", file_});
   ASSERT_EQ(run.exit_code, 0) << run.err;
@@ -246,7 +246,7 @@ TEST_F(ImportFromStock, H8_DoesNotGuessDomainIdentityWithoutToolstackNodes) {
 // never matched a running domain. The daemon then treated every such domain as destroyed.
 TEST_F(ImportFromStock, Bug_H9_PreservesDomainsWithUniqueId) {
   WireClient dom0(stock_->socket_path());
-  for (FakeGuest& guest : guests_) write(guest, "data/mine", "a value");
+  for (FakeGuest& guest : guests_) write_ok(guest, "data/mine", "a value");
   call_ok(guests_[0], kWatch, zstrings({"data", "token"}));
   (void)guests_[0].drain();
   const std::string before = list_nodes(rundir_.path());
@@ -268,7 +268,7 @@ TEST_F(ImportFromStock, Bug_H9_PreservesDomainsWithUniqueId) {
       EXPECT_EQ(guest.call(kRead, zstrings({"data/mine"})).payload, "a value");
     }
     (void)guests_[0].drain(std::chrono::milliseconds(100));
-    write(guests_[0], "data/mine", "a value");
+    write_ok(guests_[0], "data/mine", "a value");
     EXPECT_THAT(guests_[0].drain(std::chrono::milliseconds(100)),
                 testing::ElementsAre(Event{"data/mine", "token"}));
   }
@@ -316,12 +316,12 @@ TEST_F(ExportToStock, H8_StockDaemonStartsFromExportedStream) {
   call_ok(dom0, kSetFeature, zstrings({"5", "6"}));  // Not allowed after XS_INTRODUCE.
   FakeGuest guest(machine.machine(), 5);
   call_ok(dom0, kIntroduce, guest.introduce_payload());
-  write(dom0, "/tool/binary", std::string("a\0b\xff", 4));
-  write(dom0, "/tool/z", std::string(2000, 'z'));
-  write(dom0, "/tool/a", "after z");
+  write_ok(dom0, "/tool/binary", std::string("a\0b\xff", 4));
+  write_ok(dom0, "/tool/z", std::string(2000, 'z'));
+  write_ok(dom0, "/tool/a", "after z");
   call_ok(dom0, kSetPerms, zstrings({"/tool/a", "b0", "r5", "n77"}));
   call_ok(dom0, kSetQuota, zstrings({"5", "nodes", "7"}));
-  write(guest, "data/mine", "five");
+  write_ok(guest, "data/mine", "five");
   call_ok(guest, kWatch, zstrings({"data", "token", "1"}));
   const std::string before = list_nodes(vxenstored.dir());
   vxenstored.kill9();  // The state is in the journal.
@@ -350,7 +350,7 @@ TEST_F(ExportToStock, H8_StockDaemonStartsFromExportedStream) {
 TEST_F(ExportToStock, H8_StockDaemonAcceptsStateExportedWithoutXen) {
   VxenstoredProcess vxenstored({.parent_dir = "/dev/shm"});
   WireClient dom0(vxenstored.socket_path());
-  write(dom0, "/a/b/c", "value");
+  write_ok(dom0, "/a/b/c", "value");
   ASSERT_TRUE(vxenstored.terminate());
   ASSERT_EQ(vxs(vxenstored.dir(), {"export", "--stream-version", "1", file_}).exit_code, 0);
   FakeMachine machine;
@@ -361,7 +361,7 @@ TEST_F(ExportToStock, H8_StockDaemonAcceptsStateExportedWithoutXen) {
 TEST_F(StreamTest, ExportAndImportRoundTrip) {
   VxenstoredProcess vxenstored({.parent_dir = "/dev/shm"});
   WireClient dom0(vxenstored.socket_path());
-  write(dom0, "/tool/binary", std::string("a\0b\xff", 4));
+  write_ok(dom0, "/tool/binary", std::string("a\0b\xff", 4));
   call_ok(dom0, kSetPerms, zstrings({"/tool/binary", "r3", "w4"}));
   call_ok(dom0, kControl, zstrings({"quota", "set", "nodes", "1234"}));
   const std::string before = list_nodes(vxenstored.dir());
@@ -384,7 +384,7 @@ TEST_F(StreamTest, ExportAndImportRoundTrip) {
   EXPECT_EQ(list_nodes(vxenstored.dir()), before);
   WireClient client(vxenstored.socket_path());
   EXPECT_THAT(client.call(kControl, zstrings({"quota"})).payload, HasSubstr("1234"));
-  write(client, "/tool/after", "x");
+  write_ok(client, "/tool/after", "x");
   // The history starts with the imported state.
   VxsResult after;
   EXPECT_TRUE(support::eventually([&] {
@@ -439,7 +439,7 @@ TEST_F(StreamTest, InvalidStreamErrorIncludesRecordAndOffset) {
 TEST_F(StreamTest, DashMeansStandardOutputAndInput) {
   VxenstoredProcess vxenstored({.parent_dir = "/dev/shm"});
   WireClient dom0(vxenstored.socket_path());
-  write(dom0, "/tool/binary", std::string("a\0b\xff", 4));
+  write_ok(dom0, "/tool/binary", std::string("a\0b\xff", 4));
   ASSERT_TRUE(vxenstored.terminate());
   ASSERT_EQ(vxs(vxenstored.dir(), {"export", file_}).exit_code, 0);
   const VxsResult piped = vxs(vxenstored.dir(), {"export", "-"});
@@ -476,7 +476,7 @@ TEST_F(StreamTest, ExportFailsWithoutJournal) {
 TEST_F(StreamTest, ExportRefusesWhileMemoryOnlyDaemonRuns) {
   VxenstoredProcess vxenstored({.args = {"--durability", "memory"}, .parent_dir = "/dev/shm"});
   WireClient dom0(vxenstored.socket_path());
-  write(dom0, "/a", "value");
+  write_ok(dom0, "/a", "value");
   const VxsResult run = vxs(vxenstored.dir(), {"export", file_});
   EXPECT_EQ(run.exit_code, 3);
   EXPECT_THAT(run.err, HasSubstr("stop the daemon first"));

@@ -16,7 +16,7 @@
 namespace vxs::test {
 
 using support::FakeGuest;
-namespace wire = protocol::migration;
+namespace migration = protocol::migration;
 
 SyntheticStream::SyntheticStream()
     : events_(*machine_.machine().open_handle(false)),
@@ -44,30 +44,30 @@ bool SyntheticStream::wait_for_log(std::string_view text) const {
   return support::eventually([&] { return output().find(text) != std::string::npos; });
 }
 
-void SyntheticStream::begin(wire::Version version, int event_fd) {
+void SyntheticStream::begin(migration::Version version, int event_fd) {
   writer_.emplace(stream_, version);
-  put(wire::Global{.socket_fd = listener_.get(), .event_fd = event_fd});
-  put(wire::Connection{.id = ++last_id_, .spec = wire::RingSpec{}});
+  put(migration::Global{.socket_fd = listener_.get(), .event_fd = event_fd});
+  put(migration::Connection{.id = ++last_id_, .spec = migration::RingSpec{}});
 }
 
-void SyntheticStream::put(const wire::Record& record) { ASSERT_TRUE(writer_->put(record)); }
+void SyntheticStream::put(const migration::Record& record) { ASSERT_TRUE(writer_->put(record)); }
 
 std::uint32_t SyntheticStream::put_ring(const FakeGuest& guest, std::uint32_t port,
                                         std::optional<std::uint64_t> unique_id,
                                         std::string_view input) {
   const auto domid = static_cast<DomId>(guest.domid());
-  put(wire::Connection{.id = ++last_id_,
-                       .spec = wire::RingSpec{.domid = domid, .local_port = port},
+  put(migration::Connection{.id = ++last_id_,
+                       .spec = migration::RingSpec{.domid = domid, .local_port = port},
                        .input = input,
                        .unique_id = unique_id});
   return last_id_;
 }
 
 void SyntheticStream::put_domain_paths(const std::vector<const FakeGuest*>& guests) {
-  const wire::NodePerm dom0{};
-  const auto node = [&](const wire::NodePerm& owner, std::string_view path,
+  const migration::NodePerm dom0{};
+  const auto node = [&](const migration::NodePerm& owner, std::string_view path,
                         std::string_view value = {}) {
-    put(wire::Node{.perms = {&owner, 1}, .path = path, .value = value});
+    put(migration::Node{.perms = {&owner, 1}, .path = path, .value = value});
   };
   for (const char* path : {"/", "/local", "/local/domain"}) node(dom0, path);
   for (const FakeGuest* guest : guests) {
@@ -79,7 +79,7 @@ void SyntheticStream::put_domain_paths(const std::vector<const FakeGuest*>& gues
 }
 
 void SyntheticStream::start_daemon(const std::vector<std::string>& options) {
-  put(wire::End{});
+  put(migration::End{});
   std::ofstream(dir_.path() + "/state_dump", std::ios::binary) << stream_;
   support::Command command;
   command.argv = {StockHost::vxenstored_binary(), "--no-fork", "--pid-file", dir_.path() + "/pid",
@@ -94,7 +94,7 @@ void SyntheticStream::start_daemon(const std::vector<std::string>& options) {
 
 void SyntheticStream::start(int event_fd, const FakeGuest& guest, std::uint32_t port,
                             const std::string& input, const std::vector<std::string>& options) {
-  begin(wire::Version::k1, event_fd);
+  begin(migration::Version::k1, event_fd);
   (void)put_ring(guest, port, {}, input);
   put_domain_paths({&guest});
   start_daemon(options);

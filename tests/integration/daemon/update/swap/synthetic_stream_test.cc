@@ -22,7 +22,7 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::Not;
 
-namespace wire = protocol::migration;
+namespace migration = protocol::migration;
 
 TEST_F(SyntheticStream, H8_WrongEvtchnDescriptorIsLoggedAndPortsAreRebound) {
   machine_.create_domain(3);
@@ -94,9 +94,9 @@ TEST_F(SyntheticStream, F7_DomainWithReusedDomidInheritsNothing) {
 TEST_F(SyntheticStream, Bug_H9_UnverifiableUniqueIdDoesNotReleaseDomain) {
   machine_.create_domain(3);
   FakeGuest dom3(machine_.machine(), 3);
-  begin(wire::Version::k1, events_.get());
+  begin(migration::Version::k1, events_.get());
   const auto ring = put_ring(dom3, bind(dom3), 77);
-  put(wire::Watch{.connection = ring, .path = "device", .token = "d"});
+  put(migration::Watch{.connection = ring, .path = "device", .token = "d"});
   put_domain_paths({&dom3});
   start_daemon();
   events_.reset();
@@ -121,7 +121,7 @@ TEST_F(SyntheticStream, F8_UnverifiableUniqueIdDoesNotHideDomidReuse) {
   machine_.create_domain(3);
   {
     FakeGuest old_guest(machine_.machine(), 3);
-    begin(wire::Version::k1, events_.get());
+    begin(migration::Version::k1, events_.get());
     (void)put_ring(old_guest, bind(old_guest), 77);
     put_domain_paths({&old_guest});
     machine_.destroy(3);
@@ -139,11 +139,11 @@ TEST_F(SyntheticStream, F8_UnverifiableUniqueIdDoesNotHideDomidReuse) {
 TEST_F(SyntheticStream, Bug_ListsWatchWithLongPath) {
   machine_.create_domain(3);
   FakeGuest dom3(machine_.machine(), 3);
-  begin(wire::Version::k1, events_.get());
+  begin(migration::Version::k1, events_.get());
   const auto ring = put_ring(dom3, bind(dom3));
   const std::string path = "/local/domain/3/" + std::string(4064, 'x');
-  put(wire::Watch{.connection = ring, .path = path, .token = "long"});
-  put(wire::Watch{.connection = ring, .path = "y", .token = "next"});
+  put(migration::Watch{.connection = ring, .path = path, .token = "long"});
+  put(migration::Watch{.connection = ring, .path = "y", .token = "next"});
   put_domain_paths({&dom3});
   start_daemon();
   WireClient dom0(socket_path());

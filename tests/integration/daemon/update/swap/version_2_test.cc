@@ -17,6 +17,7 @@
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/integration/daemon/update/swap/synthetic_stream.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
 
 namespace vxs::test {
@@ -35,7 +36,7 @@ using support::zstrings;
 using testing::ElementsAre;
 using testing::HasSubstr;
 
-namespace wire = protocol::migration;
+namespace migration = protocol::migration;
 
 std::string watch(FrameClient& client, std::initializer_list<std::string_view> args) {
   return client.call(support::kWatch, zstrings(args)).error();
@@ -63,23 +64,23 @@ class FromVersion2 : public SyntheticStream {
     dom3_->page().set(GuestPage::kFeatures, kStockFeatures);
     dom4_->page().set(GuestPage::kFeatures, 2);
 
-    begin(wire::Version::k2, events_.get());
-    constexpr std::array kGlobalQuotas{wire::QuotaValue{.name = "nodes", .value = 4}};
-    put(wire::GlobalQuota{.domain = kGlobalQuotas, .global = {}});
+    begin(migration::Version::k2, events_.get());
+    constexpr std::array kGlobalQuotas{migration::QuotaValue{.name = "nodes", .value = 4}};
+    put(migration::GlobalQuota{.domain = kGlobalQuotas, .global = {}});
     const std::uint32_t ring = put_ring(*dom3_, bind(*dom3_), 77);
-    put(wire::Watch{.connection = ring, .path = "device", .token = "d", .depth = 1});
+    put(migration::Watch{.connection = ring, .path = "device", .token = "d", .depth = 1});
     (void)put_ring(*dom4_, bind(*dom4_), 78);
     const std::uint32_t socket = ring + 2;
-    put(wire::Connection{.id = socket, .spec = wire::SocketSpec{.fd = accepted.get()}});
-    put(wire::Watch{.connection = socket, .path = "/tool", .token = "t", .depth = 0});
+    put(migration::Connection{.id = socket, .spec = migration::SocketSpec{.fd = accepted.get()}});
+    put(migration::Watch{.connection = socket, .path = "/tool", .token = "t", .depth = 0});
     put_domain_paths({&*dom3_, &*dom4_});
     // xenstored 4.22 lists the quotas of every domain. One of these is unknown to vxenstored.
-    constexpr std::array kDom3Quotas{wire::QuotaValue{.name = "nodes", .value = 2},
-                                     wire::QuotaValue{.name = "watches", .value = 2},
-                                     wire::QuotaValue{.name = "future-name", .value = 1}};
-    constexpr std::array kDom4Quotas{wire::QuotaValue{.name = "nodes", .value = 1000}};
-    put(wire::Domain{.domid = 3, .features = kStockFeatures, .quotas = kDom3Quotas});
-    put(wire::Domain{.domid = 4, .features = 2, .quotas = kDom4Quotas});
+    constexpr std::array kDom3Quotas{migration::QuotaValue{.name = "nodes", .value = 2},
+                                     migration::QuotaValue{.name = "watches", .value = 2},
+                                     migration::QuotaValue{.name = "future-name", .value = 1}};
+    constexpr std::array kDom4Quotas{migration::QuotaValue{.name = "nodes", .value = 1000}};
+    put(migration::Domain{.domid = 3, .features = kStockFeatures, .quotas = kDom3Quotas});
+    put(migration::Domain{.domid = 4, .features = 2, .quotas = kDom4Quotas});
     start_daemon();
     events_.reset();
     EXPECT_EQ(read(*client_, "/"), "");
@@ -154,17 +155,17 @@ class From422 : public SyntheticStream {};
 TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
   machine_.create_domain(3);
   FakeGuest dom3(machine_.machine(), 3);
-  std::vector<wire::QuotaValue> defaults;
+  std::vector<migration::QuotaValue> defaults;
   for (const auto& info : config::quota_infos()) {
     defaults.push_back({.name = info.name, .value = info.default_value});
   }
-  std::vector<wire::QuotaValue> dom3_quotas = defaults;
+  std::vector<migration::QuotaValue> dom3_quotas = defaults;
   dom3_quotas[static_cast<std::size_t>(config::Quota::kWatches)].value = 7;
-  begin(wire::Version::k2, events_.get());
-  put(wire::GlobalQuota{.domain = defaults, .global = {}});
+  begin(migration::Version::k2, events_.get());
+  put(migration::GlobalQuota{.domain = defaults, .global = {}});
   (void)put_ring(dom3, bind(dom3), 77);
   put_domain_paths({&dom3});
-  put(wire::Domain{.domid = 3, .features = kStockFeatures, .quotas = dom3_quotas});
+  put(migration::Domain{.domid = 3, .features = kStockFeatures, .quotas = dom3_quotas});
   start_daemon({"--entry-nb", "500"});
   events_.reset();
   WireClient dom0(socket_path());
@@ -193,7 +194,7 @@ TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
 class ToVersion2 : public SwapFixture {
  protected:
   static std::string fake_xenstored() {
-    return support::required_env("VXS_BUILD_DIR") + "/tests/integration/daemon/update/swap/fake_xenstored_4_22";
+    return support::helper_path("fake_xenstored_4_22");
   }
   [[nodiscard]] json parsed_stream() const {
     std::ifstream file(dir() + "/found.json");

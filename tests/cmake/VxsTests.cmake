@@ -1,0 +1,146 @@
+# The functions that add tests, their libraries and their helper programs.
+
+# Test programs, helper programs and preloaded libraries. See tests/support/helper_path.hh.
+set(VXS_TEST_BIN ${PROJECT_BINARY_DIR}/tests/bin)
+
+# Every test has the label of one tier, which its directory sets in VXS_TIER. It may also have the
+# labels `sanitize` (runs under ASan) and `threads` (runs under TSan). The target LABEL_tests builds
+# everything that `ctest -L LABEL` runs.
+foreach(label unit integration crash system bench lint sanitize threads)
+  add_custom_target(${label}_tests)
+endforeach()
+
+set(VXS_TEST_ENVIRONMENT VXS_BUILD_DIR=${PROJECT_BINARY_DIR} VXS_SOURCE_DIR=${PROJECT_SOURCE_DIR})
+if(VXS_SANITIZE STREQUAL "address")
+  # Stack-use-after-return detection slows the tests by a third. The default quarantine of 256 MB
+  # and full allocation stack traces cost as much again.
+  list(APPEND VXS_TEST_ENVIRONMENT
+    ASAN_OPTIONS=detect_stack_use_after_return=0:quarantine_size_mb=16:malloc_context_size=10
+    LSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/lsan.supp:print_suppressions=0
+    UBSAN_OPTIONS=print_stacktrace=1)
+elseif(VXS_SANITIZE STREQUAL "thread")
+  list(APPEND VXS_TEST_ENVIRONMENT
+    TSAN_OPTIONS=halt_on_error=1:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp)
+endif()
+
+add_library(vxs_test_precompiled STATIC ${CMAKE_CURRENT_LIST_DIR}/precompiled.cc)
+target_link_libraries(vxs_test_precompiled PRIVATE vxs_flags GTest::gmock)
+target_precompile_headers(vxs_test_precompiled PRIVATE
+  ${PROJECT_SOURCE_DIR}/tools/cmake/precompiled.hh <random> <regex> <gmock/gmock.h>)
+
+# vxs_test_library(NAME SOURCES file... LINK library...)
+#
+# Adds a library of code that several test programs share.
+function(vxs_test_library name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LINK")
+  add_library(${name} STATIC ${arg_SOURCES})
+  target_link_libraries(${name} PUBLIC vxs_flags ${arg_LINK} GTest::gmock)
+  target_precompile_headers(${name} REUSE_FROM vxs_test_precompiled)
+endfunction()
+
+# vxs_test_program(NAME SOURCES file... LINK library... [RUNS target...])
+#
+# Adds a program in VXS_TEST_BIN. RUNS lists the programs that it starts and the libraries that it
+# preloads, which are built with it.
+function(vxs_test_program name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LINK;RUNS")
+  add_executable(${name} ${arg_SOURCES})
+  target_link_libraries(${name} PRIVATE vxs_flags ${arg_LINK} GTest::gmock)
+  target_precompile_headers(${name} REUSE_FROM vxs_test_precompiled)
+  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${VXS_TEST_BIN})
+  if(arg_RUNS)
+    add_dependencies(${name} ${arg_RUNS})
+  endif()
+endfunction()
+
+# vxs_preload_library(NAME file...)
+#
+# Adds VXS_TEST_BIN/libNAME.so for LD_PRELOAD. Uninstrumented programs such as git inherit that
+# variable, so the library is built without sanitizers.
+function(vxs_preload_library name)
+  add_library(${name} SHARED ${ARGN})
+  target_link_libraries(${name} PRIVATE vxs_flags)
+  target_compile_options(${name} PRIVATE -fno-sanitize=all)
+  target_link_options(${name} PRIVATE -fno-sanitize=all)
+  set_target_properties(${name} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${VXS_TEST_BIN})
+endfunction()
+
+# vxs_add_test(NAME COMMAND argument... [RUNS target...] [LABELS label...]
+#              [ENVIRONMENT name=value...] [PROPERTIES name value...])
+#
+# Registers a command with ctest. RUNS lists the targets that it needs, apart from the command
+# itself. The timeout only catches hangs, and is long enough for a heavily loaded machine.
+function(vxs_add_test name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "COMMAND;RUNS;LABELS;ENVIRONMENT;PROPERTIES")
+  if(NOT VXS_TIER)
+    message(FATAL_ERROR "cannot add the test ${name}: its directory does not set VXS_TIER")
+  endif()
+  set(labels ${VXS_TIER} ${arg_LABELS})
+  set(environment ${VXS_TEST_ENVIRONMENT} ${arg_ENVIRONMENT})
+  add_test(NAME ${name} COMMAND ${arg_COMMAND})
+  set_tests_properties(${name} PROPERTIES
+    LABELS "${labels}" ENVIRONMENT "${environment}" TIMEOUT 1500 ${arg_PROPERTIES})
+
+  list(GET arg_COMMAND 0 program)
+  if(TARGET ${program})
+    list(APPEND arg_RUNS ${program})
+  endif()
+  if(arg_RUNS)
+    foreach(label ${labels})
+      add_dependencies(${label}_tests ${arg_RUNS})
+    endforeach()
+  endif()
+endfunction()
+
+# vxs_test(NAME SOURCES file... LINK library... [RUNS target...] [SHARDS n] [LABELS label...]
+#          [TSAN_ONLY pattern...] [SANITIZERS_SKIP pattern...] [SANITIZERS_ENV name=value...])
+#
+# Adds a GoogleTest program and registers it with ctest.
+#
+#   SHARDS           Splits a program that takes more than a minute into the tests NAME/1 to NAME/n.
+#   TSAN_ONLY        The test cases to run in a TSan build. The default is all.
+#   SANITIZERS_SKIP  The test cases to leave out in ASan and TSan builds, which are unoptimised.
+#   SANITIZERS_ENV   Variables for those builds, usually to reduce the number of iterations.
+function(vxs_test name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" SHARDS
+    "SOURCES;LINK;RUNS;LABELS;TSAN_ONLY;SANITIZERS_SKIP;SANITIZERS_ENV")
+  vxs_test_program(${name}
+    SOURCES ${arg_SOURCES}
+    LINK ${arg_LINK} vxs_default_paths GTest::gtest_main
+    RUNS ${arg_RUNS})
+
+  set(command ${name})
+  set(environment "")
+  if(VXS_SANITIZE)
+    set(only *)
+    if(VXS_SANITIZE STREQUAL "thread" AND arg_TSAN_ONLY)
+      list(JOIN arg_TSAN_ONLY : only)
+    endif()
+    # Many tests run once for each kind of journal. Skip the unsynced file journal, because the
+    # synced one executes a superset of its code.
+    string(JOIN : skip */process */File ${arg_SANITIZERS_SKIP})
+    list(APPEND command --gtest_filter=${only}-${skip})
+    set(environment ${arg_SANITIZERS_ENV})
+  endif()
+
+  if(NOT arg_SHARDS)
+    vxs_add_test(${name} COMMAND ${command} LABELS ${arg_LABELS} ENVIRONMENT ${environment})
+    return()
+  endif()
+  foreach(shard RANGE 1 ${arg_SHARDS})
+    math(EXPR index "${shard} - 1")
+    # ctest starts tests with a high cost first, so that they do not run alone at the end.
+    vxs_add_test(${name}/${shard}
+      COMMAND ${command}
+      LABELS ${arg_LABELS}
+      ENVIRONMENT ${environment} GTEST_TOTAL_SHARDS=${arg_SHARDS} GTEST_SHARD_INDEX=${index}
+      PROPERTIES COST 50)
+  endforeach()
+endfunction()
+
+# vxs_replaces_operator_new(PROGRAM): clang's TSan runtime also defines operator new.
+function(vxs_replaces_operator_new name)
+  if(VXS_SANITIZE STREQUAL "thread")
+    target_link_options(${name} PRIVATE LINKER:-z,muldefs)
+  endif()
+endfunction()

@@ -1,0 +1,18 @@
+# Attacks by malicious guests and their effect on other clients. See docs/internals/security-
+# tests.md.
+vxs_test(abuse_test
+  SOURCES
+    backend_test.cc
+    fixture.cc
+    flood_test.cc
+    history_test.cc
+    journal_space_test.cc
+    lifecycle_test.cc
+    quota_test.cc
+    requests.cc
+    rings_test.cc
+  LINK vxs_guest_modes vxs_test_history
+  RUNS fakexen vxenstored vxs
+  SHARDS 5
+  LABELS sanitize
+  SANITIZERS_SKIP */Flood.* HistoryQuota.* MinimalJournal.* SmallJournal.* SmallRun.*)

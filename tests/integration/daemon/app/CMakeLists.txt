@@ -1,0 +1,26 @@
+# Some of these tests use a mount namespace, and therefore require root.
+vxs_test(app_integration_test
+  SOURCES
+    hangup_test.cc
+    listener_test.cc
+    lost_directory_test.cc
+    no_state_test.cc
+    second_start_test.cc
+    split_store_test.cc
+    xen_host_test.cc
+    quorum/failover_test.cc
+    quorum/host.cc
+    quorum/quorum_test.cc
+    quorum/replicator.cc
+  LINK vxs_app vxs_test_support
+  RUNS fakexen vxenstored vxenstored-supervise
+  SHARDS 4
+  LABELS sanitize)
+
+# Checks which shared libraries the daemon requires. The sanitizers add their own.
+if(NOT VXS_SANITIZE)
+  vxs_add_test(needed_libraries
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/needed_libraries
+      $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxenstored-supervise>
+    RUNS vxenstored vxenstored-supervise)
+endif()

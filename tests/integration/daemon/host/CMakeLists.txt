@@ -1,0 +1,21 @@
+# Contains only configuration, daemonisation and logging, for tests that need a separate process.
+vxs_test_program(tiny_daemon
+  SOURCES tiny_daemon.cc
+  LINK vxs_app)
+
+vxs_test(host_integration_test
+  SOURCES
+    daemon_mode_test.cc
+    heap_test.cc
+    instance_test.cc
+    log_test.cc
+    process_exit_test.cc
+    process_test.cc
+  LINK vxs_app vxs_test_support
+  RUNS tiny_daemon
+  LABELS sanitize threads)
+
+vxs_add_test(host_old_kernel
+  COMMAND old_kernel $<TARGET_FILE:host_integration_test> --gtest_filter=ProcessExit.*
+  RUNS host_integration_test
+  LABELS sanitize)

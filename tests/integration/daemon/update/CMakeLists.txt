@@ -1,0 +1,34 @@
+vxs_test_program(update_dummy
+  SOURCES
+    update_dummy.cc
+    ${PROJECT_SOURCE_DIR}/daemon/app/embedded_elf_note.cc
+  LINK vxs_app)
+
+vxs_test_program(fake_xenstored_4_22
+  SOURCES swap/fake_xenstored_4_22.cc)
+
+# Live update between vxenstored binaries and, in swap/, hot swap with the distribution's daemons.
+vxs_test(update_integration_test
+  SOURCES
+    elf_note_test.cc
+    guests_test.cc
+    live_updater_test.cc
+    load_test.cc
+    refusal_test.cc
+    supervisor_reexec_test.cc
+    update_fixture.cc
+    update_test.cc
+    swap/crash_point_on_exec.cc
+    swap/crash_points_test.cc
+    swap/from_oxenstored_test.cc
+    swap/guests_test.cc
+    swap/round_trip_test.cc
+    swap/swap_fixture.cc
+    swap/synthetic_stream.cc
+    swap/synthetic_stream_test.cc
+    swap/take_over_test.cc
+    swap/version_2_test.cc
+  LINK vxs_app vxs_guest_modes vxs_test_support
+  RUNS fake_xenstored_4_22 fakexen update_dummy vxenstored vxenstored-supervise vxs
+  SHARDS 2
+  LABELS sanitize)

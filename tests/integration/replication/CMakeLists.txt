@@ -1,0 +1,11 @@
+vxs_test(replication_integration_test
+  SOURCES
+    domain_monitor_test.cc
+    simulation.cc
+    simulation_test.cc
+  LINK vxs_replication_leader vxs_replication_mirror vxs_replication_vms vxs_test_env
+    vxs_test_support
+  RUNS fakexen vxenstored
+  SHARDS 5
+  LABELS sanitize
+  SANITIZERS_SKIP Simulation.*)

@@ -1,0 +1,37 @@
+vxs_test(history_integration_test
+  SOURCES
+    commit_window_test.cc
+    git_readers.cc
+    history_compaction_test.cc
+    history_depth_test.cc
+    history_domain_events_test.cc
+    history_fault_test.cc
+    history_index_test.cc
+    history_memory_test.cc
+    history_over_quota_recovery_test.cc
+    history_over_quota_test.cc
+    history_pins_test.cc
+    history_redact_test.cc
+    history_size_test.cc
+    history_snapshot_test.cc
+    history_squash_test.cc
+    history_writer_test.cc
+    layout_version_test.cc
+    pack_compactor_test.cc
+    reader_writer_test.cc
+    redaction_test.cc
+    subject_test.cc
+  LINK vxs_test_history
+  SHARDS 10
+  LABELS sanitize
+  SANITIZERS_SKIP HistoryFaults.* HistoryFixture.* HistoryMemory* HistorySize*
+    HistoryPinsTest.WriterCrash* HistoryRedactTest.Crash* HistoryRedactTest.DoesNotInstall*
+    PackCompactionTest.*Packs*)
+
+# Replaces fsync() to track which directories were synced.
+vxs_test(history_power_cut_test
+  SOURCES
+    history_power_cut_test.cc
+    power_cut_env.cc
+  LINK vxs_test_env vxs_test_history
+  SHARDS 2)

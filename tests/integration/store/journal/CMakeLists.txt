@@ -1,0 +1,10 @@
+vxs_test(journal_integration_test
+  SOURCES
+    journal_crash_test.cc
+    journal_fault_test.cc
+    journal_posix_test.cc
+  LINK vxs_test_journal
+  SHARDS 4
+  LABELS sanitize threads
+  SANITIZERS_SKIP */JournalFaults.* */LossyJournals.*
+  SANITIZERS_ENV VXS_CRASH_ROUNDS=4)

@@ -1,0 +1,53 @@
+vxs_test(vxs_integration_test
+  SOURCES
+    alerts_test.cc
+    command_line_test.cc
+    commands_test.cc
+    daemon_test.cc
+    fixture.cc
+    follow_test.cc
+    fsck_test.cc
+    health_test.cc
+    live_test.cc
+    log_test.cc
+    manual_test.cc
+    metrics_test.cc
+    permission_test.cc
+    query_latency_test.cc
+    retention_test.cc
+    secrets_test.cc
+    squashed_test.cc
+    status_test.cc
+    stream_test.cc
+    terminal_test.cc
+    untrusted_config_test.cc
+    vm_test.cc
+  LINK vxs_tool vxs_test_history nlohmann_json::nlohmann_json
+  RUNS fakexen vxenstored vxenstored-supervise vxs
+  SHARDS 3
+  LABELS sanitize
+  SANITIZERS_SKIP QueryLatencyTest.*)
+
+vxs_add_test(promtool_checks
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/promtool_checks
+    $<TARGET_FILE:vxs> $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxs_integration_test>
+  RUNS vxenstored vxs vxs_integration_test
+  LABELS sanitize
+  PROPERTIES SKIP_RETURN_CODE 77)
+
+vxs_add_test(json_schema
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/json_schema_test.py
+  RUNS scenario_test vxenstored vxenstored-supervise vxs)
+if(TARGET vxenstored-replicate)
+  add_dependencies(integration_tests vxenstored-replicate)
+endif()
+
+# Runs the quickstart demonstration, skipping its install and build steps.
+vxs_add_test(quickstart
+  COMMAND ${PROJECT_SOURCE_DIR}/tools/quickstart --exit --built ${PROJECT_BINARY_DIR}
+  RUNS vxenstored vxenstored-supervise vxs)
+
+# Runs the commands in docs/tutorial.md and compares their output with the tutorial's samples.
+vxs_add_test(tutorial
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test ${PROJECT_BINARY_DIR}
+  RUNS vxenstored vxenstored-supervise vxs)

@@ -1,0 +1,8 @@
+set(VXS_TIER system)
+
+if(TARGET vxenstored-replicate)
+  add_subdirectory(etcd)
+endif()
+add_subdirectory(packages)
+add_subdirectory(web)
+add_subdirectory(xen)

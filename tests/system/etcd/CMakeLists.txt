@@ -1,0 +1,23 @@
+# Creates a VM on a fake machine, for tools/fleet-demo.
+vxs_test_program(fake_vm
+  SOURCES fake_vm.cc
+  LINK vxs_test_support)
+
+# Replication with real etcd servers.
+vxs_test(replication_system_test
+  SOURCES
+    archive_test.cc
+    client_test.cc
+    etcd_cluster.cc
+    fleet_test.cc
+    fleet_vms_test.cc
+    ha_host.cc
+    ha_store_test.cc
+    large_store_test.cc
+    load_generator.cc
+    replicate.cc
+    roles_test.cc
+    tcp_proxy.cc
+  LINK vxs_replication_app vxs_bench vxs_test_support
+  RUNS fakexen other_boot vxenstored vxenstored-replicate vxenstored-supervise vxs
+  SHARDS 4)

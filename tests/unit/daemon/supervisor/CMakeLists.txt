@@ -1,0 +1,8 @@
+vxs_test(supervisor_test
+  SOURCES
+    channel_test.cc
+    handover_test.cc
+    options_test.cc
+    protocol_version_test.cc
+  LINK vxs_supervisor vxs_test_support
+  LABELS sanitize)

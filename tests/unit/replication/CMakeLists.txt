@@ -1,0 +1,8 @@
+vxs_test(replication_test
+  SOURCES
+    journal_mirror_test.cc
+    leader_test.cc
+    vm_list_test.cc
+  LINK vxs_replication_leader vxs_replication_mirror vxs_replication_vms vxs_test_env
+    vxs_test_support
+  LABELS sanitize)

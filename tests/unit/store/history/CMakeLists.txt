@@ -1,0 +1,15 @@
+vxs_test(history_test
+  SOURCES
+    blame_test.cc
+    device_name_test.cc
+    git_path_test.cc
+    history_message_test.cc
+    history_quota_test.cc
+    meta_file_test.cc
+    revision_test.cc
+    squash_policy_test.cc
+    static_libraries_test.cc
+    tree_view_test.cc
+    write_coalescer_test.cc
+  LINK vxs_history_reader vxs_history_writer vxs_test_history
+  LABELS sanitize)

@@ -1,0 +1,4 @@
+vxs_test(state_test
+  SOURCES system_state_test.cc
+  LINK vxs_state vxs_test_journal
+  LABELS sanitize)
