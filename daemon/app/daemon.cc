@@ -11,10 +11,10 @@
 
 #include "daemon/app/maintenance/history_support.hh"
 #include "daemon/app/maintenance/log_commands.hh"
+#include "daemon/app/maintenance/status_command.hh"
 #include "daemon/app/startup/connections.hh"
 #include "daemon/app/startup/initial_tree.hh"
 #include "daemon/app/startup/xen_setup.hh"
-#include "daemon/app/status_command.hh"
 #include "daemon/client/status.hh"
 #include "daemon/host/host_info.hh"
 #include "daemon/transport/quorum.hh"

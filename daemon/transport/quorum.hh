@@ -3,7 +3,7 @@
 // stored it (docs/explanation/architecture.md, "Quorum").
 #pragma once
 
-#include "daemon/server/clock.hh"
+#include "daemon/server/common/clock.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/lease.hh"
 #include "store/base/result.hh"

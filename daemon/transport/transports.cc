@@ -12,7 +12,7 @@
 #include "store/base/byte_size.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
-#include "store/journal/checkpoint.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -8,7 +8,7 @@
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/event_loop.hh"
-#include "daemon/server/control.hh"
+#include "daemon/server/control/control.hh"
 #include "daemon/server/server.hh"
 #include "store/base/env.hh"
 #include "store/journal/journal.hh"

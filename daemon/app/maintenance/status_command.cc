@@ -1,13 +1,13 @@
-#include "daemon/app/status_command.hh"
+#include "daemon/app/maintenance/status_command.hh"
 
 #include <algorithm>
 #include <optional>
 #include <utility>
 
-#include "daemon/host/host_info.hh"
 #include "daemon/client/status.hh"
 #include "daemon/host/config/values.hh"
-#include "daemon/server/control_quota.hh"
+#include "daemon/host/host_info.hh"
+#include "daemon/server/control/control_quota.hh"
 #include "store/base/version.hh"
 
 namespace vxs::daemon {

@@ -3,15 +3,15 @@
 
 #include <cstdint>
 
-#include "daemon/app/poison_reports.hh"
+#include "daemon/app/maintenance/poison_reports.hh"
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/logging/trace_file.hh"
-#include "daemon/server/control.hh"
-#include "daemon/server/domains.hh"
+#include "daemon/server/control/control.hh"
+#include "daemon/server/domains/domains.hh"
 #include "daemon/server/server.hh"
 #include "daemon/session/session_area.hh"
-#include "daemon/supervisor/client.hh"
+#include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/lease.hh"
 #include "daemon/transport/ring_server.hh"
 #include "store/base/env.hh"

@@ -16,7 +16,7 @@
 #include "daemon/host/host_info.hh"
 #include "daemon/host/logging/log.hh"
 #include "daemon/host/process/xen_probe.hh"
-#include "daemon/server/clock.hh"
+#include "daemon/server/common/clock.hh"
 #include "daemon/supervisor/supervisor.hh"
 #include "daemon/update/inherited_files.hh"
 #include "daemon/update/take_over.hh"

@@ -6,7 +6,7 @@
 
 #include "daemon/app/startup/recovery.hh"
 #include "daemon/host/config/config.hh"
-#include "daemon/server/domains.hh"
+#include "daemon/server/domains/domains.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/ring_server.hh"

@@ -14,7 +14,7 @@
 #include "store/base/result.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
-#include "tools/vxs/domain_usage.hh"
+#include "tools/vxs/health/usage_format.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {

@@ -13,7 +13,7 @@
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/context/context.hh"
-#include "tools/vxs/domain_usage.hh"
+#include "tools/vxs/health/usage_format.hh"
 
 namespace vxs::tools {
 

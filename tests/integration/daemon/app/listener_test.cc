@@ -1,0 +1,270 @@
+// Tests for a socket file that is removed, or replaced by another Xenstore daemon. Existing clients
+// stay connected, and the daemon binds the path again as soon as no other daemon is listening
+// there.
+//
+// IDs such as A1 in test names refer to docs/internals/conformance.md.
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <signal.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <chrono>
+#include <filesystem>
+#include <fstream>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "daemon/app/maintenance/listener.hh"
+#include "tests/support/child_process.hh"
+#include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/fakexen_library.hh"
+#include "tests/support/requests.hh"
+#include "tests/support/supervised_daemon.hh"
+#include "tests/support/temp_dir.hh"
+#include "tests/support/wire_client.hh"
+
+namespace vxs::test {
+namespace {
+
+using namespace support;
+using namespace std::chrono_literals;
+using testing::HasSubstr;
+
+using support::eventually;
+
+int count(const std::string& text, const std::string& part) {
+  int found = 0;
+  for (auto at = text.find(part); at != std::string::npos; at = text.find(part, at + 1)) ++found;
+  return found;
+}
+
+struct DaemonMode {
+  const char* name;
+  bool supervised;
+  std::vector<std::string> args;
+};
+
+class SocketPath : public testing::Test {
+ protected:
+  ~SocketPath() override {
+    if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
+  }
+
+  void start(const DaemonMode& mode) {
+    VxenstoredOptions options{.args = mode.args, .parent_dir = "/dev/shm"};
+    options.args.insert(options.args.end(), {"--history", "off"});
+    if (mode.supervised) {
+      supervised_ = std::make_shared<SupervisedDaemon>(options);
+      daemon_ = supervised_;
+    } else {
+      daemon_ = std::make_shared<VxenstoredProcess>(options);
+    }
+    existing_client_.emplace(socket());
+    ASSERT_EQ(write(*existing_client_, "/a", "ours"), "");
+  }
+
+  [[nodiscard]] std::string socket() const { return daemon_->socket_path(); }
+
+  /// Reads /a over a new connection. Returns "ours" from the daemon under test, "ENOENT" from an
+  /// empty store, or "" if the connection fails.
+  [[nodiscard]] std::string read_as_new_client() const {
+    try {
+      WireClient client(socket());
+      return read(client, "/a");
+    } catch (const WireError&) {
+      return "";
+    }
+  }
+  [[nodiscard]] bool wait_until_rebound() const {
+    return eventually([&] { return read_as_new_client() == "ours"; });
+  }
+  void remove_socket() const { ASSERT_TRUE(std::filesystem::remove(socket())); }
+
+  std::shared_ptr<VxenstoredProcess> daemon_;
+  std::shared_ptr<SupervisedDaemon> supervised_;  ///< same object as daemon_, if supervised
+  std::optional<WireClient> existing_client_;
+};
+
+const DaemonMode kPreservedMode{"Preserved", true, {}};
+constexpr const char* kReboundMessage = "listening on it again";
+constexpr const char* kUnreachableMessage = "new clients cannot connect";
+
+class SocketPathInEachMode : public SocketPath, public testing::WithParamInterface<DaemonMode> {
+ protected:
+  void SetUp() override { start(GetParam()); }
+};
+
+TEST_P(SocketPathInEachMode, A1_RebindsRemovedSocket) {
+  for (int rebinds = 1; rebinds <= 2; ++rebinds) {
+    remove_socket();
+    ASSERT_TRUE(wait_until_rebound());
+    EXPECT_EQ(read(*existing_client_, "/a"), "ours") << "existing clients stay connected";
+    EXPECT_TRUE(eventually([&] { return count(daemon_->output(), kReboundMessage) >= rebinds; }));
+    EXPECT_EQ(count(daemon_->output(), kReboundMessage), rebinds) << "one log line per rebind";
+  }
+  struct stat status {};
+  ASSERT_EQ(::stat(socket().c_str(), &status), 0);
+  EXPECT_EQ(status.st_mode & 07777U, 0600U);
+}
+
+// Without SIGHUP, each round would wait up to two seconds for the periodic check.
+TEST_P(SocketPathInEachMode, A1_SighupChecksSocketImmediately) {
+  const auto begin = std::chrono::steady_clock::now();
+  for (int i = 0; i < 8; ++i) {
+    remove_socket();
+    daemon_->process().signal(SIGHUP);
+    ASSERT_TRUE(wait_until_rebound());
+  }
+  EXPECT_LT(std::chrono::steady_clock::now() - begin, 12s);
+}
+
+/// Runs a stock daemon in the same run directory, as Debian's init script would.
+class StockProcess {
+ public:
+  StockProcess(const std::string& kind, const std::string& rundir)
+      : process_([&] {
+          Command command;
+          command.argv = {required_env("VXS_SOURCE_DIR") + "/tests/fakexen/run-stock", kind,
+                          rundir};
+          command.env = {{"FAKEXEN_LIB", fakexen_library()}};
+          command.output = rundir + "/stock-output";
+          return ChildProcess(command);
+        }()) {}
+  [[nodiscard]] ChildProcess& process() { return process_; }
+
+ private:
+  ChildProcess process_;
+};
+
+TEST_P(SocketPathInEachMode, A1_RebindsOnlyAfterStockDaemonExits) {
+  int events = 0;
+  for (const std::string kind : {"c", "ocaml"}) {
+    SCOPED_TRACE(kind);
+    StockProcess stock(kind, daemon_->dir());
+    ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; }))
+        << "new clients should reach the stock daemon";
+    ++events;
+    ASSERT_TRUE(
+        eventually([&] { return count(daemon_->output(), kUnreachableMessage) == events; }));
+    EXPECT_THAT(daemon_->output(),
+                HasSubstr("in use by pid " + std::to_string(stock.process().pid()) + " ("));
+    EXPECT_EQ(read(*existing_client_, "/a"), "ours");
+    std::this_thread::sleep_for(4500ms);  // two more periodic checks
+    EXPECT_EQ(read_as_new_client(), "ENOENT") << "must not steal a running daemon's socket";
+    EXPECT_EQ(count(daemon_->output(), kUnreachableMessage), events)
+        << "one log line per replacement";
+    stock.process().kill9();
+    EXPECT_TRUE(wait_until_rebound());
+    EXPECT_EQ(read(*existing_client_, "/a"), "ours");
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(
+    A1, SocketPathInEachMode,
+    testing::Values(kPreservedMode,
+                    DaemonMode{"NotPreserved", true, {"--preserve-connections", "off"}},
+                    DaemonMode{"Unsupervised", false, {}}),
+    [](const auto& info) { return info.param.name; });
+
+// A restarted daemon inherits the socket from the supervisor, and must not assume that clients can
+// still reach it.
+TEST_F(SocketPath, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
+  start(kPreservedMode);
+  supervised_->kill_and_hold();
+  remove_socket();
+  supervised_->resume_supervisor();
+  EXPECT_TRUE(wait_until_rebound());
+  EXPECT_EQ(read(*existing_client_, "/a"), "ours");
+
+  remove_socket();
+  ASSERT_EQ(::kill(supervised_->pid(), SIGKILL), 0);
+  EXPECT_TRUE(wait_until_rebound());
+  EXPECT_EQ(read(*existing_client_, "/a"), "ours");
+  // The replacement supervisor is not a child of this test, so terminate it through the pid file.
+  pid_t next = 0;
+  ASSERT_TRUE(eventually([&] {
+    std::ifstream(daemon_->dir() + "/pid") >> next;
+    return next > 0 && next != supervised_->pid();
+  }));
+  ASSERT_EQ(::kill(next, SIGTERM), 0);
+  EXPECT_TRUE(eventually([&] { return ::kill(next, 0) != 0; }));
+}
+
+TEST_F(SocketPath, A1_RestartDoesNotStealReplacedSocket) {
+  start(kPreservedMode);
+  StockProcess stock("c", daemon_->dir());
+  ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; }));
+  for (int i = 0; i < 2; ++i) {
+    supervised_->kill_daemon();
+    EXPECT_EQ(read(*existing_client_, "/a"), "ours");
+    EXPECT_EQ(read_as_new_client(), "ENOENT");
+  }
+  stock.process().kill9();
+  EXPECT_TRUE(wait_until_rebound());
+}
+
+// If a daemon is killed while replacing the supervisor's listening socket, its successor inherits
+// both sockets.
+TEST(Listener, SelectsInheritedSocketBoundToPath) {
+  const TempDir dir;
+  config::Config config;
+  config.socket_path = dir.path() + "/socket";
+  const auto make_descriptor = [&](const std::string& name) {
+    return supervisor::KeptDescriptor{name, Descriptor(::dup(0))};
+  };
+  auto socket = process::ListenSocket::open(config.socket_path);
+  ASSERT_TRUE(socket);
+  const auto file = socket->file();
+  const std::string name = fmt::format("listen-{:x}-{:x}", file.device, file.inode);
+  for (const bool first : {true, false}) {
+    supervisor::InheritedState inherited;
+    inherited.descriptors.push_back(make_descriptor(first ? name : "listen-1-2"));
+    inherited.descriptors.push_back(make_descriptor(first ? "listen-1-2" : name));
+    inherited.descriptors.push_back(make_descriptor("wire-area"));
+    const int expected_fd = inherited.descriptors[first ? 0 : 1].fd.get();
+    const auto selected = daemon::Listener(config, nullptr).take_inherited(inherited);
+    EXPECT_EQ(selected.fd.get(), expected_fd);
+    EXPECT_EQ(selected.file, file);
+  }
+  supervisor::InheritedState inherited;
+  inherited.descriptors.push_back(make_descriptor("listen-1-2"));
+  const auto selected = daemon::Listener(config, nullptr).take_inherited(inherited);
+  EXPECT_TRUE(selected.fd);
+  EXPECT_EQ(selected.file, process::SocketFile()) << "clients cannot reach this socket";
+}
+
+// A socket inherited from C xenstored does not record the file that it is bound to.
+TEST(Listener, Bug_UnidentifiedSocketIsReachableOnlyIfListeningAtPath) {
+  const TempDir dir;
+  config::Config config;
+  config.socket_path = dir.path() + "/socket";
+  auto socket = process::ListenSocket::open(config.socket_path);
+  ASSERT_TRUE(socket);
+  const auto select_socket = [&] {
+    supervisor::InheritedState inherited;
+    inherited.descriptors.push_back({"listen", Descriptor(::dup(socket->fd()))});
+    return daemon::Listener(config, nullptr).take_inherited(inherited);
+  };
+  EXPECT_EQ(select_socket().file, socket->file());
+  const Descriptor other(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  config.socket_path.copy(address.sun_path, sizeof(address.sun_path) - 1);
+  ASSERT_TRUE(std::filesystem::remove(config.socket_path));
+  ASSERT_EQ(::bind(other.get(), reinterpret_cast<sockaddr*>(&address), sizeof(address)), 0);
+  const auto selected = select_socket();
+  EXPECT_TRUE(selected.fd);
+  EXPECT_EQ(selected.file, process::SocketFile());
+}
+
+}  // namespace
+}  // namespace vxs::test

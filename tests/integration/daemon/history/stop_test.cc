@@ -1,0 +1,138 @@
+// Tests that the history delays shutdown only briefly and never delays a request.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <string>
+#include <thread>
+
+#include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/helper_path.hh"
+#include "tests/support/requests.hh"
+#include "tests/support/temp_dir.hh"
+#include "tests/support/vxenstored_process.hh"
+#include "tests/support/wire_client.hh"
+
+namespace vxs::daemon {
+namespace {
+
+using std::chrono::duration_cast;
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+using support::VxenstoredProcess;
+using support::WireClient;
+using support::zstrings;
+
+bool enforce_thresholds() { return std::getenv("VXS_THRESHOLDS") != nullptr; }
+
+// Sends writes as fast as the daemon replies, until the daemon exits or stop() is called.
+class Flood {
+ public:
+  explicit Flood(const std::string& socket) : thread_([this, socket] { run(socket); }) {}
+  ~Flood() { stop(); }
+  Flood(const Flood&) = delete;
+  Flood& operator=(const Flood&) = delete;
+  [[nodiscard]] long written() const { return written_; }
+  void stop() {
+    stop_ = true;
+    if (thread_.joinable()) thread_.join();
+  }
+
+ private:
+  static constexpr int kBatchSize = 500;
+
+  void run(const std::string& socket) {
+    try {
+      WireClient client(socket);
+      while (!stop_) {
+        for (int i = 0; i < kBatchSize; ++i) {
+          const std::string path = "/flood/" + std::to_string((written_ + i) % 1000);
+          client.send({.type = support::kWrite,
+                       .req_id = 1,
+                       .tx_id = 0,
+                       .payload = zstrings({path}) + std::to_string(written_)});
+        }
+        for (int i = 0; i < kBatchSize; ++i) (void)client.reply();
+        written_ += kBatchSize;
+      }
+    } catch (const support::WireError&) {  // the daemon has exited
+    }
+  }
+
+  std::atomic<bool> stop_ = false;
+  std::atomic<long> written_ = 0;
+  std::thread thread_;  // declared last because it uses the other members
+};
+
+// Shutdown once took 7.5 s after a million commits, because it waited for unread records and for
+// pack compaction. Set VXS_STOP_COMMITS=1000000 to test at that scale.
+TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
+  const char* const env_commits = std::getenv("VXS_STOP_COMMITS");
+  const long commits = env_commits != nullptr ? std::atol(env_commits) : 30'000;
+  VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
+  Flood flood(daemon.socket_path());
+  ASSERT_TRUE(
+      support::eventually([&] { return flood.written() >= commits; }, std::chrono::minutes(30)));
+  const auto begin = steady_clock::now();
+  EXPECT_EQ(daemon.terminate(), 0);
+  const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);
+  flood.stop();
+  std::printf("stopped in %ld ms after %ld writes\n", static_cast<long>(elapsed.count()),
+              flood.written());
+  EXPECT_LE(elapsed,
+            enforce_thresholds() ? milliseconds(1000) : milliseconds(support::kDefaultTimeout));
+
+  daemon.restart();
+  WireClient client(daemon.socket_path());
+  EXPECT_TRUE(support::eventually([&] {
+    return client.call(support::kControl, zstrings({"vxs-status"}))
+               .payload.find("\nhistory-lag: 0\n") != std::string::npos;
+  })) << daemon.output();
+  EXPECT_EQ(daemon.output().find("as a single gap commit"), std::string::npos) << daemon.output();
+}
+
+// Epochs are closed and expire, and packs are compacted, while each disk sync takes up to 0.9 s.
+TEST(Rotation, DoesNotDelayRequests) {
+  const support::TempDir dir;  // on disk, because slow_disk does not delay tmpfs
+  const std::string configuration = dir.path() + "/vxenstored.toml";
+  std::ofstream(configuration) << "[history]\nmax-size = \"64M\"\n";
+  VxenstoredProcess daemon(
+      {.args = {"--state-dir", dir.path() + "/state", "--config", configuration},
+       .env = {{"SLOW_DISK", "900/1000"},
+               {"LD_PRELOAD",
+                support::helper_path("libslow_disk.so")}},
+       .parent_dir = "/dev/shm"});
+  const std::string epochs = dir.path() + "/state/history.git/refs/epochs";
+  Flood flood(daemon.socket_path());
+  WireClient client(daemon.socket_path());
+  milliseconds max_latency{0};
+  long requests = 0;
+  const auto begin = steady_clock::now();
+  ASSERT_TRUE(support::eventually([&] {
+    const auto sent = steady_clock::now();
+    EXPECT_EQ(support::write(client, "/request", std::to_string(++requests)), "");
+    max_latency = std::max(max_latency, duration_cast<milliseconds>(steady_clock::now() - sent));
+    std::error_code ignored;
+    // Once the second epoch has ended, `main` has moved past the first epoch.
+    return std::distance(std::filesystem::directory_iterator(epochs, ignored), {}) > 1;
+  })) << daemon.output();
+  const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);
+  std::printf("%ld requests in %ld ms, maximum latency %ld ms\n", requests,
+              static_cast<long>(elapsed.count()), static_cast<long>(max_latency.count()));
+  EXPECT_GT(elapsed, milliseconds(1000)) << "the disk was not slow";
+  // If requests waited for syncs, each would take most of a second.
+  EXPECT_GT(requests, 20 * elapsed / milliseconds(1000));
+  if (enforce_thresholds()) {
+    EXPECT_LT(max_latency, milliseconds(100));
+  }
+}
+
+}  // namespace
+}  // namespace vxs::daemon

@@ -1,0 +1,12 @@
+vxs_test(base_test
+  SOURCES
+    byte_size_test.cc
+    bytes_test.cc
+    crc32c_test.cc
+    keep_free_test.cc
+    numbers_test.cc
+    result_test.cc
+    subprocess_test.cc
+    text_test.cc
+  LINK vxs_test_env vxs_test_support
+  LABELS sanitize)
