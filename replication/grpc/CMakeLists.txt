@@ -12,4 +12,5 @@ add_library(vxs_etcd_proto STATIC ${generated})
 target_include_directories(vxs_etcd_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(vxs_etcd_proto PUBLIC gRPC::grpc++ protobuf::libprotobuf-lite)
 target_link_libraries(vxs_replication_grpc PRIVATE vxs_etcd_proto)
+add_dependencies(generated_headers vxs_etcd_proto)
 set_target_properties(vxs_replication_grpc PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)  # gRPC adds -pthread

@@ -37,3 +37,6 @@ function(vxs_executable name)
   target_link_libraries(${name} PRIVATE vxs_flags ${arg_LINK})
   target_precompile_headers(${name} REUSE_FROM vxs_precompiled)
 endfunction()
+
+# The output of protoc. Tools that parse the sources, such as clang-tidy and clangd, need it.
+add_custom_target(generated_headers)
