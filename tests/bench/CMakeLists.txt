@@ -1,4 +1,4 @@
-# The load generator, the recovery benchmark, and one Google Benchmark binary for each micro_*.cc.
+# The benchmark programs, and one Google Benchmark program for each micro_*.cc. See README.md.
 set(VXS_TIER bench)
 
 vxs_library(vxs_bench
@@ -57,29 +57,39 @@ foreach(source ${VXS_MICRO_BENCHMARKS})
   vxs_executable(${name} SOURCES ${source} LINK vxs_app benchmark::benchmark benchmark::benchmark_main)
 endforeach()
 
-# These tests allow ten times the project's thresholds and discount time spent waiting for a CPU, so
-# that they detect regressions rather than noise from concurrent tests. They are skipped in
-# sanitizer builds, where the instrumentation dominates the timings.
-if(VXS_SANITIZE STREQUAL "")
-  add_dependencies(bench_tests loadgen restart update)
-  add_dependencies(loadgen fakexen vxenstored)
-  add_test(NAME bench_quick COMMAND loadgen --quick --default-thresholds --threshold-factor 10)
-  add_test(NAME bench_thresholds_reject_c_xenstored
-    COMMAND loadgen --quick --servers c,vxs --workloads write-1,siblings-8,watches-0,watches-10000
-            --default-thresholds --vxenstored ${CMAKE_CURRENT_SOURCE_DIR}/stock_as_vxenstored)
-  add_test(NAME bench_rings_quick
-    COMMAND loadgen --quick --servers c,vxs --workloads ring- --threshold cpu-ratio=1 --threshold-factor 10)
-  add_test(NAME bench_scale_quick
-    COMMAND loadgen --quick --servers vxs --alive all
-            --workloads scale-start-10,scale-start-300,scale-write-10,scale-write-300 --threshold scale-growth=1.2 --threshold-factor 10)
-  add_dependencies(restart vxenstored vxenstored-supervise fakexen)
-  add_test(NAME bench_restart_quick COMMAND restart --runs 3 --tail 20000 --limit-ms 1000)
-  add_dependencies(loadgen vxenstored-supervise)
-  add_dependencies(update vxenstored vxenstored-supervise fakexen)
-  add_test(NAME bench_update_quick COMMAND update --runs 3 --limit-ms 500)
-  set_tests_properties(bench_quick bench_thresholds_reject_c_xenstored bench_rings_quick bench_scale_quick
-    bench_restart_quick bench_update_quick PROPERTIES
-    TIMEOUT 900 LABELS bench ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR}")
-  set_tests_properties(bench_thresholds_reject_c_xenstored PROPERTIES
-    PASS_REGULAR_EXPRESSION "EXCEEDED eagain of siblings-8.*EXCEEDED watch-growth")
+foreach(program instructions loadgen recovery restart update)
+  add_dependencies(${program} fakexen vxenstored vxenstored-supervise)
+endforeach()
+
+# Smoke tests. They have no time limits, because timings vary too much on a shared machine.
+# check_thresholds enforces those limits.
+vxs_add_test(bench_quick COMMAND loadgen --quick --threshold eagain=0)
+vxs_add_test(bench_rings_quick COMMAND loadgen --quick --servers c,vxs --workloads ring-)
+vxs_add_test(bench_scale_quick
+  COMMAND loadgen --quick --servers vxs --alive all
+    --workloads scale-start-10,scale-start-300,scale-write-10,scale-write-300)
+vxs_add_test(bench_restart_quick COMMAND restart --runs 3 --tail 20000)
+vxs_add_test(bench_update_quick COMMAND update --runs 3)
+
+# Verifies that the threshold checks can fail.
+vxs_add_test(bench_thresholds_reject_c_xenstored
+  COMMAND loadgen --quick --servers c,vxs --workloads write-1,siblings-8,watches-0,watches-10000
+    --default-thresholds --vxenstored ${CMAKE_CURRENT_SOURCE_DIR}/stock_as_vxenstored
+  PROPERTIES PASS_REGULAR_EXPRESSION "EXCEEDED eagain of siblings-8.*EXCEEDED watch-growth")
+
+# The performance gate. Instruction counts depend on the processor, the compiler and its options, so
+# the baselines apply only to the settings of the release preset. Keep this condition in sync with
+# CMakePresets.json.
+string(REGEX MATCH "^[0-9]+" compiler_major "${CMAKE_CXX_COMPILER_VERSION}")
+string(TOLOWER "${CMAKE_CXX_COMPILER_ID}" compiler_id)
+set(baseline_name baselines/${CMAKE_SYSTEM_PROCESSOR}-${compiler_id}-${compiler_major}.txt)
+file(GLOB baseline CONFIGURE_DEPENDS ${baseline_name})  # Reconfigures when the file is added.
+if(NOT (CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo"
+    AND "${CMAKE_CXX_FLAGS}${CMAKE_CXX_FLAGS_RELWITHDEBINFO}" STREQUAL "-O2 -g1 -DNDEBUG"
+    AND CMAKE_UNITY_BUILD AND CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 16))
+  message(STATUS "Skipping the test 'instructions': it requires the release preset")
+elseif(NOT baseline)
+  message(STATUS "Skipping the test 'instructions': tests/bench/${baseline_name} does not exist")
+else()
+  vxs_add_test(instructions COMMAND instructions ${PROJECT_BINARY_DIR} ${baseline} --limit 1.05)
 endif()
