@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 const build = process.env.VXS_BUILD_DIR;
 if (!build) throw new Error('VXS_BUILD_DIR is not set: run tests/system/web/run');
 // `run` installs playwright-core in the build directory to keep the source tree clean.
-const { chromium } = createRequire(`${build}/tests/web/npm/`)('playwright-core');
+const { chromium } = createRequire(`${build}/tests/system/web/npm/`)('playwright-core');
 
 /// Default timeout. It is long because the machine may be loaded and `vxs web` runs at low priority.
 export const timeoutMs = Number(process.env.VXS_WEB_TIMEOUT_MS ?? 300_000);

@@ -1,5 +1,6 @@
 // Performs typical troubleshooting tasks in the web UI, with the mouse and with the keyboard, and checks
-// navigation and layout. tests/integration/scenario/investigation_test.cc covers the same tasks on the command line.
+// navigation and layout. tests/integration/scenario/investigation_test.cc covers the same tasks on
+// the command line.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { openPage, startBrowser, startServer } from './support.mjs';

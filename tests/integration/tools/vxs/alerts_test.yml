@@ -1,6 +1,6 @@
 # Input for `promtool test rules`: the alert for stale metrics, and the templates in annotations.
 # alerts_test.cc generates the cases for the problems that `vxs status` reports.
-rule_files: [../../tools/monitoring/alerts.yml]
+rule_files: [../../../../tools/monitoring/alerts.yml]
 evaluation_interval: 1m
 tests:
   - name: stale metrics

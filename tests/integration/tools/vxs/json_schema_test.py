@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 """Runs every vxs command with --json and validates each line against tools/schema/vxs.schema.json.
 
-The commands run on the recorded host of tests/integration/scenario, on a live daemon and, if replication is built,
-on an etcd server. The test fails if the schema defines a kind that no command printed.
-Requires VXS_BUILD_DIR.
+The commands run on the recorded host of tests/integration/scenario, on a live daemon and, if
+replication is built, on an etcd server. The test fails if the schema defines a kind that no command
+printed. Requires VXS_BUILD_DIR.
 """
 
 import contextlib
@@ -22,7 +22,7 @@ import unittest
 
 import jsonschema
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[4]
 BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
 SCHEMA = json.loads((ROOT / "tools/schema/vxs.schema.json").read_text())
 KINDS = {kind["$ref"].split("/")[-1] for kind in SCHEMA["oneOf"]}
@@ -158,8 +158,8 @@ class OutputTest(unittest.TestCase):
 
     def check_recorded_host(self):
         subprocess.run(
-            [BUILD / "tests/integration/scenario/scenario_test", "--gtest_filter=*.TopReportsBusiestWriter"],
-            env=os.environ | {"VXS_SCENARIO_OUTPUT": str(self.dir), "VXS_SOURCE_DIR": str(ROOT)},
+            [BUILD / "tests/bin/scenario_test", "--gtest_filter=*.TopReportsBusiestWriter"],
+            env=os.environ | {"VXS_SCENARIO_OUTPUT": str(self.dir)},
             check=True,
         )
         repository = self.dir / "history.git"

@@ -18,7 +18,7 @@ from .errors import SetupError
 # The Xen version in the host's Debian release, such as "4.17".
 XEN = subprocess.check_output(
     ["bash", "-c", '. tools/packages.sh && echo -n "$xen"'],
-    cwd=Path(__file__).parents[3],
+    cwd=Path(__file__).resolve().parents[4],
     text=True,
 )
 # dom0 needs the full kernel for disk and loop devices. Guests use the smaller cloud kernel.
