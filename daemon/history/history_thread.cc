@@ -13,6 +13,7 @@
 #include "daemon/host/process/signals.hh"
 #include "store/base/byte_size.hh"
 #include "store/history/format/newest_seq.hh"
+#include "store/history/format/seq_jump.hh"
 
 namespace vxs::daemon {
 namespace {

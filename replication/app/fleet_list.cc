@@ -12,7 +12,6 @@
 #include "replication/vms/fleet_vms.hh"
 #include "store/base/json/json_line.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/output/json.hh"
 
 namespace vxs::replication {
 namespace {

@@ -15,7 +15,6 @@
 #include "replication/app/stores.hh"
 #include "store/base/json/json_line.hh"
 #include "store/base/result.hh"
-#include "tools/vxs/output/json.hh"
 
 namespace vxs::replication {
 namespace {

@@ -98,7 +98,8 @@ int run(Context& context, const MirrorOptions& options) {
   }
   logging::start(logging::Target::kStandardError);
   MirrorHost host(context.signals, std::move(marker), vms ? &*vms : nullptr);
-  const auto result = run(leader, context.etcd, host, std::filesystem::path(*socket).parent_path());
+  const auto result =
+      run(leader, context.etcd, host, std::filesystem::path(daemon->socket_path).parent_path());
   logging::stop();
   return result ? kExitOk : report_error(kExitRefused, result.error().message);
 }

@@ -1,6 +1,6 @@
 // The store's file system interface, modelled on LevelDB's Env. All writes go through it, so that a
-// fault-injecting implementation (tests/support/store/fault_env.hh) can fail, tear, delay or lose writes
-// and simulate a power failure.
+// fault-injecting implementation (tests/support/store/fault_env.hh) can fail, tear, delay or lose
+// writes and simulate a power failure.
 //
 // Implementations are thread-safe: the journal, checkpoint and history threads call them
 // concurrently. Failures are returned as an Error with a host errno value. The only exception

@@ -72,7 +72,7 @@ TEST(Bench, ThresholdLimitsAreInclusive) {
       make_result("watches-10000", {with_cpu(100)}, {with_cpu(11)}),
   };
   std::map<std::string, bool> outcomes;
-  for (const ThresholdCheck& check : check_thresholds(results, default_thresholds(), 1.0)) {
+  for (const ThresholdCheck& check : check_thresholds(results, default_thresholds())) {
     outcomes[check.label] = check.passed();
   }
   EXPECT_THAT(outcomes,
@@ -91,7 +91,7 @@ TEST(Bench, ChecksScaleGrowthWith1000Guests) {
       make_result("scale-read-1000", {with_cpu(99)}, {with_cpu(12)}),
   };
   std::map<std::string, bool> outcomes;
-  for (const ThresholdCheck& check : check_thresholds(results, {{"scale-growth", 1.2}}, 1.0)) {
+  for (const ThresholdCheck& check : check_thresholds(results, {{"scale-growth", 1.2}})) {
     outcomes[check.label] = check.passed();
   }
   EXPECT_THAT(outcomes,
@@ -100,10 +100,10 @@ TEST(Bench, ChecksScaleGrowthWith1000Guests) {
 }
 
 TEST(Bench, RejectsThresholdWithoutMatchingResults) {
-  EXPECT_THROW((void)check_thresholds({}, default_thresholds(), 1.0), BenchError);
+  EXPECT_THROW((void)check_thresholds({}, default_thresholds()), BenchError);
   const std::vector<WorkloadResult> without_c{
       {"read-1", "", {{ServerKind::kVxenstored, {with_cpu(1)}}}}};
-  EXPECT_THROW((void)check_thresholds(without_c, {{"cpu-ratio", 1.0}}, 1.0), BenchError);
+  EXPECT_THROW((void)check_thresholds(without_c, {{"cpu-ratio", 1.0}}), BenchError);
 }
 
 TEST(Bench, ParsesThresholdNameAndLimit) {

@@ -44,8 +44,7 @@ int run(const Options& options) {
   } else {
     print_table(std::cout, results);
   }
-  const std::vector<ThresholdCheck> checks =
-      check_thresholds(results, options.thresholds, options.threshold_factor);
+  const std::vector<ThresholdCheck> checks = check_thresholds(results, options.thresholds);
   print_threshold_checks(std::cout, checks);
   if (!options.json_file.empty()) {
     std::ofstream file(options.json_file);

@@ -26,7 +26,6 @@ struct RawOptions {
   int warm_up_ms = 100;
   int settle_ms = 1100;
   int timeout_s = 600;
-  double threshold_factor = 1.0;
   bool quick = false;
   bool list = false;
   bool use_default_thresholds = false;
@@ -64,9 +63,6 @@ void add_options(CLI::App& app, RawOptions& raw) {
                "Exit with 1 if a default threshold is exceeded");
   app.add_option("--threshold", raw.thresholds,
                  "Check NAME=LIMIT, where NAME is cpu-ratio, eagain, watch-growth or scale-growth");
-  app.add_option("--threshold-factor", raw.threshold_factor,
-                 "Multiply all thresholds by this factor")
-      ->check(CLI::PositiveNumber);
   app.add_option("--json", raw.json_file, "Write all results to this file as JSON");
   app.add_flag("--markdown", raw.markdown, "Print the results as a Markdown table");
   app.add_flag("--list", raw.list, "List the workloads");
@@ -112,7 +108,6 @@ Options resolve_options(const RawOptions& raw, bool pairs_given, bool duration_g
   if (raw.use_default_thresholds) options.thresholds = default_thresholds();
   for (const std::string& threshold : raw.thresholds)
     parse_threshold(threshold, options.thresholds);
-  options.threshold_factor = raw.threshold_factor;
   options.json_file = raw.json_file;
   options.markdown = raw.markdown;
   return options;

@@ -12,7 +12,6 @@ namespace vxs::bench {
 struct Options {
   Plan plan;
   Thresholds thresholds;  // If empty, no checks are made.
-  double threshold_factor = 1.0;
   std::string json_file;
   bool markdown = false;
 };

@@ -93,11 +93,10 @@ void parse_threshold(const std::string& text, Thresholds& thresholds) {
 }
 
 std::vector<ThresholdCheck> check_thresholds(const std::vector<WorkloadResult>& results,
-                                             const Thresholds& thresholds, double factor) {
+                                             const Thresholds& thresholds) {
   std::vector<ThresholdCheck> checks;
-  for (const auto& [name, base_limit] : thresholds) {
+  for (const auto& [name, limit] : thresholds) {
     const std::size_t previous_count = checks.size();
-    const double limit = base_limit * factor;
     if (name == "cpu-ratio") check_cpu(results, limit, checks);
     if (name == "eagain") check_eagain(results, limit, checks);
     if (name == kScaleGrowth) check_scale(results, limit, checks);

@@ -32,10 +32,9 @@ struct ThresholdCheck {
   [[nodiscard]] bool passed() const { return value <= limit; }
 };
 
-// Checks each threshold, multiplied by `factor`, against all results that it applies to. Throws
-// BenchError if a threshold applies to no result, so that a skipped check is not mistaken for a
-// pass.
+// Checks each threshold against all results that it applies to. Throws BenchError if a threshold
+// applies to no result, so that a skipped check is not mistaken for a pass.
 [[nodiscard]] std::vector<ThresholdCheck> check_thresholds(
-    const std::vector<WorkloadResult>& results, const Thresholds& thresholds, double factor);
+    const std::vector<WorkloadResult>& results, const Thresholds& thresholds);
 
 }  // namespace vxs::bench

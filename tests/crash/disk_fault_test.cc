@@ -260,8 +260,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
         .write(reinterpret_cast<const char*>(fields.data()), sizeof fields);
   };
   std::ofstream(control_file) << std::string(sizeof(FailingDisk), '\0');
-  daemon_->options().env["LD_PRELOAD"] =
-      support::helper_path("libfailing_disk.so");
+  daemon_->options().env["LD_PRELOAD"] = support::helper_path("libfailing_disk.so");
   daemon_->options().env["FAILING_DISK"] = control_file;
   for (const bool is_full : {true, false}) {
     SCOPED_TRACE(is_full);

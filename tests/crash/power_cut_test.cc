@@ -103,8 +103,7 @@ TEST_F(PowerCut, AcknowledgedWritesSurviveReboot) {
   const Ext4Disk disk(image_, dir_.path() + "/mounted");
   const std::string boot_id_file = dir_.path() + "/boot";
   std::ofstream(boot_id_file) << "boot-1\n";
-  const std::string library =
-      support::helper_path("libother_boot.so");
+  const std::string library = support::helper_path("libother_boot.so");
   VxenstoredProcess daemon({.args = {"--durability", "disk", "--on-reboot", "restore"},
                             .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}},
                             .parent_dir = dir_.path() + "/mounted"});

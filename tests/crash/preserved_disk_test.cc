@@ -201,8 +201,7 @@ class FailingDiskTest : public PreservedDiskFault {
   [[nodiscard]] VxenstoredOptions options_with_failing_disk() const {
     // Uses /tmp, which is on a disk rather than a tmpfs.
     VxenstoredOptions daemon_options = options();
-    daemon_options.env["LD_PRELOAD"] =
-        support::helper_path("libfailing_disk.so");
+    daemon_options.env["LD_PRELOAD"] = support::helper_path("libfailing_disk.so");
     daemon_options.env["FAILING_DISK"] = control_file_;
     return daemon_options;
   }

@@ -30,8 +30,7 @@ using support::zstrings;
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
 VxenstoredOptions with_planted_bug() {
   VxenstoredOptions options{.parent_dir = "/dev/shm"};
-  options.env["LD_PRELOAD"] =
-      support::helper_path("libplanted_bug.so");
+  options.env["LD_PRELOAD"] = support::helper_path("libplanted_bug.so");
   return options;
 }
 

@@ -44,9 +44,8 @@ class Reboot : public testing::TestWithParam<RebootSetup> {
     VxenstoredOptions options;
     options.args = {"--durability", GetParam().durability, "--on-reboot", "reset"};
     options.parent_dir = GetParam().parent_dir;
-    options.env = {
-        {"LD_PRELOAD", support::helper_path("libother_boot.so")},
-        {"FAKE_BOOT_ID_FILE", boot_id_file_}};
+    options.env = {{"LD_PRELOAD", support::helper_path("libother_boot.so")},
+                   {"FAKE_BOOT_ID_FILE", boot_id_file_}};
     return options;
   }
 

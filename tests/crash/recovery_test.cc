@@ -30,7 +30,7 @@ struct JournalSetup {
 };
 
 std::string try_write(WireClient& client, const std::string& path, const std::string& value,
-                  std::uint32_t tx_id = 0) {
+                      std::uint32_t tx_id = 0) {
   return client.call(support::kWrite, zstrings({path}) + value, tx_id).error();
 }
 void assert_ok(const support::Frame& reply) { ASSERT_EQ(reply.error(), ""); }
@@ -103,9 +103,10 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
     auto conn = client();
     auto other = client();
     for (int i = 0; i < 40; ++i) {
-      ASSERT_EQ(try_write(conn, root + "/dir" + std::to_string(i % 5) + "/k" + std::to_string(40 - i),
-                      std::string(static_cast<std::size_t>(i * 7), static_cast<char>(i))),
-                "");
+      ASSERT_EQ(
+          try_write(conn, root + "/dir" + std::to_string(i % 5) + "/k" + std::to_string(40 - i),
+                    std::string(static_cast<std::size_t>(i * 7), static_cast<char>(i))),
+          "");
     }
     assert_ok(conn.call(support::kRm, zstrings({root + "/dir3"})));
     assert_ok(conn.call(support::kRm, zstrings({root + "/dir1/k39"})));

@@ -1,7 +1,7 @@
 # Libraries whose sonames change between distribution releases are linked statically, so that a
 # binary built on one release runs on the next. Each keeps the target name that its own package
-# uses. A security fix in one of them requires a rebuild. tests/integration/daemon/app/needed_libraries lists the
-# shared libraries that the daemon may still depend on.
+# uses. A security fix in one of them requires a rebuild. The test needed_libraries lists the shared
+# libraries that the daemon may still depend on.
 
 # Debian ships no static libraries for fmt and spdlog, so build them from their headers. The compile
 # definitions match those of Debian's shared libraries.

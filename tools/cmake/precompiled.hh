@@ -25,10 +25,3 @@
 #include <vector>
 
 #include <tl/expected.hpp>
-
-// Instantiated in linked_in/fmt.cc. Without this declaration, fmt 9 compiles all of its formatting
-// code into every translation unit that logs, which takes four seconds each.
-#if FMT_VERSION < 100000
-extern template void fmt::detail::vformat_to<char>(fmt::detail::buffer<char>&, fmt::string_view,
-                                                   fmt::format_args, fmt::detail::locale_ref);
-#endif

@@ -7,7 +7,7 @@
 #include "daemon/client/status.hh"
 #include "daemon/host/config/values.hh"
 #include "daemon/host/host_info.hh"
-#include "daemon/server/control/control_quota.hh"
+#include "daemon/server/control/control_vxs_quota.hh"
 #include "store/base/version.hh"
 
 namespace vxs::daemon {

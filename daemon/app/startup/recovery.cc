@@ -13,6 +13,7 @@
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
+#include "store/history/format/seq_jump.hh"
 #include "store/journal/writer/open_journal.hh"
 
 namespace vxs::daemon {

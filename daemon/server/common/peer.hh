@@ -5,6 +5,7 @@
 #include <string>
 
 #include "protocol/ids.hh"
+#include "protocol/ring_page.hh"
 #include "transactions/rights.hh"
 
 namespace vxs::daemon {

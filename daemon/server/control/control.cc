@@ -6,6 +6,7 @@
 #include "daemon/client/watcher.hh"
 #include "daemon/server/control/control_check.hh"
 #include "daemon/server/control/control_quota.hh"
+#include "daemon/server/control/control_vxs_quota.hh"
 #include "daemon/server/control/control_watches.hh"
 #include "protocol/control_arguments.hh"
 #include "protocol/escape.hh"
@@ -37,11 +38,12 @@ Control::Control(const ControlContext& context, LiveUpdate& live_update) : conte
   add("quota-soft", {.parameters = "[set <name> <val>]", .run = [this](ControlArgs args) {
                        return control_quota_soft(context_, args);
                      }});
-  add(client::kQuotaCommand, {.parameters = "[<domid>]",
-                    .run = [this](ControlArgs args) { return control_vxs_quota(context_, args); }});
+  add(client::kQuotaCommand, {.parameters = "[<domid>]", .run = [this](ControlArgs args) {
+                                return control_vxs_quota(context_, args);
+                              }});
   add(client::kWatchesCommand, {.parameters = "<path> [<number>]", .run = [this](ControlArgs args) {
-                        return control_vxs_watches(context_, args);
-                      }});
+                                  return control_vxs_watches(context_, args);
+                                }});
   add("live-update",
       {.parameters =
            "[-c <cmdline>] [-F] [-t <timeout>] <file>\n    Default timeout is 60 seconds.",

@@ -43,7 +43,6 @@ class Control {
                                                  const protocol::Header& header,
                                                  std::string_view payload) const;
 
-
  private:
   [[nodiscard]] ControlResult help(ControlArgs args) const;
 

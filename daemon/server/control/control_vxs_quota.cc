@@ -1,3 +1,5 @@
+#include "daemon/server/control/control_vxs_quota.hh"
+
 #include <algorithm>
 #include <functional>
 #include <limits>
@@ -5,7 +7,6 @@
 #include <vector>
 
 #include "daemon/client/domain_usage.hh"
-#include "daemon/server/control/control_quota.hh"
 #include "protocol/arguments.hh"
 #include "store/base/result.hh"
 

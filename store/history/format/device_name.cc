@@ -1,5 +1,5 @@
-#include "store/base/numbers.hh"
 #include "store/history/format/device_name.hh"
+#include "store/base/numbers.hh"
 
 #include <optional>
 

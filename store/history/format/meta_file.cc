@@ -1,6 +1,6 @@
+#include "store/history/format/meta_file.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/history/format/meta_file.hh"
 
 #include <limits>
 

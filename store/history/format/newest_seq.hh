@@ -9,10 +9,6 @@
 
 namespace vxs::store {
 
-/// The number of sequence numbers to skip past the end of the history when later records may have
-/// been lost, so that their numbers are not reused.
-inline constexpr Seq kSeqJump = Seq{1} << 32U;
-
 /// Returns the newest sequence number in the repository, including records that produced no commit.
 /// This is the HistoryWriter::durable_seq() that a new writer would report. Returns 0 if the
 /// repository is missing or empty. Does not modify the repository, and reads no objects if the

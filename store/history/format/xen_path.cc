@@ -1,6 +1,6 @@
+#include "store/history/format/xen_path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/history/format/xen_path.hh"
 
 #include <algorithm>
 #include <array>

@@ -11,4 +11,4 @@ vxs_library(vxs_history_git
     repository_files.cc
     tree_copy.cc
     tree_object.cc
-  LINK vxs_base vxs_journal_format PkgConfig::libgit2 PkgConfig::zlib vxs_hashes)
+  LINK vxs_base PkgConfig::libgit2 PkgConfig::zlib vxs_hashes)

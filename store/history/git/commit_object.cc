@@ -1,5 +1,5 @@
-#include "store/base/numbers.hh"
 #include "store/history/git/commit_object.hh"
+#include "store/base/numbers.hh"
 
 #include <algorithm>
 

@@ -12,7 +12,6 @@
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
 #include "store/history/git/varint.hh"
-#include "store/journal/format/checkpoint_format.hh"
 
 namespace vxs::store {
 namespace {

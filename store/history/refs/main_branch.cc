@@ -7,6 +7,7 @@
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/message_builder.hh"
 #include "store/history/git/commit_object.hh"
 
 namespace vxs::store {

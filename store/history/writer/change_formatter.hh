@@ -9,6 +9,7 @@
 
 #include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/message_parts.hh"
 #include "store/history/format/redaction.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/shadow/shadow_tree.hh"

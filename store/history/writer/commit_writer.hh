@@ -14,6 +14,7 @@
 #include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/domain_file.hh"
+#include "store/history/format/message_builder.hh"
 #include "store/history/format/redaction.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"

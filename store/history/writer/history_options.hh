@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "protocol/ids.hh"
-#include "store/history/format/seq_jump.hh"
 
 namespace vxs::store {
 

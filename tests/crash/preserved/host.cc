@@ -27,9 +27,8 @@ support::VxenstoredOptions process_options(const Options& options, const std::st
   process.parent_dir = options.journal;
   process.machine = machine;
   if (options.slow_disk) {
-    process.env = {
-        {"LD_PRELOAD", support::helper_path("libslow_disk.so")},
-        {"SLOW_DISK", "3000/10000"}};
+    process.env = {{"LD_PRELOAD", support::helper_path("libslow_disk.so")},
+                   {"SLOW_DISK", "3000/10000"}};
   }
   if (options.supervised) {
     const std::string program =

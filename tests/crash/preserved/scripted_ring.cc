@@ -10,7 +10,7 @@ namespace {
 using support::GuestPage;
 using support::kRingSize;
 
-constexpr std::uint32_t kOfferedFeatures = protocol::kAllRingFeatures;
+constexpr std::uint32_t kOfferedFeatures = 15;
 
 template <class T>
 T checked(const fakexen::Result<T>& result, const char* what) {

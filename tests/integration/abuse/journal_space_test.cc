@@ -120,8 +120,8 @@ class JournalSpace : public Abuse {
     // `rollup/1m` branch may not exist yet, so exclude it with a glob, which git accepts even if
     // nothing matches.
     const std::string revisions = " main --glob='refs/epochs/*' --not --branches='rollup/1[m]'";
-    const std::string log =
-        output_of("git -C " + daemon().history_dir() + " log --author='^dom0 ' --format=%B" + revisions);
+    const std::string log = output_of("git -C " + daemon().history_dir() +
+                                      " log --author='^dom0 ' --format=%B" + revisions);
     int missing = 0;
     for (int i = 1; i <= write_count_; ++i) {
       if (log.find("→" + counter_value(i) + '\n') == std::string::npos &&
@@ -132,9 +132,9 @@ class JournalSpace : public Abuse {
     EXPECT_EQ(missing, 0) << "total writes: " << write_count_;
     EXPECT_EQ(log.find("Squashed:"), std::string::npos)
         << "dom0 did not cause the lag, so its commits must not be squashed";
-    EXPECT_EQ(
-        output_of("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" + revisions),
-        "");
+    EXPECT_EQ(output_of("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" +
+                        revisions),
+              "");
     EXPECT_EQ(rm(dom0(), kCounterPath), kOk);
   }
 

@@ -174,12 +174,12 @@ TEST_F(Clients, E5_C4_TestXenstorePasses) {
 }
 
 TEST_F(Clients, K1_K2_SupportsAllLibxenstoreCalls) {
-  EXPECT_EQ(run({support::helper_path("libxenstore_client")}),
-            "all passed\n");
+  EXPECT_EQ(run({support::helper_path("libxenstore_client")}), "all passed\n");
 }
 
 TEST_F(Clients, K11_SupportsAllPyxsCalls) {
-  EXPECT_EQ(run({"python3", required_env("VXS_SOURCE_DIR") + "/tests/integration/conformance/pyxs_client.py",
+  EXPECT_EQ(run({"python3",
+                 required_env("VXS_SOURCE_DIR") + "/tests/integration/conformance/pyxs_client.py",
                  daemon().socket_path()}),
             "all passed\n");
 }

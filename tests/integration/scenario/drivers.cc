@@ -9,7 +9,8 @@ namespace {
 
 using support::read;
 
-void write(support::FrameClient& client, const std::string& path, const std::string& value) {
+void write_or_throw(support::FrameClient& client, const std::string& path,
+                    const std::string& value) {
   const std::string error = support::write(client, path, value);
   if (!error.empty()) throw std::runtime_error("write " + path + ": " + error);
 }
@@ -20,12 +21,12 @@ bool step_backend(support::FrameClient& kernel, const Device& device) {
   const std::string current_state = read(kernel, device.backend + "/state");
   const std::string peer_state = read(kernel, device.frontend + "/state");
   const auto switch_state = [&](const char* new_state) {
-    write(kernel, device.backend + "/state", new_state);
+    write_or_throw(kernel, device.backend + "/state", new_state);
     return true;
   };
   if (current_state == "1") {
-    write(kernel, device.backend + "/feature-" + (device.kind == "vif" ? "sg" : "flush-cache"),
-          "1");
+    write_or_throw(
+        kernel, device.backend + "/feature-" + (device.kind == "vif" ? "sg" : "flush-cache"), "1");
     return switch_state("2");
   }
   if (current_state == "2" && (peer_state == "3" || peer_state == "4")) {
@@ -56,7 +57,7 @@ bool step_frontend(support::FrameClient& guest, const Device& device) {
     return support::write(guest, device.frontend + "/state", is_net ? "4" : "3").empty();
   }
   if (current_state == "3" && peer_state == "4") {
-    write(guest, device.frontend + "/state", "4");
+    write_or_throw(guest, device.frontend + "/state", "4");
     return true;
   }
   return false;

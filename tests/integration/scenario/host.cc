@@ -14,9 +14,7 @@
 #include "tests/support/requests.hh"
 
 namespace vxs::scenario {
-namespace {
-
-}  // namespace
+namespace {}  // namespace
 
 Host::Host() {
   const std::string clock = dir_.path() + "/clock";
@@ -32,7 +30,8 @@ Host::Host() {
 
   support::VxenstoredOptions options;
   options.machine = machine_.dir();
-  options.env = {{"VXS_SCENARIO_CLOCK", clock}, {"LD_PRELOAD", support::helper_path("libscenario_clock.so")}};
+  options.env = {{"VXS_SCENARIO_CLOCK", clock},
+                 {"LD_PRELOAD", support::helper_path("libscenario_clock.so")}};
   daemon_ = std::make_unique<support::VxenstoredProcess>(options);
   kernel_ = std::make_unique<support::FakeGuest>(machine_.machine(), 0);
   admin_ = std::make_unique<support::WireClient>(daemon_->socket_path());
@@ -56,7 +55,8 @@ void Host::advance_clock(double seconds) {
 Process Host::start(const std::string& name) {
   const std::string process_dir = dir_.path() + '/' + std::to_string(++counter_);
   std::filesystem::create_directory(process_dir);
-  std::filesystem::create_symlink(support::helper_path("scenario-process"), process_dir + '/' + name);
+  std::filesystem::create_symlink(support::helper_path("scenario-process"),
+                                  process_dir + '/' + name);
   const std::string socket = process_dir + "/socket";
   support::Command command;
   command.argv = {process_dir + '/' + name, daemon_->socket_path(), socket};

@@ -25,7 +25,6 @@ struct ExportOptions {
   unsigned version = 2;
 };
 
-
 /// Replaces `path` atomically by writing a temporary file and renaming it.
 Result<void> write_stream(const std::string& path, std::string_view stream) {
   VXS_TRY(check_replaceable(path));

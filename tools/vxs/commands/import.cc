@@ -15,7 +15,6 @@
 #include "daemon/host/config/quota.hh"
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/instance.hh"
-#include "daemon/server/connection/connection.hh"
 #include "protocol/ring_page.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"

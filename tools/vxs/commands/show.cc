@@ -22,7 +22,6 @@ struct ShowOptions {
   std::string revision = "HEAD";
 };
 
-
 struct Selection {
   store::ObjectId commit;
   Seq seq = 0;  // selects one record of the commit; 0 selects the whole commit

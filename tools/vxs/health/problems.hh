@@ -27,8 +27,8 @@ struct ProblemKind {
   Severity severity;
 };
 
-/// Every kind of problem. Each needs an alert of the same severity; tests/integration/tools/vxs/alerts_test.cc
-/// checks that.
+/// Every kind of problem. Each needs an alert of the same severity;
+/// tests/integration/tools/vxs/alerts_test.cc checks that.
 inline constexpr std::array kProblemKinds{
     ProblemKind{"daemon-down", Severity::kCritical},
     ProblemKind{"daemon-crashed", Severity::kCritical},

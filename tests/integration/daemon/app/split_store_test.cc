@@ -33,7 +33,7 @@ std::string request(FrameClient& client, std::uint32_t type,
                     std::initializer_list<std::string_view> strings) {
   return request(client, type, std::string_view(zstrings(strings)));
 }
-std::string write(FrameClient& client, std::string_view path, std::string_view value = "v") {
+std::string write_reply(FrameClient& client, std::string_view path, std::string_view value = "v") {
   return request(client, kWrite, std::string_view(zstrings({path}) + std::string(value)));
 }
 /// Waits for a watch event. Returns an empty Event on timeout.
@@ -99,7 +99,7 @@ void expect_no_privilege(FrameClient& client) {
   EXPECT_EQ(request(client, kGetQuota, ""), "EACCES");
   EXPECT_EQ(request(client, kSetQuota, {"nodes", "1"}), "EACCES");
   EXPECT_EQ(request(client, kRead, {"/"}), "EACCES");
-  EXPECT_EQ(write(client, "/denied"), "EACCES");
+  EXPECT_EQ(write_reply(client, "/denied"), "EACCES");
   EXPECT_EQ(request(client, kSetPerms, {"@releaseDomain", "b0"}), "EACCES");
 }
 
@@ -108,18 +108,18 @@ void expect_no_quota(FrameClient& client) {
   for (int i = 0; i < 130; ++i) {
     ASSERT_EQ(request(client, kWatch, {"w/" + std::to_string(i), "t"}), "OK") << i;
   }
-  EXPECT_EQ(write(client, "large", std::string(3000, 'x')), "OK");
+  EXPECT_EQ(write_reply(client, "large", std::string(3000, 'x')), "OK");
 }
 
 TEST_F(SplitStoreWithDom0, A4_ControlDomainRingIsPrivilegedAndServedFromStartup) {
-  EXPECT_EQ(write(dom0_, "/a"), "OK");
+  EXPECT_EQ(write_reply(dom0_, "/a"), "OK");
   EXPECT_EQ(request(dom0_, kGetPerms, {"/"}), "n0");
   EXPECT_THAT(request(dom0_, kControl, {"check"}), HasSubstr("OK"));
   EXPECT_EQ(request(dom0_, kIsDomainIntroduced, {"0"}), "T");
   EXPECT_EQ(request(dom0_, kIsDomainIntroduced, {"3"}), "T");
   EXPECT_EQ(request(dom0_, kSetQuota, {"watches", "7"}), "OK");
   auto guest5 = guest(dom0_, 5);
-  EXPECT_EQ(write(guest5, "data"), "OK");
+  EXPECT_EQ(write_reply(guest5, "data"), "OK");
   EXPECT_EQ(request(dom0_, kRead, {"/local/domain/5/data"}), "v");
   for (int i = 0; i < 130; ++i) {
     ASSERT_EQ(request(dom0_, kWatch, {"/w/" + std::to_string(i), "t"}), "OK") << "G1: no quota";
@@ -130,7 +130,7 @@ TEST_F(SplitStoreWithDom0, A4_SocketsActAsStoreDomainWithoutPrivilegeOrQuotas) {
   auto client = socket();
   expect_no_privilege(client);
   make_domain_path(dom0_, kStoreDomid);
-  EXPECT_EQ(write(client, "mine"), "OK") << "C4: relative to the store domain's path";
+  EXPECT_EQ(write_reply(client, "mine"), "OK") << "C4: relative to the store domain's path";
   EXPECT_EQ(request(dom0_, kGetPerms, {"/local/domain/3/mine"}), "n3");
   EXPECT_EQ(request(client, kGetDomainPath, {"9"}), "/local/domain/9");
   EXPECT_EQ(request(client, kGetFeature, ""), "14");
@@ -142,7 +142,7 @@ TEST_F(SplitStoreWithDom0, A24_StoreDomainRingHasSameRightsAsSockets) {
   auto kernel = kernel_ring(kStoreDomid);
   expect_no_privilege(kernel);
   make_domain_path(dom0_, kStoreDomid);
-  EXPECT_EQ(write(kernel, "mine"), "OK");
+  EXPECT_EQ(write_reply(kernel, "mine"), "OK");
   auto client = socket();
   EXPECT_EQ(request(client, kRead, {"mine"}), "v");
   EXPECT_EQ(request(dom0_, kGetPerms, {"/local/domain/3/mine"}), "n3");
@@ -164,12 +164,12 @@ TEST_F(SplitStoreWithDom0, B15_B16_F5_StoreAndControlDomainsCannotBeReleasedOrTa
   EXPECT_EQ(request(dom0_, kRelease, {"7"}), "ENOENT");
   EXPECT_EQ(request(dom0_, kSetTarget, {"5", "7"}), "ENOENT");
   EXPECT_EQ(request(dom0_, kRelease, {"5"}), "OK");
-  EXPECT_EQ(write(dom0_, "/after"), "OK");
+  EXPECT_EQ(write_reply(dom0_, "/after"), "OK");
 }
 
 TEST_F(SplitStoreWithDom0, F7_F9_StoreDomainDetectsDomainDestruction) {
   std::optional<FakeGuest> guest5(guest(dom0_, 5));
-  EXPECT_EQ(write(*guest5, "data"), "OK");
+  EXPECT_EQ(write_reply(*guest5, "data"), "OK");
   EXPECT_EQ(request(dom0_, kWatch, {"@releaseDomain", "release"}), "OK");
   (void)dom0_.drain();
   guest5.reset();
@@ -188,10 +188,10 @@ TEST_F(SplitStoreWithDom0, A25_BothRingsKeepWatchesAcrossCrash) {
   (void)dom0_.drain();
   (void)kernel.drain();
   daemon_->restart();
-  EXPECT_EQ(write(guest5, "data", "new"), "OK");
+  EXPECT_EQ(write_reply(guest5, "data", "new"), "OK");
   EXPECT_EQ(next_event(dom0_).token, "dom0-token");
   EXPECT_EQ(request(dom0_, kRead, {"/local/domain/5/data"}), "new");
-  EXPECT_EQ(write(dom0_, "/local/domain/3/mine"), "OK");
+  EXPECT_EQ(write_reply(dom0_, "/local/domain/3/mine"), "OK");
   EXPECT_EQ(next_event(kernel).token, "store-token");
   expect_no_privilege(kernel);
   EXPECT_THAT(request(dom0_, kControl, {"check"}), HasSubstr("OK"));
@@ -202,7 +202,7 @@ TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
   auto control = kernel_ring(5);
   control.page().set(GuestPage::kEvtchnPort, control.port());
   start({"--priv-domid", "5", "--keep-orphans"});
-  EXPECT_EQ(write(control, "/a"), "OK");
+  EXPECT_EQ(write_reply(control, "/a"), "OK");
   EXPECT_EQ(request(control, kGetPerms, {"/"}), "n5");
   EXPECT_EQ(request(control, kGetPerms, {"@introduceDomain"}), "n5");
 
@@ -214,7 +214,7 @@ TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
   EXPECT_EQ(request(control, kRelease, {"5"}), "EINVAL");
 
   std::optional<FakeGuest> guest6(guest(control, 6));
-  EXPECT_EQ(write(*guest6, "data"), "OK");
+  EXPECT_EQ(write_reply(*guest6, "data"), "OK");
   guest6.reset();
   machine_.destroy(6);
   EXPECT_TRUE(eventually([&] { return request(control, kIsDomainIntroduced, {"6"}) == "F"; }));

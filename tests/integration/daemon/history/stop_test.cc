@@ -105,9 +105,7 @@ TEST(Rotation, DoesNotDelayRequests) {
   std::ofstream(configuration) << "[history]\nmax-size = \"64M\"\n";
   VxenstoredProcess daemon(
       {.args = {"--state-dir", dir.path() + "/state", "--config", configuration},
-       .env = {{"SLOW_DISK", "900/1000"},
-               {"LD_PRELOAD",
-                support::helper_path("libslow_disk.so")}},
+       .env = {{"SLOW_DISK", "900/1000"}, {"LD_PRELOAD", support::helper_path("libslow_disk.so")}},
        .parent_dir = "/dev/shm"});
   const std::string epochs = dir.path() + "/state/history.git/refs/epochs";
   Flood flood(daemon.socket_path());

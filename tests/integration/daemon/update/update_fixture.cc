@@ -113,9 +113,7 @@ void LiveUpdate::set_dummy_mode(const std::string& mode) const {
   std::ofstream(supervisor.dir() + "/update-mode") << mode << "\n";
 }
 
-std::string LiveUpdate::dummy_binary() {
-  return support::helper_path("update_dummy");
-}
+std::string LiveUpdate::dummy_binary() { return support::helper_path("update_dummy"); }
 
 LiveUpdate::Result LiveUpdate::update(std::vector<std::string> args) const {
   UpdateCommand command(supervisor.dir(), args);

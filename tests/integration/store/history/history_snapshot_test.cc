@@ -1,6 +1,7 @@
 // Tests writing snapshots of the full tree and loading the tree from the history.
 #include <random>
 
+#include "store/history/format/seq_jump.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/reader/load_tree.hh"
 #include "store/history/shadow/shadow_tree.hh"

@@ -39,11 +39,12 @@ TEST_F(RedactionTest, NoObjectContainsSecret) {
   scenario.write("/keys/deep/er", std::string(kSecretValue) + "-3");   // Value of a directory.
   const Seq base = scenario.last_seq();
   scenario.write("/other", "plain");
-  scenario.commit({{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecretValue) + "-4", {}}},
-                  store::CommitKind::kMerge, 3, base);  // Transaction branch.
+  scenario.commit(
+      {{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecretValue) + "-4", {}}},
+      store::CommitKind::kMerge, 3, base);  // Transaction branch.
   scenario.conflict(
-      {{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecretValue) + "-5", {}}}, 3, base,
-      "/other", scenario.last_seq());  // Failed transaction.
+      {{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecretValue) + "-5", {}}}, 3,
+      base, "/other", scenario.last_seq());  // Failed transaction.
   flush();
   const std::string objects = all_objects();
   EXPECT_EQ(objects.find("hunter2"), std::string::npos);
@@ -56,7 +57,8 @@ TEST_F(RedactionTest, RedactsSquashedCommitsAndSnapshots) {
   squash_rate = 1;
   reopen();
   scenario.time_step_us = 10;
-  for (int i = 0; i < 50; ++i) scenario.write("/vm/1/password", kSecretValue + std::to_string(i), 1);
+  for (int i = 0; i < 50; ++i)
+    scenario.write("/vm/1/password", kSecretValue + std::to_string(i), 1);
   flush();
   const auto result =
       writer->add_snapshot(scenario.tree(), scenario.last_seq() + 10, 0, scenario.last_seq(),

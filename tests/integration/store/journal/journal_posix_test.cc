@@ -50,7 +50,8 @@ class PosixJournal : public ::testing::TestWithParam<PosixMode> {
 };
 
 INSTANTIATE_TEST_SUITE_P(Policies, PosixJournal,
-                         ::testing::Values(PosixMode{"ProcessTmpfs", Durability::kProcess, "/dev/shm"},
+                         ::testing::Values(PosixMode{"ProcessTmpfs", Durability::kProcess,
+                                                     "/dev/shm"},
                                            PosixMode{"ProcessDisk", Durability::kProcess, "/tmp"},
                                            PosixMode{"Disk", Durability::kDisk, "/tmp"}),
                          [](const auto& info) { return info.param.name; });

@@ -183,9 +183,9 @@ TEST_F(ImportFromStock, H8_PreservesTreeGuestsAndWatches) {
   dump(dom0);
   const char* const accept = std::getenv("VXS_ACCEPT");
   if (accept != nullptr && std::string_view(accept) == "1") {
-    write_file(
-        required_env("VXS_SOURCE_DIR") + "/tests/unit/store/migration/stream/golden/xenstored-4.17.bin",
-        support::contents(file_));
+    write_file(required_env("VXS_SOURCE_DIR") +
+                   "/tests/unit/store/migration/stream/golden/xenstored-4.17.bin",
+               support::contents(file_));
   }
 
   const VxsResult run = vxs(vxenstored_->dir(), {"import", "--json", file_});

@@ -18,5 +18,5 @@ vxs_test(journal_test
 # Replaces operator new to count allocations.
 vxs_test(journal_memory_test
   SOURCES journal_memory_test.cc
-  LINK vxs_test_journal)
+  LINK vxs_journal_proto vxs_test_journal)
 vxs_replaces_operator_new(journal_memory_test)

@@ -16,7 +16,7 @@ namespace wire = store::migration::stream;
 using protocol::Access;
 using protocol::PermEntry;
 
-constexpr std::uint32_t kOfferedFeatures = protocol::kAllRingFeatures;
+constexpr std::uint32_t kOfferedFeatures = 15;
 
 struct State {
   PermRef intern_perms(const std::vector<PermEntry>& entries) { return perms.intern(entries); }

@@ -1,5 +1,5 @@
 // A fake vxenstored-replicate. It copies the journal to memory instead of etcd, and sends the
-// daemon a lease that covers the copied records. tests/replication tests the real replicator.
+// daemon a lease that covers the copied records. tests/system/etcd tests the real replicator.
 #pragma once
 
 #include <atomic>

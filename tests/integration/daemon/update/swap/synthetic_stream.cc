@@ -57,9 +57,9 @@ std::uint32_t SyntheticStream::put_ring(const FakeGuest& guest, std::uint32_t po
                                         std::string_view input) {
   const auto domid = static_cast<DomId>(guest.domid());
   put(migration::Connection{.id = ++last_id_,
-                       .spec = migration::RingSpec{.domid = domid, .local_port = port},
-                       .input = input,
-                       .unique_id = unique_id});
+                            .spec = migration::RingSpec{.domid = domid, .local_port = port},
+                            .input = input,
+                            .unique_id = unique_id});
   return last_id_;
 }
 

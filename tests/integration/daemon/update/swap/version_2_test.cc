@@ -193,9 +193,7 @@ TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
 // to the upstream specification, saves the results in found.json, and executes this build again.
 class ToVersion2 : public SwapFixture {
  protected:
-  static std::string fake_xenstored() {
-    return support::helper_path("fake_xenstored_4_22");
-  }
+  static std::string fake_xenstored() { return support::helper_path("fake_xenstored_4_22"); }
   [[nodiscard]] json parsed_stream() const {
     std::ifstream file(dir() + "/found.json");
     return json::parse(file, nullptr, false);

@@ -1,6 +1,6 @@
 // Tests the handling of slow watchers: throttling, coalescing, expiry and memory limits
-// (daemon/server/delivery/backpressure.hh). tests/integration/daemon/transport/event_model_test.cc checks the same
-// rules on random workloads.
+// (daemon/server/delivery/backpressure.hh). tests/integration/daemon/transport/event_model_test.cc
+// checks the same rules on random workloads.
 //
 // IDs such as D15 in test names refer to docs/internals/conformance.md.
 #include <algorithm>
