@@ -3,7 +3,7 @@
 #include <map>
 #include <random>
 
-#include "tests/unit/daemon/server/domains/lifecycle_fixture.hh"
+#include "tests/unit/daemon/server/lifecycle/lifecycle_fixture.hh"
 
 namespace vxs::test {
 namespace {

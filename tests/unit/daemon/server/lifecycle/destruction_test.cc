@@ -2,7 +2,7 @@
 // D17..D19).
 //
 // IDs such as F9 in test names refer to docs/internals/conformance.md.
-#include "tests/unit/daemon/server/domains/lifecycle_fixture.hh"
+#include "tests/unit/daemon/server/lifecycle/lifecycle_fixture.hh"
 
 namespace vxs::test {
 namespace {

@@ -1,7 +1,7 @@
 // Tests for INTRODUCE, RELEASE, RESUME, SET_TARGET and the feature requests (B14..B20, F1..F6).
 //
 // IDs such as A24 in test names refer to docs/internals/conformance.md.
-#include "tests/unit/daemon/server/domains/lifecycle_fixture.hh"
+#include "tests/unit/daemon/server/lifecycle/lifecycle_fixture.hh"
 
 namespace vxs::test {
 namespace {

@@ -11,7 +11,7 @@
 #include "store/base/env.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/writer/open_journal.hh"
-#include "tests/unit/daemon/server/domains/lifecycle_fixture.hh"
+#include "tests/unit/daemon/server/lifecycle/lifecycle_fixture.hh"
 
 namespace vxs::test {
 namespace {

@@ -11,8 +11,8 @@
 
 #include "daemon/server/server.hh"
 #include "tests/support/daemon/core_fixture.hh"
-#include "tests/unit/daemon/server/domains/fake_xen.hh"
 #include "tests/unit/daemon/server/domains/referring_nodes.hh"
+#include "tests/unit/daemon/server/lifecycle/fake_xen.hh"
 
 namespace vxs::test {
 

@@ -1,6 +1,6 @@
 // Tests which request each journal record marks as executed. After a restart, a marked request only
 // has its reply sent again. Any other request is executed again.
-#include "tests/unit/daemon/server/domains/lifecycle_fixture.hh"
+#include "tests/unit/daemon/server/lifecycle/lifecycle_fixture.hh"
 
 namespace vxs::test {
 namespace {

@@ -1,6 +1,6 @@
 // Tests for starting with a tree that has nodes owned by domains, but no domain records. The daemon
 // identifies the running domains from the nodes that the toolstack wrote, and adopts them.
-#include "tests/unit/daemon/server/domains/lifecycle_fixture.hh"
+#include "tests/unit/daemon/server/lifecycle/lifecycle_fixture.hh"
 
 namespace vxs::test {
 namespace {
