@@ -5,6 +5,7 @@
 #include <sstream>
 
 #include "daemon/server/control/control_quota.hh"
+#include "daemon/server/control/control_vxs_quota.hh"
 #include "tests/support/daemon/quota_fixture.hh"
 
 namespace vxs::test {
