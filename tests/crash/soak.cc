@@ -7,11 +7,13 @@
 
 #include "tests/support/eventually.hh"
 #include "tests/support/history/repository.hh"
+#include "tests/support/requests.hh"
 
 namespace vxs::test {
 namespace {
 
 using support::WireClient;
+using support::write_or_throw;
 using support::zstrings;
 using Clock = std::chrono::steady_clock;
 
@@ -20,11 +22,6 @@ support::VxenstoredOptions daemon_options(const SoakOptions& options) {
   daemon.args = {"--durability", options.durability};
   daemon.parent_dir = options.journal;
   return daemon;
-}
-
-void write(WireClient& client, const std::string& path, const std::string& value) {
-  const auto reply = client.call(support::kWrite, zstrings({path}) + value);
-  if (reply.is_error()) throw std::runtime_error("WRITE " + path + ": " + reply.error());
 }
 
 // Waits until the history has caught up. Returns the time taken in milliseconds.
@@ -64,8 +61,8 @@ void Soak::run() {
 
 void Soak::set_up() {
   WireClient client(daemon_.socket_path());
-  write(client, "/soak/shared", "0");
-  for (const auto& load_client : clients_) write(client, load_client->root(), "");
+  write_or_throw(client, "/soak/shared", "0");
+  for (const auto& load_client : clients_) write_or_throw(client, load_client->root(), "");
   (void)wait_for_history_sync(client);
 }
 

@@ -13,6 +13,7 @@
 
 #include "tests/crash/preserved/client_pool.hh"
 #include "tests/crash/preserved/toolstack.hh"
+#include "tests/support/requests.hh"
 #include "tests/support/stock_host.hh"
 #include "tests/support/store_dump.hh"
 
@@ -23,6 +24,7 @@ using namespace std::chrono_literals;
 using preserved::Clock;
 using preserved::Violation;
 using support::WireClient;
+using support::write_or_throw;
 using support::zstrings;
 
 struct Options {
@@ -94,11 +96,6 @@ class Swapper {
   std::thread thread_;
 };
 
-void write(WireClient& client, const std::string& path, const std::string& value) {
-  const auto reply = client.call(support::kWrite, zstrings({path}) + value);
-  if (reply.is_error()) throw std::runtime_error("WRITE " + path + ": " + reply.error());
-}
-
 class Soak {
  public:
   explicit Soak(const Options& options) : options_(options) {
@@ -112,14 +109,14 @@ class Soak {
     // follow it, so clients must wait for its reply before they send further requests.
     pool_config.wait_for_tx_start = true;
     pool_config.seed = options.seed;
-    write(client, "/soak", "");
+    write_or_throw(client, "/soak", "");
     // Guests read and increment the nodes under /soak, and each has its own subtree there.
     if (client.call(support::kSetPerms, zstrings({"/soak", "b0"})).is_error()) {
       throw std::runtime_error("SET_PERMS /soak");
     }
     for (std::size_t n = 0; n < options.clients + options.guests; ++n) {
-      write(client, preserved::client_root(n), "");
-      write(client, preserved::heartbeat_path(n), "0");
+      write_or_throw(client, preserved::client_root(n), "");
+      write_or_throw(client, preserved::heartbeat_path(n), "0");
     }
     pool_config.root_perms =
         client.call(support::kGetPerms, zstrings({preserved::client_root(0)})).payload;
@@ -133,7 +130,7 @@ class Soak {
         pool_config, connect, dump,
         [this](std::size_t number) { return toolstack_->connect(number); });
     for (std::size_t n = 0; n < client_pool_->shared_state().pairs.size(); ++n) {
-      for (const char half : {'a', 'b'}) write(client, preserved::pair_path(n, half), "0");
+      for (const char half : {'a', 'b'}) write_or_throw(client, preserved::pair_path(n, half), "0");
     }
     toolstack_ = std::make_unique<preserved::Toolstack>(
         preserved::ToolstackConfig{.first_index = options.clients,

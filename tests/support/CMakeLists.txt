@@ -17,6 +17,7 @@ vxs_test_library(vxs_test_support
     fakexen_library.cc
     frame_client.cc
     run_vxs.cc
+    shell.cc
     small_mount.cc
     stock_daemon.cc
     stock_host.cc

@@ -1,8 +1,9 @@
-// One-line wrappers for common requests. Each returns its result as a string that is easy to
+// One-line wrappers for common requests. Most return their result as a string that is easy to
 // compare.
 #pragma once
 
 #include <cstdint>
+#include <stdexcept>
 #include <string>
 #include <string_view>
 
@@ -14,6 +15,12 @@ namespace vxs::support {
 inline std::string write(FrameClient& client, std::string_view path, std::string_view value,
                          std::uint32_t tx = 0) {
   return client.call(kWrite, zstrings({path}) + std::string(value), tx).error();
+}
+
+// Like write(), but throws std::runtime_error on failure.
+inline void write_or_throw(FrameClient& client, const std::string& path, std::string_view value) {
+  const std::string error = write(client, path, value);
+  if (!error.empty()) throw std::runtime_error("WRITE " + path + ": " + error);
 }
 
 // Returns the value, or the error name.

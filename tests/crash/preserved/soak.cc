@@ -4,6 +4,7 @@
 #include <stdexcept>
 #include <thread>
 
+#include "tests/support/requests.hh"
 #include "tests/support/store_dump.hh"
 
 namespace vxs::test::preserved {
@@ -11,6 +12,7 @@ namespace {
 
 using std::chrono::milliseconds;
 using support::WireClient;
+using support::write_or_throw;
 using support::zstrings;
 
 // Each full check samples a recently started daemon. Once its history writer has caught up and
@@ -26,10 +28,6 @@ std::string call_or_throw(WireClient& client, std::uint32_t type, const std::str
                              reply.error());
   }
   return reply.payload;
-}
-
-void write(WireClient& client, const std::string& path, const std::string& value) {
-  (void)call_or_throw(client, support::kWrite, zstrings({path}) + value);
 }
 
 }  // namespace
@@ -49,13 +47,13 @@ Soak::Soak(const Options& options)
   config.timeout = std::chrono::seconds(options.timeout_s);
   baseline_connections_ = status_number(client, "connections") - 1;
   // Guests need access to /soak, which holds the counters and their private subtrees.
-  write(client, "/soak", "");
+  write_or_throw(client, "/soak", "");
   if (options.guests != 0) {
     (void)call_or_throw(client, support::kSetPerms, zstrings({"/soak", "b0"}));
   }
   for (std::size_t n = 0; n < options.clients + options.guests; ++n) {
-    write(client, client_root(n), "");
-    write(client, heartbeat_path(n), "0");
+    write_or_throw(client, client_root(n), "");
+    write_or_throw(client, heartbeat_path(n), "0");
   }
   config.root_perms = call_or_throw(client, support::kGetPerms, zstrings({client_root(0)}));
   const std::string features = call_or_throw(client, support::kGetFeature, "");
@@ -74,7 +72,7 @@ Soak::Soak(const Options& options)
   pool_ = std::make_unique<ClientPool>(
       config, connect, dump, [this](std::size_t index) { return toolstack_->connect(index); });
   for (std::size_t n = 0; n < pool_->shared_state().pairs.size(); ++n) {
-    for (const char half : {'a', 'b'}) write(client, pair_path(n, half), "0");
+    for (const char half : {'a', 'b'}) write_or_throw(client, pair_path(n, half), "0");
   }
   killer_ = std::make_unique<Killer>(options_, host_, *pool_, connect);
   if (!machine_) return;

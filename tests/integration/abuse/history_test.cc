@@ -1,7 +1,6 @@
 // Attacks on features that the stock daemons lack. Guest requests make the versioned tree, the
 // journal and the Git history grow, and the history displays guest-controlled data to users.
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <cstdio>
 #include <cstdlib>
@@ -12,6 +11,7 @@
 #include "tests/integration/abuse/fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/history/repository.hh"
+#include "tests/support/shell.hh"
 
 namespace vxs::abuse {
 namespace {
@@ -19,19 +19,6 @@ namespace {
 using testing::AnyOf;
 using testing::HasSubstr;
 using testing::Not;
-
-/// Runs a shell command and returns its standard output.
-std::string run(const std::string& command) {
-  std::string text;
-  FILE* pipe = popen(command.c_str(), "r");
-  if (pipe == nullptr) return text;
-  std::array<char, 65536> chunk;
-  while (const std::size_t count = fread(chunk.data(), 1, chunk.size(), pipe)) {
-    text.append(chunk.data(), count);
-  }
-  pclose(pipe);
-  return text;
-}
 
 std::uintmax_t directory_size(const std::string& directory) {
   std::uintmax_t bytes = 0;
@@ -52,13 +39,14 @@ class History : public Abuse {
   FakeGuest& bad_guest() { return guest(kBadDomid); }
 
   [[nodiscard]] std::string git(const std::string& arguments) {
-    return run("git -C " + daemon().history_dir() + ' ' + arguments + " 2>&1");
+    return run_in_shell("git -C " + daemon().history_dir() + ' ' + arguments + " 2>&1").output;
   }
   [[nodiscard]] std::string vxs(const std::string& arguments) {
     const auto space = arguments.find(' ');
-    return run(required_env("VXS_BUILD_DIR") + "/tools/vxs " + arguments.substr(0, space) +
-               " --state-dir " + daemon().state_dir() + " --color never" +
-               (space == std::string::npos ? "" : arguments.substr(space)) + " 2>&1");
+    return run_in_shell(required_env("VXS_BUILD_DIR") + "/tools/vxs " + arguments.substr(0, space) +
+                        " --state-dir " + daemon().state_dir() + " --color never" +
+                        (space == std::string::npos ? "" : arguments.substr(space)) + " 2>&1")
+        .output;
   }
   /// Returns true if any Git object contains `text`, including unreachable objects.
   bool in_git(const std::string& text) {
@@ -199,8 +187,10 @@ TEST_F(History, StoresTwoThousandByteNamesInGit) {
   ASSERT_TRUE(wait_for_history());
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
   const TempDir clone("/dev/shm");
-  EXPECT_THAT(run("git clone -q " + daemon().history_dir() + ' ' + clone.path() + "/c 2>&1"),
-              Not(HasSubstr("fatal")));
+  EXPECT_THAT(
+      run_in_shell("git clone -q " + daemon().history_dir() + ' ' + clone.path() + "/c 2>&1")
+          .output,
+      Not(HasSubstr("fatal")));
   EXPECT_TRUE(std::filesystem::exists(clone.path() + "/c/local"));
 }
 

@@ -3,7 +3,6 @@
 //
 // IDs in test names, such as G3, refer to docs/internals/conformance.md.
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <cstdio>
 #include <cstdlib>
@@ -12,6 +11,7 @@
 #include <random>
 
 #include "tests/integration/abuse/fixture.hh"
+#include "tests/support/shell.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -22,18 +22,6 @@ namespace {
 seconds flood_time(int default_seconds) {
   const char* const env = std::getenv("VXS_LOW_SPACE_SECONDS");
   return seconds(env != nullptr ? std::atoi(env) : default_seconds);
-}
-
-std::string output_of(const std::string& command) {
-  std::string text;
-  FILE* pipe = popen(command.c_str(), "r");
-  if (pipe == nullptr) return text;
-  std::array<char, 65536> chunk;
-  while (const std::size_t count = fread(chunk.data(), 1, chunk.size(), pipe)) {
-    text.append(chunk.data(), count);
-  }
-  pclose(pipe);
-  return text;
 }
 
 std::string random_text(std::mt19937_64& random, std::size_t size) {
@@ -120,8 +108,9 @@ class JournalSpace : public Abuse {
     // `rollup/1m` branch may not exist yet, so exclude it with a glob, which git accepts even if
     // nothing matches.
     const std::string revisions = " main --glob='refs/epochs/*' --not --branches='rollup/1[m]'";
-    const std::string log = output_of("git -C " + daemon().history_dir() +
-                                      " log --author='^dom0 ' --format=%B" + revisions);
+    const std::string log = run_in_shell("git -C " + daemon().history_dir() +
+                                         " log --author='^dom0 ' --format=%B" + revisions)
+                                .output;
     int missing = 0;
     for (int i = 1; i <= write_count_; ++i) {
       if (log.find("→" + counter_value(i) + '\n') == std::string::npos &&
@@ -132,8 +121,9 @@ class JournalSpace : public Abuse {
     EXPECT_EQ(missing, 0) << "total writes: " << write_count_;
     EXPECT_EQ(log.find("Squashed:"), std::string::npos)
         << "dom0 did not cause the lag, so its commits must not be squashed";
-    EXPECT_EQ(output_of("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" +
-                        revisions),
+    EXPECT_EQ(run_in_shell("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" +
+                           revisions)
+                  .output,
               "");
     EXPECT_EQ(rm(dom0(), kCounterPath), kOk);
   }

@@ -1,19 +1,12 @@
 #include "tests/integration/scenario/drivers.hh"
 
-#include <stdexcept>
-
 #include "tests/support/requests.hh"
 
 namespace vxs::scenario {
 namespace {
 
 using support::read;
-
-void write_or_throw(support::FrameClient& client, const std::string& path,
-                    const std::string& value) {
-  const std::string error = support::write(client, path, value);
-  if (!error.empty()) throw std::runtime_error("write " + path + ": " + error);
-}
+using support::write_or_throw;
 
 }  // namespace
 

@@ -3,14 +3,13 @@
 #include <git2.h>
 #include <sys/wait.h>
 
-#include <array>
-#include <cstdio>
 #include <filesystem>
 #include <memory>
 #include <stdexcept>
 #include <utility>
 
 #include "tests/support/contents.hh"
+#include "tests/support/shell.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::history_test {
@@ -53,17 +52,8 @@ std::string indexer_error(const std::string& pack) {
 }  // namespace
 
 Output shell(const std::string& command) {
-  FILE* pipe = popen(("exec 2>&1; " + command).c_str(), "r");
-  if (pipe == nullptr) throw std::runtime_error("popen failed");
-  Output output;
-  std::array<char, 65536> buffer{};
-  std::size_t bytes_read = 0;
-  while ((bytes_read = fread(buffer.data(), 1, buffer.size(), pipe)) > 0) {
-    output.text.append(buffer.data(), bytes_read);
-  }
-  const int status = pclose(pipe);
-  output.status = WIFEXITED(status) ? WEXITSTATUS(status) : 128;
-  return output;
+  auto [status, text] = support::run_in_shell("exec 2>&1; " + command);
+  return {.status = WIFEXITED(status) ? WEXITSTATUS(status) : 128, .text = std::move(text)};
 }
 
 Output git(const std::string& repository, const std::string& arguments) {

@@ -3,14 +3,15 @@
 #include <sys/wait.h>
 
 #include <algorithm>
-#include <cstdio>
 #include <filesystem>
 #include <memory>
 #include <sstream>
 #include <stdexcept>
+#include <utility>
 
 #include "protocol/permissions.hh"
 #include "store/history/reader/load_tree.hh"
+#include "tests/support/shell.hh"
 
 namespace vxs::test {
 namespace {
@@ -54,16 +55,8 @@ std::set<std::string> pack_indexes(const std::string& repository) {
 
 GitOutcome git(const std::string& repository, const std::string& arguments) {
   const std::string command = "git --git-dir='" + repository + "' " + arguments + " 2>&1";
-  FILE* pipe = ::popen(command.c_str(), "r");
-  if (pipe == nullptr) throw std::runtime_error("popen: " + command);
-  GitOutcome outcome;
-  char buffer[4096];
-  std::size_t count = 0;
-  while ((count = std::fread(buffer, 1, sizeof buffer, pipe)) > 0)
-    outcome.out.append(buffer, count);
-  const int status = ::pclose(pipe);
-  outcome.exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
-  return outcome;
+  auto [status, text] = support::run_in_shell(command);
+  return {.exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : -1, .out = std::move(text)};
 }
 
 std::string main_head(const std::string& repository) {

@@ -12,6 +12,7 @@
 
 #include "tests/support/contents.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/requests.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::test {
@@ -132,21 +133,17 @@ void LiveUpdate::expect_old_binary_restarted(pid_t before) {
 
 std::string LiveUpdate::write(FrameClient& client, std::string_view path, std::string_view value,
                               std::uint32_t tx) {
-  return client.call(support::kWrite, zstrings({path}) + std::string(value), tx).error();
+  return support::write(client, path, value, tx);
 }
 
 std::string LiveUpdate::read(FrameClient& client, std::string_view path, std::uint32_t tx) {
-  const auto reply = client.call(support::kRead, zstrings({path}), tx);
-  return reply.is_error() ? reply.error() : reply.payload;
+  return support::read(client, path, tx);
 }
 
-std::uint32_t LiveUpdate::start_tx(FrameClient& client) {
-  return static_cast<std::uint32_t>(
-      std::stoul(client.call(support::kTransactionStart, zstrings({""})).payload));
-}
+std::uint32_t LiveUpdate::start_tx(FrameClient& client) { return support::begin(client); }
 
 std::string LiveUpdate::commit(FrameClient& client, std::uint32_t tx) {
-  return client.call(support::kTransactionEnd, zstrings({"T"}), tx).error();
+  return support::end(client, tx);
 }
 
 }  // namespace vxs::test

@@ -3,7 +3,7 @@ vxs_test(journal_integration_test
     journal_crash_test.cc
     journal_fault_test.cc
     journal_posix_test.cc
-  LINK vxs_test_journal
+  LINK vxs_test_journal vxs_test_support
   SHARDS 4
   LABELS sanitize threads
   SANITIZERS_SKIP */JournalFaults.* */LossyJournals.*

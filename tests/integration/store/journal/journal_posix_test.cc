@@ -16,6 +16,7 @@
 #include "store/journal/format/segment_format.hh"
 #include "store/journal/writer/tail.hh"
 #include "tests/support/store/workload.hh"
+#include "tests/support/temp_dir.hh"
 
 namespace vxs::store::test {
 namespace {
@@ -28,25 +29,17 @@ struct PosixMode {
 
 class PosixJournal : public ::testing::TestWithParam<PosixMode> {
  protected:
-  PosixJournal() : env(make_posix_env()) {
-    std::string pattern = std::string(GetParam().parent) + "/vxs-XXXXXX";
-    const char* created = ::mkdtemp(pattern.data());
-    directory = created != nullptr ? created : "";
-  }
-  ~PosixJournal() override {
-    std::error_code ignored;
-    std::filesystem::remove_all(directory, ignored);
-  }
+  PosixJournal() : env(make_posix_env()) {}
   [[nodiscard]] JournalOptions options() const {
     JournalOptions options = small_options(GetParam().durability);
-    options.directory = directory + "/a/journal";
+    options.directory = directory.path() + "/a/journal";
     options.segment_bytes = 65536;
     options.budget_bytes = 64U << 20;
     return options;
   }
 
   std::unique_ptr<Env> env;
-  std::string directory;
+  const support::TempDir directory{GetParam().parent};
 };
 
 INSTANTIATE_TEST_SUITE_P(Policies, PosixJournal,
@@ -57,7 +50,6 @@ INSTANTIATE_TEST_SUITE_P(Policies, PosixJournal,
                          [](const auto& info) { return info.param.name; });
 
 TEST_P(PosixJournal, RecoversAndKeepsFilesPrivate) {
-  ASSERT_FALSE(directory.empty());
   Workload w(*env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
   for (int i = 0; i < 3000; ++i) {
@@ -85,7 +77,7 @@ TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
   Workload w(*env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
   CheckpointLocation location(w.options.directory);
-  location.overflow_directory = directory + "/disk/checkpoints";
+  location.overflow_directory = directory.path() + "/disk/checkpoints";
   location.segment_reserve = [] {
     return ~std::uint64_t{0} / 2;
   };  // never enough space for a checkpoint
@@ -135,7 +127,6 @@ TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
 // The child process reports each durable sequence number through a pipe, as the daemon would in a
 // reply, and is killed at a random point.
 TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
-  ASSERT_FALSE(directory.empty());
   std::mt19937_64 random(42);
   Seq acknowledged = 0;
   for (int round = 0; round < 15; ++round) {
@@ -180,7 +171,6 @@ TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
 }
 
 TEST_P(PosixJournal, FileSizeLimitCausesErrorInsteadOfSignal) {
-  ASSERT_FALSE(directory.empty());
   // A test cannot create a full disk without root, so use RLIMIT_FSIZE, which causes EFBIG.
   const pid_t child = ::fork();
   ASSERT_GE(child, 0);

@@ -2,7 +2,6 @@
 #include <gmock/gmock.h>
 
 #include <algorithm>
-#include <cstdio>
 #include <filesystem>
 #include <regex>
 #include <set>
@@ -12,6 +11,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/shell.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -113,11 +113,9 @@ TEST(ManualTest, EveryCommandHasExamplesAndNoParserInternals) {
 }
 
 std::string shell_output(const std::string& command) {
-  std::FILE* const pipe = ::popen(command.c_str(), "r");
-  std::string text(4096, '\0');
-  text.resize(std::fread(text.data(), 1, text.size(), pipe));
-  EXPECT_EQ(::pclose(pipe), 0) << command;
-  return text;
+  const support::ShellResult result = support::run_in_shell(command);
+  EXPECT_EQ(result.wait_status, 0) << command;
+  return result.output;
 }
 
 /// Returns the Bash completions for word number `cursor` of `words`, using the daemon at `socket`.

@@ -64,12 +64,11 @@ bool SwapFixture::wait_for_log(std::string_view text, std::size_t from) const {
 
 std::string SwapFixture::write(FrameClient& client, std::string_view path, std::string_view value,
                                std::uint32_t tx) {
-  return client.call(support::kWrite, zstrings({path}) + std::string(value), tx).error();
+  return support::write(client, path, value, tx);
 }
 
 std::string SwapFixture::read(FrameClient& client, std::string_view path, std::uint32_t tx) {
-  const auto reply = client.call(support::kRead, zstrings({path}), tx);
-  return reply.is_error() ? reply.error() : reply.payload;
+  return support::read(client, path, tx);
 }
 
 }  // namespace vxs::test

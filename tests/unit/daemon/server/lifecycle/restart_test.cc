@@ -3,14 +3,13 @@
 // permissions (A25).
 //
 // IDs such as A25 in test names refer to docs/internals/conformance.md.
-#include <cstdlib>
 #include <filesystem>
 #include <random>
-#include <system_error>
 
 #include "store/base/env.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/writer/open_journal.hh"
+#include "tests/support/temp_dir.hh"
 #include "tests/unit/daemon/server/lifecycle/lifecycle_fixture.hh"
 
 namespace vxs::test {
@@ -23,8 +22,6 @@ using testing::IsEmpty;
 class Restart : public LifecycleTest {
  protected:
   Restart() {
-    char name[] = "/dev/shm/vxs-domains-XXXXXX";
-    directory_ = ::mkdtemp(name);
     core.reset();
     rings.rings.clear();
     open({});
@@ -32,8 +29,6 @@ class Restart : public LifecycleTest {
   ~Restart() override {
     core.reset();
     real_journal_.reset();
-    std::error_code ignored;
-    std::filesystem::remove_all(directory_, ignored);
   }
 
   // Simulates `kill -9` followed by a start. Only the journal is left of the old process.
@@ -48,7 +43,7 @@ class Restart : public LifecycleTest {
   }
   void open(daemon::ServerOptions options) {
     store::JournalOptions journal_options;
-    journal_options.directory = directory_ + "/journal";
+    journal_options.directory = directory_.path() + "/journal";
     journal_options.segment_bytes = 1U << 20;
     journal_options.budget_bytes = 64U << 20;
     journal_options.boot_id = "boot";
@@ -69,7 +64,7 @@ class Restart : public LifecycleTest {
   daemon::Connection& ring(DomId domid) { return *rings.rings.at(domid).connection; }
 
   std::unique_ptr<Env> env_ = make_posix_env();
-  std::string directory_;
+  const support::TempDir directory_{"/dev/shm"};
   std::unique_ptr<store::Journal> real_journal_;
   store::RecoveryReport report_;
   store::SystemState state_before_restart_;
@@ -243,8 +238,8 @@ TEST_F(UnattachedRing, Bug_Dom0KeepsSessionUntilRingIsAttached) {
 TEST_F(UnattachedRing, Dom0RingIsServedOnceAvailable) {
   core.reset();
   rings.rings.clear();
-  std::filesystem::remove_all(directory_);
-  std::filesystem::create_directory(directory_);
+  std::filesystem::remove_all(directory_.path());
+  std::filesystem::create_directory(directory_.path());
   rings.without_port.insert(0);
   open({});
   advance_one_second();
