@@ -32,6 +32,7 @@
 #include "store/base/env.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/migration/stream/dump_reader.hh"
 
 namespace vxs::swap {
@@ -93,23 +94,13 @@ constexpr std::array<QuotaMapping, 5> kQuotaMappings{
      {"quota-transaction", 10, config::Quota::kTransactions},
      {"quota-path-max", 1024, config::Quota::kPathMax}}};
 
-std::string_view trimmed(std::string_view text) {
-  constexpr std::string_view kSpace = " \t\r";
-  const auto begin = text.find_first_not_of(kSpace);
-  if (begin == std::string_view::npos) return {};
-  return text.substr(begin, text.find_last_not_of(kSpace) - begin + 1);
-}
-
 /// Returns the value of the last "key = value" line for `key`, or an empty string.
 std::string_view find_setting(std::string_view text, std::string_view key) {
   std::string_view found;
   while (!text.empty()) {
-    std::string_view line = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
-    line = line.substr(0, line.find('#'));
-    const auto equals = line.find('=');
-    if (equals == std::string_view::npos || trimmed(line.substr(0, equals)) != key) continue;
-    found = trimmed(line.substr(equals + 1));
+    std::string_view line = consume_until(text, '\n');
+    const auto setting = split_once(consume_until(line, '#'), "=");
+    if (setting && trim(setting->first) == key) found = trim(setting->second);
   }
   return found;
 }

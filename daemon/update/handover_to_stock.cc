@@ -72,12 +72,11 @@ void add_quota(config::Quota quota, std::uint32_t value, std::vector<std::string
 
 }  // namespace
 
-std::vector<std::string> split_args(std::string_view text) {
-  constexpr std::string_view kSpace = " \t";
+std::vector<std::string> split_args(std::string_view text, std::string_view separators) {
   std::vector<std::string> args;
-  for (auto offset = text.find_first_not_of(kSpace); offset != std::string_view::npos;
-       offset = text.find_first_not_of(kSpace, offset)) {
-    const auto end = std::min(text.find_first_of(kSpace, offset), text.size());
+  for (auto offset = text.find_first_not_of(separators); offset != std::string_view::npos;
+       offset = text.find_first_not_of(separators, offset)) {
+    const auto end = std::min(text.find_first_of(separators, offset), text.size());
     args.emplace_back(text.substr(offset, end - offset));
     offset = end;
   }
@@ -140,17 +139,17 @@ std::string installed_daemons() {
 }
 
 Result<store::migration::ExportResult> write_stream(const HandoverState& state) {
-  auto exported = store::migration::export_state(state.tree, state.system, state.connections,
-                                                 {.version = state.version,
-                                                  .descriptors = state.descriptors,
-                                                  .store_domid = state.config.store_domid,
-                                                  .offered_features = daemon::kOfferedFeatures,
-                                                  .known_features = state.features,
-                                                  .watch_depths = false});
-  if (!exported) return rejected(exported.error());
+  auto exported =
+      VXS_TRY(store::migration::export_state(state.tree, state.system, state.connections,
+                                             {.version = state.version,
+                                              .descriptors = state.descriptors,
+                                              .store_domid = state.config.store_domid,
+                                              .offered_features = daemon::kOfferedFeatures,
+                                              .known_features = state.features,
+                                              .watch_depths = false}));
   const std::string path = stream_path();
   const std::string temp_path = path + ".tmp";
-  auto result = write_file(state.env, temp_path, exported->stream);
+  auto result = write_file(state.env, temp_path, exported.stream);
   if (!result) return rejected(result.error().message);
   VXS_CRASH_POINT("swap-stream-written");
   result = state.env.rename_file(temp_path, path);
@@ -159,7 +158,7 @@ Result<store::migration::ExportResult> write_stream(const HandoverState& state) 
     return rejected(result.error().message);
   }
   VXS_CRASH_POINT("swap-stream-renamed");
-  return std::move(*exported);
+  return exported;
 }
 
 Result<std::pair<std::string, std::string>> stage_empty_checkpoint(

@@ -34,8 +34,9 @@ namespace vxs::swap {
 /// Returns false if the file cannot be read.
 [[nodiscard]] bool supports_stream_v2(int fd);
 
-/// Splits a -c command line at spaces and tabs.
-[[nodiscard]] std::vector<std::string> split_args(std::string_view text);
+/// Splits a -c command line at each run of characters from `separators`.
+[[nodiscard]] std::vector<std::string> split_args(std::string_view text,
+                                                  std::string_view separators = " \t");
 
 /// Returns true if `fd` is an ELF file that contains `needle`. Returns false if it cannot be read.
 [[nodiscard]] bool elf_contains(int fd, std::string_view needle);

@@ -14,6 +14,7 @@
 #include "daemon/host/process/elf_note.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/update/build_elf_note.hh"
+#include "daemon/update/handover_to_stock.hh"
 #include "protocol/escape.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/result.hh"
@@ -25,19 +26,6 @@ namespace {
 /// The exit status after a handover. It is non-zero so that a supervisor that did not receive EXEC
 /// restarts the current binary.
 constexpr int kHandoverExitStatus = 75;
-
-std::vector<std::string> split_args(std::string_view line) {
-  constexpr std::string_view kSpace = " \t\n\v\f\r";
-  std::vector<std::string> args;
-  for (;;) {
-    const auto begin = line.find_first_not_of(kSpace);
-    if (begin == std::string_view::npos) return args;
-    line.remove_prefix(begin);
-    const auto end = std::min(line.find_first_of(kSpace), line.size());
-    args.emplace_back(line.substr(0, end));
-    line.remove_prefix(end);
-  }
-}
 
 }  // namespace
 
@@ -54,20 +42,20 @@ UpdateHost::FileStatus LiveUpdater::check_file(const std::string& file) {
   return executable ? FileStatus::kOk : FileStatus::kNotExecutable;
 }
 
-Result<void, std::string> LiveUpdater::begin(const UpdateRequest& request) {
+Result<void> LiveUpdater::begin(const UpdateRequest& request) {
   // O_NONBLOCK prevents a hang if the file has been replaced by a FIFO since `live-update -f`.
   Descriptor program(::open(request.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  if (!program) return tl::make_unexpected("File not accessible.");
+  if (!program) return rejected("File not accessible.");
   struct stat status {};
   if (::fstat(program.get(), &status) != 0 || !S_ISREG(status.st_mode)) {
-    return tl::make_unexpected("File not executable.");
+    return rejected("File not executable.");
   }
   const auto note = process::read_elf_note(program.get());
   spdlog::info("live update to {} ({})", protocol::escaped(request.file),
                note ? "vxenstored" : "not vxenstored");
   if (!note) {
     if (swap_ == nullptr) {
-      return tl::make_unexpected(
+      return rejected(
           "The file is not a vxenstored binary, and a hot swap to another xenstored is not "
           "available.");
     }
@@ -77,20 +65,20 @@ Result<void, std::string> LiveUpdater::begin(const UpdateRequest& request) {
     return started;
   }
   if (note->state_format < kBuildElfNote.state_format) {
-    return tl::unexpected(
+    return rejected(
         fmt::format("The file is an older vxenstored: it supports state format {}, but the running "
                     "daemon uses format {}.",
                     note->state_format, kBuildElfNote.state_format));
   }
   if (note->session_area < kBuildElfNote.session_area ||
       note->oldest_session_area > kBuildElfNote.session_area) {
-    return tl::unexpected(
+    return rejected(
         fmt::format("The file is {} vxenstored that cannot restore the running daemon's "
                     "connections. Stop the daemon and start the new binary instead.",
                     note->session_area < kBuildElfNote.session_area ? "an older" : "a newer"));
   }
   if (note->protocol < kBuildElfNote.protocol) {
-    return tl::unexpected(fmt::format(
+    return rejected(fmt::format(
         "The file uses supervisor protocol version {}, but the running daemon uses version {}. "
         "Stop the daemon and start the new binary instead.",
         note->protocol, kBuildElfNote.protocol));
@@ -152,13 +140,14 @@ std::vector<std::string> LiveUpdater::new_command_line() const {
   if (!request_->command_line || current.empty()) return current;
   // -N keeps the new daemon in the foreground, as the supervisor's child.
   std::vector<std::string> result{current.front(), "-N"};
-  for (auto& arg : split_args(*request_->command_line)) result.push_back(std::move(arg));
+  for (auto& arg : swap::split_args(*request_->command_line, " \t\n\v\f\r"))
+    result.push_back(std::move(arg));
   return result;
 }
 
 void LiveUpdater::hand_over() {
   auto marker = hooks_.stop();
-  if (!marker) return fail(marker.error());
+  if (!marker) return fail(marker.error().message);
   marker->connection = request_->connection;
   marker->ordinal = request_->ordinal;
   marker->version = version();

@@ -27,14 +27,14 @@ class LiveUpdater final : public UpdateHost {
   /// Operations that the daemon provides.
   struct Hooks {
     /// Checks whether a live update is possible now. The error text is sent to the requester.
-    std::function<Result<void, std::string>()> check_update_allowed;
+    std::function<Result<void>()> check_update_allowed;
     std::function<bool()> checkpoint_busy;
     /// Starts a checkpoint. Returns false if that is not possible.
     std::function<bool()> start_checkpoint;
     /// Stops serving. On success all records are durable, all replies are published, and nothing
     /// changes until the event loop runs again. Returns a marker with the fields that describe the
     /// state filled in.
-    std::function<Result<UpdateMarker, std::string>()> stop;
+    std::function<Result<UpdateMarker>()> stop;
     /// Releases the update marker once the requester has its reply. Called at the end of a loop
     /// iteration, after all output has been flushed.
     std::function<void()> release_marker;
@@ -57,7 +57,7 @@ class LiveUpdater final : public UpdateHost {
 
   // --- UpdateHost --------------------------------------------------------------
   [[nodiscard]] FileStatus check_file(const std::string& file) override;
-  [[nodiscard]] Result<void, std::string> begin(const UpdateRequest& request) override;
+  [[nodiscard]] Result<void> begin(const UpdateRequest& request) override;
   void cancel() override;
   void outcome_consumed() override;
 

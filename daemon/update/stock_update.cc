@@ -43,23 +43,23 @@ std::string unsupported_binary_error() {
 
 }  // namespace
 
-Result<void, std::string> StockUpdate::begin(const UpdateRequest& request, Descriptor binary) {
-  if (!swap::accepts_state_stream(binary.get())) return tl::unexpected(unsupported_binary_error());
+Result<void> StockUpdate::begin(const UpdateRequest& request, Descriptor binary) {
+  if (!swap::accepts_state_stream(binary.get())) return rejected(unsupported_binary_error());
   if (deps_.hypervisor == nullptr) {
-    return tl::make_unexpected(
+    return rejected(
         "The daemon is running without Xen, which C xenstored requires: all connections and the "
         "contents of the store would be lost.");
   }
   if (request.version == 2U && !swap::supports_stream_v2(binary.get()))
-    return tl::make_unexpected(kVersionNotSupported);
+    return rejected(kVersionNotSupported);
   struct stat status {};
-  if (::fstat(binary.get(), &status) != 0) return tl::make_unexpected("File not accessible.");
+  if (::fstat(binary.get(), &status) != 0) return rejected("File not accessible.");
   VXS_TRY(deps_.check_update_allowed());
   // Reject the request if its connection has an open transaction. The transaction may belong to
   // another process, because the dom0 kernel multiplexes all its clients over one ring.
   const Connection* requester = deps_.server.find_connection(request.connection);
   if (!request.force && requester != nullptr && !requester->branches.empty()) {
-    return tl::make_unexpected(
+    return rejected(
         "This connection has an open transaction, which cannot finish while the update is pending. "
         "Try again.");
   }
@@ -93,13 +93,13 @@ std::string StockUpdate::format_long_transactions() const {
 bool StockUpdate::step() {
   const auto finished = transactions_finished();
   if (finished && !*finished) return true;
-  const std::string error_text = finished ? hand_over() : finished.error();
+  const std::string error_text = finished ? hand_over() : finished.error().message;
   cancel();
   deps_.server.live_update().finish(error_text);
   return false;
 }
 
-Result<bool, std::string> StockUpdate::transactions_finished() const {
+Result<bool> StockUpdate::transactions_finished() const {
   const auto transactions = deps_.server.open_transactions();
   const std::int64_t now = deps_.server.clock().monotonic_us();
   const std::int64_t timeout_us = std::int64_t{request_->timeout_s} * 1'000'000;
@@ -108,7 +108,7 @@ Result<bool, std::string> StockUpdate::transactions_finished() const {
                   [&](const auto& entry) { return now - entry.second >= timeout_us; });
   if (!transactions.empty() && !(request_->force && all_timed_out)) {
     if (now < started_us_ + timeout_us) return false;
-    if (!request_->force) return tl::unexpected(format_long_transactions());
+    if (!request_->force) return rejected(format_long_transactions());
   }
   return true;
 }
@@ -120,7 +120,8 @@ std::string StockUpdate::hand_over() {
       supervisor::file_identity(status) != identity_) {
     return "The file has changed since it was validated. Try again.";
   }
-  if (const auto checked = check_no_domain_being_created(); !checked) return checked.error();
+  if (const auto checked = check_no_domain_being_created(); !checked)
+    return checked.error().message;
   // The event channel ports stay bound only while a descriptor for their handle remains open.
   if (deps_.hypervisor != nullptr)
     deps_.supervisor.keep(kEventFdName, deps_.hypervisor->event_fd());
@@ -133,8 +134,7 @@ std::string StockUpdate::hand_over() {
   auto result = deps_.quiesce();
   VXS_CRASH_POINT("swap-quiesced");
   if (result) result = check_no_domain_being_created();
-  if (result)
-    result = write_handover(*fd_numbers).map_error([](const auto& error) { return error.message; });
+  if (result) result = write_handover(*fd_numbers);
   if (result) {
     spdlog::info("live update: exiting; the supervisor will execute {}", request_->file);
     // Release the locks explicitly. C xenstored exits if it cannot lock the pid file, and the
@@ -145,7 +145,7 @@ std::string StockUpdate::hand_over() {
     }
     exit_process(EXIT_SUCCESS);
   }
-  spdlog::error("live update: {}; restarting the daemon", result.error());
+  spdlog::error("live update: {}; restarting the daemon", result.error().message);
   if (!deps_.supervisor.await_supervisor()) {
     deps_.supervisor.managed()
         ? spdlog::error(
@@ -233,14 +233,14 @@ Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_nu
   return handed_over;
 }
 
-Result<void, std::string> StockUpdate::check_no_domain_being_created() const {
+Result<void> StockUpdate::check_no_domain_being_created() const {
   for (const auto& [owner, account] : deps_.server.accounts().all()) {
     const Domain* domain = deps_.server.domains().find(owner.domid);
     if (domain == nullptr || domain->introduced || domain->incarnation != owner.incarnation ||
         account->usage(config::Quota::kNodes).used == 0) {
       continue;
     }
-    return tl::unexpected(
+    return rejected(
         fmt::format("Domain {} owns nodes but has not been introduced, which would make C "
                     "xenstored abort. Try again when the domain is running.",
                     owner.domid));

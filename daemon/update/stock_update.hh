@@ -37,10 +37,10 @@ class StockUpdate {
     Hypervisor* hypervisor = nullptr;  ///< `hypervisor` and `rings` are both null without Xen.
     RingServer* rings = nullptr;
     /// Checks whether an update is possible now. The error text is sent to the requester.
-    std::function<Result<void, std::string>()> check_update_allowed;
+    std::function<Result<void>()> check_update_allowed;
     /// Executes all requests that have been read and waits until their records are durable. No
     /// further requests are read afterwards.
-    std::function<Result<void, std::string>()> quiesce;
+    std::function<Result<void>()> quiesce;
     /// Returns the metadata for a checkpoint at the given sequence number.
     std::function<store::CheckpointMeta(Seq)> checkpoint_meta;
     /// Returns the tree of an empty store.
@@ -50,7 +50,7 @@ class StockUpdate {
 
   /// Starts the swap, which step() then advances. `binary` is `request.file`, opened for reading
   /// and close-on-exec. If the request is rejected, returns the reason and changes nothing.
-  [[nodiscard]] Result<void, std::string> begin(const UpdateRequest& request, Descriptor binary);
+  [[nodiscard]] Result<void> begin(const UpdateRequest& request, Descriptor binary);
   /// Cancels the swap because the requester aborted it or disconnected. New transactions are
   /// allowed again, and finish() is not called.
   void cancel();
@@ -62,13 +62,13 @@ class StockUpdate {
 
  private:
   /// Returns false while still waiting for open transactions, or an error on timeout.
-  [[nodiscard]] Result<bool, std::string> transactions_finished() const;
+  [[nodiscard]] Result<bool> transactions_finished() const;
   /// Performs the handover and exits. Returns only if the handover is rejected, with the reason.
   [[nodiscard]] std::string hand_over();
   [[nodiscard]] Result<void> write_handover(const std::map<std::string, int>& fd_numbers);
   /// Fails while a toolstack is creating a domain. C xenstored 4.17 does not survive its own live
   /// update in that state either.
-  [[nodiscard]] Result<void, std::string> check_no_domain_being_created() const;
+  [[nodiscard]] Result<void> check_no_domain_being_created() const;
   /// Exports a ring that could not be attached since the last restart. C xenstored serves the ring
   /// if it can, and otherwise tracks the domain so that it can report its destruction. Returns
   /// nullopt if `slot` does not belong to such a ring.

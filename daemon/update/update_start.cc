@@ -49,20 +49,17 @@ Result<void> UpdateStart::load_marker(supervisor::InheritedState& inherited) {
   return {};
 }
 
-Result<void, std::string> UpdateStart::confirm(const store::Tree& tree,
-                                               const store::RecoveryReport& report) {
+Result<void> UpdateStart::confirm(const store::Tree& tree, const store::RecoveryReport& report) {
   assert(on_trial());
   if (report.last_seq != marker_->seq) {
-    return tl::unexpected(
-        fmt::format("recovered the state at #{}, but the old daemon stopped at #{}",
-                    report.last_seq, marker_->seq));
+    return damaged(fmt::format("recovered the state at #{}, but the old daemon stopped at #{}",
+                               report.last_seq, marker_->seq));
   }
   if (tree.state_hash() != marker_->tree_hash) {
-    return tl::unexpected(std::string("the recovered tree differs from the old daemon's"));
+    return damaged("the recovered tree differs from the old daemon's");
   }
   if (store::state_hash(report.system) != marker_->system_hash) {
-    return tl::unexpected(
-        std::string("the recovered domains, watches or quotas differ from the old daemon's"));
+    return damaged("the recovered domains, watches or quotas differ from the old daemon's");
   }
   VXS_CRASH_POINT("trial-confirmed");
   // Update the marker before notifying the supervisor. A daemon that later finds kTakenOver, with
@@ -73,8 +70,7 @@ Result<void, std::string> UpdateStart::confirm(const store::Tree& tree,
   VXS_CRASH_POINT("trial-marked");
   notified = notified && supervisor_->taken_over();
   VXS_CRASH_POINT("trial-taken-over");
-  if (!notified)
-    return tl::unexpected(std::string("cannot confirm the takeover to the supervisor"));
+  if (!notified) return io_error("cannot confirm the takeover to the supervisor");
   confirmed_ = true;
   return {};
 }

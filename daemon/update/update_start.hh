@@ -31,8 +31,7 @@ class UpdateStart {
   }
   /// Compares the recovered state with the marker and takes over if they match. On error the update
   /// must be rolled back. Requires on_trial().
-  [[nodiscard]] Result<void, std::string> confirm(const store::Tree& tree,
-                                                  const store::RecoveryReport& report);
+  [[nodiscard]] Result<void> confirm(const store::Tree& tree, const store::RecoveryReport& report);
   /// Logs the outcome of the update, and passes it to `server` if the requester is still waiting.
   void report_outcome(Server& server);
   /// Logs how long clients were paused. Call this when the daemon starts serving requests.

@@ -434,16 +434,21 @@ void select_command(const CLI::App& app, ParsedArgs& parsed) {
   if (fleet->got_subcommand("bootstrap")) parsed.options.command = parsed.bootstrap;
 }
 
-/// Selects the pools that the command uses and fills in their default TLS settings. If a pool has
-/// no endpoint, the error is the name of its configuration section.
-Result<void, std::string> select_pools(ParsedArgs& parsed) {
+/// Selects the pools that the command uses and fills in their default TLS settings. Fails if a pool
+/// has no endpoint.
+Result<void> select_pools(ParsedArgs& parsed, const std::string& config_file) {
   Options& options = parsed.options;
   const bool queries_all_pools = !std::holds_alternative<MirrorOptions>(options.command) &&
                                  !std::holds_alternative<ServeOptions>(options.command) &&
                                  !std::holds_alternative<BootstrapOptions>(options.command);
   if (!queries_all_pools || options.pools.empty()) options.pools = {{"", parsed.etcd}};
   for (auto& [name, etcd] : options.pools) {
-    if (etcd.members.empty()) return tl::unexpected(name.empty() ? "replication" : "fleet." + name);
+    if (etcd.members.empty()) {
+      return invalid(fmt::format(
+          "no etcd endpoint is configured: set etcd = [\"https://HOST:2379\"] in section [{}] of "
+          "{}, or pass --etcd URL",
+          name.empty() ? "replication" : "fleet." + name, config_file));
+    }
     if (etcd.ca.empty()) etcd.ca = parsed.etcd.ca;
     if (etcd.cert.empty() && etcd.key.empty()) {
       etcd.cert = parsed.etcd.cert;
@@ -493,11 +498,9 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
     return tl::unexpected(make_early_exit(app, error));
   }
   select_command(app, parsed);
-  if (const auto selected = select_pools(parsed); !selected) {
-    return tl::unexpected(EarlyExit{
-        2, fmt::format("vxenstored-replicate: no etcd endpoint is configured: set etcd = "
-                       "[\"https://HOST:2379\"] in section [{}] of {}, or pass --etcd URL\n",
-                       selected.error(), config_file())});
+  if (const auto selected = select_pools(parsed, config_file()); !selected) {
+    return tl::unexpected(
+        EarlyExit{2, fmt::format("vxenstored-replicate: {}\n", selected.error().message)});
   }
   parsed.options.config = config_file();
   return std::move(parsed.options);

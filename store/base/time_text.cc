@@ -2,8 +2,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <chrono>
+
+#include "store/base/numbers.hh"
 
 namespace vxs {
 namespace {
@@ -21,10 +22,10 @@ void append_digits(std::string& out, std::int64_t number, std::size_t digits) {
 
 /// Parses and consumes a non-negative number at the start of `text`.
 std::optional<std::int64_t> consume_number(std::string_view& text) noexcept {
-  std::int64_t number = 0;
-  const auto parsed = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (parsed.ec != std::errc{} || number < 0) return std::nullopt;
-  text.remove_prefix(static_cast<std::size_t>(parsed.ptr - text.data()));
+  std::string_view rest = text;
+  const auto number = consume_integer<std::int64_t>(rest);
+  if (!number || *number < 0) return std::nullopt;
+  text = rest;
   return number;
 }
 

@@ -122,8 +122,7 @@ struct ReplayHook {
   std::function<void(const ReplayedRecord&)> on_record{};
   /// Optional. Called once, after the replay and before the directory is modified. If it returns an
   /// error, open_journal() fails with that message (kIo, ECANCELED).
-  std::function<Result<void, std::string>(const Tree& tree, const RecoveryReport& report)>
-      confirm{};
+  std::function<Result<void>(const Tree& tree, const RecoveryReport& report)> confirm{};
 };
 
 /// The writing side of an open journal. Create one with open_journal() (writer/open_journal.hh).

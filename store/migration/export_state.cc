@@ -17,8 +17,7 @@ class Exporter {
   Exporter(const SystemState& system, const ExportOptions& options)
       : system_(system), options_(options), writer_(out_.stream, options.version) {}
 
-  Result<ExportResult, std::string> run(const Tree& tree,
-                                        std::span<const LiveConnection> connections) {
+  Result<ExportResult> run(const Tree& tree, std::span<const LiveConnection> connections) {
     put(options_.descriptors, "the global data");
     put_global_quotas();
     const auto is_store_ring = [this](const LiveConnection& connection) {
@@ -37,7 +36,7 @@ class Exporter {
     }
     put_domains();
     put(stream::End{}, "the end marker");
-    if (error_) return tl::unexpected(*error_);
+    if (error_) return rejected(*error_);
     return std::move(out_);
   }
 
@@ -203,9 +202,9 @@ class Exporter {
 
 }  // namespace
 
-Result<ExportResult, std::string> export_state(const Tree& tree, const SystemState& system,
-                                               std::span<const LiveConnection> connections,
-                                               const ExportOptions& options) {
+Result<ExportResult> export_state(const Tree& tree, const SystemState& system,
+                                  std::span<const LiveConnection> connections,
+                                  const ExportOptions& options) {
   return Exporter(system, options).run(tree, connections);
 }
 

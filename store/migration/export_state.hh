@@ -54,9 +54,9 @@ struct ExportResult {
 ///
 /// Returns an error message if a node or connection does not fit in a record, such as a value
 /// longer than 65535 bytes. Client-supplied strings in the message are escaped.
-[[nodiscard]] Result<ExportResult, std::string> export_state(
-    const Tree& tree, const SystemState& system, std::span<const LiveConnection> connections,
-    const ExportOptions& options);
+[[nodiscard]] Result<ExportResult> export_state(const Tree& tree, const SystemState& system,
+                                                std::span<const LiveConnection> connections,
+                                                const ExportOptions& options);
 
 /// Returns the rings recorded in `system`, for an export without a running daemon. They are sorted
 /// by connection ID and have no ports or in-flight data.

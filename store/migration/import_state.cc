@@ -23,8 +23,6 @@ std::string format_position(const stream::DumpReader& reader) {
 
 /// Result of importing one record. The error explains why a well-formed record is inconsistent with
 /// the others.
-using RecordResult = Result<void, std::string>;
-
 class Importer {
  public:
   Importer(const ImportOptions& options, PermTable& perms, const Tree& initial)
@@ -86,13 +84,13 @@ class Importer {
       const auto record = reader.next();
       if (!record) return tl::unexpected(make_import_error(record.error()));
       if (std::holds_alternative<stream::End>(*record)) break;
-      const RecordResult result =
+      const Result<void> result =
           std::visit([this](const auto& item) { return this->import_record(item); }, *record);
       if (result) continue;
       return tl::unexpected(
           ImportError{.record = reader.record(),
                       .offset = reader.offset(),
-                      .message = format_position(reader) + ": " + result.error()});
+                      .message = format_position(reader) + ": " + result.error().message});
     }
     finish();
     return {};
@@ -114,28 +112,27 @@ class Importer {
     return found->second;
   }
 
-  RecordResult import_record(const stream::End&) { return {}; }
+  Result<void> import_record(const stream::End&) { return {}; }
 
-  RecordResult import_record(const stream::Unknown& unknown) {
+  Result<void> import_record(const stream::Unknown& unknown) {
     add_note("skipped a record of unknown type " + std::to_string(unknown.type));
     return {};
   }
 
-  RecordResult import_record(const stream::Transaction&) {
+  Result<void> import_record(const stream::Transaction&) {
     ++transactions_;
     return {};
   }
 
-  RecordResult import_record(const stream::Global& global) {
-    if (has_global_) return tl::make_unexpected("duplicate GLOBAL_DATA record");
+  Result<void> import_record(const stream::Global& global) {
+    if (has_global_) return invalid("duplicate GLOBAL_DATA record");
     has_global_ = true;
     out_.descriptors = global;
     return {};
   }
 
-  RecordResult import_record(const stream::Connection& connection) {
-    if (clients_.size() >= kMaxImportedConnections)
-      return tl::make_unexpected("too many connections");
+  Result<void> import_record(const stream::Connection& connection) {
+    if (clients_.size() >= kMaxImportedConnections) return invalid("too many connections");
     LiveConnection live;
     live.id = options_.first_connection + clients_.size();
     live.input = connection.input;
@@ -149,24 +146,24 @@ class Importer {
       live.fd = std::get<stream::SocketSpec>(connection.spec).fd;
     }
     if (!clients_.emplace(connection.id, client).second) {
-      return tl::unexpected("duplicate connection " + std::to_string(connection.id));
+      return invalid("duplicate connection " + std::to_string(connection.id));
     }
     out_.connections.push_back(std::move(live));
     return {};
   }
 
-  RecordResult introduce(const stream::RingSpec& ring, std::optional<std::uint64_t> unique_id,
+  Result<void> introduce(const stream::RingSpec& ring, std::optional<std::uint64_t> unique_id,
                          LiveConnection& live) {
     if (ring.domid >= kDomIdFirstReserved) {
-      return tl::unexpected("invalid domid " + std::to_string(ring.domid));
+      return invalid("invalid domid " + std::to_string(ring.domid));
     }
     if (ring.target != kDomIdInvalid && ring.target >= kDomIdFirstReserved) {
-      return tl::unexpected("invalid target domid " + std::to_string(ring.target));
+      return invalid("invalid target domid " + std::to_string(ring.target));
     }
     const bool already_known = out_.system.domains.contains(ring.domid);
     SystemState::DomainState& state = domain(ring.domid);
     if (state.introduced) {
-      return tl::unexpected("duplicate ring for dom" + std::to_string(ring.domid));
+      return invalid("duplicate ring for dom" + std::to_string(ring.domid));
     }
     state.introduced = true;
     state.connection = live.id;
@@ -186,20 +183,19 @@ class Importer {
     return {};
   }
 
-  RecordResult import_record(const stream::Watch& watch) {
+  Result<void> import_record(const stream::Watch& watch) {
     const auto client = clients_.find(watch.connection);
     if (client == clients_.end()) {
-      return tl::unexpected("watch refers to unknown connection " +
-                            std::to_string(watch.connection));
+      return invalid("watch refers to unknown connection " + std::to_string(watch.connection));
     }
-    if (out_.watches >= kMaxImportedWatches) return tl::make_unexpected("too many watches");
+    if (out_.watches >= kMaxImportedWatches) return invalid("too many watches");
     const bool relative = watch.path.front() != '/' && watch.path.front() != '@';
     const auto path = protocol::canonicalize_path(watch.path,
                                                   {.base_domid = client->second.domid,
                                                    .allow_special = true,
                                                    .guest_limit = stream::kMaxStreamPath},
                                                   scratch_);
-    if (!path) return tl::unexpected("invalid watch path '" + protocol::escaped(watch.path) + "'");
+    if (!path) return invalid("invalid watch path '" + protocol::escaped(watch.path) + "'");
     if (watch.layout == stream::WatchLayout::kWithoutDepth) {
       add_note("connection " + std::to_string(client->second.id) + ": the depth of the watch on " +
                protocol::escaped(*path) + " is missing from the stream; it fires at any depth");
@@ -221,11 +217,10 @@ class Importer {
     return {};
   }
 
-  RecordResult import_record(const stream::Node& node) {
+  Result<void> import_record(const stream::Node& node) {
     if (node.connection != 0) {
       if (!clients_.contains(node.connection)) {
-        return tl::unexpected("node refers to unknown connection " +
-                              std::to_string(node.connection));
+        return invalid("node refers to unknown connection " + std::to_string(node.connection));
       }
       return {};  // The node belongs to a transaction, and transactions are not imported.
     }
@@ -239,16 +234,15 @@ class Importer {
       if (tree_.find(node.path) == nullptr) {
         add_note("skipped unsupported special node " + protocol::escaped(node.path));
       } else if (!tree_.load(node.path, {}, std::move(list), options_.seq)) {
-        return tl::unexpected("cannot set the permissions of " + protocol::escaped(node.path));
+        return invalid("cannot set the permissions of " + protocol::escaped(node.path));
       }
       return {};
     }
-    if (out_.nodes >= kMaxImportedNodes) return tl::make_unexpected("too many nodes");
-    if (node.path == "/" && std::exchange(has_root_, true))
-      return tl::make_unexpected("duplicate node /");
+    if (out_.nodes >= kMaxImportedNodes) return invalid("too many nodes");
+    if (node.path == "/" && std::exchange(has_root_, true)) return invalid("duplicate node /");
     if (!tree_.load(node.path, node.value, std::move(list), options_.seq)) {
-      return tl::unexpected("node " + protocol::escaped(node.path) +
-                            " is a duplicate or precedes its parent");
+      return invalid("node " + protocol::escaped(node.path) +
+                     " is a duplicate or precedes its parent");
     }
     ++out_.nodes;
     return {};
@@ -268,7 +262,7 @@ class Importer {
     }
   }
 
-  RecordResult import_record(const stream::GlobalQuota& quota) {
+  Result<void> import_record(const stream::GlobalQuota& quota) {
     import_quotas(quota.domain, out_.system.global_quotas);
     for (const stream::QuotaValue& item : quota.global) {
       add_note("skipped quota " + protocol::escaped(item.name) +
@@ -277,13 +271,13 @@ class Importer {
     return {};
   }
 
-  RecordResult import_record(const stream::Domain& record) {
+  Result<void> import_record(const stream::Domain& record) {
     if (record.domid >= kDomIdFirstReserved) {
       add_note("skipped a domain record with reserved domid " + std::to_string(record.domid));
       return {};
     }
     if (!domains_with_record_.insert(record.domid).second) {
-      return tl::unexpected("duplicate domain record for dom" + std::to_string(record.domid));
+      return invalid("duplicate domain record for dom" + std::to_string(record.domid));
     }
     SystemState::DomainState& state = domain(record.domid);
     if (record.features && *record.features != options_.offered_features) {

@@ -11,33 +11,30 @@ constexpr std::int64_t kSwapHistoryTimeoutMs = 200;
 
 }  // namespace
 
-Result<void, std::string> UpdatePreparation::check_allowed() const {
+Result<void> UpdatePreparation::check_allowed() const {
   if (!deps_.sessions.are_preserved()) {
-    return tl::make_unexpected(
+    return rejected(
         "Connections are not preserved, so clients would be disconnected. Run the daemon in daemon "
         "mode or under vxenstored-supervise, with --preserve-connections on.");
   }
   if (!deps_.supervisor->connected())
-    return tl::make_unexpected(
-        "The supervisor is not running, so the new binary cannot be started.");
+    return rejected("The supervisor is not running, so the new binary cannot be started.");
   if (deps_.journal.failing()) {
-    return tl::make_unexpected(
-        "The journal is not writable, so the new daemon could not recover the state.");
+    return rejected("The journal is not writable, so the new daemon could not recover the state.");
   }
   if (deps_.directories.is_journal_lost(deps_.journal)) {
-    return tl::make_unexpected(
+    return rejected(
         "The journal was removed, so the new daemon could not recover the state. Try again in a "
         "few seconds.");
   }
   return {};
 }
 
-Result<UpdateMarker, std::string> UpdatePreparation::stop() {
+Result<UpdateMarker> UpdatePreparation::stop() {
   UpdateMarker marker;
   marker.stopped_us = deps_.server.clock().monotonic_us();
   if (!save_state()) {
-    return tl::make_unexpected(
-        "Timed out waiting for the latest journal records to become durable.");
+    return io_error("Timed out waiting for the latest journal records to become durable.");
   }
   VXS_TRY(check_allowed());
   marker.seq = deps_.journal.last_seq();
@@ -46,13 +43,12 @@ Result<UpdateMarker, std::string> UpdatePreparation::stop() {
   return marker;
 }
 
-Result<void, std::string> UpdatePreparation::quiesce() {
+Result<void> UpdatePreparation::quiesce() {
   deps_.transports.finish_backlog();
   deps_.transports.stop_reading();
   deps_.transports.drain_rings();
   if (!save_state()) {
-    return tl::make_unexpected(
-        "timed out waiting for the latest journal records to become durable");
+    return io_error("timed out waiting for the latest journal records to become durable");
   }
   // The history may still lag. It catches up from the journal when vxenstored next runs on this
   // host.

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <string>
+#include <memory>
 
 #include "daemon/app/maintenance/directory_monitor.hh"
 #include "daemon/app/maintenance/incident_file.hh"
@@ -29,18 +30,18 @@ class UpdatePreparation {
     const DirectoryMonitor& directories;
     IncidentFile& incidents;
     supervisor::Client* supervisor;  ///< nullptr if there is none
-    HistoryThread* history;          ///< nullptr if no history is written
+    const std::unique_ptr<HistoryThread>& history;  ///< null if no history is written
   };
   explicit UpdatePreparation(const Dependencies& deps) : deps_(deps) {}
 
   /// Checks whether a new daemon could take over the state and the connections now.
-  [[nodiscard]] Result<void, std::string> check_allowed() const;
+  [[nodiscard]] Result<void> check_allowed() const;
   /// For a live update: sends the replies to all executed requests. Returns the update marker with
   /// the sequence number and hashes that the new daemon must reproduce.
-  [[nodiscard]] Result<UpdateMarker, std::string> stop();
+  [[nodiscard]] Result<UpdateMarker> stop();
   /// For a hot swap: executes and replies to every request that was already read, because C
   /// xenstored would never see those requests. The daemon cannot resume serving afterwards.
-  [[nodiscard]] Result<void, std::string> quiesce();
+  [[nodiscard]] Result<void> quiesce();
 
  private:
   /// Saves everything that the next daemon needs. Returns false if some records did not become

@@ -1,14 +1,12 @@
 #include "daemon/client/query/open_store.hh"
 
 #include <fcntl.h>
-#include <fmt/format.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstring>
 #include <optional>
 
 #include "store/base/descriptor.hh"
@@ -39,8 +37,8 @@ class ScopedSocketPath {
 
 bool is_access_denied(int error) { return error == EACCES || error == EPERM; }
 
-std::string connect_error(const std::string& socket, int error) {
-  return fmt::format("cannot connect to {}: {}", socket, std::strerror(error));
+tl::unexpected<Error> connect_error(const std::string& socket, int error) {
+  return os_error("cannot connect to", socket, error);
 }
 
 /// Returns the errno of connecting to `socket`, or 0 on success.
@@ -60,14 +58,13 @@ std::optional<std::string> connect_permission_error(const std::string& socket) {
   if (::faccessat(AT_FDCWD, socket.c_str(), W_OK, AT_EACCESS) == 0 || !is_access_denied(errno)) {
     return std::nullopt;
   }
-  return connect_error(socket, errno);
+  return connect_error(socket, errno).value().message;
 }
 
 void StoreCloser::operator()(xs_handle* handle) const noexcept { xs_close(handle); }
 
-Result<StoreHandle, std::string> open_store(const std::string& socket) {
-  if (auto denied = connect_permission_error(socket))
-    return tl::make_unexpected(*std::move(denied));
+Result<StoreHandle> open_store(const std::string& socket) {
+  if (auto denied = connect_permission_error(socket)) return io_error(*std::move(denied), EACCES);
   const ScopedSocketPath environment(socket);
   struct stat info {};
   // If the socket is missing, libxenstore would fall back to the kernel's xenbus device, which may
@@ -77,16 +74,15 @@ Result<StoreHandle, std::string> open_store(const std::string& socket) {
   // xs_open() falls back to the kernel's device, so its errno does not describe the socket.
   const int fallback_error = errno;
   const int error = probe_socket(socket);
-  return tl::make_unexpected(connect_error(socket, error != 0 ? error : fallback_error));
+  return connect_error(socket, error != 0 ? error : fallback_error);
 }
 
-Result<std::optional<std::string>, std::string> read_node(xs_handle* store,
-                                                          const std::string& path) {
+Result<std::optional<std::string>> read_node(xs_handle* store, const std::string& path) {
   unsigned int size = 0;
   const MallocPtr<void> value(xs_read(store, XBT_NULL, path.c_str(), &size));
   if (value) return std::string(static_cast<const char*>(value.get()), size);
   if (errno == ENOENT) return std::nullopt;
-  return tl::make_unexpected(fmt::format("cannot read {}: {}", path, std::strerror(errno)));
+  return os_error("cannot read", path, errno);
 }
 
 }  // namespace vxs::client

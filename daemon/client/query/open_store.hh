@@ -27,12 +27,12 @@ using MallocPtr = std::unique_ptr<T, FreeDeleter>;
 /// Returns an error message if the file permissions do not allow this user to connect to `socket`.
 [[nodiscard]] std::optional<std::string> connect_permission_error(const std::string& socket);
 
-/// Connects to the daemon at `socket`, or returns an error message. Not thread-safe: it temporarily
-/// sets XENSTORED_PATH in the environment.
-[[nodiscard]] Result<StoreHandle, std::string> open_store(const std::string& socket);
+/// Connects to the daemon at `socket`. Not thread-safe: it temporarily sets XENSTORED_PATH in the
+/// environment.
+[[nodiscard]] Result<StoreHandle> open_store(const std::string& socket);
 
-/// Returns the value of a node, nullopt if the node does not exist, or an error message.
-[[nodiscard]] Result<std::optional<std::string>, std::string> read_node(xs_handle* store,
-                                                                        const std::string& path);
+/// Returns the value of a node, or nullopt if the node does not exist.
+[[nodiscard]] Result<std::optional<std::string>> read_node(xs_handle* store,
+                                                           const std::string& path);
 
 }  // namespace vxs::client

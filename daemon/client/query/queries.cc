@@ -24,17 +24,12 @@ extern "C" {  // xenstore.h has no C++ linkage guard.
 namespace vxs::client {
 namespace {
 
-using QueryResult = Result<std::string, std::string>;
-
-/// Returns the common prefix of the errors that is_unresponsive_error() recognises.
-std::string unresponsive_error_prefix(const std::string& socket) {
-  return fmt::format("the daemon at {} ", socket);
-}
+using QueryResult = Result<std::string>;
 
 std::string timeout_error(const std::string& socket, std::chrono::milliseconds timeout) {
   const auto lease_socket = std::filesystem::path(socket).replace_filename(kLeaseSocketName);
   std::error_code ignored;
-  return fmt::format("{}did not reply within {} s{}", unresponsive_error_prefix(socket),
+  return fmt::format("the daemon at {} did not reply within {} s{}", socket,
                      std::chrono::duration_cast<std::chrono::seconds>(timeout).count(),
                      std::filesystem::exists(lease_socket, ignored)
                          ? ": an HA store does not reply while etcd has no quorum; "
@@ -53,7 +48,7 @@ QueryResult query_with_timeout(const std::string& socket, std::chrono::milliseco
     promise.set_value(handle ? query(handle->get()) : tl::make_unexpected(handle.error()));
   }).detach();
   if (reply.wait_for(timeout) == std::future_status::ready) return reply.get();
-  return tl::make_unexpected(timeout_error(socket, timeout));
+  return io_error(timeout_error(socket, timeout), ETIMEDOUT);
 }
 
 }  // namespace
@@ -62,8 +57,8 @@ std::string not_vxenstored_error(const std::string& socket) {
   return fmt::format("the Xenstore daemon at {} is not vxenstored", socket);
 }
 
-bool is_unresponsive_error(const std::string& error, const std::string& socket) {
-  return error.starts_with(unresponsive_error_prefix(socket));
+bool is_unresponsive_error(const Error& error) {
+  return error.code == ETIMEDOUT || error.code == ECONNRESET || error.code == EPROTO;
 }
 
 QueryResult send_control_command(const std::string& socket, const std::string& command,
@@ -78,15 +73,17 @@ QueryResult send_control_command(const std::string& socket, const std::string& c
         // oxenstored replies "OK" to an unknown command; C xenstored returns an error.
         const bool unknown =
             text ? std::string_view(text.get()) == "OK" : errno == EINVAL || errno == ENOSYS;
-        if (unknown) return tl::make_unexpected(not_vxenstored_error(socket));
+        if (unknown) return io_error(not_vxenstored_error(socket));
         if (text) return std::string(text.get());
         const int error = errno;
         // libxenstore reports the end of the stream as EBADF.
         if (error == EBADF || error == EPIPE || error == ECONNRESET) {
-          return tl::make_unexpected(unresponsive_error_prefix(socket) + "closed the connection");
+          return io_error(fmt::format("the daemon at {} closed the connection", socket),
+                          ECONNRESET);
         }
-        return tl::make_unexpected(fmt::format(
-            "{}rejected {}: {}", unresponsive_error_prefix(socket), command, std::strerror(error)));
+        return io_error(
+            fmt::format("the daemon at {} rejected {}: {}", socket, command, std::strerror(error)),
+            EPROTO);
       });
 }
 
@@ -102,16 +99,15 @@ std::string read_domain_name(xs_handle* store, std::uint64_t domid) {
   return name ? name->value_or("") : "";
 }
 
-Result<Status, std::string> query_daemon_status(const std::string& socket,
-                                                std::chrono::milliseconds timeout) {
+Result<Status> query_daemon_status(const std::string& socket, std::chrono::milliseconds timeout) {
   const std::string text = VXS_TRY(send_control_command(socket, kStatusCommand, {}, timeout));
   Status status = parse_status(text);
-  if (!status.version) return tl::make_unexpected(not_vxenstored_error(socket));
+  if (!status.version) return io_error(not_vxenstored_error(socket));
   return status;
 }
 
-Result<std::vector<DomainUsage>, std::string> query_domain_usage(const std::string& socket,
-                                                                 std::optional<DomId> domid) {
+Result<std::vector<DomainUsage>> query_domain_usage(const std::string& socket,
+                                                    std::optional<DomId> domid) {
   std::vector<DomainUsage> domains;
   for (std::uint64_t first = domid.value_or(0);;) {
     const std::string arguments = std::to_string(first) + '\0';
@@ -125,8 +121,7 @@ Result<std::vector<DomainUsage>, std::string> query_domain_usage(const std::stri
   }
 }
 
-Result<std::vector<Watcher>, std::string> query_watchers(const std::string& socket,
-                                                         const std::string& path) {
+Result<std::vector<Watcher>> query_watchers(const std::string& socket, const std::string& path) {
   std::vector<Watcher> watchers;
   for (std::uint64_t first = 0;;) {
     const std::string arguments = path + '\0' + std::to_string(first) + '\0';

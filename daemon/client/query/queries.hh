@@ -1,4 +1,4 @@
-// Queries a running daemon through libxenstore. Errors are messages for the user.
+// Queries a running daemon through libxenstore. All errors are of kind kIo.
 #pragma once
 
 #include <chrono>
@@ -24,25 +24,25 @@ inline constexpr std::chrono::milliseconds kReplyTimeout{5000};
 /// daemon.
 [[nodiscard]] std::string not_vxenstored_error(const std::string& socket);
 
-/// Whether `error`, from one of the queries below, shows that a process listens on `socket` but
-/// refused the request, closed the connection or did not reply.
-[[nodiscard]] bool is_unresponsive_error(const std::string& error, const std::string& socket);
+/// Whether `error`, from one of the queries below, shows that a process listens on the socket but
+/// refused the request (EPROTO), closed the connection (ECONNRESET) or did not reply (ETIMEDOUT).
+[[nodiscard]] bool is_unresponsive_error(const Error& error);
 
 /// Returns the status of the daemon at `socket`. Waits up to `timeout` for the reply.
-[[nodiscard]] Result<Status, std::string> query_daemon_status(
-    const std::string& socket, std::chrono::milliseconds timeout = kReplyTimeout);
+[[nodiscard]] Result<Status> query_daemon_status(const std::string& socket,
+                                                 std::chrono::milliseconds timeout = kReplyTimeout);
 
 /// Returns the usage of `domid`, or of all domains in domid order.
-[[nodiscard]] Result<std::vector<DomainUsage>, std::string> query_domain_usage(
-    const std::string& socket, std::optional<DomId> domid);
+[[nodiscard]] Result<std::vector<DomainUsage>> query_domain_usage(const std::string& socket,
+                                                                  std::optional<DomId> domid);
 
 /// Returns all watches that a change to `path` can trigger.
-[[nodiscard]] Result<std::vector<Watcher>, std::string> query_watchers(const std::string& socket,
-                                                                       const std::string& path);
+[[nodiscard]] Result<std::vector<Watcher>> query_watchers(const std::string& socket,
+                                                          const std::string& path);
 
 /// Sends a vxenstored-specific CONTROL command and returns the text of the reply. Each argument in
 /// `arguments` must be NUL-terminated. Timeouts and errors are as for query_daemon_status().
-[[nodiscard]] Result<std::string, std::string> send_control_command(
+[[nodiscard]] Result<std::string> send_control_command(
     const std::string& socket, const std::string& command, const std::string& arguments,
     std::chrono::milliseconds timeout = kReplyTimeout);
 

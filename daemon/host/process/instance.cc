@@ -25,17 +25,15 @@ Result<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config,
   if (!state && state.error().code == 0 && !restarted) {
     return tl::make_unexpected(std::move(state).error());
   }
-  auto journal =
-      lock_directory(config.journal_dir, "journal directory", std::move(inherited[kJournalLock]));
-  if (!journal) return tl::make_unexpected(std::move(journal).error());
-  return DirectoryLocks{.state = std::move(state), .journal = *std::move(journal)};
+  auto journal = VXS_TRY(
+      lock_directory(config.journal_dir, "journal directory", std::move(inherited[kJournalLock])));
+  return DirectoryLocks{.state = std::move(state), .journal = std::move(journal)};
 }
 
 Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inherited,
                                    InheritedLocks locks) {
   VXS_TRY(prepare_directories(config));
-  auto directories = DirectoryLocks::acquire(config, locks);
-  if (!directories) return tl::make_unexpected(std::move(directories).error());
+  auto directories = VXS_TRY(DirectoryLocks::acquire(config, locks));
   const bool restarted = static_cast<bool>(inherited.fd);
   std::vector<std::string> lock_errors;
   std::optional<PidFile> pid_file;
@@ -57,7 +55,7 @@ Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inh
     VXS_TRY(pid_file->clear());
   }
   if (!socket->lock()) lock_errors.push_back(socket->lock().error().message);
-  return Instance(*std::move(directories), std::move(pid_file), *std::move(socket),
+  return Instance(std::move(directories), std::move(pid_file), *std::move(socket),
                   std::move(lock_errors));
 }
 

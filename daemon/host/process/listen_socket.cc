@@ -143,12 +143,10 @@ bool is_reachable_at(const std::string& path, int fd) {
 }
 
 Result<ListenSocket> ListenSocket::open(const std::string& path) {
-  auto lock = FileLock::acquire(path + ".lock", "socket lock");
-  if (!lock) return tl::make_unexpected(std::move(lock).error());
+  auto lock = VXS_TRY(FileLock::acquire(path + ".lock", "socket lock"));
   HolderWaiter waiter;
-  auto socket = listen_at(path, &waiter);
-  if (!socket) return tl::make_unexpected(std::move(socket).error());
-  return ListenSocket(path, *std::move(lock), *std::move(socket));
+  auto socket = VXS_TRY(listen_at(path, &waiter));
+  return ListenSocket(path, std::move(lock), std::move(socket));
 }
 
 ListenSocket ListenSocket::adopt(const std::string& path, BoundSocket inherited, Descriptor lock) {
@@ -161,9 +159,8 @@ Result<Descriptor> ListenSocket::rebind_if_needed() {
   if (current == socket_.file && current.inode != 0) return Descriptor();
   const auto directory = std::filesystem::path(path_).parent_path().string();
   VXS_TRY(make_directory(directory, kDirectoryMode));
-  auto next = listen_at(path_, nullptr);
-  if (!next) return tl::make_unexpected(std::move(next).error());
-  return std::exchange(socket_, *std::move(next)).fd;
+  auto next = VXS_TRY(listen_at(path_, nullptr));
+  return std::exchange(socket_, std::move(next)).fd;
 }
 
 }  // namespace vxs::process

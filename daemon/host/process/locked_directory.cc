@@ -27,9 +27,7 @@ bool LockedDirectory::is_owned() const {
 
 Result<void> LockedDirectory::reacquire() {
   VXS_TRY(make_directory(path_, kPrivateDirectoryMode));
-  auto lock = FileLock::try_acquire(lock_path_, "directory lock");
-  if (!lock) return tl::make_unexpected(std::move(lock).error());
-  lock_ = *std::move(lock);
+  lock_ = VXS_TRY(FileLock::try_acquire(lock_path_, "directory lock"));
   const FileId current = stat_lock_file();
   const std::scoped_lock guard(mutex_);
   file_id_ = current;

@@ -20,9 +20,8 @@ bool content_equals(int fd, std::string_view text) {
 }  // namespace
 
 Result<PidFile> PidFile::open(const std::string& path, Descriptor inherited) {
-  auto lock = FileLock::acquire(path, "pid file", std::move(inherited));
-  if (!lock) return tl::make_unexpected(std::move(lock).error());
-  return PidFile(path, *std::move(lock));
+  auto lock = VXS_TRY(FileLock::acquire(path, "pid file", std::move(inherited)));
+  return PidFile(path, std::move(lock));
 }
 
 Result<void> PidFile::clear() {

@@ -42,7 +42,7 @@ class UpdateHost {
   [[nodiscard]] virtual FileStatus check_file(const std::string& file) = 0;
   /// Starts the update for `-s`. The reply is deferred until LiveUpdate::finish() is called or the
   /// process is replaced. If the update is refused, returns the reason and changes nothing.
-  [[nodiscard]] virtual Result<void, std::string> begin(const UpdateRequest& request) = 0;
+  [[nodiscard]] virtual Result<void> begin(const UpdateRequest& request) = 0;
   /// Cancels the update that begin() started, after `-a` or when the requester disconnects.
   virtual void cancel() = 0;
   /// Called when the outcome passed to LiveUpdate::set_outcome() is no longer needed, because it

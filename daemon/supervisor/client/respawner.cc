@@ -6,20 +6,22 @@
 #include <unistd.h>
 
 #include <cstring>
-#include <fstream>
-#include <iterator>
 
 #include "daemon/supervisor/protocol/channel.hh"
+#include "store/base/read_text.hh"
 #include "store/base/subprocess.hh"
+#include "store/base/text.hh"
 
 namespace vxs::supervisor {
 
 void Respawner::capture(pid_t supervisor) {
   const std::string proc_dir = "/proc/" + std::to_string(supervisor);
   binary_.reset(::open((proc_dir + "/exe").c_str(), O_PATH | O_CLOEXEC));
-  std::ifstream stream(proc_dir + "/cmdline", std::ios::binary);
+  const std::string command_line = read_text(proc_dir + "/cmdline").value_or("");
   arguments_.clear();
-  for (std::string arg; std::getline(stream, arg, '\0');) arguments_.push_back(arg);
+  for (std::string_view rest = command_line; !rest.empty();) {
+    arguments_.emplace_back(consume_until(rest, '\0'));
+  }
 }
 
 Descriptor Respawner::spawn() {

@@ -371,9 +371,8 @@ std::optional<ObjectType> PackBuilder::read(const ObjectId& id, std::string& out
 }
 
 Result<FinishedPack> PackBuilder::finish(ObjectHasher& hasher) {
-  auto pack = stream_.finish(static_cast<std::uint32_t>(table_.size()), hasher);
-  if (!pack) return tl::unexpected(pack.error());
-  FinishedPack finished{*std::move(pack), {}, table_.size()};
+  auto pack = VXS_TRY(stream_.finish(static_cast<std::uint32_t>(table_.size()), hasher));
+  FinishedPack finished{std::move(pack), {}, table_.size()};
   finished.index = make_pack_index(table_.entries(), finished.pack.checksum, hasher);
   return finished;
 }

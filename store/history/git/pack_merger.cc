@@ -127,9 +127,8 @@ Result<PackEntry> PackMerger::write_full_object(const PackEntry& entry) {
 
 Result<FinishedPack> PackMerger::finish() {
   source_ = {};
-  auto pack = out_.finish(static_cast<std::uint32_t>(table_.size()), objects_.hasher());
-  if (!pack) return tl::unexpected(pack.error());
-  FinishedPack finished{*std::move(pack), {}, table_.size()};
+  auto pack = VXS_TRY(out_.finish(static_cast<std::uint32_t>(table_.size()), objects_.hasher()));
+  FinishedPack finished{std::move(pack), {}, table_.size()};
   finished.index = make_pack_index(table_.entries(), finished.pack.checksum, objects_.hasher());
   return finished;
 }

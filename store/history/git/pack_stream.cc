@@ -48,9 +48,7 @@ Result<void> PackStream::spill() {
     if (spool_.env->exists(spool_.path)) {
       VXS_TRY(spool_.env->remove_file(spool_.path));
     }
-    auto file = spool_.env->create_file(spool_.path);
-    if (!file) return tl::unexpected(file.error());
-    file_ = *std::move(file);
+    file_ = VXS_TRY(spool_.env->create_file(spool_.path));
   }
   VXS_TRY(file_->write_at(tail_offset_, tail_));
   tail_offset_ += tail_.size();

@@ -206,10 +206,9 @@ Result<Indexer::Part*> Indexer::find(const ObjectId& newest, std::size_t& budget
   const std::string file = files_.path() + '/' + part_path(newest);
   if (!files_.env().exists(file)) return nullptr;
   budget -= std::min(budget, kPartReadCost);
-  auto bytes = files_.env().read_file(file);
-  if (!bytes) return tl::unexpected(bytes.error());
-  const std::uint64_t size = bytes->size();
-  const auto part = IndexPart::parse(*std::move(bytes));
+  auto bytes = VXS_TRY(files_.env().read_file(file));
+  const std::uint64_t size = bytes.size();
+  const auto part = IndexPart::parse(std::move(bytes));
   if (!part || !part->verify_ids() || part->id(0) != newest) {
     VXS_TRY(remove(newest));
     return nullptr;

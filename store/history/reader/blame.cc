@@ -30,11 +30,10 @@ class Blamer {
     while (!stack.empty()) {
       const auto [path, node] = std::move(stack.back());
       stack.pop_back();
-      auto value = tree.value(node);
-      if (!value) return tl::make_unexpected(value.error());
+      auto value = VXS_TRY(tree.value(node));
       auto meta = VXS_TRY(tree.meta(node));
       pending_.emplace(path, PendingNode{nodes_.size()});
-      nodes_.push_back({path, *std::move(value), std::move(meta.perms), {}, {}});
+      nodes_.push_back({path, std::move(value), std::move(meta.perms), {}, {}});
       auto children = VXS_TRY(tree.children_in_order(node));
       const std::string prefix = path == "/" ? path : path + "/";
       for (auto child = children.rbegin(); child != children.rend(); ++child) {

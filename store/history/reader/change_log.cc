@@ -65,9 +65,7 @@ class LogWalker {
   /// Looks up the filter path in `tree`. Reuses the previous lookup, because consecutive trees are
   /// mostly identical.
   Result<std::optional<HistoryNode>> find_node(const ObjectId& tree) {
-    auto trace = trace_path(repository_, path_, tree, &trace_);
-    if (!trace) return tl::make_unexpected(trace.error());
-    trace_ = *std::move(trace);
+    trace_ = VXS_TRY(trace_path(repository_, path_, tree, &trace_));
     return trace_.node;
   }
 

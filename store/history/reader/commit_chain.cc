@@ -271,14 +271,11 @@ Result<void> walk_index_parts(const Repository& repository, const ObjectId& newe
       }
     }
     if (!position.part && id == newest) {
-      auto found = find_position(repository, id);
-      if (!found) return tl::make_unexpected(found.error());
-      if (found->part) position = *std::move(found);
+      auto found = VXS_TRY(find_position(repository, id));
+      if (found.part) position = std::move(found);
     }
     if (!position.part) {
-      auto built = build_part(repository, id, max_commits);
-      if (!built) return tl::make_unexpected(built.error());
-      position.part = *std::move(built);
+      position.part = VXS_TRY(build_part(repository, id, max_commits));
       max_commits = std::min(2 * max_commits, kMaxPartSize);
     }
     const auto ids = std::make_shared<CheckedIds>(repository, position.newest, position.part);

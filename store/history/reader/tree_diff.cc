@@ -50,11 +50,9 @@ class Differ {
   }
 
   Result<void> push(std::string_view path) {
-    auto from = from_.find(path);
-    if (!from) return tl::make_unexpected(from.error());
-    auto to = to_.find(path);
-    if (!to) return tl::make_unexpected(to.error());
-    stack_.push_back({std::string(path), *std::move(from), *std::move(to), false});
+    auto from = VXS_TRY(from_.find(path));
+    auto to = VXS_TRY(to_.find(path));
+    stack_.push_back({std::string(path), std::move(from), std::move(to), false});
     return {};
   }
 
@@ -62,10 +60,9 @@ class Differ {
   static Result<CreationKey> read_side(const TreeView& view, const HistoryNode& node,
                                        std::optional<std::string>& value,
                                        std::vector<protocol::PermEntry>& perms) {
-    auto bytes = view.value(node);
-    if (!bytes) return tl::make_unexpected(bytes.error());
+    auto bytes = VXS_TRY(view.value(node));
     auto meta = VXS_TRY(view.meta(node));
-    value = *std::move(bytes);
+    value = std::move(bytes);
     perms = std::move(meta.perms);
     return meta.created;
   }

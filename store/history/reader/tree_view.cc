@@ -94,9 +94,7 @@ Result<void> append_children(const Repository& repository, const ObjectId& conta
     if (is_tree) {
       child.node.kind = HistoryNode::Kind::kDirectory;
       if (hashed) {
-        auto name = hashed_directory_name(repository, entry->id);
-        if (!name) return tl::make_unexpected(name.error());
-        child.name = *std::move(name);
+        child.name = VXS_TRY(hashed_directory_name(repository, entry->id));
       }
     } else {
       child.node.escaped = entry->mode == EntryMode::kEscaped;

@@ -133,10 +133,9 @@ Result<void> PackCompactor::open() {
     if (!bytes) return tl::unexpected(bytes.error());
     if (!index) return tl::unexpected(index.error());
     const std::uint64_t entry_bytes = std::max(*index, kIndexOverhead) - kIndexOverhead;
-    auto pack_group = files_.read_pack_group(name);
-    if (!pack_group) return tl::unexpected(pack_group.error());
+    auto pack_group = VXS_TRY(files_.read_pack_group(name));
     packs_.push_back({std::move(name), *bytes, entry_bytes / kIndexBytesPerObject, !has_pack_file,
-                      *std::move(pack_group)});
+                      std::move(pack_group)});
   }
   return {};
 }

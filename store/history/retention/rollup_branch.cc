@@ -129,37 +129,36 @@ Result<void> RollupBranch::process_queue(std::size_t budget) {
 }
 
 Result<void> RollupBranch::process_commit(const ObjectId& id, bool is_rollup) {
-  auto commit = read_commit(objects_, id, scratch_);
-  if (!commit) return tl::unexpected(commit.error());
-  std::string_view message = commit->message;
+  auto commit = VXS_TRY(read_commit(objects_, id, scratch_));
+  std::string_view message = commit.message;
   if (is_rollup) {
-    host_ = commit->host;
+    host_ = commit.host;
     ended_epoch_ = previous_epoch_trailer(message);
-    return writer_->write(*commit, std::string(message));
+    return writer_->write(commit, std::string(message));
   }
   if (is_boundary_commit(message)) return {};
   ended_epoch_ = 0;
-  const std::int64_t time_us = time_trailer(message).value_or(commit->author_time * kSecondUs);
+  const std::int64_t time_us = time_trailer(message).value_or(commit.author_time * kSecondUs);
   // Merge aggregate commits into the hourly commit. Otherwise an over-quota guest would make
   // `rollup/1h` as long as `rollup/1m`.
   const bool absorb_aggregate = options_.coalesces_writes && !message_.empty() &&
                                 message_.accepts(message, time_us) && is_aggregate_commit(message);
   if (RollupMessage::is_standalone(message) && !absorb_aggregate) {
     VXS_TRY(close_interval());
-    host_ = commit->host;
-    return writer_->write(*commit, std::string(message));
+    host_ = commit.host;
+    return writer_->write(commit, std::string(message));
   }
-  if (commit->parents.size() > 1) {  // a merge: the transaction's commit lists the changes
-    const auto branch = VXS_TRY(read_commit(objects_, commit->parents[1], branch_scratch_));
+  if (commit.parents.size() > 1) {  // a merge: the transaction's commit lists the changes
+    const auto branch = VXS_TRY(read_commit(objects_, commit.parents[1], branch_scratch_));
     message = branch.message;
   }
   if (!message_.empty() && !message_.accepts(message, time_us)) {
     VXS_TRY(close_interval());
   }
   message_.add(message, time_us);
-  author_ = commit->author;
-  host_ = commit->host;
-  last_commit_ = *std::move(commit);
+  author_ = commit.author;
+  host_ = commit.host;
+  last_commit_ = std::move(commit);
   return {};
 }
 

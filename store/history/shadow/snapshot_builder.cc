@@ -58,9 +58,7 @@ class SnapshotBuilder {
     ShadowDir* meta_dir = nullptr;
     std::string_view meta_name = ".";
     if (path != "/") {
-      auto found = old_.locate(path);
-      if (!found) return tl::unexpected(found.error());
-      old_node.found = *std::move(found);
+      old_node.found = VXS_TRY(old_.locate(path));
       if (!old_node.found.entry) return old_node;
       old_node.value = old_node.found.entry->id;
       meta_dir = old_node.found.container;

@@ -73,14 +73,13 @@ Result<std::vector<FormattedChange>> ChangeFormatter::apply_all(ShadowTree& tree
     const auto masked = redaction_.mask(change.path, change.value);
     if (!masked) cache_formatted_value(applied.new_value, change.value);
     if (change.kind == ChangeKind::kWrite) {
-      auto old_value = format_stored_value(change.path, applied.old_value);
-      if (!old_value) return tl::unexpected(old_value.error());
+      auto old_value = VXS_TRY(format_stored_value(change.path, applied.old_value));
       // An empty value is never hidden, but the value that it replaces must be.
-      if (change.value.empty() && *old_value != format_value({}) &&
-          redaction_.hides(change.path, *old_value)) {
-        *old_value = kRedacted;
+      if (change.value.empty() && old_value != format_value({}) &&
+          redaction_.hides(change.path, old_value)) {
+        old_value = kRedacted;
       }
-      entry.value = *std::move(old_value);
+      entry.value = std::move(old_value);
       entry.value += kValueArrow;
     }
     entry.value += format_value(masked ? *masked : change.value);

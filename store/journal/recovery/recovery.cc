@@ -299,13 +299,12 @@ Result<std::string> Recovery::read_segment(const FoundSegment& segment) const {
 
 Result<bool> Recovery::replay_segment(std::size_t index) {
   const FoundSegment& segment = journal_scan_.segments[index];
-  auto file = read_segment(segment);
-  if (!file) return tl::unexpected(file.error());
+  auto file = VXS_TRY(read_segment(segment));
   if (segment.opening_inferred) {
     report_.notes.push_back(
         segment.path + ": the opening block is unreadable; reconstructed it from the first record");
   }
-  SegmentScan scan(*file, segment.identity, segment.opening.first_seq, same_boot(segment.identity));
+  SegmentScan scan(file, segment.identity, segment.opening.first_seq, same_boot(segment.identity));
   const bool has_batches = segment.identity.kind == SegmentKind::kBatched;
   Seq last_read = segment.opening.first_seq - 1;
   std::string_view batch;
@@ -327,12 +326,12 @@ Result<bool> Recovery::replay_segment(std::size_t index) {
       // records, because this may be their only copy on disk.
       const bool may_be_carried_over = segment.identity.durability == Durability::kDisk;
       plans_[index].valid_bytes =
-          may_be_carried_over ? file->find_last_not_of('\0') + 1 : frame_offset;
+          may_be_carried_over ? file.find_last_not_of('\0') + 1 : frame_offset;
       return true;
     }
     if (last_read == segment.opening.first_seq - 1) plans_[index].valid_bytes = kSegmentHeaderBytes;
-    const std::string_view remaining = std::string_view(*file).substr(
-        std::min<std::size_t>(static_cast<std::size_t>(scan.offset()), file->size()));
+    const std::string_view remaining = std::string_view(file).substr(
+        std::min<std::size_t>(static_cast<std::size_t>(scan.offset()), file.size()));
     const std::size_t last_nonzero = remaining.find_last_not_of('\0');
     const std::uint64_t tail_bytes = last_nonzero == std::string_view::npos ? 0 : last_nonzero + 1;
     return handle_segment_end(index, last_read, step == SegmentScan::Step::kTorn,

@@ -79,7 +79,7 @@ Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& op
   if (recovery.damage() && !options.accept_damage) return tl::unexpected(*recovery.damage());
   if (replay.confirm) {
     if (auto confirmed = replay.confirm(tree, report); !confirmed) {
-      return io_error(std::move(confirmed).error(), ECANCELED);
+      return io_error(std::move(confirmed.error().message), ECANCELED);
     }
   }
 

@@ -122,7 +122,8 @@ int run(Context& context, const ExportOptions& options) {
   export_options.offered_features = protocol::kAllRingFeatures;
   const auto exported = migration::export_state(
       state.tree(), loaded->system, migration::rings_from_state(loaded->system), export_options);
-  if (!exported) return report(context, io_error(exported.error()));
+  // Report the error as kIo, so that the exit code is kExitUnavailable.
+  if (!exported) return report(context, io_error(exported.error().message));
   if (to_stdout) {
     context.out.write_raw(exported->stream);
     context.out.flush();

@@ -24,15 +24,15 @@ struct PinOptions {
 int execute_in_daemon(const Location& location, const std::vector<std::string>& args) {
   const auto result = run_history_command(location, args, [](auto, auto) {});
   if (result) return kExitOk;
-  print_error(result.error());
+  const std::string& message = result.error().message;
+  print_error(message);
   // The daemon reports errors only as text. These messages are from store::Pins::add() and
   // unpin().
-  if (result.error().starts_with("invalid pin name")) return kExitUsage;
-  if (result.error().find("' already exists") != std::string::npos ||
-      result.error().starts_with("cannot create pin"))
+  if (message.starts_with("invalid pin name")) return kExitUsage;
+  if (message.find("' already exists") != std::string::npos ||
+      message.starts_with("cannot create pin"))
     return kExitFailure;
-  const bool is_missing_pin =
-      args.front() == "unpin" && result.error().ends_with("' does not exist");
+  const bool is_missing_pin = args.front() == "unpin" && message.ends_with("' does not exist");
   return is_missing_pin ? kExitFailure : kExitUnavailable;
 }
 

@@ -115,7 +115,7 @@ int run(Context& context, const QuotaOptions& options) {
     domid = *found;
   }
   const auto domains = client::query_domain_usage(location->socket, domid);
-  if (!domains) return report(context, {Error::Kind::kIo, 0, domains.error()});
+  if (!domains) return report(context, domains.error());
   if (domains->empty()) {
     print_error(fmt::format("no quota usage for dom{}: it owns no nodes and is not connected",
                             domid.value_or(0)));

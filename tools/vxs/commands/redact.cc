@@ -70,7 +70,7 @@ int run(Context& context, const RedactOptions& options) {
                                             show_progress(bytes, total, last_tenths);
                                           });
   if (!result) {
-    print_error(result.error());
+    print_error(result.error().message);
     return kExitUnavailable;
   }
   if (!context.json()) {

@@ -453,7 +453,7 @@ int run(Context& context, const RestoreOptions& options) {
     const auto source = read_source(context, options, i == 0);
     if (!source) return report(context, source.error());
     const auto store = client::open_store(location->socket);
-    if (!store) return report(context, {Error::Kind::kIo, 0, store.error()});
+    if (!store) return report(context, store.error());
     const auto exit_code = try_restore(context, options, *source, store->get());
     if (!exit_code) return report(context, exit_code.error());
     if (*exit_code) return **exit_code;

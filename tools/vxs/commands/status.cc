@@ -270,7 +270,7 @@ int run(Context& context, const StatusOptions& options) {
     return error;
   });
   const auto problems = find_problems(*health);
-  const Lines daemon_error{{"error", daemon ? "" : daemon.error()}};
+  const Lines daemon_error{{"error", daemon ? "" : daemon.error().message}};
   const Lines history_error{{"error", history ? "" : history.error().message}};
   const auto sections = [&] {
     std::vector<std::pair<std::string, Lines>> result{
@@ -285,7 +285,7 @@ int run(Context& context, const StatusOptions& options) {
     Json json;
     json["problems"] = problems_json(problems);
     json["daemon"] = daemon ? daemon_status_json(*daemon) : Json();
-    json["daemon_error"] = daemon ? Json() : Json(daemon.error());
+    json["daemon_error"] = daemon ? Json() : Json(daemon.error().message);
     json["journal"] = journal_files_json(health->journal_dir);
     json["history"] = history ? history_files_json(*history) : Json();
     json["history_error"] = history ? Json() : Json(history.error().message);

@@ -16,6 +16,7 @@
 #include <utility>
 
 #include "daemon/client/query/open_store.hh"
+#include "store/base/text.hh"
 #include "store/history/reader/revision.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -58,12 +59,6 @@ struct Condition {
   }
 };
 
-std::string_view trim(std::string_view text) {
-  while (text.starts_with(' ')) text.remove_prefix(1);
-  while (text.ends_with(' ')) text.remove_suffix(1);
-  return text;
-}
-
 Result<Condition> parse_condition(std::string_view text) {
   Condition condition;
   std::string_view target = trim(text);
@@ -97,15 +92,15 @@ class Waiter {
   Waiter(client::StoreHandle store, Condition condition, Observation& observation)
       : store_(std::move(store)), condition_(std::move(condition)), observation_(observation) {}
 
-  /// Blocks until the condition holds. Returns an error message if a request fails or the
+  /// Blocks until the condition holds. Returns an error if a request fails or the
   /// connection is closed.
-  Result<void, std::string> run() {
+  Result<void> run() {
     while (!check_condition()) {
-      if (!error_.empty()) return tl::make_unexpected(error_);
+      if (!error_.empty()) return io_error(error_);
       while (true) {
         unsigned int count = 0;
         const client::MallocPtr<char*> event(xs_read_watch(store_.get(), &count));
-        if (!event) return tl::make_unexpected("cannot wait: the daemon closed the connection");
+        if (!event) return io_error("cannot wait: the daemon closed the connection");
         if (is_relevant(*event)) break;
       }
     }
@@ -153,7 +148,7 @@ class Waiter {
     std::optional<std::string> value;
     if (!path.empty()) {
       auto result = client::read_node(store_.get(), path);
-      if (!result) error_ = result.error();
+      if (!result) error_ = result.error().message;
       if (result) value = *std::move(result);
     }
     const std::lock_guard lock(observation_.mutex);
@@ -169,8 +164,6 @@ class Waiter {
   std::set<std::string> watched_;
   std::string error_;
 };
-
-using WaitResult = Result<void, std::string>;
 
 void print_result(Context& context, const WaitOptions& options, Observation& observation,
                   bool satisfied) {
@@ -209,8 +202,8 @@ int run(Context& context, const WaitOptions& options) {
   if (!location) return report(context, location.error());
   // Wait in a separate thread, because libxenstore has no timeout and blocks if the daemon hangs.
   const auto observation = std::make_shared<Observation>();
-  std::promise<WaitResult> promise;
-  std::future<WaitResult> future = promise.get_future();
+  std::promise<Result<void>> promise;
+  std::future<Result<void>> future = promise.get_future();
   std::thread([promise = std::move(promise), observation, condition = *condition,
                socket = location->socket]() mutable {
     auto store = client::open_store(socket);
@@ -221,8 +214,8 @@ int run(Context& context, const WaitOptions& options) {
     print_result(context, options, *observation, false);
     return kExitFailure;
   }
-  const WaitResult result = future.get();
-  if (!result) return report(context, {Error::Kind::kIo, 0, result.error()});
+  const Result<void> result = future.get();
+  if (!result) return report(context, result.error());
   print_result(context, options, *observation, true);
   return kExitOk;
 }

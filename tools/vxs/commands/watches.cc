@@ -70,11 +70,8 @@ int run(Context& context, const WatchesOptions& options) {
   if (!location) return report(context, location.error());
   const auto target = parse_live_path(options.path);
   if (!target) return report(context, target.error());
-  const auto fail = [&](const std::string& message) {
-    return report(context, {Error::Kind::kIo, 0, message});
-  };
   const auto store = client::open_store(location->socket);
-  if (!store) return fail(store.error());
+  if (!store) return report(context, store.error());
   std::string path = target->path;
   if (!target->vm.empty()) {
     const std::string domain_path = find_domain_path(store->get(), target->vm);
@@ -85,7 +82,7 @@ int run(Context& context, const WatchesOptions& options) {
     path = domain_path + target->path;
   }
   auto watchers = client::query_watchers(location->socket, path);
-  if (!watchers) return fail(watchers.error());
+  if (!watchers) return report(context, watchers.error());
   if (watchers->empty()) {
     return report(context, {Error::Kind::kNotFound, 0, "no watches match " + path});
   }

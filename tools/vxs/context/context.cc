@@ -20,7 +20,7 @@ namespace vxs::tools {
 Result<reader::Repository> open_history(const Context& context) {
   const auto location = VXS_TRY(resolve_location(context.common));
   if (const auto result = sync_history(location.history_dir); !result) {
-    print_error("warning: recent changes may be missing: " + result.error());
+    print_error("warning: recent changes may be missing: " + result.error().message);
   }
   // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the
   // hashes.

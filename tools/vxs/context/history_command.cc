@@ -20,19 +20,19 @@ using Clock = std::chrono::steady_clock;
 constexpr std::chrono::seconds kProgressTimeout{30};
 constexpr std::chrono::milliseconds kPollInterval{100};
 
-Result<std::string, std::string> send_history_request(const Location& location,
-                                                      const std::vector<std::string>& args) {
+Result<std::string> send_history_request(const Location& location,
+                                         const std::vector<std::string>& args) {
   std::string arguments;
   for (const std::string& arg : args) arguments.append(arg).push_back('\0');
   auto reply = client::send_control_command(location.socket, "vxs-history", arguments);
-  if (reply || is_permission_error(reply.error())) return reply;
-  return tl::make_unexpected(
-      reply.error() + "; start vxenstored first, because only the daemon can modify the history");
+  if (reply || is_permission_error(reply.error().message)) return reply;
+  return io_error(reply.error().message +
+                  "; start vxenstored first, because only the daemon can modify the history");
 }
 
 }  // namespace
 
-Result<void, std::string> run_history_command(
+Result<void> run_history_command(
     const Location& location, const std::vector<std::string>& args,
     const std::function<void(std::uint64_t done, std::uint64_t total)>& on_progress) {
   const auto command_id = VXS_TRY(send_history_request(location, args));
@@ -50,19 +50,19 @@ Result<void, std::string> run_history_command(
       last_progress = Clock::now();
     }
     if (reply == "unknown") {
-      return tl::make_unexpected(
-          std::string("the daemon restarted before the command finished; a redaction resumes "
-                      "automatically. Repeat the command to wait for completion"));
+      return io_error(
+          "the daemon restarted before the command finished; a redaction resumes "
+          "automatically. Repeat the command to wait for completion");
     }
     if (Clock::now() - last_progress > kProgressTimeout) {
-      return tl::make_unexpected(fmt::format(
+      return io_error(fmt::format(
           "timed out after {} s waiting for the history writer; the command stays queued and runs "
           "when the history resumes. See 'vxs status' and the daemon's log",
           kProgressTimeout.count()));
     }
     std::this_thread::sleep_for(kPollInterval);
   }
-  return tl::make_unexpected(reply.substr(reply.find(' ') + 1));
+  return io_error(reply.substr(reply.find(' ') + 1));
 }
 
 }  // namespace vxs::tools

@@ -48,7 +48,7 @@ std::string find_daemon_socket(const std::string& repository) {
 
 }  // namespace
 
-Result<void, std::string> sync_history(const std::string& repository) {
+Result<void> sync_history(const std::string& repository) {
   const std::string socket = find_daemon_socket(repository);
   if (socket.empty()) return {};
   const auto deadline = Clock::now() + kSyncTimeout;
@@ -61,13 +61,13 @@ Result<void, std::string> sync_history(const std::string& repository) {
     if (history_seq >= *target_seq) return {};
     const auto state = status.history.state.value_or(client::HistoryState::kUnknown);
     if (state != client::HistoryState::kOk) {
-      return tl::make_unexpected(
+      return io_error(
           fmt::format("the history is {} at #{}, but the store is at #{}; see the daemon's log",
                       to_text(state), history_seq, *target_seq));
     }
     if (Clock::now() >= deadline) {
-      return tl::make_unexpected(fmt::format("the history is still at #{}, but the store is at #{}",
-                                             history_seq, *target_seq));
+      return io_error(fmt::format("the history is still at #{}, but the store is at #{}",
+                                  history_seq, *target_seq));
     }
     std::this_thread::sleep_for(kQueryInterval);
   }

@@ -17,7 +17,7 @@ namespace vxs::tools {
 /// there is no such record, returns immediately. Waits up to two seconds for the history, and up to
 /// two seconds for each reply. On failure, returns a message that states which changes are missing,
 /// or why some may be.
-[[nodiscard]] Result<void, std::string> sync_history(const std::string& repository);
+[[nodiscard]] Result<void> sync_history(const std::string& repository);
 
 /// Waits for new commits in a history repository, using inotify to stay idle in between. Not
 /// thread-safe.

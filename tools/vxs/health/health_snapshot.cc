@@ -76,8 +76,8 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   health.time_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
   health.daemon = client::query_daemon_status(location.socket);
-  if (!health.daemon && is_permission_error(health.daemon.error())) {
-    return io_error(health.daemon.error());
+  if (!health.daemon && is_permission_error(health.daemon.error().message)) {
+    return tl::unexpected(health.daemon.error());
   }
   const client::Status* const daemon = health.daemon ? &*health.daemon : nullptr;
   health.replicator = query_replicator(location.socket, daemon);

@@ -40,7 +40,7 @@ struct FileTotals {
 struct HealthSnapshot {
   Location location;
   std::int64_t time_us = 0;                            ///< when the snapshot was taken
-  Result<client::Status, std::string> daemon;          ///< the status, or why the query failed
+  Result<client::Status> daemon;                       ///< the status, or why the query failed
   std::optional<client::ReplicatorStatus> replicator;  ///< nullopt if no replicator is running
   std::vector<OverQuotaDomain> over_quota_domains;     ///< most recent first, at most 20
   process::CrashRecord crashes;

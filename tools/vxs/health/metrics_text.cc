@@ -4,14 +4,15 @@
 #include <unistd.h>
 
 #include <array>
-#include <fstream>
 #include <optional>
 #include <sstream>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
+#include "store/base/text.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/health/problems.hh"
 #include "tools/vxs/output/output.hh"
@@ -121,10 +122,13 @@ void add_process(MetricsWriter& writer, std::uint64_t pid) {
                  "Total user and system CPU time of the daemon in seconds.");
     writer.add((user + system) / static_cast<double>(::sysconf(_SC_CLK_TCK)));
   }
-  std::uint64_t size = 0, resident = 0;
-  if (std::ifstream(fmt::format("/proc/{}/statm", pid)) >> size >> resident) {
+  // The second field is the number of resident pages.
+  const std::string statm = read_text(fmt::format("/proc/{}/statm", pid)).value_or("");
+  std::string_view pages = statm;
+  consume_until(pages, ' ');
+  if (const auto resident = consume_integer<std::uint64_t>(pages)) {
     writer.gauge("resident_memory_bytes", "Resident memory of the daemon in bytes.",
-                 resident * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE)));
+                 *resident * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE)));
   }
 }
 

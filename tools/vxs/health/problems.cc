@@ -67,18 +67,18 @@ class ProblemFinder {
     return time_us > 0 && time_us > health_.time_us - kRecentWindowUs;
   }
 
-  void check_daemon_down(const std::string& error) {
-    if (error == client::not_vxenstored_error(health_.location.socket)) {
-      add("daemon-down", error + ".",
+  void check_daemon_down(const Error& error) {
+    if (error.message == client::not_vxenstored_error(health_.location.socket)) {
+      add("daemon-down", error.message + ".",
           "Xenstore works, but no history is recorded. Run 'vxenstored-enable' to switch to "
           "vxenstored without disconnecting clients or guests.");
-    } else if (client::is_unresponsive_error(error, health_.location.socket)) {
-      add("daemon-down", error + ".",
+    } else if (client::is_unresponsive_error(error)) {
+      add("daemon-down", error.message + ".",
           "The daemon or its supervisor is running, and stopping it would disconnect all clients. "
           "See 'journalctl -t xenstored'. If the daemon cannot accept clients, close idle ones "
           "('ss -xp' lists them) or shut down a domain.");
     } else {
-      add("daemon-down", error + ".",
+      add("daemon-down", error.message + ".",
           "Xenstore requests block or fail until the daemon is back; guests keep running. See "
           "'journalctl -t xenstored'. If no daemon is running, run 'systemctl start vxenstored' if "
           "that unit is enabled. Otherwise, run 'systemctl restart xen' on Debian, or Xen's "

@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "store/base/numbers.hh"
 #include "store/base/text.hh"
 
 namespace vxs::tools {
@@ -76,8 +77,11 @@ Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::stea
   winsize size{};
   if (is_terminal_ && ioctl(fd_, TIOCGWINSZ, &size) == 0) width_ = size.ws_col;
   const char* const columns = std::getenv("COLUMNS");
-  if (is_terminal_ && columns != nullptr && std::atoi(columns) > 0) {
-    width_ = static_cast<std::size_t>(std::atoi(columns));
+  if (is_terminal_ && columns != nullptr) {
+    std::string_view text = trim(columns);
+    consume_prefix(text, "+");
+    const int width = consume_integer<int>(text).value_or(0);
+    if (width > 0) width_ = static_cast<std::size_t>(width);
   }
   const bool auto_colours = is_terminal_ && (no_color == nullptr || *no_color == '\0');
   colours_ = mode == ColourMode::kAlways || (mode == ColourMode::kAuto && auto_colours);

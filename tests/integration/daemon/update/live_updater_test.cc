@@ -27,20 +27,19 @@ class LiveUpdaterTest : public CoreTest {
   int stops = 0;
   daemon::LiveUpdater updater{
       server.live_update(), nullptr, 60s,
-      daemon::LiveUpdater::Hooks{
-          .check_update_allowed = [] { return tl::expected<void, std::string>(); },
-          .checkpoint_busy = [this] { return busy; },
-          .start_checkpoint =
-              [this] {
-                ++checkpoints;
-                return true;
-              },
-          .stop = [this]() -> tl::expected<daemon::UpdateMarker, std::string> {
-            ++stops;
-            return tl::unexpected(std::string("stopped"));
-          },
-          .release_marker = [] {},
-          .schedule_step = [] {}}};
+      daemon::LiveUpdater::Hooks{.check_update_allowed = [] { return vxs::Result<void>(); },
+                                 .checkpoint_busy = [this] { return busy; },
+                                 .start_checkpoint =
+                                     [this] {
+                                       ++checkpoints;
+                                       return true;
+                                     },
+                                 .stop = [this]() -> vxs::Result<daemon::UpdateMarker> {
+                                   ++stops;
+                                   return vxs::rejected("stopped");
+                                 },
+                                 .release_marker = [] {},
+                                 .schedule_step = [] {}}};
 };
 
 // Regression test: `live-update -s` never received a reply if the disk hung during a checkpoint.

@@ -60,7 +60,7 @@ HealthSnapshot crashed_at(std::int64_t time_us, bool down = false) {
                       .series_start_us = time_us - 8,
                       .last_crash_us = time_us,
                       .cause = "signal 11"};
-    if (down) health.daemon = tl::make_unexpected(std::string("no reply"));
+    if (down) health.daemon = vxs::io_error("no reply");
   });
 }
 
@@ -118,10 +118,7 @@ std::vector<Scenario> scenarios() {
   return {
       {"healthy", host_with({})},
       {"down",
-       host_with({},
-                 [](HealthSnapshot& health) {
-                   health.daemon = tl::make_unexpected(std::string("no reply"));
-                 }),
+       host_with({}, [](HealthSnapshot& health) { health.daemon = vxs::io_error("no reply"); }),
        {"daemon-down"}},
       {"crash", crashed_at(kOldestRecentUs), {"daemon-crashed"}},
       {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},
@@ -312,14 +309,15 @@ TEST(RingProblems, UnservedGuestIsOnlyAWarning) {
 }
 
 TEST(DaemonDown, SuggestsStartingOnlyIfDaemonIsNotRunning) {
-  const auto advice = [](const std::string& error) {
+  const auto advice = [](const std::string& error, int code) {
     HealthSnapshot health = host_with({});
     health.location.socket = "/s";
-    health.daemon = tl::make_unexpected(error);
+    health.daemon = vxs::io_error(error, code);
     return tools::find_problems(health).at(0).advice;
   };
-  EXPECT_THAT(advice("cannot connect to /s: Connection refused"), HasSubstr("systemctl start"));
-  EXPECT_THAT(advice("the daemon at /s did not reply within 5 s"),
+  EXPECT_THAT(advice("cannot connect to /s: Connection refused", ECONNREFUSED),
+              HasSubstr("systemctl start"));
+  EXPECT_THAT(advice("the daemon at /s did not reply within 5 s", ETIMEDOUT),
               testing::Not(HasSubstr("systemctl")));
 }
 

@@ -133,7 +133,7 @@ TEST(ExportTest, H10_OversizedValueFailsExport) {
   std::string stream;
   const auto exported = export_to(stream, state, {}, wire::Version::k2);
   ASSERT_FALSE(exported);
-  EXPECT_EQ(exported.error(), "/a does not fit in a state stream record");
+  EXPECT_EQ(exported.error().message, "/a does not fit in a state stream record");
 }
 
 }  // namespace

@@ -32,9 +32,9 @@ struct State {
   SystemState system;
 };
 
-inline tl::expected<ExportResult, std::string> export_to(
-    std::string& stream, const State& state, const std::vector<LiveConnection>& connections,
-    wire::Version version) {
+inline vxs::Result<ExportResult> export_to(std::string& stream, const State& state,
+                                           const std::vector<LiveConnection>& connections,
+                                           wire::Version version) {
   auto exported = export_state(state.tree, state.system, connections,
                                {.version = version, .offered_features = kOfferedFeatures});
   if (exported) stream += exported->stream;

@@ -17,9 +17,9 @@ class FakeHost final : public daemon::UpdateHost {
     if (file == "/missing") return FileStatus::kNotAccessible;
     return file == "/text" ? FileStatus::kNotExecutable : FileStatus::kOk;
   }
-  tl::expected<void, std::string> begin(const daemon::UpdateRequest& update) override {
+  vxs::Result<void> begin(const daemon::UpdateRequest& update) override {
     requests.push_back(update);
-    if (refusal) return tl::unexpected(*refusal);
+    if (refusal) return vxs::rejected(*refusal);
     return {};
   }
   void cancel() override { ++cancel_count; }
