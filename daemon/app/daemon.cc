@@ -266,7 +266,7 @@ void Daemon::set_up_live_update() {
                                       .directories = directories_,
                                       .incidents = incidents_,
                                       .supervisor = supervisor_,
-                                      .history = history_.get()});
+                                      .history = history_});
   updater_ = std::make_unique<LiveUpdater>(
       server_->live_update(), supervisor_, config_.update_timeout,
       LiveUpdater::Hooks{

@@ -1,5 +1,7 @@
 #include "daemon/server/server.hh"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cassert>
 #include <utility>

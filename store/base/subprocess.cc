@@ -97,7 +97,8 @@ void exec_program(const ExecPlan& plan) noexcept {
 }
 
 [[noreturn, gnu::noinline]] void run_child(const ExecPlan& plan) noexcept {
-  VXS_CRASH_POINT("child-forked");
+  if (plan.error_pipe < 0)
+    VXS_CRASH_POINT("child-forked");  // not while sharing the parent's memory
   exec_program(plan);
   const int error = errno;
   if (plan.error_pipe >= 0) {
