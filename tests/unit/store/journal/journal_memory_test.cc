@@ -24,7 +24,8 @@ void* operator new(std::size_t size) {
   if (void* p = std::malloc(size)) return p;
   throw std::bad_alloc();
 }
-void operator delete(void* p) noexcept {
+// Not inlined, because g++ would otherwise warn that free() receives the result of operator new.
+[[gnu::noinline]] void operator delete(void* p) noexcept {
   if (p != nullptr) deallocations.fetch_add(1, std::memory_order_relaxed);
   std::free(p);
 }
