@@ -252,6 +252,9 @@ TEST_F(WhileDown, F3_SoftResetAndReintroductionResetSession) {
   const std::uint32_t tx = create_session_state(guest());
   machine_.shutdown(kGuest, support::kSoftReset);
   ASSERT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
+  // A daemon that is killed before it has marked the event as sent may send it again. A reply to a
+  // later request shows that the daemon is past that point.
+  ASSERT_EQ(read(dom0_, "/shared/dom5"), "v");
   kill_and_hold();
   ASSERT_TRUE(machine_.machine().soft_reset(kGuest));
   resume_supervisor();
@@ -275,6 +278,9 @@ TEST_F(WhileDown, F3_CancelledSuspendKeepsWatchesAndTransactions) {
   const std::uint32_t tx = begin(guest());
   machine_.shutdown(kGuest, support::kSuspend);
   ASSERT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
+  // A daemon that is killed before it has marked the event as sent may send it again. A reply to a
+  // later request shows that the daemon is past that point.
+  ASSERT_EQ(read(dom0_, "/shared/dom5"), "v");
   kill_and_hold();
   machine_.resume(kGuest);
   resume_supervisor();

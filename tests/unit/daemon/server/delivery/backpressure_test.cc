@@ -5,6 +5,7 @@
 // IDs such as D15 in test names refer to docs/internals/conformance.md.
 #include <algorithm>
 
+#include "daemon/server/server_status.hh"
 #include "tests/support/cpu_time.hh"
 #include "tests/support/daemon/quota_fixture.hh"
 
@@ -247,7 +248,8 @@ TEST_F(SlowWatcher, A14_StalledDom0WatcherReleasesWritersAndIsReportedAtTheLimit
   EXPECT_LE(kernel.outbox.unsent_bytes(), kQueueLimit);
   EXPECT_EQ(take_output(kernel).front(), "event /shared/devices t");
   EXPECT_GT(losses().missed.count, 3000U);
-  EXPECT_EQ(losses().missed.watcher, "dom0 connection 77");
+  EXPECT_THAT(client::to_text(server_status(server)),
+              HasSubstr("missed-events-watcher: dom0 connection 77\n"));
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("reached the limit of 1 MiB")));
 }
 
