@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstring>
 #include <utility>
+
 #include "store/base/byte_size.hh"
 
 #ifndef MFD_NOEXEC_SEAL

@@ -10,11 +10,12 @@
 
 #include <cstdlib>
 #include <cstring>
-#include <sstream>
 #include <utility>
 
 #include "daemon/host/process/listen_socket.hh"
 #include "store/base/crash_point.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -88,10 +89,11 @@ void KeptDescriptors::cancel_exec() const {
 bool KeptDescriptors::restore_after_exec() {
   const char* const variable = std::getenv(kKeptVariable);
   if (variable == nullptr) return false;
-  std::istringstream list(variable);
+  const std::string list = variable;
   ::unsetenv(kKeptVariable);
-  int fd = -1;
-  for (std::string name; std::getline((list >> fd).ignore(), name, ':');) {
+  for (std::string_view entry : split_nonempty(list, ':')) {
+    const int fd = parse_integer<int>(consume_until(entry, '=')).value_or(-1);
+    const std::string name(entry);
     if (::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) continue;
     kept_.insert_or_assign(name, Descriptor(fd));
     manager_.mark_stored(name);

@@ -40,6 +40,9 @@ constexpr bool consume_prefix(std::string_view& text, std::string_view prefix) n
 /// Returns only the fields that are not empty: "/a//b/" has two fields and "" has none.
 [[nodiscard]] std::vector<std::string_view> split_nonempty(std::string_view text, char separator);
 
+/// Returns the fields between runs of ASCII white space: " a\tb\n" has two fields.
+[[nodiscard]] std::vector<std::string_view> split_words(std::string_view text);
+
 /// Returns the lines without their newlines. The last line need not end with a newline.
 [[nodiscard]] std::vector<std::string_view> split_lines(std::string_view text);
 

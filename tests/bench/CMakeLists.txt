@@ -84,12 +84,10 @@ string(REGEX MATCH "^[0-9]+" compiler_major "${CMAKE_CXX_COMPILER_VERSION}")
 string(TOLOWER "${CMAKE_CXX_COMPILER_ID}" compiler_id)
 set(baseline_name baselines/${CMAKE_SYSTEM_PROCESSOR}-${compiler_id}-${compiler_major}.txt)
 file(GLOB baseline CONFIGURE_DEPENDS ${baseline_name})  # Reconfigures when the file is added.
-if(NOT (CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo"
+vxs_add_test(instructions COMMAND instructions ${PROJECT_BINARY_DIR} ${baseline} --limit 1.05)
+if(NOT (baseline AND CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo"
     AND "${CMAKE_CXX_FLAGS}${CMAKE_CXX_FLAGS_RELWITHDEBINFO}" STREQUAL "-O2 -g1 -DNDEBUG"
     AND CMAKE_UNITY_BUILD AND CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 16))
-  message(STATUS "Skipping the test 'instructions': it requires the release preset")
-elseif(NOT baseline)
-  message(STATUS "Skipping the test 'instructions': tests/bench/${baseline_name} does not exist")
-else()
-  vxs_add_test(instructions COMMAND instructions ${PROJECT_BINARY_DIR} ${baseline} --limit 1.05)
+  # ctest lists a disabled test in its summary, so a missing baseline does not go unnoticed.
+  set_tests_properties(instructions PROPERTIES DISABLED ON)
 endif()

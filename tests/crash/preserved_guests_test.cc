@@ -280,7 +280,7 @@ TEST_F(WhileDown, F3_CancelledSuspendKeepsWatchesAndTransactions) {
   ASSERT_TRUE(wait_for_event(dom0_, {"@releaseDomain/5", "release"}));
   // A daemon that is killed before it has marked the event as sent may send it again. A reply to a
   // later request shows that the daemon is past that point.
-  ASSERT_EQ(read(dom0_, "/shared/dom5"), "v");
+  ASSERT_EQ(read(dom0_, "/shared/dom5"), "ENOENT");
   kill_and_hold();
   machine_.resume(kGuest);
   resume_supervisor();

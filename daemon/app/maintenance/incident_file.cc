@@ -7,11 +7,12 @@
 #include <array>
 #include <cstring>
 #include <optional>
-#include <sstream>
 #include <utility>
 
+#include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"
+#include "store/base/text.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -36,11 +37,13 @@ std::string encode_incidents(const EventLosses& losses) {
 std::optional<EventLosses> decode_incidents(const std::string& text) {
   const auto is_control = [](unsigned char c) { return c < ' '; };
   EventLosses losses;
-  std::istringstream lines(text);
+  std::string_view rest = text;
   for (const auto member : kSavedIncidents) {
     EventLosses::Incident& incident = losses.*member;
-    lines >> incident.count >> incident.time_us >> incident.domid;
-    std::getline(lines.ignore(), incident.watcher);
+    incident.count = parse_integer<std::uint64_t>(consume_until(rest, ' ')).value_or(0);
+    incident.time_us = parse_integer<std::int64_t>(consume_until(rest, ' ')).value_or(0);
+    incident.domid = parse_integer<DomId>(consume_until(rest, ' ')).value_or(0);
+    incident.watcher = consume_until(rest, '\n');
     if (incident.watcher.size() > kMaxWatcherBytes ||
         std::ranges::any_of(incident.watcher, is_control)) {
       return std::nullopt;

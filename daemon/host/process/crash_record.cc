@@ -3,10 +3,11 @@
 #include <fmt/format.h>
 
 #include <cerrno>
-#include <sstream>
 
+#include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"
+#include "store/base/text.hh"
 
 namespace vxs::process {
 
@@ -16,11 +17,14 @@ std::string crash_record_path(const std::string& socket) { return socket + ".cra
 Result<CrashRecord, int> read_crash_record(const std::string& path) {
   const auto text = read_text(path);
   if (!text && text.error() != ENOENT) return tl::unexpected(text.error());
-  CrashRecord record;
-  std::istringstream line(text.value_or(""));
-  line >> record.total_crashes >> record.crashes_in_series >> record.series_start_us >>
-      record.last_crash_us >> std::ws;
-  return std::getline(line, record.cause) ? record : CrashRecord();
+  std::string_view line = text ? std::string_view(*text) : std::string_view();
+  const auto total = parse_integer<std::uint64_t>(consume_until(line, ' '));
+  const auto in_series = parse_integer<std::uint64_t>(consume_until(line, ' '));
+  const auto start_us = parse_integer<std::int64_t>(consume_until(line, ' '));
+  const auto last_us = parse_integer<std::int64_t>(consume_until(line, ' '));
+  const std::string_view cause = consume_until(line, '\n');
+  if (!total || !in_series || !start_us || !last_us || cause.empty()) return CrashRecord();
+  return CrashRecord{*total, *in_series, *start_us, *last_us, std::string(cause)};
 }
 
 Result<void, int> record_crash(const std::string& path, std::int64_t time_us,

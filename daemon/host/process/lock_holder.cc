@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
-#include <sstream>
 #include <string_view>
 #include <thread>
 
@@ -13,6 +12,7 @@
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
+#include "store/base/text.hh"
 
 namespace vxs::process {
 namespace {
@@ -42,9 +42,8 @@ std::string command_line(pid_t pid) {
 unsigned long status_mask(const std::string& status, std::string_view name) {
   const std::size_t pos = status.find(name);
   if (pos == std::string::npos) return 0;
-  unsigned long mask = 0;
-  std::istringstream(status.substr(pos + name.size())) >> std::hex >> mask;
-  return mask;
+  std::string_view mask = trim(std::string_view(status).substr(pos + name.size()));
+  return consume_integer<unsigned long>(mask, 16).value_or(0);
 }
 
 /// Returns true if `function` returns true for the name of any directory entry. Entries that
@@ -117,12 +116,10 @@ bool is_exiting(pid_t pid) {
   const std::string stat = read_proc_entry(pid, "stat");
   const std::size_t name_end = stat.rfind(')');
   if (name_end == std::string::npos) return false;
-  std::istringstream fields(stat.substr(name_end + 1));
-  char state = '?';
-  long skipped = 0;
-  unsigned long flags = 0;
-  fields >> state >> skipped >> skipped >> skipped >> skipped >> skipped >> flags;
-  if (state == 'Z' || state == 'X' || (flags & kExitingFlag) != 0) return true;
+  const auto fields = split_words(std::string_view(stat).substr(name_end + 1));
+  if (fields.size() < 7) return false;
+  const unsigned long flags = parse_integer<unsigned long>(fields[6]).value_or(0);
+  if (fields[0] == "Z" || fields[0] == "X" || (flags & kExitingFlag) != 0) return true;
   const std::string status = read_proc_entry(pid, "status");
   return ((status_mask(status, "SigPnd:") | status_mask(status, "ShdPnd:")) & kKillBit) != 0;
 }

@@ -525,6 +525,10 @@ bool is_aggregate_commit(std::string_view message) noexcept {
   return !find_trailer(message, TrailerKey::kAggregated).empty();
 }
 
+bool is_domain_event_commit(std::string_view message) noexcept {
+  return !find_trailer(message, TrailerKey::kDomainEvent).empty();
+}
+
 bool is_split_commit(std::string_view message) noexcept {
   return !find_trailer(message, TrailerKey::kSplit).empty();
 }

@@ -238,6 +238,7 @@ void for_each_request(std::string_view message,
 [[nodiscard]] bool is_record_commit(std::string_view message) noexcept;
 [[nodiscard]] bool is_squashed_commit(std::string_view message) noexcept;
 [[nodiscard]] bool is_aggregate_commit(std::string_view message) noexcept;
+[[nodiscard]] bool is_domain_event_commit(std::string_view message) noexcept;
 [[nodiscard]] bool is_split_commit(std::string_view message) noexcept;
 [[nodiscard]] bool is_rollup_start_commit(std::string_view message) noexcept;
 /// Returns true for an end-of-epoch or rollup start commit. Both have the same tree as their

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <array>
 #include <map>
-#include <sstream>
 
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/git/commit_object.hh"
@@ -218,15 +218,13 @@ struct NewHistory {
 
 NewHistory parse_new_history(const std::string& text) {
   NewHistory history;
-  std::istringstream lines(text);
-  for (std::string line; std::getline(lines, line);) {
-    std::istringstream fields(line);
-    std::string kind, first, name;
-    fields >> kind >> first >> name;
-    const auto id = ObjectId::from_hex(first);
-    if (kind == "pack") history.packs.push_back(first);
-    if (kind == "ref" && id) history.refs.emplace_back(name, *id);
-    if (kind == "last-seq") history.last_seq_text = line.substr(kind.size() + 1) + '\n';
+  for (std::string_view line : split_lines(text)) {
+    const std::string_view kind = consume_until(line, ' ');
+    if (kind == "pack") history.packs.emplace_back(line);
+    if (kind == "last-seq") history.last_seq_text = std::string(line) + '\n';
+    if (kind != "ref") continue;
+    const auto id = ObjectId::from_hex(consume_until(line, ' '));
+    if (id) history.refs.emplace_back(line, *id);
   }
   return history;
 }

@@ -1,13 +1,13 @@
 #include "store/history/redact/redactor.hh"
 
 #include <algorithm>
-#include <sstream>
 #include <string_view>
 #include <utility>
 
 #include "protocol/credentials.hh"
 #include "protocol/path_glob.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/text.hh"
 
 namespace vxs::store {
 namespace {
@@ -33,9 +33,9 @@ Redactor::Redactor(RepositoryFiles& files, DeferredError& deferred_error,
 Result<void> Redactor::open() {
   const auto is_rewritten = VXS_TRY(finish_rewrite(files_));
   const auto text = VXS_TRY(files_.read_state(kRulesFile));
-  std::istringstream lines(text);
-  for (std::string state, glob; lines >> state >> glob;) {
-    rules_.push_back({glob, state == kPending && !is_rewritten});
+  const auto words = split_words(text);  // pairs of a state and a glob
+  for (std::size_t i = 0; i + 1 < words.size(); i += 2) {
+    rules_.push_back({std::string(words[i + 1]), words[i] == kPending && !is_rewritten});
   }
   update_redaction();
   if (!is_rewritten) return {};

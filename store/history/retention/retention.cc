@@ -2,11 +2,12 @@
 
 #include <algorithm>
 #include <bit>
-#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/retention/chain_writer.hh"
@@ -248,12 +249,11 @@ Result<void> Retention::abandon_truncation(const Error& error) {
 
 Result<void> Retention::finish_truncation() {
   const auto text = VXS_TRY(files_.read_state(kTruncateStateFile));
-  std::istringstream fields(text);
-  Seq epoch = 0;
-  std::string end;
-  if (fields >> epoch >> end) {
+  const auto fields = split_words(text);  // the epoch and its new end
+  if (const auto number = fields.size() >= 2 ? parse_integer<Seq>(fields[0]) : std::nullopt) {
+    const Seq epoch = *number;
     const auto ref = VXS_TRY(files_.read_ref(epoch_ref(epoch)));
-    const bool ref_updated = ref.hex() == end;
+    const bool ref_updated = ref.hex() == fields[1];
     VXS_TRY(compactor_.drop_group(ref_updated ? epoch_pack_group(epoch) : copy_pack_group(epoch)));
     return files_.remove("vxenstored/" + std::string(kTruncateStateFile));
   }

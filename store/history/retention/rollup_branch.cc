@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cassert>
-#include <sstream>
 #include <utility>
 
 #include "store/base/numbers.hh"
@@ -74,12 +73,14 @@ Result<void> RollupBranch::open(const ObjectId& source_head) {
 /// ref was not updated.
 Result<void> RollupBranch::load_group_state(const ObjectId& tip) {
   const auto text = VXS_TRY(files_.read_state(state_file(options_.name)));
-  std::istringstream fields(text);
-  GroupState previous;
-  std::string new_tip;
-  fields >> group_.number >> group_.switch_seq;
-  if (fields >> new_tip >> previous.number >> previous.switch_seq && new_tip != tip.hex())
-    group_ = previous;
+  const auto fields = split_words(text);
+  const auto state_at = [&fields](std::size_t index) {
+    return GroupState{.number = parse_integer<Seq>(fields[index]).value_or(0),
+                      .switch_seq = parse_integer<Seq>(fields[index + 1]).value_or(0)};
+  };
+  if (fields.size() >= 2) group_ = state_at(0);
+  const std::string_view new_tip = fields.size() >= 3 ? fields[2] : std::string_view();
+  if (fields.size() >= 5 && new_tip != tip.hex()) group_ = state_at(3);
   // Drop the packs of a trim that was never completed.
   for (const std::string& pack_group : compactor_.pack_groups()) {
     if (group_number(pack_group).value_or(0) <= group_.number) continue;

@@ -17,6 +17,7 @@
 #include "daemon/host/config/config.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
+#include "store/base/result.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/redaction.hh"
 #include "store/history/format/xen_path.hh"
@@ -30,12 +31,10 @@
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/live_store.hh"
+#include "tools/vxs/output/json.hh"
 
 extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
-
-#include "store/base/result.hh"
-#include "tools/vxs/output/json.hh"
 }
 
 namespace vxs::tools {

@@ -3,11 +3,12 @@
 #include <fmt/format.h>
 
 #include <chrono>
-#include <sstream>
 #include <thread>
 
 #include "daemon/client/query/queries.hh"
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -41,13 +42,13 @@ Result<void> run_history_command(
     const auto next = VXS_TRY(send_history_request(location, {"status", command_id}));
     reply = next;
     if (reply == "done") return {};
-    std::istringstream text(reply);
-    std::string state;
-    std::uint64_t done = 0;
-    std::uint64_t total = 0;
-    if (text >> state >> done >> total) {
-      on_progress(done, total);
-      last_progress = Clock::now();
+    if (const auto words = split_words(reply); words.size() >= 3) {
+      const auto done = parse_integer<std::uint64_t>(words[1]);
+      const auto total = parse_integer<std::uint64_t>(words[2]);
+      if (done && total) {
+        on_progress(*done, *total);
+        last_progress = Clock::now();
+      }
     }
     if (reply == "unknown") {
       return io_error(

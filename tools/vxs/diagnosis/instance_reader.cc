@@ -14,8 +14,10 @@
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/history/format/commit_message.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/format/xen_path.hh"
+#include "store/history/git/commit_object.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
@@ -207,7 +209,8 @@ class InstanceReader {
     bool found = false;
     (void)reader::walk_chain(repository_, newest_, {.key_filters = {is_domain_event}},
                              [&](const auto&, const std::string& bytes) {
-                               found = bytes.find("\nDomain-Event: ") != std::string::npos;
+                               const auto commit = store::parse_commit(bytes);
+                               found = commit && store::is_domain_event_commit(commit->message);
                                return !found;
                              });
     return found;

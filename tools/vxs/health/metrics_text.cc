@@ -5,7 +5,6 @@
 
 #include <array>
 #include <optional>
-#include <sstream>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -113,14 +112,15 @@ void add_process(MetricsWriter& writer, std::uint64_t pid) {
   // The format is "pid (comm) state ...", where comm may contain any character. Fields 14 and 15
   // are the user and system CPU time.
   const std::string stat = read_text(fmt::format("/proc/{}/stat", pid)).value_or("");
-  std::istringstream fields(stat.substr(stat.rfind(')') + 1));
-  std::string skipped;
-  for (int field = 3; field < 14; ++field) fields >> skipped;
-  double user = 0, system = 0;
-  if (fields >> user >> system) {
+  const auto fields = split_words(std::string_view(stat).substr(stat.rfind(')') + 1));
+  const auto ticks = [&fields](std::size_t field) {
+    return field - 3 < fields.size() ? parse_integer<std::uint64_t>(fields[field - 3])
+                                     : std::nullopt;
+  };
+  if (const auto user = ticks(14), system = ticks(15); user && system) {
     writer.begin("cpu_seconds_total", "counter",
                  "Total user and system CPU time of the daemon in seconds.");
-    writer.add((user + system) / static_cast<double>(::sysconf(_SC_CLK_TCK)));
+    writer.add(static_cast<double>(*user + *system) / static_cast<double>(::sysconf(_SC_CLK_TCK)));
   }
   // The second field is the number of resident pages.
   const std::string statm = read_text(fmt::format("/proc/{}/statm", pid)).value_or("");

@@ -56,5 +56,12 @@ TEST(Text, TrimRemovesWhiteSpaceFromBothEnds) {
   EXPECT_EQ(trim(" \n"), "");
 }
 
+TEST(Text, SplitWordsSkipsRunsOfWhiteSpace) {
+  using Words = std::vector<std::string_view>;
+  EXPECT_EQ(split_words(" a\tbc \n d\n"), (Words{"a", "bc", "d"}));
+  EXPECT_EQ(split_words("a"), Words{"a"});
+  EXPECT_EQ(split_words(" \n"), Words{});
+}
+
 }  // namespace
 }  // namespace vxs
