@@ -293,7 +293,7 @@ TEST_F(Destruction, J19_Dom0DoesNotInheritNodesByDefault) {
   EXPECT_EQ(server().lifecycle().nodes().size(), 0U);
 }
 
-TEST_F(Destruction, DetachesRingImmediatelyAndRetriesCleanupAfterError) {
+TEST_F(Destruction, DetachesRingImmediatelyAndRetriesCleanupAfterJournalError) {
   (void)guest(5);
   EXPECT_EQ(put("/a", {"n5"}), "OK");
   EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");

@@ -59,7 +59,7 @@ TEST_F(Introduce, B14_MissingDomainPageOrPortReturnsEinvalWithoutSideEffects) {
   EXPECT_EQ(introduce(5), "EINVAL");
 }
 
-TEST_F(Introduce, ErrorLeavesDomainUnintroduced) {
+TEST_F(Introduce, JournalErrorLeavesDomainUnintroduced) {
   hypervisor.create_domain(5, 1);
   journal.append_errno = ENOSPC;
   EXPECT_EQ(introduce(5), "ENOSPC");
