@@ -11,6 +11,5 @@ vxs_library(vxs_transport
     socket_server.cc
     transports.cc
   LINK vxs_base vxs_host vxs_host_logging vxs_host_process vxs_journal vxs_journal_checkpoint
-    vxs_journal_format vxs_migration vxs_protocol vxs_server vxs_server_common
-    vxs_server_connection vxs_session vxs_supervisor_client vxs_supervisor_protocol
-    vxs_transactions vxs_xen)
+    vxs_migration vxs_protocol vxs_server vxs_server_common vxs_server_connection vxs_session
+    vxs_supervisor_client vxs_supervisor_protocol vxs_transactions vxs_xen)

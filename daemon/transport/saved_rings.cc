@@ -9,13 +9,10 @@
 #include <vector>
 
 #include "protocol/wire.hh"
-#include "store/journal/format/checkpoint_format.hh"
+#include "store/base/varint.hh"
 
 namespace vxs::daemon {
 namespace {
-
-using store::append_varint;
-using store::EntryReader;
 
 /// The serialisable state of a slot. Absolute stream positions are not saved; they restart from 0.
 struct SavedRing {
@@ -77,7 +74,7 @@ void encode(std::string& out, const SavedRing& ring) {
   }
 }
 
-bool decode(EntryReader& in, SavedRing& ring) {
+bool decode(VarintReader& in, SavedRing& ring) {
   for (auto* number : SavedRing::numeric_fields(ring)) {
     if (!in.varint(*number)) return false;
   }
@@ -173,7 +170,7 @@ SavedRings save_rings(const SessionArea& area, std::size_t max_bytes) {
 }
 
 std::optional<std::size_t> restore_rings(std::string_view bytes, SessionArea& area) {
-  EntryReader in(bytes);
+  VarintReader in(bytes);
   std::uint64_t hash_seed = 0;
   if (!in.varint(hash_seed)) return std::nullopt;
   std::set<ConnectionId> seen;

@@ -10,6 +10,7 @@
 
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
+#include "store/base/varint.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "tests/fuzz/check.hh"
@@ -36,7 +37,7 @@ CheckpointMeta sample_meta() {
 /// Adds the nodes and permission lists in a block to the totals that the end block records.
 void count_entries(Section section, std::string_view payload, std::uint64_t& nodes,
                    std::uint64_t& lists) {
-  EntryReader in(payload);
+  VarintReader in(payload);
   while (!in.done()) {
     std::uint64_t number = 0;
     std::uint64_t list = 0;

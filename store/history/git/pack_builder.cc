@@ -11,7 +11,7 @@
 
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
-#include "store/history/git/varint.hh"
+#include "store/base/varint.hh"
 
 namespace vxs::store {
 namespace {
@@ -318,8 +318,8 @@ PackLocation PackBuilder::add(const ObjectId& id, ObjectType type, std::string_v
   if (as_delta) {
     entry.depth = base->location.depth + 1;
     scratch_.clear();
-    put_varint(scratch_, base->size);
-    put_varint(scratch_, data.size());
+    append_varint(scratch_, base->size);
+    append_varint(scratch_, data.size());
     append_copy(scratch_, 0, base->prefix);
     append_insert(scratch_, data.substr(base->prefix, data.size() - base->prefix - base->suffix));
     append_copy(scratch_, base->size - base->suffix, base->suffix);

@@ -8,8 +8,8 @@
 
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
+#include "store/base/varint.hh"
 #include "store/history/format/subject.hh"
-#include "store/history/git/varint.hh"
 #include "store/journal/format/checkpoint_format.hh"
 
 namespace vxs::store {
@@ -35,7 +35,7 @@ std::uint64_t encode_delta(std::uint64_t from, std::uint64_t to) noexcept {
 }
 
 void append_field(std::string& out, std::string_view bytes) {
-  put_varint(out, bytes.size());
+  append_varint(out, bytes.size());
   out += bytes;
 }
 
@@ -189,9 +189,9 @@ std::string IndexBuilder::encode() const {
   Commit newer;
   for (std::size_t i = 0; i < count; ++i) {
     const Commit& commit = commits_[position(i)];
-    put_varint(stamps, encode_delta(newer.seq, commit.seq));
-    put_varint(stamps, encode_delta(static_cast<std::uint64_t>(newer.time_us),
-                                    static_cast<std::uint64_t>(commit.time_us)));
+    append_varint(stamps, encode_delta(newer.seq, commit.seq));
+    append_varint(stamps, encode_delta(static_cast<std::uint64_t>(newer.time_us),
+                                       static_cast<std::uint64_t>(commit.time_us)));
     ids += commit.id.raw();
     newer = commit;
   }
@@ -219,7 +219,7 @@ std::string IndexBuilder::encode() const {
   for (const auto& [key, key_commits] : sorted) {
     const auto shared =
         static_cast<std::size_t>(std::ranges::mismatch(key, previous_key).in1 - key.begin());
-    put_varint(keys, shared);
+    append_varint(keys, shared);
     append_field(keys, key.substr(shared));
     previous_key = key;
     commits.clear();
@@ -227,7 +227,7 @@ std::string IndexBuilder::encode() const {
     for (std::size_t i = 0; i < key_commits.size(); ++i) {
       const std::size_t commit =
           position(key_commits[is_reversed ? key_commits.size() - 1 - i : i]);
-      put_varint(commits, commit - std::exchange(last, commit));
+      append_varint(commits, commit - std::exchange(last, commit));
     }
     append_field(keys, commits);
   }
@@ -236,12 +236,12 @@ std::string IndexBuilder::encode() const {
   out.reserve(stamps.size() + keys.size() + ids.size() + 200);
   out += oldest().parent.raw();
   append_be32(out, crc32c(0, ids));
-  put_varint(out, newest().epoch);
-  put_varint(out, zigzag_encode(newest().committer_time));
-  put_varint(out, count);
-  put_varint(out, newest().seq);
-  put_varint(out, oldest().seq);
-  put_varint(out, zigzag_encode(std::ranges::min(commits_, {}, &Commit::time_us).time_us));
+  append_varint(out, newest().epoch);
+  append_varint(out, zigzag_encode(newest().committer_time));
+  append_varint(out, count);
+  append_varint(out, newest().seq);
+  append_varint(out, oldest().seq);
+  append_varint(out, zigzag_encode(std::ranges::min(commits_, {}, &Commit::time_us).time_us));
   for (const std::string* const field : {&stamps, &keys, &ids}) append_field(out, *field);
   const std::string_view without_ids = std::string_view(out).substr(0, out.size() - ids.size());
   std::string checksum;

@@ -7,6 +7,7 @@
 
 #include "store/base/crc32c.hh"
 #include "store/base/result.hh"
+#include "store/base/varint.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "store/journal/format/system_codec.hh"
@@ -32,7 +33,7 @@ class TreeLoader {
   TreeLoader(PermTable& perms, Tree& tree) : perms_(perms), tree_(tree) {}
 
   [[nodiscard]] bool load_block(const BlockHeader& header, std::string_view payload) {
-    EntryReader in(payload);
+    VarintReader in(payload);
     while (!in.done()) {
       const bool ok = header.section == static_cast<std::uint16_t>(Section::kNodes)
                           ? load_node(in)
@@ -46,7 +47,7 @@ class TreeLoader {
   [[nodiscard]] std::uint64_t list_count() const noexcept { return lists_.size(); }
 
  private:
-  bool load_node(EntryReader& in) {
+  bool load_node(VarintReader& in) {
     std::uint64_t levels_up = 0;
     std::string_view name;
     std::string_view value;
@@ -59,7 +60,7 @@ class TreeLoader {
     return tree_.load(path_, value, *list_, generation);
   }
 
-  bool load_special_node(EntryReader& in) {
+  bool load_special_node(VarintReader& in) {
     std::string_view name;
     std::uint64_t generation = 0;
     if (!in.bytes(name) || !name.starts_with('@') || !read_perm_list(in) ||
@@ -88,7 +89,7 @@ class TreeLoader {
     return true;
   }
 
-  bool read_perm_list(EntryReader& in) {
+  bool read_perm_list(VarintReader& in) {
     std::uint64_t number = 0;
     if (!in.varint(number)) return false;
     if (number == 0) {
@@ -100,7 +101,7 @@ class TreeLoader {
     return true;
   }
 
-  bool read_new_perm_list(EntryReader& in) {
+  bool read_new_perm_list(VarintReader& in) {
     std::uint64_t count = 0;
     if (!in.varint(count) || count == 0 || count > kBlockPayloadBytes * 16) return false;
     entries_.clear();
@@ -141,7 +142,7 @@ void clear(Tree& tree) {
 
 bool end_block_matches(std::string_view payload, std::uint64_t node_count, std::uint64_t list_count,
                        std::uint64_t block_count) {
-  EntryReader in(payload);
+  VarintReader in(payload);
   std::uint64_t value[3] = {};
   for (auto& v : value) {
     if (!in.varint(v)) return false;

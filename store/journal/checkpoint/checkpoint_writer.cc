@@ -7,6 +7,7 @@
 #include "store/base/crash_point.hh"
 #include "store/base/crc32c.hh"
 #include "store/base/result.hh"
+#include "store/base/varint.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "store/journal/format/system_codec.hh"

@@ -5,6 +5,7 @@
 #include <limits>
 #include <string>
 
+#include "store/base/varint.hh"
 #include "store/state/state_change.hh"
 
 namespace vxs::store {
@@ -22,7 +23,7 @@ void append_bytes(std::string& out, std::string_view bytes) {
 }
 
 template <typename Number>
-bool read_number(EntryReader& in, Number& out) noexcept {
+bool read_number(VarintReader& in, Number& out) noexcept {
   std::uint64_t value = 0;
   if (!in.varint(value) || value > std::numeric_limits<Number>::max()) return false;
   out = static_cast<Number>(value);
@@ -35,7 +36,7 @@ void append_optional(std::string& out, const std::optional<Number>& value) {
   append_varint(out, value ? std::uint64_t{*value} + 1 : 0);
 }
 template <typename Number>
-bool read_optional(EntryReader& in, std::optional<Number>& out) noexcept {
+bool read_optional(VarintReader& in, std::optional<Number>& out) noexcept {
   std::uint64_t value = 0;
   if (!in.varint(value)) return false;
   if (value == 0) return true;
@@ -114,7 +115,7 @@ bool SystemLoader::handles(std::uint16_t section) noexcept {
 
 bool SystemLoader::load_block(std::uint16_t section, std::string_view payload) {
   assert(handles(section));
-  EntryReader in(payload);
+  VarintReader in(payload);
   while (!in.done()) {
     bool ok = false;
     switch (static_cast<Section>(section)) {
@@ -138,7 +139,7 @@ bool SystemLoader::load_block(std::uint16_t section, std::string_view payload) {
   return true;
 }
 
-bool SystemLoader::load_connection(EntryReader& in) {
+bool SystemLoader::load_connection(VarintReader& in) {
   ConnectionId id = 0;
   std::uint64_t flags = 0;
   std::uint64_t next_watch = 0;
@@ -151,7 +152,7 @@ bool SystemLoader::load_connection(EntryReader& in) {
   return is_new;
 }
 
-bool SystemLoader::load_watch(EntryReader& in) {
+bool SystemLoader::load_watch(VarintReader& in) {
   Watch watch;
   std::string_view path;
   std::string_view token;
@@ -169,7 +170,7 @@ bool SystemLoader::load_watch(EntryReader& in) {
   return found->second.watches.add(std::move(watch));
 }
 
-bool SystemLoader::load_domain(EntryReader& in) {
+bool SystemLoader::load_domain(VarintReader& in) {
   DomId domid = 0;
   std::string_view handle;
   std::uint64_t flags = 0;
@@ -190,7 +191,7 @@ bool SystemLoader::load_domain(EntryReader& in) {
   return state_.domains.try_emplace(domid, std::move(domain)).second;
 }
 
-bool SystemLoader::load_quota(EntryReader& in) {
+bool SystemLoader::load_quota(VarintReader& in) {
   std::optional<DomId> domid;
   std::string_view name;
   std::uint32_t value = 0;

@@ -6,6 +6,7 @@
 #include <functional>
 #include <string_view>
 
+#include "store/base/varint.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "store/state/system_state.hh"
 
@@ -26,10 +27,10 @@ class SystemLoader {
   [[nodiscard]] SystemState& state() noexcept { return state_; }
 
  private:
-  [[nodiscard]] bool load_connection(EntryReader& in);
-  [[nodiscard]] bool load_watch(EntryReader& in);
-  [[nodiscard]] bool load_domain(EntryReader& in);
-  [[nodiscard]] bool load_quota(EntryReader& in);
+  [[nodiscard]] bool load_connection(VarintReader& in);
+  [[nodiscard]] bool load_watch(VarintReader& in);
+  [[nodiscard]] bool load_domain(VarintReader& in);
+  [[nodiscard]] bool load_quota(VarintReader& in);
 
   SystemState state_;
 };

@@ -6,6 +6,7 @@
 
 #include <random>
 
+#include "store/base/varint.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "tests/support/daemon/preserved_ring_fixture.hh"
 
@@ -327,9 +328,9 @@ TEST_F(SavedRingBytes, CorruptInputIsRejectedOrHarmless) {
   }
   // A ring whose data exceeds the capacity of a slot is skipped, and the restore still succeeds.
   std::string large;
-  store::append_varint(large, 77);
-  for (int i = 0; i < 10; ++i) store::append_varint(large, 0);
-  store::append_varint(large, 20'000);
+  append_varint(large, 77);
+  for (int i = 0; i < 10; ++i) append_varint(large, 0);
+  append_varint(large, 20'000);
   large += std::string(20'000, 'x') + std::string(2, '\0');
   const auto other = make_area();
   EXPECT_EQ(daemon::restore_rings(large, *other), 0U);

@@ -9,6 +9,7 @@
 
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
+#include "store/base/varint.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "tests/support/store/fault_env.hh"
 #include "tests/support/store/state_changes.hh"

@@ -1,4 +1,4 @@
-// Variable-length integers as in Git's deltas: seven bits per byte, least significant first.
+// Variable-length integers as in protobuf and Git deltas: seven bits per byte, lowest bits first.
 #pragma once
 
 #include <cstddef>
@@ -6,9 +6,9 @@
 #include <string>
 #include <string_view>
 
-namespace vxs::store {
+namespace vxs {
 
-inline void put_varint(std::string& out, std::uint64_t value) {
+inline void append_varint(std::string& out, std::uint64_t value) {
   char buffer[10];
   std::size_t size = 0;
   while (value >= 0x80) {
@@ -19,8 +19,8 @@ inline void put_varint(std::string& out, std::uint64_t value) {
   out.append(buffer, size);
 }
 
-/// Reads varints and length-prefixed strings. The methods return false if
-/// the input is truncated or malformed. Returned views point into the input.
+/// Reads varints and length-prefixed strings. The methods return false if the input is truncated
+/// or malformed. Returned views point into the input.
 class VarintReader {
  public:
   explicit VarintReader(std::string_view bytes) noexcept : remaining_(bytes) {}
@@ -47,4 +47,4 @@ class VarintReader {
   std::string_view remaining_;
 };
 
-}  // namespace vxs::store
+}  // namespace vxs
