@@ -60,6 +60,8 @@ vxs_add_test(kill_soak_mapped COMMAND kill_soak --kills 50 --journal /dev/shm)
 vxs_add_test(kill_soak_written COMMAND kill_soak --kills 20 --journal /tmp)
 vxs_add_test(kill_soak_disk COMMAND kill_soak --kills 20 --journal /tmp --durability disk)
 vxs_add_test(kill_soak_memory COMMAND kill_soak --kills 15 --journal /dev/shm --durability memory)
+# Sanitizer builds have assertions enabled.
+vxs_add_test(kill_soak_short COMMAND kill_soak --kills 10 --journal /dev/shm LABELS sanitize)
 
 vxs_test_program(restart_leaks
   SOURCES restart_leaks.cc

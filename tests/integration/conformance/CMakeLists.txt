@@ -31,6 +31,6 @@ vxs_test(conformance_test
   LINK vxs_test_support
   RUNS fakexen libxenstore_client vxenstored vxenstored-supervise
   SHARDS 2
-  LABELS sanitize threads
+  LABELS sanitize threads_long
   TSAN_ONLY DescriptorLimit.* Limits.* */ResourceExhaustion.*
   SANITIZERS_SKIP Large*)

@@ -6,5 +6,5 @@ vxs_test(replication_integration_test
   LINK vxs_replication_leader vxs_replication_vms vxs_test_env vxs_test_support
   RUNS fakexen vxenstored
   SHARDS 5
-  LABELS sanitize
+  LABELS sanitize_long
   SANITIZERS_SKIP Simulation.*)

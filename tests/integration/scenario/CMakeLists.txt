@@ -18,4 +18,4 @@ vxs_test(scenario_test
     why_test.cc
   LINK vxs_test_support nlohmann_json::nlohmann_json
   RUNS fakexen scenario-process scenario_clock vxenstored vxs
-  LABELS sanitize)
+  LABELS sanitize_long)

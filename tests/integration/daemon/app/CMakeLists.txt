@@ -16,7 +16,7 @@ vxs_test(app_integration_test
   LINK vxs_app_maintenance vxs_test_support
   RUNS fakexen vxenstored vxenstored-supervise
   SHARDS 4
-  LABELS sanitize)
+  LABELS sanitize_long)
 
 # Checks which shared libraries the daemon requires. The sanitizers add their own.
 if(NOT VXS_SANITIZE)

@@ -8,7 +8,7 @@ vxs_test(supervisor_integration_test
     systemd_unit_test.cc
   LINK vxs_supervisor vxs_test_supervisor
   RUNS fake_daemon fakexen vxenstored vxenstored-supervise
-  LABELS sanitize)
+  LABELS sanitize_long)
 
 # Kills, stops and adopts real daemons and supervisors on a simulated Linux 4.19, the kernel of
 # XCP-ng 8.3.
@@ -22,4 +22,4 @@ string(JOIN : filter
 vxs_add_test(supervisor_old_kernel
   COMMAND old_kernel $<TARGET_FILE:supervisor_integration_test> --gtest_filter=${filter}
   RUNS supervisor_integration_test
-  LABELS sanitize)
+  LABELS sanitize_long)

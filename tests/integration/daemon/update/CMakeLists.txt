@@ -31,4 +31,4 @@ vxs_test(update_integration_test
   LINK vxs_update vxs_guest_modes vxs_test_support
   RUNS fake_xenstored_4_22 fakexen update_dummy vxenstored vxenstored-supervise vxs
   SHARDS 2
-  LABELS sanitize)
+  LABELS sanitize_long)

@@ -24,7 +24,7 @@ vxs_test(history_integration_test
     subject_test.cc
   LINK vxs_test_history
   SHARDS 10
-  LABELS sanitize
+  LABELS sanitize_long
   SANITIZERS_SKIP HistoryFaults.* HistoryFixture.* HistoryMemory* HistorySize*
     HistoryPinsTest.WriterCrash* HistoryRedactTest.Crash* HistoryRedactTest.DoesNotInstall*
     PackCompactionTest.*Packs*)

@@ -3,7 +3,7 @@ vxs_test(tree_integration_test
     tree_large_test.cc
     tree_model_test.cc
   LINK vxs_test_tree rapidcheck rapidcheck_gtest
-  LABELS sanitize
+  LABELS sanitize_long
   SANITIZERS_SKIP TreeLarge.*)
 
 # The same tests on a copy of the tree that has 3-bit name hashes, to force collisions.
@@ -19,5 +19,5 @@ vxs_test(tree_collision_test
     tree_model_test.cc
     ${PROJECT_SOURCE_DIR}/tests/support/store/tree_model.cc
   LINK vxs_colliding_tree rapidcheck rapidcheck_gtest
-  LABELS sanitize
+  LABELS sanitize_long
   SANITIZERS_SKIP TreeLarge.*)

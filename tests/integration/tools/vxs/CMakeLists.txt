@@ -26,14 +26,14 @@ vxs_test(vxs_integration_test
     nlohmann_json::nlohmann_json
   RUNS fakexen vxenstored vxenstored-supervise vxs
   SHARDS 3
-  LABELS sanitize
+  LABELS sanitize_long
   SANITIZERS_SKIP QueryLatencyTest.*)
 
 vxs_add_test(promtool_checks
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/promtool_checks
     $<TARGET_FILE:vxs> $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxs_integration_test>
   RUNS vxenstored vxs vxs_integration_test
-  LABELS sanitize
+  LABELS sanitize_long
   PROPERTIES SKIP_RETURN_CODE 77)
 
 vxs_add_test(json_schema
