@@ -18,7 +18,7 @@ struct NoteSection {
 };
 static_assert(sizeof(NoteSection::name) % 4 == 0 && sizeof(NoteSection) == 12 + 12 + 20);
 
-[[gnu::section(".note.vxenstored"), gnu::used, gnu::aligned(4)]] const NoteSection note{
+[[gnu::section(".note.vxenstored"), gnu::used, gnu::aligned(4)]] const NoteSection kNote{
     sizeof process::kElfNoteName, sizeof(process::ElfNote), process::kElfNoteType, "vxenstored",
     daemon::kBuildElfNote};
 

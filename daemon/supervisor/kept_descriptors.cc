@@ -49,7 +49,8 @@ void claim_listener(const std::string& name, int fd) {
 }  // namespace
 
 void KeptDescriptors::adopt_stored(std::vector<KeptDescriptor> passed) {
-  for (auto& [name, fd] : passed) {
+  for (KeptDescriptor& descriptor : passed) {
+    auto [name, fd] = std::move(descriptor);
     claim_listener(name, fd.get());
     kept_.insert_or_assign(std::move(name), std::move(fd));
   }

@@ -19,6 +19,8 @@
 
 namespace {
 
+using vxs::append_varint;
+using vxs::VarintReader;
 using vxs::fuzz::check;
 using namespace vxs::store;
 

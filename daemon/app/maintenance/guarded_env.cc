@@ -1,5 +1,7 @@
 #include "daemon/app/maintenance/guarded_env.hh"
 
+#include <fmt/format.h>
+
 #include <cerrno>
 
 #include "store/base/result.hh"
@@ -12,7 +14,7 @@ Result<void> GuardedEnv::check_ownership(const std::string& path) const {
     const bool inside =
         path.starts_with(root) && (path.size() == root.size() || path[root.size()] == '/');
     if (inside && !directory->is_owned()) {
-      return io_error(path + ": directory " + root + " was removed or replaced", ESTALE);
+      return io_error(fmt::format("{}: directory {} was removed or replaced", path, root), ESTALE);
     }
   }
   return {};

@@ -44,6 +44,7 @@ void reexec_self(int marker_fd) {
   if (command_line.empty()) return;
   command_line.insert(command_line.begin() + 1, "-N");
   std::vector<char*> arguments;
+  arguments.reserve(command_line.size() + 1);
   for (auto& argument : command_line) arguments.push_back(argument.data());
   arguments.push_back(nullptr);
   // Build a new environment instead of calling setenv(), which would race with other threads.

@@ -86,8 +86,8 @@ ControlResult memreport(logging::TraceFile& trace, const store::TreeStats& stats
 
 }  // namespace
 
-void add_log_commands(Control& control, logging::TraceFile& trace, std::function<void()> on_change,
-                      const store::TreeStats& stats) {
+void add_log_commands(Control& control, logging::TraceFile& trace,
+                      const std::function<void()>& on_change, const store::TreeStats& stats) {
   control.add("log", {.parameters = "[on|off|+<switch>|-<switch>]",
                       .run = [&trace, on_change](ControlArgs args) {
                         return log(trace, on_change, args);

@@ -11,7 +11,7 @@ namespace vxs::daemon {
 
 /// Registers the commands. `on_change` is called after a command may have changed the trace
 /// settings. `trace` and `stats` must outlive `control`.
-void add_log_commands(Control& control, logging::TraceFile& trace, std::function<void()> on_change,
-                      const store::TreeStats& stats);
+void add_log_commands(Control& control, logging::TraceFile& trace,
+                      const std::function<void()>& on_change, const store::TreeStats& stats);
 
 }  // namespace vxs::daemon

@@ -2,8 +2,8 @@
 // decides when that happens and performs the handover.
 #pragma once
 
-#include <string>
 #include <memory>
+#include <string>
 
 #include "daemon/app/maintenance/directory_monitor.hh"
 #include "daemon/app/maintenance/incident_file.hh"
@@ -29,7 +29,7 @@ class UpdatePreparation {
     Transports& transports;
     const DirectoryMonitor& directories;
     IncidentFile& incidents;
-    supervisor::Client* supervisor;  ///< nullptr if there is none
+    supervisor::Client* supervisor;                 ///< nullptr if there is none
     const std::unique_ptr<HistoryThread>& history;  ///< null if no history is written
   };
   explicit UpdatePreparation(const Dependencies& deps) : deps_(deps) {}

@@ -147,7 +147,7 @@ bool IndexPart::has_aggregates() const {
 Result<ChainCommit> IndexBuilder::add(const ObjectId& id, std::string_view text) {
   constexpr std::size_t kKeyOverhead = 100;  // per-key memory use, excluding the text
   const auto number = static_cast<std::uint32_t>(commits_.size());
-  const auto info = read_commit_keys(read_, id, text, [&](const CommitKey& key) {
+  auto info = read_commit_keys(read_, id, text, [&](const CommitKey& key) {
     key_.assign(1, static_cast<char>(key.kind)).append(key.text);
     if (key.kind == CommitKey::Kind::kValue && key.text != kEllipsis) {
       values_.push_back({static_cast<std::uint32_t>(value_text_.size()),

@@ -32,9 +32,8 @@ Result<void> clear_directory(RepositoryFiles& files, const std::string& director
   const std::string path = files.path() + '/' + directory;
   if (!files.env().exists(path)) return {};
   const auto names = VXS_TRY(files.env().list_directory(path));
-  for (const std::string& name : names) {
-    VXS_TRY(files.remove(directory + '/' + name));
-  }
+  const std::string prefix = directory + '/';
+  for (const std::string& name : names) VXS_TRY(files.remove(prefix + name));
   return {};
 }
 

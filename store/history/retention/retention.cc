@@ -94,7 +94,7 @@ void Retention::enqueue(const ObjectId& commit) {
 
 Result<void> Retention::update_rollups(std::size_t max_commits) {
   if (max_size_ == 0) return {};
-  const auto result = minute_rollup_.process_queue(max_commits);
+  auto result = minute_rollup_.process_queue(max_commits);
   if (result || result.error().kind != Error::Kind::kDamaged) return result;
   // Existing damage must not prevent new records from being written. Disable the size limit until
   // the next writer is opened.

@@ -182,7 +182,7 @@ Result<void> RollupBranch::publish_if_due() {
 }
 
 Result<void> RollupBranch::continue_trim() {
-  const auto result = trimmer_ ? trimmer_->step(kTrimCommitsPerStep) : Result<void>{};
+  auto result = trimmer_ ? trimmer_->step(kTrimCommitsPerStep) : Result<void>{};
   if (result || result.error().kind != Error::Kind::kDamaged) return result;
   // The branch continues untrimmed. The next HistoryWriter tries again.
   corruption_error_ = result.error();

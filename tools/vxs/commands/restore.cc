@@ -217,6 +217,7 @@ class Transaction {
     }
     if (!change.perms_changed()) return {};
     std::vector<xs_permissions> perms;
+    perms.reserve(change.new_perms.size());
     for (const protocol::PermEntry& entry : change.new_perms) {
       perms.push_back({.id = entry.domid, .perms = static_cast<unsigned int>(entry.access)});
     }
