@@ -1,5 +1,5 @@
-# Attacks by malicious guests and their effect on other clients. See docs/internals/security-
-# tests.md.
+# Attacks by malicious guests and their effect on other clients. See
+# docs/internals/security-tests.md.
 vxs_test(abuse_test
   SOURCES
     backend_test.cc
@@ -15,4 +15,6 @@ vxs_test(abuse_test
   RUNS fakexen vxenstored vxs
   SHARDS 5
   LABELS sanitize
-  SANITIZERS_SKIP */Flood.* HistoryQuota.* MinimalJournal.* SmallJournal.* SmallRun.*)
+  SANITIZERS_SKIP */Flood.* HistoryQuota.* MinimalJournal.* SmallJournal.* SmallRun.*
+    # The flood must end before the driver domain's unread events expire, after 20 s.
+    */Backend.*/7)
