@@ -320,7 +320,11 @@ TEST_F(HistoryThreadTest, Bug_ShortLivedDaemonsPublishOldRecords) {
 // Regression test: the thread always read to the end of the journal, which could delay shutdown
 // indefinitely.
 TEST_F(HistoryThreadTest, AbortedThreadExitsEarlyAndNextThreadCatchesUp) {
+#if defined(VXS_ASAN) || defined(VXS_TSAN)
+  const Seq count = 2000;  // These builds are unoptimised, and write a few hundred per second.
+#else
   const Seq count = 10'000;
+#endif
   commit(count);
   auto thread = make_thread();
   thread->start();
