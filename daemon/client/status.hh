@@ -67,7 +67,8 @@ struct Status {
     std::optional<std::uint64_t> count;
     std::optional<std::int64_t> time_us;
     std::optional<DomId> domid;
-    std::optional<std::string> watcher;  ///< Such as "dom0 connection 7 (pid 123 xl)".
+    /// Describes the watching client, for example "dom0 connection 7 (pid 123 xl)".
+    std::optional<std::string> watcher;
     friend bool operator==(const Incident&, const Incident&) = default;
   };
   /// The ring of the control domain or the store domain. The details are set unless it is served.
@@ -82,7 +83,8 @@ struct Status {
   struct UnservedRings {
     std::optional<std::uint64_t> count;
     std::optional<DomainList> domains;
-    std::optional<std::int64_t> time_us;  ///< Of the first domain, as is `cause`.
+    /// `time_us` and `cause` describe the outage of the first domain in the list.
+    std::optional<std::int64_t> time_us;
     std::optional<std::string> cause;
     friend bool operator==(const UnservedRings&, const UnservedRings&) = default;
   };

@@ -80,8 +80,8 @@ Result<bool, ErrorCode> NodeCleaner::clean(DomId domid, std::string_view reason,
     store::PermRef perms;
   };
   // All owned nodes are handled in one batch, because removing a node also removes its descendants.
-  // Of the other nodes, take the first ones in tree order: paths with common prefixes make the
-  // record smaller.
+  // Select the remaining nodes in tree order, because paths with common prefixes make the record
+  // smaller.
   auto referencing = index().nodes_referring_to(domid);
   const auto unowned =
       std::partition(referencing.begin(), referencing.end(),

@@ -264,7 +264,7 @@ class Accounts final : public transactions::NodeLedger {
   [[nodiscard]] std::optional<std::int64_t> next_deadline_us() const noexcept;
 
   /// Returns whether the guest's recent writes amount to at most half of the average per guest.
-  /// Such a guest is not throttled when other guests fill the journal.
+  /// A light writer is not throttled when other guests fill the journal.
   [[nodiscard]] bool is_light_writer(const Account& account) const;
 
   /// Returns whether the journal is more than half full, or the history backlog is comparably
