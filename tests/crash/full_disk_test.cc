@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "tests/support/eventually.hh"
+#include "tests/support/history/git_tool.hh"
 #include "tests/support/history/repository.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
@@ -153,21 +154,27 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   //
   // If the history was lagging, dropping its backlog from the journal frees enough space for it to
   // resume briefly. Repeat the writes until the history stays suspended for a whole round.
+  //
+  // Compare trees, not commits. If space ran out during the start of an epoch, the suspended writer
+  // completes that step later, which moves main to a rollup commit with the same tree.
+  const auto main_tree = [&] { return git_ok(daemon_->history_dir(), "rev-parse main^{tree}"); };
   std::string head;
-  std::string head_after;
+  std::string tree;
+  std::string tree_after;
   auto best_p99 = p99_write_latency();
   for (bool stayed_suspended = false; !stayed_suspended;) {
     ASSERT_LT(Clock::now(), deadline) << daemon_->output();
     const std::size_t resume_count = count_in_log(kResumedMessage);
     stayed_suspended = history_state() == "suspended";
-    head = main_head(daemon_->history_dir());
+    tree = main_tree();
     for (int i = 0; i < 20'000; i += 100) best_p99 = std::min(best_p99, p99_write_latency());
-    head_after = main_head(daemon_->history_dir());
+    head = main_head(daemon_->history_dir());
+    tree_after = main_tree();
     stayed_suspended = stayed_suspended && history_state() == "suspended" &&
                        count_in_log(kResumedMessage) == resume_count;
   }
   EXPECT_LT(best_p99, 10 * baseline + 2ms);
-  EXPECT_EQ(head_after, head) << "the history advanced while it was suspended";
+  EXPECT_EQ(tree_after, tree) << "the history advanced while it was suspended";
 
   mount_.remove_ballast();
   while (history_state() != "ok" ||
