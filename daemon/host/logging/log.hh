@@ -7,7 +7,7 @@
 namespace vxs::logging {
 
 enum class Target : std::uint8_t {
-  kStandardError,  ///< foreground mode: time, level and message
+  kStandardError,  ///< foreground mode: time, level and message, or journald's format
   kSyslog,         ///< daemon mode: syslog or journald, ident xenstored, facility daemon (I8)
 };
 
