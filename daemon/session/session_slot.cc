@@ -1,6 +1,10 @@
 #include "daemon/session/session_slot.hh"
 
+#include <sys/socket.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <array>
 #include <cassert>
 #include <cerrno>
 #include <cstring>
@@ -28,6 +32,31 @@ constexpr int kInitialPeekOffset = 0x7FFFFFFF;
 constexpr std::uint64_t kPeekOffsetResetThreshold = 0x40000000;
 /// Bytes of each stream that a closed slot retains for the next connection.
 constexpr std::uint64_t kWarmBytes = kPage;
+
+/// Like recv(). Sets `sender` if the data carries the pid of its sender.
+ssize_t receive_with_sender(int fd, iovec buffer, std::int32_t& sender) {
+  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(ucred))> control{};
+  msghdr message{};
+  message.msg_iov = &buffer;
+  message.msg_iovlen = 1;
+  message.msg_control = control.data();
+  message.msg_controllen = control.size();
+  const ssize_t count = ::recvmsg(fd, &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+  const cmsghdr* const part = count >= 0 ? CMSG_FIRSTHDR(&message) : nullptr;
+  if (part == nullptr) return count;
+  if (part->cmsg_type == SCM_CREDENTIALS) {
+    ucred credentials{};
+    std::memcpy(&credentials, CMSG_DATA(part), sizeof credentials);
+    sender = credentials.pid;
+  } else if (part->cmsg_type == SCM_RIGHTS) {  // recv() would have discarded the descriptors.
+    for (std::size_t at = 0; CMSG_LEN(at + sizeof(int)) <= part->cmsg_len; at += sizeof(int)) {
+      int passed = -1;
+      std::memcpy(&passed, CMSG_DATA(part) + at, sizeof passed);
+      ::close(passed);
+    }
+  }
+  return count;
+}
 
 }  // namespace
 
@@ -188,7 +217,7 @@ Result<void, int> SessionSlot::reset_peek_offset(int fd) {
   return {};
 }
 
-Result<std::size_t, int> SessionSlot::receive(int fd) {
+Result<std::size_t, int> SessionSlot::receive(int fd, std::int32_t* sender) {
   Control& control = *control_;
   if (!attached_) {
     VXS_TRY(attach(fd));
@@ -196,7 +225,8 @@ Result<std::size_t, int> SessionSlot::receive(int fd) {
   const std::size_t capacity = std::min(compact_input(), kReceiveSize);
   if (capacity == 0) return tl::make_unexpected(ENOBUFS);
   char* dest = block_ + kControlSize + (control.in_end - control.in_origin);
-  const ssize_t count = ::recv(fd, dest, capacity, MSG_DONTWAIT);
+  const ssize_t count = sender != nullptr ? receive_with_sender(fd, {dest, capacity}, *sender)
+                                          : ::recv(fd, dest, capacity, MSG_DONTWAIT);
   if (count < 0) return tl::make_unexpected(errno == EFAULT ? ENOMEM : errno);
   VXS_CRASH_POINT("received");
   store_word(control.in_end, control.in_end + static_cast<std::size_t>(count));

@@ -50,6 +50,7 @@ class SessionSlot {
   /// The `command` field of the result points into the slot.
   [[nodiscard]] SessionPeer peer() const noexcept;
   void set_command(std::string_view command) noexcept;
+  void set_pid(std::int32_t pid) noexcept { control_->pid = pid; }
   void set_features(std::uint32_t features) noexcept { control_->features = features; }
   [[nodiscard]] TxId next_tx() const noexcept { return static_cast<TxId>(control_->next_tx); }
   /// Takes effect immediately, without publish(), so that a transaction ID is never issued twice.
@@ -86,7 +87,8 @@ class SessionSlot {
   /// is lost, the offset of the socket's next byte within a request is unknown.
   [[nodiscard]] static bool has_received(int fd) noexcept;
   /// Receives up to 8 KiB without blocking. Returns the number of bytes, or 0 at end of file.
-  /// Invalidates views of the input, which may be moved. Calls attach() first if necessary.
+  /// Invalidates views of the input, which may be moved. Calls attach() first if necessary. If
+  /// `sender` is not null and the socket has SO_PASSCRED set, stores the sender's pid in it.
   ///
   /// Errors:
   /// - EAGAIN, and the errors of attach().
@@ -96,7 +98,7 @@ class SessionSlot {
   /// - ECONNRESET: the peer closed the socket without reading all output. Everything that it sent
   ///   has been received, and the next call returns 0.
   /// - Any other error: the connection is broken.
-  [[nodiscard]] Result<std::size_t, int> receive(int fd);
+  [[nodiscard]] Result<std::size_t, int> receive(int fd, std::int32_t* sender = nullptr);
   [[nodiscard]] std::uint64_t in_end() const noexcept { return control_->in_end; }
   /// Returns the input starting at position `from`.
   /// REQUIRES: progress().in_begin <= from <= in_end().

@@ -32,6 +32,12 @@ bool is_transient_error(int error) noexcept {
   return error == EAGAIN || error == ENOMEM || error == ENOBUFS;
 }
 
+/// Makes the kernel report the sender of each message. Accepted sockets inherit the setting.
+void set_pass_credentials(int fd, bool enabled) noexcept {
+  const int value = enabled ? 1 : 0;
+  (void)::setsockopt(fd, SOL_SOCKET, SO_PASSCRED, &value, sizeof value);
+}
+
 }  // namespace
 
 SocketServer::SocketServer(EventLoop& loop, Server& server, int listen_fd, Sessions& sessions,
@@ -44,6 +50,7 @@ SocketServer::SocketServer(EventLoop& loop, Server& server, int listen_fd, Sessi
       lease_(lease),
       remaining_budget_(kMaxBudget) {
   accepting_ = loop_.readable(listen_fd_, [this] { accept_clients(); });
+  set_pass_credentials(listen_fd_, true);
   accept_retry_timer_ = loop_.timer([this] { accepting_.enable(); });
 }
 
@@ -58,6 +65,7 @@ void SocketServer::start() {
 
 void SocketServer::listen_on(int fd) {
   listen_fd_ = fd;
+  set_pass_credentials(listen_fd_, true);
   accepting_ = loop_.readable(listen_fd_, [this] { accept_clients(); });
   if (!sessions_.are_preserved()) accepting_.enable();
 }
@@ -133,10 +141,9 @@ void SocketServer::add_client(Descriptor fd, std::uint64_t number) {
 
 SocketServer::Client& SocketServer::register_client(std::unique_ptr<Client> client) {
   Client& added = *client;
-  if (const auto& peer = added.connection->peer(); peer.pid != 0) {
-    added.connection->set_started_by_lookup(
-        [pid = peer.pid, uid = peer.uid] { return process::describe_parent(pid, uid); });
-  }
+  added.connection->set_started_by_lookup([&peer = added.connection->peer()] {
+    return peer.pid != 0 ? process::describe_parent(peer.pid, peer.uid) : std::string();
+  });
   added.read = loop_.readable(added.fd.get(), [this, &added] { on_readable(added); });
   added.write = loop_.writable(added.fd.get(), [this, &added] {
     send(added);
@@ -177,6 +184,11 @@ void SocketServer::resume(Sessions::RestoredClient restored, const store::Recove
   client->connection = &server_.resume_connection(std::move(peer), session.preserved_state());
   session.attach(*client->connection, server_.clock().monotonic_us());
   Client& added = register_client(std::move(client));
+  if (!added.command_known) {
+    // After a hot swap, the client may already have watches, which `vxs watches` lists by name.
+    set_process(added, saved_peer.pid);
+    set_pass_credentials(added.fd.get(), true);
+  }
   session.reply_to_executed(server_, report.executed_requests);
   VXS_CRASH_POINT("start-client-resumed");
   session.publish(server_);
@@ -192,14 +204,22 @@ void SocketServer::resume(Sessions::RestoredClient restored, const store::Recove
 // --- input -------------------------------------------------------------------
 
 // The command name is looked up on the first request rather than on accept, because reading /proc
-// costs more than all other work for a connection.
+// costs more than all other work for a connection. The sender of that request is not always the
+// process that connected: xl connects and then forks into the background, and the parent exits.
 void SocketServer::look_up_command(Client& client) {
   if (client.command_known) return;
   client.command_known = true;
-  const auto pid = client.connection->peer().pid;
-  if (pid == 0) return;
-  client.connection->set_command(process::read_command_name(pid));
-  client.session.slot().set_command(client.connection->peer().command);
+  set_pass_credentials(client.fd.get(), false);
+  const Peer& peer = client.connection->peer();
+  set_process(client, client.sender != 0 ? client.sender : peer.pid);
+  client.session.slot().set_pid(peer.pid);
+  client.session.slot().set_command(peer.command);
+}
+
+void SocketServer::set_process(Client& client, std::int32_t pid) {
+  // A connection without a command name is a ring, and in dom0 it would be shown as the kernel.
+  const std::string name = pid != 0 ? process::read_command_name(pid) : std::string();
+  client.connection->set_process(pid, name.empty() ? "unknown" : name);
 }
 
 void SocketServer::warn(WarningKind kind, std::string_view message) {
@@ -239,7 +259,8 @@ void SocketServer::end_turn(Client& client) {
 }
 
 void SocketServer::receive(Client& client) {
-  const auto count = client.session.slot().receive(client.fd.get());
+  const auto count = client.session.slot().receive(client.fd.get(),
+                                                   client.command_known ? nullptr : &client.sender);
   if (count && *count > 0) {
     serve(client, budget());
     queue(client);

@@ -90,6 +90,7 @@ class SocketServer {
     /// backlog, so that clients that send one request at a time do not wait behind flooding ones.
     bool is_pipelining = false;
     bool command_known = false;  ///< the command name has been looked up
+    std::int32_t sender = 0;     ///< the pid that sent the first request, if the kernel reported it
   };
 
   void accept_clients();
@@ -99,6 +100,7 @@ class SocketServer {
   Client& register_client(std::unique_ptr<Client> client);
   void resume(Sessions::RestoredClient restored, const store::RecoveryReport& report);
   void look_up_command(Client& client);
+  static void set_process(Client& client, std::int32_t pid);
   void on_readable(Client& client);
   void receive(Client& client);
   /// Executes up to `budget` complete requests.

@@ -26,7 +26,7 @@ inline constexpr std::uint32_t kOfferedFeatures = protocol::kAllRingFeatures;
 struct Peer {
   ConnectionId id = 0;
   transactions::Caller caller;
-  std::int32_t pid = 0;  ///< from SO_PEERCRED; 0 if not a socket
+  std::int32_t pid = 0;  ///< the sender of the first request; 0 if unknown or not a socket
   std::uint32_t uid = 0;
   std::string command;  ///< process name (arbitrary bytes), set at the first request
   std::uint32_t features = kSocketFeatures;

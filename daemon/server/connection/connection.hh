@@ -99,8 +99,11 @@ class Connection {
   void on_record_appended(Seq seq) noexcept {
     if (first_seq_ == 0 && !started_by_.empty()) first_seq_ = seq;
   }
-  /// Sets the client's process name once it is known.
-  void set_command(std::string command) { peer_.command = std::move(command); }
+  /// Sets the process that uses this connection, once it is known.
+  void set_process(std::int32_t pid, std::string command) {
+    peer_.pid = pid;
+    peer_.command = std::move(command);
+  }
   /// Sets the callback that origin() uses to find the program that started the client
   /// (store::Origin::started_by).
   void set_started_by_lookup(std::function<std::string()> lookup) {

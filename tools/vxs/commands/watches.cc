@@ -25,7 +25,7 @@ struct WatchesOptions {
 /// `labels` caches the names of domains.
 std::string client_name(const client::Watcher& watcher, xs_handle* store,
                         std::map<DomId, std::string>& labels) {
-  if (watcher.pid != 0) return fmt::format("{}[{}]", watcher.command, watcher.pid);
+  if (!watcher.command.empty()) return fmt::format("{}[{}]", watcher.command, watcher.pid);
   if (watcher.domid == 0) return "dom0 kernel";
   const auto [label, inserted] = labels.try_emplace(watcher.domid);
   if (inserted) {

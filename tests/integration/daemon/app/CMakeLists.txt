@@ -1,6 +1,7 @@
 # Some of these tests use a mount namespace, and therefore require root.
 vxs_test(app_integration_test
   SOURCES
+    attribution_test.cc
     hangup_test.cc
     listener_test.cc
     lost_directory_test.cc
@@ -13,7 +14,7 @@ vxs_test(app_integration_test
     quorum/host.cc
     quorum/quorum_test.cc
     quorum/replicator.cc
-  LINK vxs_app_maintenance vxs_test_support
+  LINK vxs_app_maintenance vxs_test_history vxs_test_support
   RUNS fakexen vxenstored vxenstored-supervise
   SHARDS 4
   LABELS sanitize_long)

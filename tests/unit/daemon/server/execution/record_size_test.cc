@@ -23,7 +23,7 @@ class RecordSize : public LifecycleTest {
 
   RecordSize() {
     core->clock.now_us = 1'800'000'000'000'000;
-    dom0->set_command("xenstore-write!");
+    dom0->set_process(dom0->peer().pid, "xenstore-write!");
     guest_ = &add_guest(kGuest);
     EXPECT_EQ(put("/local/domain/" + std::to_string(kGuest), {"n" + std::to_string(kGuest)}), "OK");
   }
