@@ -10,6 +10,7 @@ vxs_library(vxs_supervisor
     program_selector.cc
     service_manager.cc
     supervisor.cc
+    transfer.cc
   LINK vxs_base vxs_host_logging vxs_host_process vxs_supervisor_protocol CLI11::CLI11)
 
 vxs_executable(vxenstored-supervise SOURCES main.cc LINK vxs_supervisor)

@@ -1,8 +1,8 @@
 // Entry point of vxenstored-supervise, the standalone supervisor.
 #include <spdlog/spdlog.h>
-#include <sys/prctl.h>
 
 #include <cstdio>
+#include <cstdlib>
 #include <exception>
 
 #include "daemon/host/logging/log.hh"
@@ -14,9 +14,6 @@ int main(int argc, char** argv) {
   using namespace vxs;
   process::normalise_process();
   process::prepare_signals();
-  // When the daemon starts a replacement supervisor through /proc/self/fd, the process name would
-  // otherwise be the descriptor number.
-  (void)::prctl(PR_SET_NAME, "vxenstored-supervise");
   const auto command_line = supervisor::parse_command_line(argc, argv);
   if (!command_line) {
     std::fputs(command_line.error().message.c_str(),
@@ -24,7 +21,9 @@ int main(int argc, char** argv) {
     return command_line.error().exit_code;
   }
   logging::start(command_line->syslog ? logging::Target::kSyslog : logging::Target::kStandardError);
-  int code = 1;
+  const bool may_have_clients =
+      std::getenv("LISTEN_FDS") != nullptr || std::getenv(supervisor::kAdoptVariable) != nullptr;
+  int code = may_have_clients ? supervisor::kRestartExitCode : 1;
   try {
     const auto result = supervisor::run(command_line->options);
     if (result) {
@@ -34,6 +33,7 @@ int main(int argc, char** argv) {
     }
   } catch (const std::exception& error) {
     spdlog::critical("supervisor: fatal error: {}", error.what());
+    code = supervisor::kRestartExitCode;
   }
   logging::stop();
   return code;

@@ -38,6 +38,9 @@ Result<CommandLine, UsageExit> parse_command_line(int argc, char** argv) {
       "Kill a restarted daemon that is not ready within MS milliseconds (default: 300000; 0 "
       "disables the timeout)",
       options.start_timeout);
+  app.add_option("--transfer-from", options.transfer_from,
+                 "If vxenstored is already serving SOCKET, take over its clients and arguments")
+      ->type_name("SOCKET");
   app.add_flag("-s,--syslog", result.syslog, "Log to syslog instead of standard error");
   app.prefix_command();
   try {

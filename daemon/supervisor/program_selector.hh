@@ -32,6 +32,11 @@ class ProgramSelector {
   [[nodiscard]] const Program& current() const noexcept { return current_; }
   [[nodiscard]] std::uint16_t start_flags() const noexcept { return start_flags_; }
 
+  /// Replaces the command line of the current program.
+  void set_arguments(std::vector<std::string> arguments) {
+    current_.arguments = std::move(arguments);
+  }
+
   // --- Messages from the daemon ----------------------------------------------
   void clear_arguments() { pending_args_.clear(); }  ///< Call this whenever a daemon is started.
   void add_argument(std::string argument);

@@ -10,7 +10,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cassert>
 #include <cerrno>
 #include <cstddef>
 #include <cstdlib>
@@ -76,7 +75,6 @@ ServiceManager ServiceManager::from_environment(std::vector<KeptDescriptor>& pas
 }
 
 std::vector<std::string> ServiceManager::environment() const {
-  assert(!has_pending());
   if (!active()) return {};
   return {"NOTIFY_SOCKET=" + address_, fmt::format("WATCHDOG_USEC={}", watchdog_.count()),
           fmt::format("{}={:d}", kManagedVariable, managed_)};
@@ -121,6 +119,11 @@ void ServiceManager::heartbeat(std::chrono::steady_clock::time_point now) {
   if (watchdog_.count() == 0 || now < next_heartbeat_) return;
   notify("WATCHDOG=1");
   next_heartbeat_ = now + watchdog_ / 2;
+}
+
+void ServiceManager::resume_monitoring() {
+  if (watchdog_.count() > 0) notify(fmt::format("WATCHDOG_USEC={}", watchdog_.count()));
+  if (is_managed()) notify("STATUS=");
 }
 
 void ServiceManager::store(const std::string& name) {

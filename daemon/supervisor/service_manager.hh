@@ -29,7 +29,7 @@ class ServiceManager {
   /// Those with an invalid or duplicate name are closed. Call this before starting any threads.
   [[nodiscard]] static ServiceManager from_environment(std::vector<KeptDescriptor>& passed);
   /// Returns the "NAME=VALUE" entries that from_environment() needs to reconnect to the same
-  /// service manager after a re-exec. Requires !has_pending().
+  /// service manager after an exec.
   [[nodiscard]] std::vector<std::string> environment() const;
 
   [[nodiscard]] bool active() const noexcept { return !address_.empty(); }
@@ -46,6 +46,9 @@ class ServiceManager {
   bool notify_sync(const std::string& state);
   /// Queues "WATCHDOG=1" if half of the watchdog interval has passed since the last heartbeat.
   void heartbeat(std::chrono::steady_clock::time_point now);
+  /// Undoes the notifications that precede a hot swap to C xenstored: restarts the watchdog, if
+  /// one is configured, and clears the status text.
+  void resume_monitoring();
   /// Returns when heartbeat() is next due, or nullopt if the watchdog is disabled.
   [[nodiscard]] std::optional<std::chrono::steady_clock::time_point> next_heartbeat()
       const noexcept {

@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <spdlog/spdlog.h>
+#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -101,6 +102,9 @@ bool is_runnable(const std::string& file) {
 // --- Start-up ----------------------------------------------------------------
 
 Result<int> run(const Options& options) {
+  // The process name would otherwise be "oxenstored" if Debian's launcher started this process, or
+  // a number if the daemon started it through /proc/self/fd.
+  (void)::prctl(PR_SET_NAME, "vxenstored-supervise");
   const char* adopt_variable = std::getenv(kAdoptVariable);
   const int channel = adopt_variable ? parse_integer<int>(adopt_variable).value_or(-1) : -1;
   ::unsetenv(kAdoptVariable);
@@ -111,7 +115,7 @@ Result<int> run(const Options& options) {
   spdlog::info("supervisor: version {}", version());
   Supervisor supervisor(options, std::move(binary), std::move(signals),
                         limit - std::min(kReservedDescriptors, limit / 2));
-  if (channel >= 0) VXS_TRY(supervisor.adopt(channel));
+  VXS_TRY(channel >= 0 ? supervisor.adopt(channel) : supervisor.request_transfer());
   return supervisor.run();
 }
 
@@ -133,6 +137,9 @@ Supervisor::Supervisor(const Options& options, Binary binary, Descriptor signals
     kept_.keep(name, Descriptor(fd));
     acceptor_.reserve_name(name);
   }
+  has_predecessor_ = !kept_.all().empty();
+  // hand_over() disabled the watchdog if this process has already been swapped to C xenstored.
+  if (!options_.inherited.empty()) manager_.resume_monitoring();
   if (options_.watchdog == 0ms) {
     options_.watchdog = std::chrono::duration_cast<std::chrono::milliseconds>(manager_.watchdog());
   }
@@ -153,6 +160,18 @@ Result<void> Supervisor::adopt(int channel) {
   spdlog::warn("supervisor: resuming after a supervisor {}; adopted the running daemon (pid {})",
                is_reexec ? "re-exec" : "crash", child_.pid());
   send_hello();
+  return {};
+}
+
+Result<void> Supervisor::request_transfer() {
+  if (options_.transfer_from.empty()) return {};
+  auto arguments = VXS_TRY(receive_transfer(options_.transfer_from, kept_, manager_));
+  if (arguments.empty()) return {};
+  selector_.set_arguments(std::move(arguments));
+  for (const auto& [name, fd] : kept_.all()) acceptor_.reserve_name(name);
+  has_predecessor_ = true;
+  spdlog::info("supervisor: received {} from the previous supervisor; clients stay connected",
+               plural(kept_.all().size(), "descriptor"));
   return {};
 }
 
@@ -283,6 +302,7 @@ void Supervisor::handle_ready(std::uint64_t capacity) {
   VXS_CRASH_POINT("supervisor-ready");
   reset_watchdog();
   if (std::exchange(sighup_pending_, false)) child_.signal(SIGHUP);
+  offer_transfer();
   if (!std::exchange(ever_ready_, true)) notify_ready();
   if (stopping_) child_.signal(SIGTERM);  // Deliver the deferred shutdown request.
 }
@@ -318,6 +338,9 @@ void Supervisor::handle_exit() {
   kept_.claim_all();
   // The wait status of an adopted daemon is not available.
   const int status = known_status.value_or(stopping_ ? 0 : SIGKILL);
+  // A live update, hot swap or shutdown that the daemon had already begun takes precedence.
+  if (handover_plan_ || selector_.update_pending() || stopping_) successor_ = Channel();
+  if (successor_) return finish_transfer();
   if (handover_plan_ && !stopping_) return hand_over();
   if (handover_plan_) remove_staged_files(*handover_plan_);
   if (selector_.update_pending()) {
@@ -435,7 +458,8 @@ void Supervisor::run_once() {
       {signals_.get(), POLLIN, 0},
       {child_.fd(), POLLIN, 0},
       {channel_.fd(), static_cast<short>(channel_.has_pending() ? POLLIN | POLLOUT : POLLIN), 0},
-      {manager_.has_pending() ? manager_.fd() : -1, POLLOUT, 0}};
+      {manager_.has_pending() ? manager_.fd() : -1, POLLOUT, 0},
+      {can_transfer() ? transfer_listener_->fd() : -1, POLLIN, 0}};
   const auto first_listener = watched.size();
   if (acceptor_.is_active()) {
     for (const int fd : kept_.listeners()) watched.push_back({fd, POLLIN, 0});
@@ -449,6 +473,7 @@ void Supervisor::run_once() {
   if (watched[2].revents != 0) receive();
   if (watched[0].revents != 0) handle_signal();
   if (watched[1].revents != 0) handle_exit();
+  if (watched[4].revents != 0 && can_transfer()) begin_transfer();
   // The handlers above may have released a listener.
   const auto listening = kept_.listeners();
   for (auto it = watched.begin() + static_cast<std::ptrdiff_t>(first_listener); it != watched.end();
@@ -548,6 +573,7 @@ void Supervisor::hold(bool held) {
 void Supervisor::hand_over() {
   const HandoverPlan plan = *std::exchange(handover_plan_, std::nullopt);
   ready_since_.reset();
+  transfer_listener_.reset();
   const auto find_kept = [this](const std::string& name) { return kept_.find(name); };
   spdlog::info("supervisor: hot swap: executing {}", plan.file);
   VXS_CRASH_POINT("supervisor-handover-started");
@@ -557,6 +583,7 @@ void Supervisor::hand_over() {
     // WATCHDOG=1.
     for (const auto& [name, fd] : kept_.all()) manager_.remove(name);
     manager_.notify("WATCHDOG_USEC=0");
+    if (manager_.is_managed()) manager_.notify("STATUS=Switched to " + plan.file);
     if (!manager_.send_all(find_kept, kManagerTimeout)) {
       spdlog::warn(
           "supervisor: cannot clear the descriptor store: the service manager is not responding; "
@@ -567,17 +594,54 @@ void Supervisor::hand_over() {
   }
   // Handle pending signals now. Later signals are delivered to the new program.
   handle_signal();
+  // Pass the service manager's address on, for a later hot swap back to vxenstored.
+  auto variables = manager_.is_managed() ? manager_.environment() : std::vector<std::string>();
   const auto error = stopping_ ? Error{.message = "hot swap cancelled by a shutdown request"}
-                               : exec_handover(plan, find_kept);
+                               : exec_handover(plan, find_kept, std::move(variables));
   remove_staged_files(plan);
   VXS_CRASH_POINT("supervisor-exec-failed");
   spdlog::error("supervisor: {}; restarting the daemon", error.message);
   for (const auto& [name, fd] : kept_.all()) manager_.store(name);
-  if (manager_.watchdog().count() > 0) {
-    manager_.notify("WATCHDOG_USEC=" + std::to_string(manager_.watchdog().count()));
-  }
+  manager_.resume_monitoring();
   backoff_ = std::chrono::milliseconds(0);
   schedule_restart();
+}
+
+// --- Transfer ----------------------------------------------------------------
+
+void Supervisor::offer_transfer() {
+  // Without a kept listener, connections do not survive a restart of the daemon.
+  if (!options_.offer_transfer || manager_.is_managed() || kept_.listeners().empty()) return;
+  transfer_listener_.reset();
+  if (auto listener = TransferListener::open(kept_.socket_path())) {
+    transfer_listener_ = std::move(*listener);
+  } else {
+    spdlog::warn("supervisor: {}; vxenstored.service cannot take over", listener.error().message);
+  }
+}
+
+bool Supervisor::can_transfer() const noexcept {
+  return transfer_listener_ && child_ && is_ready() && !stopping_ && !successor_ &&
+         !acceptor_.is_held();
+}
+
+/// SIGTERM would make the daemon disconnect its socket clients. After SIGKILL, the next daemon
+/// recovers every connection from the kept descriptors.
+void Supervisor::begin_transfer() {
+  successor_ = transfer_listener_->accept();
+  if (successor_) child_.signal(SIGKILL);
+}
+
+void Supervisor::finish_transfer() {
+  const auto sent =
+      send_transfer(std::exchange(successor_, {}), kept_, selector_.current().arguments);
+  if (!sent) {
+    spdlog::error("supervisor: {}; restarting the daemon", sent.error().message);
+    return restart_now();
+  }
+  spdlog::info("supervisor: transferred {} to a new supervisor; exiting",
+               plural(kept_.all().size(), "descriptor"));
+  exit_code_ = 0;
 }
 
 // --- Re-exec -----------------------------------------------------------------

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -17,6 +18,7 @@
 #include "daemon/supervisor/protocol/channel.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/supervisor/service_manager.hh"
+#include "daemon/supervisor/transfer.hh"
 #include "daemon/supervisor/watchdog.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
@@ -43,27 +45,37 @@ struct Options {
   /// there are any, the daemon is restarted even if it fails before it is first ready, because
   /// existing clients would otherwise be disconnected.
   std::vector<std::pair<std::string, int>> inherited;
+  /// Allows another supervisor to replace this one (transfer.hh), unless a service manager already
+  /// stores the descriptors.
+  bool offer_transfer = false;
+  /// A Xenstore socket. If its supervisor offers a transfer, this supervisor replaces it, and runs
+  /// the daemon with that supervisor's arguments instead of those in `command`.
+  std::string transfer_from;
   /// Called once, when the first daemon is ready or exits with status 0 because another instance is
   /// already running. In daemon mode this releases the waiting parent process.
   std::function<void()> on_ready;
 };
+
+/// The exit status of a supervisor that failed while a service manager may be holding connections
+/// for it (EX_TEMPFAIL). This is the only status after which vxenstored.service restarts.
+inline constexpr int kRestartExitCode = 75;
 
 /// Supervises the daemon until it exits permanently. Returns the exit status for this process: the
 /// daemon's exit status, 128 + n if it was killed by signal n, or 0 if it was killed by the SIGTERM
 /// or SIGINT that requested the shutdown.
 ///
 /// An exit is permanent if the status is 0, if it follows SIGTERM, SIGINT or STOPPING, or if the
-/// daemon fails before the first READY and no descriptors were inherited. Otherwise the daemon is
-/// restarted with all kept descriptors. A daemon that is killed during shutdown is restarted up to
-/// three times to complete the shutdown. The first SIGTERM or SIGINT is deferred until the daemon
-/// is ready. After EXEC the requested binary is started, with a rollback to the old one if it fails
-/// to take over (see message.hh).
+/// daemon fails before the first READY and no descriptors were inherited, restored by the service
+/// manager or transferred. Otherwise the daemon is restarted with all kept descriptors. A daemon
+/// that is killed during shutdown is restarted up to three times to complete the shutdown. The
+/// first SIGTERM or SIGINT is deferred until the daemon is ready. After EXEC the requested binary
+/// is started, with a rollback to the old one if it fails to take over (see message.hh).
 ///
 /// The calling process must be safe to fork, with signals set up by prepare_signals(). No threads
 /// may be running except the logging thread, which must have all signals blocked. This function
 /// takes control of SIGTERM, SIGINT, SIGHUP, SIGUSR1 and SIGUSR2, raises the soft descriptor limit,
 /// and consumes the service manager's environment variables. It fails without starting anything if
-/// the binary is not found or a system call fails.
+/// the binary is not found, or if a transfer or a system call fails.
 [[nodiscard]] Result<int> run(const Options& options);
 
 /// Implements run(). Not thread-safe.
@@ -75,6 +87,8 @@ class Supervisor {
   /// Replaces a previous supervisor. The running daemon is at the other end of `channel` and
   /// resends the descriptors to keep. Fails if a system call fails.
   Result<void> adopt(int channel);
+  /// Replaces the supervisor of Options::transfer_from, if there is one.
+  Result<void> request_transfer();
   [[nodiscard]] int run();
 
  private:
@@ -82,9 +96,7 @@ class Supervisor {
   using Deadline = std::optional<Clock::time_point>;
 
   /// Returns true if clients may be connected, in which case a failed daemon must be restarted.
-  [[nodiscard]] bool may_have_clients() const noexcept {
-    return ever_ready_ || !options_.inherited.empty();
-  }
+  [[nodiscard]] bool may_have_clients() const noexcept { return ever_ready_ || has_predecessor_; }
   [[nodiscard]] bool is_ready() const noexcept { return ready_since_.has_value(); }
   void start_child();
   void send_hello();
@@ -106,7 +118,7 @@ class Supervisor {
   [[nodiscard]] int poll_timeout(Clock::time_point now) const;
   void run_once();
 
-  // Shutdown, hot swap and re-exec.
+  // Shutdown, hot swap, transfer and re-exec.
   void handle_signal();
   void handle_stop(int number);
   void begin_shutdown();
@@ -114,6 +126,10 @@ class Supervisor {
   [[nodiscard]] bool consume_restart() noexcept;
   void hold(bool held);
   void hand_over();
+  void offer_transfer();
+  [[nodiscard]] bool can_transfer() const noexcept;
+  void begin_transfer();
+  void finish_transfer();
   /// If a new supervisor binary has been installed, executes it. The new supervisor then adopts the
   /// running daemon.
   void reexec();
@@ -137,13 +153,16 @@ class Supervisor {
   Deadline restart_at_;
   std::chrono::milliseconds backoff_{0};  ///< Delay before the next restart.
 
-  bool ever_ready_ = false;      ///< At least one daemon has become ready.
-  bool sighup_pending_ = false;  ///< SIGHUP arrived before the daemon was ready.
-  bool stopping_ = false;        ///< The daemon's next exit is final, unless it is killed.
+  bool has_predecessor_ = false;  ///< Descriptors were received before the first daemon started.
+  bool ever_ready_ = false;       ///< At least one daemon has become ready.
+  bool sighup_pending_ = false;   ///< SIGHUP arrived before the daemon was ready.
+  bool stopping_ = false;         ///< The daemon's next exit is final, unless it is killed.
   int shutdown_restarts_ = 0;
   std::optional<HandoverPlan> handover_plan_;  ///< Executed when the daemon exits.
   bool handover_invalid_ = false;              ///< HANDOVER was received but could not be parsed.
   Descriptor reexec_channel_;                  ///< Received with REEXEC.
+  std::unique_ptr<TransferListener> transfer_listener_;
+  Channel successor_;  ///< Receives the descriptors when the daemon exits.
   std::optional<int> exit_code_;
   Clock::time_point housekeeping_at_;
 };

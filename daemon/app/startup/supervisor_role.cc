@@ -34,6 +34,7 @@ supervisor::Options make_supervisor_options(int argc, char** argv, bool daemon_m
   options.command.assign(argv, argv + argc);
   options.command.insert(options.command.begin() + 1, "-N");
   options.binary = "/proc/self/exe";
+  options.offer_transfer = true;
   if (daemon_mode) process::set_daemon_mode();
   return options;
 }

@@ -156,6 +156,10 @@ Result<InstanceOrMessage> resolve_start_conflict(const config::Config& config,
       if (!message.empty()) return InstanceOrMessage(std::move(message));
     } else if (std::exchange(retried, true)) {
       // Give up after one retry, which covers an exiting daemon that had released only some locks.
+      if (holder > 0 && start_probe(config.socket_path).connection) {
+        acquire_error.message +=
+            ". hint: to replace the distribution's Xenstore daemon, run 'vxenstored-enable'";
+      }
       return tl::make_unexpected(std::move(acquire_error));
     }
     auto instance = Instance::acquire(config);

@@ -120,6 +120,10 @@ bool Channel::send_pending(const FindDescriptor& find) {
   return false;
 }
 
+bool Channel::send_now(const Message& message) {
+  return send_packet(socket_.get(), message, -1) == 0;
+}
+
 Channel::ReceiveResult Channel::receive(Message& message) {
   if (!socket_) return ReceiveResult::kClosed;
   std::array<char, kMaxPacketSize> bytes;

@@ -44,6 +44,9 @@ class Channel {
   /// caller should wait until the socket is writable. If the peer has closed its end, the queue is
   /// discarded and receive() reports kClosed.
   bool send_pending(const FindDescriptor& find);
+  /// Sends a message that has no descriptor, ahead of any queued ones. Returns true only if the
+  /// peer will receive it.
+  [[nodiscard]] bool send_now(const Message& message);
   [[nodiscard]] bool has_pending() const noexcept { return !queue_.empty(); }
 
   /// Reads the next message. If this process has run out of descriptors (MSG_CTRUNC), the message

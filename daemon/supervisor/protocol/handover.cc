@@ -159,18 +159,17 @@ void remove_staged_files(const HandoverPlan& plan) noexcept {
   for (const auto& [staged, name] : plan.renames) ::unlink(staged.c_str());
 }
 
-Error exec_handover(const HandoverPlan& plan, const std::function<int(const std::string&)>& find) {
+Error exec_handover(const HandoverPlan& plan, const std::function<int(const std::string&)>& find,
+                    std::vector<std::string> variables) {
   ScopedExecState exec_state;
   for (const auto& name : plan.descriptors) {
     if (!exec_state.inherit(find(name)))
       return {.message = "cannot hand over descriptor '" + name + "': not open"};
   }
   std::vector<std::string> args = plan.arguments;
-  std::vector<char*> environment;
   for (char** entry = environ; *entry != nullptr; ++entry) {
-    if (!std::string_view(*entry).starts_with("VXENSTORED_")) environment.push_back(*entry);
+    if (!std::string_view(*entry).starts_with("VXENSTORED_")) variables.emplace_back(*entry);
   }
-  environment.push_back(nullptr);
   VXS_CRASH_POINT("supervisor-exec-prepared");
   if (!binary_unchanged(plan))
     return {.message = plan.file + " has changed since it was validated"};
@@ -179,7 +178,7 @@ Error exec_handover(const HandoverPlan& plan, const std::function<int(const std:
     return os_error("cannot rename " + names.first, errno).value();
   }
   VXS_CRASH_POINT("supervisor-renamed");
-  ::execve(plan.file.c_str(), c_strings(args).data(), environment.data());
+  ::execve(plan.file.c_str(), c_strings(args).data(), c_strings(variables).data());
   return os_error("cannot run " + plan.file, errno).value();
 }
 

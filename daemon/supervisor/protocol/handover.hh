@@ -48,12 +48,13 @@ void remove_staged_files(const HandoverPlan& plan) noexcept;
 
 /// Executes the program described by `plan`, with no signals blocked or caught and with all
 /// VXENSTORED_* variables removed from the environment. `find` returns the descriptor that is kept
-/// under a name, or -1.
+/// under a name, or -1. `variables` contains additional "NAME=VALUE" environment entries.
 ///
 /// Returns only on failure, after undoing all changes. A missing descriptor and an executable that
 /// has changed since validation are also failures.
 [[nodiscard]] Error exec_handover(const HandoverPlan& plan,
-                                  const std::function<int(const std::string&)>& find);
+                                  const std::function<int(const std::string&)>& find,
+                                  std::vector<std::string> variables = {});
 
 /// Returns the path of this process's executable if a different file has since been installed
 /// there. Otherwise returns an empty string.

@@ -58,6 +58,15 @@
 // of the channel in VXENSTORED_SUPERVISOR_ADOPT and sends only HELLO. The daemon sends KEEP for
 // each of its descriptors, ARGUMENT and EXEC with kAlreadyRunningFlag to identify its binary, and
 // READY.
+//
+// In a transfer (transfer.hh), a new supervisor connects to the old one and replaces it:
+//
+//   Old supervisor                                New supervisor
+//   Kills its daemon and waits for its exit.
+//   KEPT     name, fd (one per descriptor)  -->
+//   ARGUMENT text (one per argument)        -->
+//   START                                   -->   Stores the descriptors in the service manager.
+//   Exits with status 0.                    <--   TAKEN_OVER, and starts a daemon.
 #pragma once
 
 #include <cstdint>

@@ -5,7 +5,9 @@
 #include <gmock/gmock.h>
 #include <linux/kcmp.h>
 #include <signal.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -20,6 +22,8 @@
 #include <vector>
 
 #include "daemon/supervisor/protocol/message.hh"
+#include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/crash_point_tracer.hh"
 #include "tests/support/crash_points.hh"
 #include "tests/support/fake_guest.hh"
@@ -102,6 +106,95 @@ class RealDaemonUnderSystemd : public ::testing::Test {
   FakeSystemd systemd_;
   std::unique_ptr<Supervised> supervised_;
 };
+
+/// Starts with a daemon that a host's launcher has started, outside the unit.
+class Transfer : public RealDaemonUnderSystemd {
+ protected:
+  void SetUp() override {
+    support::Command command;
+    command.argv = launch().command;
+    std::erase(command.argv, "--no-fork");
+    command.argv.insert(command.argv.end(), {"--quota", "nodes=4321"});
+    command.env = {{"XENSTORED_RUNDIR", dir_.path()}};
+    ASSERT_EQ(support::ChildProcess(command).wait(kDefaultTimeout), 0);
+    launched_ = published_pid();
+    ASSERT_GT(launched_, 0);
+    conn_ = client();
+    ASSERT_EQ(conn_->call(support::kWatch, zstrings({"/watched", "t"})).error(), "");
+    tx_ = static_cast<std::uint32_t>(
+        std::stoul(conn_->call(support::kTransactionStart, zstrings({""})).payload));
+    ASSERT_EQ(conn_->call(support::kWrite, zstrings({"/watched"}) + "v", tx_).error(), "");
+    (void)conn_->drain();
+  }
+  void TearDown() override {
+    if (launched_ <= 0 || published_pid() != launched_) return;
+    ::kill(launched_, SIGTERM);
+    EXPECT_TRUE(eventually([&] { return !std::filesystem::exists(transfer_socket()); }));
+  }
+
+  [[nodiscard]] pid_t published_pid() const {
+    return std::atoi(support::contents(dir_.path() + "/pid").c_str());
+  }
+  [[nodiscard]] std::string transfer_socket() const { return socket() + ".supervisor"; }
+  [[nodiscard]] LaunchOptions launch_unit() const {
+    LaunchOptions options = launch();
+    options.options.insert(options.options.end(), {"--transfer-from", socket()});
+    return options;
+  }
+  [[nodiscard]] bool unit_serves() {
+    return eventually([&] {
+      (void)systemd_.read();
+      return published_pid() == supervised_->pid();
+    });
+  }
+  void expect_connection_intact() {
+    EXPECT_EQ(conn_->call(support::kTransactionEnd, zstrings({"T"}), tx_).error(), "");
+    EXPECT_EQ(conn_->drain().size(), 1U);
+    EXPECT_EQ(conn_->call(support::kRead, zstrings({"/watched"})).payload, "v");
+  }
+
+  pid_t launched_ = 0;
+  std::unique_ptr<WireClient> conn_;
+  std::uint32_t tx_ = 0;
+};
+
+TEST_F(Transfer, UnitTakesOverClientsAndArguments) {
+  supervised_ = std::make_unique<Supervised>(launch_unit());
+  ASSERT_TRUE(unit_serves()) << supervised_->output();
+  EXPECT_THAT(support::contents("/proc/" + std::to_string(supervised_->daemon()) + "/cmdline"),
+              testing::HasSubstr("nodes=4321"));
+  EXPECT_TRUE(eventually([&] { return !std::filesystem::exists(transfer_socket()); }));
+  EXPECT_FALSE(std::filesystem::exists(socket() + ".crashes"));
+  expect_connection_intact();
+}
+
+TEST_F(Transfer, TransferredClientsSurviveKillOfBothProcesses) {
+  supervised_ = std::make_unique<Supervised>(launch_unit());
+  ASSERT_TRUE(unit_serves()) << supervised_->output();
+  (void)client();
+  supervised_->signal(SIGKILL);
+  ASSERT_TRUE(supervised_->wait());
+  (void)systemd_.read();
+  supervised_->restart(launch_unit());
+  ASSERT_TRUE(unit_serves()) << supervised_->output();
+  expect_connection_intact();
+}
+
+TEST_F(Transfer, OldSupervisorContinuesIfSuccessorExitsWithoutConfirming) {
+  {
+    sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+    transfer_socket().copy(address.sun_path, sizeof(address.sun_path) - 1);
+    const Descriptor successor(::socket(AF_UNIX, SOCK_SEQPACKET, 0));
+    ASSERT_EQ(::connect(successor.get(), reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
+    char byte = 0;
+    ASSERT_EQ(::recv(successor.get(), &byte, 1, 0), 1) << "the transfer did not begin";
+  }
+  expect_connection_intact();
+  EXPECT_EQ(published_pid(), launched_);
+
+  supervised_ = std::make_unique<Supervised>(launch_unit());
+  EXPECT_TRUE(unit_serves()) << "a later transfer must succeed:\n" << supervised_->output();
+}
 
 TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
   supervised_ = std::make_unique<Supervised>(launch());
