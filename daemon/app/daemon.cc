@@ -14,6 +14,7 @@
 #include "daemon/app/maintenance/status_command.hh"
 #include "daemon/app/startup/connections.hh"
 #include "daemon/app/startup/initial_tree.hh"
+#include "daemon/app/startup/shutdown_marker.hh"
 #include "daemon/app/startup/xen_setup.hh"
 #include "daemon/client/status.hh"
 #include "daemon/host/host_info.hh"
@@ -104,6 +105,11 @@ Result<void> Daemon::start_services(StartTimes& times) {
   // Install the handlers before the pid is published, so that a signal cannot terminate the process
   // partway through start-up.
   handle_signals();
+  std::optional<TreeVersion> imported;
+  if (const Seq seq = recovered_.history.imported_seq; seq != 0) {
+    imported = {recovered_.head->tree(), seq, clock_.wall_us(),
+                domain_instances(recovered_.report.system)};
+  }
   create_server();
   create_checkpoint_scheduler();
   // Open the trace only after the server has computed the quota usage of the recovered state, so
@@ -134,7 +140,8 @@ Result<void> Daemon::start_services(StartTimes& times) {
   times.mark("clients");
 
   if (recovered_.writes_history) {
-    history_ = make_history_thread(config_, directories_.env(), loop_, *server_, journal());
+    history_ = make_history_thread(config_, directories_.env(), loop_, *server_, journal(),
+                                   std::move(imported));
   } else {
     journal().history_done(~Seq{0});  // old segments are not needed for the history
   }
@@ -525,7 +532,12 @@ void Daemon::stop_history() {
     spdlog::warn("history is at #{} of #{}; it will catch up after the next start",
                  history_->durable_seq(), journal().durable_seq());
   }
+  const ShutdownMarker marker{.last_seq = history_->durable_seq(), .boot_id = boot_id()};
   history_.reset();
+  if (marker.last_seq != journal().last_seq()) return;
+  if (const auto written = marker.write(directories_.env(), config_.state_dir); !written) {
+    spdlog::warn("cannot record the clean shutdown: {}", written.error().message);
+  }
 }
 
 }  // namespace vxs::daemon

@@ -409,17 +409,25 @@ bool HistoryThread::write_gap_commit(store::HistoryWriter& writer, Seq from) {
     return true;
   }
   update_redaction_rules(writer);
-  const Seq gap_from = writer.durable_seq() == 0 ? 1 : from;
+  const bool is_first_commit = writer.durable_seq() == 0;
+  const Seq gap_from = is_first_commit ? 1 : from;
   const std::uint64_t missing =
       snapshot.seq >= gap_from ? (snapshot.seq - gap_from + 1) % store::kSeqJump : 0;
-  const Gap gap = explain_gap(from, missing);
-  const auto added = writer.add_snapshot(*snapshot.tree, snapshot.seq, snapshot.time_us, gap_from,
-                                         snapshot.seq, gap.records, gap.reason, snapshot.domains);
+  const bool is_import = snapshot.seq == start_info_.imported_seq;
+  const Gap gap = is_import ? Gap{"state imported from another Xenstore daemon", 0}
+                            : explain_gap(from, missing);
+  // A history that begins with an import has no gap.
+  const bool has_gap = !is_import || !is_first_commit;
+  const auto added =
+      writer.add_snapshot(*snapshot.tree, snapshot.seq, snapshot.time_us, has_gap ? gap_from : 0,
+                          snapshot.seq, gap.records, gap.reason, snapshot.domains);
   unpin_tree();
   if (!added) return fail(added.error());
   if (!publish(writer)) return false;
-  hooks_.log(false, fmt::format("history: recorded #{}..#{} as a single gap commit ({})", gap_from,
-                                snapshot.seq, gap.reason));
+  hooks_.log(false, is_import
+                        ? fmt::format("history: recorded the imported state at #{}", snapshot.seq)
+                        : fmt::format("history: recorded #{}..#{} as a single gap commit ({})",
+                                      gap_from, snapshot.seq, gap.reason));
   start_info_.resync_from = 0;
   return true;
 }

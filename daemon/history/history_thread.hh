@@ -54,6 +54,9 @@ struct HistoryStartInfo {
   /// this sequence number, do not lead to the current state, so a snapshot commit is written next.
   Seq resync_from = 0;
   std::uint64_t missing_records = 0;  ///< Records created while the history was disabled.
+  /// Non-zero if this run starts from a state that was imported from another daemon, with this
+  /// sequence number.
+  Seq imported_seq = 0;
 };
 
 class HistoryThread {
@@ -61,7 +64,8 @@ class HistoryThread {
   struct Hooks {
     /// Schedules a task on the main thread.
     std::function<void(std::function<void()>)> post;
-    /// Pins and returns the newest durable version of the tree. Called on the main thread.
+    /// Pins and returns the newest durable version of the tree. The first call may return the
+    /// version at HistoryStartInfo::imported_seq instead. Called on the main thread.
     std::function<HistorySnapshot()> pin;
     /// Releases the pinned version. Called on the main thread.
     std::function<void()> unpin;

@@ -280,6 +280,7 @@ class Takeover {
     meta_.boot_id = initial_.boot_id;
     meta_.time_us = initial_.time_us;
     meta_.clean_shutdown = true;
+    meta_.is_imported = true;
     const auto written = store::write_checkpoint(initial_.env, config_.journal_dir, meta_,
                                                  initial_.tree, imported_.system);
     if (!written) return rejected(written.error().message);

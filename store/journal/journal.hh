@@ -86,6 +86,7 @@ struct RecoveryReport {
   bool is_fresh = false;         ///< No state was found, so the tree starts empty.
   bool from_other_boot = false;  ///< The state was written during another boot.
   Seq checkpoint_seq = 0;        ///< The checkpoint that was loaded, or 0.
+  bool is_imported = false;      ///< CheckpointMeta::is_imported of that checkpoint.
   Seq last_seq = 0;              ///< The last record that was recovered, or 0.
   std::uint64_t records_replayed = 0;
   std::uint64_t bytes_truncated = 0;  ///< Bytes discarded from a torn tail.

@@ -102,6 +102,45 @@ class Reboot : public testing::TestWithParam<RebootSetup> {
   VxenstoredProcess daemon_;
 };
 
+TEST_P(Reboot, SequenceNumbersContinueAfterCleanShutdown) {
+  write("/a");
+  const auto seq = [&] {
+    WireClient client(daemon_.socket_path());
+    return status_number(client, "seq");
+  };
+  const auto before = seq();
+  ASSERT_EQ(daemon_.terminate(), 0);
+  reboot("boot-2");
+  const auto after = seq();
+  EXPECT_GT(after, before);
+  EXPECT_LT(after, before + 10);
+  write("/b");
+  wait_for_history_sync();
+  EXPECT_EQ(log(), (std::vector<std::string>{"create initial tree|boot-1", "create /a v|boot-1",
+                                             "reset: empty tree at #N: host rebooted|boot-2",
+                                             "create initial tree|boot-2", "create /b v|boot-2"}));
+  EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").out.find("Gap:"), std::string::npos);
+}
+
+// The second boot acknowledges a write that never reaches the history. The first boot's clean
+// shutdown must not allow the third boot to reuse its sequence number.
+TEST_P(Reboot, CleanShutdownDoesNotVouchForLaterBoot) {
+  write("/a");
+  ASSERT_EQ(daemon_.terminate(), 0);
+  const std::string saved = dir_.path() + "/history";
+  std::filesystem::copy(daemon_.history_dir(), saved, std::filesystem::copy_options::recursive);
+  reboot("boot-2");
+  write("/b");
+  WireClient second(daemon_.socket_path());
+  const auto acknowledged = status_number(second, "seq");
+  daemon_.kill9();
+  std::filesystem::remove_all(daemon_.history_dir());
+  std::filesystem::copy(saved, daemon_.history_dir(), std::filesystem::copy_options::recursive);
+  reboot("boot-3");
+  WireClient third(daemon_.socket_path());
+  EXPECT_GT(status_number(third, "seq"), acknowledged);
+}
+
 // Regression test: after a reboot with the journal on a tmpfs, the history reported 2^32 lost
 // changes. With any journal, new commits carried the ID of the previous boot.
 TEST_P(Reboot, Bug_HistoryRecordsResetAndAllChangesOfNewBoot) {
@@ -201,7 +240,7 @@ TEST_F(LostJournal, Bug_EmptyStartIsNotReportedAsLostChanges) {
 // daemon reported 2^32 lost changes.
 TEST_F(LostJournal, Bug_NextDaemonRecordsRestoreFromHistory) {
   const std::string log = log_after_journal_loss("restore", false);
-  EXPECT_NE(log.find("gap: 0 changes missing ("), std::string::npos) << log;
+  EXPECT_NE(log.find("gap: changes may be missing ("), std::string::npos) << log;
   EXPECT_NE(log.find("): journal and checkpoints were lost; state restored from the history"),
             std::string::npos)
       << log;

@@ -14,18 +14,6 @@
 namespace vxs::daemon {
 namespace {
 
-std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& state) {
-  std::vector<store::DomainSnapshot> instances;
-  for (const auto& [domid, domain] : state.domains) {
-    if (!domain.introduced) continue;
-    instances.push_back({.domid = domid,
-                         .incarnation = domain.incarnation,
-                         .handle = domain.handle,
-                         .is_shut_down = domain.shutdown_seen});
-  }
-  return instances;
-}
-
 /// Returns a directory on the history's file system. The repository may be a separate mount point.
 std::string history_location(const config::Config& config, Env& env) {
   return env.exists(config.history_dir()) ? config.history_dir() : config.state_dir;
@@ -46,17 +34,19 @@ store::HistoryOptions history_options(const config::Config& config, Env& env) {
   return options;
 }
 
-HistoryThread::Hooks history_hooks(EventLoop& loop, Server& server, store::Journal& journal) {
+HistoryThread::Hooks history_hooks(EventLoop& loop, Server& server, store::Journal& journal,
+                                   std::optional<TreeVersion> imported) {
   HistoryThread::Hooks hooks;
   hooks.post = [&loop](auto task) { loop.post(std::move(task)); };
-  const auto pinned = std::make_shared<std::optional<store::Tree>>();
+  const auto pinned = std::make_shared<std::optional<TreeVersion>>(std::move(imported));
   hooks.pin = [&server, pinned] {
-    const auto version = server.log().durable_version();
-    *pinned = version.tree;
-    return HistorySnapshot{.tree = &**pinned,
-                           .seq = version.record_seq,
-                           .time_us = server.clock().wall_us(),
-                           .domains = domain_instances(server.domains().state())};
+    if (!*pinned) {
+      const auto durable = server.log().durable_version();
+      *pinned = {durable.tree, durable.record_seq, server.clock().wall_us(),
+                 domain_instances(server.domains().state())};
+    }
+    const TreeVersion& version = **pinned;
+    return HistorySnapshot{&version.tree, version.seq, version.time_us, version.domains};
   };
   hooks.unpin = [pinned] { pinned->reset(); };
   hooks.on_durable = [&server, &journal](Seq seq) {
@@ -71,12 +61,26 @@ HistoryThread::Hooks history_hooks(EventLoop& loop, Server& server, store::Journ
 
 }  // namespace
 
+std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& state) {
+  std::vector<store::DomainSnapshot> instances;
+  for (const auto& [domid, domain] : state.domains) {
+    if (!domain.introduced) continue;
+    instances.push_back({.domid = domid,
+                         .incarnation = domain.incarnation,
+                         .handle = domain.handle,
+                         .is_shut_down = domain.shutdown_seen});
+  }
+  return instances;
+}
+
 std::unique_ptr<HistoryThread> make_history_thread(const config::Config& config, Env& env,
                                                    EventLoop& loop, Server& server,
-                                                   store::Journal& journal) {
-  auto history = std::make_unique<HistoryThread>(env, history_options(config, env), journal,
-                                                 history_hooks(loop, server, journal),
-                                                 config.state_dir + "/history-crash-count");
+                                                   store::Journal& journal,
+                                                   std::optional<TreeVersion> imported) {
+  auto history =
+      std::make_unique<HistoryThread>(env, history_options(config, env), journal,
+                                      history_hooks(loop, server, journal, std::move(imported)),
+                                      config.state_dir + "/history-crash-count");
   history->set_keep_free(config.keep_free);
   if (on_same_file_system(config.journal_dir, history_location(config, env))) {
     history->reserve_for_journal(config.journal_max_bytes);

@@ -4,6 +4,8 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
+#include <vector>
 
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
@@ -15,12 +17,23 @@
 
 namespace vxs::daemon {
 
+/// The state that a snapshot commit records.
+struct TreeVersion {
+  store::Tree tree;
+  Seq seq = 0;
+  std::int64_t time_us = 0;
+  std::vector<store::DomainSnapshot> domains;
+};
+
+/// Returns the domains that are introduced and not yet released.
+[[nodiscard]] std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& state);
+
 /// Returns a history thread that follows `journal` and has not been started. All arguments except
-/// `config` must outlive it.
-[[nodiscard]] std::unique_ptr<HistoryThread> make_history_thread(const config::Config& config,
-                                                                 Env& env, EventLoop& loop,
-                                                                 Server& server,
-                                                                 store::Journal& journal);
+/// `config` must outlive it. `imported` is the state at HistoryStartInfo::imported_seq. It becomes
+/// the first snapshot, so that every later change has its own commit.
+[[nodiscard]] std::unique_ptr<HistoryThread> make_history_thread(
+    const config::Config& config, Env& env, EventLoop& loop, Server& server,
+    store::Journal& journal, std::optional<TreeVersion> imported);
 
 /// Implements CONTROL vxs-history: queues a command for the history thread, or reports the progress
 /// of a queued command. `history` is nullptr if no history is written.

@@ -6,6 +6,7 @@ vxs_library(vxs_app_startup
     initial_tree.cc
     recovery.cc
     saved_configuration.cc
+    shutdown_marker.cc
     start_times.cc
     supervisor_role.cc
     xen_setup.cc

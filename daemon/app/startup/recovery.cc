@@ -48,6 +48,7 @@ store::JournalOptions journal_options(const config::Config& config, bool has_xen
 
 Result<RecoveredState> Recovery::run() {
   state_.writes_history = deps_.config.history_enabled;
+  shutdown_marker_ = ShutdownMarker::take(deps_.env, deps_.config.state_dir);
   VXS_TRY(open_journal());
   auto continuity = compare_with_history();
   if (continuity == HistoryContinuity::kAhead &&
@@ -68,6 +69,9 @@ Result<RecoveredState> Recovery::run() {
                             : mark_without_history(report.history, journal_seq);
   state_.can_resume_connections =
       !report.is_fresh && !is_from_history_ && !is_renumbered_ && !state_.journal->damaged();
+  if (report.is_imported && report.last_seq == report.checkpoint_seq && !is_from_history_) {
+    state_.history.imported_seq = report.checkpoint_seq;
+  }
   for (const auto& note : report.notes) spdlog::warn("recovery: {}", note);
   // This is only a warning, because oxenstored also leaves a dump behind after a clean shutdown.
   for (const std::string& dump_file : {swap::stream_path(), swap::dump_path()}) {
@@ -270,13 +274,15 @@ void Recovery::restore_tree_from_history(const store::OlderState& older) {
 }
 
 bool Recovery::history_is_from_current_boot() const {
-  // The supervisor holds the sessions in memory, so they do not survive a reboot. If they were
-  // created after a reboot, their sequence number is far above the last sequence number in the
-  // history.
+  // The supervisor holds the sessions in memory, so they do not survive a reboot. Even if they
+  // exist, the history may not have recorded the last reset yet. It then has another boot ID, or
+  // ends far below the sequence number of the sessions.
   const Seq published = deps_.sessions.published_seq();
   const auto history_seq = last_history_seq();
   return published != 0 && history_seq && *history_seq != 0 &&
-         published < *history_seq + store::kSeqJump / 2;
+         published < *history_seq + store::kSeqJump / 2 &&
+         store::newest_history_boot_id(deps_.env, deps_.config.history_dir())
+                 .value_or(options_.boot_id) == options_.boot_id;
 }
 
 /// No commit is written here: the history writer detects the reset from this run's StartRecord.
@@ -285,9 +291,12 @@ void Recovery::start_empty_after_history() {
   if (!history_seq) {
     continue_without_history("starting with an empty store", history_seq.error().message);
   } else if (*history_seq != 0) {
-    options_.reset_above = *history_seq + store::kSeqJump;
+    const bool is_clean_reboot = shutdown_marker_ && shutdown_marker_->last_seq == *history_seq &&
+                                 shutdown_marker_->boot_id != options_.boot_id;
+    options_.reset_above = *history_seq + (is_clean_reboot ? 0 : store::kSeqJump);
     spdlog::info("{}: starting with an empty store; the previous state remains in {}",
-                 describe_loss(), deps_.config.history_dir());
+                 is_clean_reboot ? "first start since the host booted" : describe_loss(),
+                 deps_.config.history_dir());
   }
 }
 

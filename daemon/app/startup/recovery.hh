@@ -10,6 +10,7 @@
 
 #include "daemon/app/maintenance/journal_loss.hh"
 #include "daemon/app/startup/history_continuity.hh"
+#include "daemon/app/startup/shutdown_marker.hh"
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/server/common/clock.hh"
@@ -103,8 +104,9 @@ class Recovery {
   Dependencies deps_;
   store::JournalOptions options_;
   RecoveredState state_;
-  bool is_from_history_ = false;  ///< the tree was restored from the history
-  bool is_renumbered_ = false;    ///< the state was renumbered to follow the history's last record
+  std::optional<ShutdownMarker> shutdown_marker_;  ///< left by the previous run
+  bool is_from_history_ = false;                   ///< the tree was restored from the history
+  bool is_renumbered_ = false;  ///< the state was renumbered to follow the history's last record
 };
 
 }  // namespace vxs::daemon

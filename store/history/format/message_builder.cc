@@ -27,7 +27,7 @@ std::optional<std::uint64_t> unless_zero(std::uint64_t number) noexcept {
 class FieldBuilder {
  public:
   ConnectionTrailer connection(const Origin& origin) {
-    if (origin.pid == 0) return {.id = origin.connection};
+    if (origin.pid == 0 && origin.command.empty()) return {.id = origin.connection};
     constexpr std::size_t kTypicalPeerBytes = 80;
     std::string peer;
     peer.reserve(kTypicalPeerBytes);
@@ -252,8 +252,9 @@ std::string make_snapshot_message(const SnapshotParts& parts) {
   if (parts.gap_from == 0) {
     return format_snapshot("snapshot: full tree at #" + std::to_string(parts.seq), parts);
   }
-  std::string subject = "gap: " + plural(parts.changes, "change") + " missing (" +
-                        format_seq_range(parts.gap_from, parts.gap_to) + ')';
+  std::string subject =
+      parts.changes == 0 ? "gap: changes may be" : "gap: " + plural(parts.changes, "change");
+  subject += " missing (" + format_seq_range(parts.gap_from, parts.gap_to) + ')';
   if (!parts.reason.empty()) subject += ": " + protocol::escaped(parts.reason);
   return format_snapshot(subject, parts);
 }

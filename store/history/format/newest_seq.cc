@@ -4,6 +4,7 @@
 #include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/layout_version.hh"
+#include "store/history/format/trailer.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
@@ -38,6 +39,19 @@ Result<Seq> newest_history_seq(Env& env, const std::string& repository) {
     return damaged("invalid commit " + main.hex() +
                    " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   return seq;
+}
+
+Result<std::string> newest_history_boot_id(Env& env, const std::string& repository) {
+  RepositoryFiles files(env, repository, false);
+  const auto main = VXS_TRY(files.read_ref(RepositoryFiles::kMain));
+  auto objects = VXS_TRY(ObjectStore::open(repository));
+  std::string text;
+  VXS_TRY(objects.read(main, ObjectType::kCommit, text));
+  const auto commit = parse_commit(text);
+  const std::string_view id = commit ? find_trailer(commit->message, TrailerKey::kBoot) : "";
+  if (id.empty())
+    return damaged("invalid commit " + main.hex() + " on main: expected a Boot trailer");
+  return std::string(id);
 }
 
 }  // namespace vxs::store

@@ -15,4 +15,7 @@ namespace vxs::store {
 /// previous writer shut down cleanly. Errors: kIo, kDamaged.
 [[nodiscard]] Result<Seq> newest_history_seq(Env& env, const std::string& repository);
 
+/// Returns the boot ID of the newest commit. Errors: kIo, kDamaged.
+[[nodiscard]] Result<std::string> newest_history_boot_id(Env& env, const std::string& repository);
+
 }  // namespace vxs::store

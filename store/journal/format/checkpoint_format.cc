@@ -13,6 +13,7 @@ namespace {
 constexpr std::string_view kMagic = "VXSCKPT\n";
 constexpr std::uint32_t kCleanShutdown = 1;
 constexpr std::uint32_t kHistoryOff = 2;
+constexpr std::uint32_t kImported = 4;
 constexpr std::size_t kCrcOffset = kCheckpointHeaderBytes - 4;
 constexpr std::size_t kCheckpointBootIdOffset = 64;
 
@@ -28,10 +29,11 @@ std::string encode_checkpoint_header(const CheckpointMeta& meta) {
   store_integer(p + 24, static_cast<std::uint64_t>(meta.time_us), std::endian::little);
   store_integer(p + 32, meta.start_count, std::endian::little);
   store_integer(p + 40, meta.last_connection, std::endian::little);
-  store_integer(
-      p + 48,
-      (meta.clean_shutdown ? kCleanShutdown : 0U) | (meta.history.disabled ? kHistoryOff : 0U),
-      std::endian::little);
+  store_integer(p + 48,
+                (meta.clean_shutdown ? kCleanShutdown : 0U) |
+                    (meta.history.disabled ? kHistoryOff : 0U) |
+                    (meta.is_imported ? kImported : 0U),
+                std::endian::little);
   store_integer(p + 56, meta.history.seq, std::endian::little);
   std::memcpy(p + kCheckpointBootIdOffset, meta.boot_id.data(),
               std::min(meta.boot_id.size(), kBootIdBytes));
@@ -57,6 +59,7 @@ HeaderState decode_checkpoint_header(std::string_view bytes, CheckpointMeta& out
   out.last_connection = load_integer<std::uint64_t>(p + 40, std::endian::little);
   const auto flags = load_integer<std::uint32_t>(p + 48, std::endian::little);
   out.clean_shutdown = (flags & kCleanShutdown) != 0;
+  out.is_imported = (flags & kImported) != 0;
   out.history.disabled = (flags & kHistoryOff) != 0;
   out.history.seq = load_integer<std::uint64_t>(p + 56, std::endian::little);
   const std::string_view boot = bytes.substr(kCheckpointBootIdOffset, kBootIdBytes);

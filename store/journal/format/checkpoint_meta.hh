@@ -17,7 +17,8 @@ struct CheckpointMeta {
   std::uint64_t start_count = 0;
   ConnectionId last_connection = 0;
   bool clean_shutdown = false;
-  HistoryMark history{};  ///< History state of the run that wrote the checkpoint.
+  bool is_imported = false;  ///< The state came from another daemon and has no records.
+  HistoryMark history{};     ///< History state of the run that wrote the checkpoint.
   /// In-flight data of the guests' rings, saved at a clean shutdown. Opaque to the journal; the
   /// encoding is in daemon/transport/saved_rings.hh. REQUIRES: at most kMaxRingsBytes.
   std::string rings{};

@@ -127,6 +127,7 @@ Result<void> Recovery::load_newest_checkpoint() {
     if (meta) {
       next_seq_ = seq + 1;
       report_.checkpoint_seq = seq;
+      report_.is_imported = meta->is_imported;
       report_.start_count = std::max(report_.start_count, meta->start_count);
       report_.last_connection = std::max(report_.last_connection, meta->last_connection);
       report_.history = meta->history;
@@ -183,6 +184,7 @@ void Recovery::find_highest_seq() {
     last_seq_ = std::max(last_seq_, last_read);
   }
   report_.checkpoint_seq = 0;
+  report_.is_imported = false;
   report_.is_fresh = false;
   if (options_.reset_above != 0) {  // The caller requested the reset, so no note is needed.
     last_seq_ = std::max(last_seq_, options_.reset_above);

@@ -121,6 +121,7 @@ Result<void> write_state(const std::string& directory, StateTree& state,
   meta.boot_id = current_boot_id();
   meta.last_connection = last_connection;
   meta.clean_shutdown = true;
+  meta.is_imported = true;
   const auto written =
       store::write_checkpoint(*env, directory, meta, state.tree(), imported.system);
   if (!written) return io_error(written.error().message);

@@ -446,7 +446,9 @@ class InstanceReader {
 }  // namespace
 
 std::optional<DomId> relevant_domid(const store::CommitKey& key) {
-  if (key.kind == store::CommitKey::Kind::kDomainEvent) return parse_integer<DomId>(key.text);
+  if (key.kind == store::CommitKey::Kind::kDomainEvent) {
+    return key.text == "0" ? std::nullopt : parse_integer<DomId>(key.text);
+  }
   if (!key.is_node()) return std::nullopt;
   const store::XenPath node = store::parse_xen_path(key.text);
   return node.domid.value_or(0) != 0 && is_relevant_to_start(node, *node.domid) ? node.domid

@@ -1,0 +1,38 @@
+#include "daemon/app/startup/shutdown_marker.hh"
+
+#include <fmt/format.h>
+
+#include <string_view>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+
+namespace vxs::daemon {
+namespace {
+
+/// The file contains one line: SEQ BOOT_ID.
+std::string shutdown_marker_path(const std::string& state_dir) {
+  return state_dir + "/clean-shutdown";
+}
+
+}  // namespace
+
+Result<void> ShutdownMarker::write(Env& env, const std::string& state_dir) const {
+  VXS_TRY(
+      write_file(env, shutdown_marker_path(state_dir), fmt::format("{} {}\n", last_seq, boot_id)));
+  return env.sync_directory(state_dir);
+}
+
+std::optional<ShutdownMarker> ShutdownMarker::take(Env& env, const std::string& state_dir) {
+  const std::string path = shutdown_marker_path(state_dir);
+  if (!env.exists(path)) return std::nullopt;
+  const auto text = env.read_file(path);
+  if (!env.remove_file(path) || !env.sync_directory(state_dir) || !text || !text->ends_with('\n'))
+    return std::nullopt;
+  std::string_view rest = trim(*text);
+  const auto last_seq = parse_integer<Seq>(consume_until(rest, ' '));
+  if (!last_seq) return std::nullopt;
+  return ShutdownMarker{.last_seq = *last_seq, .boot_id = std::string(rest)};
+}
+
+}  // namespace vxs::daemon
