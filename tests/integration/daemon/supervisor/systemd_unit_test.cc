@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "daemon/supervisor/service_manager.hh"
+#include "daemon/supervisor/supervisor.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
@@ -52,6 +53,7 @@ class Unit : public ::testing::Test {
       if (line.starts_with('[')) section = line;
       const auto equals = line.find('=');
       if (line.starts_with('#') || equals == std::string::npos) continue;
+      if (line.starts_with("Before=")) continue;  // This setting accumulates.
       EXPECT_TRUE(
           settings_[section].emplace(line.substr(0, equals), line.substr(equals + 1)).second)
           << line << " is a duplicate setting";
@@ -71,7 +73,8 @@ TEST_F(Unit, ConfiguresDescriptorStoreAndRestart) {
   // The store must hold every connection in the session area, plus a few other descriptors.
   EXPECT_GT(number("FileDescriptorStoreMax"), 8192);
   EXPECT_GE(number("LimitNOFILE"), number("FileDescriptorStoreMax"));
-  EXPECT_EQ(service("Restart"), "on-failure") << "a clean shutdown must not cause a restart";
+  EXPECT_EQ(service("Restart"), "on-abnormal") << "a failed first start must not be repeated";
+  EXPECT_EQ(number("RestartForceExitStatus"), kRestartExitCode);
   EXPECT_EQ(settings_["[Unit]"]["StartLimitIntervalSec"], "0") << "systemd must keep retrying";
   // The remaining processes of a crashed supervisor must be killed before the next one starts.
   EXPECT_EQ(service("KillMode"), "mixed");
@@ -81,14 +84,16 @@ TEST_F(Unit, ConfiguresNotificationsAndWatchdog) {
   EXPECT_EQ(service("Type"), "notify");
   EXPECT_EQ(service("NotifyAccess"), "main");
   EXPECT_GE(number("WatchdogSec"), 10) << "a busy machine must not trigger the watchdog";
-  EXPECT_TRUE(service("ExecStart").starts_with("/usr/sbin/vxenstored-supervise -- "));
-  EXPECT_NE(service("ExecStart").find(" --no-fork "), std::string::npos);
+  EXPECT_EQ(service("ExecStart"), "/usr/lib/vxenstored/launch");
+  const std::string script = support::contents(unit_directory() + "/launch");
+  EXPECT_NE(script.find("\nexec /usr/sbin/vxenstored-supervise "), std::string::npos);
+  EXPECT_NE(script.find(" --no-fork "), std::string::npos);
 }
 
 TEST_F(Unit, PassesSystemdAnalyzeVerify) {
   if (::access(kAnalyze.c_str(), X_OK) != 0) GTEST_SKIP() << "systemd-analyze is not installed";
   // systemd-analyze checks that the executables exist, so substitute one that does.
-  for (std::size_t pos = 0; (pos = text_.find("/usr/sbin/vxenstored", pos)) != std::string::npos;) {
+  for (std::size_t pos = 0; (pos = text_.find("/usr/lib/vxenstored", pos)) != std::string::npos;) {
     text_.replace(pos, text_.find_first_of(" \n", pos) - pos, "/bin/true");
   }
   const support::TempDir dir;
@@ -104,6 +109,8 @@ TEST(Units, HaveLowSecurityExposure) {
   std::size_t services = 0;
   for (const auto& unit : std::filesystem::directory_iterator(unit_directory())) {
     if (unit.path().extension() != ".service") continue;
+    // This unit only loads kernel modules and mounts a file system, which no sandbox permits.
+    if (unit.path().filename() == "vxenstored-xenfs.service") continue;
     ++services;
     const Analysis analysis = analyze(
         {"security", "--offline=true", "--no-pager", "--threshold=20", unit.path().string()});
