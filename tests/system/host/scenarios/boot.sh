@@ -1,0 +1,6 @@
+# Debian boots with oxenstored and starts a guest
+check_no_failed_units
+check 'oxenstored is running' matches "$(running_program)" /oxenstored$
+start_guest keep
+start_client
+check_undisturbed

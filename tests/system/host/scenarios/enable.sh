@@ -1,0 +1,21 @@
+# vxenstored-enable moves a running host into the unit
+# after: install
+run vxenstored-enable
+run systemctl status vxenstored
+check_unit_owns_daemon
+check_undisturbed
+check 'the unit is enabled' equal "$(unit UnitFileState)" enabled
+check 'vxs status finds no problems' vxs status
+
+pid=$(daemon_pid)
+check 'systemctl start succeeds at once' timeout 10 systemctl start vxenstored
+check 'and leaves the daemon alone' equal "$(daemon_pid)" "$pid"
+
+check 'no process is called oxenstored' lacks "$(ps -eo comm,args)" '[o]xenstored'
+run journalctl --boot --identifier xenstored --output cat
+log=$(journalctl --boot --unit vxenstored --output cat)
+check 'log lines have no second timestamp' lacks "$log" '^[0-9]{4}-[0-9]{2}-[0-9]{2}T'
+run vxs log --oneline
+check 'the history has no gap' lacks "$(vxs log)" 'gap|missing'
+run vxs vms
+check 'the guest is listed as running' matches "$(vxs vms)" '^keep .* running$'

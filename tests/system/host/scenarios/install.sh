@@ -1,0 +1,14 @@
+# Installing the package changes nothing
+# after: boot
+pid=$(supervisor_pid)
+run dpkg --install /test/vxenstored.deb
+check 'oxenstored is still running' matches "$(running_program)" /oxenstored$
+check 'the unit is disabled' equal "$(unit UnitFileState)" disabled
+check 'vxs status explains the next step' matches "$(vxs status || true)" vxenstored-enable
+
+check 'the unit refuses to start next to oxenstored' not systemctl start vxenstored
+sleep 3
+check 'systemd does not retry' equal "$(unit ActiveState) $(unit NRestarts)" 'failed 0'
+check 'the journal explains the next step' matches "$(journalctl --unit vxenstored)" vxenstored-enable
+check 'the pid file is unchanged' equal "$(supervisor_pid)" "$pid"
+check_undisturbed

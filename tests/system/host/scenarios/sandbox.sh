@@ -1,0 +1,7 @@
+# The daemon serves dom0 and new guests from inside its sandbox
+# after: enable
+status=$(<"/proc/$(daemon_pid)/status")
+check 'the daemon has no capabilities' matches "$status" '^CapEff:\s0+$'
+check 'its system calls are filtered' matches "$status" '^Seccomp:\s2$'
+check "dom0's ring is served" timeout 30 env XENSTORED_PATH=/dev/xen/xenbus xenstore-exists /
+start_guest web
