@@ -36,6 +36,10 @@ command -v npm >/dev/null || web_packages+=(nodejs npm)
 # For tests/system/xen: the emulator and the contents of the emulated system.
 xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libxen-dev bash util-linux mount)
 
+# For cross-compiling for arm64, and for `tests/system/xen/run --arch arm64`.
+arm64_packages=(g++-aarch64-linux-gnu qemu-user mmdebstrap)
+arm64_xen_packages=("${arm64_packages[@]}" binutils qemu-system-arm device-tree-compiler)
+
 # For `tools/package deb`.
 package_packages=(build-essential dpkg-dev debhelper po-debconf gettext lintian)
 

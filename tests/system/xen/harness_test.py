@@ -6,13 +6,12 @@ import sys
 import tempfile
 import unittest
 from pathlib import Path
-from types import SimpleNamespace
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 sys.dont_write_bytecode = True
 
 # pylint: disable=wrong-import-position
-from harness import archive, listing, markers
+from harness import archive, listing, markers, packages
 
 HERE = Path(__file__).resolve().parent
 
@@ -208,7 +207,7 @@ def member_names(image):
 class ArchiveTest(unittest.TestCase):
     def test_adds_program_with_its_libraries_under_usr(self):
         with tempfile.TemporaryDirectory() as scratch:
-            root_fs = archive.Archive(SimpleNamespace(root=Path(scratch)))
+            root_fs = archive.Archive(packages.PackageTree(Path(scratch)))
             for name in ("lib", "lib64"):
                 root_fs.directory(f"/usr/{name}")
                 root_fs.link(f"/{name}", f"usr/{name}")

@@ -51,15 +51,15 @@ make_disk() {
 }
 disk_contains() { dd if="$1" bs=512 skip=8 count=1 2>/dev/null | grep -q "^$2"; }
 
-# write_config NAME [DISK_IMAGE]: writes the guest's xl configuration to /tmp/NAME.cfg.
+# write_config NAME [DISK_IMAGE]: writes the guest's xl configuration to /tmp/NAME.cfg. The guest
+# has xl's default type: PV on x86 and PVH on Arm.
 write_config() {
   {
     echo "name = '$1'"
-    echo "type = 'pv'"
     echo "kernel = '/vxs/guest/kernel'"
     echo "ramdisk = '/vxs/guest/initramfs'"
     echo "extra = 'console=hvc0 quiet loglevel=3 rdinit=/init mitigations=off nokaslr'"
-    echo "memory = 112"
+    echo "memory = $guest_memory_mb"
     echo "on_reboot = 'destroy'"
     echo "on_crash = 'destroy'"
     [ $# -lt 2 ] || echo "disk = [ 'file:$2,xvda,w' ]"

@@ -7,7 +7,7 @@ from pathlib import Path, PurePosixPath
 
 from .errors import SetupError
 
-LIBRARY_DIRECTORIES = ["usr/lib/x86_64-linux-gnu", "lib/x86_64-linux-gnu", "usr/lib", "lib64"]
+LIBRARY_DIRECTORIES = ["usr/lib/{triplet}", "lib/{triplet}", "usr/lib", "lib64"]
 USR_MERGED_DIRECTORIES = {"bin", "sbin", "lib", "lib64"}
 NEEDED = re.compile(r"\(NEEDED\).*\[(.*)\]")
 INTERPRETER = re.compile(r"program interpreter: (.*)\]")
@@ -42,11 +42,12 @@ def usr_merged(path):
 class Archive:
     """The contents of an image, keyed by absolute path.
 
-    Shared libraries are taken from the package tree if present, and otherwise from the host.
+    Shared libraries are taken from the package tree if present, and otherwise from `tree.system`.
     """
 
     def __init__(self, tree):
-        self.roots = [tree.root, Path("/")]
+        self.roots = [tree.root, tree.system]
+        self.triplet = tree.triplet
         self.entries = {}
 
     def directory(self, path):
@@ -79,12 +80,12 @@ class Archive:
         self.entries[str(path)] = (stat.S_IFREG | permissions, data)
         libraries, loader = elf_dependencies(data, source)
         if loader and str(usr_merged(loader)) not in self.entries:
-            self.add(self._find_file(loader), loader)
+            self.add(self.find_file(loader), loader)
         for name in libraries:
             self.library(name)
 
     def library(self, name):
-        path = f"/usr/lib/x86_64-linux-gnu/{name}"
+        path = f"/usr/lib/{self.triplet}/{name}"
         if path not in self.entries:
             self.add(self._find_library(name), path)
 
@@ -99,18 +100,21 @@ class Archive:
             else:
                 self.add(entry, destination)
 
-    def _find_file(self, path):
+    def find_file(self, path):
+        """Returns the location of `path` in the package tree or, failing that, in its system."""
         for root in self.roots:
-            candidate = root / path.lstrip("/")
-            if candidate.is_file():
-                return candidate
+            # Some Debian 12 packages still unpack into /bin and /sbin.
+            for name in (path, path.removeprefix("/usr")):
+                if (candidate := root / name.lstrip("/")).is_file():
+                    return candidate
         raise SetupError(f"cannot find {path} in the unpacked packages or on the host")
 
     def _find_library(self, name):
         for root in self.roots:
             for directory in LIBRARY_DIRECTORIES:
-                if (root / directory / name).is_file():
-                    return root / directory / name
+                candidate = root / directory.format(triplet=self.triplet) / name
+                if candidate.is_file():
+                    return candidate
         raise SetupError(f"cannot find library {name} in the unpacked packages or on the host")
 
     def write(self, path):

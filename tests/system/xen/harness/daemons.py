@@ -59,7 +59,8 @@ def install(daemon, archive):
     with tempfile.TemporaryDirectory(prefix="vxs-xen-") as scratch:
         for path, source in daemon.files.items():
             stripped = Path(scratch) / Path(path).name
-            result = subprocess.run(["strip", "-o", stripped, source], check=False)
+            command = [f"{archive.triplet}-strip", "-o", stripped, source]
+            result = subprocess.run(command, check=False)
             if result.returncode != 0:
                 raise SetupError(f"cannot strip {source}")
             archive.add(stripped, path, 0o755)

@@ -10,7 +10,7 @@ from .errors import SetupError
 
 HERE = Path(__file__).resolve().parent.parent
 TOOLS = [f"/usr/bin/xenstore-{verb}" for verb in "chmod exists list ls read rm watch write".split()]
-DOM0_PROGRAMS = ["libxl-save-helper", "lsevtchn", "oxenstored", "xen-init-dom0", "xenconsoled"]
+DOM0_PROGRAMS = ["libxl-save-helper", "oxenstored", "xen-init-dom0", "xenconsoled"]
 DOM0_PROGRAMS += ["xenstore-control", "xenstored", "xl"]
 # Modules are loaded in this order.
 DOM0_MODULES = ["xen-privcmd", "xenfs", "xen-evtchn", "xen-gntdev", "xen-gntalloc", "xen-blkback"]
@@ -42,8 +42,8 @@ def base(tree):
 
 def add_busybox_links(archive, tree):
     """Adds a link for each busybox applet that the image has no separate program for."""
-    busybox = tree.file("/bin/busybox")
-    applets = subprocess.run([busybox, "--list"], capture_output=True, text=True, check=True)
+    busybox = [*tree.emulator, tree.file("/bin/busybox")]
+    applets = subprocess.run([*busybox, "--list"], capture_output=True, text=True, check=True)
     for command in applets.stdout.split():
         paths = (f"/usr/bin/{command}", f"/usr/sbin/{command}")
         if not any(path in archive.entries for path in paths):
@@ -61,7 +61,8 @@ def add_compiled(archive, source, *libraries):
     name = Path(source).stem
     with tempfile.TemporaryDirectory(prefix="vxs-xen-") as scratch:
         program = Path(scratch) / name
-        command = ["cc", "-O1", "-Wall", "-Wextra", "-o", str(program)]
+        command = [f"{archive.triplet}-gcc", f"--sysroot={archive.roots[-1]}"]
+        command += ["-O1", "-Wall", "-Wextra", "-o", str(program)]
         command += [str(HERE / source), *(f"-l{library}" for library in libraries)]
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         if result.returncode != 0:
@@ -87,12 +88,12 @@ def guest(tree):
 
 def dom0(tree, boot, guest_image, daemon, scenarios):
     archive = base(tree)
-    for program in DOM0_PROGRAMS:
+    for program in DOM0_PROGRAMS + tree.dom0_programs:
         path = f"{daemons.XEN_BIN}/{program}"
         archive.add(tree.file(path), path, 0o755)
         archive.link(f"/usr/sbin/{program}", path)
     for path in DOM0_FROM_HOST:
-        archive.add(path, path, 0o755)
+        archive.add(archive.find_file(path), path, 0o755)
     add_compiled(archive, "dom0/domain.c", "xenctrl", "xenstore")
     # glibc loads this library with dlopen() when xl cancels a thread.
     archive.library("libgcc_s.so.1")
@@ -115,6 +116,7 @@ def dom0(tree, boot, guest_image, daemon, scenarios):
         "daemon_name": daemon.name,
         "daemon_command": daemon.command,
         "daemon_pid_file": daemons.PID_FILE,
+        "guest_memory_mb": tree.guest_memory_mb,
         "scenarios": " ".join(scenario.name for scenario in scenarios),
     }
     lines = "".join(f"{name}='{value}'\n" for name, value in settings.items())

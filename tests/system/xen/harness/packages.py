@@ -63,19 +63,25 @@ def apt(*command):
     return result.stdout
 
 
-def install_host_tools(root):
-    """Installs QEMU and the other host tools listed in xen_packages in tools/packages.sh."""
-    script = '. tools/packages.sh && install_missing "${xen_packages[@]}"'
+def install_host_tools(root, name="xen_packages"):
+    """Installs QEMU and the other host tools in the list `name` in tools/packages.sh."""
+    script = f'. tools/packages.sh && install_missing "${{{name}[@]}}"'
     result = subprocess.run(["bash", "-c", script], cwd=root, check=False)
     if result.returncode != 0:
         raise SetupError(
-            "cannot install QEMU and the other host tools (xen_packages in tools/packages.sh): "
+            f"cannot install QEMU and the other host tools ({name} in tools/packages.sh): "
             "the first run needs root and network access"
         )
 
 
 class PackageTree:
     """A directory of unpacked packages, laid out like the root of a Debian system."""
+
+    triplet = "x86_64-linux-gnu"
+    dom0_programs = []  # The Xen tools that exist only on this architecture.
+    guest_memory_mb = 112
+    emulator = []  # The command that runs one of the tree's programs on the host.
+    system = Path("/")  # Supplies the programs, libraries and headers that the tree lacks.
 
     def __init__(self, root):
         self.root = root
@@ -136,15 +142,18 @@ def fetch(cache, report):
     return unpacked
 
 
-def prepare(cache, refresh, report):
-    """Returns the package tree. Downloads it if `refresh` is set or the cache is incomplete."""
+def cached(cache, names, download, refresh, report):
+    """Returns the directory with the unpacked packages `names`.
+
+    Calls `download` if `refresh` is set or the cache is incomplete.
+    """
     with locked(cache):
         root, stamp = cache / "packages", cache / "complete"
-        package_list = "\n".join(PACKAGES + list(KERNELS.values()))
+        package_list = "\n".join(names)
         if refresh or not stamp.exists() or stamp.read_text("ascii") != package_list:
             stamp.unlink(missing_ok=True)
             try:
-                unpacked = fetch(cache, report)
+                unpacked = download(cache, report)
             except SetupError as error:
                 raise SetupError(
                     f"{error}\nhint: the packages are not in the cache ({cache}); "
@@ -155,4 +164,9 @@ def prepare(cache, refresh, report):
             for stale in cache.glob("*.elf"):
                 stale.unlink()
             stamp.write_text(package_list, "ascii")
-        return PackageTree(root)
+        return root
+
+
+def prepare(cache, refresh, report):
+    """Returns the x86-64 package tree."""
+    return PackageTree(cached(cache, PACKAGES + list(KERNELS.values()), fetch, refresh, report))

@@ -79,14 +79,14 @@ def read_lines(process, deadline):
                 yield line.replace(b"\r", b"").decode("utf-8", "backslashreplace")
 
 
-def run(boot, image, timeout, log, echo):
-    """Boots the machine, copies its console to `log` and passes each marker line to `echo`.
+def run(arguments, timeout, log, echo):
+    """Runs a QEMU command, copies the console to `log` and passes each marker line to `echo`.
 
     Each log line starts with the elapsed time and QEMU's CPU time, in seconds.
     """
     start = time.monotonic()
     process = subprocess.Popen(
-        command(boot, image),
+        arguments,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

@@ -12,7 +12,7 @@ is_listed() { xl list | tee /dev/stderr | grep -q '^alpha '; }
 check guest ensure_guest alpha || exit
 id=$(domid alpha)
 list_nodes "$id" >/tmp/before
-lsevtchn "$id" | head -n 3
+/vxs/domain channels "$id"
 guest_request alpha 'delayed-write 1'
 pid=$(supervised_pid)
 consoled=$(cat /run/xen/xenconsoled.pid)
@@ -23,7 +23,7 @@ echo "old daemon pid $pid, new daemon pid $(supervised_pid), supervisor pid $(da
 check same-store nodes_unchanged "$id" /tmp/before
 check pending-request-completed within 20 guest_wrote
 check old-watch-fires expect_reply alpha 'ping 3' pong
-lsevtchn "$id" | head -n 3
+/vxs/domain channels "$id"
 check xl-list is_listed
 check console-daemon \
   eval 'kill -0 "$consoled" && [ "$(cat /run/xen/xenconsoled.pid)" = "$consoled" ]'

@@ -16,8 +16,7 @@ update_to() {
   timeout -s KILL 60 xenstore-control live-update "$1" && daemon_responds &&
     [ "$(daemon_binary)" = "$1" ]
 }
-# Prints a guest's first two event channels, which are those for Xenstore and the console.
-event_channels() { lsevtchn "$1" | head -n 2; }
+event_channels() { /vxs/domain channels "$1"; }
 guest_wrote() { [ "$(xs read "$(domain_path "$id")/data/delayed")" = "$1" ]; }
 is_listed() { xl list | tee /dev/stderr | grep -q '^alpha '; }
 read_via_ring() {
