@@ -1,4 +1,4 @@
-# Starts a PV guest with a disk and reports the results of the tests that the guest runs over its
+# Starts a guest with a disk and reports the results of the tests that the guest runs over its
 # ring (guest/probe.c).
 # checks: introduce-event created listed read write larger-than-ring list remove
 # checks: permissions forbidden transaction-isolated transaction-committed transaction-aborted
