@@ -1,5 +1,5 @@
 # Xen starts a guest at boot, before any Xenstore daemon exists. The guest waits until
-# init-dom0less has introduced it and the daemon has marked its ring as connected.
+# init-dom0less has introduced it and the daemon has signalled its event channel.
 # checks: guest-waiting not-introduced initialised introduce-event introduced guest-ready
 # checks: probes-passed guest-replies disk-attached
 # checks with vxs: daemon-restarted
