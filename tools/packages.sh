@@ -39,6 +39,10 @@ xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libxen-dev bash util-linux m
 # For tests/system/host: the emulator and the tools that build its image.
 host_packages=(qemu-system-x86 qemu-utils mmdebstrap e2fsprogs cpio lz4 zstd xz-utils)
 
+# For cross-compiling for arm64, and for `tests/system/xen/run --arch arm64`.
+arm64_packages=(g++-aarch64-linux-gnu qemu-user mmdebstrap)
+arm64_xen_packages=("${arm64_packages[@]}" binutils qemu-system-arm device-tree-compiler)
+
 # For `tools/package deb`.
 package_packages=(build-essential dpkg-dev debhelper po-debconf gettext lintian)
 
