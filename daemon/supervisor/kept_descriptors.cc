@@ -68,9 +68,19 @@ void KeptDescriptors::keep(const std::string& name, Descriptor fd) {
 }
 
 bool KeptDescriptors::release(const std::string& name) {
-  if (kept_.erase(name) == 0) return false;
+  const auto released = kept_.extract(name);
+  if (!released) return false;
   VXS_CRASH_POINT("supervisor-released");
   manager_.remove(name);
+  if (name.starts_with(kClientPrefix)) return true;
+  // systemd ignores a descriptor that it already stores under another name. If the daemon has just
+  // renamed this one, as it does with the socket after a hot swap, the store no longer contains it.
+  for (const auto& [other, fd] : kept_) {
+    if (other.starts_with(kClientPrefix) || !is_same_file(fd.get(), released.mapped().get()))
+      continue;
+    manager_.remove(other);
+    manager_.store(other);
+  }
   return true;
 }
 

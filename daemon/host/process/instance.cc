@@ -42,9 +42,11 @@ Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inh
     if (!opened && !restarted) return tl::make_unexpected(std::move(opened).error());
     opened ? void(pid_file = *std::move(opened)) : lock_errors.push_back(opened.error().message);
   }
+  // The supervisor may hold the socket's lock even if the socket itself was lost.
+  Descriptor& socket_lock = locks[kSocketLock];
   auto socket = restarted ? ListenSocket::adopt(config.socket_path, std::move(inherited),
-                                                std::move(locks[kSocketLock]))
-                          : ListenSocket::open(config.socket_path);
+                                                std::move(socket_lock))
+                          : ListenSocket::open(config.socket_path, std::move(socket_lock));
   if (!socket) {
     if (pid_file) pid_file->remove_if_empty();
     return tl::make_unexpected(std::move(socket).error());

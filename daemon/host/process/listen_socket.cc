@@ -142,8 +142,8 @@ bool is_reachable_at(const std::string& path, int fd) {
          peer_pid(probe.get()) == peer_pid(fd);
 }
 
-Result<ListenSocket> ListenSocket::open(const std::string& path) {
-  auto lock = VXS_TRY(FileLock::acquire(path + ".lock", "socket lock"));
+Result<ListenSocket> ListenSocket::open(const std::string& path, Descriptor inherited_lock) {
+  auto lock = VXS_TRY(FileLock::acquire(path + ".lock", "socket lock", std::move(inherited_lock)));
   HolderWaiter waiter;
   auto socket = VXS_TRY(listen_at(path, &waiter));
   return ListenSocket(path, std::move(lock), std::move(socket));

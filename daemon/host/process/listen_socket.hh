@@ -45,7 +45,8 @@ class ListenSocket {
   /// shows that it is stale; otherwise the error identifies the listener (SO_PEERCRED). Files that
   /// are not sockets are never removed. Fails if the socket is in use, the path is longer than 107
   /// bytes or is not a socket, or a system call fails.
-  [[nodiscard]] static Result<ListenSocket> open(const std::string& path);
+  [[nodiscard]] static Result<ListenSocket> open(const std::string& path,
+                                                 Descriptor inherited_lock = {});
 
   /// Adopts the socket that a previous daemon bound at `path`, and its lock, both received from the
   /// supervisor. Clients are already waiting, so the socket is used even if the lock cannot be

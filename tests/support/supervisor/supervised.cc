@@ -1,11 +1,13 @@
 #include "tests/support/supervisor/supervised.hh"
 
 #include <fcntl.h>
+#include <linux/kcmp.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -305,6 +307,12 @@ void FakeSystemd::handle(const std::string& text, Descriptor fd) {
   const auto& name = fields["FDNAME"];
   if (fields["FDSTORE"] == "1") {
     if (fields["FDPOLL"] != "0") ++polled_fd_count;
+    // Like systemd, ignore an open file that is already stored under another name.
+    const auto is_duplicate = [&](const auto& entry) {
+      return entry.first != name && ::syscall(SYS_kcmp, ::getpid(), ::getpid(), KCMP_FILE,
+                                              entry.second.get(), fd.get()) == 0;
+    };
+    if (!name.starts_with("client-") && std::ranges::any_of(store, is_duplicate)) return;
     if (!store.emplace(name, std::move(fd)).second) ++collisions;
   } else if (fields["FDSTOREREMOVE"] == "1") {
     if (store.erase(name) == 0) ++unknown_removals;

@@ -107,6 +107,43 @@ class RealDaemonUnderSystemd : public ::testing::Test {
   std::unique_ptr<Supervised> supervised_;
 };
 
+// Regression test: the daemon took the socket lock that its own supervisor held for a conflict, and
+// never started.
+TEST_F(RealDaemonUnderSystemd, Bug_RebindsSocketThatIsMissingFromStore) {
+  supervised_ = std::make_unique<Supervised>(launch());
+  const auto conn = client();
+  supervised_->signal(SIGKILL);
+  ASSERT_TRUE(supervised_->wait());
+  (void)systemd_.read();
+  ASSERT_EQ(std::erase_if(systemd_.store,
+                          [](const auto& entry) { return entry.first.starts_with("listen"); }),
+            1U);
+  supervised_->restart(launch());
+  EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+  (void)client();
+}
+
+// Regression test: after a hot swap the daemon renames the listening socket. systemd ignored the
+// new name as a duplicate, and then dropped the socket together with the old name.
+TEST_F(RealDaemonUnderSystemd, Bug_RenamedSocketStaysInStore) {
+  const auto listener = [&] {
+    (void)systemd_.read();
+    const auto found = systemd_.store.lower_bound("listen");
+    return found != systemd_.store.end() && found->first.starts_with("listen") ? found->first : "";
+  };
+  supervised_ = std::make_unique<Supervised>(launch());
+  (void)client();
+  supervised_->signal(SIGKILL);
+  ASSERT_TRUE(supervised_->wait());
+  const std::string name = listener();
+  auto entry = systemd_.store.extract(name);
+  ASSERT_TRUE(entry);
+  entry.key() = "listen";
+  systemd_.store.insert(std::move(entry));
+  supervised_->restart(launch());
+  EXPECT_TRUE(eventually([&] { return listener() == name; })) << listener();
+}
+
 /// Starts with a daemon that a host's launcher has started, outside the unit.
 class Transfer : public RealDaemonUnderSystemd {
  protected:
