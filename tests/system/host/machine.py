@@ -16,7 +16,7 @@ MEMORY_MB = 2048
 # While the CPU is busy, the machine's clock advances by 2 ns per instruction, not in real time.
 # The timeouts of libxl and systemd therefore do not depend on the load of the machine outside.
 CLOCK = ["-icount", "shift=1", "-rtc", "clock=vm"]
-XEN_ARGUMENTS = [argument for argument in qemu.XEN_ARGUMENTS if argument != "noreboot"]
+XEN_ARGUMENTS = [*(word for word in qemu.XEN_ARGUMENTS if word != "noreboot"), "bootscrub=0"]
 KERNEL_ARGUMENTS = [*qemu.KERNEL_ARGUMENTS, "root=/dev/sda", "ro", "cryptomgr.notests",
                     "systemd.show_status=1"]
 
