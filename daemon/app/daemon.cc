@@ -181,7 +181,7 @@ void Daemon::create_server() {
   options.first_connection = recovered_.report.last_connection + 1;
   options.start_count = start_number();
   options.lifecycle.keep_orphans = config_.keep_orphans;
-  if (is_split_store(domains_)) options.lifecycle.control_port = config_.event_port;
+  if (domains_.is_split()) options.lifecycle.control_port = config_.event_port;
   options.watch_event_timeout_us =
       std::chrono::duration_cast<std::chrono::microseconds>(config_.watch_event_timeout).count();
   options.journal_budget_bytes = config_.journal_max_bytes;

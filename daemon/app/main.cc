@@ -24,6 +24,7 @@
 #include "daemon/app/startup/saved_configuration.hh"
 #include "daemon/app/startup/start_times.hh"
 #include "daemon/app/startup/supervisor_role.hh"
+#include "daemon/app/startup/xen_setup.hh"
 #include "daemon/host/config/options.hh"
 #include "daemon/host/logging/log.hh"
 #include "daemon/host/process/daemonize.hh"
@@ -157,6 +158,7 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   for (const auto& warning : config.warnings) spdlog::warn("{}", warning);
 
   const auto xen = process::detect_xen(config.xen);
+  if (xen.present) config.store_domid = daemon::find_store_domid(config);
   if (update_marker && !config.preserve_connections) {
     return fail("these options disable preserve-connections, so clients would be disconnected");
   }

@@ -184,7 +184,7 @@ class Takeover {
     const auto found = imported_.system.domains.find(info.domid);
     if (found == imported_.system.domains.end() || info.dying) return;
     if (disconnected_.contains(info.domid)) return;
-    found->second.handle = info.handle;
+    if (info.handle) found->second.handle = *info.handle;
     if (found->second.unique_id == 0) found->second.unique_id = info.unique_id;
   }
 

@@ -5,8 +5,7 @@
 #include <cerrno>
 #include <cstddef>
 #include <cstring>
-#include <iterator>
-#include <string_view>
+#include <string>
 
 #include "store/base/result.hh"
 
@@ -24,11 +23,17 @@ constexpr unsigned kEventChannelCall = 32;
 constexpr unsigned kSysctlCall = 35;
 constexpr unsigned kDomctlCall = 36;
 
-// The supported sysctl interface versions. Xen rejects any version other than its own with EACCES.
-// The operation used here is identical in both.
+// The supported interface versions. Xen rejects any version other than its own with EACCES. The
+// operations used here are identical in all of them.
 constexpr std::array<std::uint32_t, 2> kSysctlVersions = {
     0x15,  // Xen 4.17 to 4.20
     0x16,  // Xen 4.21 and 4.22
+};
+constexpr std::array<std::uint32_t, 4> kDomctlVersions = {
+    0x15,  // Xen 4.17
+    0x16,  // Xen 4.18
+    0x17,  // Xen 4.19 to 4.21
+    0x18,  // Xen 4.22
 };
 
 /// The layout of getdomaininfo in Xen's domctl.h. That header is not included, because it describes
@@ -39,7 +44,7 @@ struct DomainRecord {
   std::uint32_t flags;
   std::array<std::uint64_t, 7> pages_and_time;
   std::array<std::uint32_t, 3> vcpus_and_label;
-  std::array<std::uint8_t, 16> handle;
+  DomainHandle handle;
   std::uint32_t cpu_pool;
   std::uint64_t address_bits;
 #if defined(__aarch64__)
@@ -71,8 +76,21 @@ struct ListRequest {
 };
 static_assert(offsetof(ListRequest, records) == 16 && offsetof(ListRequest, found) == 24);
 
+/// XEN_DOMCTL_getdomaininfo (Xen's domctl.h).
+struct InfoRequest {
+  std::uint32_t command = 5;
+  std::uint32_t version = 0;
+  std::uint16_t domid = 0;
+  std::array<std::uint16_t, 3> padding{};
+  DomainRecord record{};
+};
+static_assert(offsetof(InfoRequest, domid) == 8 && offsetof(InfoRequest, record) == 16);
+
 /// XEN_DOMCTL_get_domain_state (Xen's domctl.h, since 4.21). It is a stable operation, with
 /// interface version 0, so an older Xen rejects it with EACCES before it reads the command.
+///
+/// With DOMID_INVALID, it returns a domain whose state has changed and clears that change. The
+/// daemon never uses this form: it would lose the change if it crashed before recording it.
 struct StateRequest {
   std::uint32_t command = 90;
   std::uint32_t version = 0;
@@ -86,7 +104,9 @@ struct StateRequest {
 static_assert(offsetof(StateRequest, domid) == 8 && offsetof(StateRequest, state) == 16 &&
               offsetof(StateRequest, unique_id) == 24 && sizeof(StateRequest) == 32);
 
-constexpr std::uint16_t kStateExists = 1U << 0U;
+constexpr std::uint16_t kStateShutdown = 1U << 1U;
+/// Corresponds to kDying. Xen raises VIRQ_DOM_EXC in this state, not in the preceding DYING state.
+constexpr std::uint16_t kStateDead = 1U << 3U;
 
 /// The maximum number of ports per domain (the limit of the FIFO ABI).
 constexpr Port kMaxPorts = 1U << 17;
@@ -109,64 +129,131 @@ DomainInfo to_domain_info(const DomainRecord& record) {
   return info;
 }
 
-constexpr const char* kPrivilegeHint =
-    ". hint: a store domain that is not Xen's control domain needs the privilege for "
-    "XEN_SYSCTL_getdomaininfolist; see --master-domid in vxenstored(8)";
-
-tl::unexpected<Error> privilege_error(std::string_view what, int code) {
-  auto error = os_error(what, code);
-  error.value().message += kPrivilegeHint;
-  return error;
-}
+/// Returns whether a failed domctl means that the domain does not exist, provided that the same
+/// operation has succeeded for the local domain. Since Xen 4.22, only the control domain gets
+/// ESRCH.
+bool is_missing_domain(int code) { return code == ESRCH || code == EPERM; }
 
 }  // namespace
 
 struct DomainList::Hypercalls {
   xencall_handle* handle = nullptr;
   std::byte* memory = nullptr;  // kPages pages
-  std::uint32_t version = kSysctlVersions.front();
-  bool has_unique_ids = false;
+  // Each version is set only if Xen accepts it and permits the operation.
+  std::optional<std::uint32_t> sysctl_version{};
+  std::optional<std::uint32_t> domctl_version{};
+  bool has_domain_state = false;
 
-  [[nodiscard]] const DomainRecord* records() const noexcept {
-    return reinterpret_cast<const DomainRecord*>(memory + kPage);
-  }
-
-  /// Fetches up to `capacity` domains into records(), in ascending order of domid starting at
-  /// `first`, and returns their number. Errors: an errno; EACCES if `version` does not match Xen's.
-  [[nodiscard]] HypervisorResult<std::uint32_t> list(DomId first, std::uint32_t capacity) const {
-    ListRequest request{.version = version, .first = first, .capacity = capacity};
-    request.records = reinterpret_cast<std::uintptr_t>(memory + kPage);
+  /// Issues a sysctl or a domctl, and returns the request as Xen has updated it.
+  template <class Request>
+  [[nodiscard]] HypervisorResult<Request> control(unsigned call, Request request) const {
     std::memset(memory, 0, kPage);
     std::memcpy(memory, &request, sizeof request);
-    if (xencall1(handle, kSysctlCall, reinterpret_cast<std::uintptr_t>(memory)) != 0) {
+    if (xencall1(handle, call, reinterpret_cast<std::uintptr_t>(memory)) != 0) {
       return tl::unexpected(errno);
     }
     std::memcpy(&request, memory, sizeof request);
-    return std::min(request.found, capacity);
+    return request;
   }
 
-  /// Returns the domain's unique ID, or 0 if Xen does not report one. `domid` must be an ordinary
-  /// domid: with DOMID_INVALID the call would consume a change notification.
-  [[nodiscard]] std::uint64_t unique_id(DomId domid) const {
-    StateRequest request{.domid = domid};
-    std::memset(memory, 0, kPage);
+  /// Like control(), for an event channel operation.
+  template <class Request>
+  [[nodiscard]] HypervisorResult<Request> event_operation(unsigned operation,
+                                                          Request request) const {
     std::memcpy(memory, &request, sizeof request);
-    if (xencall1(handle, kDomctlCall, reinterpret_cast<std::uintptr_t>(memory)) != 0) return 0;
+    if (xencall2(handle, kEventChannelCall, operation, reinterpret_cast<std::uintptr_t>(memory)) !=
+        0) {
+      return tl::unexpected(errno);
+    }
     std::memcpy(&request, memory, sizeof request);
-    return request.domid == domid && (request.state & kStateExists) != 0 ? request.unique_id : 0;
+    return request;
+  }
+
+  /// Returns up to `capacity` domains in ascending order of domid, starting at `first`. The next
+  /// call overwrites them.
+  [[nodiscard]] HypervisorResult<std::span<const DomainRecord>> list(std::uint32_t version,
+                                                                     DomId first,
+                                                                     std::uint32_t capacity) const {
+    ListRequest request{.version = version, .first = first, .capacity = capacity};
+    request.records = reinterpret_cast<std::uintptr_t>(memory + kPage);
+    request = VXS_TRY(control(kSysctlCall, request));
+    return std::span(reinterpret_cast<const DomainRecord*>(memory + kPage),
+                     std::min(request.found, capacity));
+  }
+
+  /// Queries a domain with a versioned operation. REQUIRES: one of the versions is set.
+  [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> info(DomId domid) const {
+    DomainRecord record{};
+    if (sysctl_version) {
+      const auto records = VXS_TRY(list(*sysctl_version, domid, 1));
+      if (records.empty()) return std::nullopt;
+      record = records.front();
+    } else {
+      const auto reply =
+          control(kDomctlCall, InfoRequest{.version = domctl_version.value_or(0), .domid = domid});
+      if (!reply && is_missing_domain(reply.error())) return std::nullopt;
+      if (!reply) return tl::unexpected(reply.error());
+      record = reply->record;
+    }
+    // For a missing domain, the sysctl and the domctl of Xen 4.17 return the next one.
+    if (record.domid != domid) return std::nullopt;
+    return to_domain_info(record);
+  }
+
+  /// Queries a domain with the stable operation. REQUIRES: `domid` is not reserved.
+  [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> state(DomId domid) const {
+    const auto reply = control(kDomctlCall, StateRequest{.domid = domid});
+    if (!reply && is_missing_domain(reply.error())) return std::nullopt;
+    if (!reply) return tl::unexpected(reply.error());
+    return DomainInfo{.domid = domid,
+                      .unique_id = reply->unique_id,
+                      .shutdown = (reply->state & kStateShutdown) != 0,
+                      .dying = (reply->state & kStateDead) != 0};
   }
 
   [[nodiscard]] HypervisorResult<evtchn_status_t> status(Port port) const {
     evtchn_status_t status{};
     status.dom = DOMID_SELF;
     status.port = port;
-    std::memcpy(memory, &status, sizeof status);
-    if (xencall2(handle, kEventChannelCall, EVTCHNOP_status,
-                 reinterpret_cast<std::uintptr_t>(memory)) != 0) {
-      return tl::unexpected(errno);
+    return event_operation(EVTCHNOP_status, status);
+  }
+
+  /// Xen has no query for this. It replaces DOMID_SELF with the real domid in a new port, though.
+  [[nodiscard]] HypervisorResult<DomId> local_domid() const {
+    const evtchn_alloc_unbound_t loopback{.dom = DOMID_SELF, .remote_dom = DOMID_SELF, .port = 0};
+    const auto allocated = VXS_TRY(event_operation(EVTCHNOP_alloc_unbound, loopback));
+    const auto port_status = status(allocated.port);
+    (void)event_operation(EVTCHNOP_close, evtchn_close_t{.port = allocated.port});
+    if (!port_status) return tl::unexpected(port_status.error());
+    return port_status->u.unbound.dom;
+  }
+
+  /// Finds the available operations. If there is none, returns the most specific errno.
+  [[nodiscard]] HypervisorResult<void> negotiate() {
+    int error = EACCES;
+    const auto succeeded = [&error](const auto& result) {
+      if (!result && result.error() != EACCES) error = result.error();
+      return result.has_value();
+    };
+    // The domctls are tried on a domain that exists. Not every host has a dom0.
+    DomId existing = 0;
+    for (const std::uint32_t version : kSysctlVersions) {
+      const auto records = list(version, 0, 1);
+      if (!succeeded(records)) continue;
+      sysctl_version = version;
+      if (!records->empty()) existing = records->front().domid;
+      break;
     }
-    std::memcpy(&status, memory, sizeof status);
-    return status;
+    if (!sysctl_version) {
+      existing = local_domid().value_or(0);
+      for (const std::uint32_t version : kDomctlVersions) {
+        if (succeeded(control(kDomctlCall, InfoRequest{.version = version, .domid = existing})))
+          domctl_version = version;
+      }
+    }
+    has_domain_state = succeeded(control(kDomctlCall, StateRequest{.domid = existing}));
+    if (sysctl_version || domctl_version || has_domain_state) return {};
+    return tl::unexpected(error);
   }
 };
 
@@ -184,42 +271,58 @@ Result<DomainList> DomainList::open() {
   hypercalls->memory = static_cast<std::byte*>(xencall_alloc_buffer_pages(handle, kPages));
   if (hypercalls->memory == nullptr)
     return os_error("cannot allocate a Xen hypercall buffer", errno);
-  for (const std::uint32_t version : kSysctlVersions) {
-    hypercalls->version = version;
-    const auto count = hypercalls->list(0, 1);
-    if (count) {
-      hypercalls->has_unique_ids =
-          *count != 0 && hypercalls->unique_id(hypercalls->records()->domid) != 0;
-      return DomainList(std::move(hypercalls));
-    }
-    if (count.error() == EPERM) return privilege_error("cannot list Xen domains", EPERM);
-    if (count.error() != EACCES) return os_error("cannot list Xen domains", count.error());
+  const auto negotiated = hypercalls->negotiate();
+  if (negotiated) return DomainList(std::move(hypercalls));
+  auto error = os_error("cannot query Xen domains", negotiated.error());
+  if (negotiated.error() == EPERM) {
+    error.value().message +=
+        ". hint: run the daemon in dom0, or in a Xenstore domain created by init-xenstore-domain";
+  } else if (negotiated.error() == EACCES) {
+    error.value().message +=
+        ". hint: Xen is older than 4.17, or its FLASK policy denies getdomaininfo and "
+        "get_domain_state to this domain";
   }
-  // FLASK also denies a hypercall with EACCES.
-  return privilege_error(
-      "cannot list Xen domains with sysctl version 0x15 or 0x16 (Xen 4.17 to 4.22)", EACCES);
+  return error;
 }
 
+bool DomainList::reports_handles() const noexcept {
+  return hypercalls_->sysctl_version || hypercalls_->domctl_version;
+}
+
+HypervisorResult<DomId> DomainList::local_domid() const { return hypercalls_->local_domid(); }
+
 HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const {
-  const auto count = VXS_TRY(hypercalls_->list(domid, 1));
-  // The hypercall returns the first domain whose ID is at least `domid`.
-  if (count == 0 || hypercalls_->records()->domid != domid) return std::nullopt;
-  DomainInfo info = to_domain_info(*hypercalls_->records());
-  // Read the unique ID last, so that it identifies the new domain if the domid is reused between
-  // the two hypercalls.
-  if (hypercalls_->has_unique_ids) info.unique_id = hypercalls_->unique_id(domid);
+  if (domid >= kDomIdFirstReserved) return std::nullopt;
+  if (!reports_handles()) return hypercalls_->state(domid);
+  auto info = VXS_TRY(hypercalls_->info(domid));
+  if (info && hypercalls_->has_domain_state) {
+    // Read the unique ID last, so that it identifies the new domain if the domid is reused between
+    // the two hypercalls.
+    const auto state = hypercalls_->state(domid).value_or(std::nullopt);
+    if (state) info->unique_id = state->unique_id;
+  }
   return info;
 }
 
-HypervisorResult<std::vector<DomainInfo>> DomainList::all() const {
+HypervisorResult<std::vector<DomainInfo>> DomainList::find_all(
+    std::span<const DomId> domids) const {
   std::vector<DomainInfo> domains;
-  std::uint32_t next = 0;
-  while (next < kDomIdFirstReserved) {
-    const auto count = VXS_TRY(hypercalls_->list(static_cast<DomId>(next), kDomainsPerCall));
-    const DomainRecord* const records = hypercalls_->records();
-    std::transform(records, records + count, std::back_inserter(domains), to_domain_info);
-    if (count < kDomainsPerCall) break;
-    next = std::uint32_t{domains.back().domid} + 1;
+  const std::optional<std::uint32_t> version = hypercalls_->sysctl_version;
+  if (!version) {
+    for (const DomId domid : domids) {
+      const auto info = VXS_TRY(find(domid));
+      if (info) domains.push_back(*info);
+    }
+    return domains;
+  }
+  for (auto next = domids.begin(); next != domids.end();) {
+    const auto records = VXS_TRY(hypercalls_->list(*version, *next, kDomainsPerCall));
+    for (const DomainRecord& record : records) {
+      if (std::ranges::binary_search(domids, record.domid))
+        domains.push_back(to_domain_info(record));
+    }
+    if (records.size() < kDomainsPerCall) break;
+    next = std::upper_bound(next, domids.end(), records.back().domid);
   }
   return domains;
 }

@@ -1,10 +1,21 @@
 // Queries Xen for the existing domains and for the local domain's event channels. The daemon issues
 // these hypercalls directly through libxencall. libxenctrl has equivalent functions, but its soname
 // changes with every Xen release.
+//
+// Xen has three operations that describe a domain. The daemon uses those that are available:
+//
+//   Operation                     Releases        Callers             Reports
+//   XEN_SYSCTL_getdomaininfolist  4.17 to 4.22    control domain      state, handle, shutdown
+//   reason XEN_DOMCTL_getdomaininfo      4.17 to 4.22    + Xenstore domain   the same, for one
+//   domain XEN_DOMCTL_get_domain_state   4.21 and later  + Xenstore domain   state, unique ID
+//
+// The first two require the exact interface version, which any Xen release may change. The third is
+// stable, and is sufficient to serve guests.
 #pragma once
 
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,14 +38,20 @@ struct EventChannel {
 /// Not thread-safe: all hypercalls share one buffer.
 class DomainList {
  public:
-  /// Returns an error message if Xen is absent, denies access, or has an unsupported sysctl
-  /// interface version.
+  /// Returns an error message if Xen is absent or rejects all three operations.
   [[nodiscard]] static Result<DomainList> open();
+
+  /// Whether the results include handles and shutdown reasons.
+  [[nodiscard]] bool reports_handles() const noexcept;
+  /// Returns the domain in which this process runs. Errors: an errno.
+  [[nodiscard]] HypervisorResult<DomId> local_domid() const;
 
   /// Returns nullopt if the domain does not exist. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> find(DomId domid) const;
-  /// Returns all domains in ascending order of domid, without unique IDs. Errors: an errno.
-  [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> all() const;
+  /// Implements Hypervisor::domains(). Issues a hypercall for each domid unless the sysctl is
+  /// available, because the other operations cannot enumerate domains. Errors: an errno.
+  [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> find_all(
+      std::span<const DomId> domids) const;
   /// Returns nullopt if the port is closed or of a kind that EventChannel does not describe.
   /// Errors: an errno; EINVAL if the port is out of range.
   [[nodiscard]] HypervisorResult<std::optional<EventChannel>> event_channel(Port local) const;

@@ -12,6 +12,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <vector>
 
 #include "protocol/ids.hh"
@@ -26,14 +27,18 @@ using Port = std::uint32_t;
 /// Xen's SHUTDOWN_suspend.
 inline constexpr std::uint8_t kShutdownSuspend = 2;
 
-/// The current state of a domain, as reported by Xen.
+/// A domain's UUID.
+using DomainHandle = std::array<std::uint8_t, 16>;
+
+/// The current state of a domain, as reported by Xen. The handle and the shutdown reason are
+/// missing on a Xen release that is newer than the daemon (see domain_list.hh).
 struct DomainInfo {
   DomId domid = 0;
-  std::array<std::uint8_t, 16> handle{};  ///< UUID; the toolstack may change it at any time
-  std::uint64_t unique_id = 0;            ///< 0 before Xen 4.21, and in the result of domains()
-  bool shutdown = false;                  ///< shut down or crashed, not yet destroyed
-  std::uint8_t shutdown_reason = 0;       ///< Xen's SHUTDOWN_*, if `shutdown` is set
-  bool dying = false;                     ///< being destroyed; treated as destroyed (F7)
+  std::optional<DomainHandle> handle{};           ///< the toolstack may change it at any time
+  std::uint64_t unique_id = 0;                    ///< 0 before Xen 4.21; domains() may omit it
+  bool shutdown = false;                          ///< shut down or crashed, not yet destroyed
+  std::optional<std::uint8_t> shutdown_reason{};  ///< Xen's SHUTDOWN_*, if `shutdown` is set
+  bool dying = false;                             ///< being destroyed; treated as destroyed (F7)
 };
 
 /// A mapped ring page, which the destructor unmaps. The guest can modify the page at any time, so
@@ -99,14 +104,16 @@ class Hypervisor {
   /// Maps the domain's ring page through grant reference 1 (A22).
   [[nodiscard]] virtual HypervisorResult<std::unique_ptr<RingPage>> map_ring(DomId domid) = 0;
   /// Maps /proc/xen/xsd_kva and reads the port from /proc/xen/xsd_port. Does not bind the port.
+  /// Fails with ENOENT in a Xenstore domain, because Linux provides these files only in dom0.
   [[nodiscard]] virtual HypervisorResult<LocalRing> map_local_ring() = 0;
 
   // --- domains -----------------------------------------------------------------
   /// Returns nullopt if the domain does not exist.
   [[nodiscard]] virtual HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) = 0;
-  /// Returns all domains in ascending order of domid. Unique IDs are omitted, because each costs a
-  /// hypercall. Too expensive to call per request.
-  [[nodiscard]] virtual HypervisorResult<std::vector<DomainInfo>> domains() = 0;
+  /// Returns the domains in `domids` that exist. Both lists are in ascending order of domid. Unique
+  /// IDs may be omitted, because each costs a hypercall. Too expensive to call per request.
+  [[nodiscard]] virtual HypervisorResult<std::vector<DomainInfo>> domains(
+      std::span<const DomId> domids) = 0;
 };
 
 }  // namespace vxs::daemon

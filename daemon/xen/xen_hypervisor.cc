@@ -238,6 +238,8 @@ HypervisorResult<std::optional<DomainInfo>> XenHypervisor::domain(DomId domid) {
   return list_.find(domid);
 }
 
-HypervisorResult<std::vector<DomainInfo>> XenHypervisor::domains() { return list_.all(); }
+HypervisorResult<std::vector<DomainInfo>> XenHypervisor::domains(std::span<const DomId> domids) {
+  return list_.find_all(domids);
+}
 
 }  // namespace vxs::daemon

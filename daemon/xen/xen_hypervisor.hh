@@ -1,4 +1,4 @@
-// The Hypervisor implementation for Xen 4.17 to 4.22, using libxenevtchn, libxengnttab and
+// The Hypervisor implementation for Xen 4.17 and later, using libxenevtchn, libxengnttab and
 // libxencall.
 #pragma once
 
@@ -40,6 +40,9 @@ class XenHypervisor final : public Hypervisor {
   [[nodiscard]] static Result<std::unique_ptr<XenHypervisor>> open(Paths paths,
                                                                    Descriptor events = {});
 
+  /// See DomainList::reports_handles().
+  [[nodiscard]] bool reports_handles() const noexcept { return list_.reports_handles(); }
+
   [[nodiscard]] int event_fd() const noexcept override;
   [[nodiscard]] std::optional<Port> next_pending() override;
   void unmask(Port local) override;
@@ -57,7 +60,8 @@ class XenHypervisor final : public Hypervisor {
   [[nodiscard]] HypervisorResult<LocalRing> map_local_ring() override;
 
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) override;
-  [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> domains() override;
+  [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> domains(
+      std::span<const DomId> domids) override;
 
  private:
   struct CloseEvents {

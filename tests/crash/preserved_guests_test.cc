@@ -428,36 +428,6 @@ TEST_F(FullRestart, F8_UnverifiedHandleChangeIsLoggedAsNewDomain) {
   EXPECT_TRUE(wait_for_log("dom5 is treated as a new domain: its handle changed"));
 }
 
-TEST(UniqueId, F8_J7_IdentifiesDomainAfterFullRestart) {
-  support::FakeMachine machine;
-  support::VxenstoredOptions options{.parent_dir = "/dev/shm", .machine = machine.dir()};
-  options.env["FAKEXEN_SYSCTL"] = "0x16";
-  support::VxenstoredProcess daemon(options);
-  const auto read_node = [&] {
-    WireClient dom0(daemon.socket_path());
-    return read(dom0, "/local/domain/5/node");
-  };
-  {
-    FakeGuest guest(machine.machine(), machine.create_domain(5).domid);
-    WireClient dom0(daemon.socket_path());
-    ASSERT_EQ(support::create_domain_path(dom0, 5), "");
-    ASSERT_EQ(dom0.call(support::kIntroduce, guest.introduce_payload()).error(), "");
-    ASSERT_EQ(write(guest, "node", "v"), "");
-  }
-  ASSERT_TRUE(daemon.terminate());
-  machine.set_handle(5, {0xa1});
-  daemon.restart();
-  EXPECT_EQ(read_node(), "v");
-
-  ASSERT_TRUE(daemon.terminate());
-  machine.destroy(5);
-  ASSERT_TRUE(machine.wait_until_gone(5));
-  FakeGuest successor(machine.machine(), machine.create_domain(5, {0xa1}).domid);
-  successor.page().set(GuestPage::kReqCons, 1);  // Make the ring look as if it had been in use.
-  daemon.restart();
-  EXPECT_EQ(read_node(), "ENOENT");
-}
-
 // --- Connection slots ---
 
 // The test limits the address space, and the sanitizers need more than that limit allows.

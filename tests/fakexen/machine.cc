@@ -15,6 +15,7 @@
 #include <cstring>
 #include <new>
 #include <system_error>
+#include <utility>
 
 #include "tests/fakexen/machine_lock.hh"
 
@@ -127,6 +128,7 @@ Result<Domain> Machine::create_domain(uint32_t domid, const Uuid& handle, bool h
   domain.ports = {};
   domain.used = 1;
   state_->slot_by_domid[domid] = index + 1;
+  state_->changed[domid] = true;
   assign_page(domain);
   open_store_port(domain);
   return make_snapshot(domain);
@@ -162,6 +164,21 @@ Result<void> Machine::make_store_domain(uint32_t domid) {
   return {};
 }
 
+uint32_t Machine::store_domid() {
+  const Lock lock(*state_);
+  return state_->store_domid;
+}
+
+std::optional<uint32_t> Machine::take_changed_domain() {
+  reap();
+  const Lock lock(*state_);
+  if (state_->virq_ports[kVirqDomExc] == 0) return std::nullopt;
+  for (uint32_t domid = 0; domid <= state_->highest_domid; ++domid) {
+    if (std::exchange(state_->changed[domid], false)) return domid;
+  }
+  return std::nullopt;
+}
+
 Result<void> Machine::shutdown(uint32_t domid, uint32_t reason) {
   Delivery delivery;
   {
@@ -169,6 +186,7 @@ Result<void> Machine::shutdown(uint32_t domid, uint32_t reason) {
     DomainState* domain = find(domid);
     if (domain == nullptr || domain->dying != 0) return tl::unexpected(ESRCH);
     if (domain->shutdown == 0) domain->reason = reason;
+    if (domain->shutdown == 0) state_->changed[domid] = true;
     domain->shutdown = 1;
     delivery = signal_virq(kVirqDomExc);
   }
@@ -204,6 +222,7 @@ Result<void> Machine::destroy(std::span<const uint32_t> domids) {
         continue;
       }
       domain->dying = 1;
+      state_->changed[domid] = true;
       for (Port port = 1; port < kGuestPorts; ++port) close_locked(*domain, port);
       deliver(ring_doorbell(*domain));
     }
@@ -357,6 +376,7 @@ bool Machine::is_mapped(DomainState& domain) {
 bool Machine::remove_if_unmapped(DomainState& domain) {
   if (domain.used == 0 || domain.dying == 0 || is_mapped(domain)) return false;
   state_->slot_by_domid[domain.domid] = 0;
+  state_->changed[domain.domid] = true;
   domain.used = 0;
   return true;
 }

@@ -103,6 +103,12 @@ class Machine {
   /// remote domain of its own store port, of dom0's store port, and of the store ports of all
   /// domains created afterwards. Fails with ESRCH.
   Result<void> make_store_domain(uint32_t domid);
+  /// Returns the domain that handles VIRQ_DOM_EXC: dom0, unless make_store_domain() was called.
+  uint32_t store_domid();
+  /// Returns the lowest domid whose change indicator is set, and clears the indicator. Binding
+  /// VIRQ_DOM_EXC sets it for all domains. While the VIRQ stays bound, it is set whenever a domain
+  /// is created, shuts down, is destroyed or disappears.
+  std::optional<uint32_t> take_changed_domain();
   /// Returns whether the process that bound the VIRQ has yet to read or unmask an event.
   bool is_virq_pending(uint32_t virq);
 

@@ -286,6 +286,11 @@ Result<Port> Machine::bind_virq(uint32_t handle, uint32_t virq) {
   state.kind = kVirq;
   state_->virq_ports[virq] = *port;
   state_->virq_domids[virq] = local_domain.domid;
+  if (virq == kVirqDomExc) {
+    for (uint32_t domid = 0; domid <= state_->highest_domid; ++domid) {
+      state_->changed[domid] = find(domid) != nullptr;
+    }
+  }
   return port;
 }
 

@@ -73,6 +73,8 @@ struct MachineState {
   std::array<uint32_t, kVirqs> virq_ports;                  // port bound to each VIRQ, or 0
   std::array<uint32_t, kVirqs> virq_domids;                 // domain that owns that port
   std::array<uint32_t, kFirstReservedDomid> slot_by_domid;  // domid -> slot + 1, or 0 if unused
+  /// Xen's change indicators, by domid. Meaningful only while VIRQ_DOM_EXC is bound.
+  std::array<bool, kFirstReservedDomid> changed;
   std::array<HandleState, kHandles> handles;
   std::array<PortState, kDom0Ports> dom0_ports;
   std::array<DomainState, kSlots> domains;  // slot 0 is dom0

@@ -74,12 +74,20 @@ int memory_file(const char* name, std::string_view content) {
 int open_xen_file(std::string_view path) {
   Machine* machine = current_machine();
   if (machine == nullptr) return -2;
+  // Linux offers its ring, and reports control_d, only in the hardware domain.
+  const bool is_hardware_domain =
+      current_domid() == 0 || std::getenv("FAKEXEN_HARDWARE_DOMAIN") != nullptr;
+  if (!is_hardware_domain && path.starts_with("/proc/xen/xsd_"sv)) {
+    errno = ENOENT;
+    return -1;
+  }
   if (path == "/proc/xen/xsd_port"sv) {
     const auto domain = machine->domain(current_domid());
     return memory_file("xsd_port", std::to_string(domain ? domain->store_port : 0));
   }
   if (path == "/proc/xen/xsd_kva"sv) return machine->open_ring_file(current_domid());
-  if (path == "/proc/xen/capabilities"sv) return memory_file("capabilities", "control_d\n");
+  if (path == "/proc/xen/capabilities"sv)
+    return memory_file("capabilities", is_hardware_domain ? "control_d\n" : "");
   if (path == "/dev/xen/evtchn"sv) return memory_file("evtchn", "");
   return -2;
 }

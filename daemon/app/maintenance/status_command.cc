@@ -43,8 +43,13 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
   if (!poison_files.empty()) status.poison_request_file = poison_files.back();
 }
 
-client::Status::HostRing host_ring_status(const RingServer& rings, const Domains& domains) {
+client::Status::HostRing host_ring_status(const RingServer& rings, const Lifecycle& lifecycle,
+                                          const Domains& domains) {
   for (const DomId domid : {domains.control_domid(), domains.store_domid()}) {
+    const Domain* const domain = domains.find(domid);
+    const bool has_ring =
+        lifecycle.unattached().contains(domid) || (domain != nullptr && domain->introduced);
+    if (!has_ring) continue;  // a Linux Xenstore domain
     if (const auto outage = rings.outage(domid)) {
       return {.state = outage->disabled ? RingState::kDisabled : RingState::kUnattached,
               .domid = domid,
@@ -126,7 +131,7 @@ ControlResult handle_status_command(const StatusSources& sources, ControlArgs ar
   add_process_status(sources, status);
   status.quota_exceeded_domains = client::DomainList{quota_exceeded_domains(server.accounts())};
   if (sources.rings != nullptr) {
-    status.host_ring = host_ring_status(*sources.rings, sources.domains);
+    status.host_ring = host_ring_status(*sources.rings, server.lifecycle(), sources.domains);
     status.unserved_rings =
         unserved_ring_status(*sources.rings, server.lifecycle(), sources.domains);
     add_ring_slots(sources.session_area, status);

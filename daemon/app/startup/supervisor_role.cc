@@ -5,6 +5,7 @@
 
 #include <cstdio>
 #include <cstring>
+#include <numeric>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -45,7 +46,9 @@ std::optional<swap::XenSnapshot> query_xen(const config::Config& config) {
     spdlog::error("live update: {}", list.error().message);
     return std::nullopt;
   }
-  auto domains = list->all();
+  std::vector<DomId> all_domids(kDomIdFirstReserved);
+  std::iota(all_domids.begin(), all_domids.end(), DomId{0});
+  auto domains = list->find_all(all_domids);
   auto channels = list->event_channels();
   if (!domains || !channels) {
     spdlog::error("live update: cannot list the domains and event channels: {}",

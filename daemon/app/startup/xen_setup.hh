@@ -16,10 +16,9 @@
 
 namespace vxs::daemon {
 
-/// True if socket clients act for a domain other than the control domain (A4).
-[[nodiscard]] inline bool is_split_store(const Domains& domains) noexcept {
-  return !domains.sockets_privileged();
-}
+/// Returns the domain in which the daemon runs. init-xenstore-domain passes only --event to the
+/// domain that it creates, so Xen is queried if that option is given without --master-domid.
+[[nodiscard]] DomId find_store_domid(const config::Config& config);
 
 /// Opens the Xen devices, reusing the event channel descriptor in `inherited`. If that fails and
 /// Xen is not `required`, logs a warning and returns null. `supervisor` may be nullptr.

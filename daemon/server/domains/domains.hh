@@ -29,11 +29,11 @@ class Domains {
         control_domid_(control_domid),
         configured_quotas_(configured_quotas) {}
 
-  /// The domain in which the daemon runs. Socket clients act as this domain.
+  /// The domain in which the daemon runs. Socket clients act as this domain, with full privileges.
   [[nodiscard]] DomId store_domid() const noexcept { return store_domid_; }
   [[nodiscard]] DomId control_domid() const noexcept { return control_domid_; }
-  /// Returns whether socket clients have the privileges of the control domain (A4).
-  [[nodiscard]] bool sockets_privileged() const noexcept { return store_domid_ == control_domid_; }
+  /// Returns whether the daemon runs outside the control domain (A4).
+  [[nodiscard]] bool is_split() const noexcept { return store_domid_ != control_domid_; }
   /// Returns whether the domain's ring is served from start-up, when no toolstack is running yet to
   /// introduce it (A24, A25).
   [[nodiscard]] bool served_from_startup(DomId domid) const noexcept {
@@ -57,7 +57,7 @@ class Domains {
 
   /// Returns nullptr if the domid is unknown. The pointer is valid until the domain is removed.
   [[nodiscard]] const Domain* find(DomId domid) const noexcept;
-  /// Returns a copy of all domids, for loops that remove domains.
+  /// Returns a copy of all domids in ascending order, also for loops that remove domains.
   [[nodiscard]] std::vector<DomId> ids() const;
   /// Returns the domains that have `domid` as their target, even if `domid` is unknown. Uses an
   /// index, so removing a domain does not require a scan of all the others.

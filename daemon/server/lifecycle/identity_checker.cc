@@ -26,7 +26,7 @@ IdentityChecker::Identity IdentityChecker::identify(const Domain& domain, const 
   if (connection != nullptr && !connection->unattached) return Identity::kSame;
   if (domain.unique_id != 0) {
     std::uint64_t unique_id = info.unique_id;
-    if (unique_id == 0) {  // Xen's list of all domains does not include unique IDs
+    if (unique_id == 0) {  // Hypervisor::domains() may omit unique IDs
       const auto queried = hypervisor_->domain(info.domid);
       if (queried && *queried) unique_id = (*queried)->unique_id;
     }
@@ -39,11 +39,11 @@ IdentityChecker::Identity IdentityChecker::identify(const Domain& domain, const 
     if (channel.state == InheritedChannel::State::kConnected) return Identity::kSame;
     if (rings_.was_replaced(info.domid, domain.remote_port)) return Identity::kRingReplaced;
   }
-  if (domain.handle == info.handle) return Identity::kSame;
+  if (info.handle && domain.handle == *info.handle) return Identity::kSame;
   // Destroying a domain raises VIRQ_DOM_EXC, so no domid has been reused if none was raised since
   // the last scan. `info` was read before this check.
   const bool none_destroyed = scan_up_to_date_ && !rings_.domain_exception_pending();
-  return none_destroyed ? Identity::kSame : Identity::kHandleChanged;
+  return none_destroyed ? Identity::kSame : Identity::kUnproven;
 }
 
 bool IdentityChecker::confirm(const DomainInfo& info) {
@@ -59,11 +59,13 @@ bool IdentityChecker::confirm(const DomainInfo& info) {
     case Identity::kRingReplaced:
       reason = "its ring page and event channel are not the ones that were introduced";
       break;
-    case Identity::kHandleChanged:
-      reason = fmt::format(
-          "its handle changed from {} to {}, and neither a mapped ring nor a bound event channel "
-          "proves that it is the same domain",
-          store::format_uuid(domain.handle), store::format_uuid(info.handle));
+    case Identity::kUnproven:
+      reason = info.handle ? fmt::format("its handle changed from {} to {}",
+                                         store::format_uuid(domain.handle),
+                                         store::format_uuid(*info.handle))
+                           : "its unique id was not recorded, Xen does not report its handle";
+      reason +=
+          ", and neither a mapped ring nor a bound event channel proves that it is the same domain";
       break;
   }
   observer_.warn(
@@ -80,15 +82,16 @@ void IdentityChecker::refresh(const DomainInfo& info) {
 
 void IdentityChecker::record_identity(const Domain& domain, const DomainInfo& info) {
   const std::uint64_t unique_id = domain.unique_id != 0 ? domain.unique_id : info.unique_id;
-  if (domain.handle != info.handle) {
+  const DomainHandle handle = info.handle.value_or(domain.handle);
+  if (domain.handle != handle) {
     observer_.info(fmt::format("dom{} changed its handle from {} to {}", info.domid,
-                               store::format_uuid(domain.handle), store::format_uuid(info.handle)));
+                               store::format_uuid(domain.handle), store::format_uuid(handle)));
   } else if (unique_id == domain.unique_id) {
     return;
   }
   recorder_.force_record(store::DomainDiscovered{.domid = info.domid,
                                                  .incarnation = domain.incarnation,
-                                                 .handle = info.handle,
+                                                 .handle = handle,
                                                  .unique_id = unique_id});
 }
 

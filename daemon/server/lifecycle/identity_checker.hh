@@ -34,7 +34,7 @@ class IdentityChecker {
  private:
   /// The result of comparing a live domain with the recorded one. Unlike confirm(),
   /// identify() neither records nor logs anything.
-  enum class Identity : std::uint8_t { kSame, kUniqueIdChanged, kRingReplaced, kHandleChanged };
+  enum class Identity : std::uint8_t { kSame, kUniqueIdChanged, kRingReplaced, kUnproven };
   [[nodiscard]] Identity identify(const Domain& domain, const DomainInfo& info);
   /// Records the domain's handle if it has changed, and its unique ID if none was recorded before.
   void record_identity(const Domain& domain, const DomainInfo& info);

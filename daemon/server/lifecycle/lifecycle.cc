@@ -108,8 +108,10 @@ Result<const Domain*, ErrorCode> Lifecycle::ensure_known(DomId domid, VerifyIden
 }
 
 Result<const Domain*, ErrorCode> Lifecycle::add_domain(const DomainInfo& info) {
-  store::DomainDiscovered discovery{
-      .domid = info.domid, .incarnation = 0, .handle = info.handle, .unique_id = info.unique_id};
+  store::DomainDiscovered discovery{.domid = info.domid,
+                                    .incarnation = 0,
+                                    .handle = info.handle.value_or(DomainHandle{}),
+                                    .unique_id = info.unique_id};
   if (has_xen() && !domains_.is_permanent(info.domid)) {
     // Xen's unique ID cannot be used here, because a domain that is released and introduced again
     // must get a new incarnation.
@@ -275,7 +277,8 @@ bool Lifecycle::announce_shutdown(const DomainInfo& info) {
     rescan_needed_ = true;
     return false;
   }
-  shutdown_reasons_[info.domid] = info.shutdown_reason;
+  // Assume a suspend if the reason is unknown, as recover() does.
+  shutdown_reasons_[info.domid] = info.shutdown_reason.value_or(kShutdownSuspend);
   delivery_.fire_special("@releaseDomain", info.domid);
   return true;
 }
@@ -285,6 +288,7 @@ Lifecycle::ShutdownState Lifecycle::shutdown_state(DomId domid) {
   const auto info = hypervisor_->domain(domid);
   if (!info) rescan_needed_ = true;
   if (!info || !*info || !(*info)->shutdown || (*info)->dying) return {};
+  // An unknown reason never matches: a repeated @releaseDomain is harmless, but a lost one is not.
   const auto announced = shutdown_reasons_.find(domid);
   if (announced != shutdown_reasons_.end() && announced->second == (*info)->shutdown_reason) {
     return {.still_down = true, .down_again = {}};
@@ -410,7 +414,7 @@ void Lifecycle::rescan() {
   rescan_needed_ = has_xen();
   if (!rescan_needed_) return;
   identity_.set_scan_up_to_date(false);
-  const auto domain_list = hypervisor_->domains();
+  const auto domain_list = hypervisor_->domains(domains_.ids());
   if (domain_list) {
     scan(*domain_list);
   } else {
@@ -423,7 +427,7 @@ void Lifecycle::refresh_handles() {
   const auto& known = domains_.state().domains;
   const auto is_guest = [this](const auto& entry) { return !domains_.is_permanent(entry.first); };
   if (!has_xen() || std::none_of(known.begin(), known.end(), is_guest)) return;
-  const auto domain_list = hypervisor_->domains();
+  const auto domain_list = hypervisor_->domains(domains_.ids());
   if (!domain_list) {
     warn(Warning::kListFailed, fmt::format("cannot list the domains to check their handles: {}",
                                            std::strerror(domain_list.error())));
@@ -431,7 +435,7 @@ void Lifecycle::refresh_handles() {
   }
   for (const DomainInfo& info : *domain_list) {
     const Domain* domain = domains_.find(info.domid);
-    if (domain == nullptr || domain->handle == info.handle) continue;
+    if (domain == nullptr || !info.handle || domain->handle == *info.handle) continue;
     if (info.dying || domains_.is_permanent(info.domid) || dead_domains_.contains(info.domid))
       continue;
     // If the domid was reused, leave it to scan(), which the old domain's VIRQ_DOM_EXC triggers.
@@ -577,7 +581,7 @@ void Lifecycle::recover(std::span<const DomainInfo> domain_list,
     return;
   }
   cleaner_.start_index();
-  if (!domains_.sockets_privileged()) {
+  if (domains_.is_split()) {
     host_ring_attachers_[domains_.control_domid()] = [this] { return attach_control_ring(); };
     recover_host_ring(
         domains_.control_domid(),
@@ -620,12 +624,12 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
     const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
     const Incarnation incarnation = incarnation_from_domain_path(tree, info.domid);
     // An inherited event channel proves nothing here, because the tree may predate the domain.
-    if (nodes.handle != info.handle || incarnation == 0) continue;
+    if (!info.handle || nodes.handle != info.handle || incarnation == 0) continue;
     if (rings_.was_replaced(info.domid, nodes.port)) continue;
     ++count;
     recorder_.force_record(store::DomainDiscovered{.domid = info.domid,
                                                    .incarnation = incarnation,
-                                                   .handle = info.handle,
+                                                   .handle = *info.handle,
                                                    .unique_id = info.unique_id});
     if (nodes.port == 0) continue;
     recorder_.force_record(store::DomainIntroduced{.domid = info.domid,
@@ -633,7 +637,7 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
                                                    .connection = connections_.new_id(),
                                                    .gfn = nodes.gfn,
                                                    .remote_port = nodes.port,
-                                                   .handle = info.handle});
+                                                   .handle = *info.handle});
     if (!restore_ring(info.domid)) dead_domains_.insert(info.domid);
   }
   if (count == 0) return;

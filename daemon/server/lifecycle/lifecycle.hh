@@ -99,7 +99,7 @@ class Lifecycle {
   void set_keep_orphans(bool keep) noexcept { cleaner_.set_keep_orphans(keep); }
 
   // --- rings and Xen -----------------------------------------------------------
-  /// Compares the known domains with Xen's list of all domains, and handles shutdowns and destroyed
+  /// Compares the known domains with their state in Xen, and handles shutdowns and destroyed
   /// domains (F7..F10). `domain_list` must be sorted by domid.
   void scan(std::span<const DomainInfo> domain_list);
   /// Fetches the domain list from Xen and calls scan(). If the query fails, retry() repeats it.
@@ -129,6 +129,9 @@ class Lifecycle {
   /// whose identity is confirmed. A running domain that is missing from the recovered state is
   /// adopted if its handle matches the one in the tree. Without Xen, only quotas and features are
   /// restored.
+  ///
+  /// `domain_list` must cover the domids in the recovered state and under /local/domain.
+  /// `attach_store_ring` is empty if the store domain has no ring.
   void recover(std::span<const DomainInfo> domain_list, const AttachHostRing& attach_store_ring);
   /// Unbinds the inherited event channels that are no longer needed. A ring that waits to be
   /// attached keeps its channel, as proof of its domain's identity.

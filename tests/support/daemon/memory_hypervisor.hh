@@ -54,6 +54,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (domain.info.dying)
       throw std::logic_error("cannot reuse the domid: the old domain's page is still mapped");
     domain.info.domid = domid;
+    if (!domain.info.handle) domain.info.handle = daemon::DomainHandle{};
     domain.page = shared_page();
     domain.channels[port] = 0;
     return domain;
@@ -84,7 +85,9 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     resume(domid);
   }
   // XEN_DOMCTL_setdomainhandle: raises no VIRQ.
-  void set_handle(DomId domid, std::uint8_t first_byte) { at(domid).info.handle = {first_byte}; }
+  void set_handle(DomId domid, std::uint8_t first_byte) {
+    at(domid).info.handle = daemon::DomainHandle{first_byte};
+  }
   // Simulates a notification from the guest. As on Xen, it is lost if the port is unbound.
   void signal(DomId domid, Port port) {
     const Port local = domains_.at(domid).channels.at(port);
@@ -247,10 +250,18 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (found == domains_.end()) return std::nullopt;
     return found->second.info;
   }
-  daemon::HypervisorResult<std::vector<daemon::DomainInfo>> domains() override {
+  daemon::HypervisorResult<std::vector<daemon::DomainInfo>> domains(
+      std::span<const DomId> domids) override {
     reap();
     std::vector<daemon::DomainInfo> all;
-    for (const auto& [domid, domain] : domains_) all.emplace_back(domain.info).unique_id = 0;
+    for (const DomId domid : domids) {
+      if (domains_.contains(domid)) all.emplace_back(at(domid).info).unique_id = 0;
+    }
+    return all;
+  }
+  std::vector<DomId> domids() const {
+    std::vector<DomId> all;
+    for (const auto& [domid, domain] : domains_) all.push_back(domid);
     return all;
   }
 

@@ -221,7 +221,7 @@ class PreservedRingTest : public testing::Test {
     ASSERT_TRUE(run->server.record_start("boot", 1, "test").has_value());
     run->rings.start(run->server,
                      {.sessions = *run->sessions, .report = report, .resets = run->resets});
-    const auto live_domains = xen.domains();
+    const auto live_domains = xen.domains(xen.domids());
     run->server.recover(report.system, *live_domains,
                         [this] { return run->rings.attach_store_ring(0); });
     run->rings.resume();
@@ -312,7 +312,7 @@ class PreservedRingTest : public testing::Test {
   // Creates a domain with a ring page, but does not introduce it.
   support::RingGuest& create(DomId domid) {
     auto& domain = xen.add_domain(domid, store_port(domid));
-    domain.info.handle[0] = static_cast<std::uint8_t>(domid);
+    domain.info.handle = daemon::DomainHandle{static_cast<std::uint8_t>(domid)};
     pages_[domid] = domain.page;
     guests_[domid] =
         std::make_unique<support::RingGuest>(protocol::RingPageView(domain.page->bytes.data()));

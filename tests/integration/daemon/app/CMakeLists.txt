@@ -9,12 +9,13 @@ vxs_test(app_integration_test
     split_store_test.cc
     version_test.cc
     xen_host_test.cc
+    xen_release_test.cc
     quorum/failover_test.cc
     quorum/host.cc
     quorum/quorum_test.cc
     quorum/replicator.cc
-  LINK vxs_app_maintenance vxs_test_support
-  RUNS fakexen vxenstored vxenstored-supervise
+  LINK vxs_app_maintenance vxs_client vxs_test_support
+  RUNS fakexen vxenstored vxenstored-supervise vxs
   SHARDS 4
   LABELS sanitize_long)
 

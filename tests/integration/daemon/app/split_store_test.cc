@@ -6,12 +6,16 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <filesystem>
+#include <fstream>
 #include <optional>
 #include <thread>
 
+#include "daemon/client/status.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/run_vxs.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -49,12 +53,13 @@ class SplitStore : public testing::Test {
     EXPECT_TRUE(machine_.machine().make_store_domain(kStoreDomid));
   }
 
-  void start(std::vector<std::string> args) {
+  /// Only the kernel of the hardware domain offers its ring to the daemon.
+  void start(std::vector<std::string> args, bool hardware_domain = false) {
     VxenstoredOptions options;
-    options.args = {"--history", "off", "--master-domid", std::to_string(kStoreDomid)};
+    options.args = {"--history", "off"};
     options.args.insert(options.args.end(), args.begin(), args.end());
     options.env["FAKEXEN_DOMID"] = std::to_string(kStoreDomid);
-    options.env["FAKEXEN_PRIVILEGED"] = "1";
+    if (hardware_domain) options.env["FAKEXEN_HARDWARE_DOMAIN"] = "1";
     options.machine = machine_.dir();
     daemon_.emplace(options);
   }
@@ -78,11 +83,19 @@ class SplitStore : public testing::Test {
   std::optional<VxenstoredProcess> daemon_;
 };
 
-/// dom0 is the control domain. The daemon is given its event channel port, as by
+/// dom0 is the control domain. The daemon is given only its event channel port, as by
 /// init-xenstore-domain.
 class SplitStoreWithDom0 : public SplitStore {
  protected:
-  SplitStoreWithDom0() { start({"--priv-domid", "0", "--event", "1"}); }
+  SplitStoreWithDom0() { start({"--event", "1"}); }
+  FakeGuest dom0_ = kernel_ring(0);
+};
+
+class SplitStoreWithOwnRing : public SplitStore {
+ protected:
+  SplitStoreWithOwnRing() {
+    start({"--master-domid", "3", "--priv-domid", "0", "--event", "1"}, true);
+  }
   FakeGuest dom0_ = kernel_ring(0);
 };
 
@@ -126,19 +139,30 @@ TEST_F(SplitStoreWithDom0, A4_ControlDomainRingIsPrivilegedAndServedFromStartup)
   }
 }
 
-TEST_F(SplitStoreWithDom0, A4_SocketsActAsStoreDomainWithoutPrivilegeOrQuotas) {
+TEST_F(SplitStoreWithDom0, A4_SocketsActAsStoreDomainWithFullPrivilege) {
   auto client = socket();
-  expect_no_privilege(client);
-  make_domain_path(dom0_, kStoreDomid);
-  EXPECT_EQ(write_reply(client, "mine"), "OK") << "C4: relative to the store domain's path";
-  EXPECT_EQ(request(dom0_, kGetPerms, {"/local/domain/3/mine"}), "n3");
-  EXPECT_EQ(request(client, kGetDomainPath, {"9"}), "/local/domain/9");
-  EXPECT_EQ(request(client, kGetFeature, ""), "14");
+  EXPECT_EQ(write_reply(client, "mine"), "OK");
+  EXPECT_EQ(request(dom0_, kRead, {"/local/domain/3/mine"}), "v")
+      << "C4: relative to the store domain's path";
+  EXPECT_THAT(request(client, kControl, {"check"}), HasSubstr("OK"));
+  auto guest5 = guest(client, 5);
+  EXPECT_EQ(write_reply(guest5, "data"), "OK");
+  EXPECT_EQ(request(client, kRead, {"/local/domain/5/data"}), "v");
   expect_no_quota(client);
-  EXPECT_EQ(request(client, kRead, {"/tool/xenstored"}), "EACCES");
 }
 
-TEST_F(SplitStoreWithDom0, A24_StoreDomainRingHasSameRightsAsSockets) {
+TEST_F(SplitStoreWithDom0, A24_StoreDomainWithoutRingIsHealthy) {
+  for (int run = 0; run < 2; ++run) {
+    if (run != 0) daemon_->restart();
+    auto client = socket();
+    const auto status = client::parse_status(request(client, kControl, {client::kStatusCommand}));
+    EXPECT_EQ(status.host_ring.state, client::RingState::kOk);
+    EXPECT_EQ(status.rings, 1U);
+    EXPECT_THAT(daemon_->output(), Not(HasSubstr("cannot attach")));
+  }
+}
+
+TEST_F(SplitStoreWithOwnRing, A24_StoreDomainRingHasNeitherPrivilegeNorQuotas) {
   auto kernel = kernel_ring(kStoreDomid);
   expect_no_privilege(kernel);
   make_domain_path(dom0_, kStoreDomid);
@@ -179,7 +203,7 @@ TEST_F(SplitStoreWithDom0, F7_F9_StoreDomainDetectsDomainDestruction) {
   EXPECT_EQ(request(dom0_, kRead, {"/local/domain/5/data"}), "ENOENT");
 }
 
-TEST_F(SplitStoreWithDom0, A25_BothRingsKeepWatchesAcrossCrash) {
+TEST_F(SplitStoreWithOwnRing, A25_BothRingsKeepWatchesAcrossCrash) {
   auto kernel = kernel_ring(kStoreDomid);
   make_domain_path(dom0_, kStoreDomid);
   auto guest5 = guest(dom0_, 5);
@@ -201,7 +225,7 @@ TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
   machine_.create_domain(5);
   auto control = kernel_ring(5);
   control.page().set(GuestPage::kEvtchnPort, control.port());
-  start({"--priv-domid", "5", "--keep-orphans"});
+  start({"--master-domid", "3", "--priv-domid", "5", "--keep-orphans"});
   EXPECT_EQ(write_reply(control, "/a"), "OK");
   EXPECT_EQ(request(control, kGetPerms, {"/"}), "n5");
   EXPECT_EQ(request(control, kGetPerms, {"@introduceDomain"}), "n5");
@@ -229,9 +253,9 @@ TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
 }
 
 TEST_F(SplitStore, A4_ServesAndLogsErrorWithoutControlDomainRing) {
-  start({});
+  start({"--master-domid", "3"});
   auto client = socket();
-  EXPECT_EQ(request(client, kRead, {"/"}), "EACCES");
+  EXPECT_EQ(write_reply(client, "/a"), "OK");
   // The log is written asynchronously.
   EXPECT_TRUE(eventually([&] {
     const std::string log = daemon_->output();
@@ -239,6 +263,21 @@ TEST_F(SplitStore, A4_ServesAndLogsErrorWithoutControlDomainRing) {
     return at != std::string::npos && log.find("--event", at) != std::string::npos;
   })) << daemon_->output();
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("cannot attach the ring of dom3:")));
+}
+
+TEST(VxsInDom0, NamesXenstoreDomain) {
+  const TempDir run;
+  std::filesystem::create_directory(run.path() + "/xen");
+  const auto errors = [&](const char* pid_file, const std::vector<std::string>& arguments) {
+    std::ofstream(run.path() + "/xen/xenstored.pid") << pid_file;
+    return run_vxs(arguments, {{"XENSTORED_RUNDIR", run.path() + "/xenstored"}}).err;
+  };
+  const auto names_domain = HasSubstr("Xenstore runs in domain 3.");
+  for (const char* command : {"status", "log", "quota"}) {
+    EXPECT_THAT(errors("domid:3\n", {command}), names_domain) << command;
+  }
+  EXPECT_THAT(errors("3\n", {"log"}), Not(names_domain));
+  EXPECT_THAT(errors("domid:3\n", {"log", "--repository", run.path()}), Not(names_domain));
 }
 
 }  // namespace

@@ -32,3 +32,10 @@ vxs_test(update_integration_test
   RUNS fake_xenstored_4_22 fakexen update_dummy vxenstored vxenstored-supervise vxs
   SHARDS 2
   LABELS sanitize_long)
+
+# Repeats some of these tests on a Xen that offers the daemon only XEN_DOMCTL_get_domain_state.
+vxs_add_test(update_on_future_xen
+  COMMAND update_integration_test
+    --gtest_filter=LiveUpdateGuests.H5_Preserves*:HotSwap/GuestsDuringSwap.H9_*
+  ENVIRONMENT FAKEXEN_RELEASE=future
+  RUNS fakexen update_dummy vxenstored vxenstored-supervise)

@@ -126,6 +126,35 @@ TEST_F(Identity, TimerRecordsNewHandle) {
   expect_same_domain();
 }
 
+TEST_F(Identity, MissingHandleKeepsRecordedHandle) {
+  const auto recorded = run->domains.find(1)->handle;
+  xen.at(1).info.handle.reset();
+  advance(3);
+  restart();
+  EXPECT_EQ(read(1, "/mine"), "1");
+  EXPECT_EQ(run->domains.find(1)->handle, recorded);
+}
+
+// The state has no unique ID if it was imported from oxenstored or an older C xenstored.
+TEST_F(Identity, F8_J7_MissingHandleDoesNotProveIdentity) {
+  xen.set_handle(1, 0);
+  lifecycle().rescan();
+  crash(false);
+  xen.at(1).info.handle.reset();
+  xen.at(1).info.unique_id = 42;
+  start();
+  expect_replaced("its unique id was not recorded");
+}
+
+TEST_F(Identity, F8_RestartRecordsMissingUniqueId) {
+  xen.at(1).info.handle.reset();
+  xen.at(1).info.unique_id = 42;
+  restart();
+  restart(false);
+  EXPECT_EQ(read(1, "/mine"), "1");
+  EXPECT_EQ(run->domains.find(1)->unique_id, 42U);
+}
+
 TEST_F(Identity, F8_J7_RebindingPortDoesNotProveIdentity) {
   crash(false);
   xen.set_handle(1, kNewHandle);

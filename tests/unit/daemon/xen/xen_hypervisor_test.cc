@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <fstream>
+#include <numeric>
 
 #include "protocol/ring_page.hh"
 #include "tests/support/fake_machine.hh"
@@ -25,6 +26,12 @@ using support::FakeMachine;
 FakeMachine& machine() {
   static FakeMachine instance;
   return instance;
+}
+
+std::vector<DomId> all_domids() {
+  std::vector<DomId> domids(kDomIdFirstReserved);
+  std::iota(domids.begin(), domids.end(), DomId{0});
+  return domids;
 }
 
 class XenHypervisorTest : public testing::Test {
@@ -65,12 +72,12 @@ TEST_F(XenHypervisorTest, ListsDomainsWithTheirState) {
   machine().create_domain(7, handle);
   machine().create_domain(9);
   machine().shutdown(9);
-  const auto domain_list = xen->domains();
+  const auto domain_list = xen->domains(all_domids());
   ASSERT_TRUE(domain_list);
   ASSERT_EQ(domain_list->size(), 3U);
   EXPECT_EQ(domain_list->at(0).domid, 0);
   EXPECT_EQ(domain_list->at(1).domid, 7);
-  EXPECT_EQ(domain_list->at(1).handle[0], 0xab);
+  EXPECT_EQ(domain_list->at(1).handle, handle);
   EXPECT_FALSE(domain_list->at(1).shutdown);
   EXPECT_EQ(domain_list->at(2).domid, 9);
   EXPECT_TRUE(domain_list->at(2).shutdown);
@@ -88,62 +95,64 @@ TEST_F(XenHypervisorTest, ListsDomainsWithTheirState) {
   EXPECT_FALSE(xen->domain(7)->has_value());
 }
 
-// Xen 4.17 to 4.20 use version 0x15 of the sysctl interface; 4.21 and 4.22 use 0x16.
-TEST_F(XenHypervisorTest, SupportsKnownSysctlVersionsOnly) {
-  machine().create_domain(7);
-  for (const char* const version : {"0x15", "0x16"}) {
-    ::setenv("FAKEXEN_SYSCTL", version, 1);
-    open({});
-    ASSERT_TRUE(xen) << version;
-    EXPECT_EQ(xen->domains()->size(), 2U) << version;
-    EXPECT_EQ(xen->domain(7)->value().domid, 7) << version;
-  }
-  ::setenv("FAKEXEN_SYSCTL", "0x17", 1);
-  const auto unsupported = XenHypervisor::open({});
-  ::unsetenv("FAKEXEN_SYSCTL");
-  ASSERT_FALSE(unsupported);
-  EXPECT_NE(unsupported.error().message.find("Xen 4.17 to 4.22"), std::string::npos)
-      << unsupported.error().message;
-  machine().destroy(7);
+TEST_F(XenHypervisorTest, RejectsXenWithoutKnownOrStableInterface) {
+  ::setenv("FAKEXEN_RELEASE", "4.16", 1);
+  const auto opened = XenHypervisor::open({});
+  ::unsetenv("FAKEXEN_RELEASE");
+  ASSERT_FALSE(opened);
+  EXPECT_NE(opened.error().message.find("older than 4.17"), std::string::npos)
+      << opened.error().message;
 }
 
 TEST_F(XenHypervisorTest, F8_ReadsUniqueIdsSinceXen421) {
-  machine().create_domain(7);
-  ::setenv("FAKEXEN_SYSCTL", "0x15", 1);
+  ::setenv("FAKEXEN_RELEASE", "4.20", 1);
   open({});
-  EXPECT_EQ(xen->domain(7)->value().unique_id, 0U);
-  ::setenv("FAKEXEN_SYSCTL", "0x16", 1);
-  open({});
-  const std::uint64_t first = xen->domain(7)->value().unique_id;
-  EXPECT_NE(first, 0U);
-  machine().set_handle(7, {0xa1});
-  EXPECT_EQ(xen->domain(7)->value().unique_id, first);
-  machine().destroy(7);
-  machine().create_domain(7, {0xa1});
-  EXPECT_NE(xen->domain(7)->value().unique_id, first);
-  ::unsetenv("FAKEXEN_SYSCTL");
-  machine().destroy(7);
+  EXPECT_EQ(xen->domain(0)->value().unique_id, 0U);
+  for (const char* const release : {"4.21", "4.22", "future-sysctl", "future"}) {
+    SCOPED_TRACE(release);
+    ::setenv("FAKEXEN_RELEASE", release, 1);
+    open({});
+    machine().create_domain(7);
+    const std::uint64_t first = xen->domain(7)->value().unique_id;
+    EXPECT_NE(first, 0U);
+    machine().set_handle(7, {0xa1});
+    EXPECT_EQ(xen->domain(7)->value().unique_id, first);
+    machine().destroy(7);
+    machine().create_domain(7, {0xa1});
+    EXPECT_NE(xen->domain(7)->value().unique_id, first);
+    machine().destroy(7);
+  }
+  ::unsetenv("FAKEXEN_RELEASE");
 }
 
-TEST_F(XenHypervisorTest, ErrorInUnprivilegedStoreDomainIncludesHint) {
+TEST_F(XenHypervisorTest, ErrorInOrdinaryGuestIncludesHint) {
   machine().create_domain(7);
   ::setenv("FAKEXEN_DOMID", "7", 1);
-  const auto opened = XenHypervisor::open({});
+  for (const char* const release : {"4.17", "4.22", "future"}) {
+    ::setenv("FAKEXEN_RELEASE", release, 1);
+    const auto opened = XenHypervisor::open({});
+    const std::string message = opened ? "" : opened.error().message;
+    EXPECT_NE(message.find("not permitted. hint: run the daemon in dom0"), std::string::npos)
+        << release << ": " << message;
+  }
+  ::unsetenv("FAKEXEN_RELEASE");
   ::unsetenv("FAKEXEN_DOMID");
   machine().destroy(7);
-  ASSERT_FALSE(opened);
-  EXPECT_NE(opened.error().message.find("not permitted. hint: a store domain"), std::string::npos)
-      << opened.error().message;
 }
 
 TEST_F(XenHypervisorTest, ListsMoreDomainsThanOneHypercallReturns) {
   std::vector<std::uint32_t> domids;
   for (std::uint32_t domid = 1; domid <= 256; ++domid) domids.push_back(domid);
   for (const std::uint32_t domid : domids) machine().create_domain(domid);
-  const auto domain_list = xen->domains();
+  const auto domain_list = xen->domains(all_domids());
   ASSERT_TRUE(domain_list);
   EXPECT_EQ(domain_list->size(), 257U);
   EXPECT_EQ(domain_list->back().domid, 256);
+  const auto selected = xen->domains(std::vector<DomId>{0, 255, 256, 300});
+  ASSERT_TRUE(selected);
+  ASSERT_EQ(selected->size(), 3U);
+  EXPECT_EQ(selected->at(1).domid, 255);
+  EXPECT_EQ(selected->at(2).domid, 256);
   machine().destroy(domids);
 }
 

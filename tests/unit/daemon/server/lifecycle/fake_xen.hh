@@ -30,7 +30,8 @@ class FakeHypervisor final : public daemon::Hypervisor {
   void create_domain(DomId domid, std::uint8_t handle_byte, std::uint64_t unique_id = 0) {
     daemon::DomainInfo info;
     info.domid = domid;
-    info.handle[0] = handle_byte;
+    info.handle = daemon::DomainHandle{handle_byte};
+    info.shutdown_reason = 0;
     info.unique_id = unique_id;
     successors_[domid] = info;
     domain_table[domid].domid = domid;
@@ -39,7 +40,7 @@ class FakeHypervisor final : public daemon::Hypervisor {
   }
   // Simulates XEN_DOMCTL_setdomainhandle.
   void set_handle(DomId domid, std::uint8_t first_byte) {
-    domain_table.at(domid).handle = {first_byte};
+    domain_table.at(domid).handle = daemon::DomainHandle{first_byte};
   }
   std::vector<daemon::DomainInfo> list() {
     reuse_domids();
@@ -71,9 +72,13 @@ class FakeHypervisor final : public daemon::Hypervisor {
     if (found == domain_table.end()) return std::nullopt;
     return found->second;
   }
-  daemon::HypervisorResult<std::vector<daemon::DomainInfo>> domains() override {
+  daemon::HypervisorResult<std::vector<daemon::DomainInfo>> domains(
+      std::span<const DomId> domids) override {
     if (query_errno != 0) return tl::unexpected(query_errno);
-    return list();
+    auto found = list();
+    std::erase_if(
+        found, [&](const auto& info) { return !std::ranges::binary_search(domids, info.domid); });
+    return found;
   }
 
  private:
