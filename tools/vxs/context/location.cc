@@ -1,13 +1,41 @@
 #include "tools/vxs/context/location.hh"
 
+#include <fmt/format.h>
+
+#include <filesystem>
 #include <optional>
+#include <string_view>
 
 #include "daemon/host/config/options.hh"
 #include "daemon/host/config/settings.hh"
 #include "store/base/env.hh"
+#include "store/base/numbers.hh"
+#include "store/base/read_text.hh"
+#include "store/base/text.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
+namespace {
+
+/// Fails if the daemon that would listen on `socket` runs in a Xenstore domain.
+/// init-xenstore-domain writes "domid:N" to the pid file, in Xen's run directory next to that of
+/// the socket. The node /tool/xenstored/domid is not used, because reading it would block if no
+/// daemon is running.
+Result<void> check_daemon_is_local(const std::string& socket) {
+  const auto run = std::filesystem::path(socket).parent_path().parent_path();
+  const std::string text = read_text((run / "xen/xenstored.pid").string()).value_or("");
+  std::string_view rest = trim(text);
+  const auto domid = consume_prefix(rest, "domid:") ? parse_integer<DomId>(rest) : std::nullopt;
+  std::error_code ignored;
+  if (!domid || std::filesystem::exists(socket, ignored)) return {};
+  return io_error(fmt::format(
+      "cannot access the daemon or its history: Xenstore runs in domain {0}. hint: if that domain "
+      "runs vxenstored, open its console with 'xl console {0}' and run vxs there. To read a "
+      "history in this domain, use --repository",
+      *domid));
+}
+
+}  // namespace
 
 Result<Location> resolve_location(const CommonOptions& common) {
   const auto apply_overrides = [&](config::Config& config) {
@@ -19,6 +47,9 @@ Result<Location> resolve_location(const CommonOptions& common) {
   if (!config) {
     const std::string& text = config.error().message;
     return is_permission_error(text) ? io_error(text) : invalid(text);
+  }
+  if (common.state_dir.empty() && common.config.empty() && common.repository.empty()) {
+    VXS_TRY(check_daemon_is_local(config->socket_path));
   }
   Location location;
   location.state_dir = config->state_dir;

@@ -304,8 +304,18 @@ class InstanceReader {
     if (instance.changes.empty() && !instance.introduced_at) {
       return domain_not_found();
     }
+    // A Xenstore domain is running before its nodes are written, and is never introduced.
+    if (!instance.introduced_at && is_xenstore_domain(commits_.back().tree))
+      instance.introduced_at = instance.changes.front().stamp;
     label_guest_changes(instance);
     return instance;
+  }
+
+  /// Whether init-xenstore-domain has recorded this domain as the one that runs the daemon.
+  [[nodiscard]] bool is_xenstore_domain(const ObjectId& root) const {
+    const reader::TreeView tree(repository_, root);
+    const auto node = tree.find("/tool/xenstored/domid").value_or(std::nullopt);
+    return node && tree.value(*node).value_or("") == std::to_string(domid_);
   }
 
   /// Replaces the actor "dom5" with "web1 (dom5)" in the VM's own changes.
