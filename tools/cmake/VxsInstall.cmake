@@ -43,4 +43,6 @@ install(DIRECTORY docs/how-to docs/reference docs/explanation docs/internals too
   TYPE DOC)
 install(FILES docs/vxenstored.toml.example DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
 install(FILES tools/schema/vxs.schema.json DESTINATION ${CMAKE_INSTALL_DATADIR}/vxenstored)
+install(PROGRAMS tools/xenstore-domain/build tools/xenstore-domain/init
+  DESTINATION ${CMAKE_INSTALL_DATADIR}/vxenstored/xenstore-domain)
 install(FILES tools/wireshark/xenstore.lua DESTINATION ${CMAKE_INSTALL_LIBDIR}/wireshark/plugins)

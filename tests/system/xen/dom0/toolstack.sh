@@ -128,7 +128,8 @@ domain_gone() {
 destroy_all() {
   local id name
   xl list 2>/dev/null | while read -r name id _; do
-    case $id in
+    case $id:$name in
+      *:Xenstore) ;;
       [1-9]*) xl destroy "$id" || echo "cannot destroy $name ($id)" ;;
     esac
   done
