@@ -280,6 +280,7 @@ class Takeover {
     meta_.boot_id = initial_.boot_id;
     meta_.time_us = initial_.time_us;
     meta_.clean_shutdown = true;
+    meta_.is_imported = true;
     const auto written = store::write_checkpoint(initial_.env, config_.journal_dir, meta_,
                                                  initial_.tree, imported_.system);
     if (!written) return rejected(written.error().message);
@@ -294,7 +295,8 @@ class Takeover {
     if (!names) return;
     for (const std::string& name : *names) {
       if (!name.starts_with("segment-") && !name.starts_with("checkpoint-")) continue;
-      (void)env.rename_file(config_.journal_dir + "/" + name, set_aside_dir + "/" + name);
+      (void)env.rename_file(fmt::format("{}/{}", config_.journal_dir, name),
+                            fmt::format("{}/{}", set_aside_dir, name));
     }
   }
 
