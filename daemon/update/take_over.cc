@@ -184,7 +184,7 @@ class Takeover {
     const auto found = imported_.system.domains.find(info.domid);
     if (found == imported_.system.domains.end() || info.dying) return;
     if (disconnected_.contains(info.domid)) return;
-    found->second.handle = info.handle;
+    if (info.handle) found->second.handle = *info.handle;
     if (found->second.unique_id == 0) found->second.unique_id = info.unique_id;
   }
 
@@ -295,7 +295,8 @@ class Takeover {
     if (!names) return;
     for (const std::string& name : *names) {
       if (!name.starts_with("segment-") && !name.starts_with("checkpoint-")) continue;
-      (void)env.rename_file(config_.journal_dir + "/" + name, set_aside_dir + "/" + name);
+      (void)env.rename_file(fmt::format("{}/{}", config_.journal_dir, name),
+                            fmt::format("{}/{}", set_aside_dir, name));
     }
   }
 
