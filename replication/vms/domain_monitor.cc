@@ -174,13 +174,22 @@ class Connection {
 
   void read(std::pair<const std::uint32_t, DomainNodes>& domain) {
     domain.second = {};
-    domain.second.vm = read(node_path(domain.first, "vm")).value_or("");
+    domain.second.vm = read_vm_path(domain.first);
     for (const std::string& node : nodes_) {
       if (auto value = read(node_path(domain.first, node))) {
         value->resize(std::min(value->size(), kMaxValueBytes));
         domain.second.nodes[node] = *std::move(value);
       }
     }
+  }
+  /// See DomainNodes::vm. During a migration, xenopsd gives both domains a temporary UUID, and
+  /// marks the source with `origin-uuid` and the destination with `final-uuid` (its VM.rename).
+  std::string read_vm_path(std::uint32_t domid) {
+    std::string path = read(node_path(domid, "vm")).value_or("");
+    if (!path.starts_with("/vm/")) return path;
+    if (read(path + "/origin-uuid")) return "";
+    const auto final_uuid = read(path + "/final-uuid");
+    return final_uuid ? "/vm/" + *final_uuid : path;
   }
   std::optional<std::string> read(const std::string& path) {
     return client::read_node(handle_.get(), path).value_or(std::nullopt);

@@ -16,7 +16,9 @@ namespace vxs::replication {
 
 /// The nodes read from one domain's path in Xenstore.
 struct DomainNodes {
-  std::string vm;                            ///< value of the `vm` node: "/vm/<uuid>"
+  /// "/vm/<uuid>" with the UUID of the domain's VM, even while the `vm` node has a temporary one.
+  /// Empty if the VM has migrated out of the domain.
+  std::string vm;
   std::map<std::string, std::string> nodes;  ///< see VmEntry::nodes
 };
 /// Maps domids to their nodes.
