@@ -5,10 +5,12 @@
 #include <algorithm>
 #include <cctype>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/format/xen_path.hh"
@@ -32,8 +34,8 @@ Result<Seq> creation_seq(const TreeView& tree, DomId domid) {
   return meta.created.seq;
 }
 
-/// Returns the untruncated value of a name node, or "" if it is missing or not stored.
-std::string name_at(const TreeView& tree, const std::string& path) {
+/// Returns the untruncated value of a node, or "" if it is missing or not stored.
+std::string value_at(const TreeView& tree, const std::string& path) {
   const auto node = tree.find(path);
   if (!node || !*node) return {};
   bool is_omitted = false;
@@ -42,7 +44,21 @@ std::string name_at(const TreeView& tree, const std::string& path) {
 }
 
 std::string full_name_in(const TreeView& tree, DomId domid) {
-  return name_at(tree, domain_path_of(domid) + "/name");
+  return value_at(tree, domain_path_of(domid) + "/name");
+}
+
+/// Returns the UUID in the domain's `vm` node, which may be a temporary one, or "".
+std::string linked_uuid_in(const TreeView& tree, DomId domid) {
+  const std::string link = value_at(tree, domain_path_of(domid) + "/vm");
+  std::string_view uuid = link;
+  return consume_prefix(uuid, "/vm/") && looks_like_uuid(uuid) ? std::string(uuid) : std::string();
+}
+
+tl::unexpected<Error> vm_not_found(std::string_view text) {
+  return not_found(
+      fmt::format("cannot find VM '{}' in the history; run 'vxs vms' to list VMs (names come "
+                  "from /local/domain/N/name)",
+                  text));
 }
 
 /// A parsed VM argument. Unset fields match any VM.
@@ -118,13 +134,13 @@ Result<void> walk_records(const Repository& repository, const ObjectId& newest,
 }
 
 /// Returns the domids to which `commit` gave the requested name, or a name that is identical after
-/// truncation.
+/// truncation. If `spec` may be a UUID, any name counts.
 std::vector<DomId> domids_named_by(const HistoryCommit& commit, const VmSpec& spec) {
   std::vector<DomId> named;
   for (const CommitRequest& request : parse_requests(commit).requests) {
     const XenPath node = parse_xen_path(request.path);
     const bool is_name_node = node.domid && request.path == domain_path_of(*node.domid) + "/name";
-    if (is_name_node && request.new_value == spec.name &&
+    if (is_name_node && (request.new_value == spec.name || !spec.uuid.empty()) &&
         (!spec.domid || spec.domid == node.domid)) {
       named.push_back(*node.domid);
     }
@@ -161,6 +177,16 @@ class InstanceFinder {
   /// Searches backwards from `as_of_` for the most recent matching instance.
   Result<std::optional<DomainInstance>> find_in_history() {
     std::optional<DomainInstance> found;
+    VXS_TRY(walk_matches([&](const DomainInstance& instance) {
+      found = instance;
+      return false;
+    }));
+    return found;
+  }
+
+  /// Calls `visit` for each record that shows a matching instance, newest first and until it
+  /// returns false. An instance may be visited more than once.
+  Result<void> walk_matches(const std::function<bool(const DomainInstance&)>& visit) {
     Result<Seq> from = Seq{0};
     const auto done = walk_records(
         repository_, as_of_,
@@ -175,20 +201,19 @@ class InstanceFinder {
             if (has_uuid(commit.tree, event_domid)) domid = event_domid;
           } else {
             const std::vector<DomId> named = domids_named_by(commit, spec_);
-            const auto has_name = [&](DomId candidate) {
-              return spec_.matches_name_in(tree, candidate);
+            const auto matches = [&](DomId candidate) {
+              return spec_.matches_name_in(tree, candidate) || has_uuid(commit.tree, candidate);
             };
-            const auto it = std::ranges::find_if(named, has_name);
+            const auto it = std::ranges::find_if(named, matches);
             if (it != named.end()) domid = *it;
           }
           if (!domid) return true;
           from = creation_seq(tree, *domid);
-          if (from && *from != 0) found = DomainInstance{.domid = *domid, .from_seq = *from};
-          return !found && from;
+          return from && (*from == 0 || visit({.domid = *domid, .from_seq = *from}));
         });
     if (!done) return tl::make_unexpected(done.error());
     if (!from) return tl::make_unexpected(from.error());
-    return found;
+    return {};
   }
 
   /// Returns `instance` with the sequence number of its removal filled in, if it was removed.
@@ -214,13 +239,21 @@ class InstanceFinder {
   }
 
  private:
-  [[nodiscard]] bool has_uuid(const ObjectId& tree, DomId domid) const {
-    return !spec_.uuid.empty() &&
-           domain_file_value(domain_file(repository_, tree, domid), "uuid") == spec_.uuid;
+  /// Whether the requested UUID is the domain's handle, its temporary UUID or that of its VM.
+  [[nodiscard]] bool has_uuid(const ObjectId& root, DomId domid) const {
+    if (spec_.uuid.empty()) return false;
+    if (domain_file_value(domain_file(repository_, root, domid), "uuid") == spec_.uuid) return true;
+    const TreeView tree(repository_, root);
+    const std::string linked = linked_uuid_in(tree, domid);
+    // A temporary UUID differs from the VM's own only in its last group.
+    const bool is_related = linked.starts_with(spec_.uuid.substr(0, spec_.uuid.rfind('-')));
+    return linked == spec_.uuid || (is_related && vm_identity_in(tree, domid).uuid == spec_.uuid);
   }
 
   [[nodiscard]] bool may_start_instance(const CommitKey& key) const {
-    if (!spec_.uuid.empty() && key.kind == CommitKey::Kind::kDomainEvent) return true;
+    if (!spec_.uuid.empty()) {  // A domain that was never introduced has a name but no events.
+      return key.kind == CommitKey::Kind::kDomainEvent || key.kind == CommitKey::Kind::kVmName;
+    }
     if (!spec_.name.empty()) {
       return key.kind == CommitKey::Kind::kVmName && key.text == spec_.name;
     }
@@ -235,15 +268,21 @@ class InstanceFinder {
     const auto domains = VXS_TRY(tree.find("/local/domain"));
     if (!domains) return std::nullopt;
     const auto children = VXS_TRY(tree.children(*domains));
+    std::optional<DomId> best;
+    std::pair<VmIdentity::Migration, Seq> best_rank;
     for (const HistoryChild& child : children) {
       const auto domid = parse_integer<DomId>(child.name);
       const TreeView domain_path(repository_, child.node.id);  // Avoids a lookup from the root.
       if (domid && child.node.kind == HistoryNode::Kind::kDirectory &&
-          (spec_.matches_name(name_at(domain_path, "/name")) || has_uuid(root, *domid))) {
-        return domid;
+          (spec_.matches_name(value_at(domain_path, "/name")) || has_uuid(root, *domid))) {
+        const Seq created = VXS_TRY(creation_seq(tree, *domid));
+        const std::pair rank(vm_identity_in(tree, *domid).migration, created);
+        if (best && rank < best_rank) continue;
+        best = domid;
+        best_rank = rank;
       }
     }
-    return std::nullopt;
+    return best;
   }
 
   const Repository& repository_;
@@ -296,6 +335,18 @@ std::string vm_name_in(const TreeView& tree, DomId domid) {
   return format_vm_name(full_name_in(tree, domid));
 }
 
+VmIdentity vm_identity_in(const TreeView& tree, DomId domid) {
+  using Migration = VmIdentity::Migration;
+  std::string linked = linked_uuid_in(tree, domid);
+  if (linked.empty()) return {};
+  for (const auto& [node, migration] : {std::pair("origin-uuid", Migration::kOutgoing),
+                                        std::pair("final-uuid", Migration::kIncoming)}) {
+    std::string uuid = value_at(tree, fmt::format("/vm/{}/{}", linked, node));
+    if (looks_like_uuid(uuid)) return {.uuid = std::move(uuid), .migration = migration};
+  }
+  return {.uuid = std::move(linked)};
+}
+
 Result<bool> instance_exists(const TreeView& tree, const DomainInstance& vm) {
   if (vm.from_seq == 0) return true;
   return creation_seq(tree, vm.domid).map([&](Seq created) { return created == vm.from_seq; });
@@ -333,12 +384,7 @@ Result<DomainInstance> find_by_spec(const Repository& repository, const ObjectId
   const auto instance =
       VXS_TRY(search_history || spec->incarnation ? finder.find_in_history()
                                                   : Result<std::optional<DomainInstance>>());
-  if (!instance) {
-    return not_found(
-        fmt::format("cannot find VM '{}' in the history; run 'vxs vms' to list VMs (names come "
-                    "from /local/domain/N/name)",
-                    text));
-  }
+  if (!instance) return vm_not_found(text);
   return finder.with_end_seq(*instance);
 }
 
@@ -346,11 +392,36 @@ Result<DomainInstance> find_by_spec(const Repository& repository, const ObjectId
 
 Result<DomainInstance> find_vm(const Repository& repository, const ObjectId& as_of,
                                std::string_view text, bool search_history) {
-  const auto vm = find_by_spec(repository, as_of, text, parse_vm_spec(text, true), search_history);
+  auto vm = find_by_spec(repository, as_of, text, parse_vm_spec(text, true), search_history);
   if (vm || text.find('@', 1) == std::string_view::npos) return vm;
   const auto named =
       find_by_spec(repository, as_of, text, parse_vm_spec(text, false), search_history);
   return named ? named : vm;
+}
+
+Result<std::vector<DomainInstance>> find_vms_by_uuid(const Repository& repository,
+                                                     const ObjectId& as_of, std::string_view uuid) {
+  const auto spec = parse_vm_spec(uuid, false);
+  if (!spec || spec->uuid.empty()) {
+    return invalid(fmt::format("invalid UUID '{}': expected 8-4-4-4-12 hexadecimal digits", uuid));
+  }
+  InstanceFinder finder(repository, as_of, *spec);
+  std::set<std::pair<Seq, DomId>, std::greater<>> starts;
+  const auto add = [&](const DomainInstance& instance) {
+    starts.emplace(instance.from_seq, instance.domid);
+    return true;
+  };
+  // The existing domain may have been started before the first commit.
+  const auto existing = VXS_TRY(finder.find_in_commit(as_of));
+  if (existing) add(*existing);
+  VXS_TRY(finder.walk_matches(add));
+  if (starts.empty()) return vm_not_found(uuid);
+  std::vector<DomainInstance> instances;
+  for (const auto& [seq, domid] : starts) {
+    const auto instance = VXS_TRY(finder.with_end_seq({.domid = domid, .from_seq = seq}));
+    instances.push_back(instance);
+  }
+  return instances;
 }
 
 const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {

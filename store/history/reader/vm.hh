@@ -1,11 +1,13 @@
 // Resolves a VM's name, domid or UUID to a domain instance in the history, and formats VM labels.
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
@@ -28,13 +30,34 @@ struct DomainInstance {
 ///   web1, web1/7   the existing VM with that name (and domid), or else the most recent one
 ///   a UUID         the existing domain with that UUID, or else the most recent one
 ///   dom5#161       the instance with that incarnation
-/// Each form may be followed by @REV to select the instance that existed at that revision.
+/// Each form may be followed by @REV to select the instance that existed at that revision. During a
+/// migration to the same host, a name or UUID selects the source until its memory has been sent,
+/// and then the destination.
 ///
 /// `as_of` is the commit that determines which VMs exist. Finding a name that no longer exists
 /// requires a search of all earlier commits; if `search_history` is false, the lookup fails
 /// instead. Errors: kNotFound, kInvalid, kIo.
 [[nodiscard]] Result<DomainInstance> find_vm(const Repository& repository, const ObjectId& as_of,
                                              std::string_view text, bool search_history = true);
+
+/// Returns all instances up to `as_of` that had this UUID, newest first. Errors: kNotFound (there
+/// is none), kInvalid, kIo.
+[[nodiscard]] Result<std::vector<DomainInstance>> find_vms_by_uuid(const Repository& repository,
+                                                                   const ObjectId& as_of,
+                                                                   std::string_view uuid);
+
+/// The VM that a domain belongs to. During a migration, xenopsd gives each of the two domains a
+/// temporary UUID, and stores the VM's own in /vm/TEMPORARY/final-uuid for the destination and in
+/// /vm/TEMPORARY/origin-uuid for the source (Domain.make and VM.rename in xenopsd).
+struct VmIdentity {
+  /// Ordered by how closely the domain represents the VM.
+  enum class Migration : std::uint8_t { kOutgoing, kIncoming, kNone };
+  std::string uuid;  ///< Empty if unknown.
+  Migration migration = Migration::kNone;
+};
+/// Follows the domain's `vm` node in `tree`. Unlike a new handle, which the daemon only notices
+/// within seconds, a change to this node is recorded when it happens.
+[[nodiscard]] VmIdentity vm_identity_in(const TreeView& tree, DomId domid);
 
 /// Returns "web1 (dom1)", or "dom1" if `name` is empty. `name` must already be escaped.
 [[nodiscard]] std::string vm_label(std::string_view name, DomId domid);

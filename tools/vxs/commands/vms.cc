@@ -39,15 +39,16 @@ constexpr std::string_view kDomainPathPrefix = "/local/domain/";
 /// Describes the state of an instance, such as "crashed" or "destroyed by xl". Returns "" for a
 /// running VM.
 std::string describe_state(const InstanceHistory& instance, bool has_ended) {
+  if (instance.migrated_out_at) return has_ended ? "migrated out" : "migrated out (not destroyed)";
+  if (instance.awaits_migration) return has_ended ? "incoming migration failed" : "migrating in";
   std::string text;
   if (instance.shut_down_at) {
-    static const std::map<std::string, std::string, std::less<>> kShutdownStates{
+    const std::map<std::string_view, std::string> states{
         {"crash", "crashed"},   {"watchdog", "crashed (watchdog)"}, {"poweroff", "shut down"},
         {"reboot", "rebooted"}, {"suspend", "suspended"},           {"soft-reset", "soft reset"}};
-    const auto state = kShutdownStates.find(instance.shutdown_reason);
-    text = state == kShutdownStates.end()
-               ? "shut down: " + escape_line_breaks(instance.shutdown_reason)
-               : state->second;
+    const auto state = states.find(instance.shutdown_reason);
+    text = state == states.end() ? "shut down: " + escape_line_breaks(instance.shutdown_reason)
+                                 : state->second;
     return has_ended ? text : text + " (not destroyed)";
   }
   if (!has_ended)
@@ -122,9 +123,8 @@ class VmLister {
     newest_ = newest;
     InstanceQuery query{.vm = options_.vm, .orphans_only = options_.orphans};
     if (reader::looks_like_uuid(options_.vm)) {
-      const auto vm = VXS_TRY(reader::find_vm(repository_, newest_.id, options_.vm));
-      by_uuid_ = vm;
-      query.vm = std::to_string(vm.domid);
+      by_uuid_ = VXS_TRY(reader::find_vms_by_uuid(repository_, newest_.id, options_.vm));
+      query.vm = by_uuid_.size() == 1 ? std::to_string(by_uuid_.front().domid) : "";
     }
     VXS_TRY(set_range(repository_, options_.since, "", query.range));
     Result<void> instance_result;
@@ -144,6 +144,10 @@ class VmLister {
 
   /// Reads and prints an instance, unless it was already processed or does not match the options.
   Result<void> process_instance(const InstanceLocation& location) {
+    if (!by_uuid_.empty() &&
+        std::ranges::count(by_uuid_, location.domid, &reader::DomainInstance::domid) == 0) {
+      return {};
+    }
     const auto successor = successors_.find(location.domid);
     if (successor != successors_.end() && location.seq >= successor->second.first_seq) return {};
     auto instance = read_instance(repository_, location.last_commit, location.domid, location.seq,
@@ -159,8 +163,10 @@ class VmLister {
     row.diagnosis = diagnosis::diagnose(row.instance);
     VXS_TRY(fill_end_state(row));
     const bool matches_uuid =
-        !by_uuid_ || (location.domid == by_uuid_->domid && location.seq >= by_uuid_->from_seq &&
-                      location.seq <= by_uuid_->to_seq);
+        by_uuid_.empty() || std::ranges::any_of(by_uuid_, [&](const reader::DomainInstance& vm) {
+          return location.domid == vm.domid && location.seq >= vm.from_seq &&
+                 location.seq <= vm.to_seq;
+        });
     if (is_vm(row) && matches_options(row) && matches_uuid) {
       ++count_;
       print(row);
@@ -207,7 +213,7 @@ class VmLister {
                           (label->name == instance_name(row.instance) ||
                            label->name == store::format_vm_name(instance_name(row.instance)));
     return (!options_.orphans || !row.orphaned_paths.empty()) &&
-           (vm.empty() || by_uuid_ || vm == instance_name(row.instance) || is_label ||
+           (vm.empty() || !by_uuid_.empty() || vm == instance_name(row.instance) || is_label ||
             vm == domid || vm == "dom" + domid);
   }
 
@@ -255,7 +261,7 @@ class VmLister {
       end = row.instance.changes.back().stamp.time_us;
     }
     std::string state = describe_state(row.instance, row.has_ended);
-    if (state.empty()) state = "running";
+    if (state.empty()) state = row.instance.migrated_in_at ? "running (migrated in)" : "running";
     if (!row.orphaned_paths.empty()) {
       state += ", " + plural(row.orphaned_paths.size(), "orphaned node");
     }
@@ -281,7 +287,7 @@ class VmLister {
   Context& context_;
   const VmsOptions& options_;
   const reader::Repository& repository_;
-  std::optional<reader::DomainInstance> by_uuid_;  ///< Set if the VM was given by its UUID.
+  std::vector<reader::DomainInstance> by_uuid_;  ///< Empty unless the VM was given by its UUID.
   reader::CommitHead newest_;
   /// For each domid, the instance that followed the one being processed.
   std::map<DomId, Successor> successors_;

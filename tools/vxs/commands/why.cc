@@ -185,6 +185,8 @@ class Explanation {
     } else if (instance_.shut_down_at && instance_.shutdown_kind == diagnosis::Shutdown::kCrash) {
       write_wrapped(Colour::kRed,
                     vm + " crashed at " + format_timestamp_ms(instance_.shut_down_at->time_us));
+    } else if (instance_.awaits_migration) {
+      write_wrapped(Colour::kBold, vm + " is waiting for an incoming migration to complete");
     } else if (diagnosis_.devices.empty()) {
       write_wrapped(Colour::kBold, vm + " has no devices");
     } else {
@@ -198,9 +200,15 @@ class Explanation {
 
   void write_times() const {
     std::string text = "Started " + format_timestamp_ms(instance_start_us(instance_));
-    if (const auto end = instance_end_us(instance_))
-      text += ", destroyed " + format_time_of_day(*end);
-    if (instance_.shut_down_at) text += "; shutdown reason: " + instance_.shutdown_reason;
+    if (instance_.migrated_in_at)
+      text += ", migrated in " + format_time_of_day(instance_.migrated_in_at->time_us);
+    if (instance_.migrated_out_at) {
+      text += ", migrated out " + format_time_of_day(instance_.migrated_out_at->time_us);
+    } else {
+      if (const auto end = instance_end_us(instance_))
+        text += ", destroyed " + format_time_of_day(*end);
+      if (instance_.shut_down_at) text += "; shutdown reason: " + instance_.shutdown_reason;
+    }
     write_wrapped(Colour::kNone, text);
   }
 

@@ -75,6 +75,7 @@ class InstanceFinder {
     if (!should_continue) return {};
     // The remaining instances were created before the scanned range.
     std::vector<std::pair<Seq, DomId>> remaining;
+    remaining.reserve(pending_instances_.size());
     for (const auto& [domid, seq] : pending_instances_) remaining.emplace_back(seq, domid);
     std::ranges::sort(remaining, std::greater<>());
     for (const auto& [seq, domid] : remaining) add_instance(domid, seq);
@@ -147,6 +148,7 @@ class InstanceFinder {
             const reader::CommitIdLookup& commit_id_at) {
     if (part.newest_seq() <= query_.range.after_seq) return false;
     const auto found = part.find([this](const store::CommitKey& key) {
+      if (key.kind == Kind::kVmName) return query_.vm.empty() || key.text == name_;
       const auto domid = relevant_domid(key);
       return domid && may_match_vm(*domid);
     });
@@ -171,6 +173,7 @@ class InstanceFinder {
   /// commit.
   void scan(const std::vector<store::CommitKey>& keys, Seq seq, Seq previous_seq,
             const store::ObjectId& id) {
+    const bool names_vm = std::ranges::count(keys, Kind::kVmName, &store::CommitKey::kind) != 0;
     // Reverse order handles removals last. If a commit removed a domain path and recreated it, the
     // removal happened first, and the scan runs backwards in time.
     for (const store::CommitKey& key : keys | std::views::reverse) {
@@ -184,6 +187,13 @@ class InstanceFinder {
       const store::XenPath node = store::parse_xen_path(key.text);
       if (node.side != store::XenPath::Side::kNone || node.host_domid != *domid) continue;
       if (!node.subpath.empty()) continue;
+      // A change of permissions has the same key as a creation. The daemon makes one if a domain is
+      // destroyed before its path is removed. Toolstacks name a domain when they create its path,
+      // which usually saves reading the tree.
+      if (key.kind == Kind::kNodeCreated && !names_vm && is_older(key.text, id, previous_seq)) {
+        pending_instances_.emplace(*domid, previous_seq);
+        continue;
+      }
       // A subtree key means that the domain path was either created or removed as a whole. It was
       // created if it exists after the commit.
       if (key.kind == Kind::kNodeCreated ||
@@ -194,6 +204,18 @@ class InstanceFinder {
         pending_instances_.emplace(*domid, previous_seq);
       }
     }
+  }
+
+  /// Whether `commit` has a node at `path` that was created at or before `seq`. Read errors are
+  /// left to read_instance().
+  [[nodiscard]] bool is_older(std::string_view path, const store::ObjectId& commit, Seq seq) const {
+    const auto head = reader::read_commit_head(repository_, commit);
+    if (!head) return false;
+    const reader::TreeView tree(repository_, head->tree);
+    const auto node = tree.find(path);
+    if (!node || !*node) return false;
+    const auto meta = tree.meta(**node);
+    return meta && meta->created.seq <= seq;
   }
 
   void record_creation(DomId domid, Seq seq) {

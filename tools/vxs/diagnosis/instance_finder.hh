@@ -1,4 +1,4 @@
-// Locates domain instances in the history. The search uses only the index (see
+// Locates domain instances in the history. The search relies on the index (see
 // store/history/reader/commit_chain.hh), so listing VMs does not require reading their commits.
 #pragma once
 

@@ -67,14 +67,18 @@ Json instance_json(const InstanceHistory& instance) {
   Json json;
   const std::string name = instance_name(instance);
   add_bytes(json, "vm", name.empty() ? std::nullopt : std::optional<std::string_view>(name));
+  json["uuid"] = instance.uuid.empty() ? Json() : Json(instance.uuid);
   json["domid"] = instance.domid;
   json["incarnation"] = instance.incarnation == 0 ? Json() : Json(instance.incarnation);
   json["start_time"] = store::reader::format_utc_time(instance_start_us(instance));
   json["shutdown_reason"] =
       instance.shut_down_at ? Json(snake_case(instance.shutdown_reason)) : Json();
-  json["shutdown_time"] = instance.shut_down_at
-                              ? Json(store::reader::format_utc_time(instance.shut_down_at->time_us))
-                              : Json();
+  const auto time = [](const std::optional<diagnosis::Stamp>& stamp) {
+    return stamp ? Json(store::reader::format_utc_time(stamp->time_us)) : Json();
+  };
+  json["shutdown_time"] = time(instance.shut_down_at);
+  json["migration_in_time"] = time(instance.migrated_in_at);
+  json["migration_out_time"] = time(instance.migrated_out_at);
   const auto end = instance_end_us(instance);
   json["end_time"] = end ? Json(store::reader::format_utc_time(*end)) : Json();
   json["as_of_time"] = store::reader::format_utc_time(instance.until_us);

@@ -52,7 +52,7 @@ bool is_relevant_to_start(const store::XenPath& parsed, DomId domid) {
   if (parsed.side != store::XenPath::Side::kNone || parsed.host_domid != domid) return true;
   constexpr std::array<std::string_view, 6> kRelevantPrefixes{
       "name", "device", "error", "console", "control/shutdown", "hvmloader"};
-  return parsed.subpath.empty() ||
+  return parsed.subpath.empty() || parsed.subpath == "vm" ||
          std::ranges::any_of(kRelevantPrefixes, [&](std::string_view prefix) {
            return parsed.subpath.starts_with(prefix);
          });
@@ -90,7 +90,7 @@ Stamp make_stamp(const HistoryCommit& commit, std::map<Seq, std::string>& starte
   stamp.seq = commit.message.newest_seq();
   const auto domid = reader::domain_of(commit);
   if (!domid) {
-    stamp.actor = {0, "vxenstored"};
+    stamp.actor = {.domid = 0, .name = "vxenstored", .is_daemon = true};
     return stamp;
   }
   const reader::CommitConnection connection = reader::connection_of(commit);
@@ -292,14 +292,18 @@ class InstanceReader {
       tree = parent.tree;
     }
     VXS_TRY(add_orphaned_nodes(instance, tree));
+    instance.uuid = reader::vm_identity_in(reader::TreeView(repository_, tree), domid_).uuid;
     for (const HistoryCommit& commit : commits_) {
       const Stamp stamp = make_stamp(commit, started_by_cache_);
       instance.until_us = std::max(instance.until_us, stamp.time_us);
       if (const auto event = commit.domain_event(); !event.empty()) {
         apply_domain_event(instance, commit, event, stamp);
-      } else if (const auto result = add_changes(instance, commit, stamp); !result) {
-        return tl::make_unexpected(result.error());
+        continue;
       }
+      VXS_TRY(add_changes(instance, commit, stamp));
+      const auto link = current_nodes_.find(domain_path_ + "/vm");
+      if (link != current_nodes_.end() && link->second.stamp.seq == stamp.seq)
+        apply_identity(instance, commit, stamp);
     }
     if (instance.changes.empty() && !instance.introduced_at) {
       return domain_not_found();
@@ -317,6 +321,19 @@ class InstanceReader {
       if (stamp.actor.domid == instance.domid && stamp.actor.name == unnamed)
         stamp.actor.name = label;
     }
+  }
+
+  /// Handles a commit that wrote the domain's `vm` node.
+  void apply_identity(InstanceHistory& instance, const HistoryCommit& commit,
+                      const Stamp& stamp) const {
+    using Migration = reader::VmIdentity::Migration;
+    auto identity = reader::vm_identity_in(reader::TreeView(repository_, commit.tree), domid_);
+    // The tree of a squashed commit may no longer contain the domain.
+    if (!identity.uuid.empty()) instance.uuid = std::move(identity.uuid);
+    const bool is_incoming = identity.migration == Migration::kIncoming;
+    if (instance.awaits_migration && !is_incoming) instance.migrated_in_at = stamp;
+    instance.awaits_migration = is_incoming;
+    if (identity.migration == Migration::kOutgoing) instance.migrated_out_at = stamp;
   }
 
   static void apply_domain_event(InstanceHistory& instance, const HistoryCommit& commit,

@@ -52,9 +52,11 @@ void start_removal(DeviceRecord& device, const Stamp& stamp) {
   add_step(device, stamp, std::string(kRemoved));
 }
 
-void record_permissions(Endpoint& endpoint, std::vector<protocol::PermEntry>& current,
-                        const NodeChange& change) {
-  if (change.permissions.empty()) return;
+void record_permissions(const DeviceRecord& device, Endpoint& endpoint,
+                        std::vector<protocol::PermEntry>& current, const NodeChange& change) {
+  // The daemon removes a destroyed domain from all permissions, which explains no earlier failure.
+  const bool is_teardown = change.stamp.actor.is_daemon || device.removed_at;
+  if (change.permissions.empty() || (is_teardown && !change.is_new)) return;
   if (change.is_new) {
     endpoint.permissions_changed_at.reset();
   } else if (!current.empty() && current != change.permissions) {
@@ -103,7 +105,7 @@ void set_state(DeviceRecord& device, bool is_frontend, const NodeChange& change)
     }
     endpoint.was_ready = false;
   }
-  record_permissions(endpoint, endpoint.state_permissions, change);
+  record_permissions(device, endpoint, endpoint.state_permissions, change);
   const bool is_unchanged = !change.is_new && endpoint.state == state;
   if (device.removed_at || is_unchanged) return;
   if (device.created_at.seq == 0) device.created_at = change.stamp;
@@ -232,7 +234,7 @@ void DeviceTable::apply(const NodeChange& change, bool is_orphaned) {
       device->backend_nodes.clear();
       device->hotplug_reported_at.reset();
     }
-    record_permissions(endpoint, endpoint.directory_permissions, change);
+    record_permissions(*device, endpoint, endpoint.directory_permissions, change);
   } else if (path.subpath != "state") {
     // Count the link to the other side as the start of the device: the toolstack may exit before it
     // writes a state node.

@@ -78,6 +78,13 @@ std::optional<Finding> toolstack_failure(const Vm& vm, bool has_devices) {
   const VmFacts& facts = vm.facts;
   const InstanceHistory& instance = facts.instance;
   if (instance.domid == 0 || facts.guest_wrote || facts.toolstack.empty()) return std::nullopt;
+  if (instance.awaits_migration) {
+    if (!vm.is_removed) return std::nullopt;
+    return vm_finding(Cause::kToolstackAborted, vm.removed_at->time_us,
+                      vm.removed_at->actor.name +
+                          " destroyed the domain before the incoming migration completed. Check "
+                          "the toolstack's log on both hosts for the reason");
+  }
   const bool is_introduced = instance.introduced_at || (has_devices && !instance.has_domain_events);
   if (is_introduced && (has_devices || vm.has_console)) return std::nullopt;
   const std::string stage = is_introduced ? "before adding devices" : "before starting the guest";
@@ -144,6 +151,9 @@ Device diagnose_device(const DeviceRecord& record, const Vm& vm, std::vector<Fin
     device.outcome = Device::Outcome::kNotNeeded;
   } else {
     Finding finding = diagnose_unconnected(record, vm.facts);
+    // xenopsd adds the network devices before it receives the guest.
+    if (finding.cause == Cause::kFrontendTimeout && vm.facts.instance.awaits_migration)
+      return device;
     blame_exited_toolstack(finding, record, vm);
     findings.push_back(std::move(finding));
   }

@@ -16,6 +16,7 @@ struct Actor {
   DomId domid = 0;
   /// Display name, such as "xl[7963]", "vif-bridge[812]", "dom0 kernel" or "dom5". Not escaped.
   std::string name;
+  bool is_daemon = false;  ///< The daemon itself, for example when it cleans up after a domain.
 };
 
 /// The time, sequence number and author of a change or domain event.
@@ -47,6 +48,13 @@ struct InstanceHistory {
   /// started.
   std::vector<NodeChange> orphaned_nodes;
   std::vector<NodeChange> changes;  ///< Oldest first.
+
+  std::string uuid;  ///< The VM's UUID, never a temporary one; empty if unknown.
+  /// The domain was created to receive a migrating VM, and has not become that VM. It is paused
+  /// until then, which can take hours.
+  bool awaits_migration = false;
+  std::optional<Stamp> migrated_in_at;   ///< When the domain became the migrating VM.
+  std::optional<Stamp> migrated_out_at;  ///< When the VM left the domain for another one.
 
   /// Whether the history records domain events. False if the daemon ran without a hypervisor.
   bool has_domain_events = false;
