@@ -28,6 +28,16 @@ vxs_test_library(vxs_test_support
     wire_client.cc
   LINK vxs_base vxs_default_paths vxs_fake_machine util)
 
+vxs_test_library(vxs_test_toolstack
+  SOURCES
+    toolstack/backends.cc
+    toolstack/drivers.cc
+    toolstack/guest.cc
+    toolstack/recorder.cc
+    toolstack/watcher.cc
+    toolstack/xenopsd.cc
+  LINK vxs_test_support)
+
 # Each of these libraries depends on one part of the product.
 
 vxs_test_library(vxs_test_env

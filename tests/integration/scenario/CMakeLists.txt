@@ -7,7 +7,6 @@ vxs_test_program(scenario-process
 # the VMs.
 vxs_test(scenario_test
   SOURCES
-    drivers.cc
     events.cc
     host.cc
     investigation_test.cc
@@ -16,6 +15,6 @@ vxs_test(scenario_test
     starts.cc
     vm.cc
     why_test.cc
-  LINK vxs_test_support nlohmann_json::nlohmann_json
+  LINK vxs_test_toolstack nlohmann_json::nlohmann_json
   RUNS fakexen scenario-process scenario_clock vxenstored vxs
   LABELS sanitize_long)

@@ -1,10 +1,12 @@
 // Runs or simulates the Xen hotplug scripts that Debian installs in /etc/xen/scripts.
 #pragma once
 
-#include "tests/integration/scenario/drivers.hh"
 #include "tests/integration/scenario/host.hh"
+#include "tests/support/toolstack/drivers.hh"
 
 namespace vxs::scenario {
+
+using support::Device;
 
 /// Runs the hotplug script for a new device and returns true on success. A vif script runs in a
 /// private network namespace that contains the bridge xenbr0. If `use_real_script` is false or the

@@ -8,10 +8,12 @@
 #include <string>
 #include <vector>
 
-#include "tests/integration/scenario/drivers.hh"
 #include "tests/integration/scenario/host.hh"
+#include "tests/support/toolstack/drivers.hh"
 
 namespace vxs::scenario {
+
+using support::Device;
 
 class Vm {
  public:

@@ -1,16 +1,10 @@
-#include "tests/integration/scenario/drivers.hh"
+#include "tests/support/toolstack/drivers.hh"
 
 #include "tests/support/requests.hh"
 
-namespace vxs::scenario {
-namespace {
+namespace vxs::support {
 
-using support::read;
-using support::write_or_throw;
-
-}  // namespace
-
-bool step_backend(support::FrameClient& kernel, const Device& device) {
+bool step_backend(FrameClient& kernel, const Device& device) {
   const std::string current_state = read(kernel, device.backend + "/state");
   const std::string peer_state = read(kernel, device.frontend + "/state");
   const auto switch_state = [&](const char* new_state) {
@@ -36,18 +30,18 @@ bool step_backend(support::FrameClient& kernel, const Device& device) {
          switch_state("2");  // Another frontend driver is starting.
 }
 
-bool step_frontend(support::FrameClient& guest, const Device& device) {
+bool step_frontend(FrameClient& guest, const Device& device) {
   const std::string current_state = read(guest, device.frontend + "/state");
   const std::string peer_state = read(guest, device.backend + "/state");
   const bool is_net = device.kind == "vif";
   if (current_state == "1" && peer_state == "2") {
-    const std::uint32_t tx = support::begin(guest);
-    support::write(guest, device.frontend + (is_net ? "/tx-ring-ref" : "/ring-ref"), "768", tx);
-    if (is_net) support::write(guest, device.frontend + "/rx-ring-ref", "769", tx);
-    support::write(guest, device.frontend + "/event-channel", "9", tx);
-    support::end(guest, tx);
+    const std::uint32_t tx = begin(guest);
+    write(guest, device.frontend + (is_net ? "/tx-ring-ref" : "/ring-ref"), "768", tx);
+    if (is_net) write(guest, device.frontend + "/rx-ring-ref", "769", tx);
+    write(guest, device.frontend + "/event-channel", "9", tx);
+    end(guest, tx);
     // The write fails if the scenario has revoked the guest's permission.
-    return support::write(guest, device.frontend + "/state", is_net ? "4" : "3").empty();
+    return write(guest, device.frontend + "/state", is_net ? "4" : "3").empty();
   }
   if (current_state == "3" && peer_state == "4") {
     write_or_throw(guest, device.frontend + "/state", "4");
@@ -56,4 +50,4 @@ bool step_frontend(support::FrameClient& guest, const Device& device) {
   return false;
 }
 
-}  // namespace vxs::scenario
+}  // namespace vxs::support

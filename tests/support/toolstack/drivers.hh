@@ -6,7 +6,7 @@
 
 #include "tests/support/frame_client.hh"
 
-namespace vxs::scenario {
+namespace vxs::support {
 
 /// A device of a VM, identified by its frontend and backend directories.
 struct Device {
@@ -17,8 +17,8 @@ struct Device {
 };
 
 /// Runs one step of xen-netback, xen-blkback or QEMU. Returns true if the state changed.
-bool step_backend(support::FrameClient& kernel, const Device& device);
+bool step_backend(FrameClient& kernel, const Device& device);
 /// Runs one step of xen-netfront or xen-blkfront. Returns true if the state changed.
-bool step_frontend(support::FrameClient& guest, const Device& device);
+bool step_frontend(FrameClient& guest, const Device& device);
 
-}  // namespace vxs::scenario
+}  // namespace vxs::support
