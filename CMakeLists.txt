@@ -3,6 +3,7 @@ project(vxenstored VERSION 0.1.0 LANGUAGES C CXX)
 
 # CMakePresets.json has the usual configurations: dev, release, asan, tsan and fuzz.
 option(BUILD_TESTING "Build the tests" ON)
+option(VXS_LINK_SHARED "Link every library dynamically, as distributions require" OFF)
 option(VXS_FUZZ "Build the libFuzzer targets (requires clang)" OFF)
 set(VXS_SANITIZE "" CACHE STRING "Sanitizers to enable: address (with UBSan), thread, or empty")
 
@@ -27,7 +28,8 @@ add_subdirectory(daemon)
 add_subdirectory(replication)
 add_subdirectory(tools)
 
-if(NOT VXS_SANITIZE)  # The sanitizer runtimes cannot be linked statically.
+# The sanitizer runtimes cannot be linked statically.
+if(NOT VXS_SANITIZE AND NOT VXS_LINK_SHARED)
   include(VxsStatic)
 endif()
 include(VxsInstall)

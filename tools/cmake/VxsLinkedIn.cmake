@@ -1,7 +1,7 @@
 # Libraries whose sonames change between distribution releases are linked statically, so that a
 # binary built on one release runs on the next. Each keeps the target name that its own package
 # uses. A security fix in one of them requires a rebuild. The test needed_libraries lists the shared
-# libraries that the daemon may still depend on.
+# libraries that the daemon may still depend on. The option VXS_LINK_SHARED skips this file.
 
 # Debian ships no static libraries for fmt and spdlog, so build them from their headers. The compile
 # definitions match those of Debian's shared libraries.
@@ -25,7 +25,8 @@ add_library(spdlog::spdlog ALIAS vxs_spdlog)
 function(vxs_static variable name package)
   find_library(${variable} lib${name}.a)
   if(NOT ${variable})
-    message(FATAL_ERROR "cannot find lib${name}.a: install the Debian package ${package}")
+    message(FATAL_ERROR "cannot find lib${name}.a: install the Debian package ${package}, "
+      "or use the shared libraries with -DVXS_LINK_SHARED=ON")
   endif()
 endfunction()
 vxs_static(VXS_LIBEVENT event_core libevent-dev)

@@ -19,7 +19,7 @@ vxs_test(app_integration_test
   LABELS sanitize_long)
 
 # Checks which shared libraries the daemon requires. The sanitizers add their own.
-if(NOT VXS_SANITIZE)
+if(NOT VXS_SANITIZE AND NOT VXS_LINK_SHARED)
   vxs_add_test(needed_libraries
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/needed_libraries
       $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxenstored-supervise>
