@@ -1,14 +1,47 @@
-# RPM for Qubes OS dom0 and other RPM-based hosts, built by `tools/package rpm`. It packages
-# prebuilt binaries: the `staged` directory holds the output of `cmake --install`.
-%global debug_package %{nil}
+# Builds vxenstored from the source tarball, with the system's shared libraries. See
+# docs/how-to/package.md. It is tested with rpmbuild on Debian only, so it uses no macros that are
+# specific to a distribution.
+#
+# If the macro `built` is defined, the binaries in that build directory are packaged without
+# rebuilding them (`tools/package rpm --built`).
 Name: vxenstored
-Version: %{project_version}
-Release: 1
+Version: 0.1.0
+Release: 1%{?dist}
 Summary: Crash-safe Xenstore daemon with Git history
-License: Apache-2.0
+# The web UI contains Preact (MIT) and htm (Apache-2.0). See tools/packaging/debian/copyright.
+License: Apache-2.0 AND MIT
 URL: https://vxenstored.example/
+Source: %{url}%{name}-%{version}.tar.gz
+ExclusiveArch: x86_64 aarch64
+
+BuildRequires: cmake >= 3.25
+BuildRequires: gcc-c++ >= 12
+BuildRequires: /usr/bin/grpc_cpp_plugin
+BuildRequires: /usr/bin/ninja
+BuildRequires: /usr/bin/protoc
+BuildRequires: cmake(CLI11)
+BuildRequires: cmake(fmt)
+BuildRequires: cmake(gRPC)
+BuildRequires: cmake(nlohmann_json)
+BuildRequires: cmake(spdlog)
+BuildRequires: cmake(tl-expected)
+BuildRequires: cmake(tomlplusplus)
+BuildRequires: pkgconfig(libcrypto)
+BuildRequires: pkgconfig(libevent_core)
+BuildRequires: pkgconfig(libevent_extra)
+BuildRequires: pkgconfig(libgit2)
+BuildRequires: pkgconfig(protobuf)
+BuildRequires: pkgconfig(protobuf-lite)
+BuildRequires: pkgconfig(xencall)
+BuildRequires: pkgconfig(xenevtchn)
+BuildRequires: pkgconfig(xengnttab)
+BuildRequires: pkgconfig(xenstore)
+BuildRequires: pkgconfig(zlib)
+
 Requires: /usr/bin/xenstore-read
 Recommends: git-core
+Provides: bundled(npm(htm)) = 3.1.1
+Provides: bundled(npm(preact)) = 10.5.14
 
 %description
 vxenstored is a drop-in replacement for xenstored, with the same socket,
@@ -19,11 +52,40 @@ Installing this package does not affect the running daemon. Run
 vxenstored-enable to switch to vxenstored without a reboot, and
 vxenstored-disable to switch back.
 
+%package replicate
+Summary: etcd replication and high availability for vxenstored
+License: Apache-2.0
+Requires: %{name}%{?_isa} = %{version}-%{release}
+
+%description replicate
+Mirrors each host's VM list and, optionally, its vxenstored journal to etcd,
+so that the last changes on a failed host can be inspected from any machine.
+It can also serve a highly available store with automatic failover between
+hosts.
+
+%prep
+%autosetup
+
+%build
+%if %{undefined built}
+%set_build_flags
+# The build type None selects no flags, so disable the assertions here, as the release preset does.
+CXXFLAGS="$CXXFLAGS -DNDEBUG"
+cmake -S . -B build -G Ninja -DCMAKE_BUILD_TYPE=None -DBUILD_TESTING=OFF -DVXS_LINK_SHARED=ON \
+  -DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=16 -DCMAKE_INSTALL_PREFIX=%{_prefix} \
+  -DCMAKE_INSTALL_LIBDIR=%{_lib} -DCMAKE_INSTALL_SBINDIR=%{_sbindir}
+cmake --build build --verbose %{?_smp_mflags}
+%endif
+
 %install
-cp -a %{staged}/. %{buildroot}
-strip %{buildroot}/usr/bin/vxs %{buildroot}/usr/sbin/vxenstored %{buildroot}/usr/sbin/vxenstored-supervise
-# rpmbuild compresses manual pages.
-find %{buildroot} ! -type d \( -path '*/man/*' -printf '/%%P*\n' -o -printf '/%%P\n' \) >files
+DESTDIR=%{buildroot} cmake --install %{?built}%{!?built:build} --prefix %{_prefix}
+%if %{defined built}
+# That build was configured for Debian's multiarch library directory.
+mkdir -p %{buildroot}%{_libdir}
+mv %{buildroot}%{_prefix}/lib/*/wireshark %{buildroot}%{_libdir}
+tools/packaging/linked-in %{built} %{buildroot}%{_datadir}/doc/vxenstored/linked-in-libraries \
+  daemon/vxenstored daemon/vxenstored-supervise tools/vxs replication/vxenstored-replicate
+%endif
 
 %preun
 # If the daemon cannot be replaced now, it keeps running until the next boot. It holds its binaries
@@ -32,4 +94,31 @@ if [ "$1" = 0 ]; then
   vxenstored-disable || vxenstored-disable --next-boot || :
 fi
 
-%files -f files
+%files
+%license LICENSE tools/packaging/debian/copyright
+# Messages refer to the documents by this path, which is not every distribution's default.
+%doc %{_datadir}/doc/vxenstored/
+%{_bindir}/vxs
+%{_sbindir}/vxenstored
+%{_sbindir}/vxenstored-{archive,disable,enable,supervise}
+%{_prefix}/lib/systemd/*/*
+%{_prefix}/lib/tmpfiles.d/vxenstored.conf
+%{_libdir}/wireshark/
+%{_datadir}/bash-completion/
+%{_datadir}/fish/
+%{_datadir}/zsh/
+%{_datadir}/vxenstored/
+%{_mandir}/man[158]/*
+%exclude %{_prefix}/lib/systemd/system/vxenstored-ha.service
+%exclude %{_prefix}/lib/systemd/system/vxenstored-replicate.service
+%exclude %{_mandir}/man8/vxenstored-replicate.8*
+
+%files replicate
+%{_sbindir}/vxenstored-replicate
+%{_prefix}/lib/systemd/system/vxenstored-ha.service
+%{_prefix}/lib/systemd/system/vxenstored-replicate.service
+%{_mandir}/man8/vxenstored-replicate.8*
+
+%changelog
+* Sun Dec 27 2026 vxenstored maintainers <maintainers@vxenstored.example> - 0.1.0-1
+- See CHANGELOG.md in the source tarball.
