@@ -42,6 +42,9 @@ package_packages=(build-essential dpkg-dev debhelper po-debconf gettext lintian)
 # For `tools/package rpm`.
 rpm_packages=(rpm dpkg-dev)
 
+# For `tests/long release`.
+release_packages=(cpio esbuild faketime)
+
 # missing_packages PACKAGE...: prints the packages that are not installed, one per line.
 missing_packages() {
   local package

@@ -12,3 +12,6 @@ vxs_add_test(docs_check COMMAND ${PROJECT_SOURCE_DIR}/tools/docs-check)
 
 # docs/reference/metrics.md lists every metric, problem and alert.
 vxs_add_test(metrics_doc COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/metrics_doc_test.py)
+
+# Third-party files have copyright entries, and the packaging files agree on the version.
+vxs_add_test(packaging COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/packaging_test.py)
