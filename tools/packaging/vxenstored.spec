@@ -103,6 +103,7 @@ fi
 %{_sbindir}/vxenstored-{archive,disable,enable,supervise}
 %{_prefix}/lib/systemd/*/*
 %{_prefix}/lib/tmpfiles.d/vxenstored.conf
+%{_prefix}/lib/vxenstored/
 %{_libdir}/wireshark/
 %{_datadir}/bash-completion/
 %{_datadir}/fish/
