@@ -34,7 +34,7 @@ web_packages=(chromium fonts-dejavu-core)
 command -v npm >/dev/null || web_packages+=(nodejs npm)
 
 # For tests/system/xen: the emulator and the contents of the emulated system.
-xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libxen-dev bash util-linux mount)
+xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libc6-dev libxen-dev bash util-linux mount)
 
 # For tests/system/host: the emulator and the tools that build its image.
 host_packages=(qemu-system-x86 qemu-utils mmdebstrap e2fsprogs cpio lz4 zstd xz-utils)

@@ -4,10 +4,10 @@
 //
 // Xen has three operations that describe a domain. The daemon uses those that are available:
 //
-//   Operation                     Releases        Callers             Reports
-//   XEN_SYSCTL_getdomaininfolist  4.17 to 4.22    control domain      state, handle, shutdown
-//   reason XEN_DOMCTL_getdomaininfo      4.17 to 4.22    + Xenstore domain   the same, for one
-//   domain XEN_DOMCTL_get_domain_state   4.21 and later  + Xenstore domain   state, unique ID
+//   Operation                     Releases        Callers            Reports
+//   XEN_SYSCTL_getdomaininfolist  4.17 to 4.22    control domain     state, handle, shutdown reason
+//   XEN_DOMCTL_getdomaininfo      4.17 to 4.22    + Xenstore domain  the same, for one domain
+//   XEN_DOMCTL_get_domain_state   4.21 and later  + Xenstore domain  state, unique ID
 //
 // The first two require the exact interface version, which any Xen release may change. The third is
 // stable, and is sufficient to serve guests.

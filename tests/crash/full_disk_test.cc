@@ -157,7 +157,9 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   //
   // Compare trees, not commits. If space ran out during the start of an epoch, the suspended writer
   // completes that step later, which moves main to a rollup commit with the same tree.
-  const auto main_tree = [&] { return git_ok(daemon_->history_dir(), "rev-parse main^{tree}"); };
+  const auto main_tree = [&] {
+    return history_test::git_ok(daemon_->history_dir(), "rev-parse main^{tree}");
+  };
   std::string head;
   std::string tree;
   std::string tree_after;

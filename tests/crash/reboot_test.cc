@@ -114,6 +114,10 @@ TEST_P(Reboot, SequenceNumbersContinueAfterCleanShutdown) {
   const auto after = seq();
   EXPECT_GT(after, before);
   EXPECT_LT(after, before + 10);
+  if (!GetParam().journal_survives) {
+    WireClient client(daemon_.socket_path());
+    EXPECT_EQ(status_number(client, "restarts"), 0U);
+  }
   write("/b");
   wait_for_history_sync();
   EXPECT_EQ(log(), (std::vector<std::string>{"create initial tree|boot-1", "create /a v|boot-1",

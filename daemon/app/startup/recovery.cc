@@ -14,6 +14,7 @@
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/history/format/seq_jump.hh"
+#include "store/journal/format/segment_format.hh"
 #include "store/journal/writer/open_journal.hh"
 
 namespace vxs::daemon {
@@ -236,6 +237,7 @@ Result<void> Recovery::recover_from_history() {
   const store::RecoveryReport& report = state_.report;
   const bool rebooted =
       report.from_other_boot || (report.is_fresh && !history_is_from_current_boot());
+  if (report.is_fresh && report.start_count == 0) remove_new_journal();
   if (rebooted && !options_.restore_on_reboot) {
     start_empty_after_history();
   } else {
@@ -245,6 +247,15 @@ Result<void> Recovery::recover_from_history() {
   VXS_TRY(open_journal());
   state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_;
   return {};
+}
+
+void Recovery::remove_new_journal() {
+  const auto names = deps_.env.list_directory(options_.directory);
+  if (!names) return;
+  for (const std::string& name : *names) {
+    if (store::parse_segment_name(name))
+      (void)deps_.env.remove_file(options_.directory + '/' + name);
+  }
 }
 
 void Recovery::restore_tree_from_history(const store::OlderState& older) {

@@ -81,6 +81,9 @@ class Recovery {
   /// Keeps the journal's state and continues a diverged history from it.
   Result<void> continue_diverged_history();
   Result<void> recover_from_history();
+  /// Removes the empty journal that this start has just created. Otherwise reopening the journal
+  /// would count as a restart.
+  void remove_new_journal();
   /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
   /// write fails, installs a read-only journal instead.
   void restore_tree_from_history(const store::OlderState& older);

@@ -6,6 +6,7 @@ check_unit_owns_daemon
 check_guest_restored keep
 check 'the launcher initialised dom0' has_value /local/domain/0/name Domain-0
 check 'vxs status finds no problems' vxs status
+check 'and counts no restart' matches "$(vxs status)" ' 0 restarts'
 run journalctl --boot --identifier xenstored --output cat
 check 'the log has no warnings' equal "$(journalctl -q --boot --identifier xenstored --priority warning)" ''
 
