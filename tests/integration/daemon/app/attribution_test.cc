@@ -45,7 +45,7 @@ class Attribution : public testing::Test {
   /// Stops the daemon and returns the message of the write's commit.
   std::string commit_message() {
     EXPECT_EQ(daemon_.terminate(), 0);
-    return git_ok(daemon_.history_dir(), "log -1 --format=%B main -- k");
+    return history_test::git_ok(daemon_.history_dir(), "log -1 --format=%B main -- k");
   }
 
   support::VxenstoredProcess daemon_;
