@@ -122,7 +122,9 @@ class ScenarioTest(unittest.TestCase):
     def test_full_list_is_complete_and_ci_list_has_same_order(self):
         run = runpy.run_path(str(HERE / "run"))
         scripts = [script.stem for script in (HERE / "dom0/scenarios").glob("*.sh")]
-        self.assertCountEqual(["dom0", *run["FULL"]], scripts)
+        domain = run["store_domain"]
+        domain_only = [name for name in domain.FULL if name.startswith(domain.PREFIX)]
+        self.assertCountEqual(["dom0", *run["FULL"], domain.START, *domain_only], scripts)
         self.assertEqual(run["CI"], [name for name in run["FULL"] if name in run["CI"]])
 
     def test_probe_reports_checks_declared_by_guest_scenario(self):
