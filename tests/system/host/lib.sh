@@ -125,6 +125,12 @@ check_unit_owns_daemon() {
   check 'no other daemon is running' equal "$(pgrep --count --exact 'o?xenstored')" 1
   check 'systemd stores the connections' test "$(unit NFileDescriptorStore)" -gt 5
 }
+# starts_at_boot [DIRECTORY]: the unit's condition holds when /run/xenstored and DIRECTORY are empty.
+starts_at_boot() {
+  # shellcheck disable=SC2016
+  unshare --mount sh -c 'for d; do mount -t tmpfs tmpfs "$d"; done; /usr/lib/vxenstored/launch --check' \
+    sh /run/xenstored "$@"
+}
 check_no_failed_units() { check 'no unit has failed' equal "$(systemctl --failed --no-legend)" ''; }
 # check_guest_restored NAME: xendomains saved the guest at shutdown and restored it at boot.
 check_guest_restored() {

@@ -5,6 +5,8 @@ run systemctl status vxenstored
 check_unit_owns_daemon
 check_undisturbed
 check 'the unit is enabled' equal "$(unit UnitFileState)" enabled
+check 'it would start at boot' starts_at_boot
+check 'but not without Xen' not starts_at_boot /proc/xen /sys/hypervisor
 check 'vxs status finds no problems' vxs status
 
 pid=$(daemon_pid)

@@ -2,6 +2,8 @@
 # after: enable
 run dpkg --purge vxenstored
 check 'C xenstored is running' matches "$(running_program)" '^/usr/lib/xen-.*/bin/xenstored$'
+run systemctl daemon-reload
+run systemctl isolate multi-user.target
 check_undisturbed
 check 'no diversion remains' lacks "$(dpkg-divert --list)" vxenstored
 check 'no unit file remains' equal "$(find /etc/systemd /usr/lib/systemd -name '*vxenstored*')" ''
