@@ -76,10 +76,8 @@ bool KeptDescriptors::release(const std::string& name) {
   // systemd ignores a descriptor that it already stores under another name. If the daemon has just
   // renamed this one, as it does with the socket after a hot swap, the store no longer contains it.
   for (const auto& [other, fd] : kept_) {
-    if (other.starts_with(kClientPrefix) || !is_same_file(fd.get(), released.mapped().get()))
-      continue;
-    manager_.remove(other);
-    manager_.store(other);
+    if (!other.starts_with(kClientPrefix) && is_same_file(fd.get(), released.mapped().get()))
+      manager_.store_again(other);
   }
   return true;
 }

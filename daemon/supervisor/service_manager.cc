@@ -130,6 +130,14 @@ void ServiceManager::store(const std::string& name) {
   if (is_managed()) queue_.push_back({Notification::Kind::kStore, name});
 }
 
+void ServiceManager::store_again(const std::string& name) {
+  std::erase_if(queue_, [&](const Notification& notification) {
+    return notification.kind == Notification::Kind::kStore && notification.text == name;
+  });
+  remove(name);
+  store(name);
+}
+
 void ServiceManager::remove(const std::string& name) {
   if (stored_.erase(name) != 0 && active()) queue_.push_back({Notification::Kind::kRemove, name});
 }

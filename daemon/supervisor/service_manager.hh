@@ -59,6 +59,8 @@ class ServiceManager {
   /// otherwise drop a descriptor whose peer has hung up, and the daemon would never see the
   /// disconnection. Does nothing unless is_managed().
   void store(const std::string& name);
+  /// Stores a descriptor after all queued messages, even if it has been stored or queued before.
+  void store_again(const std::string& name);
   /// Queues FDSTOREREMOVE=1 if the descriptor is in the store.
   void remove(const std::string& name);
   /// Records that the descriptor was already stored before a re-exec.

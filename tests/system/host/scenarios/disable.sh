@@ -11,8 +11,9 @@ check_undisturbed
 run vxenstored-enable
 check_unit_owns_daemon
 check_undisturbed
-daemon=$(daemon_pid)
+daemon=$(daemon_pid) socket=$(stat -c %i /run/xenstored/socket)
 run kill -9 "$daemon" "$(supervisor_pid)"
 check 'systemd restarts both processes' within 60 restarted_since "$daemon"
+check 'systemd kept the listening socket' equal "$(stat -c %i /run/xenstored/socket)" "$socket"
 check_undisturbed
 check 'the history marks the time under C xenstored' matches "$(vxs log)" 'another Xenstore daemon'

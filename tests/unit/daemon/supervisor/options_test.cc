@@ -69,7 +69,7 @@ TEST(SuperviseManual, ListsSameOptionsAsHelp) {
   std::string names;
   for (const auto& column : matches(help, "(?:^|\n)  (-[-A-Za-z,]+)")) names += column + "\n";
   const auto in_help = matches(names, "(?:^|,|\n)-(-?[A-Za-z][-a-z]*)");
-  EXPECT_EQ(in_help.size(), 12U);
+  EXPECT_EQ(in_help.size(), 13U);
   EXPECT_EQ(matches(entries, "Fl (-?[A-Za-z][-a-z]*)"), in_help);
 }
 
