@@ -305,7 +305,7 @@ void HistoryThread::report_progress(store::HistoryWriter& writer) {
 }
 
 Result<bool> HistoryThread::maintain(store::HistoryWriter& writer) {
-  const auto more = writer.maintain();
+  auto more = writer.maintain();
   commands_.update_progress(writer.stats());
   if (!more && more.error().kind == Error::Kind::kDamaged) {
     // Logged once per damaged pack, because the writer skips that pack afterwards.

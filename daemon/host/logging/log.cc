@@ -43,7 +43,8 @@ class PriorityFlag : public spdlog::custom_flag_formatter {
               spdlog::memory_buf_t& output) override {
     constexpr std::array<int, spdlog::level::n_levels> kPriorities{
         LOG_DEBUG, LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERR, LOG_CRIT, LOG_INFO};
-    output.push_back(static_cast<char>('0' + kPriorities.at(message.level)));
+    const int priority = kPriorities.at(static_cast<std::size_t>(message.level));
+    output.push_back(static_cast<char>('0' + priority));
   }
   [[nodiscard]] std::unique_ptr<custom_flag_formatter> clone() const override {
     return std::make_unique<PriorityFlag>();

@@ -1,5 +1,6 @@
 #include "daemon/host/process/second_start.hh"
 
+#include <fmt/format.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -39,8 +40,9 @@ struct Probe {
 };
 
 bool send_request(int connection) {
+  using namespace std::string_view_literals;
   std::string request;
-  return protocol::append_frame(request, protocol::MessageType::kRead, 0, 0, {"/", 2}) &&
+  return protocol::append_frame(request, protocol::MessageType::kRead, 0, 0, "/\0"sv) &&
          ::send(connection, request.data(), request.size(), MSG_NOSIGNAL) ==
              static_cast<ssize_t>(request.size());
 }
@@ -128,8 +130,8 @@ Result<std::string> wait_for_reply(const config::Config& config, pid_t holder,
     if (poll_probe(probe)) {
       if (matches_config(probe.listener, config))
         return already_served_message(path, probe.listener);
-      return rejected(acquire_error + "; socket " + path + " is in use by " +
-                      describe_process(probe.listener));
+      return rejected(fmt::format("{}; socket {} is in use by {}", acquire_error, path,
+                                  describe_process(probe.listener)));
     }
     // Never signal the service manager (pid 1), which only stores descriptors on behalf of
     // services.
@@ -137,7 +139,7 @@ Result<std::string> wait_for_reply(const config::Config& config, pid_t holder,
       signalled = handles_signal(holder, SIGHUP) && ::kill(holder, SIGHUP) == 0;
     }
     if (Clock::now() >= deadline) {
-      return rejected(acquire_error + "; no reply on socket " + path);
+      return rejected(fmt::format("{}; no reply on socket {}", acquire_error, path));
     }
   }
   return std::string();

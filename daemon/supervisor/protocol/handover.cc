@@ -140,14 +140,14 @@ std::optional<HandoverPlan> read_handover_plan(int fd) {
   for (;;) {
     const auto key = next_field();
     if (key == kMarker) break;
-    auto value = key ? next_field() : std::nullopt;
+    const auto value = key ? next_field() : std::nullopt;
     if (!value) return std::nullopt;
-    if (key == "file") plan.file = *std::move(value);
-    if (key == "identity") plan.identity = *std::move(value);
-    if (key == "argument") plan.arguments.push_back(*std::move(value));
-    if (key == "descriptor") plan.descriptors.push_back(*std::move(value));
-    if (key == "from") plan.renames.emplace_back(*std::move(value), std::string());
-    if (key == "to" && !plan.renames.empty()) plan.renames.back().second = *std::move(value);
+    if (key == "file") plan.file = *value;
+    if (key == "identity") plan.identity = *value;
+    if (key == "argument") plan.arguments.push_back(*value);
+    if (key == "descriptor") plan.descriptors.push_back(*value);
+    if (key == "from") plan.renames.emplace_back(*value, std::string());
+    if (key == "to" && !plan.renames.empty()) plan.renames.back().second = *value;
   }
   if (!remaining.empty() || !plan.file.starts_with('/') || plan.arguments.empty()) {
     return std::nullopt;
@@ -209,7 +209,7 @@ Error exec_supervisor(const std::string& file, int channel, std::vector<std::str
   for (char** entry = environ; *entry != nullptr; ++entry) variables.emplace_back(*entry);
   (void)::fcntl(channel, F_SETFD, 0);
   ::execve(file.c_str(), c_strings(args).data(), c_strings(variables).data());
-  const auto error = os_error("cannot run " + file, errno).value();
+  auto error = os_error("cannot run " + file, errno).value();
   (void)::fcntl(channel, F_SETFD, FD_CLOEXEC);
   return error;
 }

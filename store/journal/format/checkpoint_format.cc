@@ -35,8 +35,7 @@ std::string encode_checkpoint_header(const CheckpointMeta& meta) {
                     (meta.is_imported ? kImported : 0U),
                 std::endian::little);
   store_integer(p + 56, meta.history.seq, std::endian::little);
-  std::memcpy(p + kCheckpointBootIdOffset, meta.boot_id.data(),
-              std::min(meta.boot_id.size(), kBootIdBytes));
+  meta.boot_id.copy(p + kCheckpointBootIdOffset, kBootIdBytes);
   store_integer(p + kCrcOffset, crc32c(0, p, kCrcOffset), std::endian::little);
   return out;
 }
