@@ -172,8 +172,11 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
     for (int i = 0; i < 20'000; i += 100) best_p99 = std::min(best_p99, p99_write_latency());
     head = main_head(daemon_->history_dir());
     tree_after = main_tree();
-    stayed_suspended = stayed_suspended && history_state() == "suspended" &&
-                       count_in_log(kResumedMessage) == resume_count;
+    // The daemon logs asynchronously, so the message may appear after the commits.
+    const auto has_resumed = [&] { return count_in_log(kResumedMessage) != resume_count; };
+    stayed_suspended =
+        stayed_suspended && history_state() == "suspended" &&
+        !(tree_after == tree ? has_resumed() : support::eventually(has_resumed, 10s));
   }
   EXPECT_LT(best_p99, 10 * baseline + 2ms);
   EXPECT_EQ(tree_after, tree) << "the history advanced while it was suspended";
