@@ -138,7 +138,7 @@ Supervisor::Supervisor(const Options& options, Binary binary, Descriptor signals
     acceptor_.reserve_name(name);
   }
   has_predecessor_ = !kept_.all().empty();
-  // hand_over() disabled the watchdog if this process has already been swapped to C xenstored.
+  // Restart the watchdog, which an earlier hot swap to C xenstored may have disabled.
   if (!options_.inherited.empty()) manager_.resume_monitoring();
   if (options_.watchdog == 0ms) {
     options_.watchdog = std::chrono::duration_cast<std::chrono::milliseconds>(manager_.watchdog());
