@@ -1,4 +1,4 @@
-#include "tools/vxs/diagnosis/rules/permission.hh"
+#include "tools/vxs/diagnosis/model/permission.hh"
 
 namespace vxs::diagnosis {
 

@@ -1,0 +1,193 @@
+#include "tools/vxs/diagnosis/model/diagnosis.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <ranges>
+#include <tuple>
+
+#include "store/base/plural.hh"
+#include "tools/vxs/diagnosis/model/silence.hh"
+#include "tools/vxs/diagnosis/model/timeouts.hh"
+#include "tools/vxs/diagnosis/model/vm_rules.hh"
+
+namespace vxs::diagnosis {
+namespace {
+
+bool is_crash(const Finding& finding) {
+  return finding.cause == Cause::kGuestCrashed || finding.cause == Cause::kCrashLoop;
+}
+
+/// Puts the root cause first: failures before doubts and waits, explicit errors before silences, and
+/// earlier findings before later ones. A crash comes first, unless the loss of a disk explains it.
+void rank_findings(const Lifecycle& vm, std::vector<Finding>& findings) {
+  const auto explains_crash = [&](const Finding& finding) {
+    const auto device = std::ranges::find(vm.devices, finding.device, &DeviceRecord::name);
+    const bool is_vital = device == vm.devices.end() ? finding.cause == Cause::kDeviceModelFailed
+                                                     : device->device_class == "vbd";
+    return is_vital && vm.cutoff.at.time_us - finding.at.time_us < 2 * kBootTime;
+  };
+  const auto rank = [&](const Finding& finding) {
+    const int crash_rank = is_crash(finding) ? 1 : (explains_crash(finding) ? 0 : 2);
+    return std::tuple(-static_cast<int>(finding.verdict), vm.has_crashed() ? crash_rank : 0,
+                      is_crash(finding), finding.is_silence, finding.at.seq);
+  };
+  std::ranges::stable_sort(findings, {}, rank);
+}
+
+/// A toolstack that gives up because of one device interrupts the others.
+void drop_consequences(const Lifecycle& vm, std::vector<DeviceAssessment>& devices) {
+  const auto is_guess = [](const DeviceAssessment& device) {
+    return device.finding && device.finding->cause == Cause::kHotplugSilent;
+  };
+  const bool has_better_cause = std::ranges::any_of(devices, [&](const DeviceAssessment& device) {
+    return device.outcome == Outcome::kFailed && !is_guess(device);
+  });
+  if (vm.cutoff.kind != Cutoff::Kind::kAborted || !has_better_cause) return;
+  for (DeviceAssessment& device : devices) {
+    if (is_guess(device)) device = {};
+  }
+}
+
+Device describe_device(const Lifecycle& vm, const DeviceRecord& record, const DeviceAssessment& assessment) {
+  Device device{.record = record, .outcome = assessment.outcome, .wait = assessment.wait, .connect_duration_us = {}};
+  const auto last_wait = record.wait_after(record.steps);
+  device.phase = last_wait ? last_wait->phase : Phase::kConnected;
+  if (record.state.is_removed() || vm.ended_at) device.phase = Phase::kRemoved;
+  if (device.wait && device.wait->component == Component::kFrontend && !vm.guest_started_at && !record.is_hotplugged) {
+    device.wait = {Phase::kGuestBoot, Component::kGuest, "boot", device.wait->since};
+    device.phase = Phase::kGuestBoot;
+  }
+  if (record.connected_at && !record.connected_at->is_inferred && !record.created_at.is_inferred && record.is_linked) {
+    // xenopsd adds a migrating VM's network devices before it transfers the memory.
+    const Stamp& start = vm.built_at && vm.built_at->seq > record.created_at.seq && vm.built_at->seq < record.connected_at->seq ? *vm.built_at : record.created_at;
+    device.connect_duration_us = record.connected_at->time_us - start.time_us;
+  }
+  return device;
+}
+
+void find_phase(Diagnosis& diagnosis) {
+  const Lifecycle& vm = diagnosis.vm;
+  // A VM that is starting waits for the device that is furthest behind.
+  const Device* slowest = nullptr;
+  for (const Device& device : diagnosis.devices) {
+    if (device.wait && (slowest == nullptr || device.wait->phase < slowest->wait->phase)) slowest = &device;
+  }
+  const bool is_own_wait = diagnosis.wait.has_value();
+  if (!is_own_wait && slowest != nullptr) diagnosis.wait = slowest->wait;
+  if (vm.has_crashed()) {
+    diagnosis.phase = Phase::kCrashed;
+  } else if (vm.ended_at) {
+    diagnosis.phase = Phase::kStopped;
+  } else if (vm.migrated_out_at) {
+    diagnosis.phase = Phase::kMigration;
+  } else if (is_own_wait || (slowest != nullptr && !slowest->record.is_hotplugged && slowest->wait->phase <= Phase::kFrontend)) {
+    diagnosis.phase = diagnosis.wait->phase;
+  }
+}
+
+void add_notes(Diagnosis& diagnosis) {
+  const Lifecycle& vm = diagnosis.vm;
+  // Guests routinely try to read nodes that they may not read.
+  std::map<std::string, std::pair<std::uint64_t, const RefusedRequest*>> refusals;
+  for (const RefusedRequest& refusal : vm.refusals) {
+    const bool is_routine = refusal.quota.empty() && (refusal.request == "READ" || refusal.request == "DIRECTORY");
+    if (refusal.stamp.actor.domid != vm.domid || is_routine) continue;
+    auto& [count, last] = refusals[refusal.quota];
+    count += refusal.count;
+    last = &refusal;
+  }
+  for (const auto& [quota, entry] : refusals) {
+    const Finding finding = refusal_finding(vm, *entry.second);
+    if (std::ranges::count(diagnosis.findings, finding.cause, &Finding::cause) == 0)
+      diagnosis.notes.push_back(fmt::format("{}; {} of this kind recorded", finding.message, plural(entry.first, "refusal")));
+  }
+  if (!vm.gaps.empty()) diagnosis.notes.emplace_back("the history of this VM has a gap, so some of its changes are missing");
+}
+
+std::string describe_shutdown(const std::string& reason) {
+  if (reason == "crash") return "crashed";
+  if (reason == "watchdog") return "crashed (watchdog)";
+  if (reason == "poweroff") return "shut down";
+  if (reason == "reboot") return "rebooted";
+  if (reason == "suspend") return "suspended";
+  return reason == "soft-reset" ? "soft reset" : fmt::format("shut down ({})", reason);
+}
+
+std::string describe_devices(const Diagnosis& diagnosis) {
+  const auto count = [&](Outcome outcome) {
+    return static_cast<std::size_t>(std::ranges::count(diagnosis.devices, outcome, &Device::outcome));
+  };
+  const Lifecycle& vm = diagnosis.vm;
+  if (count(Outcome::kNotReached) != 0) return vm.guest_started_at ? "its devices had not all connected" : "the guest had not started";
+  if (count(Outcome::kConnected) != 0)
+    return count(Outcome::kNotNeeded) == 0 ? "all devices connected" : "all required devices connected";
+  if (count(Outcome::kNotNeeded) != 0 && vm.is_hvm) return "the guest uses emulated devices instead of PV drivers";
+  return count(Outcome::kNotNeeded) == 0 ? "it has no devices" : "it needs no devices";
+}
+
+}  // namespace
+
+Verdict Diagnosis::verdict() const {
+  return findings.empty() ? Verdict::kHealthy : findings.front().verdict;
+}
+
+const Finding* Diagnosis::cause() const {
+  return findings.empty() || findings.front().cause == Cause::kWaiting ? nullptr : findings.data();
+}
+
+std::string Diagnosis::state() const {
+  const bool has_ended = vm.ended_at.has_value();
+  if (vm.migrated_out_at) return has_ended ? "migrated out" : "migrated out (not destroyed)";
+  if (vm.awaits_migration) return has_ended ? "incoming migration failed" : "migrating in";
+  if (vm.shut_down_at) return describe_shutdown(vm.shutdown_reason) + (has_ended ? "" : " (not destroyed)");
+  if (vm.ended_by_host_reboot) return "ended by a host reboot";
+  if (has_ended) {
+    // A log does not show that the guest shut down before the toolstack destroyed it.
+    const std::string remover = vm.removed_at && vm.has_shutdown_events ? author_or(*vm.removed_at, "") : "";
+    if (!vm.has_shutdown_events) return "stopped";
+    return remover.empty() ? "destroyed" : "destroyed by " + remover.substr(0, remover.rfind('['));
+  }
+  if (phase <= Phase::kFrontend) {
+    if (verdict() == Verdict::kInProgress) return "starting";
+    if (!vm.guest_started_at) return "not started";
+  }
+  if (phase == Phase::kShutdown && verdict() == Verdict::kInProgress) return "shutting down";
+  return vm.migrated_in_at ? "running (migrated in)" : "running";
+}
+
+std::string Diagnosis::summary() const {
+  if (!findings.empty()) return findings.front().headline + ": " + findings.front().message;
+  const std::string text = state();
+  const bool is_passive = !vm.migrated_out_at && (text == "suspended" || text.starts_with("destroyed") || text.starts_with("ended"));
+  const std::string_view verb = !vm.ended_at ? "is " : (is_passive ? "was " : "");
+  return fmt::format("{}{}; {}", verb, text, describe_devices(*this));
+}
+
+Diagnosis diagnose(const InstanceHistory& history) {
+  Diagnosis diagnosis;
+  diagnosis.vm = replay(history);
+  const Lifecycle& vm = diagnosis.vm;
+  std::vector<DeviceAssessment> devices;
+  devices.reserve(vm.devices.size());
+  for (const DeviceRecord& device : vm.devices) {
+    DeviceAssessment& assessment = devices.emplace_back(assess_device(vm, device));
+    if (!vm.is_current(device)) assessment = {.outcome = Outcome::kRemoved, .connection_finding = assessment.connection_finding};
+  }
+  drop_consequences(vm, devices);
+  VmAssessment assessment = assess_vm(vm, devices);
+  diagnosis.operations = find_operations(vm, assessment, devices);
+  diagnosis.wait = assessment.wait;
+  diagnosis.findings = std::move(assessment.findings);
+  for (std::size_t i = 0; i < devices.size(); ++i) {
+    if (vm.is_current(vm.devices[i])) diagnosis.devices.push_back(describe_device(vm, vm.devices[i], devices[i]));
+    if (devices[i].finding) diagnosis.findings.push_back(*std::move(devices[i].finding));
+  }
+  rank_findings(vm, diagnosis.findings);
+  find_phase(diagnosis);
+  add_notes(diagnosis);
+  return diagnosis;
+}
+
+}  // namespace vxs::diagnosis

@@ -1,0 +1,50 @@
+// Diagnoses a domain instance: its phase, the component that must act next, and what went wrong.
+// The code reads neither the clock nor the repository. README.md describes the model.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "tools/vxs/diagnosis/model/device_rules.hh"
+#include "tools/vxs/diagnosis/model/findings.hh"
+#include "tools/vxs/diagnosis/model/instance_history.hh"
+#include "tools/vxs/diagnosis/model/lifecycle.hh"
+#include "tools/vxs/diagnosis/model/operations.hh"
+
+namespace vxs::diagnosis {
+
+/// The last attachment of a device.
+struct Device {
+  DeviceRecord record;
+  Outcome outcome = Outcome::kNotReached;
+  Phase phase = Phase::kCreation;
+  std::optional<Wait> wait;
+  /// The time from its creation until both sides were Connected, in microseconds, if recorded.
+  std::optional<std::int64_t> connect_duration_us;
+};
+
+struct Diagnosis {
+  Lifecycle vm;
+  Phase phase = Phase::kRunning;
+  std::optional<Wait> wait;  ///< The component that must act next, if any.
+  /// At most one for each device. The root cause comes first, and waits come last.
+  std::vector<Finding> findings;
+  std::vector<Device> devices;  ///< In the order in which they were added.
+  std::vector<Operation> operations;
+  /// Facts that caused no failure but may matter, such as a quota hit. Not escaped.
+  std::vector<std::string> notes;
+
+  [[nodiscard]] Verdict verdict() const;
+  /// Returns the first finding unless it is only a wait, or else null.
+  [[nodiscard]] const Finding* cause() const;
+  /// Returns the verdict in words, to follow the VM's name: "is running; all devices connected".
+  [[nodiscard]] std::string summary() const;
+  /// Returns a short description such as "running", "crashed" or "destroyed by xl".
+  [[nodiscard]] std::string state() const;
+};
+
+[[nodiscard]] Diagnosis diagnose(const InstanceHistory& history);
+
+}  // namespace vxs::diagnosis

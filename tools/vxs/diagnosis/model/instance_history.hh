@@ -1,0 +1,93 @@
+// The input of the life-cycle model: what the history records about one domain instance. Times are
+// microseconds since 1970.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "protocol/ids.hh"
+#include "protocol/permissions.hh"
+#include "store/tree/change.hh"
+
+namespace vxs::diagnosis {
+
+/// The author of a change.
+struct Actor {
+  DomId domid = 0;
+  /// Display name, such as "xl[7963]", "vif-bridge[812]", "dom0 kernel" or "dom5". Not escaped.
+  std::string name;
+  bool is_daemon = false;  ///< The daemon itself, for example when it cleans up after a domain.
+
+  friend bool operator==(const Actor&, const Actor&) = default;
+};
+
+/// The time, sequence number and author of a change or domain event.
+struct Stamp {
+  std::int64_t time_us = 0;
+  Seq seq = 0;
+  Actor actor;
+  /// The change was found by comparing trees, for example in a snapshot. It happened at or before
+  /// `time_us`, and its author is unknown.
+  bool is_inferred = false;
+};
+
+struct NodeChange {
+  /// kRemove also removes the descendants, which are not listed.
+  store::ChangeKind kind = store::ChangeKind::kWrite;
+  std::string path;     ///< Absolute path.
+  std::string value{};  ///< For kCreate and kWrite. May be truncated, or a placeholder.
+  std::vector<protocol::PermEntry> permissions{};  ///< For kSetPerms.
+};
+
+/// The role of a domain in a migration.
+enum class Migration : std::uint8_t { kNone, kIncoming, kOutgoing };
+
+/// The VM that a domain belongs to, according to its `vm` node.
+struct Identity {
+  std::string uuid;  ///< Never a temporary UUID. Empty if unknown.
+  Migration migration = Migration::kNone;
+};
+
+/// A request, transaction or domain event, or the net result of changes that were not recorded.
+struct Record {
+  Stamp stamp;
+  /// Only changes that classify_node() accepts, in order.
+  std::vector<NodeChange> changes{};
+  /// An event of the domain `stamp.actor.domid`, such as "shutdown crash". That domain may also be
+  /// one that serves this instance.
+  std::string domain_event{};
+  std::optional<Identity> identity{};  ///< Set if the record wrote the `vm` node.
+  /// Set if changes between this time and `stamp` may be missing.
+  std::optional<std::int64_t> gap_since_us{};
+  bool is_host_reboot = false;
+};
+
+/// A previous instance of the same VM.
+struct EarlierRun {
+  DomId domid = 0;
+  std::int64_t start_us = 0;
+  Stamp crashed_at;
+};
+
+struct InstanceHistory {
+  DomId domid = 0;
+  /// 0 if unknown, in which case permission entries for any incarnation of the domid match.
+  Incarnation incarnation = 0;
+  std::vector<Record> records;  ///< Oldest first. Never empty.
+  /// The names of the domains that serve this instance, such as "netvm (dom1)".
+  std::map<DomId, std::string> domain_labels;
+  /// The unbroken series of crashed instances that ended just before this one, newest first.
+  std::vector<EarlierRun> earlier_crashes;
+  /// End of the observed period: the current time, or that of the revision being examined.
+  std::int64_t until_us = 0;
+
+  // The limits of the source.
+  bool has_times = true;             ///< False for a dump.
+  bool has_shutdown_events = true;   ///< False for an ingested log or dump.
+  bool is_partial = false;           ///< The absence of a node proves nothing.
+};
+
+}  // namespace vxs::diagnosis

@@ -1,0 +1,446 @@
+#include "tools/vxs/diagnosis/model/lifecycle.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <limits>
+#include <ranges>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+#include "tools/vxs/diagnosis/model/node_role.hh"
+#include "tools/vxs/diagnosis/model/timeouts.hh"
+
+namespace vxs::diagnosis {
+namespace {
+
+constexpr std::size_t kMaxAttachments = 512;
+constexpr std::size_t kMaxRequests = 16;
+constexpr std::size_t kMaxRefusals = 256;
+constexpr std::size_t kMaxVmSteps = 64;
+
+template <typename T>
+void append_bounded(std::vector<T>& items, T item, std::size_t limit) {
+  if (items.size() == limit) items.erase(items.begin());
+  items.push_back(std::move(item));
+}
+
+void keep_first(std::optional<Stamp>& first, const Stamp& stamp) {
+  if (!first) first = stamp;
+}
+
+class Replayer {
+ public:
+  explicit Replayer(const InstanceHistory& history)
+      : domain_path_(fmt::format("/local/domain/{}", history.domid)) {
+    vm_.domid = history.domid;
+    vm_.incarnation = history.incarnation;
+    vm_.domain_labels = history.domain_labels;
+    vm_.earlier_crashes = history.earlier_crashes;
+    vm_.until_us = history.until_us;
+    vm_.has_times = history.has_times;
+    vm_.has_shutdown_events = history.has_shutdown_events;
+    vm_.is_partial = history.is_partial;
+    vm_.created_at = history.records.front().stamp;
+    const std::string& creator = vm_.created_at.actor.name;
+    if (creator.starts_with("xenopsd")) vm_.toolstack = Lifecycle::Toolstack::kXenopsd;
+    if (creator.starts_with("libvirtd") || creator.starts_with("virtxend"))
+      vm_.toolstack = Lifecycle::Toolstack::kLibvirt;
+    add_step(vm_.created_at, "domain", "created");
+  }
+
+  void apply(const Record& record) {
+    const Stamp& stamp = record.stamp;
+    if (record.is_host_reboot) {
+      if (!vm_.ended_at) vm_.ended_by_host_reboot = true;
+      end(stamp, "host reboot");
+      return;
+    }
+    if (record.gap_since_us && !vm_.ended_at) vm_.gaps.push_back({*record.gap_since_us, stamp});
+    if (!record.domain_event.empty()) {
+      apply_event(record.domain_event, stamp);
+      return;
+    }
+    if (is_guest(stamp)) mark_guest_started(stamp);
+    removed_backends_.clear();
+    for (const NodeChange& change : record.changes) apply_change(change, stamp);
+    if (record.identity) apply_identity(*record.identity, stamp);
+  }
+
+  Lifecycle finish() && {
+    if (!has_type_) vm_.is_hvm = has_hvmloader_;
+    std::erase_if(vm_.devices, [](const DeviceRecord& device) { return device.steps.empty(); });
+    find_teardown();
+    find_cutoff();
+    return std::move(vm_);
+  }
+
+ private:
+  using Kind = NodeRole::Kind;
+
+  [[nodiscard]] bool is_guest(const Stamp& stamp) const {
+    return vm_.domid != 0 && stamp.actor.domid == vm_.domid && !stamp.is_inferred;
+  }
+
+  void add_step(const Stamp& stamp, std::string_view subject, std::string text,
+                bool is_error = false) {
+    append_bounded(vm_.steps, {stamp, subject, std::move(text), is_error}, kMaxVmSteps);
+  }
+
+  /// Records a milestone, unless it has been reached already.
+  void reach(std::optional<Stamp>& milestone, const Stamp& stamp, std::string_view subject,
+             std::string text) {
+    if (milestone) return;
+    milestone = stamp;
+    add_step(stamp, subject, std::move(text));
+  }
+
+  void mark_guest_started(const Stamp& stamp) {
+    reach(vm_.guest_started_at, stamp, "guest", "running");
+  }
+
+  void end(const Stamp& stamp, std::string text) {
+    reach(vm_.ended_at, stamp, "domain", std::move(text));
+  }
+
+  // Domain events.
+
+  void apply_event(std::string_view event, const Stamp& stamp) {
+    if (auto refusal = store::parse_refusal(event)) {
+      if (is_guest(stamp)) mark_guest_started(stamp);
+      append_bounded(vm_.refusals, {*std::move(refusal), stamp}, kMaxRefusals);
+    } else if (stamp.actor.domid != vm_.domid) {
+      apply_event_of_other_domain(event, stamp);
+    } else if (event == "introduced") {
+      reach(vm_.built_at, stamp, "domain", "built");
+    } else if (event == "released") {
+      end(stamp, "destroyed");
+    } else if (event == "resumed") {
+      vm_.shut_down_at.reset();
+      vm_.shutdown_reason.clear();
+      if (ControlRequest* const request = open_request()) request->resumed_at = stamp;
+      add_step(stamp, "guest", "resumed");
+    } else if (consume_prefix(event, "shutdown ") && !vm_.shut_down_at && !vm_.ended_at) {
+      vm_.shut_down_at = stamp;
+      vm_.shutdown_reason = event;
+      if (ControlRequest* const request = open_request()) request->shut_down_at = stamp;
+      add_step(stamp, "guest", vm_.shutdown_reason, vm_.has_crashed());
+    }
+  }
+
+  void apply_event_of_other_domain(std::string_view event, const Stamp& stamp) {
+    const DomId domid = stamp.actor.domid;
+    if (event == "resumed" || event == "introduced") {
+      vm_.lost_domains.erase(domid);
+    } else if (event == "released") {
+      vm_.lost_domains.try_emplace(domid, DomainLoss{stamp, ""});
+    } else if (consume_prefix(event, "shutdown ")) {
+      vm_.lost_domains.try_emplace(domid, DomainLoss{stamp, std::string(event)});
+    }
+  }
+
+  // Nodes of the VM.
+
+  void apply_change(const NodeChange& change, const Stamp& stamp) {
+    const NodeRole role = classify_node(change.path);
+    if (change.kind == store::ChangeKind::kRemove) {
+      apply_removal(role, change.path, stamp);
+    } else if (role.domid != vm_.domid || role.kind == Kind::kAncestor) {
+      return;
+    } else if (!role.device_id.empty()) {
+      apply_device_change(role, change, stamp);
+    } else if (change.kind == store::ChangeKind::kSetPerms) {
+      return;
+    } else if (role.kind == Kind::kDomain) {
+      apply_domain_node(role.key, change.value, stamp);
+    } else if (role.kind == Kind::kDomainType) {
+      set_type(change.value);
+    } else if (role.kind == Kind::kGuestAgent) {
+      if (is_guest(stamp)) vm_.guest_agent_at = stamp;
+    } else if (role.host_domid == vm_.device_model.domid) {
+      reach(vm_.device_model.started_at, stamp, "QEMU", "started");
+      if (change.value == "running") reach(vm_.device_model.running_at, stamp, "QEMU", "running");
+    }
+  }
+
+  void set_type(std::string_view type) {
+    has_type_ = true;
+    vm_.is_hvm = type == "hvm" || type == "HVM";
+  }
+
+  void apply_domain_node(std::string_view key, const std::string& value, const Stamp& stamp) {
+    if (key == "control/shutdown") {
+      apply_control(value, stamp);
+    } else if (key == "control/feature-poweroff") {
+      if (stamp.is_inferred && value == "1") mark_guest_started(stamp);
+    } else if (key == "name") {
+      apply_name(value, stamp);
+    } else if (key == "domid") {
+      reach(vm_.built_at, stamp, "domain", "built");
+    } else if (key == "console") {
+      reach(vm_.console_added_at, stamp, "console", "added");
+    } else if (key == "console/tty") {
+      vm_.awaits_console = value.empty();
+    } else if (key == "domain-type") {
+      vm_.toolstack = Lifecycle::Toolstack::kXenopsd;
+      set_type(value);
+    } else if (key == "hvmloader") {
+      has_hvmloader_ = true;
+    } else if (key == "image/device-model-domid" && !is_guest(stamp)) {
+      vm_.device_model.domid = parse_integer<DomId>(value).value_or(0);
+      reach(vm_.device_model.started_at, stamp, "QEMU", "started");
+    }
+  }
+
+  /// xl marks both sides of a migration with a suffix of the name.
+  void apply_name(const std::string& name, const Stamp& stamp) {
+    const auto side = [](std::string_view text) {
+      if (text.ends_with("--incoming")) return Migration::kIncoming;
+      return text.ends_with("--migratedaway") ? Migration::kOutgoing : Migration::kNone;
+    };
+    if (side(name) != side(vm_.name)) set_migration(side(name), stamp);
+    vm_.name = name;
+  }
+
+  void apply_identity(const Identity& identity, const Stamp& stamp) {
+    if (!identity.uuid.empty()) vm_.uuid = identity.uuid;
+    if (identity.migration != identity_migration_) set_migration(identity.migration, stamp);
+    identity_migration_ = identity.migration;
+  }
+
+  void set_migration(Migration side, const Stamp& stamp) {
+    if (vm_.awaits_migration) reach(vm_.migrated_in_at, stamp, "domain", "migrated in");
+    vm_.awaits_migration = side == Migration::kIncoming;
+    // The source takes its name back if the destination fails at the last moment.
+    vm_.migrated_out_at.reset();
+    if (side == Migration::kOutgoing) reach(vm_.migrated_out_at, stamp, "domain", "migrated out");
+  }
+
+  [[nodiscard]] ControlRequest* open_request() {
+    if (vm_.requests.empty()) return nullptr;
+    ControlRequest& last = vm_.requests.back();
+    return last.withdrawn_at || last.resumed_at ? nullptr : &last;
+  }
+
+  void apply_control(const std::string& command, const Stamp& stamp) {
+    ControlRequest* const request = open_request();
+    const bool is_pending = request != nullptr && !request->acknowledged_at;
+    if (!command.empty()) {
+      // A guest can write this node too. A repeated request continues the same wait.
+      if (is_guest(stamp) || (is_pending && request->command == command)) return;
+      append_bounded(vm_.requests, {command, stamp}, kMaxRequests);
+      add_step(stamp, "request", command);
+    } else if (is_pending && (is_guest(stamp) || stamp.is_inferred)) {
+      reach(request->acknowledged_at, stamp, "request", "acknowledged");
+    } else if (is_pending) {
+      reach(request->withdrawn_at, stamp, "request", "withdrawn");
+    }
+  }
+
+  void apply_removal(const NodeRole& role, const std::string& path, const Stamp& stamp) {
+    if (role.kind == Kind::kBackend && role.key.empty()) removed_backends_.push_back(path);
+    if (role.kind == Kind::kDomain && role.domid != vm_.domid && role.key.empty())
+      vm_.lost_domains.try_emplace(role.host_domid, DomainLoss{stamp, ""});
+    if (role.kind == Kind::kDomain && role.domid == vm_.domid) {
+      if (role.key == "control/shutdown") apply_control("", stamp);
+      if (role.key == "console" && !is_guest(stamp)) keep_first(vm_.teardown_at, stamp);
+    }
+    if (contains_path(path, domain_path_)) {
+      keep_first(vm_.removed_at, stamp);
+      end(stamp, "destroyed");
+    }
+    for (DeviceRecord& device : vm_.devices) {
+      if (!device.state.is_removed()) remove_endpoints(device, path, stamp);
+    }
+  }
+
+  // Devices.
+
+  void remove_endpoints(DeviceRecord& device, std::string_view path, const Stamp& stamp) const {
+    const auto frontend = fmt::format("{}/device/{}/{}", domain_path_, device.device_class, device.id);
+    if (contains_path(path, frontend) && !is_guest(stamp))
+      device.remove_endpoint(Component::kFrontend, stamp);
+    if (contains_path(path, backend_path(device))) device.remove_endpoint(Component::kBackend, stamp);
+  }
+
+  [[nodiscard]] std::string backend_path(const DeviceRecord& device) const {
+    return fmt::format("/local/domain/{}/backend/{}/{}/{}", device.backend_domid,
+                       device.backend_class, vm_.domid, device.id);
+  }
+
+  void apply_device_change(const NodeRole& role, const NodeChange& change, const Stamp& stamp) {
+    // The primary console has no handshake. libxl closes it only when it destroys the domain.
+    if (role.device_class == "console" && role.device_id == "0") {
+      if (role.host_domid == 0 && role.key == "online" && change.value == "0")
+        keep_first(vm_.teardown_at, stamp);
+      return;
+    }
+    DeviceRecord* const device = device_for(role, change, stamp);
+    if (device == nullptr) return;
+    if (role.kind == Kind::kFrontend && role.key == "backend") link(*device, change.value, stamp);
+    const bool is_backend = role.kind == Kind::kBackend || role.kind == Kind::kBackendError;
+    // Any guest can write such nodes below its own domain path.
+    if (is_backend && role.host_domid != device->backend_domid) return;
+    if (role.kind == Kind::kBackend) {
+      device->backend_class = role.device_class;
+      if (role.key == "state") detect_orphan(*device, change, stamp);
+    }
+    device->apply(role, change, stamp);
+    if (is_active(device->state.frontend)) mark_guest_started(stamp);
+  }
+
+  /// Returns the attachment that a change belongs to, or null. Starts a new one if necessary.
+  DeviceRecord* device_for(const NodeRole& role, const NodeChange& change, const Stamp& stamp) {
+    const std::string_view device_class = frontend_class(role.device_class);
+    const auto found = std::ranges::find_if(
+        vm_.devices.rbegin(), vm_.devices.rend(), [&](const DeviceRecord& device) {
+          return device.device_class == device_class && device.id == role.device_id;
+        });
+    // Only the toolstack creates devices. A late script may recreate a backend directory.
+    const bool is_frontend = role.kind == Kind::kFrontend && !is_guest(stamp);
+    const bool is_first_backend = role.kind == Kind::kBackend && role.host_domid == 0;
+    if (found == vm_.devices.rend())
+      return is_frontend || is_first_backend ? add_device(device_class, role.device_id, stamp) : nullptr;
+    if (!found->state.is_detaching || found->state.frontend != Xenbus::kAbsent) return &*found;
+    if (is_frontend && change.kind == store::ChangeKind::kCreate)
+      return add_device(device_class, role.device_id, stamp);
+    return found->state.is_removed() ? nullptr : &*found;
+  }
+
+  DeviceRecord* add_device(std::string_view device_class, std::string_view id, const Stamp& stamp) {
+    if (vm_.ended_at) return nullptr;
+    if (vm_.devices.size() == kMaxAttachments) {
+      const auto removed = std::ranges::find_if(
+          vm_.devices, [](const DeviceRecord& device) { return device.state.is_removed(); });
+      if (removed == vm_.devices.end()) return nullptr;
+      vm_.devices.erase(removed);
+    }
+    DeviceRecord& device = vm_.devices.emplace_back();
+    device.device_class = device.backend_class = device_class;
+    device.id = id;
+    device.created_at = stamp;
+    device.is_hotplugged = is_hotplug(stamp);
+    return &device;
+  }
+
+  /// Whether a device that is created now is not part of the start.
+  [[nodiscard]] bool is_hotplug(const Stamp& stamp) const {
+    if (stamp.is_inferred || !vm_.built_at || vm_.awaits_migration) return false;
+    if (vm_.guest_started_at || vm_.created_at.is_inferred) return true;
+    const std::int64_t delay_us = stamp.time_us - vm_.last_setup_step().time_us;
+    return delay_us > (stamp.actor == vm_.created_at.actor ? kBuildTime : kReactionTime);
+  }
+
+  void link(DeviceRecord& device, std::string_view backend, const Stamp& stamp) const {
+    const NodeRole target = classify_node(backend);
+    if (device.is_linked || is_guest(stamp) || target.kind != Kind::kBackend) return;
+    device.is_linked = true;
+    device.backend_domid = target.host_domid;
+    device.backend_class = target.device_class;
+  }
+
+  /// A backend driver keeps its old state if the directory is replaced within one transaction.
+  void detect_orphan(DeviceRecord& device, const NodeChange& change, const Stamp& stamp) const {
+    if (device.state.backend != Xenbus::kAbsent || stamp.is_inferred || change.value != "1") return;
+    device.replaced_orphan = change.kind == store::ChangeKind::kWrite ||
+                             std::ranges::count(removed_backends_, backend_path(device)) != 0;
+  }
+
+  // The end of the domain.
+
+  /// Moves `teardown_at` back to the first device that was detached to destroy the domain.
+  void find_teardown() {
+    if (vm_.ended_at && (!vm_.teardown_at || vm_.ended_at->seq < vm_.teardown_at->seq))
+      vm_.teardown_at = vm_.ended_at;
+    const std::optional<Stamp> last = vm_.teardown_at;
+    for (const DeviceRecord& device : vm_.devices) {
+      const std::optional<Stamp>& detach = device.detach_requested_at;
+      if (!detach || detach->is_inferred || !vm_.is_current(device)) continue;
+      const bool undoes_start =
+          !vm_.guest_started_at && !device.is_hotplugged && detach->actor == vm_.created_at.actor;
+      const bool precedes_end = last && detach->actor == vm_.removed_at.value_or(*last).actor &&
+                                last->time_us - detach->time_us < kTeardownTime;
+      if ((undoes_start || precedes_end) && (!vm_.teardown_at || detach->seq < vm_.teardown_at->seq))
+        vm_.teardown_at = detach;
+    }
+  }
+
+  void find_cutoff() {
+    const std::optional<Stamp>& teardown = vm_.teardown_at;
+    if (vm_.shut_down_at && (!teardown || vm_.shut_down_at->seq <= teardown->seq)) {
+      vm_.cutoff = {Cutoff::Kind::kGuestStopped, *vm_.shut_down_at};
+    } else if (!teardown) {
+      vm_.cutoff = {Cutoff::Kind::kOpen, {vm_.until_us, std::numeric_limits<Seq>::max(), {}}};
+    } else if (teardown->is_inferred && !vm_.ended_by_host_reboot) {
+      vm_.cutoff = {Cutoff::Kind::kUnknown, *teardown};
+    } else {
+      // If the domain is destroyed before its nodes are removed, the event names no process.
+      const Stamp& remover = vm_.removed_at && teardown->seq == vm_.ended_at->seq ? *vm_.removed_at : *teardown;
+      const bool is_aborted = !vm_.guest_started_at && remover.actor == vm_.created_at.actor &&
+                              !vm_.ended_by_host_reboot;
+      vm_.cutoff = {is_aborted ? Cutoff::Kind::kAborted : Cutoff::Kind::kRemoved, *teardown};
+      vm_.cutoff.at.actor = remover.actor;
+    }
+  }
+
+  Lifecycle vm_;
+  std::string domain_path_;
+  std::vector<std::string> removed_backends_;  ///< By the current record.
+  Migration identity_migration_ = Migration::kNone;
+  bool has_type_ = false, has_hvmloader_ = false;
+};
+
+}  // namespace
+
+bool Lifecycle::has_crashed() const {
+  return shut_down_at && (shutdown_reason == "crash" || shutdown_reason == "watchdog");
+}
+
+std::string Lifecycle::label_of(DomId domain) const {
+  const auto found = domain_labels.find(domain);
+  return found == domain_labels.end() ? fmt::format("dom{}", domain) : found->second;
+}
+
+Stamp Lifecycle::last_setup_step() const {
+  const Stamp* last = &created_at;
+  const auto consider = [&](const Stamp& stamp) {
+    if (stamp.seq > last->seq) last = &stamp;
+  };
+  for (const auto* const milestone : {&built_at, &console_added_at, &device_model.started_at,
+                                      &device_model.running_at, &migrated_in_at}) {
+    if (*milestone) consider(**milestone);
+  }
+  for (const DeviceRecord& device : devices) {
+    for (const DeviceStep& step : device.steps) {
+      const bool is_setup = !device.is_hotplugged && !step.state.is_detaching &&
+                            step.state.frontend <= Xenbus::kInitialising &&
+                            !step.state.was_connected;
+      if (!is_setup) break;
+      consider(step.stamp);
+    }
+  }
+  return *last;
+}
+
+std::optional<Stamp> Lifecycle::last_guest_step() const {
+  std::optional<Stamp> last = guest_started_at;
+  for (const DeviceRecord& device : devices) {
+    if (last && device.connected_at && !device.is_hotplugged && device.connected_at->seq > last->seq)
+      last = device.connected_at;
+  }
+  return last;
+}
+
+bool Lifecycle::is_current(const DeviceRecord& device) const {
+  return std::none_of(&device + 1, devices.data() + devices.size(), [&](const DeviceRecord& later) {
+    return later.device_class == device.device_class && later.id == device.id;
+  });
+}
+
+Lifecycle replay(const InstanceHistory& history) {
+  Replayer replayer(history);
+  for (const Record& record : history.records) replayer.apply(record);
+  return std::move(replayer).finish();
+}
+
+}  // namespace vxs::diagnosis

@@ -1,0 +1,127 @@
+// Replays the history of a domain instance into the milestones of its life cycle. This file records
+// what happened; the rules in device_rules.hh and vm_rules.hh judge it.
+//
+// libxl (libxl_create.c) starts a VM in this order: create the domain path, build and introduce the
+// domain, add the disks, add the console, start the device model, add the other devices, wait for
+// the console, unpause. It waits for each backend and hotplug script, and destroys the domain if one
+// fails. xenopsd has the same stages, but udev runs its scripts. Xenstore does not show the unpause,
+// so the first sign of a running guest is its first write.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "store/history/format/refusal.hh"
+#include "tools/vxs/diagnosis/model/device_record.hh"
+#include "tools/vxs/diagnosis/model/findings.hh"
+#include "tools/vxs/diagnosis/model/instance_history.hh"
+
+namespace vxs::diagnosis {
+
+/// A request that the toolstack wrote to `control/shutdown`.
+struct ControlRequest {
+  std::string command;  ///< "poweroff", "reboot", "halt" or "suspend".
+  Stamp requested_at;
+  std::optional<Stamp> acknowledged_at{};  ///< The guest cleared the node.
+  std::optional<Stamp> withdrawn_at{};     ///< The toolstack cleared the node.
+  std::optional<Stamp> shut_down_at{};
+  std::optional<Stamp> resumed_at{};
+};
+
+struct DeviceModel {
+  DomId domid = 0;  ///< The stub domain, or 0 for a process in dom0.
+  std::optional<Stamp> started_at, running_at;
+};
+
+/// The end of a driver domain or stub domain.
+struct DomainLoss {
+  Stamp at;
+  std::string reason;  ///< The shutdown reason, or empty if the domain was destroyed.
+};
+
+struct RefusedRequest : store::Refusal {
+  Stamp stamp;  ///< The actor is the domain that made the request.
+};
+
+/// A period for which changes may be missing.
+struct Gap {
+  std::int64_t since_us = 0;
+  Stamp until;
+};
+
+/// The end of the period in which components could make progress.
+struct Cutoff {
+  enum class Kind : std::uint8_t {
+    kOpen,          ///< The period lasts until the end of the history.
+    kGuestStopped,  ///< The guest shut down, crashed or suspended.
+    kAborted,       ///< The toolstack undid its own work.
+    kRemoved,       ///< The domain or device was removed on request, or by a host reboot.
+    kUnknown,       ///< It disappeared during a gap.
+  };
+  Kind kind = Kind::kOpen;
+  Stamp at;  ///< For kOpen, the end of the history, with the highest possible sequence number.
+};
+
+struct Lifecycle {
+  enum class Toolstack : std::uint8_t { kXl, kLibvirt, kXenopsd };
+
+  DomId domid = 0;
+  Incarnation incarnation = 0;
+  std::string name;  ///< The last name; empty if the domain had none.
+  std::string uuid;  ///< Empty if unknown.
+  bool is_hvm = false;
+  Toolstack toolstack = Toolstack::kXl;
+
+  // The start.
+  Stamp created_at;  ///< Its actor is the toolstack, unless it is inferred.
+  std::optional<Stamp> built_at;
+  std::optional<Stamp> console_added_at;
+  bool awaits_console = false;  ///< `console/tty` exists, and xenconsoled has not filled it in.
+  DeviceModel device_model;
+  std::optional<Stamp> guest_started_at;  ///< The first recorded sign that the guest ran.
+  std::optional<Stamp> guest_agent_at;    ///< A sign that its user space ran.
+
+  // Migration.
+  bool awaits_migration = false;  ///< Paused until it takes over from the source.
+  std::optional<Stamp> migrated_in_at, migrated_out_at;
+
+  // The end.
+  std::vector<ControlRequest> requests;  ///< The newest ones, oldest first.
+  std::optional<Stamp> shut_down_at;     ///< Reset when the domain is resumed.
+  std::string shutdown_reason;           ///< For example "crash" or "poweroff".
+  std::optional<Stamp> teardown_at;      ///< The first step of the domain's destruction.
+  std::optional<Stamp> ended_at;         ///< The domain was released, or its path was removed.
+  std::optional<Stamp> removed_at;       ///< The domain path was removed.
+  bool ended_by_host_reboot = false;
+  Cutoff cutoff;
+
+  /// Every attachment, oldest first, up to a limit. A device that was reattached occurs repeatedly.
+  std::vector<DeviceRecord> devices;
+  std::map<DomId, DomainLoss> lost_domains;
+  std::vector<RefusedRequest> refusals;  ///< The newest ones, oldest first.
+  std::vector<Gap> gaps;
+  std::vector<Step> steps;  ///< The milestones of the VM, as evidence.
+
+  // Copied from InstanceHistory.
+  std::map<DomId, std::string> domain_labels;
+  std::vector<EarlierRun> earlier_crashes;
+  std::int64_t until_us = 0;
+  bool has_times = true, has_shutdown_events = true, is_partial = false;
+
+  [[nodiscard]] bool has_crashed() const;
+  /// Returns "netvm (dom1)", or "dom1" if the name is unknown.
+  [[nodiscard]] std::string label_of(DomId domain) const;
+  /// Returns the last step that the toolstack, a backend or a script took to start the VM.
+  [[nodiscard]] Stamp last_setup_step() const;
+  /// Returns the last step that the guest took to connect a device, or `guest_started_at`.
+  [[nodiscard]] std::optional<Stamp> last_guest_step() const;
+  /// Returns false if the device was attached again later.
+  [[nodiscard]] bool is_current(const DeviceRecord& device) const;
+};
+
+[[nodiscard]] Lifecycle replay(const InstanceHistory& history);
+
+}  // namespace vxs::diagnosis

@@ -1,0 +1,124 @@
+#include "tools/vxs/diagnosis/model/silence.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ranges>
+
+#include "tools/vxs/diagnosis/model/timeouts.hh"
+#include "tools/vxs/output/display.hh"
+
+namespace vxs::diagnosis {
+
+const Gap* gap_between(const Lifecycle& vm, const Stamp& since, const Cutoff& cutoff) {
+  for (const Gap& gap : vm.gaps | std::views::reverse) {
+    if (gap.until.seq >= since.seq && gap.until.seq <= cutoff.at.seq) return &gap;
+  }
+  return nullptr;
+}
+
+std::optional<Finding> judge_silence(const Lifecycle& vm, const Wait& wait, const Cutoff& cutoff,
+                                     const std::string& actor, const std::string& device,
+                                     Silence silence) {
+  if (cutoff.kind == Cutoff::Kind::kUnknown) return std::nullopt;
+  Finding finding{.cause = silence.cause,
+                  .verdict = silence.verdict,
+                  .message = std::move(silence.message),
+                  .hint = std::move(silence.hint),
+                  .at = wait.since,
+                  .is_silence = true};
+  const std::string subject = device.empty() ? "it" : device;
+  if (!vm.has_times) {
+    finding.verdict = Verdict::kUnknown;
+    finding.message = fmt::format("{} is waiting for {} to {}; a dump does not show for how long",
+                                  subject, actor, wait.action);
+    return finding;
+  }
+  const std::int64_t waited_us = cutoff.at.time_us - wait.since.time_us;
+  const bool is_overdue = waited_us >= silence.limit_us - kTimeoutTolerance;
+  if (is_overdue && gap_between(vm, wait.since, cutoff) != nullptr) {
+    finding.verdict = Verdict::kUnknown;
+    finding.message = fmt::format(
+        "{} was waiting for {} to {}, but the history has a gap that may hide the cause", subject,
+        actor, wait.action);
+  }
+  if (is_overdue) return finding;
+  if (cutoff.kind != Cutoff::Kind::kOpen) return std::nullopt;
+  finding.cause = Cause::kWaiting;
+  finding.verdict = Verdict::kInProgress;
+  finding.message = fmt::format("{} has been waiting {}{} for {} to {}", subject,
+                                wait.since.is_inferred ? "at least " : "",
+                                tools::format_elapsed(waited_us), actor, wait.action);
+  return finding;
+}
+
+Finding error_finding(Cause cause, const Stamp& at, std::string message, std::string hint) {
+  return {.cause = cause, .message = std::move(message), .hint = std::move(hint), .at = at};
+}
+
+Finding incomplete_finding(const Stamp& at, std::string message) {
+  return {.cause = Cause::kHistoryIncomplete,
+          .verdict = Verdict::kUnknown,
+          .headline = "cannot be diagnosed",
+          .message = std::move(message),
+          .at = at,
+          .is_silence = true};
+}
+
+Finding refusal_finding(const Lifecycle& vm, const RefusedRequest& refusal) {
+  const DomId domid = refusal.stamp.actor.domid;
+  const std::string domain = domid == vm.domid ? "the guest" : "driver domain " + vm.label_of(domid);
+  const std::string request = refusal.request + (refusal.path.empty() ? "" : " " + refusal.path);
+  if (refusal.quota.empty()) {
+    return error_finding(
+        Cause::kPermissionDenied, refusal.stamp,
+        fmt::format("{} was denied {} ({})", domain, request, refusal.error),
+        fmt::format("Run 'vxs log --op perms {}' to see who set the permissions", refusal.path));
+  }
+  const std::string quota = refusal.quota == "unknown" ? "a quota" : fmt::format("its '{}' quota", refusal.quota);
+  return error_finding(
+      Cause::kQuotaExceeded, refusal.stamp,
+      fmt::format("{} exceeded {}{}, so {} failed with {}", domain, quota,
+                  refusal.limit == 0 ? "" : fmt::format(" of {}", refusal.limit), request,
+                  refusal.error),
+      fmt::format("Run 'vxs quota dom{}' to see what fills the quota, then remove those nodes or "
+                  "raise the quota",
+                  domid));
+}
+
+std::string author_or(const Stamp& stamp, std::string_view fallback) {
+  // An ingested log identifies a process only by its connection.
+  const bool is_known = !stamp.is_inferred && !stamp.actor.name.starts_with("socket-");
+  return is_known ? stamp.actor.name : std::string(fallback);
+}
+
+std::string toolstack_name(const Lifecycle& vm) { return author_or(vm.created_at, "the toolstack"); }
+
+std::string toolstack_log(const Lifecycle& vm) {
+  switch (vm.toolstack) {
+    case Lifecycle::Toolstack::kLibvirt:
+      return "/var/log/libvirt/libxl/libxl-driver.log";
+    case Lifecycle::Toolstack::kXenopsd:
+      return "/var/log/xensource.log";
+    case Lifecycle::Toolstack::kXl:
+      break;
+  }
+  return fmt::format("xl's output (repeat the command with 'xl -vvv') or /var/log/xen/xl-{}.log",
+                     vm.name.empty() ? "NAME" : vm.name);
+}
+
+std::string device_model_log(const Lifecycle& vm) {
+  if (vm.toolstack == Lifecycle::Toolstack::kXenopsd) return "/var/log/daemon.log";
+  if (vm.device_model.domid != 0)
+    return "the console log of stub domain " + vm.label_of(vm.device_model.domid);
+  return fmt::format("/var/log/xen/qemu-dm-{}.log", vm.name.empty() ? "NAME" : vm.name);
+}
+
+std::string_view describe_loss(const DomainLoss& loss) {
+  if (loss.at.is_inferred) return "no longer exists";
+  if (loss.reason.empty()) return "was destroyed";
+  if (loss.reason == "suspend") return "is suspended";
+  return loss.reason == "crash" || loss.reason == "watchdog" ? "crashed" : "shut down";
+}
+
+}  // namespace vxs::diagnosis
