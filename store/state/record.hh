@@ -104,7 +104,8 @@ struct StartRecord {
 };
 
 /// A change to the system state: domains, rings, watches or quotas. The history has commits for the
-/// introduction, shutdown and release of a domain, and ignores the other changes.
+/// introduction, shutdown and release of a domain and for refused requests, and ignores the other
+/// changes.
 struct StateRecord {
   Seq seq = 0;
   std::int64_t time_us = 0;

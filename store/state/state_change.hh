@@ -108,8 +108,23 @@ struct QuotaSet {
   friend bool operator==(const QuotaSet&, const QuotaSet&) = default;
 };
 
-using StateChange =
-    std::variant<WatchAdded, WatchRemoved, ConnectionReset, DomainDiscovered, DomainIntroduced,
-                 DomainRemoved, DomainShutdown, DomainTarget, DomainFeatures, QuotaSet>;
+/// A guest's request was refused because of a permission or a quota. This is evidence for the
+/// history and does not change the system state. store/history/format/refusal.hh describes the
+/// fields and the resulting domain event.
+struct RequestRefused {
+  DomId domid = 0;
+  Incarnation incarnation = 0;  ///< 0 if unknown
+  std::string_view request{};   ///< such as "WRITE"; not empty
+  std::string_view error{};     ///< such as "EACCES"; not empty
+  std::string_view path{};
+  std::string_view quota{};
+  std::uint32_t limit = 0;
+  std::uint64_t count = 1;  ///< not 0
+  friend bool operator==(const RequestRefused&, const RequestRefused&) = default;
+};
+
+using StateChange = std::variant<WatchAdded, WatchRemoved, ConnectionReset, DomainDiscovered,
+                                 DomainIntroduced, DomainRemoved, DomainShutdown, DomainTarget,
+                                 DomainFeatures, QuotaSet, RequestRefused>;
 
 }  // namespace vxs::store

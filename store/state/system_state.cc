@@ -115,6 +115,8 @@ class ChangeApplier {
     return true;
   }
 
+  bool operator()(const RequestRefused&) const { return true; }
+
  private:
   [[nodiscard]] SystemState::DomainState* find(DomId domid) {
     const auto found = state_.domains.find(domid);

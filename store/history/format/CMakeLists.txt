@@ -14,6 +14,7 @@ vxs_library(vxs_history_format
     pin_names.cc
     placeholders.cc
     redaction.cc
+    refusal.cc
     repository_setup.cc
     rollup_message.cc
     subject.cc

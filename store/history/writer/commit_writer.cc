@@ -7,6 +7,7 @@
 
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/pin_names.hh"
+#include "store/history/format/refusal.hh"
 #include "store/history/format/seq_jump.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/shadow/snapshot_builder.hh"
@@ -193,6 +194,9 @@ Result<void> CommitWriter::add_start(const StartRecord& record) {
 
 Result<void> CommitWriter::add_state(const StateRecord& record) {
   quota_.track_lifecycle(record);
+  if (const auto* refused = std::get_if<RequestRefused>(&record.change)) {
+    return add_refusal(record, *refused);
+  }
   const auto domid = affected_domain(record.change);
   if (!domid) return {};
   VXS_TRY(prepare_shadow());
@@ -219,6 +223,32 @@ Result<void> CommitWriter::add_state(const StateRecord& record) {
     pins_.queue_crash_pin(crash_pin_name(vm_names_.lookup(*domid), *domid, record.seq),
                           main_.head().commit);
   }
+  return {};
+}
+
+Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestRefused& refused) {
+  if (main_.head().commit.is_null()) return {};  // There is no tree to repeat.
+  if (quota_.is_over_quota(refused.domid, refused.incarnation, record.time_us)) return {};
+  VXS_TRY(prepare_shadow());
+  VXS_TRY(flush_squash());
+  const std::string name = refused.domid == 0 ? std::string() : vm_names_.lookup(refused.domid);
+  const std::string incarnation = std::to_string(refused.incarnation);
+  const std::string event = format_refusal({.request = std::string(refused.request),
+                                            .error = std::string(refused.error),
+                                            .path = std::string(refused.path),
+                                            .quota = std::string(refused.quota),
+                                            .limit = refused.limit,
+                                            .count = refused.count});
+  const ObjectId tree = main_.head().tree;
+  add_daemon_commit(tree, record.seq, record.time_us,
+                    make_domain_event_message({.seq = record.seq,
+                                               .time_us = record.time_us,
+                                               .domid = refused.domid,
+                                               .name = name,
+                                               .incarnation = incarnation,
+                                               .event = event,
+                                               .boot_id = main_.boot_id()}));
+  charge(refused.domid);
   return {};
 }
 

@@ -101,6 +101,9 @@ class CommitWriter {
   Result<void> add_start(const StartRecord& record);
   /// Updates the domain's file and writes a commit if the record is a domain event.
   Result<void> add_state(const StateRecord& record);
+  /// Writes a domain event that leaves the tree unchanged. It counts towards the guest's history
+  /// quota, and is omitted while the guest is over that quota.
+  Result<void> add_refusal(const StateRecord& record, const RequestRefused& refused);
   Result<void> add_to_squash(const CommitRecord& record, const MessageParts& parts,
                              unsigned max_records, bool best_effort);
   Result<void> add_to_aggregate(const CommitRecord& record);

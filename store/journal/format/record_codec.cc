@@ -60,6 +60,8 @@ template <> struct Encoding<DomainTarget>
 template <> struct Encoding<DomainFeatures>
     : EncodedAs<pb::DomainFeatures, pb::RECORD_TYPE_DOMAIN_FEATURES> {};
 template <> struct Encoding<QuotaSet> : EncodedAs<pb::QuotaSet, pb::RECORD_TYPE_QUOTA_SET> {};
+template <> struct Encoding<RequestRefused>
+    : EncodedAs<pb::RequestRefused, pb::RECORD_TYPE_REQUEST_REFUSED> {};
 // clang-format on
 
 /// One reusable message for each kind of record.
@@ -85,7 +87,8 @@ class Messages {
  private:
   std::tuple<pb::Commit, pb::Conflict, pb::Start, pb::WatchAdded, pb::WatchRemoved,
              pb::ConnectionReset, pb::DomainDiscovered, pb::DomainIntroduced, pb::DomainRemoved,
-             pb::DomainShutdown, pb::DomainTarget, pb::DomainFeatures, pb::QuotaSet>
+             pb::DomainShutdown, pb::DomainTarget, pb::DomainFeatures, pb::QuotaSet,
+             pb::RequestRefused>
       messages_;
 };
 
@@ -242,6 +245,30 @@ bool from_message(const pb::QuotaSet& in, QuotaSet& out) {
   out.configured = in.configured();
   return !out.name.empty() && narrow(in.value(), out.value) &&
          (!in.has_domid() || narrow(in.domid(), out.domid.emplace()));
+}
+
+bool is_complete(const RequestRefused& refusal) noexcept {
+  return !refusal.request.empty() && !refusal.error.empty() && refusal.count != 0;
+}
+bool to_message(const RequestRefused& in, pb::RequestRefused& out) {
+  out.set_domid(in.domid);
+  out.set_incarnation(in.incarnation);
+  out.mutable_request()->assign(in.request);
+  out.mutable_error()->assign(in.error);
+  out.mutable_path()->assign(in.path);
+  out.mutable_quota()->assign(in.quota);
+  out.set_limit(in.limit);
+  out.set_count(in.count);
+  return is_complete(in);
+}
+bool from_message(const pb::RequestRefused& in, RequestRefused& out) {
+  out.incarnation = in.incarnation();
+  out.request = in.request();
+  out.error = in.error();
+  out.path = in.path();
+  out.quota = in.quota();
+  out.count = in.count();
+  return narrow(in.domid(), out.domid) && narrow(in.limit(), out.limit) && is_complete(out);
 }
 
 // Starts, commits and conflicts. ChangePacker and ChangeUnpacker handle their changes.
@@ -679,6 +706,8 @@ class RecordDecoder::Impl {
         return parse_state_record<DomainFeatures>(seq, payload);
       case Encoding<QuotaSet>::kType:
         return parse_state_record<QuotaSet>(seq, payload);
+      case Encoding<RequestRefused>::kType:
+        return parse_state_record<RequestRefused>(seq, payload);
       default:
         return std::nullopt;
     }

@@ -25,7 +25,7 @@ class RecordEncoder {
 
   /// Prepares the payload of `record` and sets `size` to its size in bytes. Returns false if the
   /// decoder would reject the record: a change lacks its path or required permissions, a kind is
-  /// out of range, or a state change lacks its watch path or quota name.
+  /// out of range, or a state change lacks a required field.
   [[nodiscard]] bool measure(const Record& record, std::size_t& size);
   /// Writes exactly the measured number of bytes. REQUIRES: the previous call on this encoder was
   /// to measure(), and returned true.

@@ -116,6 +116,19 @@ struct ProtobufChecker {
     EXPECT_EQ(m.domid(), change.domid);
     EXPECT_EQ(m.features(), change.features);
   }
+  void operator()(const RequestRefused& change) const {
+    pb::RequestRefused m;
+    expect_canonical(m, record, bytes);
+    EXPECT_EQ(type, pb::RECORD_TYPE_REQUEST_REFUSED);
+    EXPECT_EQ(m.domid(), change.domid);
+    EXPECT_EQ(m.incarnation(), change.incarnation);
+    EXPECT_EQ(m.request(), change.request);
+    EXPECT_EQ(m.error(), change.error);
+    EXPECT_EQ(m.path(), change.path);
+    EXPECT_EQ(m.quota(), change.quota);
+    EXPECT_EQ(m.limit(), change.limit);
+    EXPECT_EQ(m.count(), change.count);
+  }
   void operator()(const QuotaSet& change) const {
     pb::QuotaSet m;
     expect_canonical(m, record, bytes);

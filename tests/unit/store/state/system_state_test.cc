@@ -72,6 +72,7 @@ struct Model {
   void operator()(const DomainShutdown& c) { shutdown[c.domid] = c.seen; }
   void operator()(const DomainTarget& c) { target[c.domid] = c.target; }
   void operator()(const DomainFeatures& c) { features[c.domid] = c.features; }
+  void operator()(const RequestRefused&) {}
   void operator()(const QuotaSet& c) {
     const std::pair key{c.domid ? int{*c.domid} : -1, std::string(c.name)};
     if (c.configured) {

@@ -1,0 +1,78 @@
+#include "store/history/format/refusal.hh"
+
+#include <utility>
+
+#include "protocol/escape.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+#include "store/history/format/commit_message.hh"
+
+namespace vxs::store {
+namespace {
+
+constexpr std::string_view kRefusalPrefix = "refused ";
+
+bool starts_like_path(std::string_view text) noexcept {
+  return text.starts_with('/') || text.starts_with('@');
+}
+
+/// Appends `text` as a single word, which requires escaping spaces too.
+void append_refusal_word(std::string& out, std::string_view text) {
+  for (const char c : protocol::escaped(text.empty() ? "unknown" : text)) {
+    if (c == ' ') {
+      out += "\\x20";
+    } else {
+      out += c;
+    }
+  }
+}
+
+bool parse_refusal_word(std::string_view word, std::string& out) {
+  auto text = protocol::unescape(word);
+  if (!text || text->empty()) return false;
+  out = std::move(*text);
+  return true;
+}
+
+}  // namespace
+
+std::string format_refusal(const Refusal& refusal) {
+  std::string text(kRefusalPrefix);
+  append_refusal_word(text, refusal.request);
+  if (starts_like_path(refusal.path)) append_refusal_word(text += ' ', refusal.path);
+  append_refusal_word(text += ' ', refusal.error);
+  if (!refusal.quota.empty()) append_refusal_word(text += " quota=", refusal.quota);
+  if (refusal.limit != 0) text += " limit=" + std::to_string(refusal.limit);
+  append_repeat_count(text, refusal.count);
+  return text;
+}
+
+std::optional<Refusal> parse_refusal(std::string_view domain_event) {
+  std::string_view text = domain_event;
+  if (!consume_prefix(text, kRefusalPrefix)) return std::nullopt;
+  Refusal refusal;
+  refusal.count = strip_repeat_count(text);
+  if (refusal.count == 0 || !parse_refusal_word(consume_until(text, ' '), refusal.request) ||
+      (starts_like_path(text) && !parse_refusal_word(consume_until(text, ' '), refusal.path)) ||
+      !parse_refusal_word(consume_until(text, ' '), refusal.error)) {
+    return std::nullopt;
+  }
+  while (!text.empty()) {
+    const auto field = split_once(consume_until(text, ' '), "=");
+    if (!field) return std::nullopt;
+    const auto [key, value] = *field;
+    if (key == "quota" && !parse_refusal_word(value, refusal.quota)) return std::nullopt;
+    if (key == "limit") {
+      const auto limit = parse_integer<std::uint32_t>(value);
+      if (!limit) return std::nullopt;
+      refusal.limit = *limit;
+    }
+  }
+  return refusal;
+}
+
+bool is_refusal(std::string_view domain_event) noexcept {
+  return domain_event.starts_with(kRefusalPrefix);
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,52 @@
+// The domain event for a request that the daemon refused (docs/reference/git-format.md, "Refused
+// requests"). Examples:
+//
+//     refused WRITE /local/domain/1/control/shutdown EACCES ×50
+//     refused WRITE /local/domain/1/data/a ENOSPC quota=nodes limit=1000
+//     refused TRANSACTION_START ENOSPC quota=transactions limit=10
+//
+// To produce such an event, pass HistoryWriter::add() a StateRecord whose change is a
+// RequestRefused (store/state/state_change.hh). The record needs its own sequence number, and the
+// history must already have a commit. The domain need not have been introduced. The result is a
+// commit with the tree of its parent, the guest in `Domain:` and this text in `Domain-Event:`. The
+// writer does not limit the rate of these events; the source of the records must do that.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace vxs::store {
+
+/// The strings are unescaped. Escape them before printing, because a history may be untrusted.
+struct Refusal {
+  std::string request;  ///< "WRITE", "MKDIR", "WATCH", ...
+  std::string error;    ///< "EACCES", "ENOSPC", "E2BIG", ...
+  /// Absolute, or a special path such as "@releaseDomain". Empty if the request has no path. The
+  /// daemon truncates a long path, so this may be a prefix of the path in the request.
+  std::string path;
+  /// The name as in GET_QUOTA: "nodes", "watches", ... Empty if no quota was exceeded, and
+  /// "unknown" if the source does not name the quota.
+  std::string quota;
+  std::uint32_t limit = 0;  ///< The value of `quota`, or 0 if unknown.
+  /// The number of refusals that this event stands for: the one described, and earlier ones of the
+  /// same kind that have no event of their own. At least 1.
+  std::uint64_t count = 1;
+
+  friend bool operator==(const Refusal&, const Refusal&) = default;
+};
+
+/// Returns the text of the domain event: one line in which all fields are escaped. An empty request
+/// or error is written as "unknown", and a path that does not start with '/' or '@' is omitted.
+[[nodiscard]] std::string format_refusal(const Refusal& refusal);
+
+/// The inverse of format_refusal(). Returns nullopt for other events and for malformed text.
+/// Ignores unknown KEY=VALUE fields.
+[[nodiscard]] std::optional<Refusal> parse_refusal(std::string_view domain_event);
+
+/// Returns true if the event is a refusal, and so not a change in the domain's lifecycle. Does not
+/// validate the fields.
+[[nodiscard]] bool is_refusal(std::string_view domain_event) noexcept;
+
+}  // namespace vxs::store
