@@ -2,7 +2,9 @@ add_subdirectory(query)
 
 vxs_library(vxs_client
   SOURCES
+    client_activity.cc
     domain_usage.cc
+    owned_subtree.cc
     status.cc
     watcher.cc
   LINK vxs_base vxs_protocol)

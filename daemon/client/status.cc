@@ -32,6 +32,8 @@ void visit_daemon_fields(auto& status, const auto& field) {
   field("tree-bytes", status.tree_bytes);
   field("snapshot-bytes", status.snapshot_bytes);
   field("requests", status.requests);
+  field("failed-requests", status.failed_requests);
+  field("refused-requests", status.refused_requests);
   field("commits", status.commits);
   field("merges", status.merges);
   field("conflicts", status.conflicts);

@@ -127,6 +127,9 @@ struct Status {
   std::optional<std::uint64_t> connections, watches, transactions;
   std::optional<std::uint64_t> nodes, tree_bytes, snapshot_bytes;
   std::optional<std::uint64_t> requests, commits, merges, conflicts;
+  std::optional<std::uint64_t> failed_requests;  ///< All error replies, including ENOENT.
+  /// The requests of guests that failed because of a permission or a quota.
+  std::optional<std::uint64_t> refused_requests;
   std::optional<std::uint64_t> rejected_writes, delayed_writes;
   std::optional<DomainList> quota_exceeded_domains;  ///< Most recent first.
 

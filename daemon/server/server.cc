@@ -32,6 +32,7 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       observer_(observer),
       rings_(rings_or_null(xen.rings)),
       log_(journal, head, clock, observer, options.journal_retry_delay_us),
+      request_counters_(clock.monotonic_us()),
       accounts_(clock, observer, domains, options.journal_budget_bytes),
       node_index_(domains),
       watches_(connections_, observer),
@@ -41,6 +42,7 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       committer_(head, domains, log_, accounts_, delivery_,
                  xen.hypervisor != nullptr ? &node_index_ : nullptr, clock, observer),
       recorder_(domains, watches_, connections_, log_, committer_, delivery_, rings_, clock),
+      refusals_(accounts_, request_counters_, recorder_, log_, clock),
       transactions_(head, log_, committer_, delivery_, accounts_, admission_.guards(), rings_,
                     clock, observer, options.snapshot_limits),
       live_update_(connections_, delivery_),
@@ -58,6 +60,9 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
                 .watches = watches_,
                 .accounts = accounts_,
                 .lifecycle = lifecycle_,
+                .node_index = node_index_,
+                .counters = request_counters_,
+                .clock = clock,
                 .observer = observer},
                live_update_),
       context_{.head = head,
@@ -79,7 +84,8 @@ Server::~Server() { head_.set_ledger(nullptr); }
 void Server::handle(Connection& connection, const Header& header, std::string_view payload) {
   assert(connection.ready());
   ++connection.ordinal;
-  ++request_count_;
+  if (!connection.counters) connection.counters = request_counters_.open(connection.peer());
+  request_counters_.count_request(*connection.counters, connection.peer(), header, payload);
   if (observer_.wants(TraceSwitch::kIo)) observer_.request_in(connection.peer(), header, payload);
   // If the request has to wait, execute_held() executes it later.
   const Admission::Verdict verdict = admission_.admit(connection, header, payload);
@@ -95,7 +101,9 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
   // Every return path calls this to queue the reply.
   const auto finish = [&](const Reply& reply) {
     recorder_.set_current_request({});
-    if (!reply.sent) delivery_.respond(request, reply);
+    if (!reply.sent) {
+      if (const auto error = delivery_.respond(request, reply)) refusals_.on_error(request, *error);
+    }
     committer_.set_journal_full(false);
     delivery_.end_request();
   };
@@ -211,6 +219,8 @@ bool Server::tick() {
   lifecycle_.refresh_handles_if_due();
   (void)node_cleaner_.build_index();
   delivery_.backpressure().tick();
+  refusals_.tick();
+  request_counters_.advance(clock_.monotonic_us());
   // Replenish the guests' credits and recompute their journal shares, so that apply_throttling()
   // can resume the guests that no longer need to wait.
   wake();
@@ -247,7 +257,10 @@ std::vector<std::pair<const Connection*, std::int64_t>> Server::open_transaction
 }
 
 ServerCounters Server::counters() const noexcept {
-  return {.requests = request_count_,
+  const RequestCounters::Totals& totals = request_counters_.totals();
+  return {.requests = totals.requests,
+          .errors = totals.errors,
+          .refusals = totals.refusals,
           .commits = committer_.commit_count(),
           .merges = transactions_.merge_count(),
           .conflicts = transactions_.conflict_count()};

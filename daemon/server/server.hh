@@ -21,6 +21,7 @@
 #include "daemon/server/common/observer.hh"
 #include "daemon/server/common/peer.hh"
 #include "daemon/server/common/record_log.hh"
+#include "daemon/server/common/request_counters.hh"
 #include "daemon/server/connection/connection.hh"
 #include "daemon/server/connection/request.hh"
 #include "daemon/server/connection/rings.hh"
@@ -32,6 +33,7 @@
 #include "daemon/server/execution/committer.hh"
 #include "daemon/server/execution/connection_manager.hh"
 #include "daemon/server/execution/live_update.hh"
+#include "daemon/server/execution/refusal_recorder.hh"
 #include "daemon/server/execution/state_recorder.hh"
 #include "daemon/server/execution/transactions.hh"
 #include "daemon/server/handlers/handlers.hh"
@@ -78,6 +80,8 @@ struct Xen {
 /// Counters for `CONTROL vxs-status` and tests.
 struct ServerCounters {
   std::uint64_t requests = 0;
+  std::uint64_t errors = 0;
+  std::uint64_t refusals = 0;
   std::uint64_t commits = 0;
   std::uint64_t merges = 0;
   std::uint64_t conflicts = 0;
@@ -134,9 +138,9 @@ class Server {
   /// Returns true if end_iteration() left work unfinished, such as the events of a large
   /// transaction or the clean-up after many domains. The loop must not sleep in that case.
   [[nodiscard]] bool has_more_work() const noexcept;
-  /// Does periodic maintenance: rebases old transactions, retries a failing journal and checks for
-  /// unread events. Call this about every 250 ms. If it returns true, call
-  /// rebase_old_transactions() soon.
+  /// Does periodic maintenance: rebases old transactions, retries a failing journal, records
+  /// delayed refusals and checks for unread events. Call this about every 250 ms. If it returns
+  /// true, call rebase_old_transactions() soon.
   bool tick();
   /// See Transactions::rebase_old(). If it returns true, serve clients, then call it again.
   bool rebase_old_transactions() { return transactions_.rebase_old(); }
@@ -245,6 +249,7 @@ class Server {
 
   // Each component refers only to those above it.
   RecordLog log_;
+  RequestCounters request_counters_;
   Accounts accounts_;
   NodeIndex node_index_;
   Connections connections_;
@@ -253,6 +258,7 @@ class Server {
   Admission admission_;
   Committer committer_;
   StateRecorder recorder_;
+  RefusalRecorder refusals_;
   Transactions transactions_;
   LiveUpdate live_update_;
   ConnectionManager connection_manager_;
@@ -262,7 +268,6 @@ class Server {
   Control control_;
   HandlerContext context_;
 
-  std::uint64_t request_count_ = 0;
   std::function<bool()> startup_writer_;  ///< set by start(), and cleared once it succeeds
   std::vector<store::Change> changes_;    ///< scratch buffer, reused by every request
 };

@@ -30,6 +30,8 @@ client::Status server_status(Server& server) {
   status.snapshot_bytes = server.head().snapshot_bytes();
   const auto& counters = server.counters();
   status.requests = counters.requests;
+  status.failed_requests = counters.errors;
+  status.refused_requests = counters.refusals;
   status.commits = counters.commits;
   status.merges = counters.merges;
   status.conflicts = counters.conflicts;

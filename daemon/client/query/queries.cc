@@ -9,8 +9,10 @@
 #include <filesystem>
 #include <functional>
 #include <future>
+#include <set>
 #include <string_view>
 #include <thread>
+#include <tuple>
 #include <utility>
 
 #include "daemon/client/lease_protocol.hh"
@@ -117,6 +119,27 @@ Result<std::vector<DomainUsage>> query_domain_usage(const std::string& socket,
       if (!domid || domain.domid == *domid) domains.push_back(std::move(domain));
     }
     if (domid || !page.next || page.entries.empty()) return domains;
+    first = *page.next;
+  }
+}
+
+Result<std::vector<OwnedSubtree>> query_owned_subtrees(const std::string& socket, DomId domid) {
+  const std::string text =
+      VXS_TRY(send_control_command(socket, kNodesCommand, std::to_string(domid) + '\0'));
+  return parse_owned_subtrees(text);
+}
+
+Result<std::vector<ClientActivity>> query_client_activity(const std::string& socket) {
+  std::vector<ClientActivity> clients;
+  std::set<std::tuple<DomId, std::string>> seen;  // Positions can shift between two pages.
+  for (std::uint64_t first = 0;;) {
+    const std::string text =
+        VXS_TRY(send_control_command(socket, kClientsCommand, std::to_string(first) + '\0'));
+    Page<ClientActivity> page = parse_client_activity(text);
+    for (ClientActivity& client : page.entries) {
+      if (seen.emplace(client.domid, client.command).second) clients.push_back(std::move(client));
+    }
+    if (!page.next || *page.next <= first) return clients;
     first = *page.next;
   }
 }

@@ -7,7 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "daemon/client/client_activity.hh"
 #include "daemon/client/domain_usage.hh"
+#include "daemon/client/owned_subtree.hh"
 #include "daemon/client/status.hh"
 #include "daemon/client/watcher.hh"
 #include "protocol/ids.hh"
@@ -35,6 +37,14 @@ inline constexpr std::chrono::milliseconds kReplyTimeout{5000};
 /// Returns the usage of `domid`, or of all domains in domid order.
 [[nodiscard]] Result<std::vector<DomainUsage>> query_domain_usage(const std::string& socket,
                                                                   std::optional<DomId> domid);
+
+/// Returns the subtrees that contain most of a guest's nodes, largest first.
+[[nodiscard]] Result<std::vector<OwnedSubtree>> query_owned_subtrees(const std::string& socket,
+                                                                     DomId domid);
+
+/// Returns the request counters of all clients. A client that connects or disconnects during the
+/// query can cause another one to be omitted.
+[[nodiscard]] Result<std::vector<ClientActivity>> query_client_activity(const std::string& socket);
 
 /// Returns all watches that a change to `path` can trigger.
 [[nodiscard]] Result<std::vector<Watcher>> query_watchers(const std::string& socket,

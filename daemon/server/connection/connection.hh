@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "daemon/server/common/peer.hh"
+#include "daemon/server/common/request_counters.hh"
 #include "daemon/server/connection/outbox.hh"
 #include "daemon/server/connection/transaction_log.hh"
 #include "daemon/server/quotas/accounts.hh"
@@ -173,6 +174,8 @@ class Connection {
   // --- managed by the Server and its components ----------------------------
   /// The number of the latest request on this connection, starting at 1.
   std::uint64_t ordinal = 0;
+  /// Set at the first request in this process. Shared by the socket connections of one command.
+  std::shared_ptr<ClientCounters> counters;
   /// The open transactions. Each one is a branch of the tree.
   std::map<TxId, std::unique_ptr<transactions::Branch>> branches;
   /// Logs open transactions so that they survive a restart. If nullptr, they are not preserved.

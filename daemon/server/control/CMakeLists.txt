@@ -2,6 +2,8 @@ vxs_library(vxs_server_control
   SOURCES
     control.cc
     control_check.cc
+    control_clients.cc
+    control_nodes.cc
     control_quota.cc
     control_vxs_quota.cc
     control_watches.cc

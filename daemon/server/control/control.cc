@@ -2,9 +2,13 @@
 
 #include <fmt/format.h>
 
+#include "daemon/client/client_activity.hh"
 #include "daemon/client/domain_usage.hh"
+#include "daemon/client/owned_subtree.hh"
 #include "daemon/client/watcher.hh"
 #include "daemon/server/control/control_check.hh"
+#include "daemon/server/control/control_clients.hh"
+#include "daemon/server/control/control_nodes.hh"
 #include "daemon/server/control/control_quota.hh"
 #include "daemon/server/control/control_vxs_quota.hh"
 #include "daemon/server/control/control_watches.hh"
@@ -41,6 +45,12 @@ Control::Control(const ControlContext& context, LiveUpdate& live_update) : conte
   add(client::kQuotaCommand, {.parameters = "[<domid>]", .run = [this](ControlArgs args) {
                                 return control_vxs_quota(context_, args);
                               }});
+  add(client::kNodesCommand, {.parameters = "<domid>", .run = [this](ControlArgs args) {
+                                return control_vxs_nodes(context_, args);
+                              }});
+  add(client::kClientsCommand, {.parameters = "[<number>]", .run = [this](ControlArgs args) {
+                                  return control_vxs_clients(context_, args);
+                                }});
   add(client::kWatchesCommand, {.parameters = "<path> [<number>]", .run = [this](ControlArgs args) {
                                   return control_vxs_watches(context_, args);
                                 }});

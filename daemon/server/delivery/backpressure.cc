@@ -348,7 +348,7 @@ void Backpressure::classify_drops(Backlog& backlog) {
   if (is_reading) record_missed(watcher, backlog.dropped);
   // If nothing is queued, the guest's other usage must be what exhausts the quota.
   const bool over_quota = is_reading || watcher.outbox.empty();
-  if (over_quota) watcher.account->record_exceeded(Quota::kMemory);
+  if (over_quota) watcher.account->record_dropped_events();
   if (over_quota || backlog.idle) backlog.dropped = 0;
 }
 

@@ -43,7 +43,9 @@ Delivery::Delivery(const Connections& connections, Watches& watches, const Domai
 
 void Delivery::begin_request(Connection& client) {
   requester_ = &client;
-  if (client.account) request_ref_ = std::make_shared<RequestInFlight>(client.account);
+  if (!client.account) return;
+  client.account->clear_quota_hit();
+  request_ref_ = std::make_shared<RequestInFlight>(client.account);
 }
 
 void Delivery::end_request() noexcept {
@@ -53,19 +55,22 @@ void Delivery::end_request() noexcept {
 
 // --- replies -----------------------------------------------------------------
 
-void Delivery::respond(const Request& request, const Reply& reply) {
+std::optional<ErrorCode> Delivery::respond(const Request& request, const Reply& reply) {
   if (reply.from_head) request.connection.pending_seq = log_.pending_seq();
-  send_reply(request.connection, request.header, reply);
+  return send_reply(request.connection, request.header, reply);
 }
 
-void Delivery::send_reply(Connection& connection, const Header& request, const Reply& reply) {
+std::optional<ErrorCode> Delivery::send_reply(Connection& connection, const Header& request,
+                                              const Reply& reply) {
   const bool too_big = reply.ok && reply.data.size() > protocol::kMaxPayload &&
                        !(request.type == static_cast<std::uint32_t>(MessageType::kDirectory) &&
                          allows_large_directory_replies(connection));
   const bool ok = reply.ok && !too_big;
   std::string error;
+  std::optional<ErrorCode> failure;
   if (!ok) {
-    error = protocol::error_name(too_big ? ErrorCode::k2big : reply.error);
+    failure = too_big ? ErrorCode::k2big : reply.error;
+    error = protocol::error_name(*failure);
     error.push_back('\0');
   }
   std::string_view payload = ok ? reply.data : std::string_view(error);
@@ -74,6 +79,7 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
       !connection.account->fits(config::Quota::kMemory, payload.size() + protocol::kHeaderSize)) {
     connection.account->record_exceeded(config::Quota::kMemory);
     payload = kNoMemory;
+    failure = ErrorCode::kNomem;
     type = static_cast<std::uint32_t>(MessageType::kError);
   }
   const Seq required = reply.from_head ? log_.pending_seq() : 0;
@@ -90,6 +96,7 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
   // instead.
   const bool reply_lost = connection.outbox.has_deferred_reply() && !connection.peer().ring;
   if (reply_lost || connection.outbox.overflowed()) close_on_overflow(connection);
+  return failure;
 }
 
 void Delivery::complete(Connection& connection, const Header& request, const Reply& reply) {

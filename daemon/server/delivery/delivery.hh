@@ -40,10 +40,13 @@ class Delivery {
 
   // --- replies ---------------------------------------------------------------
   /// Queues the reply to a request. If the reply is held for the journal, the connection's next
-  /// request waits too (Connection::pending_seq).
-  void respond(const Request& request, const Reply& reply);
-  /// Queues a reply without delaying the connection's next request.
-  void send_reply(Connection& connection, const protocol::Header& request, const Reply& reply);
+  /// request waits too (Connection::pending_seq). Returns the error that the client receives, if
+  /// any. That can be E2BIG or ENOMEM even if `reply` is successful.
+  std::optional<protocol::ErrorCode> respond(const Request& request, const Reply& reply);
+  /// Queues a reply without delaying the connection's next request. Returns the same as respond().
+  std::optional<protocol::ErrorCode> send_reply(Connection& connection,
+                                                const protocol::Header& request,
+                                                const Reply& reply);
   /// Ends Connection::Wait::kCompletion and queues the deferred reply.
   void complete(Connection& connection, const protocol::Header& request, const Reply& reply);
   /// Sets whether DIRECTORY replies on sockets may exceed the maximum payload size (B0.6).

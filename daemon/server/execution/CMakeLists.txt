@@ -4,6 +4,7 @@ vxs_library(vxs_server_execution
     committer.cc
     connection_manager.cc
     live_update.cc
+    refusal_recorder.cc
     state_recorder.cc
     transactions.cc
   LINK vxs_base vxs_journal vxs_protocol vxs_server_common vxs_server_connection

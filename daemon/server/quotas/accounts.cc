@@ -114,6 +114,25 @@ void Account::add_transactions(std::int64_t count, std::int64_t bytes) {
 void Account::add_queued(std::int64_t bytes) { add_memory(memory_.queue, bytes); }
 
 void Account::record_exceeded(Quota quota) {
+  quota_hit_ = QuotaHit{.quota = quota, .limit = limit(quota)};
+  count_exceeded(quota);
+}
+
+void Account::record_dropped_events() {
+  count_exceeded(Quota::kMemory);
+  add_refusal({.request = protocol::MessageType::kWatchEvent,
+               .error = protocol::ErrorCode::kNomem,
+               .quota = QuotaHit{.quota = Quota::kMemory, .limit = limit(Quota::kMemory)}},
+              {});
+}
+
+void Account::add_refusal(const RefusalCause& cause, std::string_view path) {
+  if (!limits_) return;
+  refusals_.add(cause, path, accounts_.clock_.monotonic_us());
+  if (!std::exchange(refused_, true)) accounts_.refused_.push_back(shared_from_this());
+}
+
+void Account::count_exceeded(Quota quota) {
   Usage& entry = usage_[static_cast<std::size_t>(quota)];
   ++entry.exceeded;
   entry.last_exceeded_us = accounts_.clock_.wall_us();
@@ -135,7 +154,10 @@ void Account::record_peak(transactions::Resource resource, std::uint64_t value) 
 
 void Account::record_exceeded(transactions::Resource resource, const transactions::Owner& owner) {
   Account* other = owner == owner_ ? this : accounts_.find(owner);
-  if (other != nullptr) other->record_exceeded(to_quota(resource));
+  if (other == nullptr) return;
+  const Quota quota = to_quota(resource);
+  quota_hit_ = QuotaHit{.quota = quota, .limit = other->limit(quota)};
+  other->count_exceeded(quota);
 }
 
 // --- Account: throttling -------------------------------------------------------
@@ -285,7 +307,9 @@ void Accounts::close(const Owner& owner) {
   --open_count_;
   std::erase_if(dirty_, [&](const auto& entry) { return entry.get() == &account; });
   std::erase_if(refilling_, [&](const auto& entry) { return entry.get() == &account; });
-  account.dirty_ = account.refilling_ = false;
+  std::erase_if(refused_, [&](const auto& entry) { return entry.get() == &account; });
+  account.dirty_ = account.refilling_ = account.refused_ = false;
+  account.refusals_ = {};
   // The account survives if it still owns nodes. Reset its credits, because it is no longer
   // refilled and would otherwise be throttled indefinitely if it is reopened.
   account.credits_ = Account::kMaxCredits;
@@ -375,6 +399,14 @@ void Accounts::reset_peaks() {
       update_peak(*account, info.quota, entry.used);
     }
   }
+}
+
+void Accounts::visit_pending_refusals(const std::function<void(Account&)>& visit) {
+  std::erase_if(refused_, [&](const std::shared_ptr<Account>& account) {
+    visit(*account);
+    account->refused_ = account->refusals_.has_pending();
+    return !account->refused_;
+  });
 }
 
 void Accounts::log_warning(Account& account, const std::function<std::string()>& make_message) {

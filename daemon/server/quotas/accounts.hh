@@ -16,12 +16,14 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "daemon/host/config/quota.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
 #include "daemon/server/domains/domains.hh"
+#include "daemon/server/quotas/refusal_limiter.hh"
 #include "transactions/limits.hh"
 #include "transactions/node_usage.hh"
 
@@ -98,10 +100,26 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
     const std::uint64_t max_value = limit(quota);
     return max_value == 0 || value <= max_value;
   }
-  /// Records that `quota` was exceeded. Logs a warning at most once every 10 s per domain.
+  /// Records that the guest's current request exceeded `quota`. Logs a warning at most once every
+  /// 10 s per domain.
   void record_exceeded(config::Quota quota);
+  /// Like record_exceeded(), for watch events that were dropped because of the memory quota.
+  void record_dropped_events();
   /// Raises the peak usage of `quota` to `value`, if that is higher.
   void record_peak(config::Quota quota, std::uint64_t value) noexcept;
+
+  // --- refused requests ------------------------------------------------------
+  /// The quota that the guest's current request exceeded, if any. It can be the memory quota of
+  /// another domain whose node the request writes.
+  [[nodiscard]] const std::optional<QuotaHit>& quota_hit() const noexcept { return quota_hit_; }
+  /// Call this before each request.
+  void clear_quota_hit() noexcept { quota_hit_.reset(); }
+  /// See RefusalLimiter::add(). Also lists the account for Accounts::visit_pending_refusals().
+  void add_refusal(const RefusalCause& cause, std::string_view path);
+  /// See RefusalLimiter::take_due().
+  [[nodiscard]] std::optional<RefusalLimiter::Event> take_due_refusal(std::int64_t now_us) {
+    return refusals_.take_due(now_us);
+  }
 
   // --- usage (the arguments are signed deltas) -------------------------------
   void add_nodes(std::int64_t nodes, std::int64_t bytes);
@@ -158,6 +176,8 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   void refill(std::int64_t now_us) noexcept;
   void schedule_refill();
   void record_throttling();
+  /// Like record_exceeded(), but does not attribute the hit to the current request.
+  void count_exceeded(config::Quota quota);
 
   Accounts& accounts_;
   transactions::Owner owner_;
@@ -171,10 +191,13 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   DecayingSum recent_writes_;
   std::uint64_t journal_round_ = 0;  ///< the Accounts::round_ that journal_used_ refers to
   std::optional<std::int64_t> last_warning_us_;  ///< monotonic time of the last warning
+  std::optional<QuotaHit> quota_hit_;
+  RefusalLimiter refusals_;
   bool above_soft_limit_ = false;
   bool throttled_ = false;
   bool dirty_ = false;      ///< listed in Accounts::dirty_
   bool refilling_ = false;  ///< listed in Accounts::refilling_
+  bool refused_ = false;    ///< listed in Accounts::refused_
 
  public:
   static constexpr std::int64_t kMaxCredits = 5;             ///< maximum balance
@@ -230,6 +253,10 @@ class Accounts final : public transactions::NodeLedger {
     return peaks_[static_cast<std::size_t>(quota)];
   }
   void reset_peaks();
+
+  /// Calls `visit` for each open account that may have unrecorded refusals. `visit` must not open
+  /// or close accounts, or add refusals.
+  void visit_pending_refusals(const std::function<void(Account&)>& visit);
 
   // --- throttling ------------------------------------------------------------
   /// Returns whether apply_throttling() has any work to do. O(1).
@@ -299,6 +326,7 @@ class Accounts final : public transactions::NodeLedger {
   std::array<std::uint64_t, config::kQuotaCount> peaks_{};
   std::vector<std::shared_ptr<Account>> dirty_;      ///< pending for apply_throttling()
   std::vector<std::shared_ptr<Account>> refilling_;  ///< accounts that are below kMaxCredits
+  std::vector<std::shared_ptr<Account>> refused_;    ///< pending for visit_pending_refusals()
 
   bool space_low_ = false;
   std::uint64_t share_ = 0;

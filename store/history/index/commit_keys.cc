@@ -13,6 +13,7 @@
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/format/message_parts.hh"
+#include "store/history/format/refusal.hh"
 #include "store/history/format/trailer.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/git/commit_object.hh"
@@ -184,6 +185,9 @@ class MessageKeys {
         break;
       case TrailerKey::kDomainEvent:
         on_key_({Kind::kDomainEvent, domain_});
+        if (const auto refusal = parse_refusal(trailer.text); refusal && !refusal->path.empty()) {
+          on_key_({Kind::kRefusedPath, refusal->path});
+        }
         describes_changes = true;
         break;
       case TrailerKey::kSquashed:

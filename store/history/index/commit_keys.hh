@@ -20,11 +20,13 @@ struct CommitKey {
     kDomain = 'd',   ///< The domain with ID `text` made the change.
     /// An aggregate commit, whose records may predate earlier commits. `text` is empty.
     kAggregate = 'e',
-    kDomainEvent =
-        'l',  ///< The domain with ID `text` was introduced, shut down, resumed or released.
+    /// The domain with ID `text` was introduced, shut down, resumed or released, or one of its
+    /// requests was refused.
+    kDomainEvent = 'l',
     kNodeCreated = 'm',  ///< The node `text` was created or its permissions changed.
     kVmName = 'n',       ///< A VM was named `text`, formatted as in commit messages.
     kProcess = 'p',      ///< This process ("pid=812" or "command=xl") or its child made the change.
+    kRefusedPath = 'r',  ///< A request for the path `text` was refused. The node did not change.
     /// A node was set to the value `text` (see is_indexed_value()). "…" stands for any value that
     /// the message does not show in full.
     kValue = 'v',

@@ -17,4 +17,5 @@ vxs_library(vxs_history_reader
     tree_diff.cc
     tree_view.cc
     vm.cc
+    vm_nodes.cc
   LINK vxs_base vxs_history_format vxs_history_git vxs_history_index vxs_protocol vxs_tree)

@@ -31,7 +31,8 @@ struct CommitRequests {
   /// Classifies the commit as a whole:
   /// - the common `op` of all requests, or "transaction" or "mixed" if they differ;
   /// - "split", "snapshot" or "gap" for a bookkeeping commit;
-  /// - "introduced", "shutdown", "resumed", "uuid-changed" or "released" for a domain event;
+  /// - "introduced", "shutdown", "resumed", "uuid-changed", "released" or "refused" for a domain
+  ///   event;
   /// - "" if none of these applies.
   std::string category;
 };

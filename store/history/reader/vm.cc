@@ -13,6 +13,7 @@
 #include "store/base/text.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/message_parts.hh"
+#include "store/history/format/refusal.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/git/tree_object.hh"
 #include "store/history/reader/commit_chain.hh"
@@ -192,6 +193,7 @@ class InstanceFinder {
         repository_, as_of_,
         {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }}},
         [&](const HistoryCommit& commit) {
+          if (is_refusal(commit.domain_event())) return true;
           const TreeView tree(repository_, commit.tree);
           std::optional<DomId> domid;
           if (spec_.name.empty()) {

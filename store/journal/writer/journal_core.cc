@@ -76,7 +76,11 @@ Result<void> JournalCore::measure(const Record& record, std::size_t& payload_siz
 }
 
 void JournalCore::put_frame(const Record& record, std::size_t payload_size, char* out) {
-  put_frame_header(out, record_seq(record), RecordEncoder::type_of(record), 0, payload_size);
+  // A refusal changes no state, so a version that predates that record type may skip it.
+  const auto* state = std::get_if<StateRecord>(&record);
+  const bool may_skip = state != nullptr && std::holds_alternative<RequestRefused>(state->change);
+  put_frame_header(out, record_seq(record), RecordEncoder::type_of(record),
+                   may_skip ? kFrameMaySkip : std::uint16_t{0}, payload_size);
   encoder_.write(out + kFrameHeaderBytes);
 }
 

@@ -4,6 +4,7 @@
 
 #include <cerrno>
 #include <optional>
+#include <string>
 #include <variant>
 #include <vector>
 
@@ -31,6 +32,11 @@ class FakeJournal final : public store::Journal {
   std::vector<std::size_t> frame_sizes;    // frame size of each record in bytes
   std::vector<std::size_t> record_kinds;   // store::Record variant index of each record
   std::vector<store::RequestId> requests;  // the request that each record completes
+  struct Refusal {
+    std::string text;  // "DOMID REQUEST PATH ERROR [QUOTA=LIMIT] COUNT"
+    std::uint64_t count = 0;
+  };
+  std::vector<Refusal> refusals;
 
   // For kDeferred: marks all records up to `seq` as durable.
   void mark_durable(Seq seq) { durable_ = seq; }
@@ -58,6 +64,7 @@ class FakeJournal final : public store::Journal {
     ++last_;
     record_kinds.push_back(record.index());
     requests.push_back(completed_request(record));
+    if (const auto* state = std::get_if<store::StateRecord>(&record)) note_refusal(state->change);
     if (append_is_durable()) durable_ = last_;
     return {};
   }
@@ -82,6 +89,18 @@ class FakeJournal final : public store::Journal {
   void history_done(Seq) override {}
 
  private:
+  void note_refusal(const store::StateChange& change) {
+    const auto* refused = std::get_if<store::RequestRefused>(&change);
+    if (refused == nullptr) return;
+    std::string text = std::to_string(refused->domid) + ' ';
+    for (const auto word : {refused->request, refused->path, refused->error}) {
+      text.append(word) += ' ';
+    }
+    if (!refused->quota.empty()) {
+      text.append(refused->quota) += '=' + std::to_string(refused->limit) + ' ';
+    }
+    refusals.push_back({text + std::to_string(refused->count), refused->count});
+  }
   static store::RequestId completed_request(const store::Record& record) {
     if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
       return {commit->origin.connection, commit->origin.ordinal};

@@ -64,7 +64,7 @@ class Scenario {
   OwnedRecord& conflict(std::vector<OwnedChange> changes, DomId domid, Seq base_seq,
                         std::string path, Seq blocking_seq);
   OwnedRecord& start(std::string boot_id);
-  /// Adds a state record. `change` must not contain string views, since their data is not copied.
+  /// Adds a state record. The data of any string views in `change` is not copied.
   OwnedRecord& state(store::StateChange change);
   /// Generates one random record, which can also be a merge or a conflict.
   void random_step(std::mt19937_64& random);

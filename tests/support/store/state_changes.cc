@@ -76,6 +76,11 @@ void make_random_change(std::mt19937_64& random, OwnedStateChange& out) {
     case 8:
       out.change = DomainFeatures{random_domid(random), random_u32(random)};
       break;
+    case 9:
+      out.change = RequestRefused{
+          random_domid(random), random_u64(random),     "WRITE", "ENOSPC", out.path, out.token,
+          random_u32(random),   random_u64(random) | 1U};
+      break;
     default:
       out.change = QuotaSet{number ? std::optional<DomId>(random_domid(random)) : std::nullopt,
                             out.path, random_u32(random), random() % 2 == 0};

@@ -22,6 +22,7 @@ vxs_library(vxs_tool_commands
     show.cc
     status.cc
     top.cc
+    top_requests.cc
     vms.cc
     wait.cc
     watches.cc

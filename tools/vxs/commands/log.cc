@@ -396,8 +396,8 @@ Command log_command() {
   command
       .add("--op", &options.match.op,
            "Show one operation (create, write, rm, perms), domain event (introduced, "
-           "shutdown, resumed, uuid-changed, released) or internal commit type (snapshot, "
-           "gap, split)")
+           "shutdown, resumed, uuid-changed, released, refused) or internal commit type "
+           "(snapshot, gap, split)")
       .takes("OP");
   command.add("--value", &options.match.value, "Show changes whose new value contains TEXT")
       .takes("TEXT");

@@ -10,11 +10,11 @@
 #include "protocol/path_glob.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/history/format/refusal.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/commits/entry.hh"
-#include "tools/vxs/diagnosis/instance_reader.hh"
 
 namespace vxs::tools {
 namespace {
@@ -109,7 +109,7 @@ Result<std::shared_ptr<regex_t>> compile_grep(const LogMatcher::Criteria& criter
 
 Result<void> check_op(std::string_view op) {
   // Each valid value, and the words that users are likely to try instead.
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 12> kOps{{
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 13> kOps{{
       {"create", " add new mkdir created "},
       {"write", " set put update modify change "},
       {"rm", " delete deleted del remove removed unlink "},
@@ -119,6 +119,7 @@ Result<void> check_op(std::string_view op) {
       {"resumed", " resume "},
       {"uuid-changed", " uuid "},
       {"released", " release destroy destroyed "},
+      {"refused", " refuse refusal denied rejected error quota "},
       {"snapshot", ""},
       {"gap", ""},
       {"split", ""},
@@ -150,6 +151,8 @@ Result<LogMatcher> LogMatcher::create(const reader::Repository& repository,
   if (!criteria.vm.empty()) {
     const auto vm = VXS_TRY(find_vm(repository, criteria.vm));
     matcher.selected_vm_ = vm;
+    const auto head = VXS_TRY(repository.main_head());
+    matcher.vm_nodes_ = VXS_TRY(reader::VmNodes::find(repository, head, vm));
   }
   if (criteria.by.empty() || is_number(criteria.by)) return matcher;
   // A bare name such as "xl" is not looked up among past VMs. To select a past VM, the user must
@@ -178,15 +181,21 @@ bool LogMatcher::matches_author(const reader::HistoryCommit& commit) const {
 
 Result<bool> LogMatcher::matches_vm(const reader::HistoryCommit& commit) const {
   if (!selected_vm_) return true;
-  const DomId domid = selected_vm_->domid;
-  if (!commit.domain_event().empty()) return reader::domain_of(commit) == domid;
+  const Seq seq = commit.message.newest_seq();
+  if (const std::string_view event = commit.domain_event(); !event.empty()) {
+    // A request of another domain, such as a driver domain, may have been for one of the VM's
+    // nodes.
+    const auto refusal = store::parse_refusal(event);
+    return reader::domain_of(commit) == selected_vm_->domid ||
+           (refusal && vm_nodes_->contains(refusal->path, seq));
+  }
   const reader::CommitRequests commit_requests = reader::parse_requests(commit);
   bool found = std::ranges::any_of(commit_requests.requests, [&](const auto& request) {
-    return belongs_to_vm(request.path, domid);
+    return vm_nodes_->contains(request.path, seq);
   });
   if (found || commit_requests.complete || commit.enclosing_range) return found;
   const auto result = for_each_change(*repository_, commit, "/", [&](const auto& change) {
-    found = belongs_to_vm(change.path, domid);
+    found = vm_nodes_->contains(change.path, seq);
     return !found;
   });
   VXS_TRY(result);
@@ -221,10 +230,10 @@ Result<bool> LogMatcher::matches_grep(const reader::HistoryCommit& commit) const
 
 bool LogMatcher::key_may_match_vm(const store::CommitKey& key) const {
   if (key.kind == Kind::kDomainEvent) return key.text == std::to_string(selected_vm_->domid);
-  if (!key.is_node()) return false;
+  if (!key.is_node() && key.kind != Kind::kRefusedPath) return false;
   // A subtree that was created or removed as a whole may have contained nodes of the VM, unless it
   // belongs to another VM.
-  return belongs_to_vm(key.text, selected_vm_->domid) ||
+  return vm_nodes_->ever_contains(key.text) ||
          (key.kind == Kind::kSubtree && store::parse_xen_path(key.text).domid.value_or(0) == 0);
 }
 
@@ -234,7 +243,7 @@ bool LogMatcher::key_may_match_op(const store::CommitKey& key) const {
     return key.kind == Kind::kNodeCreated || key.kind == Kind::kSubtree;
   if (op_ == "rm") return key.kind == Kind::kSubtree;
   const bool is_domain_event = op_ == "introduced" || op_ == "shutdown" || op_ == "resumed" ||
-                               op_ == "uuid-changed" || op_ == "released";
+                               op_ == "uuid-changed" || op_ == "released" || op_ == "refused";
   return !is_domain_event || key.kind == Kind::kDomainEvent;
 }
 

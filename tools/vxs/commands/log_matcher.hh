@@ -13,6 +13,7 @@
 #include "store/base/result.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/vm.hh"
+#include "store/history/reader/vm_nodes.hh"
 #include "tools/vxs/context/context.hh"
 
 namespace vxs::tools {
@@ -66,7 +67,8 @@ class LogMatcher {
   std::vector<ResolvedPath> paths_;
   std::string by_, op_, value_;
   std::optional<reader::DomainInstance> by_vm_, selected_vm_;
-  std::shared_ptr<regex_t> grep_;  ///< Null without --grep.
+  std::optional<reader::VmNodes> vm_nodes_;  ///< Set together with `selected_vm_`.
+  std::shared_ptr<regex_t> grep_;            ///< Null without --grep.
 };
 
 }  // namespace vxs::tools

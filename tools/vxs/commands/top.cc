@@ -1,4 +1,5 @@
-// `vxs top`: ranks clients or paths by their number of changes.
+// `vxs top`: ranks clients by their requests to the running daemon, and clients or paths by their
+// number of changes in the history.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -17,6 +18,7 @@
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commands/top_requests.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/since.hh"
@@ -30,6 +32,7 @@ struct TopOptions {
   std::string by = "client";  ///< "client" or "path"
   std::string since, until;
   std::uint64_t limit = 20;  ///< 0: no limit
+  bool changes_only = false;
 };
 
 /// Number of recent commits that are counted if --since is not given.
@@ -67,14 +70,15 @@ struct Tally {
   std::uint64_t peak = 0;                  ///< highest number of changes in one second
   std::uint64_t current_second_count = 0;  ///< changes in the second that contains first_us
 
-  /// Records `count` changes. Must be called in order from newest to oldest.
-  void add(std::int64_t time_us, std::uint64_t count) {
+  /// Records `count` changes. Must be called in order from newest to oldest. `is_coalesced` means
+  /// that only the last of them was made at `time_us`, so the others do not count for the peak.
+  void add(std::int64_t time_us, std::uint64_t count, bool is_coalesced = false) {
     constexpr std::int64_t kMicrosPerSecond = 1'000'000;
     if (changes == 0) last_us = time_us;
     if (time_us / kMicrosPerSecond != first_us / kMicrosPerSecond) current_second_count = 0;
     first_us = time_us;
     changes += count;
-    current_second_count += count;
+    current_second_count += is_coalesced ? 1 : count;
     peak = std::max(peak, current_second_count);
   }
 
@@ -160,18 +164,21 @@ class Top {
     const std::uint64_t unlisted_count = parsed.complete ? 0 : count_unlisted_requests(commit);
     if (!by_path_ && unlisted_count != 0) tallies_[writer].add(commit.time_us, unlisted_count);
     changes_ += unlisted_count;
-    for (const reader::CommitRequest& request : parsed.requests) {
-      if (!request.implicit) add(commit.id, commit.time_us, writer, request.path, 1);
+    for (const store::RequestTrailer& request : commit.message.requests) {
+      if (request.is_listed() && !request.implicit) {
+        add(commit.id, commit.time_us, writer, request.path, request.repeat_count());
+      }
     }
   }
 
+  /// `count` is more than 1 for the coalesced writes of a rollup.
   void add(const store::ObjectId& commit, std::int64_t time_us, std::string_view writer,
            std::string_view path, std::uint64_t count) {
     if (last_us_ == 0) last_us_ = time_us;
     first_us_ = time_us;
     Tally& tally = tallies_[key_.assign(by_path_ ? path : writer)];
     if (tally.newest_commit.is_null()) tally.newest_commit = commit;
-    tally.add(time_us, count);
+    tally.add(time_us, count, /*is_coalesced=*/true);
     tally.breakdown[key_.assign(by_path_ ? writer : path)] += count;
     changes_ += count;
   }
@@ -232,14 +239,24 @@ class Top {
 
 int run(Context& context, const TopOptions& options) {
   const auto repository = open_history(context);
-  if (!repository) return report(context, repository.error());
-  Top top(context, options, *repository);
-  if (const auto result = top.count(); !result) return report(context, result.error());
-  if (top.empty()) {
-    return report(context, not_found("no writes found in this range"));
+  std::optional<Top> top;
+  Result<void> status;
+  if (repository) {
+    status = top.emplace(context, options, *repository).count();
+    if (status && top->empty()) status = not_found("no writes found in this range");
+  } else {
+    status = tl::make_unexpected(repository.error());
   }
-  const auto result = top.print();
-  return result ? kExitOk : report(context, result.error());
+  // The request counters describe the present, and are worth showing even without a history.
+  const bool is_usage_error = !status && status.error().kind == Error::Kind::kInvalid;
+  const bool has_requests = !options.changes_only && options.by == "client" &&
+                            options.until.empty() && !is_usage_error &&
+                            print_top_requests(context, options.limit);
+  if (status) {
+    if (has_requests && !context.json()) context.out.write("\n");
+    status = top->print();
+  }
+  return status ? kExitOk : report(context, status.error());
 }
 
 }  // namespace
@@ -247,9 +264,10 @@ int run(Context& context, const TopOptions& options) {
 Command top_command() {
   Command command(
       "top",
-      "Rank clients or paths by number of changes\n\n"
-      "Shows the number of changes and the peak rate for each client (a VM or process) or each "
-      "path.");
+      "Show the busiest clients or paths\n\n"
+      "The first table shows each client's current request rate, including reads. It needs a "
+      "running daemon, and is omitted with --by path or --until. The second table shows the number "
+      "of changes and the peak rate for each client (a VM or process) or each path.");
   TopOptions& options = command.runs<TopOptions>(run);
   command.add("--by", &options.by, "Group by client (default) or path")
       .takes("KEY")
@@ -259,10 +277,12 @@ Command top_command() {
            "Count changes after this revision (default: the last 10,000 commits)")
       .takes("REV");
   command.add("--until", &options.until, "Count changes up to this revision").takes("REV");
-  command.add("-n,--limit", &options.limit, "Show at most COUNT rows (default: 20; 0: all)")
+  command
+      .add("-n,--limit", &options.limit, "Show at most COUNT rows per table (default: 20; 0: all)")
       .takes("COUNT");
+  command.add("--changes", &options.changes_only, "Show only the changes, not the requests");
   command.use_pager();
-  command.examples = {"vxs top --since 1h", "vxs top --by path -n 5"};
+  command.examples = {"vxs top", "vxs top --since 1h", "vxs top --by path -n 5"};
   return command;
 }
 

@@ -9,6 +9,7 @@
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commits/entry_summary.hh"
+#include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -67,6 +68,12 @@ std::string format_process(const reader::CommitConnection& connection,
 }
 
 void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+  if (store::is_refusal(commit.domain_event()) && reader::domain_of(commit)) {
+    const EntrySummary summary = summarise_entry(commit, labels);
+    out.write(Colour::kCyan, summary.vm);
+    out.write(": " + summary.description);
+    return;
+  }
   if (lists_keys(commit)) {
     const EntrySummary summary = summarise_entry(commit, labels);
     out.write(Colour::kCyan, summary.author);
@@ -172,6 +179,7 @@ Result<Json> entry_json(const reader::Repository& repository, const reader::LogE
   Json paths = Json::array();
   for (const auto& request : requests.requests) paths.push_back(request.path);
   const EntrySummary summary = summarise_entry(commit, labels);
+  const auto refusal = store::parse_refusal(commit.domain_event());
   Json json{{"seq", or_null(commit.message.seq)},
             {"commit", commit.id.hex()},
             {"time", reader::format_utc_time(commit.time_us)},
@@ -184,6 +192,7 @@ Result<Json> entry_json(const reader::Repository& repository, const reader::LogE
             {"paths", std::move(paths)},
             {"transaction", or_null(commit.message.transaction)},
             {"conflicts_with", conflict_json(commit)},
+            {"refusal", refusal ? refusal_json(*refusal) : Json()},
             {"base_seq", or_null(commit.message.base_seq)},
             {"subject", commit.subject},
             {"process", process_json(connection.peer)},

@@ -27,6 +27,7 @@ namespace vxs::tools {
 void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
 
 /// Writes the commit's subject without a newline, or its keys and values if lists_keys() is true.
+/// A refused request is described in words.
 void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
 
 /// Returns a description such as "READ /a conflicts with #8 by dom3".

@@ -11,6 +11,7 @@
 #include "store/history/format/xen_path.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
+#include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/output/display.hh"
 
 namespace vxs::tools {
@@ -188,7 +189,11 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
   };
   const auto domid = reader::domain_of(commit);
   if (const std::string_view event = commit.domain_event(); !event.empty() && domid) {
-    return {.author = "", .vm = label(*domid), .description = std::string(event)};
+    const auto refusal = store::parse_refusal(event);
+    return {
+        .author = "",
+        .vm = label(*domid),
+        .description = refusal ? describe_refusal(*refusal, commit, labels) : std::string(event)};
   }
   const reader::CommitView view(commit);
   const store::MessageParts& parts = view.parts();

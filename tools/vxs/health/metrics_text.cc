@@ -50,6 +50,10 @@ std::vector<StatusMetric> status_counters(const client::Status& daemon) {
   return {
       {daemon.restarts, "restarts_total", "Total daemon restarts, including live updates."},
       {daemon.requests, "requests_total", "Total requests received."},
+      {daemon.failed_requests, "failed_requests_total",
+       "Total requests that got an error reply, including ENOENT."},
+      {daemon.refused_requests, "refused_requests_total",
+       "Total guest requests refused because of a permission or a quota."},
       {daemon.commits, "commits_total", "Total changes committed to the store."},
       {daemon.merges, "merged_transactions_total",
        "Total transactions merged with concurrent changes."},

@@ -55,6 +55,8 @@ Json daemon_status_json(const client::Status& status) {
   json["tree_bytes"] = or_null(status.tree_bytes);
   json["snapshot_bytes"] = or_null(status.snapshot_bytes);
   json["requests"] = or_null(status.requests);
+  json["failed_requests"] = or_null(status.failed_requests);
+  json["refused_requests"] = or_null(status.refused_requests);
   json["commits"] = or_null(status.commits);
   json["merges"] = or_null(status.merges);
   json["conflicts"] = or_null(status.conflicts);

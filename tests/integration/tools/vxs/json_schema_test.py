@@ -217,6 +217,7 @@ class OutputTest(unittest.TestCase):
         request(client, XS_WATCH, b"/tool\0token\xff\0")
         self.vxs("watches", "/tool/x")
         self.vxs("quota")
+        self.assertEqual(self.vxs("top")[0]["schema"], "client/v1")
         self.vxs("retention")
         self.vxs("status", "--all")
         self.vxs("fsck")

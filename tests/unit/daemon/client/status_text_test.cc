@@ -20,6 +20,8 @@ nodes: 7
 tree-bytes: 8
 snapshot-bytes: 9
 requests: 10
+failed-requests: 50
+refused-requests: 51
 commits: 11
 merges: 12
 conflicts: 13

@@ -3,6 +3,7 @@ vxs_test(server_test
     connection/outbox_expiry_test.cc
     connection/outbox_test.cc
     control/control_check_test.cc
+    control/control_evidence_test.cc
     delivery/backpressure_test.cc
     delivery/durability_test.cc
     domains/node_index_test.cc
@@ -21,6 +22,7 @@ vxs_test(server_test
     quotas/cost_test.cc
     quotas/fairness_test.cc
     quotas/guest_limits_test.cc
+    quotas/refusals_test.cc
     watches/watch_index_test.cc
     watches/watch_model_test.cc
   LINK vxs_journal_writer vxs_server vxs_test_support rapidcheck rapidcheck_gtest

@@ -171,6 +171,8 @@ TEST_F(RecordGolden, Domains) {
   expect_state(DomainShutdown{}, 33, "08d00f600368ac02");
   expect_state(DomainTarget{5, 6}, 34, "08d00f10051806600368ac02");
   expect_state(DomainTarget{5, 0}, 34, "08d00f1005600368ac02");
+  expect_state(RequestRefused{5, 6, "RM", "E", "/a", "q", 7, 8}, 35,
+               "08d00f100518062202524d2a014532022f613a017140074808600368ac02");
   expect_state(DomainFeatures{5, 0xFFFFFFFF}, 41, "08d00f100518ffffffff0f600368ac02");
 }
 

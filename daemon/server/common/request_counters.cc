@@ -1,0 +1,106 @@
+#include "daemon/server/common/request_counters.hh"
+
+#include <algorithm>
+
+#include "protocol/path.hh"
+#include "store/base/hash_combine.hh"
+
+namespace vxs::daemon {
+namespace {
+
+/// Samples are 1 to 128 requests apart. The distance varies, so that a loop of any length is
+/// sampled at all its positions.
+constexpr std::uint64_t kMaxSampleDistance = 128;
+constexpr std::size_t kMaxSampledPathBytes = 200;
+/// A path is reported only with at least this weight.
+constexpr std::uint32_t kMinReportedWeight = 3;
+/// All weights are halved when one reaches this value, so that old samples fade.
+constexpr std::uint32_t kMaxSampleWeight = 64;
+
+}  // namespace
+
+// The Misra-Gries summary: it keeps every path that makes up more than a fifth of the samples.
+void ClientCounters::add_sample(std::string_view path) {
+  auto slot = std::ranges::find(candidates_, path, &Candidate::path);
+  if (slot == candidates_.end()) slot = std::ranges::find(candidates_, 0U, &Candidate::weight);
+  if (slot == candidates_.end()) {
+    for (Candidate& candidate : candidates_) --candidate.weight;
+    return;
+  }
+  slot->path = path;
+  if (++slot->weight < kMaxSampleWeight) return;
+  for (Candidate& candidate : candidates_) candidate.weight /= 2;
+}
+
+std::string_view ClientCounters::most_read_path() const noexcept {
+  const Candidate& best = *std::ranges::max_element(candidates_, {}, &Candidate::weight);
+  return best.weight >= kMinReportedWeight ? std::string_view(best.path) : std::string_view();
+}
+
+std::shared_ptr<ClientCounters> RequestCounters::open(const Peer& peer) {
+  if (peer.ring) return std::make_shared<ClientCounters>();
+  if (const auto found = commands_.find(peer.command); found != commands_.end()) {
+    return found->second;
+  }
+  const bool fits = commands_.size() < kMaxCommands || evict_command();
+  auto& counters = commands_[fits ? peer.command : std::string(kOtherCommands)];
+  if (!counters) counters = std::make_shared<ClientCounters>();
+  return counters;
+}
+
+bool RequestCounters::evict_command() {
+  auto victim = commands_.end();
+  for (auto it = commands_.begin(); it != commands_.end(); ++it) {
+    if (it->second.use_count() > 1) continue;
+    if (victim == commands_.end() || it->second->requests < victim->second->requests) victim = it;
+  }
+  if (victim == commands_.end()) return false;
+  commands_.erase(victim);
+  return true;
+}
+
+void RequestCounters::count_error(ClientCounters& client, bool is_refusal) noexcept {
+  ++client.errors;
+  ++totals_.errors;
+  if (!is_refusal) return;
+  ++client.refusals;
+  ++totals_.refusals;
+}
+
+void RequestCounters::enter_window(ClientCounters& client) const noexcept {
+  const bool was_active = client.window_ + 1 == window_;
+  client.previous_window_base_ = was_active ? client.window_base_ : client.requests;
+  client.window_base_ = client.requests;
+  client.window_ = window_;
+}
+
+void RequestCounters::sample(ClientCounters& client, const Peer& peer,
+                             const protocol::Header& header, std::string_view payload) {
+  client.next_sample_ =
+      client.requests + 1 + hash_combine(kMaxSampleDistance, client.requests) % kMaxSampleDistance;
+  if (!reads_node(static_cast<protocol::MessageType>(header.type))) return;
+  const auto path = protocol::canonicalize_path(
+      payload.substr(0, payload.find('\0')),
+      {.base_domid = peer.caller.domid, .is_privileged = true, .allow_special = true},
+      path_scratch_);
+  if (path) client.add_sample(path->substr(0, kMaxSampledPathBytes));
+}
+
+void RequestCounters::advance(std::int64_t now_us) noexcept {
+  if (now_us - window_start_us_ < kWindowUs) return;
+  ++window_;
+  previous_window_start_us_ = window_start_us_;
+  window_start_us_ = now_us;
+}
+
+double RequestCounters::rate(const ClientCounters& client, std::int64_t now_us) const noexcept {
+  std::uint64_t base = client.requests;
+  if (client.window_ == window_) base = client.previous_window_base_;
+  if (client.window_ + 1 == window_) base = client.window_base_;
+  constexpr std::int64_t kOneSecondUs = 1'000'000;
+  const std::int64_t elapsed_us = std::max(now_us - previous_window_start_us_, kOneSecondUs);
+  return static_cast<double>(client.requests - base) * kOneSecondUs /
+         static_cast<double>(elapsed_us);
+}
+
+}  // namespace vxs::daemon

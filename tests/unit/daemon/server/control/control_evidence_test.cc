@@ -1,0 +1,143 @@
+// Tests CONTROL vxs-clients, and the subtrees that CONTROL vxs-nodes reports.
+#include <algorithm>
+
+#include "daemon/client/client_activity.hh"
+#include "daemon/server/control/control_nodes.hh"
+#include "tests/support/daemon/quota_fixture.hh"
+
+namespace vxs::test {
+namespace {
+
+using client::ClientActivity;
+using client::OwnedSubtree;
+using daemon::RequestCounters;
+using testing::ElementsAre;
+
+class ClientCounting : public QuotaTest {
+ protected:
+  std::vector<ClientActivity> clients() {
+    std::vector<ClientActivity> all;
+    for (std::optional<std::uint64_t> first = 0; first;) {
+      auto page = client::parse_client_activity(control({"vxs-clients", std::to_string(*first)}));
+      all.insert(all.end(), page.entries.begin(), page.entries.end());
+      first = page.next;
+    }
+    return all;
+  }
+  ClientActivity find(DomId domid, const std::string& command = "") {
+    for (const ClientActivity& client : clients()) {
+      if (client.domid == domid && client.command == command) return client;
+    }
+    ADD_FAILURE() << "no such client: " << domid << ' ' << command;
+    return {};
+  }
+  daemon::Connection& run_command(const std::string& command, int requests = 1) {
+    daemon::Connection& connection = connect();
+    connection.set_process(1, command);
+    for (int i = 0; i < requests; ++i) (void)read(connection, "/");
+    return connection;
+  }
+  void pass_seconds(int seconds, int reads_per_second = 0) {
+    for (int second = 0; second < seconds; ++second) {
+      for (int i = 0; i < reads_per_second; ++i) (void)read(guest, "name");
+      clock.now_us += 1'000'000;
+      (void)server.tick();
+    }
+  }
+};
+
+TEST_F(ClientCounting, CountsRequestsErrorsAndRefusalsOfEachGuest) {
+  auto& other = make_guest(6);
+  EXPECT_EQ(write(guest, "a", "1"), "OK");
+  EXPECT_EQ(read(guest, "missing"), "ENOENT");
+  EXPECT_EQ(write(guest, "/denied", ""), "EACCES");
+  EXPECT_EQ(write(other, "a", "1"), "OK");
+  const ClientActivity counted = find(5);
+  EXPECT_EQ(std::tuple(counted.requests, counted.errors, counted.refusals), std::tuple(3, 2, 1));
+  EXPECT_EQ(counted.most_read_path, "") << "too few samples";
+  EXPECT_EQ(find(6).requests, 1U);
+}
+
+TEST_F(ClientCounting, RateFollowsTheLastTenSeconds) {
+  pass_seconds(33, 100);
+  EXPECT_NEAR(find(5).requests_per_second, 100, 0.1);
+  pass_seconds(11, 10);
+  EXPECT_NEAR(find(5).requests_per_second, 10, 0.1);
+  pass_seconds(11);
+  EXPECT_EQ(find(5).requests_per_second, 0);
+  pass_seconds(1, 60);
+  EXPECT_NEAR(find(5).requests_per_second, 10, 4) << "the idle windows count too";
+}
+
+TEST_F(ClientCounting, FindsMostReadPathAmongDistinctOnesAndFollowsChange) {
+  for (const std::string hot : {"first", "second"}) {
+    for (int i = 0; i < 10'000; ++i) {
+      (void)read(guest, hot);
+      (void)read(guest, "cold" + std::to_string(i));
+    }
+    EXPECT_EQ(find(5).most_read_path, "/local/domain/5/" + hot);
+  }
+}
+
+TEST_F(ClientCounting, SumsConnectionsOfOneCommand) {
+  for (int i = 0; i < 3; ++i) server.remove_connection(run_command("a\tb\n", 2));
+  EXPECT_EQ(find(0, "a\tb\n").requests, 6U);
+}
+
+TEST_F(ClientCounting, NumberOfCommandsIsBoundedAndBusyOnesStay) {
+  server.remove_connection(run_command("busy", 10));
+  for (int i = 0; i < 500; ++i) server.remove_connection(run_command("once" + std::to_string(i)));
+  EXPECT_EQ(clients().size(), RequestCounters::kMaxCommands);
+  EXPECT_EQ(find(0, "busy").requests, 10U);
+  for (int i = 0; i < 500; ++i) run_command("connected-" + std::to_string(i));
+  EXPECT_EQ(clients().size(), RequestCounters::kMaxCommands + 1);
+  EXPECT_EQ(find(0, std::string(RequestCounters::kOtherCommands)).requests,
+            500 - (RequestCounters::kMaxCommands - 1));
+}
+
+class LargestSubtrees : public testing::Test {
+ protected:
+  /// Adds `directory` and `count` children.
+  void add(const std::string& directory, int count = 0) {
+    paths_.push_back(directory);
+    for (int i = 0; i < count; ++i) paths_.push_back(directory + '/' + std::to_string(i));
+  }
+  [[nodiscard]] std::vector<OwnedSubtree> subtrees() const {
+    return daemon::largest_subtrees({paths_.begin(), paths_.end()});
+  }
+
+ private:
+  std::vector<std::string> paths_;
+};
+
+TEST_F(LargestSubtrees, StopsAtDirectoryOfSimilarEntries) {
+  add("/local/domain/1/backend");
+  add("/local/domain/1/backend/vif", 46);
+  add("/local/domain/1/backend/vif/48");
+  add("/local/domain/1/backend/vif/48/0", 10);
+  add("/local/domain/1/data", 2);
+  EXPECT_THAT(subtrees(), ElementsAre(OwnedSubtree{"/local/domain/1/backend/vif", 59, 47}));
+}
+
+TEST_F(LargestSubtrees, ListsSeveralPlacesAnywhereInTheTree) {
+  add("/local/domain/1/data/a/b", 30);
+  add("/local/domain/1/data-x", 20);
+  add("/local/domain/1/attr", 25);
+  add("/tool/shared", 24);
+  add("/vm/x", 1);
+  EXPECT_THAT(subtrees(), ElementsAre(OwnedSubtree{"/local/domain/1/data/a/b", 31, 30},
+                                      OwnedSubtree{"/local/domain/1/attr", 26, 25},
+                                      OwnedSubtree{"/tool/shared", 25, 24},
+                                      OwnedSubtree{"/local/domain/1/data-x", 21, 20}));
+}
+
+TEST_F(LargestSubtrees, DeepChainGivesShortPath) {
+  EXPECT_TRUE(subtrees().empty());
+  std::string path = "/local/domain/1";
+  for (int i = 0; i < 1000; ++i) add(path += "/d");
+  ASSERT_EQ(subtrees().size(), 1U);
+  EXPECT_LE(subtrees()[0].path.size(), 200U);
+}
+
+}  // namespace
+}  // namespace vxs::test

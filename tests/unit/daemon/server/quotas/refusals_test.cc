@@ -1,0 +1,199 @@
+// Tests which refused requests are written to the journal, and at what rate.
+#include <algorithm>
+#include <cerrno>
+#include <numeric>
+
+#include "tests/support/daemon/quota_fixture.hh"
+
+namespace vxs::test {
+namespace {
+
+using daemon::RefusalLimiter;
+using testing::ElementsAre;
+using testing::IsEmpty;
+using testing::StartsWith;
+
+class Refusals : public QuotaTest {
+ protected:
+  static constexpr std::int64_t kSecond = 1'000'000, kHour = 3600 * kSecond;
+
+  Refusals() {
+    for (const char* directory : {"control", "device", "error", "backend", "attr"}) {
+      const std::string path = std::string("/local/domain/5/") + directory;
+      EXPECT_EQ(write(dom0, path, ""), "OK");
+      EXPECT_EQ(set_perms(dom0, path, {"n0"}), "OK");
+    }
+  }
+  void advance(std::int64_t us) {
+    clock.now_us += us;
+    (void)server.tick();
+  }
+  /// Returns the refusals that were recorded since the last call.
+  Texts take_refusals() {
+    Texts texts;
+    for (const auto& refusal : std::exchange(journal.refusals, {})) texts.push_back(refusal.text);
+    return texts;
+  }
+};
+
+TEST_F(Refusals, FirstDenialIsRecordedAtOnceAndRepeatsAreCounted) {
+  for (int i = 0; i < 50; ++i) ASSERT_EQ(write(guest, "control/shutdown", ""), "EACCES");
+  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/control/shutdown EACCES 1"));
+  EXPECT_EQ(journal.requests.back(), store::RequestId{}) << "a restart must not reply OK";
+  advance(kSecond);
+  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/control/shutdown EACCES 49"));
+  advance(kHour);
+  EXPECT_THAT(take_refusals(), IsEmpty());
+}
+
+TEST_F(Refusals, OtherErrorsAndDom0AreNotRecorded) {
+  EXPECT_EQ(read(guest, "missing"), "ENOENT");
+  EXPECT_EQ(read(guest, "in valid"), "EINVAL");
+  EXPECT_EQ(read(dom0, "/missing"), "ENOENT");
+  advance(kHour);
+  EXPECT_THAT(take_refusals(), IsEmpty());
+  EXPECT_EQ(server.counters().errors, 3U);
+  EXPECT_EQ(server.counters().refusals, 0U);
+}
+
+TEST_F(Refusals, RecordDoesNotRevealWhetherAnUnreadableNodeExists) {
+  ASSERT_EQ(write(dom0, "/secret/exists", ""), "OK");
+  for (const char* path : {"/secret/exists", "/secret/missing"}) {
+    const Seq before = journal.last_seq();
+    EXPECT_EQ(read(guest, path), "EACCES");
+    EXPECT_EQ(journal.last_seq(), before + 1) << path;
+  }
+}
+
+TEST_F(Refusals, NamesEachQuotaAndItsLimit) {
+  const auto expect_hit = [&](const std::string& reply, const std::string& expected) {
+    EXPECT_THAT(take_refusals(), ElementsAre(expected));
+    EXPECT_NE(expected.find(' ' + reply + ' '), std::string::npos) << reply;
+    advance(kHour);
+  };
+  ASSERT_EQ(write(guest, "big", std::string(1000, 'v')), "OK");
+  set_quota(5, "nodes", 2);
+  expect_hit(mkdir(guest, "a"), "5 MKDIR /local/domain/5/a ENOSPC nodes=2 1");
+  set_quota(5, "watches", 1);
+  ASSERT_EQ(watch(guest, "a", "t"), "OK");
+  expect_hit(watch(guest, "@releaseDomain", "t"), "5 WATCH @releaseDomain ENOSPC watches=1 1");
+  expect_hit(write(guest, "big", std::string(3000, 'v')),
+             "5 WRITE /local/domain/5/big ENOSPC node-size=2048 1");
+  expect_hit(set_perms(guest, "big", {"n5", "r1", "r2", "r3", "r4", "r6"}),
+             "5 SET_PERMS /local/domain/5/big ENOSPC node-permissions=5 1");
+  expect_hit(read(guest, '/' + std::string(3000, 'p')),
+             "5 READ /" + std::string(199, 'p') + " EINVAL path-max=2048 1");
+  set_quota(5, "transactions", 1);
+  const auto id = start(guest);
+  expect_hit(call(guest, wire::kTransactionStart, zstrings({""})),
+             "5 TRANSACTION_START  ENOSPC transactions=1 1");
+  ASSERT_EQ(end(guest, id, "F"), "OK");
+  const auto memory = quota_usage(guest, config::Quota::kMemory).used + 500;
+  set_quota(5, "memory", memory);
+  expect_hit(read(guest, "big"),
+             fmt::format("5 READ /local/domain/5/big ENOMEM memory={} 1", memory));
+  EXPECT_EQ(read(guest, "missing"), "ENOENT");
+  EXPECT_THAT(take_refusals(), IsEmpty()) << "the earlier hit belongs to another request";
+}
+
+TEST_F(Refusals, RefusalsInTransactionsAreRecorded) {
+  set_quota(5, "nodes", 2);
+  const auto id = start(guest);
+  EXPECT_EQ(write(guest, "device/x", "", id), "EACCES");
+  EXPECT_EQ(write(guest, "a/b", "", id), "ENOSPC");
+  EXPECT_EQ(write(guest, "c", "", id), "OK");
+  EXPECT_EQ(write(guest, "d", ""), "OK");
+  EXPECT_EQ(end(guest, id), "ENOSPC");
+  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/device/x EACCES 1",
+                                           "5 WRITE /local/domain/5/a/b ENOSPC nodes=2 1",
+                                           "5 TRANSACTION_END  ENOSPC nodes=2 1"));
+}
+
+TEST_F(Refusals, FloodHidesNeitherOtherAreasNorQuotaHitsNorOtherGuests) {
+  auto& other = make_guest(6);
+  for (int i = 0; i < 1000; ++i) {
+    ASSERT_EQ(write(guest, "attr/" + std::to_string(i), ""), "EACCES");
+    ASSERT_EQ(read(guest, "device/" + std::to_string(i)), "EACCES");
+  }
+  EXPECT_EQ(take_refusals().size(), 2 * RefusalLimiter::kBurst);
+  for (const std::string area : {"device", "backend", "control", "error"}) {
+    ASSERT_EQ(write(guest, area + "/x", ""), "EACCES");
+    EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/" + area + "/x EACCES 1"));
+  }
+  set_quota(5, "nodes", 1);
+  ASSERT_EQ(write(guest, "x", ""), "ENOSPC");
+  ASSERT_EQ(write(other, "/local/domain/5/attr/1", ""), "EACCES");
+  EXPECT_THAT(take_refusals(), ElementsAre(StartsWith("5 WRITE"), StartsWith("6 WRITE")));
+}
+
+TEST_F(Refusals, EndlessRepeatsBackOffAndLeaveRoomForNewRefusal) {
+  for (std::int64_t time = 0; time < 10 * kHour; time += 5 * kSecond) {
+    ASSERT_EQ(write(guest, "control/feature-x", "1"), "EACCES");
+    advance(5 * kSecond);
+  }
+  EXPECT_LT(take_refusals().size(), 20U);
+  ASSERT_EQ(write(guest, "control/shutdown", ""), "EACCES");
+  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/control/shutdown EACCES 1"));
+}
+
+TEST_F(Refusals, QuotaHitStaysVisibleForHours) {
+  set_quota(5, "nodes", 1);
+  std::int64_t last_event_us = clock.now_us;
+  for (std::int64_t time = 0; time < 3 * kHour; time += kSecond) {
+    ASSERT_EQ(write(guest, "data", ""), "ENOSPC");
+    advance(kSecond);
+    if (!take_refusals().empty()) last_event_us = clock.now_us;
+    ASSERT_LE(clock.now_us - last_event_us, RefusalLimiter::kQuotaPeriodUs);
+  }
+  ASSERT_EQ(write(guest, "new", ""), "ENOSPC");
+  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/new ENOSPC nodes=1 1"));
+  advance(5 * kHour);
+  (void)take_refusals();
+  ASSERT_EQ(write(guest, "data", ""), "ENOSPC");
+  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/data ENOSPC nodes=1 1"));
+}
+
+TEST_F(Refusals, HostileGuestIsLimitedToFixedRateAndNoCountIsLost) {
+  constexpr int kMinutes = 60;
+  for (int step = 0; step < kMinutes * 6; ++step) {
+    for (const std::string area : {"device", "backend", "control", "error", "attr"}) {
+      for (int i = 0; i < 3; ++i) {
+        const std::string path = fmt::format("{}/{}-{}{}", area, step, i, std::string(300, 'p'));
+        ASSERT_EQ(read(guest, path), "EACCES");
+        ASSERT_EQ(write(guest, path, ""), "EACCES");
+        ASSERT_EQ(read(guest, path + std::string(2000, 'p')), "EINVAL");
+      }
+    }
+    advance(10 * kSecond);
+  }
+  EXPECT_LE(journal.refusals.size(), 15 * RefusalLimiter::kBurst + 7 * kMinutes);
+  EXPECT_GT(journal.refusals.size(), 7U * kMinutes);
+  EXPECT_LT(journal.frame_sizes.back(), 300U);
+  EXPECT_LE(observer.warnings.size(), kMinutes * 6U);
+  for (int i = 0; i < 3; ++i) advance(kHour);
+  std::uint64_t recorded = 0;
+  for (const auto& refusal : journal.refusals) recorded += refusal.count;
+  EXPECT_EQ(recorded, server.counters().refusals);
+}
+
+TEST_F(Refusals, WaitsForFailingJournal) {
+  journal.append_errno = ENOSPC;
+  ASSERT_EQ(write(dom0, "/x", ""), "ENOSPC");
+  EXPECT_EQ(write(guest, "control/shutdown", ""), "EACCES");
+  advance(kSecond);
+  EXPECT_EQ(server.log().rejected_count(), 1U);
+  journal.append_errno = 0;
+  advance(kSecond);
+  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/control/shutdown EACCES 1"));
+}
+
+TEST_F(Refusals, NothingIsRecordedAfterGuestIsGone) {
+  for (int i = 0; i < 2; ++i) ASSERT_EQ(write(guest, "control/shutdown", ""), "EACCES");
+  (void)take_refusals();
+  server.remove_connection(guest);
+  advance(kHour);
+  EXPECT_THAT(take_refusals(), IsEmpty());
+}
+
+}  // namespace
+}  // namespace vxs::test

@@ -1,0 +1,23 @@
+// Formats a refused request (store/history/format/refusal.hh) for `vxs log` and `vxs quota`.
+#pragma once
+
+#include <string>
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "store/history/format/refusal.hh"
+#include "store/history/reader/commit.hh"
+#include "store/history/reader/vm.hh"
+
+namespace vxs::tools {
+
+/// Returns one escaped line, such as "WRITE web1:control/shutdown refused 50 times: permission
+/// denied (EACCES)". `commit` is the domain event, and determines the VM name in the path.
+[[nodiscard]] std::string describe_refusal(const store::Refusal& refusal,
+                                           const store::reader::HistoryCommit& commit,
+                                           store::reader::VmLabels& labels);
+
+/// Returns the fields of a "refusal" object.
+[[nodiscard]] nlohmann::ordered_json refusal_json(const store::Refusal& refusal);
+
+}  // namespace vxs::tools
