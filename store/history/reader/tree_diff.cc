@@ -22,7 +22,9 @@ using ChildPairs = std::map<std::string, std::pair<MaybeNode, MaybeNode>, std::l
 
 class Differ {
  public:
-  Differ(const TreeView& from, const TreeView& to) : from_(from), to_(to) {}
+  Differ(const TreeView& from, const TreeView& to,
+         const std::function<bool(std::string_view)>& includes)
+      : from_(from), to_(to), includes_(includes) {}
 
   Result<void> start(std::string_view path) {
     if (path == "/") {
@@ -146,21 +148,25 @@ class Differ {
     for (auto side = child_pairs.rbegin(); side != child_pairs.rend(); ++side) {
       auto& [from_node, to_node] = side->second;
       if (from_node == to_node) continue;
-      stack_.push_back({prefix + side->first, std::move(from_node), std::move(to_node), !pair.to});
+      std::string path = prefix + side->first;
+      if (includes_ && !includes_(path)) continue;
+      stack_.push_back({std::move(path), std::move(from_node), std::move(to_node), !pair.to});
     }
     return {};
   }
 
   const TreeView& from_;
   const TreeView& to_;
+  const std::function<bool(std::string_view)>& includes_;
   std::vector<NodePair> stack_;
 };
 
 }  // namespace
 
 Result<void> diff_trees(const TreeView& from, const TreeView& to, std::string_view path,
-                        const std::function<bool(const NodeChange&)>& visit) {
-  Differ differ(from, to);
+                        const std::function<bool(const NodeChange&)>& visit,
+                        const std::function<bool(std::string_view)>& includes) {
+  Differ differ(from, to, includes);
   VXS_TRY(differ.start(path));
   return differ.run(visit);
 }

@@ -32,8 +32,12 @@ struct NodeChange {
 /// includes the special nodes. Parents precede their children, and siblings are sorted by name. The
 /// cost depends on the size of the difference, not of the trees. Errors: kIo; differences
 /// reported before the error are valid.
+///
+/// If `includes` is set and rejects a path below `path`, that node and its descendants are not
+/// read.
 [[nodiscard]] Result<void> diff_trees(const TreeView& from, const TreeView& to,
                                       std::string_view path,
-                                      const std::function<bool(const NodeChange&)>& visit);
+                                      const std::function<bool(const NodeChange&)>& visit,
+                                      const std::function<bool(std::string_view)>& includes = {});
 
 }  // namespace vxs::store::reader

@@ -270,21 +270,51 @@ class InstanceFinder {
     const auto domains = VXS_TRY(tree.find("/local/domain"));
     if (!domains) return std::nullopt;
     const auto children = VXS_TRY(tree.children(*domains));
-    std::optional<DomId> best;
-    std::pair<VmIdentity::Migration, Seq> best_rank;
+    std::vector<Candidate> candidates;
     for (const HistoryChild& child : children) {
       const auto domid = parse_integer<DomId>(child.name);
       const TreeView domain_path(repository_, child.node.id);  // Avoids a lookup from the root.
       if (domid && child.node.kind == HistoryNode::Kind::kDirectory &&
           (spec_.matches_name(value_at(domain_path, "/name")) || has_uuid(root, *domid))) {
         const Seq created = VXS_TRY(creation_seq(tree, *domid));
-        const std::pair rank(vm_identity_in(tree, *domid).migration, created);
-        if (best && rank < best_rank) continue;
-        best = domid;
-        best_rank = rank;
+        candidates.push_back({vm_identity_in(tree, *domid).migration, created, *domid});
       }
     }
-    return best;
+    if (candidates.empty()) return std::nullopt;
+    std::ranges::sort(candidates, std::greater<>());
+    VXS_TRY(check_unambiguous(tree, candidates));
+    return candidates.front().domid;
+  }
+
+  struct Candidate {
+    VmIdentity::Migration migration = VmIdentity::Migration::kNone;
+    Seq created = 0;
+    DomId domid = 0;
+    friend auto operator<=>(const Candidate&, const Candidate&) = default;
+  };
+
+  /// Fails if several of `candidates`, the best of which is first, are equally likely to be meant.
+  /// Nodes that a destroyed domain left behind do not count, unless no domain is known to exist.
+  Result<void> check_unambiguous(const TreeView& tree, std::vector<Candidate> candidates) const {
+    const auto migration = candidates.front().migration;
+    std::erase_if(candidates, [&](const Candidate& other) { return other.migration != migration; });
+    if (candidates.size() < 2) return {};
+    if (!domain_file(repository_, tree.root(), 0).empty() ||
+        std::ranges::any_of(candidates, [&](const Candidate& candidate) {
+          return !domain_file(repository_, tree.root(), candidate.domid).empty();
+        })) {
+      std::erase_if(candidates, [&](const Candidate& candidate) {
+        return domain_file(repository_, tree.root(), candidate.domid).empty();
+      });
+    }
+    if (candidates.size() < 2) return {};
+    std::vector<std::string> labels;
+    labels.reserve(candidates.size());
+    for (const Candidate& candidate : candidates)
+      labels.push_back(vm_label(vm_name_in(tree, candidate.domid), candidate.domid));
+    return invalid(
+        fmt::format("ambiguous VM {}: it matches {}; select one by its domid, as in dom{}",
+                    spec_.name, fmt::join(labels, ", "), candidates.front().domid));
   }
 
   const Repository& repository_;

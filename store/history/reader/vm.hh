@@ -36,7 +36,7 @@ struct DomainInstance {
 ///
 /// `as_of` is the commit that determines which VMs exist. Finding a name that no longer exists
 /// requires a search of all earlier commits; if `search_history` is false, the lookup fails
-/// instead. Errors: kNotFound, kInvalid, kIo.
+/// instead. Errors: kNotFound, kInvalid (bad syntax, or several running VMs have the name), kIo.
 [[nodiscard]] Result<DomainInstance> find_vm(const Repository& repository, const ObjectId& as_of,
                                              std::string_view text, bool search_history = true);
 

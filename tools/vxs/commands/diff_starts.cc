@@ -4,27 +4,25 @@
 
 #include <algorithm>
 #include <array>
-#include <cctype>
 #include <iostream>
 #include <map>
 #include <utility>
 #include <vector>
 
 #include "store/history/format/xen_path.hh"
+#include "store/history/reader/tree_diff.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
-#include "tools/vxs/diagnosis/instance_reader.hh"
-#include "tools/vxs/diagnosis/rules/diagnosis.hh"
+#include "tools/vxs/diagnosis/investigator.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {
 
-using diagnosis::Device;
-using diagnosis::Diagnosis;
-using diagnosis::InstanceHistory;
+/// A guest can create any number of nodes.
+constexpr std::size_t kMaxStartNodes = 5'000;
 
 /// Whether the node is expected to differ between any two starts, for example a grant reference, an
 /// event channel or a generated identifier.
@@ -47,17 +45,10 @@ bool always_differs(std::string_view path) {
          name.starts_with("page-ref");
 }
 
-bool is_uuid(std::string_view text) {
-  constexpr std::string_view kPattern = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
-  return std::ranges::equal(text, kPattern, [](char c, char expected) {
-    return expected == '-' ? c == '-' : std::isxdigit(static_cast<unsigned char>(c)) != 0;
-  });
-}
-
 void replace_uuids(std::string& text) {
   constexpr std::size_t kUuidLength = 36;
   for (std::size_t pos = 0; pos + kUuidLength <= text.size(); ++pos) {
-    if (is_uuid(std::string_view(text).substr(pos, kUuidLength)))
+    if (reader::looks_like_uuid(std::string_view(text).substr(pos, kUuidLength)))
       text.replace(pos, kUuidLength, "UUID");
   }
 }
@@ -81,16 +72,26 @@ struct Node {
 /// the same key.
 class StartSnapshot {
  public:
-  explicit StartSnapshot(const InstanceHistory& instance)
-      : instance_(instance), diagnosis_(diagnosis::diagnose(instance)) {
-    name_ = instance_name(instance);
-    const std::int64_t begin = instance_start_us(instance);
-    const std::int64_t end = outcome_time_us();
-    for (const diagnosis::NodeChange& change : instance.orphaned_nodes)
-      record_change(change, begin);
-    for (const diagnosis::NodeChange& change : instance.changes) {
-      if (change.stamp.time_us <= end) record_change(change, begin);
+  /// `instance` must outlive this object.
+  explicit StartSnapshot(const Instance& instance)
+      : instance_(instance), vm_(instance.diagnosis.vm) {}
+
+  /// Reads the nodes as they were when the start ended, before any teardown.
+  Result<void> read(const reader::Repository& repository) {
+    store::ObjectId previous;
+    for (const InstanceCommit& commit : instance_.commits) {
+      if (!previous.is_null() && (commit.time_us > end_us() || commit.seq >= vm_.cutoff.at.seq))
+        break;
+      const auto record = [&](const reader::NodeChange& change) {
+        record_change(change, std::max<std::int64_t>(commit.time_us - vm_.created_at.time_us, 0));
+        return nodes_.size() < kMaxStartNodes;
+      };
+      for (const std::string& directory : directories())
+        VXS_TRY(reader::diff_trees({repository, previous}, {repository, commit.tree}, directory,
+                                   record, is_part_of_start));
+      previous = commit.tree;
     }
+    return {};
   }
 
   [[nodiscard]] const std::map<std::string, Node>& nodes() const noexcept { return nodes_; }
@@ -100,14 +101,14 @@ class StartSnapshot {
   [[nodiscard]] std::string normalised_value(const Node& node, bool replace_name) const {
     std::string value = node.value;
     replace_uuids(value);
-    const std::string domid = std::to_string(instance_.domid);
+    const std::string domid = std::to_string(vm_.domid);
     if (value == domid && node.path.ends_with("-id")) return "DOMID";
     if (value.starts_with('/')) {
       value += '/';
       replace_all(value, '/' + domid + '/', "/DOMID/");
     }
-    if (replace_name && !name_.empty() && node.path.find("/state") == std::string::npos) {
-      replace_all(value, name_, "NAME");
+    if (replace_name && !vm_.name.empty() && node.path.find("/state") == std::string::npos) {
+      replace_all(value, vm_.name, "NAME");
     }
     return value;
   }
@@ -115,46 +116,61 @@ class StartSnapshot {
     std::vector<protocol::PermEntry> perms = node.perms;
     for (protocol::PermEntry& entry : perms) {
       entry.incarnation = 0;
-      if (entry.domid == instance_.domid) entry.domid = kDomIdAny;
+      if (entry.domid == vm_.domid) entry.domid = kDomIdAny;
     }
     return perms;
   }
 
   /// Returns a header line such as "web1 (dom1) started in 1.0 s", or the cause of the failure.
   [[nodiscard]] std::string summary() const {
-    const auto& cause = diagnosis_.cause;
-    if (cause) {
-      return fmt::format("{}: {}{}", instance_label(instance_),
-                         cause->device.empty() ? "" : cause->device + ": ",
-                         escape_line_breaks(cause->text));
-    }
-    return fmt::format("{} started in {}", instance_label(instance_),
-                       format_elapsed(outcome_time_us() - instance_start_us(instance_)));
+    const diagnosis::Operation* const operation = start();
+    if (operation == nullptr || operation->verdict != diagnosis::Verdict::kHealthy)
+      return instance_label(vm_) + ' ' + escape_line_breaks(instance_.diagnosis.summary());
+    return fmt::format("{} started in {}", instance_label(vm_),
+                       format_elapsed(end_us() - vm_.created_at.time_us));
   }
 
  private:
-  /// Returns the time at which all devices were connected or the first failure occurred. Later
-  /// changes are not part of the start.
-  [[nodiscard]] std::int64_t outcome_time_us() const {
-    std::int64_t connected_at = 0;
-    std::int64_t removed_at = instance_.until_us;
-    for (const Device& device : diagnosis_.devices) {
-      if (device.steps.empty()) continue;
-      const std::int64_t created_at = device.steps.front().stamp.time_us;
-      connected_at = std::max(connected_at, created_at + device.connect_duration_us.value_or(0));
-      for (const diagnosis::Step& step : device.steps) {
-        if (step.description == "removed")
-          removed_at = std::min(removed_at, step.stamp.time_us - 1);
+  /// Returns null if the start is not recorded.
+  [[nodiscard]] const diagnosis::Operation* start() const {
+    const auto& operations = instance_.diagnosis.operations;
+    const auto found = std::ranges::find(operations, diagnosis::Operation::Kind::kStart,
+                                         &diagnosis::Operation::kind);
+    return found == operations.end() ? nullptr : &*found;
+  }
+
+  /// Returns the time at which all devices were connected or the start failed. A script reports an
+  /// error in two writes, so a failed start lasts until the teardown.
+  [[nodiscard]] std::int64_t end_us() const {
+    const diagnosis::Operation* const operation = start();
+    const bool is_healthy =
+        operation != nullptr && operation->verdict == diagnosis::Verdict::kHealthy;
+    return is_healthy ? operation->end_us() : vm_.cutoff.at.time_us;
+  }
+
+  [[nodiscard]] std::vector<std::string> directories() const {
+    std::vector<std::string> paths{fmt::format("/local/domain/{}", vm_.domid),
+                                   fmt::format("/libxl/{}", vm_.domid)};
+    for (const diagnosis::Device& device : instance_.diagnosis.devices) {
+      const diagnosis::DeviceRecord& record = device.record;
+      for (const char* const prefix : {"", "error/"}) {
+        paths.push_back(fmt::format("/local/domain/{}/{}backend/{}/{}/{}", record.backend_domid,
+                                    prefix, record.backend_class, vm_.domid, record.id));
       }
     }
-    if (diagnosis_.cause) return std::min(diagnosis_.cause->time_us, removed_at);
-    return connected_at == 0 ? instance_.until_us : connected_at;
+    return paths;
+  }
+
+  static bool is_part_of_start(std::string_view path) {
+    const store::XenPath parsed = store::parse_xen_path(path);
+    return parsed.side != store::XenPath::Side::kNone ||
+           (!parsed.subpath.starts_with("data/") && !parsed.subpath.starts_with("attr/"));
   }
 
   /// Replaces the VM's domid with a placeholder: "/local/domain/0/backend/vif/DOMID/0/state".
   [[nodiscard]] std::string normalised_path(std::string path) const {
-    const std::string domid_component = '/' + std::to_string(instance_.domid);
-    const bool is_under_domain_path = store::parse_xen_path(path).host_domid == instance_.domid;
+    const std::string domid_component = '/' + std::to_string(vm_.domid);
+    const bool is_under_domain_path = store::parse_xen_path(path).host_domid == vm_.domid;
     const std::size_t backend_pos =
         is_under_domain_path ? std::string::npos : path.find("/backend/");
     const std::size_t pos =
@@ -162,16 +178,14 @@ class StartSnapshot {
     return pos == std::string::npos ? path : path.replace(pos, domid_component.size(), "/DOMID");
   }
 
-  void record_change(const diagnosis::NodeChange& change, std::int64_t begin) {
-    if (!change.value || always_differs(change.path)) return;
+  void record_change(const reader::NodeChange& change, std::int64_t offset_us) {
+    if (!change.new_value || always_differs(change.path)) return;
     nodes_.insert_or_assign(normalised_path(change.path),
-                            Node{change.path, *change.value, change.permissions,
-                                 std::max<std::int64_t>(change.stamp.time_us - begin, 0)});
+                            Node{change.path, *change.new_value, change.new_perms, offset_us});
   }
 
-  const InstanceHistory& instance_;
-  Diagnosis diagnosis_;
-  std::string name_;
+  const Instance& instance_;
+  const diagnosis::Lifecycle& vm_;
   std::map<std::string, Node> nodes_;
 };
 
@@ -233,12 +247,17 @@ std::vector<Difference> compare(const StartSnapshot& good, const StartSnapshot& 
 int diff_starts(Context& context, const std::string& first_vm, const std::string& second_vm) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto first = load_instance(context.common, *repository, first_vm);
+  const auto investigator = Investigator::open(context.common, *repository);
+  if (!investigator) return report(context, investigator.error());
+  const auto first = investigator->find(first_vm);
   if (!first) return report(context, first.error());
-  const auto second = load_instance(context.common, *repository, second_vm);
+  const auto second = investigator->find(second_vm);
   if (!second) return report(context, second.error());
-  const StartSnapshot good(*first);
-  const StartSnapshot bad(*second);
+  StartSnapshot good(*first), bad(*second);
+  for (StartSnapshot* const snapshot : {&good, &bad}) {
+    if (const auto result = snapshot->read(*repository); !result)
+      return report(context, result.error());
+  }
   const std::vector<Difference> differences = compare(good, bad);
   if (!context.json()) {
     context.out.write(Colour::kRed, "--- " + good.summary());

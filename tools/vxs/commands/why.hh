@@ -9,8 +9,9 @@
 namespace vxs::tools {
 
 struct WhyOptions {
-  std::string vm;
+  std::string vm;                   ///< default: list the problems of all VMs
   std::vector<std::string> device;  ///< one or two words ("vif0", "vif 0"); default: all devices
+  std::string at, since;
 };
 
 /// Returns the exit code.

@@ -1,276 +1,341 @@
 #include "tools/vxs/diagnosis/instance_finder.hh"
 
 #include <algorithm>
-#include <map>
-#include <optional>
-#include <ranges>
 #include <set>
+#include <span>
 #include <string_view>
 #include <unordered_map>
 #include <utility>
 
 #include "store/base/numbers.hh"
-#include "store/base/result.hh"
-#include "store/base/time_text.hh"
 #include "store/history/format/message_parts.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/commit_chain.hh"
+#include "store/history/reader/commit_records.hh"
 #include "store/history/reader/tree_view.hh"
-#include "store/history/reader/vm.hh"
-#include "tools/vxs/diagnosis/instance_reader.hh"
+#include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
 namespace {
 
 namespace reader = store::reader;
-using Kind = store::CommitKey::Kind;
+using diagnosis::NodeRole;
+using store::CommitKey;
 
-/// Returns the children of `directory` whose names are non-zero domids.
-Result<std::set<DomId>> list_domids(const reader::TreeView& tree, const std::string& directory) {
-  std::set<DomId> domids;
-  const auto node = VXS_TRY(tree.find(directory));
-  if (!node) return domids;
-  const auto children = VXS_TRY(tree.children(*node));
+/// A shared list spans many instances, so it keeps more commits.
+constexpr std::size_t kSharedCommitsPerEnd = 16 * kCommitsPerEnd;
+
+void append_commit(CommitList& list, const CommitRef& commit, std::size_t per_end) {
+  if (!list.empty() && list.back().age == commit.age) return;
+  if (list.size() == 4 * per_end) {
+    const auto keep = static_cast<std::ptrdiff_t>(per_end);
+    list.erase(list.begin() + keep, list.end() - keep);
+  }
+  list.push_back(commit);
+}
+
+/// Returns the domids that have a domain path and satisfy `selects`, with the sequence number that
+/// created each path.
+Result<std::map<DomId, Seq>> list_domain_paths(const reader::TreeView& tree,
+                                               const std::function<bool(DomId)>& selects) {
+  std::map<DomId, Seq> created;
+  const auto directory = VXS_TRY(tree.find("/local/domain"));
+  if (!directory) return created;
+  const auto children = VXS_TRY(tree.children(*directory));
   for (const reader::HistoryChild& child : children) {
     const auto domid = parse_integer<DomId>(child.name);
-    if (domid && *domid != 0) domids.insert(*domid);
+    if (!domid || !selects(*domid)) continue;
+    const auto meta = VXS_TRY(tree.meta(child.node));
+    created.emplace(*domid, meta.created.seq);
   }
-  return domids;
+  return created;
 }
 
-/// Extracts the domid from a VM argument such as "7", "dom7" or "web1/7".
-std::optional<DomId> parse_domid(std::string_view vm) {
-  if (const auto label = reader::parse_vm_label(vm)) return label->domid;
-  return parse_integer<DomId>(vm.starts_with("dom") ? vm.substr(3) : vm);
-}
-
-/// Scans the index from the newest commit to the oldest, tracking the creation and removal of
-/// domain paths.
-class InstanceFinder {
+class InstanceScanner {
  public:
-  InstanceFinder(const reader::Repository& repository, const reader::CommitHead& newest,
-                 const InstanceQuery& query,
-                 const std::function<bool(const InstanceLocation&)>& visit)
-      : repository_(repository),
-        newest_(newest),
-        query_(query),
-        visit_(visit),
-        domid_(parse_domid(query.vm)),
-        name_(store::format_value(query.vm)) {}
+  InstanceScanner(const reader::Repository& repository, const InstanceQuery& query,
+                  const std::function<Result<bool>(const InstanceLocation&)>& visit)
+      : repository_(repository), query_(query), visit_(visit) {}
 
-  Result<void> run() {
-    VXS_TRY(find_existing_domids());
-    VXS_TRY(find_candidates());
-    // The orphan filter depends on how many instances each domid has had, which is known only at
-    // the end of the scan.
-    const bool can_stream = !query_.orphans_only;
-    bool should_continue = true;
-    const auto visit_part = [&](const store::IndexPart& part, std::size_t first,
-                                const reader::CommitIdLookup& commit_id_at) {
-      const bool has_more = scan(part, first, commit_id_at);
-      should_continue = !can_stream || flush();
-      return has_more && should_continue;
-    };
-    VXS_TRY(reader::walk_index_parts(repository_, newest_.id, visit_part));
-    if (!should_continue) return {};
-    // The remaining instances were created before the scanned range.
-    std::vector<std::pair<Seq, DomId>> remaining;
-    remaining.reserve(pending_instances_.size());
-    for (const auto& [domid, seq] : pending_instances_) remaining.emplace_back(seq, domid);
-    std::ranges::sort(remaining, std::greater<>());
-    for (const auto& [seq, domid] : remaining) add_instance(domid, seq);
-    (void)flush();
+  Result<void> run(const reader::CommitHead& newest) {
+    VXS_TRY(find_named_domids(newest));
+    const auto existing = VXS_TRY(selected_domain_paths(newest.tree));
+    for (const auto& [domid, seq] : existing) pending(domid).is_vm = true;
+    Result<void> status;
+    VXS_TRY(reader::walk_index_parts(
+        repository_, newest.id,
+        [&](const store::IndexPart& part, std::size_t first, const reader::CommitIdLookup& id_of) {
+          status = scan_part(part, first, id_of);
+          return status && !is_done();
+        }));
+    VXS_TRY(status);
+    // The creation of the remaining instances is not recorded.
+    while (!pending_.empty()) VXS_TRY(emit(pending_.begin()->first, 0, {age_, {}}));
     return {};
   }
 
  private:
-  /// Finds the VMs that exist in the newest commit and, if required, the domids that have orphaned
-  /// nodes.
-  Result<void> find_existing_domids() {
-    const reader::TreeView tree(repository_, newest_.tree);
-    existing_domids_ = VXS_TRY(list_domids(tree, "/local/domain"));
-    for (const DomId domid : existing_domids_) pending_instances_.emplace(domid, newest_.seq);
-    if (!query_.orphans_only) return {};
-    std::vector<std::string> directories{"/libxl"};
-    const std::string backend_dir = "/local/domain/0/backend";
-    const auto node = VXS_TRY(tree.find(backend_dir));
-    if (node) {
-      const auto device_classes = VXS_TRY(tree.children(*node));
-      for (const auto& device_class : device_classes)
-        directories.push_back(backend_dir + '/' + device_class.name);
+  /// An instance whose start has not been found yet.
+  struct Pending {
+    InstanceLocation location;
+    bool is_vm = false;  ///< False if only other domains have written nodes about it.
+    bool has_name = false, is_introduced = false, has_guest_commit = false;
+  };
+
+  [[nodiscard]] bool is_done() const {
+    return is_stopped_ || (!is_in_range_ && std::ranges::none_of(pending_, [](const auto& entry) {
+             return entry.second.is_vm;
+           }));
+  }
+
+  [[nodiscard]] bool selects(DomId domid) const {
+    if (!is_in_range_) return pending_.contains(domid);
+    if (!query_.domids.empty()) return query_.domids.contains(domid);
+    return domid != 0 && !other_names_.contains(domid);
+  }
+
+  Result<std::map<DomId, Seq>> selected_domain_paths(const store::ObjectId& tree) const {
+    return list_domain_paths({repository_, tree}, [this](DomId domid) { return selects(domid); });
+  }
+
+  Pending& pending(DomId domid) {
+    const auto [entry, is_new] = pending_.try_emplace(domid);
+    if (!is_new) return entry->second;
+    InstanceLocation& location = entry->second.location;
+    location.domid = domid;
+    location.shared = &shared_;
+    if (const auto next = successors_.find(domid); next != successors_.end())
+      std::tie(location.end_seq, location.end_commit) = next->second;
+    return entry->second;
+  }
+
+  /// Finds the domids that were named, but never with the requested name.
+  Result<void> find_named_domids(const reader::CommitHead& newest) {
+    if (query_.name.empty()) return {};
+    const std::string name = store::format_value(query_.name);
+    std::set<DomId> matching;
+    const auto is_name_key = [&](const CommitKey& key) {
+      return key.kind == CommitKey::Kind::kVmName ? key.text == name
+                                                  : key.is_node() && key.text.ends_with("/name");
+    };
+    VXS_TRY(reader::walk_index_parts(
+        repository_, newest.id, [&](const store::IndexPart& part, std::size_t, const auto&) {
+          const auto found = part.find(is_name_key);
+          std::set<std::uint32_t> naming_commits;
+          for (const auto& match : found.matches) {
+            if (found.key(match).kind == CommitKey::Kind::kVmName)
+              naming_commits.insert(match.commit);
+          }
+          for (const auto& match : found.matches) {
+            const NodeRole role = diagnosis::classify_node(found.key(match).text);
+            if (role.kind != NodeRole::Kind::kDomain) continue;
+            (naming_commits.contains(match.commit) ? matching : other_names_).insert(*role.domid);
+          }
+          return true;
+        }));
+    for (const DomId domid : matching) other_names_.erase(domid);
+    return {};
+  }
+
+  [[nodiscard]] bool is_relevant(const CommitKey& key) const {
+    if (key.kind == CommitKey::Kind::kDomainEvent) return true;
+    if (key.kind == CommitKey::Kind::kDomain) {
+      const DomId domid = parse_integer<DomId>(key.text).value_or(0);
+      const auto found = pending_.find(domid);
+      return domid != 0 && selects(domid) &&
+             (found == pending_.end() || !found->second.has_guest_commit);
     }
-    for (const std::string& directory : directories) {
-      const auto domids = VXS_TRY(list_domids(tree, directory));
-      std::ranges::set_difference(domids, existing_domids_,
-                                  std::inserter(orphaned_domids_, orphaned_domids_.end()));
+    if (!key.is_node()) return false;
+    const NodeRole role = diagnosis::classify_node(key.text);
+    if (role.kind == NodeRole::Kind::kNone || role.kind == NodeRole::Kind::kGuestAgent)
+      return false;
+    if (key.kind == CommitKey::Kind::kSubtree) {
+      if (!role.domid || is_domain_path(role)) return true;
+    } else if (role.kind == NodeRole::Kind::kAncestor) {
+      return false;
+    }
+    return selects(*role.domid);
+  }
+
+  [[nodiscard]] static bool is_domain_path(const NodeRole& role) {
+    return role.kind == NodeRole::Kind::kDomain && role.key.empty();
+  }
+
+  Result<void> scan_part(const store::IndexPart& part, std::size_t first,
+                         const reader::CommitIdLookup& id_of) {
+    const bool leaves_range =
+        is_in_range_ && (part.oldest_seq() <= query_.after_seq ||
+                         (query_.since_us && part.earliest_us() < *query_.since_us));
+    const auto stamps = leaves_range ? part.stamps() : std::vector<store::IndexPart::Stamp>();
+    const auto found = part.find([this](const CommitKey& key) { return is_relevant(key); });
+    std::vector<CommitKey> keys;
+    for (auto match = found.matches.begin(); match != found.matches.end() && !is_stopped_;) {
+      const std::size_t commit = match->commit;
+      keys.clear();
+      for (; match != found.matches.end() && match->commit == commit; ++match)
+        keys.push_back(found.key(*match));
+      if (commit < first) continue;
+      if (leaves_range && is_before_range(stamps[commit])) is_in_range_ = false;
+      VXS_TRY(scan_commit({age_ + commit, id_of(commit)}, keys));
+    }
+    age_ += part.size();
+    return {};
+  }
+
+  [[nodiscard]] bool is_before_range(const store::IndexPart::Stamp& stamp) const {
+    return (query_.after_seq != 0 && stamp.seq <= query_.after_seq) ||
+           stamp.time_us < query_.since_us.value_or(stamp.time_us);
+  }
+
+  Result<void> scan_commit(const CommitRef& commit, std::span<const CommitKey> keys) {
+    std::set<DomId> boundaries;  // The domids for which the commit may start or end an instance.
+    bool is_whole_tree = false;
+    for (const CommitKey& key : keys) {
+      if (key.kind == CommitKey::Kind::kDomainEvent) {
+        const DomId domid = parse_integer<DomId>(key.text).value_or(0);
+        append_commit(shared_.by_domain[domid], commit, kSharedCommitsPerEnd);
+        if (selects(domid)) boundaries.insert(domid);
+      } else if (key.is_node()) {
+        is_whole_tree = is_whole_tree || (key.kind == CommitKey::Kind::kSubtree &&
+                                          diagnosis::contains_path(key.text, "/local/domain"));
+        add_node_key(commit, key, boundaries);
+      }
+    }
+    for (const CommitKey& key : keys) {
+      if (key.kind == CommitKey::Kind::kDomain) add_guest_commit(commit, key, boundaries);
+    }
+    if (boundaries.empty() && !is_whole_tree) return {};
+    const auto parsed = VXS_TRY(reader::read_commit(repository_, commit.id));
+    // The index marks a squashed commit like this if its list of changes is truncated.
+    if (is_whole_tree && !parsed.message.range) return scan_snapshot(commit, parsed);
+    for (const DomId domid : boundaries) VXS_TRY(scan_boundary(commit, parsed, domid));
+    return {};
+  }
+
+  void add_node_key(const CommitRef& commit, const CommitKey& key, std::set<DomId>& boundaries) {
+    const NodeRole role = diagnosis::classify_node(key.text);
+    const bool is_shared =
+        key.kind == CommitKey::Kind::kSubtree && (!role.domid || is_domain_path(role));
+    // Only the domain itself can remove its error reports, and that changes nothing.
+    if (is_shared && key.text.starts_with("/local/domain/") &&
+        key.text.find("/error") == std::string_view::npos)
+      append_commit(shared_.by_domain[role.host_domid], commit, kSharedCommitsPerEnd);
+    if (!role.domid || !selects(*role.domid)) return;
+    Pending& instance = pending(*role.domid);
+    append_commit(instance.location.commits[role.host_domid], commit, kCommitsPerEnd);
+    instance.is_vm = instance.is_vm || role.host_domid == *role.domid;
+    instance.has_name =
+        instance.has_name || (role.kind == NodeRole::Kind::kDomain && role.key == "name");
+    if (is_domain_path(role) && key.kind != CommitKey::Kind::kNodeWritten)
+      boundaries.insert(*role.domid);
+  }
+
+  /// One commit by the guest, wherever it wrote, shows that it ran.
+  void add_guest_commit(const CommitRef& commit, const CommitKey& key,
+                        const std::set<DomId>& boundaries) {
+    const DomId domid = parse_integer<DomId>(key.text).value_or(0);
+    if (!selects(domid) || boundaries.contains(domid)) return;  // A domain event has this key too.
+    Pending& instance = pending(domid);
+    if (std::exchange(instance.has_guest_commit, true)) return;
+    append_commit(instance.location.commits[domid], commit, kCommitsPerEnd);
+  }
+
+  /// Compares the domain paths before and after a commit that lists no changes.
+  Result<void> scan_snapshot(const CommitRef& commit, const reader::HistoryCommit& parsed) {
+    if (parsed.message.rollup_start) return {};
+    append_commit(shared_.snapshots, commit, kSharedCommitsPerEnd);
+    store::ObjectId parent_tree;
+    if (!parsed.parents.empty()) {
+      const auto parent = VXS_TRY(reader::read_commit_head(repository_, parsed.parents.front()));
+      parent_tree = parent.tree;
+    }
+    const auto before = VXS_TRY(selected_domain_paths(parent_tree));
+    const auto after = VXS_TRY(selected_domain_paths(parsed.tree));
+    for (auto path = after.rbegin(); path != after.rend(); ++path) {
+      const auto old = before.find(path->first);
+      if (old != before.end() && old->second == path->second) continue;
+      pending(path->first).is_vm = true;
+      VXS_TRY(emit(path->first, parsed.message.newest_seq(), commit));
+    }
+    for (const auto& [domid, seq] : before) {
+      if (selects(domid)) pending(domid).is_vm = true;
     }
     return {};
   }
 
-  /// Records which domids were ever given a name, and which of them were given the requested name,
-  /// so that the main scan can skip the keys of all other VMs.
-  Result<void> find_candidates() {
-    if (query_.vm.empty()) return {};
-    const auto is_name_key = [this](const store::CommitKey& key) {
-      return key.kind == Kind::kVmName ? key.text == name_
-                                       : key.is_node() && key.text.ends_with("/name");
-    };
-    const auto visit_part = [&](const store::IndexPart& part, std::size_t,
-                                const reader::CommitIdLookup&) {
-      const auto found = part.find(is_name_key);
-      std::set<std::uint32_t> naming_commits;  // Commits that assigned the requested name.
-      for (const auto& match : found.matches) {
-        if (found.key(match).kind == Kind::kVmName) naming_commits.insert(match.commit);
-      }
-      for (const auto& match : found.matches) {
-        const store::XenPath node = store::parse_xen_path(found.key(match).text);
-        const bool is_name = node.side == store::XenPath::Side::kNone && node.subpath == "name";
-        if (is_name && node.host_domid == node.domid)
-          name_matches_[*node.domid] |= naming_commits.contains(match.commit);
-      }
-      return true;
-    };
-    return reader::walk_index_parts(repository_, newest_.id, visit_part);
-  }
-
-  /// Passes the instances found since the last call to the visitor. Returns false if the visitor
-  /// ends the scan.
-  bool flush() {
-    return std::ranges::all_of(std::exchange(instances_, {}),
-                               [this](const InstanceLocation& instance) {
-                                 return !may_match(instance.domid) || visit_(instance);
-                               });
-  }
-
-  // Scans one part of the index, starting at the commit at position `first`. Returns false once the
-  // scan has passed the start of the query's range.
-  bool scan(const store::IndexPart& part, std::size_t first,
-            const reader::CommitIdLookup& commit_id_at) {
-    if (part.newest_seq() <= query_.range.after_seq) return false;
-    const auto found = part.find([this](const store::CommitKey& key) {
-      if (key.kind == Kind::kVmName) return query_.vm.empty() || key.text == name_;
-      const auto domid = relevant_domid(key);
-      return domid && may_match_vm(*domid);
-    });
-    if (found.matches.empty()) return part.earliest_us() >= query_.range.since_us.value_or(0);
-    const auto stamps = part.stamps();
-    const auto& matches = found.matches;
-    for (auto it = matches.begin(); it != matches.end();) {
-      const std::size_t commit = it->commit;
-      std::vector<store::CommitKey> keys;
-      for (; it != matches.end() && it->commit == commit; ++it) keys.push_back(found.key(*it));
-      if (commit < first) continue;
-      const store::IndexPart::Stamp& stamp = stamps[commit];
-      if (stamp.seq <= query_.range.after_seq) return false;
-      if (stamp.time_us < query_.range.since_us.value_or(0)) return false;
-      const Seq previous_seq = commit + 1 < part.size() ? stamps[commit + 1].seq : stamp.seq - 1;
-      scan(keys, stamp.seq, previous_seq, commit_id_at(commit));
-    }
-    return true;
-  }
-
-  /// Processes the keys of one commit. `previous_seq` is the sequence number of the preceding
-  /// commit.
-  void scan(const std::vector<store::CommitKey>& keys, Seq seq, Seq previous_seq,
-            const store::ObjectId& id) {
-    const bool names_vm = std::ranges::count(keys, Kind::kVmName, &store::CommitKey::kind) != 0;
-    // Reverse order handles removals last. If a commit removed a domain path and recreated it, the
-    // removal happened first, and the scan runs backwards in time.
-    for (const store::CommitKey& key : keys | std::views::reverse) {
-      const auto domid = relevant_domid(key);
-      if (!domid) continue;
-      last_commits_.try_emplace(*domid, id);
-      if (key.kind == Kind::kDomainEvent) {
-        pending_instances_.emplace(*domid, seq);  // The domain path was created earlier.
-        continue;
-      }
-      const store::XenPath node = store::parse_xen_path(key.text);
-      if (node.side != store::XenPath::Side::kNone || node.host_domid != *domid) continue;
-      if (!node.subpath.empty()) continue;
-      // A change of permissions has the same key as a creation. The daemon makes one if a domain is
-      // destroyed before its path is removed. Toolstacks name a domain when they create its path,
-      // which usually saves reading the tree.
-      if (key.kind == Kind::kNodeCreated && !names_vm && is_older(key.text, id, previous_seq)) {
-        pending_instances_.emplace(*domid, previous_seq);
-        continue;
-      }
-      // A subtree key means that the domain path was either created or removed as a whole. It was
-      // created if it exists after the commit.
-      if (key.kind == Kind::kNodeCreated ||
-          (key.kind == Kind::kSubtree && existing_domids_.contains(*domid))) {
-        record_creation(*domid, seq);
-      } else if (key.kind == Kind::kSubtree) {
-        existing_domids_.insert(*domid);
-        pending_instances_.emplace(*domid, previous_seq);
+  Result<void> scan_boundary(const CommitRef& commit, const reader::HistoryCommit& parsed,
+                             DomId domid) {
+    const auto changes =
+        VXS_TRY(parsed.is_merge() ? reader::read_commit(repository_, parsed.parents[1]) : parsed);
+    const std::string domain_path = "/local/domain/" + std::to_string(domid);
+    for (const reader::HistoryCommit& record : reader::expand_records(changes)) {
+      if (!selects(domid)) break;
+      const std::string_view event = record.domain_event();
+      if (!event.empty() && record.message.domid() == domid) {
+        // The domid was reused without a new domain path.
+        if (event == "released" && pending(domid).is_introduced)
+          VXS_TRY(emit(domid, record.seq() + 1, commit));
+        Pending& instance = pending(domid);
+        instance.is_vm = true;
+        instance.is_introduced = instance.is_introduced || event == "introduced";
+      } else if (const bool starts =
+                     VXS_TRY(starts_instance(record, parsed.tree, domain_path, domid));
+                 starts) {
+        Pending& instance = pending(domid);
+        instance.is_vm = true;
+        append_commit(instance.location.commits[domid], commit, kCommitsPerEnd);
+        VXS_TRY(emit(domid, record.seq(), commit));
       }
     }
+    return {};
   }
 
-  /// Whether `commit` has a node at `path` that was created at or before `seq`. Read errors are
-  /// left to read_instance().
-  [[nodiscard]] bool is_older(std::string_view path, const store::ObjectId& commit, Seq seq) const {
-    const auto head = reader::read_commit_head(repository_, commit);
-    if (!head) return false;
-    const reader::TreeView tree(repository_, head->tree);
-    const auto node = tree.find(path);
-    if (!node || !*node) return false;
-    const auto meta = tree.meta(**node);
-    return meta && meta->created.seq <= seq;
+  Result<bool> starts_instance(const reader::HistoryCommit& record, const store::ObjectId& tree,
+                               const std::string& domain_path, DomId domid) {
+    for (const store::RequestTrailer& request : record.message.requests) {
+      if (request.op == "create" && request.path == domain_path) {
+        // A late script can implicitly recreate the domain path of a destroyed VM.
+        const Pending& instance = pending(domid);
+        return !request.implicit || instance.has_name || instance.is_introduced;
+      }
+      if (request.is_listed() || record.enclosing_range) continue;
+      const reader::TreeView view(repository_, tree);
+      const auto node = VXS_TRY(view.find(domain_path));
+      if (!node) return false;
+      const auto meta = VXS_TRY(view.meta(*node));
+      return meta.created.seq == record.seq();
+    }
+    return false;
   }
 
-  void record_creation(DomId domid, Seq seq) {
-    existing_domids_.erase(domid);
-    pending_instances_.erase(domid);
-    add_instance(domid, seq);
-  }
-
-  void add_instance(DomId domid, Seq seq) {
-    const auto last = last_commits_.find(domid);
-    instances_.push_back({domid, seq, last == last_commits_.end() ? newest_.id : last->second});
-    if (last != last_commits_.end()) last_commits_.erase(last);
-    ++instance_counts_[domid];
-  }
-
-  [[nodiscard]] bool may_match(DomId domid) const {
-    // An instance can have left orphaned nodes only if they still exist or if a later instance with
-    // the same domid inherited them.
-    if (query_.orphans_only && !orphaned_domids_.contains(domid) && instance_counts_.at(domid) < 2)
-      return false;
-    return may_match_vm(domid);
-  }
-
-  [[nodiscard]] bool may_match_vm(DomId domid) const {
-    if (query_.vm.empty() || domid_ == domid) return true;
-    const auto entry = name_matches_.find(domid);
-    return entry == name_matches_.end() || entry->second;
+  Result<void> emit(DomId domid, Seq first_seq, const CommitRef& commit) {
+    Pending instance = std::move(pending_.extract(domid).mapped());
+    successors_.insert_or_assign(domid, std::pair(first_seq, commit));
+    if (is_stopped_ || !instance.is_vm) return {};
+    instance.location.first_seq = first_seq;
+    instance.location.first_commit = commit;
+    const bool continues = VXS_TRY(visit_(instance.location));
+    is_stopped_ = !continues;
+    return {};
   }
 
   const reader::Repository& repository_;
-  const reader::CommitHead& newest_;
   const InstanceQuery& query_;
-  const std::function<bool(const InstanceLocation&)>& visit_;
-  std::optional<DomId> domid_;
-  std::string name_;  ///< Formatted as in commit messages.
-  std::vector<InstanceLocation> instances_;
-  std::map<DomId, int> instance_counts_;  ///< Number of instances found for each domid.
-  std::set<DomId>
-      existing_domids_;  ///< Domids whose domain path exists after the commit being scanned.
-  std::set<DomId>
-      orphaned_domids_;  ///< Domids that have nodes but no domain path in the newest commit.
-  /// Instances whose creation has not been found yet, with a sequence number at which each existed.
-  std::map<DomId, Seq> pending_instances_;
-  /// For each domid that was ever named, whether it was given the requested name.
-  std::unordered_map<DomId, bool> name_matches_;
-  /// The newest relevant commit of the instance being scanned, for each domid.
-  std::map<DomId, store::ObjectId> last_commits_;
+  const std::function<Result<bool>(const InstanceLocation&)>& visit_;
+  std::set<DomId> other_names_;
+  std::map<DomId, Pending, std::greater<>> pending_;
+  /// For each domid, the first record and commit of the oldest instance found so far.
+  std::unordered_map<DomId, std::pair<Seq, CommitRef>> successors_;
+  SharedCommits shared_;
+  std::uint64_t age_ = 0;  ///< The age of the newest commit of the current index part.
+  bool is_in_range_ = true, is_stopped_ = false;
 };
 
 }  // namespace
 
 Result<void> find_instances(const reader::Repository& repository, const reader::CommitHead& newest,
                             const InstanceQuery& query,
-                            const std::function<bool(const InstanceLocation&)>& visit) {
-  return InstanceFinder(repository, newest, query, visit).run();
+                            const std::function<Result<bool>(const InstanceLocation&)>& visit) {
+  return InstanceScanner(repository, query, visit).run(newest);
 }
 
 }  // namespace vxs::tools

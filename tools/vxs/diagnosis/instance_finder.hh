@@ -1,36 +1,67 @@
-// Locates domain instances in the history. The search relies on the index (see
-// store/history/reader/commit_chain.hh), so listing VMs does not require reading their commits.
+// Locates domain instances and their commits in one backward scan of the history's index (see
+// store/history/reader/commit_chain.hh). Only the commits that may start or end an instance are
+// read.
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
 #include <functional>
+#include <map>
+#include <optional>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
-#include "store/history/reader/change_log.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
 
 namespace vxs::tools {
 
-/// Identifies a domain instance for read_instance().
+/// The number of commits to read from each end of a CommitList. A guest can make any number.
+inline constexpr std::size_t kCommitsPerEnd = 250;
+
+struct CommitRef {
+  std::uint64_t age = 0;  ///< Higher for older commits.
+  store::ObjectId id;
+};
+/// Newest first. The middle of a long list is dropped.
+using CommitList = std::vector<CommitRef>;
+
+/// Commits that may matter to the instances of any domid.
+struct SharedCommits {
+  /// For each domain, its events and the removals of its domain path or backend directories.
+  std::map<DomId, CommitList> by_domain;
+  CommitList snapshots;  ///< Including gaps and resets.
+};
+
+/// An instance starts when its domain path is created. It includes all changes to its nodes until
+/// the next instance of the domid starts.
 struct InstanceLocation {
   DomId domid = 0;
-  Seq seq = 0;  ///< A sequence number at which the instance had already been created.
-  store::ObjectId last_commit;  ///< No later commit is relevant to read_instance().
+  Seq first_seq = 0;  ///< The first record; 0 if the history starts later.
+  CommitRef first_commit{};
+  Seq end_seq = ~Seq{0};                  ///< The first record of the next instance.
+  std::optional<CommitRef> end_commit{};  ///< The commit that has that record.
+  /// The commits that changed its nodes, by the domain whose domain path contains the nodes.
+  /// Separate lists keep one guest from displacing the evidence of another.
+  std::map<DomId, CommitList> commits{};
+  const SharedCommits* shared = nullptr;  ///< Valid only during the visit.
 };
 
 struct InstanceQuery {
-  store::reader::LogFilter range{};  ///< Only `after_seq` and `since_us` are used.
-  std::string vm{};                  ///< A name, a domid or both ("web1/7"); empty matches all VMs.
-  bool orphans_only = false;         ///< Only instances that may have left orphaned nodes.
+  std::set<DomId> domids{};  ///< Default: all except dom0.
+  std::string name{};        ///< If set, domids that only ever had other names are skipped.
+  // Instances that ended before these bounds are skipped.
+  Seq after_seq = 0;
+  std::optional<std::int64_t> since_us{};
 };
 
-/// Calls `visit`, newest first and until it returns false, for each instance that exists in
-/// `newest` or existed during the query's range. The results are candidates: they may include
-/// duplicates and instances that do not match the query. Errors: kIo, kDamaged.
+/// Calls `visit` for each instance up to the commit `newest`, most recently created first, until it
+/// returns false or an error. Errors: kIo, kDamaged, and those of `visit`.
 [[nodiscard]] Result<void> find_instances(
     const store::reader::Repository& repository, const store::reader::CommitHead& newest,
-    const InstanceQuery& query, const std::function<bool(const InstanceLocation&)>& visit);
+    const InstanceQuery& query, const std::function<Result<bool>(const InstanceLocation&)>& visit);
 
 }  // namespace vxs::tools

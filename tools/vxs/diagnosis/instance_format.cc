@@ -2,115 +2,142 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-
-#include "protocol/escape.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/revision.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
+namespace {
 
-using diagnosis::Device;
-using diagnosis::Diagnosis;
-using diagnosis::InstanceHistory;
+using diagnosis::name_of;
+using store::reader::format_utc_time;
 
-std::string instance_name(const InstanceHistory& instance) {
-  const std::string path = fmt::format("/local/domain/{}/name", instance.domid);
-  std::string name;
-  for (const auto* const changes : {&instance.orphaned_nodes, &instance.changes}) {
-    for (const diagnosis::NodeChange& change : *changes) {
-      if (change.path == path && change.value) name = *change.value;
-    }
-  }
-  return name;
+/// Returns null for a change whose time is not recorded.
+Json stamp_time(const std::optional<diagnosis::Stamp>& stamp) {
+  return stamp && !stamp->is_inferred ? Json(format_utc_time(stamp->time_us)) : Json();
 }
 
-std::int64_t instance_start_us(const InstanceHistory& instance) {
-  std::int64_t begin = instance.introduced_at ? instance.introduced_at->time_us : instance.until_us;
-  if (!instance.changes.empty()) begin = std::min(begin, instance.changes.front().stamp.time_us);
-  return begin;
+void add_text(Json& json, const std::string& key, std::string_view text) {
+  add_bytes(json, key, text.empty() ? std::nullopt : std::optional(text));
 }
 
-std::optional<std::int64_t> instance_end_us(const InstanceHistory& instance) {
-  if (instance.released_at) return instance.released_at->time_us;
-  const std::string domain_path = fmt::format("/local/domain/{}", instance.domid);
-  std::optional<std::int64_t> end;
-  for (const diagnosis::NodeChange& change : instance.changes) {
-    if (change.path != domain_path) continue;
-    end = change.value ? std::nullopt : std::optional(change.stamp.time_us);
-  }
-  return end;
-}
-
-std::string instance_label(const InstanceHistory& instance) {
-  return store::reader::vm_label(store::format_vm_name(instance_name(instance)), instance.domid);
-}
-
-std::string_view device_outcome_name(const Device& device, const Diagnosis& diagnosis) {
-  switch (device.outcome) {
-    case Device::Outcome::kConnected:
-      return "connected";
-    case Device::Outcome::kRemoved:
-      return "removed";
-    case Device::Outcome::kNotNeeded:
-      return "not_needed";
-    case Device::Outcome::kFailed:
-      break;
-  }
-  const bool is_cause = diagnosis.cause && diagnosis.cause->device == device.name();
-  return is_cause ? "failed" : "not_reached";
-}
-
-Json instance_json(const InstanceHistory& instance) {
-  Json json;
-  const std::string name = instance_name(instance);
-  add_bytes(json, "vm", name.empty() ? std::nullopt : std::optional<std::string_view>(name));
-  json["uuid"] = instance.uuid.empty() ? Json() : Json(instance.uuid);
-  json["domid"] = instance.domid;
-  json["incarnation"] = instance.incarnation == 0 ? Json() : Json(instance.incarnation);
-  json["start_time"] = store::reader::format_utc_time(instance_start_us(instance));
-  json["shutdown_reason"] =
-      instance.shut_down_at ? Json(snake_case(instance.shutdown_reason)) : Json();
-  const auto time = [](const std::optional<diagnosis::Stamp>& stamp) {
-    return stamp ? Json(store::reader::format_utc_time(stamp->time_us)) : Json();
-  };
-  json["shutdown_time"] = time(instance.shut_down_at);
-  json["migration_in_time"] = time(instance.migrated_in_at);
-  json["migration_out_time"] = time(instance.migrated_out_at);
-  const auto end = instance_end_us(instance);
-  json["end_time"] = end ? Json(store::reader::format_utc_time(*end)) : Json();
-  json["as_of_time"] = store::reader::format_utc_time(instance.until_us);
+Json step_json(const diagnosis::Step& step) {
+  Json json{{"time", stamp_time(step.stamp)}, {"seq", step.stamp.seq}};
+  add_text(json, "author", step.stamp.is_inferred ? "" : step.stamp.actor.name);
+  add_bytes(json, "text", fmt::format("{} {}", step.subject, step.text));
   return json;
 }
 
-Json cause_json(const Diagnosis& diagnosis) {
-  if (!diagnosis.cause) return {};
-  const diagnosis::Finding& cause = *diagnosis.cause;
-  Json json{{"kind", diagnosis::cause_name(cause.cause)},
-            {"device", cause.device.empty() ? Json() : Json(cause.device)}};
-  add_bytes(json, "message", cause.text);
-  json["start_time"] = store::reader::format_utc_time(cause.since_us);
-  json["pending"] = cause.deadline_us.has_value();
+template <typename Steps>
+Json steps_json(const Steps& steps) {
+  Json json = Json::array();
+  for (const diagnosis::Step& step : steps) json.push_back(step_json(step));
   return json;
 }
 
-Json device_json(const Device& device, const Diagnosis& diagnosis) {
+Json finding_json(const diagnosis::Finding& finding) {
+  Json json{{"kind", name_of(finding.cause)}, {"verdict", name_of(finding.verdict)}};
+  add_text(json, "device", finding.device);
+  add_bytes(json, "message", finding.message);
+  add_text(json, "hint", finding.hint);
+  json["start_time"] = stamp_time(finding.at);
+  json["evidence"] = steps_json(finding.evidence);
+  return json;
+}
+
+void add_phase(Json& json, diagnosis::Phase phase, const std::optional<diagnosis::Wait>& wait) {
+  json["phase"] = name_of(phase);
+  json["waiting_for"] = wait ? Json(name_of(wait->component)) : Json();
+  json["wait_start_time"] = wait ? stamp_time(wait->since) : Json();
+}
+
+Json device_json(const diagnosis::Device& device) {
+  const diagnosis::DeviceRecord& record = device.record;
   Json json;
-  add_bytes(json, "name", device.name());
-  add_bytes(json, "class", device.device_class);
-  add_bytes(json, "id", device.id);
-  json["outcome"] = device_outcome_name(device, diagnosis);
-  const auto time = [](const diagnosis::Step& step) {
-    return Json(store::reader::format_utc_time(step.stamp.time_us));
-  };
-  const bool is_removed =
-      !device.steps.empty() && device.steps.back().description == diagnosis::kRemoved;
-  json["start_time"] = device.steps.empty() ? Json() : time(device.steps.front());
-  json["end_time"] = is_removed ? time(device.steps.back()) : Json();
+  add_bytes(json, "name", record.name());
+  add_bytes(json, "class", record.device_class);
+  add_bytes(json, "id", record.id);
+  json["backend_domid"] = record.backend_domid;
+  json["outcome"] = name_of(device.outcome);
+  add_phase(json, device.phase, device.wait);
+  json["start_time"] = stamp_time(record.created_at);
+  json["end_time"] = stamp_time(record.detach_requested_at);
   json["connect_duration_us"] = or_null(device.connect_duration_us);
   json["steps"] = nullptr;
+  return json;
+}
+
+Json operation_json(const diagnosis::Operation& operation, const SpanMedians& medians) {
+  Json json{{"kind", name_of(operation.kind)}};
+  add_text(json, "device", operation.device);
+  json["start_time"] = format_utc_time(operation.start_us());
+  json["duration_us"] = operation.end_us() - operation.start_us();
+  json["verdict"] = name_of(operation.verdict);
+  Json& spans = json["spans"] = Json::array();
+  for (const diagnosis::Span& span : operation.spans) {
+    Json& item = spans.emplace_back(Json{{"component", name_of(span.component)}});
+    add_text(item, "device", span.device);
+    item["description"] = span.action;
+    item["start_time"] = format_utc_time(span.start_us);
+    item["duration_us"] = span.duration_us;
+    item["median_us"] = or_null(medians.median_us(operation, span));
+    item["seq"] = span.seq;
+    item["state"] = name_of(span.state);
+  }
+  return json;
+}
+
+}  // namespace
+
+std::string instance_label(const diagnosis::Lifecycle& vm) {
+  return store::reader::vm_label(store::format_vm_name(vm.name), vm.domid);
+}
+
+Json instance_json(const diagnosis::Diagnosis& diagnosis) {
+  const diagnosis::Lifecycle& vm = diagnosis.vm;
+  Json json;
+  add_text(json, "vm", vm.name);
+  json["uuid"] = vm.uuid.empty() ? Json() : Json(vm.uuid);
+  json["domid"] = vm.domid;
+  json["incarnation"] = vm.incarnation == 0 ? Json() : Json(vm.incarnation);
+  json["start_time"] = stamp_time(vm.created_at);
+  json["shutdown_reason"] = vm.shut_down_at ? Json(snake_case(vm.shutdown_reason)) : Json();
+  json["shutdown_time"] = stamp_time(vm.shut_down_at);
+  json["migration_in_time"] = stamp_time(vm.migrated_in_at);
+  json["migration_out_time"] = stamp_time(vm.migrated_out_at);
+  json["end_time"] = stamp_time(vm.ended_at);
+  json["as_of_time"] = vm.has_times ? Json(format_utc_time(vm.until_us)) : Json();
+  json["exists"] = !vm.ended_at;
+  add_bytes(json, "state_description", diagnosis.state());
+  json["verdict"] = name_of(diagnosis.verdict());
+  add_bytes(json, "summary", diagnosis.summary());
+  add_phase(json, diagnosis.phase, diagnosis.wait);
+  json["cause"] = diagnosis.cause() == nullptr ? Json() : finding_json(*diagnosis.cause());
+  Json& devices = json["devices"] = Json::array();
+  for (const diagnosis::Device& device : diagnosis.devices) devices.push_back(device_json(device));
+  return json;
+}
+
+Json diagnosis_json(const diagnosis::Diagnosis& diagnosis, const SpanMedians& medians,
+                    const std::vector<Dependent>& dependents) {
+  Json json = instance_json(diagnosis);
+  for (std::size_t i = 0; i < diagnosis.devices.size(); ++i)
+    json["devices"][i]["steps"] = steps_json(diagnosis.devices[i].record.steps);
+  for (const char* const key : {"findings", "notes", "operations", "dependents"})
+    json[key] = Json::array();
+  for (const diagnosis::Finding& finding : diagnosis.findings)
+    json["findings"].push_back(finding_json(finding));
+  for (const std::string& note : diagnosis.notes)
+    add_bytes(json["notes"].emplace_back(), "message", note);
+  for (const diagnosis::Operation& operation : diagnosis.operations)
+    json["operations"].push_back(operation_json(operation, medians));
+  for (const Dependent& dependent : dependents) {
+    Json& item = json["dependents"].emplace_back();
+    add_text(item, "vm", dependent.name);
+    item["domid"] = dependent.domid;
+    item["devices"] = dependent.devices;
+  }
   return json;
 }
 

@@ -3,528 +3,448 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
-#include <deque>
 #include <map>
-#include <optional>
+#include <ranges>
+#include <set>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
-#include "store/base/result.hh"
-#include "store/history/format/commit_message.hh"
+#include "store/base/text.hh"
+#include "store/history/format/domain_file.hh"
+#include "store/history/format/history_source.hh"
 #include "store/history/format/meta_file.hh"
-#include "store/history/format/xen_path.hh"
-#include "store/history/git/commit_object.hh"
-#include "store/history/reader/change_log.hh"
-#include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
-#include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/commits/entry.hh"
-#include "tools/vxs/context/context.hh"
-#include "tools/vxs/diagnosis/instance_format.hh"
+#include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
 namespace {
 
 namespace reader = store::reader;
-using diagnosis::InstanceHistory;
 using diagnosis::NodeChange;
+using diagnosis::NodeRole;
+using diagnosis::Record;
 using diagnosis::Stamp;
 using reader::HistoryCommit;
+using store::ChangeKind;
 using store::ObjectId;
 
-/// Number of commits sampled for the baseline latencies of device setup steps.
-constexpr int kMaxBaselineCommits = 300;
+constexpr std::size_t kMaxValueBytes = 512;
+constexpr std::size_t kMaxBackends = 512;
+constexpr std::size_t kMaxServingDomains = 16;
+/// Limits on the changes that are taken from one comparison of trees.
+constexpr std::size_t kMaxChanges = 16'384, kMaxChangesByGuest = 64;
 
-/// Maximum number of commits held for one instance, because a guest can create any number of
-/// commits. The oldest and the newest commits are kept.
-constexpr std::size_t kMaxCommits = 20'000;
-
-/// Whether a node of the VM is relevant to diagnosing its start. This excludes most of the domain
-/// path, which a guest may write to continuously.
-bool is_relevant_to_start(const store::XenPath& parsed, DomId domid) {
-  if (parsed.side != store::XenPath::Side::kNone || parsed.host_domid != domid) return true;
-  constexpr std::array<std::string_view, 6> kRelevantPrefixes{
-      "name", "device", "error", "console", "control/shutdown", "hvmloader"};
-  return parsed.subpath.empty() || parsed.subpath == "vm" ||
-         std::ranges::any_of(kRelevantPrefixes, [&](std::string_view prefix) {
-           return parsed.subpath.starts_with(prefix);
-         });
+/// Decodes a value as it appears in a commit message. Keeps the ellipsis of a truncated value,
+/// because the report's filter relies on it to recognise a truncated credential.
+std::string decode_message_value(std::string_view text) {
+  if (!consume_prefix(text, "\"")) return std::string(text);
+  const std::string_view ellipsis = text.ends_with(store::kEllipsis) ? store::kEllipsis : "";
+  text = text.substr(0, text.rfind('"'));
+  return protocol::unescape(text).value_or(std::string(text)).append(ellipsis);
 }
 
-bool is_relevant_to_start(std::string_view path, DomId domid) {
-  return belongs_to_vm(path, domid) && is_relevant_to_start(store::parse_xen_path(path), domid);
-}
-
-/// Whether commits with this key may record a step of a device's setup.
-bool is_device_step(const store::CommitKey& key) {
-  using Kind = store::CommitKey::Kind;
-  return (key.kind == Kind::kNodeWritten || key.kind == Kind::kNodeCreated) &&
-         (key.text.ends_with("/state") || key.text.ends_with("/hotplug-status"));
-}
-
-/// Returns the directories that can contain the VM's nodes: its domain path, its toolstack
-/// directory and its directory in each class of dom0 backend.
-Result<std::vector<std::string>> vm_directories(const reader::TreeView& tree, DomId domid) {
-  std::vector<std::string> directories{fmt::format("/local/domain/{}", domid),
-                                       fmt::format("/libxl/{}", domid)};
-  const std::string backend_dir = "/local/domain/0/backend";
-  const auto node = VXS_TRY(tree.find(backend_dir));
-  if (!node) return directories;
-  const auto device_classes = VXS_TRY(tree.children(*node));
-  for (const reader::HistoryChild& device_class : device_classes) {
-    directories.push_back(fmt::format("{}/{}/{}", backend_dir, device_class.name, domid));
-  }
-  return directories;
-}
-
-Stamp make_stamp(const HistoryCommit& commit, std::map<Seq, std::string>& started_by_cache) {
-  Stamp stamp;
-  stamp.time_us = commit.time_us;
-  stamp.seq = commit.message.newest_seq();
-  const auto domid = reader::domain_of(commit);
-  if (!domid) {
-    stamp.actor = {.domid = 0, .name = "vxenstored", .is_daemon = true};
-    return stamp;
-  }
-  const reader::CommitConnection connection = reader::connection_of(commit);
-  stamp.actor = {*domid, *domid == 0 ? "dom0 kernel" : fmt::format("dom{}", *domid)};
-  if (connection.command.empty()) return stamp;
-  std::string& started_by =
-      started_by_cache[connection.first_seq == 0 ? stamp.seq : connection.first_seq];
-  if (const auto trailer_value = commit.started_by(); !trailer_value.empty())
-    started_by = trailer_value;
-  stamp.actor.name = format_process(connection, started_by);
-  return stamp;
+std::string shortened(std::string value) {
+  if (value.size() > kMaxValueBytes) value.erase(kMaxValueBytes).append(store::kEllipsis);
+  return value;
 }
 
 class InstanceReader {
  public:
-  InstanceReader(const reader::Repository& repository, DomId domid, BaselineLatency* baseline)
+  InstanceReader(const reader::Repository& repository, const InstanceLocation& location)
       : repository_(repository),
-        baseline_(baseline),
-        domid_(domid),
-        domid_component_('/' + std::to_string(domid)),
-        domain_path_("/local/domain" + domid_component_) {}
+        location_(location),
+        domid_(location.domid),
+        domain_path_(fmt::format("/local/domain/{}", domid_)),
+        age_(location.first_commit.age) {
+    history_.domid = domid_;
+  }
 
-  Result<InstanceHistory> run(const ObjectId& newest, Seq seq, std::int64_t now_us) {
-    newest_ = newest;
-    if (baseline_ != nullptr) sample_baseline();
-    std::int64_t until_us = now_us;
-    reader::ChainQuery query{
-        .key_filters = {[this](const auto& key) { return may_be_relevant(key); }}};
-    while (true) {  // Each iteration reads one instance, from newest to oldest.
-      Position position = Position::kWithin;
-      reader::CommitHead last;
-      Result<Position> scanned = position;
-      const auto result = reader::walk_chain(
-          repository_, newest, query, [&](const reader::CommitHead& head, const auto& bytes) {
-            if (query.up_to_seq && head.seq > *query.up_to_seq) return true;
-            last = head;
-            scanned = scan_commit(head, bytes);
-            position = scanned.value_or(position);
-            return scanned && position == Position::kWithin;
-          });
-      VXS_TRY(result);
-      VXS_TRY(scanned);
-      // If the walk reached the start of the history, the creation is not recorded.
-      const bool reached_history_start = position == Position::kWithin;
-      if (reached_history_start && commits_.empty()) break;
-      if (reached_history_start || last.first_seq <= seq) {
-        return build_instance(position == Position::kBefore ? last.tree : ObjectId{}, until_us);
-      }
-      until_us = last.time_us;
-      commits_.clear();
-      oldest_commits_.clear();
-      seen_introduction_ = seen_name_ = seen_guest_activity_ = false;
-      // This instance is too new. Continue with the commits that precede it.
-      query.up_to_seq = position == Position::kBefore ? last.seq : last.first_seq - 1;
+  Result<RecordedInstance> run(std::int64_t now_us) {
+    history_.until_us = now_us;
+    follow_domain(domid_);
+    follow_domain(0);
+    enqueue(location_.shared->snapshots, false);
+    if (location_.end_commit) queue_.emplace(location_.end_commit->age, location_.end_commit->id);
+    while (!queue_.empty() && !is_finished_) {
+      const auto next = queue_.extract(queue_.begin());
+      age_ = next.key();
+      VXS_TRY(read_commit(next.mapped()));
     }
-    return domain_not_found();
+    if (!history_.records.empty())
+      history_.until_us = std::max(history_.until_us, history_.records.back().stamp.time_us);
+    instance_.history = std::move(history_);
+    return std::move(instance_);
   }
 
  private:
-  /// Position of a commit relative to the instance being read.
-  enum class Position : std::uint8_t { kWithin, kAtStart, kBefore };
+  // Selection of commits.
 
-  [[nodiscard]] tl::unexpected<Error> domain_not_found() const {
-    return not_found(fmt::format(
-        "cannot find dom{0} in the history; for a VM named {0}, write {0}/DOMID", domid_));
-  }
-
-  /// Whether commits with this key may be relevant to the VM.
-  [[nodiscard]] bool may_be_relevant(const store::CommitKey& key) const {
-    using Kind = store::CommitKey::Kind;
-    switch (key.kind) {
-      case Kind::kDomainEvent:
-        return key.text == std::string_view(domid_component_).substr(1);
-      case Kind::kDomain:  // One commit by the guest is enough to show that it ran.
-        return !seen_guest_activity_ && key.text == std::string_view(domid_component_).substr(1);
-      case Kind::kSubtree:
-        return is_relevant_to_start(key.text, domid_) || may_contain_vm_nodes(key);
-      case Kind::kNodeCreated:
-      case Kind::kNodeWritten:
-        return key.text.find(domid_component_) != std::string_view::npos &&
-               is_relevant_to_start(key.text, domid_);
-      default:
-        return false;
+  /// Adds the commits of `list` that are not older than the current one.
+  void enqueue(const CommitList& list, bool leaves_gap) {
+    const std::uint64_t newest = location_.end_commit ? location_.end_commit->age : 0;
+    const auto begin = std::ranges::lower_bound(list, newest, {}, &CommitRef::age);
+    const std::span commits(begin,
+                            std::ranges::upper_bound(begin, list.end(), age_, {}, &CommitRef::age));
+    for (std::size_t i = 0; i < commits.size(); ++i) {
+      if (i == kCommitsPerEnd && commits.size() > 2 * kCommitsPerEnd) {
+        i = commits.size() - kCommitsPerEnd;
+        if (leaves_gap) gaps_.emplace_back(commits[i].age, commits[kCommitsPerEnd - 1].age);
+      }
+      queue_.emplace(commits[i].age, commits[i].id);
     }
   }
 
-  /// Whether a subtree that was created or removed as a whole may have contained nodes of the VM.
-  [[nodiscard]] bool may_contain_vm_nodes(const store::CommitKey& key) const {
-    constexpr std::string_view kBackendDir = "/local/domain/0/backend";
-    if (key.text.starts_with(kBackendDir)) {
-      return key.text.rfind('/') <= kBackendDir.size();  // All backends, or a whole device class.
+  /// Starts to read the nodes and events of a domain that serves the instance, or its own.
+  void follow_domain(DomId domid) {
+    if (domains_.size() == kMaxServingDomains || !domains_.insert(domid).second) return;
+    const auto& shared = location_.shared->by_domain;
+    if (const auto found = location_.commits.find(domid); found != location_.commits.end())
+      enqueue(found->second, true);
+    if (const auto found = shared.find(domid); found != shared.end()) enqueue(found->second, false);
+    if (!instance_.commits.empty()) queue_.erase(age_);  // It is being read.
+    if (domid != 0 && domid != domid_) {
+      const std::string name = reader::vm_name_in(tree(), domid);
+      history_.domain_labels[domid] = reader::vm_label(name, domid);
     }
-    const auto covers = [&](std::string_view path) {
-      return store::may_touch({store::CommitKey::Kind::kNodeCreated, path}, key.text);
-    };
-    return covers(domain_path_) || covers("/libxl" + domid_component_);
   }
 
-  Result<Position> scan_commit(const reader::CommitHead& head, const std::string& bytes) {
-    if (head.is_structural) return Position::kWithin;
-    const auto commit = VXS_TRY(head.second_parent.is_null()
-                                    ? reader::parse_commit(head.id, bytes)
-                                    : reader::read_commit(repository_, head.second_parent));
-    Position position = Position::kWithin;
-    for (const HistoryCommit& record : reader::expand_records(commit)) {
-      position = std::max(position, scan_record(record));
-    }
-    return position;
+  /// Whether commits around the current one were dropped because there were too many.
+  [[nodiscard]] bool is_in_gap() const {
+    return std::ranges::any_of(
+        gaps_, [&](const auto& gap) { return age_ > gap.first && age_ < gap.second; });
   }
 
-  /// Whether the history contains any domain events. Read errors are ignored.
-  [[nodiscard]] bool history_has_domain_events() const {
-    const auto is_domain_event = [](const store::CommitKey& key) {
-      return key.kind == store::CommitKey::Kind::kDomainEvent;
-    };
-    bool found = false;
-    (void)reader::walk_chain(repository_, newest_, {.key_filters = {is_domain_event}},
-                             [&](const auto&, const std::string& bytes) {
-                               const auto commit = store::parse_commit(bytes);
-                               found = commit && store::is_domain_event_commit(commit->message);
-                               return !found;
-                             });
-    return found;
+  /// The tree of the current commit.
+  [[nodiscard]] reader::TreeView tree() const {
+    return {repository_, instance_.commits.back().tree};
   }
 
-  void sample_baseline() {
-    int remaining = kMaxBaselineCommits;
-    (void)reader::walk_chain(repository_, newest_, {.key_filters = {is_device_step}},
-                             [&](const reader::CommitHead& head, const std::string& bytes) {
-                               baseline_->record_commit(bytes, head.time_us);
-                               if (!head.second_parent.is_null()) {
-                                 const auto text =
-                                     repository_.object(head.second_parent, GIT_OBJECT_COMMIT);
-                                 if (text) baseline_->record_commit(*text, head.time_us);
-                               }
-                               return --remaining > 0;
-                             });
-  }
-
-  Position scan_record(const HistoryCommit& commit) {
-    const std::string_view event = commit.domain_event();
-    if (!event.empty()) {
-      if (reader::domain_of(commit) != domid_) return Position::kWithin;
-      if (event == "released" && seen_introduction_) return Position::kBefore;
-      seen_introduction_ = seen_introduction_ || event == "introduced";
-      retain_commit(commit);
-      return Position::kWithin;
-    }
-    const reader::CommitRequests requests = reader::parse_requests(commit);
-    // One commit by the guest is enough to show that it ran.
-    const bool is_guest_activity = !seen_guest_activity_ && reader::domain_of(commit) == domid_;
-    seen_guest_activity_ = seen_guest_activity_ || is_guest_activity;
-    bool affects_vm = is_guest_activity || !requests.complete || requests.requests.empty();
-    Position position = Position::kWithin;
-    for (const reader::CommitRequest& request : requests.requests) {
-      affects_vm = affects_vm || is_relevant_to_start(request.path, domid_);
-      seen_name_ = seen_name_ || request.path == domain_path_ + "/name";
-      if (request.path != domain_path_ || request.op != "create") continue;
-      // A late hotplug script can implicitly recreate the domain path of a destroyed VM. That does
-      // not start a new instance.
-      const bool starts_instance = !request.implicit || seen_introduction_ || seen_name_;
-      if (starts_instance) position = Position::kAtStart;
-    }
-    if (affects_vm) retain_commit(commit);
-    // Within one transaction the name is written after the domain path is created, so check again.
-    if (position == Position::kWithin && seen_name_ && creates_domain_path(requests))
-      position = Position::kAtStart;
-    return position;
-  }
-
-  void retain_commit(const HistoryCommit& commit) {
-    if (commits_.size() < kMaxCommits / 2) {
-      commits_.push_back(commit);
-      return;
-    }
-    oldest_commits_.push_back(commit);
-    if (oldest_commits_.size() > kMaxCommits / 2) oldest_commits_.pop_front();
-  }
-
-  [[nodiscard]] bool creates_domain_path(const reader::CommitRequests& requests) const {
-    return std::ranges::any_of(requests.requests, [&](const reader::CommitRequest& request) {
-      return request.path == domain_path_ && request.op == "create";
+  Result<ObjectId> tree_of(const ObjectId& commit) const {
+    if (commit.is_null()) return ObjectId{};
+    return reader::read_commit_head(repository_, commit).map([](const auto& head) {
+      return head.tree;
     });
   }
 
-  /// Builds the instance from the collected commits. `before` is the tree just before the instance
-  /// started; if it is null, the tree of the first commit's parent is used.
-  Result<InstanceHistory> build_instance(const ObjectId& before, std::int64_t until_us) {
-    InstanceHistory instance;
-    instance.domid = domid_;
-    instance.until_us = until_us;
-    instance.has_domain_events = seen_introduction_ || history_has_domain_events();
-    commits_.insert(commits_.end(), oldest_commits_.begin(), oldest_commits_.end());
-    std::ranges::reverse(commits_);
-    ObjectId tree = before;
-    if (tree.is_null() && !commits_.empty() && !commits_.front().parents.empty()) {
-      const auto parent =
-          VXS_TRY(reader::read_commit_head(repository_, commits_.front().parents.front()));
-      tree = parent.tree;
-    }
-    VXS_TRY(add_orphaned_nodes(instance, tree));
-    instance.uuid = reader::vm_identity_in(reader::TreeView(repository_, tree), domid_).uuid;
-    for (const HistoryCommit& commit : commits_) {
-      const Stamp stamp = make_stamp(commit, started_by_cache_);
-      instance.until_us = std::max(instance.until_us, stamp.time_us);
-      if (const auto event = commit.domain_event(); !event.empty()) {
-        apply_domain_event(instance, commit, event, stamp);
-        continue;
-      }
-      VXS_TRY(add_changes(instance, commit, stamp));
-      const auto link = current_nodes_.find(domain_path_ + "/vm");
-      if (link != current_nodes_.end() && link->second.stamp.seq == stamp.seq)
-        apply_identity(instance, commit, stamp);
-    }
-    if (instance.changes.empty() && !instance.introduced_at) {
-      return domain_not_found();
-    }
-    // A Xenstore domain is running before its nodes are written, and is never introduced.
-    if (!instance.introduced_at && is_xenstore_domain(commits_.back().tree))
-      instance.introduced_at = instance.changes.front().stamp;
-    label_guest_changes(instance);
-    return instance;
-  }
+  // Commits.
 
-  /// Whether init-xenstore-domain has recorded this domain as the one that runs the daemon.
-  [[nodiscard]] bool is_xenstore_domain(const ObjectId& root) const {
-    const reader::TreeView tree(repository_, root);
-    const auto node = tree.find("/tool/xenstored/domid").value_or(std::nullopt);
-    return node && tree.value(*node).value_or("") == std::to_string(domid_);
-  }
-
-  /// Replaces the actor "dom5" with "web1 (dom5)" in the VM's own changes.
-  static void label_guest_changes(InstanceHistory& instance) {
-    const std::string unnamed = reader::vm_label("", instance.domid);
-    const std::string label = instance_label(instance);
-    for (NodeChange& change : instance.changes) {
-      Stamp& stamp = change.stamp;
-      if (stamp.actor.domid == instance.domid && stamp.actor.name == unnamed)
-        stamp.actor.name = label;
+  Result<void> read_commit(const ObjectId& id) {
+    auto commit = VXS_TRY(reader::read_commit(repository_, id));
+    const InstanceCommit current{commit.message.newest_seq(), commit.time_us, id, commit.tree,
+                                 commit.parents.empty() ? ObjectId{} : commit.parents.front()};
+    if (instance_.commits.empty()) note_source(commit);
+    VXS_TRY(close_gap(current));
+    instance_.commits.push_back(current);
+    if (commit.is_merge()) commit = VXS_TRY(reader::read_commit(repository_, commit.parents[1]));
+    const store::CommitMessage& message = commit.message;
+    const bool is_aggregate = message.range && message.range->is_aggregate;
+    if (is_aggregate || (message.requests.empty() && commit.domain_event().empty()))
+      return read_snapshot(commit);
+    const std::vector<HistoryCommit> records = reader::expand_records(commit);
+    for (const HistoryCommit& record : records | std::views::reverse) {
+      if (record.seq() >= location_.end_seq) return finish(make_stamp(record));
+      if (record.seq() >= location_.first_seq) VXS_TRY(read_record(record));
     }
-  }
-
-  /// Handles a commit that wrote the domain's `vm` node.
-  void apply_identity(InstanceHistory& instance, const HistoryCommit& commit,
-                      const Stamp& stamp) const {
-    using Migration = reader::VmIdentity::Migration;
-    auto identity = reader::vm_identity_in(reader::TreeView(repository_, commit.tree), domid_);
-    // The tree of a squashed commit may no longer contain the domain.
-    if (!identity.uuid.empty()) instance.uuid = std::move(identity.uuid);
-    const bool is_incoming = identity.migration == Migration::kIncoming;
-    if (instance.awaits_migration && !is_incoming) instance.migrated_in_at = stamp;
-    instance.awaits_migration = is_incoming;
-    if (identity.migration == Migration::kOutgoing) instance.migrated_out_at = stamp;
-  }
-
-  static void apply_domain_event(InstanceHistory& instance, const HistoryCommit& commit,
-                                 std::string_view event, const Stamp& stamp) {
-    if (event == "introduced") {
-      instance.introduced_at = stamp;
-      instance.incarnation = commit.message.incarnation.value_or(0);
-    } else if (event == "released") {
-      instance.released_at = stamp;
-    } else if (event == "resumed") {
-      instance.shut_down_at.reset();
-      instance.shutdown_kind = diagnosis::Shutdown::kNone;
-    } else if (event.starts_with("shutdown ")) {
-      instance.shut_down_at = stamp;
-      instance.shutdown_reason = event.substr(event.find(' ') + 1);
-      const bool is_crash =
-          instance.shutdown_reason == "crash" || instance.shutdown_reason == "watchdog";
-      instance.shutdown_kind = is_crash ? diagnosis::Shutdown::kCrash : diagnosis::Shutdown::kClean;
-    }
-  }
-
-  Result<void> add_orphaned_nodes(InstanceHistory& instance, const ObjectId& tree) {
-    auto nodes = VXS_TRY(collect_vm_nodes(reader::TreeView(repository_, tree), domid_));
-    for (const NodeChange& node : nodes) current_nodes_.insert_or_assign(node.path, node);
-    instance.orphaned_nodes = std::move(nodes);
     return {};
   }
 
-  Result<void> add_changes(InstanceHistory& instance, const HistoryCommit& commit,
-                           const Stamp& stamp) {
-    if (commit.enclosing_range) {
-      add_requests(instance, commit, stamp);
+  void note_source(const HistoryCommit& first) {
+    const store::HistorySource source = store::parse_history_source(first.message.boot_id);
+    history_.has_times = source.has_times();
+    history_.has_shutdown_events = !source.is_ingested();
+    const bool is_created = std::ranges::any_of(first.message.requests, [&](const auto& request) {
+      return request.path == domain_path_ + "/name" ||
+             (request.path == domain_path_ && !request.implicit);
+    });
+    history_.is_partial = source.is_partial && !is_created;
+  }
+
+  /// Ends the instance because the next one has started.
+  Result<void> finish(Stamp stamp) {
+    is_finished_ = true;
+    history_.until_us = stamp.time_us;
+    instance_.commits.pop_back();
+    stamp.actor = {.domid = 0, .name = "", .is_daemon = true};
+    if (!history_.records.empty())
+      history_.records.push_back(
+          {.stamp = std::move(stamp), .changes = {{ChangeKind::kRemove, domain_path_}}});
+    return {};
+  }
+
+  /// After a run of dropped commits, adds their net result.
+  Result<void> close_gap(const InstanceCommit& next) {
+    const auto is_passed = [&](const auto& gap) { return age_ <= gap.first; };
+    if (!gap_start_ &&
+        std::ranges::any_of(gaps_, [&](const auto& gap) { return age_ < gap.second; }))
+      gap_start_ = instance_.commits.back();
+    if (!gap_start_ || is_in_gap()) return {};
+    std::erase_if(gaps_, is_passed);
+    const InstanceCommit start = *std::exchange(gap_start_, std::nullopt);
+    const ObjectId after = VXS_TRY(tree_of(next.parent));
+    Record record{.stamp = {next.time_us, next.seq - 1, {}, true}, .gap_since_us = start.time_us};
+    VXS_TRY(compare_trees(record, start.tree, after));
+    history_.records.push_back(std::move(record));
+    return {};
+  }
+
+  /// Reads a commit that does not list its changes: a snapshot, gap, reset or aggregate commit.
+  Result<void> read_snapshot(const HistoryCommit& commit) {
+    const Stamp stamp{commit.time_us, commit.message.newest_seq(), {}, true};
+    const bool is_first = history_.records.empty();
+    if (commit.subject.starts_with("reset:") && !is_first) {
+      history_.records.push_back({.stamp = stamp, .is_host_reboot = true});
+      history_.records.back().stamp.is_inferred = false;
+      is_finished_ = true;
       return {};
     }
+    if (stamp.seq >= location_.end_seq) return finish(stamp);
+    if (is_in_gap()) return {};
+    Record record{.stamp = stamp};
+    const InstanceCommit& current = instance_.commits.back();
     ObjectId before;
-    if (!commit.parents.empty()) {
-      const auto parent = VXS_TRY(reader::read_commit_head(repository_, commit.parents.front()));
+    if (!is_first && !current.parent.is_null()) {
+      const auto parent = VXS_TRY(reader::read_commit_head(repository_, current.parent));
       before = parent.tree;
+      if (commit.message.gap) record.gap_since_us = parent.time_us;
     }
-    return reader::diff_trees(
-        reader::TreeView(repository_, before), reader::TreeView(repository_, commit.tree), "/",
-        [&](const reader::NodeChange& node) {
-          if (belongs_to_vm(node.path, domid_)) {
-            add_change(instance, {stamp, node.path, node.new_value, node.created, node.new_perms});
-          }
-          return true;
-        });
+    // An instance that starts in a gap may also have failed in it.
+    if (is_first && commit.message.gap) record.gap_since_us = commit.time_us;
+    VXS_TRY(compare_trees(record, before, current.tree));
+    add(std::move(record));
+    infer_events(stamp, before);
+    return {};
   }
 
-  void add_change(InstanceHistory& instance, NodeChange change) {
-    if (change.value) {
-      current_nodes_.insert_or_assign(change.path, change);
+  /// Derives the domain events that a snapshot replaces.
+  void infer_events(const Stamp& stamp, const ObjectId& before) {
+    for (const DomId domid : domains_) {
+      if (domid == 0 || history_.records.empty()) continue;
+      const auto add_event = [&](std::string event) {
+        history_.records.push_back({.stamp = stamp, .domain_event = std::move(event)});
+        history_.records.back().stamp.actor.domid = domid;
+      };
+      const std::string file = reader::domain_file(repository_, tree().root(), domid);
+      const std::string old_file = reader::domain_file(repository_, before, domid);
+      if (domid == domid_ && !file.empty()) {
+        history_.incarnation =
+            parse_integer<Incarnation>(store::domain_file_value(file, "incarnation")).value_or(0);
+        add_event("introduced");
+      }
+      const std::string_view shutdown = store::domain_file_value(file, "shutdown");
+      if (!shutdown.empty())
+        add_event(fmt::format("shutdown {}", shutdown.substr(shutdown.find(' ') + 1)));
+      if (shutdown.empty() && !file.empty() &&
+          !store::domain_file_value(old_file, "shutdown").empty())
+        add_event("resumed");
+      const bool is_missing =
+          domid != domid_ && !history_.is_partial &&
+          !tree().find(fmt::format("/local/domain/{}", domid)).value_or(std::nullopt);
+      if (is_missing || (file.empty() && !old_file.empty())) add_event("released");
+    }
+  }
+
+  // Records.
+
+  Stamp make_stamp(const HistoryCommit& commit) {
+    Stamp stamp{commit.time_us, commit.message.newest_seq(), {}};
+    const auto domid = commit.message.domid();
+    const reader::CommitConnection connection = reader::connection_of(commit);
+    if (!domid) {
+      stamp.actor = {.domid = 0, .name = "vxenstored", .is_daemon = true};
+    } else if (connection.command.empty()) {
+      stamp.actor = {*domid, label_of(*domid)};
     } else {
-      current_nodes_.erase(change.path);
+      std::string& started_by =
+          started_by_[connection.first_seq == 0 ? stamp.seq : connection.first_seq];
+      if (!commit.started_by().empty()) started_by = commit.started_by();
+      stamp.actor = {*domid, format_process(connection, started_by)};
     }
-    instance.changes.push_back(std::move(change));
+    return stamp;
   }
 
-  /// Adds the changes of a record in a squashed or aggregate commit. The record has no tree of its
-  /// own, so the changes come from the requests in the commit message.
-  void add_requests(InstanceHistory& instance, const HistoryCommit& commit, const Stamp& stamp) {
-    for (const reader::CommitRequest& request : reader::parse_requests(commit).requests) {
-      const std::string path = protocol::unescape(request.path).value_or(request.path);
-      if (request.op == "rm") {
-        remove_subtree(instance, path, stamp);
-      } else if (!belongs_to_vm(path, domid_)) {
-        continue;
-      } else if (request.op == "perms") {
-        const auto existing = current_nodes_.find(path);
-        auto permissions = store::parse_permissions(request.new_value);
-        if (existing == current_nodes_.end() || !permissions) continue;
-        add_change(instance, {stamp, path, existing->second.value, false, *std::move(permissions)});
-      } else {
-        const auto existing = current_nodes_.find(path);
-        const bool is_new = request.op == "create" || existing == current_nodes_.end();
-        auto permissions = is_new ? inherited_permissions(path) : existing->second.permissions;
-        add_change(instance,
-                   {stamp, path, decode_value(request.new_value), is_new, std::move(permissions)});
+  [[nodiscard]] std::string label_of(DomId domid) const {
+    if (domid == 0) return "dom0 kernel";
+    if (domid == domid_) return reader::vm_label(store::format_vm_name(name_), domid);
+    const auto found = history_.domain_labels.find(domid);
+    return found == history_.domain_labels.end() ? reader::vm_label("", domid) : found->second;
+  }
+
+  Result<void> read_record(const HistoryCommit& commit) {
+    Record record{.stamp = make_stamp(commit), .domain_event = std::string(commit.domain_event())};
+    const DomId author = record.stamp.actor.domid;
+    if (!record.domain_event.empty()) {
+      if (author == 0 || !domains_.contains(author)) return {};
+      if (author == domid_ && record.domain_event == "introduced")
+        history_.incarnation = commit.message.incarnation.value_or(0);
+      if (record.domain_event == "released") record.stamp.actor.name = "Xen";
+      history_.records.push_back(std::move(record));
+      return {};
+    }
+    if (is_in_gap()) return {};
+    const bool is_complete =
+        std::ranges::all_of(commit.message.requests, &store::RequestTrailer::is_listed);
+    if (!is_complete && !commit.enclosing_range) {
+      const ObjectId before = VXS_TRY(tree_of(instance_.commits.back().parent));
+      VXS_TRY(compare_trees(record, before, tree().root()));
+    } else {
+      for (const store::RequestTrailer& request : commit.message.requests)
+        read_request(record, request);
+      // A record in a squashed commit has no tree that would show the changes that are not listed.
+      const auto is_device = [](const NodeChange& change) {
+        return !diagnosis::classify_node(change.path).device_id.empty();
+      };
+      if (!is_complete && std::ranges::any_of(record.changes, is_device))
+        record.gap_since_us = record.stamp.time_us;
+    }
+    add(std::move(record));
+    return {};
+  }
+
+  void read_request(Record& record, const store::RequestTrailer& request) {
+    if (!request.is_listed() || !is_wanted(request.path, request.kind(), record)) return;
+    NodeChange change{request.kind(), std::string(request.path)};
+    if (change.kind == ChangeKind::kSetPerms) {
+      change.permissions =
+          store::parse_permissions(request.new_value()).value_or(change.permissions);
+    } else if (change.kind != ChangeKind::kRemove) {
+      change.value = full_value(change.path, decode_message_value(request.new_value()));
+    }
+    add_change(record, std::move(change));
+  }
+
+  /// Replaces a truncated value by the one in the tree, unless that has changed since.
+  [[nodiscard]] std::string full_value(const std::string& path, std::string value) const {
+    if (!value.ends_with(store::kEllipsis)) return value;
+    const auto node = tree().find(path).value_or(std::nullopt);
+    std::string full = node ? tree().value(*node).value_or("") : "";
+    return full.starts_with(value.substr(0, value.size() - store::kEllipsis.size()))
+               ? shortened(std::move(full))
+               : value;
+  }
+
+  [[nodiscard]] bool is_wanted(std::string_view path, ChangeKind kind, const Record& record) const {
+    const NodeRole role = diagnosis::classify_node(path);
+    if (role.kind == NodeRole::Kind::kNone || !domains_.contains(role.host_domid)) return false;
+    if (role.kind == NodeRole::Kind::kGuestAgent)
+      return role.domid == domid_ && record.stamp.actor.domid == domid_ && record.changes.empty();
+    if (kind != ChangeKind::kRemove)
+      return role.domid == domid_ && role.kind != NodeRole::Kind::kAncestor;
+    // The first record may remove the nodes of an earlier instance.
+    if (history_.records.empty()) return false;
+    return !role.domid || role.domid == domid_ ||
+           (role.kind == NodeRole::Kind::kDomain && role.key.empty());
+  }
+
+  /// Adds a change, and follows the toolstack's links to other domains.
+  void add_change(Record& record, NodeChange change) {
+    const NodeRole role = diagnosis::classify_node(change.path);
+    const bool is_by_toolstack = record.stamp.actor.domid != domid_ || domid_ == 0;
+    if (role.kind == NodeRole::Kind::kFrontend && role.key == "backend" && is_by_toolstack) {
+      const NodeRole backend = diagnosis::classify_node(change.value);
+      if (backend.kind == NodeRole::Kind::kBackend && backend.domid == domid_ &&
+          backends_.size() < kMaxBackends) {
+        follow_domain(backend.host_domid);
+        backends_.insert(change.value);
+      }
+    } else if (role.kind == NodeRole::Kind::kDomain && !change.value.empty()) {
+      if (role.key == "name") name_ = change.value;
+      if (role.key == "vm") record.identity = read_identity();
+      if (role.key == "image/device-model-domid" && is_by_toolstack) {
+        device_model_domid_ = parse_integer<DomId>(change.value).value_or(0);
+        follow_domain(device_model_domid_);
       }
     }
+    record.changes.push_back(std::move(change));
   }
 
-  /// Returns the permissions that a new node at `path` inherits from its parent.
-  [[nodiscard]] std::vector<protocol::PermEntry> inherited_permissions(
-      const std::string& path) const {
-    const auto parent = current_nodes_.find(path.substr(0, path.rfind('/')));
-    return parent == current_nodes_.end() ? std::vector<protocol::PermEntry>()
-                                          : parent->second.permissions;
+  [[nodiscard]] diagnosis::Identity read_identity() const {
+    using Migration = reader::VmIdentity::Migration;
+    reader::VmIdentity identity = reader::vm_identity_in(tree(), domid_);
+    const auto side = identity.migration == Migration::kIncoming ? diagnosis::Migration::kIncoming
+                                                                 : diagnosis::Migration::kOutgoing;
+    return {std::move(identity.uuid),
+            identity.migration == Migration::kNone ? diagnosis::Migration::kNone : side};
   }
 
-  void remove_subtree(InstanceHistory& instance, const std::string& path, const Stamp& stamp) {
-    std::vector<std::string> removed_paths;
-    for (auto node = current_nodes_.lower_bound(path); node != current_nodes_.end(); ++node) {
-      if (!node->first.starts_with(path)) break;
-      if (node->first.size() == path.size() || node->first[path.size()] == '/') {
-        removed_paths.push_back(node->first);
-      }
+  void add(Record record) {
+    const bool is_by_guest = record.stamp.actor.domid == domid_ && domid_ != 0;
+    if (!record.changes.empty() || record.gap_since_us || is_by_guest)
+      history_.records.push_back(std::move(record));
+  }
+
+  // Trees.
+
+  /// Adds the differences between two trees to `record`.
+  Result<void> compare_trees(Record& record, const ObjectId& before, const ObjectId& after) {
+    const reader::TreeView from(repository_, before), to(repository_, after);
+    const bool is_by_guest = record.stamp.actor.domid != 0;
+    std::size_t compared = 0;
+    const auto compare = [&](const std::string& path) {
+      return reader::diff_trees(
+          from, to, path,
+          [&](const reader::NodeChange& node) {
+            add_difference(record, node);
+            return ++compared < (is_by_guest ? kMaxChangesByGuest : kMaxChanges);
+          },
+          [&](std::string_view child) {
+            const NodeRole role = diagnosis::classify_node(child);
+            return role.kind != NodeRole::Kind::kNone && role.domid == domid_;
+          });
+    };
+    VXS_TRY(compare(fmt::format("/libxl/{}/type", domid_)));
+    VXS_TRY(compare(domain_path_));
+    for (std::string backend : backends_) {
+      VXS_TRY(compare(backend));
+      VXS_TRY(compare(backend.insert(backend.find("/backend/"), "/error") + "/error"));
     }
-    for (std::string& removed_path : removed_paths)
-      add_change(instance, {stamp, std::move(removed_path), std::nullopt, false, {}});
+    return compare(fmt::format("/local/domain/{}/device-model/{}", device_model_domid_, domid_));
   }
 
-  /// Decodes a value as it appears in a commit message, where long values are truncated.
-  static std::string decode_value(std::string_view text) {
-    if (!text.starts_with('"')) return std::string(text);
-    // Keep the ellipsis: the report's filter relies on it to recognise a truncated credential.
-    const std::string ellipsis = text.ends_with("…") ? "…" : "";
-    text.remove_prefix(1);
-    text = text.substr(0, text.rfind('"'));
-    return protocol::unescape(text).value_or(std::string(text)) + ellipsis;
+  void add_difference(Record& record, const reader::NodeChange& node) {
+    const auto add_if_wanted = [&](NodeChange change) {
+      if (is_wanted(change.path, change.kind, record)) add_change(record, std::move(change));
+    };
+    if (node.removed && !node.parent_removed) add_if_wanted({ChangeKind::kRemove, node.path});
+    if (!node.new_value) return;
+    if (node.created || node.value_changed())
+      add_if_wanted({node.created ? ChangeKind::kCreate : ChangeKind::kWrite, node.path,
+                     shortened(*node.new_value)});
+    if (node.created || node.perms_changed())
+      add_if_wanted({ChangeKind::kSetPerms, node.path, "", node.new_perms});
   }
 
   const reader::Repository& repository_;
-  BaselineLatency* baseline_;  ///< Null if no baseline was requested.
-  ObjectId newest_;
+  const InstanceLocation& location_;
   DomId domid_;
-  std::string domid_component_;  ///< For example "/5".
   std::string domain_path_;
-  std::vector<HistoryCommit> commits_;        ///< Newest first.
-  std::deque<HistoryCommit> oldest_commits_;  ///< The oldest commits, once `commits_` is full.
-  bool seen_introduction_ = false, seen_name_ = false, seen_guest_activity_ = false;
-  std::map<Seq, std::string> started_by_cache_;
-  /// The VM's nodes after the changes so far.
-  std::map<std::string, NodeChange, std::less<>> current_nodes_;
+  RecordedInstance instance_;
+  diagnosis::InstanceHistory history_;
+
+  std::map<std::uint64_t, ObjectId, std::greater<>> queue_;  ///< By age, oldest first.
+  std::uint64_t age_;                                        ///< Of the current commit.
+  /// The ages of the commits on either side of each run of dropped commits: newer, older.
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> gaps_;
+  std::optional<InstanceCommit> gap_start_;  ///< The last commit before the current such run.
+  bool is_finished_ = false;
+
+  std::set<DomId> domains_;
+  std::set<std::string> backends_;  ///< The backend directories that the toolstack linked to.
+  DomId device_model_domid_ = 0;
+  std::string name_;
+  std::map<Seq, std::string> started_by_;  ///< By the first record of each connection.
 };
 
 }  // namespace
 
-std::optional<DomId> relevant_domid(const store::CommitKey& key) {
-  if (key.kind == store::CommitKey::Kind::kDomainEvent) {
-    return key.text == "0" ? std::nullopt : parse_integer<DomId>(key.text);
-  }
-  if (!key.is_node()) return std::nullopt;
-  const store::XenPath node = store::parse_xen_path(key.text);
-  return node.domid.value_or(0) != 0 && is_relevant_to_start(node, *node.domid) ? node.domid
-                                                                                : std::nullopt;
-}
-
-bool belongs_to_vm(std::string_view path, DomId domid) {
-  const store::XenPath parsed = store::parse_xen_path(path);
-  if (parsed.domid == domid) return true;
-  constexpr std::string_view kErrorPrefix = "error/backend/";
-  if (!parsed.subpath.starts_with(kErrorPrefix)) return false;
-  const std::string_view device = parsed.subpath.substr(kErrorPrefix.size());  // "vif/5/0/error"
-  const std::size_t domid_pos = std::min(device.find('/'), device.size() - 1) + 1;
-  return device.substr(domid_pos).starts_with(std::to_string(domid) + '/');
-}
-
-Result<std::vector<NodeChange>> collect_vm_nodes(const reader::TreeView& tree, DomId domid) {
-  const auto directories = VXS_TRY(vm_directories(tree, domid));
-  std::vector<NodeChange> nodes;
-  const reader::TreeView empty_tree(tree.repository(), {});
-  for (const std::string& directory : directories) {
-    const auto result =
-        reader::diff_trees(empty_tree, tree, directory, [&](const reader::NodeChange& node) {
-          if (belongs_to_vm(node.path, domid)) {
-            nodes.push_back({{}, node.path, node.new_value, false, node.new_perms});
-          }
-          return true;
-        });
-    VXS_TRY(result);
-  }
-  return nodes;
-}
-
-Result<InstanceHistory> read_instance(const reader::Repository& repository, const ObjectId& head,
-                                      DomId domid, Seq seq, std::int64_t now_us,
-                                      BaselineLatency* baseline) {
-  return InstanceReader(repository, domid, baseline).run(head, seq, now_us);
-}
-
-Result<InstanceHistory> load_instance(const CommonOptions& common,
-                                      const reader::Repository& repository, const std::string& vm,
-                                      std::optional<BaselineLatency>* baseline) {
-  const auto id = VXS_TRY(repository.main_head());
-  const auto head = VXS_TRY(reader::read_commit_head(repository, id));
-  const auto found = VXS_TRY(reader::find_vm(repository, id, vm));
-  if (baseline != nullptr) baseline->emplace(found.domid);
-  return read_instance(repository, id, found.domid,
-                       found.from_seq == 0 ? found.to_seq : found.from_seq,
-                       history_as_of_us(common, head), baseline == nullptr ? nullptr : &**baseline);
+Result<RecordedInstance> read_instance(const reader::Repository& repository,
+                                       const InstanceLocation& location, std::int64_t now_us) {
+  return InstanceReader(repository, location).run(now_us);
 }
 
 }  // namespace vxs::tools

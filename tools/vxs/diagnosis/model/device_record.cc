@@ -17,7 +17,8 @@ constexpr std::size_t kMaxDeviceSteps = 64;
 
 Xenbus parse_xenbus(std::string_view value) {
   if (value.starts_with(store::kOmitted) || value == store::kRedacted) return Xenbus::kOmitted;
-  return store::xenbus_state(value).empty() ? Xenbus::kInvalid : static_cast<Xenbus>(value[0] - '0');
+  return store::xenbus_state(value).empty() ? Xenbus::kInvalid
+                                            : static_cast<Xenbus>(value[0] - '0');
 }
 
 std::string describe_xenbus(Xenbus state, const std::string& value) {
@@ -155,7 +156,8 @@ Wait closing_wait(const DeviceState& state, Phase phase) {
   if (is_closing(state.frontend) && state.backend != Xenbus::kClosed)
     return backend_must(phase, "follow the frontend and close the device");
   if (state.frontend == Xenbus::kInitialising) return backend_must(phase, "reopen the device");
-  return frontend_must(phase, is_closing(state.frontend) ? "reopen the device" : "close the device");
+  return frontend_must(phase,
+                       is_closing(state.frontend) ? "reopen the device" : "close the device");
 }
 
 /// Only PCI devices use these states.

@@ -33,7 +33,8 @@ constexpr std::array<Drivers, 7> kDrivers{{
 }};
 
 Drivers drivers_of(const DeviceRecord& device) {
-  const auto* const found = std::ranges::find(kDrivers, device.backend_class, &Drivers::backend_class);
+  const auto* const found =
+      std::ranges::find(kDrivers, device.backend_class, &Drivers::backend_class);
   if (found != kDrivers.end()) return *found;
   return {"", device.is_served_by_qemu() ? "QEMU is running" : "the backend driver is loaded",
           "a driver for this device"};
@@ -45,10 +46,17 @@ int error_number(std::string_view report) {
 }
 
 std::string with_error_name(const std::string& report) {
-  constexpr std::array<std::pair<int, std::string_view>, 11> kNames{{
-      {EPERM, "EPERM"}, {ENOENT, "ENOENT"}, {EIO, "EIO"}, {E2BIG, "E2BIG"}, {ENOMEM, "ENOMEM"},
-      {EACCES, "EACCES"}, {EBUSY, "EBUSY"}, {ENODEV, "ENODEV"}, {EINVAL, "EINVAL"},
-      {ENOSPC, "ENOSPC"}, {EROFS, "EROFS"}}};
+  constexpr std::array<std::pair<int, std::string_view>, 11> kNames{{{EPERM, "EPERM"},
+                                                                     {ENOENT, "ENOENT"},
+                                                                     {EIO, "EIO"},
+                                                                     {E2BIG, "E2BIG"},
+                                                                     {ENOMEM, "ENOMEM"},
+                                                                     {EACCES, "EACCES"},
+                                                                     {EBUSY, "EBUSY"},
+                                                                     {ENODEV, "ENODEV"},
+                                                                     {EINVAL, "EINVAL"},
+                                                                     {ENOSPC, "ENOSPC"},
+                                                                     {EROFS, "EROFS"}}};
   const auto* const found =
       std::ranges::find(kNames, error_number(report), [](const auto& name) { return name.first; });
   return found == kNames.end() ? report : fmt::format("{} ({})", report, found->second);
@@ -145,7 +153,8 @@ class DeviceRules {
     const auto later = std::ranges::find_if(
         finding.evidence, [&](const Step& step) { return step.stamp.seq > finding.at.seq; });
     const bool is_loss = finding.cause == Cause::kBackendDomainLost;
-    finding.evidence.insert(later, {finding.at, is_loss ? "domain" : "access", is_loss ? "lost" : "refused", true});
+    finding.evidence.insert(
+        later, {finding.at, is_loss ? "domain" : "access", is_loss ? "lost" : "refused", true});
   }
 
   // Descriptions.
@@ -158,7 +167,8 @@ class DeviceRules {
     return (name.empty() ? "the hotplug script" : "hotplug script " + name) + in_backend_domain();
   }
   [[nodiscard]] std::string backend_name() const {
-    return (device_.is_served_by_qemu() ? "QEMU's backend" : "the backend driver") + in_backend_domain();
+    return (device_.is_served_by_qemu() ? "QEMU's backend" : "the backend driver") +
+           in_backend_domain();
   }
   [[nodiscard]] std::string backend_log() const {
     if (device_.is_served_by_qemu() && device_.backend_domid == 0) return device_model_log(vm_);
@@ -171,10 +181,14 @@ class DeviceRules {
   // Explicit errors.
 
   [[nodiscard]] std::optional<Finding> omitted_state() const {
-    if (state_.frontend != Xenbus::kOmitted && state_.backend != Xenbus::kOmitted) return std::nullopt;
+    if (state_.frontend != Xenbus::kOmitted && state_.backend != Xenbus::kOmitted)
+      return std::nullopt;
     Finding finding = incomplete_finding(
-        steps_.back().stamp, fmt::format("the history omits the state of {}, because its writer exceeded the history quota or the value is redacted", name_));
-    finding.hint = fmt::format("Run 'xenstore-ls /local/domain/{}/device' to see the current state", vm_.domid);
+        steps_.back().stamp, fmt::format("the history omits the state of {}, because its writer "
+                                         "exceeded the history quota or the value is redacted",
+                                         name_));
+    finding.hint = fmt::format("Run 'xenstore-ls /local/domain/{}/device' to see the current state",
+                               vm_.domid);
     return finding;
   }
 
@@ -191,8 +205,9 @@ class DeviceRules {
     Finding finding = error_finding(
         Cause::kBackendDomainLost, loss->at,
         fmt::format("driver domain {}, which serves {}, {}", domain, name_, describe_loss(*loss)),
-        fmt::format("Run 'vxs why dom{}'. Once the driver domain is running, detach {} and attach it again",
-                    device_.backend_domid, name_));
+        fmt::format(
+            "Run 'vxs why dom{}'. Once the driver domain is running, detach {} and attach it again",
+            device_.backend_domid, name_));
     if (loss->at.is_inferred) finding.headline = "lost " + name_;
     return finding;
   }
@@ -209,7 +224,8 @@ class DeviceRules {
         Cause::kHotplugError, last->stamp,
         fmt::format("{} failed on {}{}", script_name(), name_,
                     has_message ? ": " + last->text : " without an error message"),
-        fmt::format("Check the configuration of {} against this error, and read {}", name_, script_log()));
+        fmt::format("Check the configuration of {} against this error, and read {}", name_,
+                    script_log()));
   }
 
   /// Returns the steps since the device was last connected, starting with those just before it lost
@@ -270,8 +286,9 @@ class DeviceRules {
     const RefusedRequest* found = nullptr;
     for (const RefusedRequest& refusal : vm_.refusals) {
       const DomId domid = refusal.stamp.actor.domid;
-      if ((domid != vm_.domid && domid != device_.backend_domid) || refusal.stamp.time_us < since_us ||
-          refusal.stamp.seq >= cutoff_.at.seq || refusal.stamp.seq < device_.created_at.seq) {
+      if ((domid != vm_.domid && domid != device_.backend_domid) ||
+          refusal.stamp.time_us < since_us || refusal.stamp.seq >= cutoff_.at.seq ||
+          refusal.stamp.seq < device_.created_at.seq) {
         continue;
       }
       // Drivers probe for optional nodes that they may not be allowed to read.
@@ -284,11 +301,15 @@ class DeviceRules {
 
   [[nodiscard]] bool may_stall_device(const RefusedRequest& refusal) const {
     // These quotas limit one request. The others refuse every request until usage falls.
-    if (refusal.quota.ends_with("-size") || refusal.quota.starts_with("path") || refusal.quota.starts_with("perm")) return false;
-    const Component side = refusal.stamp.actor.domid == vm_.domid ? Component::kFrontend : Component::kBackend;
+    if (refusal.quota.ends_with("-size") || refusal.quota.starts_with("path") ||
+        refusal.quota.starts_with("perm"))
+      return false;
+    const Component side =
+        refusal.stamp.actor.domid == vm_.domid ? Component::kFrontend : Component::kBackend;
     if (const DeviceStep* const error = first_driver_error()) return error->component == side;
     if (const DeviceStep* const closer = first_closing_step()) return closer->component == side;
-    const bool is_backends_turn = wait_->component == Component::kBackend || wait_->component == Component::kHotplugScript;
+    const bool is_backends_turn =
+        wait_->component == Component::kBackend || wait_->component == Component::kHotplugScript;
     return side == Component::kBackend && is_backends_turn && refusal.stamp.seq >= wait_->since.seq;
   }
 
@@ -302,20 +323,27 @@ class DeviceRules {
 
   [[nodiscard]] std::optional<Finding> image_missing() const {
     const bool lacks_disk = device_.backend_class == "vbd" && state_.script_succeeded &&
-                            !state_.was_connected && !device_.has_physical_device && !vm_.is_partial;
-    const auto report = std::ranges::find(steps_, Component::kHotplugScript, &DeviceStep::component);
-    if (!lacks_disk || state_.backend == Xenbus::kConnected || report == steps_.end()) return std::nullopt;
-    return error_finding(Cause::kImageMissing, report->stamp,
-                         fmt::format("{} found no disk for {} at {}", script_name(), name_, device_.params),
-                         fmt::format("Check that {} exists{}", device_.params, in_backend_domain()));
+                            !state_.was_connected && !device_.has_physical_device &&
+                            !vm_.is_partial;
+    const auto report =
+        std::ranges::find(steps_, Component::kHotplugScript, &DeviceStep::component);
+    if (!lacks_disk || state_.backend == Xenbus::kConnected || report == steps_.end())
+      return std::nullopt;
+    return error_finding(
+        Cause::kImageMissing, report->stamp,
+        fmt::format("{} found no disk for {} at {}", script_name(), name_, device_.params),
+        fmt::format("Check that {} exists{}", device_.params, in_backend_domain()));
   }
 
   [[nodiscard]] std::optional<Finding> orphaned_nodes() const {
     if (!device_.replaced_orphan || wait_->phase != Phase::kBackend) return std::nullopt;
-    return judge(backend_name(),
-                 {Cause::kOrphanedNodes, kInitTimeout,
-                  fmt::format("the backend of {} was left over from an earlier dom{}, so its driver did not reinitialise it", name_, vm_.domid),
-                  "Run 'vxs vms --orphans', remove the nodes that it lists, and start the VM again"});
+    return judge(
+        backend_name(),
+        {Cause::kOrphanedNodes, kInitTimeout,
+         fmt::format("the backend of {} was left over from an earlier dom{}, so its driver did not "
+                     "reinitialise it",
+                     name_, vm_.domid),
+         "Run 'vxs vms --orphans', remove the nodes that it lists, and start the VM again"});
   }
 
   [[nodiscard]] std::optional<Finding> permission_denied() const {
@@ -326,25 +354,30 @@ class DeviceRules {
       std::string_view operation;
     };
     for (const auto& [permissions, access, operation] :
-         {Requirement{device_.frontend_state_permissions, Access::kBoth, "write the frontend state"},
-          Requirement{device_.frontend_permissions, Access::kBoth, "write to the frontend directory"},
-          Requirement{device_.backend_state_permissions, Access::kRead, "read the backend state"}}) {
+         {Requirement{device_.frontend_state_permissions, Access::kBoth,
+                      "write the frontend state"},
+          Requirement{device_.frontend_permissions, Access::kBoth,
+                      "write to the frontend directory"},
+          Requirement{device_.backend_state_permissions, Access::kRead,
+                      "read the backend state"}}) {
       // Outside a transaction, the toolstack may not have set the permissions yet.
       if (wait_->phase == Phase::kCreation || permissions.set_at.seq >= cutoff_.at.seq ||
           may_access(vm_.domid, vm_.incarnation, permissions.entries, access)) {
         continue;
       }
       const std::string author = author_or(permissions.set_at, "");
-      return error_finding(
-          Cause::kPermissionDenied, permissions.set_at,
-          fmt::format("the guest cannot {} of {}: the permissions{} deny access", operation, name_,
-                      author.empty() ? "" : " set by " + author),
-          fmt::format("Run 'vxs log --op perms --vm dom{}', and correct the permissions with xenstore-chmod", vm_.domid));
+      return error_finding(Cause::kPermissionDenied, permissions.set_at,
+                           fmt::format("the guest cannot {} of {}: the permissions{} deny access",
+                                       operation, name_, author.empty() ? "" : " set by " + author),
+                           fmt::format("Run 'vxs log --op perms --vm dom{}', and correct the "
+                                       "permissions with xenstore-chmod",
+                                       vm_.domid));
     }
     return std::nullopt;
   }
 
-  /// Returns the step that started the current closing sequence, or null if neither side is closing.
+  /// Returns the step that started the current closing sequence, or null if neither side is
+  /// closing.
   [[nodiscard]] const DeviceStep* first_closing_step() const {
     const DeviceStep* first = nullptr;
     for (const DeviceStep& step : steps_ | std::views::reverse) {
@@ -356,16 +389,20 @@ class DeviceRules {
 
   [[nodiscard]] std::optional<Finding> backend_closed() const {
     const DeviceStep* step = first_closing_step();
-    const bool is_removed = state_.backend == Xenbus::kAbsent && steps_.back().component == Component::kBackend && steps_.back().text == "removed";
+    const bool is_removed = state_.backend == Xenbus::kAbsent &&
+                            steps_.back().component == Component::kBackend &&
+                            steps_.back().text == "removed";
     if (is_removed) {
       return error_finding(Cause::kDisconnected, steps_.back().stamp,
-                           fmt::format("{} removed the backend of {}", author_or(steps_.back().stamp, "a client"), name_),
+                           fmt::format("{} removed the backend of {}",
+                                       author_or(steps_.back().stamp, "a client"), name_),
                            fmt::format("Detach {} and attach it again", name_));
     }
     if (step == nullptr || step->component != Component::kBackend) return std::nullopt;
-    return error_finding(state_.was_connected ? Cause::kDisconnected : Cause::kBackendError, step->stamp,
-                         fmt::format("{} closed {} without reporting an error", backend_name(), name_),
-                         "Read " + backend_log());
+    return error_finding(
+        state_.was_connected ? Cause::kDisconnected : Cause::kBackendError, step->stamp,
+        fmt::format("{} closed {} without reporting an error", backend_name(), name_),
+        "Read " + backend_log());
   }
 
   // States that are not failures.
@@ -373,11 +410,14 @@ class DeviceRules {
   /// Linux closes its devices just before it shuts down.
   [[nodiscard]] bool closed_for_shutdown() const {
     const DeviceStep* const step = first_closing_step();
-    if (!state_.was_connected || step == nullptr || step->component != Component::kFrontend || first_driver_error() != nullptr)
+    if (!state_.was_connected || step == nullptr || step->component != Component::kFrontend ||
+        first_driver_error() != nullptr)
       return false;
-    const bool was_requested = !vm_.requests.empty() && vm_.requests.back().acknowledged_at && !vm_.requests.back().resumed_at &&
+    const bool was_requested = !vm_.requests.empty() && vm_.requests.back().acknowledged_at &&
+                               !vm_.requests.back().resumed_at &&
                                vm_.requests.back().requested_at.seq < step->stamp.seq;
-    return was_requested || (!is_open() && cutoff_.at.time_us - step->stamp.time_us < kReconnectTime);
+    return was_requested ||
+           (!is_open() && cutoff_.at.time_us - step->stamp.time_us < kReconnectTime);
   }
 
   /// Whether a guest is expected to have a driver for the device, if it has any PV drivers.
@@ -390,22 +430,28 @@ class DeviceRules {
   /// QEMU emulates the disks and network cards that an HVM guest has when it starts.
   [[nodiscard]] bool is_emulated() const {
     if (!vm_.is_hvm || device_.is_hotplugged) return false;
-    return device_.device_class == "vbd" || (device_.device_class == "vif" && device_.backend_type != "vif");
+    return device_.device_class == "vbd" ||
+           (device_.device_class == "vif" && device_.backend_type != "vif");
   }
 
   [[nodiscard]] bool is_unused() const {
     if (first_driver_error() != nullptr) return false;
     if (!is_essential()) {
       // libxl waits for every kernel backend, whether the guest needs it or not.
-      return cutoff_.kind != Cutoff::Kind::kAborted || device_.is_served_by_qemu() || wait_->component == Component::kFrontend;
+      return cutoff_.kind != Cutoff::Kind::kAborted || device_.is_served_by_qemu() ||
+             wait_->component == Component::kFrontend;
     }
     if (!is_emulated() || wait_->component != Component::kFrontend) return false;
-    if (std::ranges::any_of(steps_, [&](const DeviceStep& step) { return step.is_error && is_declined(step); }))
+    if (std::ranges::any_of(
+            steps_, [&](const DeviceStep& step) { return step.is_error && is_declined(step); }))
       return true;
-    if (state_.frontend != Xenbus::kInitialising && state_.frontend != Xenbus::kClosed) return false;
+    if (state_.frontend != Xenbus::kInitialising && state_.frontend != Xenbus::kClosed)
+      return false;
     const DeviceStep* const closer = first_closing_step();
     if (closer != nullptr && closer->component == Component::kBackend) return false;
-    if (std::ranges::any_of(vm_.refusals, [&](const RefusedRequest& refusal) { return concerns_device(refusal) && !refusal.quota.empty(); }))
+    if (std::ranges::any_of(vm_.refusals, [&](const RefusedRequest& refusal) {
+          return concerns_device(refusal) && !refusal.quota.empty();
+        }))
       return false;
     // Firmware closes the devices that it used before it starts the operating system.
     const Stamp boot = vm_.last_setup_step();
@@ -418,14 +464,21 @@ class DeviceRules {
   /// Whether the input shows only part of the device.
   [[nodiscard]] bool lacks_nodes() const {
     if (!vm_.is_partial) return false;
-    return !device_.is_linked || (device_.created_at.is_inferred && state_.backend == Xenbus::kAbsent);
+    return !device_.is_linked ||
+           (device_.created_at.is_inferred && state_.backend == Xenbus::kAbsent);
   }
 
   [[nodiscard]] DeviceAssessment assess_partial_device() const {
-    const auto is_connected = [](Xenbus side) { return side == Xenbus::kConnected || side == Xenbus::kAbsent; };
+    const auto is_connected = [](Xenbus side) {
+      return side == Xenbus::kConnected || side == Xenbus::kAbsent;
+    };
     if (is_connected(state_.frontend) && is_connected(state_.backend)) return {Outcome::kConnected};
-    Finding finding = incomplete_finding(steps_.back().stamp, fmt::format("{} is not connected, but the input shows only some of its nodes", name_));
-    finding.hint = "Ask for the complete output of 'xenstore-ls -fp', or for a log that includes the start of the VM";
+    Finding finding = incomplete_finding(
+        steps_.back().stamp,
+        fmt::format("{} is not connected, but the input shows only some of its nodes", name_));
+    finding.hint =
+        "Ask for the complete output of 'xenstore-ls -fp', or for a log that includes the start of "
+        "the VM";
     return with(std::move(finding));
   }
 
@@ -452,9 +505,11 @@ class DeviceRules {
 
   [[nodiscard]] std::optional<Finding> toolstack_silence() const {
     const std::string toolstack = author_or(device_.created_at, "the toolstack");
-    return judge(toolstack, {Cause::kToolstackExited, kReactionTime,
-                             fmt::format("{} created only part of {}, so it probably exited or hung", toolstack, name_),
-                             "Read " + toolstack_log(vm_)});
+    return judge(
+        toolstack,
+        {Cause::kToolstackExited, kReactionTime,
+         fmt::format("{} created only part of {}, so it probably exited or hung", toolstack, name_),
+         "Read " + toolstack_log(vm_)});
   }
 
   [[nodiscard]] std::optional<Finding> backend_silence() const {
@@ -466,45 +521,62 @@ class DeviceRules {
                     "Read " + backend_log()});
     }
     // libxl starts QEMU after it has added the disks. The rules for the VM judge that stage.
-    const bool awaits_qemu = device_.is_served_by_qemu() && device_.backend_domid == 0 && !vm_.device_model.running_at &&
-                             !vm_.guest_started_at && !device_.is_hotplugged;
+    const bool awaits_qemu = device_.is_served_by_qemu() && device_.backend_domid == 0 &&
+                             !vm_.device_model.running_at && !vm_.guest_started_at &&
+                             !device_.is_hotplugged;
     if (awaits_qemu) return std::nullopt;
     const bool is_kernel_driver = !device_.is_served_by_qemu() && device_.backend_class != "vbd3";
-    return judge(backend_name(),
-                 {Cause::kBackendMissing, is_kernel_driver ? kInitTimeout : kDeviceModelTimeout,
-                  fmt::format("no backend driver{} claimed {}, which stayed in Initialising", in_backend_domain(), name_),
-                  fmt::format("Check that {}{}", drivers_of(device_).backend, in_backend_domain())});
+    return judge(
+        backend_name(),
+        {Cause::kBackendMissing, is_kernel_driver ? kInitTimeout : kDeviceModelTimeout,
+         fmt::format("no backend driver{} claimed {}, which stayed in Initialising",
+                     in_backend_domain(), name_),
+         fmt::format("Check that {}{}", drivers_of(device_).backend, in_backend_domain())});
   }
 
   [[nodiscard]] std::optional<Finding> script_silence() const {
     const std::string script = script_name();
     const std::string waited = format_elapsed(waited_us());
-    const std::string hint = fmt::format("Check that {} exists and is executable, and read {}", device_.script, script_log());
+    const std::string hint = fmt::format("Check that {} exists and is executable, and read {}",
+                                         device_.script, script_log());
     if (device_.backend_domid != 0) {
       // libxl does not wait for this script, so the guest runs without the device.
-      return judge(script, {Cause::kHotplugSilent, kHotplugScriptTimeout,
-                            fmt::format("{} has not reported on {} for {}", script, name_, waited),
-                            fmt::format("Check that 'xl devd' (xendriverdomain.service) is running{}, and read {}", in_backend_domain(), script_log())});
+      return judge(
+          script,
+          {Cause::kHotplugSilent, kHotplugScriptTimeout,
+           fmt::format("{} has not reported on {} for {}", script, name_, waited),
+           fmt::format("Check that 'xl devd' (xendriverdomain.service) is running{}, and read {}",
+                       in_backend_domain(), script_log())});
     }
     const bool is_late = waited_us() >= kHotplugScriptTimeout - kTimeoutTolerance;
     if (cutoff_.kind == Cutoff::Kind::kAborted) {
       if (is_late) {
         return judge(script, {Cause::kHotplugTimeout, kHotplugScriptTimeout,
-                              fmt::format("{} hung on {}, and {} gave up after {}", script, name_, toolstack_name(vm_), waited),
+                              fmt::format("{} hung on {}, and {} gave up after {}", script, name_,
+                                          toolstack_name(vm_), waited),
                               "Read " + script_log() + " to see where the script stopped"});
       }
       return judge(script, {Cause::kHotplugSilent, 0,
-                            fmt::format("{} failed on {} after {} without reporting an error", script, name_, waited), hint});
+                            fmt::format("{} failed on {} after {} without reporting an error",
+                                        script, name_, waited),
+                            hint});
     }
-    const bool is_abandoned = !vm_.guest_started_at && !device_.is_hotplugged && vm_.toolstack != Lifecycle::Toolstack::kXenopsd;
+    const bool is_abandoned = !vm_.guest_started_at && !device_.is_hotplugged &&
+                              vm_.toolstack != Lifecycle::Toolstack::kXenopsd;
     if (is_abandoned && vm_.has_times && vm_.last_setup_step().seq <= steps_.back().stamp.seq) {
       // libxl would have killed the script and destroyed the domain.
       return judge(script, {Cause::kToolstackExited, kHotplugScriptTimeout + 5 * kSecond,
-                            fmt::format("{} never reported on {}, and {} did not clean up after its 40 s timeout, so it probably exited or hung", script, name_, toolstack_name(vm_)),
+                            fmt::format("{} never reported on {}, and {} did not clean up after "
+                                        "its 40 s timeout, so it probably exited or hung",
+                                        script, name_, toolstack_name(vm_)),
                             "Destroy the paused domain, and read " + toolstack_log(vm_)});
     }
-    return judge(script, {Cause::kHotplugSilent, kHotplugScriptTimeout,
-                          fmt::format("{} never reported on {}: it hung, or exited without writing hotplug-status", script, name_), hint});
+    return judge(
+        script,
+        {Cause::kHotplugSilent, kHotplugScriptTimeout,
+         fmt::format("{} never reported on {}: it hung, or exited without writing hotplug-status",
+                     script, name_),
+         hint});
   }
 
   /// Returns the time that the guest may take to claim the device, counted from `since_us`.
@@ -514,34 +586,42 @@ class DeviceRules {
     if (!is_open() && !vm_.has_crashed()) return kReactionTime;
     // User space loads the drivers before it starts any agent.
     if (!vm_.guest_agent_at) return kDriverLoadTime;
-    return std::clamp(vm_.guest_agent_at->time_us - since_us + kReactionTime, kReactionTime, kDriverLoadTime);
+    return std::clamp(vm_.guest_agent_at->time_us - since_us + kReactionTime, kReactionTime,
+                      kDriverLoadTime);
   }
 
   [[nodiscard]] std::optional<Finding> frontend_silence() const {
     constexpr const char* kDriver = "the guest's frontend driver";
     const std::string console = "the guest's console or kernel log";
-    if (const DeviceStep* const closer = first_closing_step(); closer != nullptr || state_.was_connected) {
+    if (const DeviceStep* const closer = first_closing_step();
+        closer != nullptr || state_.was_connected) {
       const bool was_used = state_.was_connected || closer->stamp.is_inferred;
-      return judge(kDriver,
-                   {was_used ? Cause::kDisconnected : Cause::kFrontendStuck, kReconnectTime,
-                    was_used ? fmt::format("the guest closed {} and has not reopened it", name_)
-                             : fmt::format("the frontend of {} went to {} without ever connecting", name_, state_.frontend == Xenbus::kClosing ? "Closing" : "Closed"),
-                    fmt::format("Read {}, and check that {} is loaded", console, drivers_of(device_).frontend)});
+      return judge(
+          kDriver,
+          {was_used ? Cause::kDisconnected : Cause::kFrontendStuck, kReconnectTime,
+           was_used ? fmt::format("the guest closed {} and has not reopened it", name_)
+                    : fmt::format("the frontend of {} went to {} without ever connecting", name_,
+                                  state_.frontend == Xenbus::kClosing ? "Closing" : "Closed"),
+           fmt::format("Read {}, and check that {} is loaded", console,
+                       drivers_of(device_).frontend)});
     }
     if (state_.frontend != Xenbus::kInitialising) {
       return judge(kDriver, {Cause::kFrontendTimeout, kReconnectTime,
-                             fmt::format("{} stalled while connecting {}", kDriver, name_), "Read " + console});
+                             fmt::format("{} stalled while connecting {}", kDriver, name_),
+                             "Read " + console});
     }
     // Until the guest runs, the rules for the VM judge the wait.
     const std::optional<Stamp> boot = vm_.last_guest_step();
     if (!boot && !device_.is_hotplugged) return std::nullopt;
     Wait wait = *wait_;
     if (boot && boot->seq > wait.since.seq && boot->seq < cutoff_.at.seq) wait.since = *boot;
-    return judge_silence(
-        vm_, wait, cutoff_, kDriver, name_,
-        {Cause::kFrontendTimeout, claim_limit_us(wait.since.time_us),
-         fmt::format("{} never responded to {}{}", kDriver, name_, boot ? ", although the guest was running" : ""),
-         fmt::format("Check that the guest {}has {}, and read {}", device_.is_hotplugged ? "is not paused and " : "", drivers_of(device_).frontend, console)});
+    return judge_silence(vm_, wait, cutoff_, kDriver, name_,
+                         {Cause::kFrontendTimeout, claim_limit_us(wait.since.time_us),
+                          fmt::format("{} never responded to {}{}", kDriver, name_,
+                                      boot ? ", although the guest was running" : ""),
+                          fmt::format("Check that the guest {}has {}, and read {}",
+                                      device_.is_hotplugged ? "is not paused and " : "",
+                                      drivers_of(device_).frontend, console)});
   }
 
   // Hot-unplug.
@@ -550,30 +630,42 @@ class DeviceRules {
     const Stamp& request = *device_.detach_requested_at;
     const std::string requester = author_or(request, "the toolstack");
     if (wait_->component == Component::kToolstack) {
-      const bool was_late = wait_->since.time_us - request.time_us > kCloseTimeout + kTimeoutTolerance;
+      const bool was_late =
+          wait_->since.time_us - request.time_us > kCloseTimeout + kTimeoutTolerance;
       const std::string hint = fmt::format("Detach {} again to remove its nodes", name_);
       if (was_late) {
-        return judge(requester, {Cause::kUnplugTimeout, kReactionTime,
-                                 fmt::format("the guest took {} to release {}, so {} timed out and left its nodes behind",
-                                             format_elapsed(wait_->since.time_us - request.time_us), name_, requester), hint});
+        return judge(
+            requester,
+            {Cause::kUnplugTimeout, kReactionTime,
+             fmt::format(
+                 "the guest took {} to release {}, so {} timed out and left its nodes behind",
+                 format_elapsed(wait_->since.time_us - request.time_us), name_, requester),
+             hint});
       }
-      return judge(requester, {Cause::kToolstackExited, kHotplugScriptTimeout + kReactionTime,
-                               fmt::format("{} is closed, but {} did not remove it", name_, requester), hint});
+      return judge(requester,
+                   {Cause::kToolstackExited, kHotplugScriptTimeout + kReactionTime,
+                    fmt::format("{} is closed, but {} did not remove it", name_, requester), hint});
     }
     if (wait_->component == Component::kBackend) {
       return judge(backend_name(), {Cause::kUnplugTimeout, kCloseTimeout,
-                                    fmt::format("{} did not close {}", backend_name(), name_), "Read " + backend_log()});
+                                    fmt::format("{} did not close {}", backend_name(), name_),
+                                    "Read " + backend_log()});
     }
-    const std::string hint = fmt::format("Check that the guest is not paused, and stop using {} in it", name_);
+    const std::string hint =
+        fmt::format("Check that the guest is not paused, and stop using {} in it", name_);
     for (const DeviceStep& step : steps_ | std::views::reverse) {
       if (!step.is_error || step.component != Component::kFrontend) continue;
       if (step.stamp.seq < request.seq) break;
-      return error_finding(Cause::kUnplugRefused, step.stamp,
-                           fmt::format("the guest refused to release {}: {}", name_, with_error_name(step.text)), hint);
+      return error_finding(
+          Cause::kUnplugRefused, step.stamp,
+          fmt::format("the guest refused to release {}: {}", name_, with_error_name(step.text)),
+          hint);
     }
     return judge("the guest's frontend driver",
                  {Cause::kUnplugTimeout, kCloseTimeout,
-                  fmt::format("the guest has not released {} for {}, so it is still attached", name_, format_elapsed(waited_us())), hint});
+                  fmt::format("the guest has not released {} for {}, so it is still attached",
+                              name_, format_elapsed(waited_us())),
+                  hint});
   }
 
   const Lifecycle& vm_;
@@ -591,8 +683,9 @@ DeviceAssessment assess_unplugged_device(const Lifecycle& vm, const DeviceRecord
   DeviceAssessment result = DeviceRules(vm, device, vm.cutoff).assess_detach();
   if (device.steps_before(request.seq).empty()) return result;
   // A toolstack may undo a hot-plug that failed, and QEMU removes a disk that it cannot open.
-  const bool is_undone = !request.is_inferred && !device.connected_at &&
-                         (request.actor == device.created_at.actor || request.actor.name.starts_with("qemu"));
+  const bool is_undone =
+      !request.is_inferred && !device.connected_at &&
+      (request.actor == device.created_at.actor || request.actor.name.starts_with("qemu"));
   const Cutoff cutoff{is_undone ? Cutoff::Kind::kAborted : Cutoff::Kind::kRemoved, request};
   DeviceAssessment before = DeviceRules(vm, device, cutoff).assess_connection();
   result.connection_finding = before.finding;

@@ -19,8 +19,9 @@ bool is_crash(const Finding& finding) {
   return finding.cause == Cause::kGuestCrashed || finding.cause == Cause::kCrashLoop;
 }
 
-/// Puts the root cause first: failures before doubts and waits, explicit errors before silences, and
-/// earlier findings before later ones. A crash comes first, unless the loss of a disk explains it.
+/// Puts the root cause first: failures before doubts and waits, explicit errors before silences,
+/// and earlier findings before later ones. A crash comes first, unless the loss of a disk explains
+/// it.
 void rank_findings(const Lifecycle& vm, std::vector<Finding>& findings) {
   const auto explains_crash = [&](const Finding& finding) {
     const auto device = std::ranges::find(vm.devices, finding.device, &DeviceRecord::name);
@@ -50,18 +51,27 @@ void drop_consequences(const Lifecycle& vm, std::vector<DeviceAssessment>& devic
   }
 }
 
-Device describe_device(const Lifecycle& vm, const DeviceRecord& record, const DeviceAssessment& assessment) {
-  Device device{.record = record, .outcome = assessment.outcome, .wait = assessment.wait, .connect_duration_us = {}};
+Device describe_device(const Lifecycle& vm, const DeviceRecord& record,
+                       const DeviceAssessment& assessment) {
+  Device device{.record = record,
+                .outcome = assessment.outcome,
+                .wait = assessment.wait,
+                .connect_duration_us = {}};
   const auto last_wait = record.wait_after(record.steps);
   device.phase = last_wait ? last_wait->phase : Phase::kConnected;
   if (record.state.is_removed() || vm.ended_at) device.phase = Phase::kRemoved;
-  if (device.wait && device.wait->component == Component::kFrontend && !vm.guest_started_at && !record.is_hotplugged) {
+  if (device.wait && device.wait->component == Component::kFrontend && !vm.guest_started_at &&
+      !record.is_hotplugged) {
     device.wait = {Phase::kGuestBoot, Component::kGuest, "boot", device.wait->since};
     device.phase = Phase::kGuestBoot;
   }
-  if (record.connected_at && !record.connected_at->is_inferred && !record.created_at.is_inferred && record.is_linked) {
+  if (record.connected_at && !record.connected_at->is_inferred && !record.created_at.is_inferred &&
+      record.is_linked) {
     // xenopsd adds a migrating VM's network devices before it transfers the memory.
-    const Stamp& start = vm.built_at && vm.built_at->seq > record.created_at.seq && vm.built_at->seq < record.connected_at->seq ? *vm.built_at : record.created_at;
+    const Stamp& start = vm.built_at && vm.built_at->seq > record.created_at.seq &&
+                                 vm.built_at->seq < record.connected_at->seq
+                             ? *vm.built_at
+                             : record.created_at;
     device.connect_duration_us = record.connected_at->time_us - start.time_us;
   }
   return device;
@@ -72,7 +82,8 @@ void find_phase(Diagnosis& diagnosis) {
   // A VM that is starting waits for the device that is furthest behind.
   const Device* slowest = nullptr;
   for (const Device& device : diagnosis.devices) {
-    if (device.wait && (slowest == nullptr || device.wait->phase < slowest->wait->phase)) slowest = &device;
+    if (device.wait && (slowest == nullptr || device.wait->phase < slowest->wait->phase))
+      slowest = &device;
   }
   const bool is_own_wait = diagnosis.wait.has_value();
   if (!is_own_wait && slowest != nullptr) diagnosis.wait = slowest->wait;
@@ -82,7 +93,8 @@ void find_phase(Diagnosis& diagnosis) {
     diagnosis.phase = Phase::kStopped;
   } else if (vm.migrated_out_at) {
     diagnosis.phase = Phase::kMigration;
-  } else if (is_own_wait || (slowest != nullptr && !slowest->record.is_hotplugged && slowest->wait->phase <= Phase::kFrontend)) {
+  } else if (is_own_wait || (slowest != nullptr && !slowest->record.is_hotplugged &&
+                             slowest->wait->phase <= Phase::kFrontend)) {
     diagnosis.phase = diagnosis.wait->phase;
   }
 }
@@ -92,7 +104,8 @@ void add_notes(Diagnosis& diagnosis) {
   // Guests routinely try to read nodes that they may not read.
   std::map<std::string, std::pair<std::uint64_t, const RefusedRequest*>> refusals;
   for (const RefusedRequest& refusal : vm.refusals) {
-    const bool is_routine = refusal.quota.empty() && (refusal.request == "READ" || refusal.request == "DIRECTORY");
+    const bool is_routine =
+        refusal.quota.empty() && (refusal.request == "READ" || refusal.request == "DIRECTORY");
     if (refusal.stamp.actor.domid != vm.domid || is_routine) continue;
     auto& [count, last] = refusals[refusal.quota];
     count += refusal.count;
@@ -101,9 +114,12 @@ void add_notes(Diagnosis& diagnosis) {
   for (const auto& [quota, entry] : refusals) {
     const Finding finding = refusal_finding(vm, *entry.second);
     if (std::ranges::count(diagnosis.findings, finding.cause, &Finding::cause) == 0)
-      diagnosis.notes.push_back(fmt::format("{}; {} of this kind recorded", finding.message, plural(entry.first, "refusal")));
+      diagnosis.notes.push_back(fmt::format("{}; {} of this kind recorded", finding.message,
+                                            plural(entry.first, "refusal")));
   }
-  if (!vm.gaps.empty()) diagnosis.notes.emplace_back("the history of this VM has a gap, so some of its changes are missing");
+  if (!vm.gaps.empty())
+    diagnosis.notes.emplace_back(
+        "the history of this VM has a gap, so some of its changes are missing");
 }
 
 std::string describe_shutdown(const std::string& reason) {
@@ -117,17 +133,43 @@ std::string describe_shutdown(const std::string& reason) {
 
 std::string describe_devices(const Diagnosis& diagnosis) {
   const auto count = [&](Outcome outcome) {
-    return static_cast<std::size_t>(std::ranges::count(diagnosis.devices, outcome, &Device::outcome));
+    return static_cast<std::size_t>(
+        std::ranges::count(diagnosis.devices, outcome, &Device::outcome));
   };
   const Lifecycle& vm = diagnosis.vm;
-  if (count(Outcome::kNotReached) != 0) return vm.guest_started_at ? "its devices had not all connected" : "the guest had not started";
+  if (diagnosis.is_restricted && count(Outcome::kNotReached) == 0) {
+    const std::string subject =
+        diagnosis.devices.size() == 1 ? diagnosis.devices.front().record.name() : "these devices";
+    return subject + (count(Outcome::kConnected) == diagnosis.devices.size() ? " connected"
+                                                                             : " did not fail");
+  }
+  if (count(Outcome::kNotReached) != 0)
+    return vm.guest_started_at ? "its devices had not all connected" : "the guest had not started";
   if (count(Outcome::kConnected) != 0)
-    return count(Outcome::kNotNeeded) == 0 ? "all devices connected" : "all required devices connected";
-  if (count(Outcome::kNotNeeded) != 0 && vm.is_hvm) return "the guest uses emulated devices instead of PV drivers";
+    return count(Outcome::kNotNeeded) == 0 ? "all devices connected"
+                                           : "all required devices connected";
+  if (count(Outcome::kNotNeeded) != 0 && vm.is_hvm)
+    return "the guest uses emulated devices instead of PV drivers";
   return count(Outcome::kNotNeeded) == 0 ? "it has no devices" : "it needs no devices";
 }
 
 }  // namespace
+
+void Diagnosis::restrict_to(const std::set<std::string>& device_names) {
+  is_restricted = true;
+  std::erase_if(devices,
+                [&](const Device& device) { return !device_names.contains(device.record.name()); });
+  // Any finding may explain why a device has not connected.
+  const bool is_held_up = std::ranges::any_of(devices, [](const Device& device) {
+    return device.outcome == Outcome::kNotReached || device.outcome == Outcome::kWaiting;
+  });
+  if (!is_held_up)
+    std::erase_if(findings,
+                  [&](const Finding& finding) { return !device_names.contains(finding.device); });
+  std::erase_if(operations, [&](const Operation& operation) {
+    return !operation.device.empty() && !device_names.contains(operation.device);
+  });
+}
 
 Verdict Diagnosis::verdict() const {
   return findings.empty() ? Verdict::kHealthy : findings.front().verdict;
@@ -141,11 +183,13 @@ std::string Diagnosis::state() const {
   const bool has_ended = vm.ended_at.has_value();
   if (vm.migrated_out_at) return has_ended ? "migrated out" : "migrated out (not destroyed)";
   if (vm.awaits_migration) return has_ended ? "incoming migration failed" : "migrating in";
-  if (vm.shut_down_at) return describe_shutdown(vm.shutdown_reason) + (has_ended ? "" : " (not destroyed)");
+  if (vm.shut_down_at)
+    return describe_shutdown(vm.shutdown_reason) + (has_ended ? "" : " (not destroyed)");
   if (vm.ended_by_host_reboot) return "ended by a host reboot";
   if (has_ended) {
     // A log does not show that the guest shut down before the toolstack destroyed it.
-    const std::string remover = vm.removed_at && vm.has_shutdown_events ? author_or(*vm.removed_at, "") : "";
+    const std::string remover =
+        vm.removed_at && vm.has_shutdown_events ? author_or(*vm.removed_at, "") : "";
     if (!vm.has_shutdown_events) return "stopped";
     return remover.empty() ? "destroyed" : "destroyed by " + remover.substr(0, remover.rfind('['));
   }
@@ -160,7 +204,9 @@ std::string Diagnosis::state() const {
 std::string Diagnosis::summary() const {
   if (!findings.empty()) return findings.front().headline + ": " + findings.front().message;
   const std::string text = state();
-  const bool is_passive = !vm.migrated_out_at && (text == "suspended" || text.starts_with("destroyed") || text.starts_with("ended"));
+  const bool is_passive =
+      !vm.migrated_out_at &&
+      (text == "suspended" || text.starts_with("destroyed") || text.starts_with("ended"));
   const std::string_view verb = !vm.ended_at ? "is " : (is_passive ? "was " : "");
   return fmt::format("{}{}; {}", verb, text, describe_devices(*this));
 }
@@ -173,7 +219,9 @@ Diagnosis diagnose(const InstanceHistory& history) {
   devices.reserve(vm.devices.size());
   for (const DeviceRecord& device : vm.devices) {
     DeviceAssessment& assessment = devices.emplace_back(assess_device(vm, device));
-    if (!vm.is_current(device)) assessment = {.outcome = Outcome::kRemoved, .connection_finding = assessment.connection_finding};
+    if (!vm.is_current(device))
+      assessment = {.outcome = Outcome::kRemoved,
+                    .connection_finding = assessment.connection_finding};
   }
   drop_consequences(vm, devices);
   VmAssessment assessment = assess_vm(vm, devices);
@@ -181,7 +229,8 @@ Diagnosis diagnose(const InstanceHistory& history) {
   diagnosis.wait = assessment.wait;
   diagnosis.findings = std::move(assessment.findings);
   for (std::size_t i = 0; i < devices.size(); ++i) {
-    if (vm.is_current(vm.devices[i])) diagnosis.devices.push_back(describe_device(vm, vm.devices[i], devices[i]));
+    if (vm.is_current(vm.devices[i]))
+      diagnosis.devices.push_back(describe_device(vm, vm.devices[i], devices[i]));
     if (devices[i].finding) diagnosis.findings.push_back(*std::move(devices[i].finding));
   }
   rank_findings(vm, diagnosis.findings);

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -35,6 +36,10 @@ struct Diagnosis {
   std::vector<Operation> operations;
   /// Facts that caused no failure but may matter, such as a quota hit. Not escaped.
   std::vector<std::string> notes;
+  bool is_restricted = false;  ///< restrict_to() has been called.
+
+  /// Drops the other devices, and the findings and operations that do not affect these.
+  void restrict_to(const std::set<std::string>& device_names);
 
   [[nodiscard]] Verdict verdict() const;
   /// Returns the first finding unless it is only a wait, or else null.

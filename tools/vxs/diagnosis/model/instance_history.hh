@@ -85,9 +85,9 @@ struct InstanceHistory {
   std::int64_t until_us = 0;
 
   // The limits of the source.
-  bool has_times = true;             ///< False for a dump.
-  bool has_shutdown_events = true;   ///< False for an ingested log or dump.
-  bool is_partial = false;           ///< The absence of a node proves nothing.
+  bool has_times = true;            ///< False for a dump.
+  bool has_shutdown_events = true;  ///< False for an ingested log or dump.
+  bool is_partial = false;          ///< The absence of a node proves nothing.
 };
 
 }  // namespace vxs::diagnosis

@@ -257,10 +257,12 @@ class Replayer {
   // Devices.
 
   void remove_endpoints(DeviceRecord& device, std::string_view path, const Stamp& stamp) const {
-    const auto frontend = fmt::format("{}/device/{}/{}", domain_path_, device.device_class, device.id);
+    const auto frontend =
+        fmt::format("{}/device/{}/{}", domain_path_, device.device_class, device.id);
     if (contains_path(path, frontend) && !is_guest(stamp))
       device.remove_endpoint(Component::kFrontend, stamp);
-    if (contains_path(path, backend_path(device))) device.remove_endpoint(Component::kBackend, stamp);
+    if (contains_path(path, backend_path(device)))
+      device.remove_endpoint(Component::kBackend, stamp);
   }
 
   [[nodiscard]] std::string backend_path(const DeviceRecord& device) const {
@@ -300,7 +302,8 @@ class Replayer {
     const bool is_frontend = role.kind == Kind::kFrontend && !is_guest(stamp);
     const bool is_first_backend = role.kind == Kind::kBackend && role.host_domid == 0;
     if (found == vm_.devices.rend())
-      return is_frontend || is_first_backend ? add_device(device_class, role.device_id, stamp) : nullptr;
+      return is_frontend || is_first_backend ? add_device(device_class, role.device_id, stamp)
+                                             : nullptr;
     if (!found->state.is_detaching || found->state.frontend != Xenbus::kAbsent) return &*found;
     if (is_frontend && change.kind == store::ChangeKind::kCreate)
       return add_device(device_class, role.device_id, stamp);
@@ -360,7 +363,8 @@ class Replayer {
           !vm_.guest_started_at && !device.is_hotplugged && detach->actor == vm_.created_at.actor;
       const bool precedes_end = last && detach->actor == vm_.removed_at.value_or(*last).actor &&
                                 last->time_us - detach->time_us < kTeardownTime;
-      if ((undoes_start || precedes_end) && (!vm_.teardown_at || detach->seq < vm_.teardown_at->seq))
+      if ((undoes_start || precedes_end) &&
+          (!vm_.teardown_at || detach->seq < vm_.teardown_at->seq))
         vm_.teardown_at = detach;
     }
   }
@@ -375,7 +379,8 @@ class Replayer {
       vm_.cutoff = {Cutoff::Kind::kUnknown, *teardown};
     } else {
       // If the domain is destroyed before its nodes are removed, the event names no process.
-      const Stamp& remover = vm_.removed_at && teardown->seq == vm_.ended_at->seq ? *vm_.removed_at : *teardown;
+      const Stamp& remover =
+          vm_.removed_at && teardown->seq == vm_.ended_at->seq ? *vm_.removed_at : *teardown;
       const bool is_aborted = !vm_.guest_started_at && remover.actor == vm_.created_at.actor &&
                               !vm_.ended_by_host_reboot;
       vm_.cutoff = {is_aborted ? Cutoff::Kind::kAborted : Cutoff::Kind::kRemoved, *teardown};
@@ -425,7 +430,8 @@ Stamp Lifecycle::last_setup_step() const {
 std::optional<Stamp> Lifecycle::last_guest_step() const {
   std::optional<Stamp> last = guest_started_at;
   for (const DeviceRecord& device : devices) {
-    if (last && device.connected_at && !device.is_hotplugged && device.connected_at->seq > last->seq)
+    if (last && device.connected_at && !device.is_hotplugged &&
+        device.connected_at->seq > last->seq)
       last = device.connected_at;
   }
   return last;

@@ -3,9 +3,9 @@
 //
 // libxl (libxl_create.c) starts a VM in this order: create the domain path, build and introduce the
 // domain, add the disks, add the console, start the device model, add the other devices, wait for
-// the console, unpause. It waits for each backend and hotplug script, and destroys the domain if one
-// fails. xenopsd has the same stages, but udev runs its scripts. Xenstore does not show the unpause,
-// so the first sign of a running guest is its first write.
+// the console, unpause. It waits for each backend and hotplug script, and destroys the domain if
+// one fails. xenopsd has the same stages, but udev runs its scripts. Xenstore does not show the
+// unpause, so the first sign of a running guest is its first write.
 #pragma once
 
 #include <cstdint>

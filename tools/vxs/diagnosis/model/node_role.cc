@@ -40,17 +40,16 @@ NodeRole parse_endpoint(NodeRole role, Kind side, std::string_view rest) noexcep
 NodeRole classify_frontend(const NodeRole& parent, std::string_view rest) noexcept {
   const NodeRole role = parse_endpoint(parent, Kind::kFrontend, rest);
   // `device/suspend` holds an event channel and is not a device.
-  const bool is_relevant =
-      role.device_class != "suspend" && is_one_of(role.key, {"", "state", "backend", "device-type"});
+  const bool is_relevant = role.device_class != "suspend" &&
+                           is_one_of(role.key, {"", "state", "backend", "device-type"});
   return is_relevant ? role : NodeRole{};
 }
 
 NodeRole classify_backend(const NodeRole& parent, std::string_view rest) noexcept {
   const NodeRole role = parse_endpoint(parent, Kind::kBackend, rest);
-  const bool is_relevant =
-      is_one_of(role.key, {"", "state", "online", "script", "params", "type", "error",
-                           "hotplug-status", "hotplug-error", "physical-device",
-                           "physical-device-path"});
+  const bool is_relevant = is_one_of(
+      role.key, {"", "state", "online", "script", "params", "type", "error", "hotplug-status",
+                 "hotplug-error", "physical-device", "physical-device-path"});
   return is_relevant ? role : NodeRole{};
 }
 
@@ -60,7 +59,8 @@ NodeRole classify_error(const NodeRole& parent, std::string_view rest) noexcept 
   if (side.empty()) return with_kind(parent, Kind::kAncestor);
   if (side != "device" && side != "backend") return {};
   const bool is_frontend = side == "device";
-  const NodeRole role = parse_endpoint(parent, is_frontend ? Kind::kFrontend : Kind::kBackend, rest);
+  const NodeRole role =
+      parse_endpoint(parent, is_frontend ? Kind::kFrontend : Kind::kBackend, rest);
   if (role.kind == Kind::kNone) return {};
   if (role.key.empty()) return with_kind(role, Kind::kAncestor);
   if (role.key != "error") return {};
@@ -85,10 +85,9 @@ NodeRole classify_below_domain(const NodeRole& role, std::string_view key) noexc
   if (first == "error") return classify_error(role, rest);
   if (first == "device-model") return classify_device_model(role, rest);
   if (key == "control" || key == "image") return with_kind(role, Kind::kAncestor);
-  const bool is_relevant =
-      is_one_of(key, {"", "name", "vm", "domid", "domain-type", "hvmloader", "console",
-                      "console/tty", "control/shutdown", "control/feature-poweroff",
-                      "image/device-model-domid"});
+  const bool is_relevant = is_one_of(
+      key, {"", "name", "vm", "domid", "domain-type", "hvmloader", "console", "console/tty",
+            "control/shutdown", "control/feature-poweroff", "image/device-model-domid"});
   return is_relevant ? with_kind(role, Kind::kDomain, key) : NodeRole{};
 }
 

@@ -13,8 +13,8 @@ class OperationBuilder {
   OperationBuilder(Operation::Kind kind, std::string device = {})
       : operation_{.kind = kind, .device = std::move(device)} {}
 
-  /// Adds a wait that ended at `end`, or else was still open at `cutoff`. In that case `finding`, if
-  /// any, is its result.
+  /// Adds a wait that ended at `end`, or else was still open at `cutoff`. In that case `finding`,
+  /// if any, is its result.
   void add(const Wait& wait, const std::optional<Stamp>& end, const Cutoff& cutoff,
            const std::optional<Finding>& finding = {}, const DeviceRecord* device = nullptr) {
     const bool is_done = end && end->seq <= cutoff.at.seq;
@@ -28,14 +28,15 @@ class OperationBuilder {
     }
     if (wait.since.is_inferred || until.is_inferred || until.seq < wait.since.seq) return;
     if (is_done && until.seq == wait.since.seq) return;
-    operation_.spans.push_back({.component = wait.component,
-                                .device = device == nullptr ? "" : device->name(),
-                                .device_class = device == nullptr ? "" : device->device_class,
-                                .action = wait.action,
-                                .start_us = wait.since.time_us,
-                                .duration_us = std::max<std::int64_t>(until.time_us - wait.since.time_us, 0),
-                                .seq = until.seq == ~Seq{0} ? wait.since.seq : until.seq,
-                                .state = state});
+    operation_.spans.push_back(
+        {.component = wait.component,
+         .device = device == nullptr ? "" : device->name(),
+         .device_class = device == nullptr ? "" : device->device_class,
+         .action = wait.action,
+         .start_us = wait.since.time_us,
+         .duration_us = std::max<std::int64_t>(until.time_us - wait.since.time_us, 0),
+         .seq = until.seq == ~Seq{0} ? wait.since.seq : until.seq,
+         .state = state});
   }
 
   void set_verdict(Verdict verdict) { operation_.verdict = std::max(operation_.verdict, verdict); }
@@ -77,7 +78,8 @@ class OperationFinder {
       start_.add({Phase::kGuestBoot, Component::kGuest, "boot", ready}, vm_.guest_started_at,
                  vm_.cutoff, crash == assessment.findings.end() ? finding : *crash);
     } else if (finding) {
-      start_.add({Phase::kCreation, Component::kToolstack, "continue the start", ready}, {}, vm_.cutoff, finding);
+      start_.add({Phase::kCreation, Component::kToolstack, "continue the start", ready}, {},
+                 vm_.cutoff, finding);
     }
   }
 
@@ -93,18 +95,19 @@ class OperationFinder {
       std::size_t last = first;
       while (last + 1 < end && !device.steps[last].state.is_connected()) ++last;
       const bool is_final = !device.steps[last].state.is_connected();
-      const bool is_harmless = is_final && !assessment.connection_finding && (first > 0 || assessment.outcome == Outcome::kNotNeeded);
+      const bool is_harmless = is_final && !assessment.connection_finding &&
+                               (first > 0 || assessment.outcome == Outcome::kNotNeeded);
       if (first > 0 && !own) own.emplace(Operation::Kind::kReconnect, device.name());
-      add_waits(own ? *own : start_, device, first, last + 1, is_harmless ? std::nullopt : std::optional(cutoff),
-                assessment.connection_finding);
+      add_waits(own ? *own : start_, device, first, last + 1,
+                is_harmless ? std::nullopt : std::optional(cutoff), assessment.connection_finding);
       if (own && !(is_harmless && first > 0)) own->move_to(operations_);
       own.reset();
       for (first = last + 1; first < end && device.steps[first].state.is_connected();) ++first;
     }
     if (!detach) return;
     OperationBuilder unplug(Operation::Kind::kDetach, device.name());
-    add_waits(is_unplugged ? unplug : stop_, device, device.steps_before(detach->seq).size(), device.steps.size(),
-              now_, is_unplugged ? assessment.finding : std::nullopt);
+    add_waits(is_unplugged ? unplug : stop_, device, device.steps_before(detach->seq).size(),
+              device.steps.size(), now_, is_unplugged ? assessment.finding : std::nullopt);
     unplug.move_to(operations_);
   }
 
@@ -116,18 +119,22 @@ class OperationFinder {
       if (!is_last && !request.withdrawn_at && !request.resumed_at) continue;  // Superseded.
       OperationBuilder own(is_suspend ? Operation::Kind::kSuspend : Operation::Kind::kStop);
       OperationBuilder& operation = ends_vm ? stop_ : own;
-      const Cutoff cutoff = request.withdrawn_at ? Cutoff{Cutoff::Kind::kAborted, *request.withdrawn_at} : vm_.cutoff;
+      const Cutoff cutoff =
+          request.withdrawn_at ? Cutoff{Cutoff::Kind::kAborted, *request.withdrawn_at} : vm_.cutoff;
       const std::optional<Finding> finding = judge_request(vm_, request);
       const Phase phase = is_suspend ? Phase::kSuspend : Phase::kShutdown;
       operation.add({phase, Component::kGuest, "acknowledge the request", request.requested_at},
-                    request.acknowledged_at ? request.acknowledged_at : request.shut_down_at, cutoff, finding);
+                    request.acknowledged_at ? request.acknowledged_at : request.shut_down_at,
+                    cutoff, finding);
       if (request.acknowledged_at && (request.shut_down_at || finding)) {
-        operation.add({phase, Component::kGuest, is_suspend ? "suspend" : "shut down", *request.acknowledged_at},
+        operation.add({phase, Component::kGuest, is_suspend ? "suspend" : "shut down",
+                       *request.acknowledged_at},
                       request.shut_down_at, cutoff, finding);
       }
       if (is_suspend && request.shut_down_at) {
-        operation.add({Phase::kSuspended, Component::kToolstack, "save the domain", *request.shut_down_at},
-                      request.resumed_at ? request.resumed_at : vm_.teardown_at, now_);
+        operation.add(
+            {Phase::kSuspended, Component::kToolstack, "save the domain", *request.shut_down_at},
+            request.resumed_at ? request.resumed_at : vm_.teardown_at, now_);
       }
       own.move_to(operations_);
     }
@@ -136,7 +143,8 @@ class OperationFinder {
   std::vector<Operation> finish() && {
     const bool is_saved = vm_.shut_down_at && vm_.shutdown_reason == "suspend";
     if (vm_.cutoff.kind != Cutoff::Kind::kOpen && (vm_.teardown_at || !is_saved)) {
-      stop_.add({Phase::kShutdown, Component::kToolstack, "destroy the domain", is_saved ? *vm_.teardown_at : vm_.cutoff.at},
+      stop_.add({Phase::kShutdown, Component::kToolstack, "destroy the domain",
+                 is_saved ? *vm_.teardown_at : vm_.cutoff.at},
                 vm_.ended_at, now_);
     }
     if (!vm_.ended_at) stop_.set_verdict(Verdict::kInProgress);
@@ -149,19 +157,22 @@ class OperationFinder {
  private:
   /// Adds the waits that start with the steps from `first` up to, but excluding, `end`. The wait
   /// after the last of them lasts until `cutoff`, and is left out if there is no cutoff.
-  void add_waits(OperationBuilder& operation, const DeviceRecord& device, std::size_t first, std::size_t end,
-                 const std::optional<Cutoff>& cutoff, const std::optional<Finding>& finding) const {
+  void add_waits(OperationBuilder& operation, const DeviceRecord& device, std::size_t first,
+                 std::size_t end, const std::optional<Cutoff>& cutoff,
+                 const std::optional<Finding>& finding) const {
     const std::span<const DeviceStep> steps(device.steps);
     const bool has_error = finding && !finding->is_silence && !steps[end - 1].state.is_connected();
     std::optional<Wait> open;
     for (std::size_t i = first; i < end; ++i) {
       if (has_error && open && steps[i].stamp.seq >= finding->at.seq) break;
       const std::optional<Wait> next = device.wait_after(steps.first(i + 1));
-      if (open && next && open->component == next->component && open->action == next->action) continue;
+      if (open && next && open->component == next->component && open->action == next->action)
+        continue;
       if (open) operation.add(after_boot(*open), steps[i].stamp, now_, {}, &device);
       open = next;
     }
-    const bool awaits_guest = open && open->component == Component::kFrontend && !vm_.guest_started_at;
+    const bool awaits_guest =
+        open && open->component == Component::kFrontend && !vm_.guest_started_at;
     if (open && cutoff && (finding || !awaits_guest))
       operation.add(after_boot(*open), {}, *cutoff, finding, &device);
     if (finding && !steps[end - 1].state.is_connected()) operation.set_verdict(finding->verdict);
@@ -169,7 +180,8 @@ class OperationFinder {
 
   /// A frontend cannot act before the guest runs.
   [[nodiscard]] Wait after_boot(Wait wait) const {
-    if (wait.component == Component::kFrontend && vm_.guest_started_at && vm_.guest_started_at->seq > wait.since.seq)
+    if (wait.component == Component::kFrontend && vm_.guest_started_at &&
+        vm_.guest_started_at->seq > wait.since.seq)
       wait.since = *vm_.guest_started_at;
     return wait;
   }

@@ -47,7 +47,8 @@ struct Operation {
 
 /// Returns the operations whose times are recorded, oldest first. `devices` has the assessment of
 /// each element of `vm.devices`.
-[[nodiscard]] std::vector<Operation> find_operations(const Lifecycle& vm, const VmAssessment& assessment,
+[[nodiscard]] std::vector<Operation> find_operations(const Lifecycle& vm,
+                                                     const VmAssessment& assessment,
                                                      std::span<const DeviceAssessment> devices);
 
 }  // namespace vxs::diagnosis

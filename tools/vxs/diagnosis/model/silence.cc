@@ -67,7 +67,8 @@ Finding incomplete_finding(const Stamp& at, std::string message) {
 
 Finding refusal_finding(const Lifecycle& vm, const RefusedRequest& refusal) {
   const DomId domid = refusal.stamp.actor.domid;
-  const std::string domain = domid == vm.domid ? "the guest" : "driver domain " + vm.label_of(domid);
+  const std::string domain =
+      domid == vm.domid ? "the guest" : "driver domain " + vm.label_of(domid);
   const std::string request = refusal.request + (refusal.path.empty() ? "" : " " + refusal.path);
   if (refusal.quota.empty()) {
     return error_finding(
@@ -75,7 +76,8 @@ Finding refusal_finding(const Lifecycle& vm, const RefusedRequest& refusal) {
         fmt::format("{} was denied {} ({})", domain, request, refusal.error),
         fmt::format("Run 'vxs log --op perms {}' to see who set the permissions", refusal.path));
   }
-  const std::string quota = refusal.quota == "unknown" ? "a quota" : fmt::format("its '{}' quota", refusal.quota);
+  const std::string quota =
+      refusal.quota == "unknown" ? "a quota" : fmt::format("its '{}' quota", refusal.quota);
   return error_finding(
       Cause::kQuotaExceeded, refusal.stamp,
       fmt::format("{} exceeded {}{}, so {} failed with {}", domain, quota,
@@ -92,7 +94,9 @@ std::string author_or(const Stamp& stamp, std::string_view fallback) {
   return is_known ? stamp.actor.name : std::string(fallback);
 }
 
-std::string toolstack_name(const Lifecycle& vm) { return author_or(vm.created_at, "the toolstack"); }
+std::string toolstack_name(const Lifecycle& vm) {
+  return author_or(vm.created_at, "the toolstack");
+}
 
 std::string toolstack_log(const Lifecycle& vm) {
   switch (vm.toolstack) {

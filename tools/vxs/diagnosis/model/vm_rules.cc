@@ -20,14 +20,16 @@ constexpr std::size_t kCrashLoopLength = 2;
 constexpr std::int64_t kAbortDelay = 5 * kSecond;
 
 constexpr const char* kConsoleLog =
-    "the guest's console log (xenconsoled --log=guest writes it to /var/log/xen/console) and 'xl dmesg'";
+    "the guest's console log (xenconsoled --log=guest writes it to /var/log/xen/console) and 'xl "
+    "dmesg'";
 
 std::optional<Finding> with_headline(std::optional<Finding> finding, std::string_view running,
                                      std::string_view failed) {
   if (!finding || !finding->headline.empty()) return finding;
-  finding->headline = finding->verdict == Verdict::kInProgress
-                          ? fmt::format("is {}", running)
-                          : fmt::format("{}{}", finding->verdict == Verdict::kUnknown ? "may have " : "", failed);
+  finding->headline =
+      finding->verdict == Verdict::kInProgress
+          ? fmt::format("is {}", running)
+          : fmt::format("{}{}", finding->verdict == Verdict::kUnknown ? "may have " : "", failed);
   return finding;
 }
 
@@ -86,7 +88,8 @@ class VmRules {
   [[nodiscard]] bool needs_device_model() const {
     if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd) return false;  // It uses QMP instead.
     return vm_.is_hvm || std::ranges::any_of(vm_.devices, [](const DeviceRecord& device) {
-             return device.is_served_by_qemu() && device.backend_domid == 0 && !device.is_hotplugged;
+             return device.is_served_by_qemu() && device.backend_domid == 0 &&
+                    !device.is_hotplugged;
            });
   }
 
@@ -108,22 +111,26 @@ class VmRules {
   /// Returns the stage in which the start was at the cutoff, unless it was waiting for a device.
   [[nodiscard]] std::optional<Wait> start_wait() const {
     const bool is_unobserved = vm_.is_partial && vm_.name.empty();
-    if (vm_.guest_started_at || cutoff_.kind == Cutoff::Kind::kGuestStopped || is_unobserved) return std::nullopt;
+    if (vm_.guest_started_at || cutoff_.kind == Cutoff::Kind::kGuestStopped || is_unobserved)
+      return std::nullopt;
     const Stamp last = vm_.last_setup_step();
     if (vm_.awaits_migration)
-      return Wait{Phase::kMigration, Component::kToolstack, "complete the incoming migration", vm_.created_at};
+      return Wait{Phase::kMigration, Component::kToolstack, "complete the incoming migration",
+                  vm_.created_at};
     if (!vm_.built_at && !vm_.console_added_at && vm_.devices.empty())
       return Wait{Phase::kCreation, Component::kToolstack, "build the domain", vm_.created_at};
     if (awaits_backend()) return std::nullopt;
     const DeviceModel& model = vm_.device_model;
     if (model.started_at && !model.running_at)
       return Wait{Phase::kDeviceModel, Component::kDeviceModel, "start", *model.started_at};
-    if (lacks_console()) return Wait{Phase::kCreation, Component::kToolstack, "continue the start", last};
+    if (lacks_console())
+      return Wait{Phase::kCreation, Component::kToolstack, "continue the start", last};
     if (!has_device(Outcome::kWaiting) && !has_device(Outcome::kNotReached)) return std::nullopt;
     return Wait{Phase::kGuestBoot, Component::kGuest, "boot", last};
   }
 
-  [[nodiscard]] std::optional<Finding> judge(const Wait& wait, const std::string& actor, Silence silence) const {
+  [[nodiscard]] std::optional<Finding> judge(const Wait& wait, const std::string& actor,
+                                             Silence silence) const {
     return judge_silence(vm_, wait, cutoff_, actor, "", std::move(silence));
   }
 
@@ -132,7 +139,8 @@ class VmRules {
     if (wait && wait->phase == Phase::kMigration) return incoming_migration(*wait);
     if (is_aborted()) {
       if (gap_between(vm_, vm_.created_at, cutoff_) != nullptr)
-        return incomplete_finding(cutoff_.at, toolstack_ + " destroyed it, but the history of its start has a gap");
+        return incomplete_finding(
+            cutoff_.at, toolstack_ + " destroyed it, but the history of its start has a gap");
       if (auto finding = abort_finding(wait)) return finding;
     }
     if (!wait) return std::nullopt;
@@ -140,24 +148,34 @@ class VmRules {
     if (wait->phase == Phase::kGuestBoot) return guest_silence(*wait);
     const std::string hint = "Destroy the paused domain, and read " + toolstack_log(vm_);
     if (vm_.built_at || !vm_.devices.empty()) {
-      return judge(*wait, toolstack_, {Cause::kToolstackExited, kReactionTime,
-                    toolstack_ + " stopped after adding the disks and left the domain paused, so it probably exited or hung", hint});
+      return judge(*wait, toolstack_,
+                   {Cause::kToolstackExited, kReactionTime,
+                    toolstack_ + " stopped after adding the disks and left the domain paused, so "
+                                 "it probably exited or hung",
+                    hint});
     }
     return judge(*wait, toolstack_,
                  {Cause::kToolstackExited, kBuildTime,
-                  toolstack_ + " has not finished building the domain; it exited or hung, unless it is still restoring a large VM",
-                  "Check whether the process is still running, and read " + toolstack_log(vm_), Verdict::kUnknown});
+                  toolstack_ + " has not finished building the domain; it exited or hung, unless "
+                               "it is still restoring a large VM",
+                  "Check whether the process is still running, and read " + toolstack_log(vm_),
+                  Verdict::kUnknown});
   }
 
   [[nodiscard]] std::optional<Finding> incoming_migration(const Wait& wait) const {
     const std::string hint = "Read " + toolstack_log(vm_) + " on both hosts";
     if (is_open() || cutoff_.kind == Cutoff::Kind::kUnknown) {
-      return with_headline(judge(wait, toolstack_, {Cause::kMigrationFailed, 24 * 60 * kMinute, "the incoming migration has not completed for a day", hint, Verdict::kUnknown}),
-                           "migrating in", "failed to migrate in");
+      return with_headline(
+          judge(wait, toolstack_,
+                {Cause::kMigrationFailed, 24 * 60 * kMinute,
+                 "the incoming migration has not completed for a day", hint, Verdict::kUnknown}),
+          "migrating in", "failed to migrate in");
     }
     Finding finding = error_finding(
         Cause::kMigrationFailed, cutoff_.at,
-        fmt::format("{} destroyed the domain before the incoming migration completed. Xenstore does not show the reason", author_or(cutoff_.at, "the toolstack")),
+        fmt::format("{} destroyed the domain before the incoming migration completed. Xenstore "
+                    "does not show the reason",
+                    author_or(cutoff_.at, "the toolstack")),
         "The sender usually fails first, or this host lacks memory or a CPU feature. " + hint);
     finding.headline = "failed to migrate in";
     return finding;
@@ -167,59 +185,77 @@ class VmRules {
   [[nodiscard]] std::optional<Finding> abort_finding(const std::optional<Wait>& wait) const {
     const Stamp last = vm_.last_setup_step();
     const std::int64_t delay_us = cutoff_.at.time_us - last.time_us;
-    const auto aborted = [&](Cause cause, std::string_view stage, std::string_view reasons, const std::string& log) {
-      Finding finding = error_finding(cause, cutoff_.at, fmt::format("{} gave up {}. Xenstore does not show the reason", toolstack_, stage),
-                                      fmt::format("The usual causes are {}. Read {}", reasons, log));
+    const auto aborted = [&](Cause cause, std::string_view stage, std::string_view reasons,
+                             const std::string& log) {
+      Finding finding = error_finding(
+          cause, cutoff_.at,
+          fmt::format("{} gave up {}. Xenstore does not show the reason", toolstack_, stage),
+          fmt::format("The usual causes are {}. Read {}", reasons, log));
       finding.is_silence = true;
       return finding;
     };
     if (!vm_.built_at) {
-      return aborted(Cause::kToolstackAborted,
-                     vm_.name.empty() ? "before it had named the domain" : "before it had built the domain",
-                     "a missing disk image or volume, a missing or invalid kernel or firmware, a failed boot loader, and too little memory on the host or in the VM",
-                     toolstack_log(vm_));
+      return aborted(
+          Cause::kToolstackAborted,
+          vm_.name.empty() ? "before it had named the domain" : "before it had built the domain",
+          "a missing disk image or volume, a missing or invalid kernel or firmware, a failed boot "
+          "loader, and too little memory on the host or in the VM",
+          toolstack_log(vm_));
     }
     if (wait && wait->phase == Phase::kDeviceModel) return std::nullopt;
     if (vm_.awaits_console && std::abs(delay_us - kInitTimeout) < 2 * kTimeoutTolerance) {
-      return error_finding(Cause::kConsoleMissing, cutoff_.at,
-                           fmt::format("xenconsoled did not open the console, and {} gave up after {}", toolstack_, format_elapsed(delay_us)),
-                           "Check that xenconsoled is running");
+      return error_finding(
+          Cause::kConsoleMissing, cutoff_.at,
+          fmt::format("xenconsoled did not open the console, and {} gave up after {}", toolstack_,
+                      format_elapsed(delay_us)),
+          "Check that xenconsoled is running");
     }
     // A toolstack that runs as a daemon also destroys VMs on request.
     const bool is_command = vm_.created_at.actor.name.starts_with("xl[");
     if (delay_us > kAbortDelay && !is_command) return std::nullopt;
     if (!vm_.console_added_at) {
       return aborted(Cause::kToolstackAborted, "while adding the disks",
-                     "an invalid disk specification, an unknown backend domain, and an I/O port, IRQ or memory range that cannot be assigned",
+                     "an invalid disk specification, an unknown backend domain, and an I/O port, "
+                     "IRQ or memory range that cannot be assigned",
                      toolstack_log(vm_));
     }
     if (needs_device_model() && !vm_.device_model.started_at) {
       return aborted(Cause::kDeviceModelFailed, "before it had started the device model",
-                     "that QEMU is not installed or not executable, and an invalid option for it", toolstack_log(vm_));
+                     "that QEMU is not installed or not executable, and an invalid option for it",
+                     toolstack_log(vm_));
     }
     return aborted(Cause::kToolstackAborted, "while adding network, PCI or other devices",
-                   "a backend domain that does not exist, an invalid device specification, and a PCI device that is not assignable",
+                   "a backend domain that does not exist, an invalid device specification, and a "
+                   "PCI device that is not assignable",
                    toolstack_log(vm_));
   }
 
   [[nodiscard]] std::optional<Finding> device_model_silence(const Wait& wait) const {
     const DomId stub = vm_.device_model.domid;
-    const std::string model = stub == 0 ? "the device model (QEMU)" : "the device model in stub domain " + vm_.label_of(stub);
+    const std::string model = stub == 0 ? "the device model (QEMU)"
+                                        : "the device model in stub domain " + vm_.label_of(stub);
     const std::int64_t limit_us = stub == 0 ? kDeviceModelTimeout : kStubDomainTimeout;
     const std::int64_t waited_us = cutoff_.at.time_us - wait.since.time_us;
     std::string message = model + " never reported \"running\"";
     if (is_aborted()) {
       const bool has_exited = waited_us < limit_us - kTimeoutTolerance;
-      message += fmt::format("; {}{} gave up after {}", has_exited ? "it probably exited, because " : "", toolstack_, format_elapsed(waited_us));
+      message +=
+          fmt::format("; {}{} gave up after {}", has_exited ? "it probably exited, because " : "",
+                      toolstack_, format_elapsed(waited_us));
     }
-    return judge(wait, model, {Cause::kDeviceModelFailed, is_aborted() ? 0 : limit_us, message, "Read " + device_model_log(vm_)});
+    return judge(wait, model,
+                 {Cause::kDeviceModelFailed, is_aborted() ? 0 : limit_us, message,
+                  "Read " + device_model_log(vm_)});
   }
 
   [[nodiscard]] std::optional<Finding> guest_silence(const Wait& wait) const {
-    auto finding = judge(wait, "the guest",
-                         {Cause::kGuestSilent, kBootTime,
-                          "its backends are ready, but the guest has not written to Xenstore. It was never unpaused, or it hangs early in its boot",
-                          fmt::format("Check whether 'xl list' shows it as paused, then read {}", kConsoleLog), Verdict::kUnknown});
+    auto finding =
+        judge(wait, "the guest",
+              {Cause::kGuestSilent, kBootTime,
+               "its backends are ready, but the guest has not written to Xenstore. It was never "
+               "unpaused, or it hangs early in its boot",
+               fmt::format("Check whether 'xl list' shows it as paused, then read {}", kConsoleLog),
+               Verdict::kUnknown});
     if (finding && finding->verdict == Verdict::kUnknown) finding->headline = "has not booted";
     return finding;
   }
@@ -229,13 +265,17 @@ class VmRules {
   /// Returns how far the guest had come when it stopped.
   [[nodiscard]] std::string progress() const {
     const std::optional<Stamp> last = vm_.last_guest_step();
-    const bool has_connected = std::ranges::any_of(vm_.devices, [](const DeviceRecord& device) { return device.connected_at.has_value(); });
-    if (vm_.created_at.is_inferred || cutoff_.at.is_inferred) return "the history does not show its start";
+    const bool has_connected = std::ranges::any_of(
+        vm_.devices, [](const DeviceRecord& device) { return device.connected_at.has_value(); });
+    if (vm_.created_at.is_inferred || cutoff_.at.is_inferred)
+      return "the history does not show its start";
     const std::string uptime = format_elapsed(cutoff_.at.time_us - vm_.last_setup_step().time_us);
     if (!has_connected && !vm_.devices.empty() && !has_device(Outcome::kNotNeeded))
       return fmt::format("the guest ran for {} and did not connect any device", uptime);
     if (has_connected && last && cutoff_.at.time_us - last->time_us < kDriverLoadTime)
-      return fmt::format("the guest stopped {} after it had connected its {}devices", format_elapsed(cutoff_.at.time_us - last->time_us), has_device(Outcome::kNotReached) ? "first " : "");
+      return fmt::format("the guest stopped {} after it had connected its {}devices",
+                         format_elapsed(cutoff_.at.time_us - last->time_us),
+                         has_device(Outcome::kNotReached) ? "first " : "");
     return "the guest had been running for " + uptime;
   }
 
@@ -250,11 +290,14 @@ class VmRules {
     });
     std::string hint = fmt::format("Read {}", kConsoleLog);
     if (is_early) {
-      hint += has_disk ? ". A crash at this stage often means that the root file system was not found"
-                       : ". A crash at this stage often means too little memory, or a kernel or initramfs without Xen drivers";
+      hint += has_disk
+                  ? ". A crash at this stage often means that the root file system was not found"
+                  : ". A crash at this stage often means too little memory, or a kernel or "
+                    "initramfs without Xen drivers";
     }
     Finding finding = error_finding(Cause::kGuestCrashed, *vm_.shut_down_at, progress(), hint);
-    finding.headline = vm_.shutdown_reason == "watchdog" ? "crashed (its watchdog expired)" : "crashed";
+    finding.headline =
+        vm_.shutdown_reason == "watchdog" ? "crashed (its watchdog expired)" : "crashed";
     return finding;
   }
 
@@ -268,25 +311,32 @@ class VmRules {
 
   [[nodiscard]] Finding crash_loop() const {
     const EarlierRun& first = vm_.earlier_crashes.back();
-    const Stamp& last = vm_.has_crashed() ? *vm_.shut_down_at : vm_.earlier_crashes.front().crashed_at;
+    const Stamp& last =
+        vm_.has_crashed() ? *vm_.shut_down_at : vm_.earlier_crashes.front().crashed_at;
     Finding finding = error_finding(
         Cause::kCrashLoop, last,
-        fmt::format("the guest crashed {} times in a row within {}, starting as dom{}, and was restarted each time",
-                    vm_.earlier_crashes.size() + (vm_.has_crashed() ? 1 : 0), format_elapsed(last.time_us - first.start_us), first.domid),
+        fmt::format("the guest crashed {} times in a row within {}, starting as dom{}, and was "
+                    "restarted each time",
+                    vm_.earlier_crashes.size() + (vm_.has_crashed() ? 1 : 0),
+                    format_elapsed(last.time_us - first.start_us), first.domid),
         fmt::format("Set on_crash=\"preserve\" to stop the loop, and read {}", kConsoleLog));
-    finding.headline = vm_.ended_at && !vm_.has_crashed() ? "was in a crash loop" : "is in a crash loop";
+    finding.headline =
+        vm_.ended_at && !vm_.has_crashed() ? "was in a crash loop" : "is in a crash loop";
     return finding;
   }
 
   /// A guest that cannot boot may power off or reboot instead of reporting a crash.
   [[nodiscard]] std::optional<Finding> early_shutdown() const {
     const bool is_voluntary = cutoff_.kind == Cutoff::Kind::kGuestStopped && !vm_.has_crashed() &&
-                              vm_.requests.empty() && vm_.shutdown_reason != "suspend" && !vm_.created_at.is_inferred;
-    if (!is_voluntary || has_device(Outcome::kConnected) || !has_device(Outcome::kNotReached) || has_device(Outcome::kFailed))
+                              vm_.requests.empty() && vm_.shutdown_reason != "suspend" &&
+                              !vm_.created_at.is_inferred;
+    if (!is_voluntary || has_device(Outcome::kConnected) || !has_device(Outcome::kNotReached) ||
+        has_device(Outcome::kFailed))
       return std::nullopt;
-    Finding finding = error_finding(Cause::kGuestShutdown, cutoff_.at,
-                                    fmt::format("{}, then shut itself down ({})", progress(), vm_.shutdown_reason),
-                                    fmt::format("Read {}", kConsoleLog));
+    Finding finding = error_finding(
+        Cause::kGuestShutdown, cutoff_.at,
+        fmt::format("{}, then shut itself down ({})", progress(), vm_.shutdown_reason),
+        fmt::format("Read {}", kConsoleLog));
     finding.headline = "failed to boot";
     return finding;
   }
@@ -294,13 +344,17 @@ class VmRules {
   [[nodiscard]] std::optional<Finding> stub_domain_lost() const {
     const DomId stub = vm_.device_model.domid;
     const auto loss = vm_.lost_domains.find(stub);
-    if (stub == 0 || loss == vm_.lost_domains.end() || !vm_.device_model.running_at) return std::nullopt;
+    if (stub == 0 || loss == vm_.lost_domains.end() || !vm_.device_model.running_at)
+      return std::nullopt;
     // libxl destroys a stub domain together with its guest, and may finish with it first.
-    const bool is_teardown = loss->second.reason.empty() && cutoff_.at.time_us - loss->second.at.time_us < kReactionTime;
-    if (loss->second.at.seq >= cutoff_.at.seq || (is_teardown && vm_.has_times)) return std::nullopt;
-    Finding finding = error_finding(Cause::kDeviceModelFailed, loss->second.at,
-                                    fmt::format("stub domain {} {}", vm_.label_of(stub), describe_loss(loss->second)),
-                                    "Read " + device_model_log(vm_));
+    const bool is_teardown =
+        loss->second.reason.empty() && cutoff_.at.time_us - loss->second.at.time_us < kReactionTime;
+    if (loss->second.at.seq >= cutoff_.at.seq || (is_teardown && vm_.has_times))
+      return std::nullopt;
+    Finding finding = error_finding(
+        Cause::kDeviceModelFailed, loss->second.at,
+        fmt::format("stub domain {} {}", vm_.label_of(stub), describe_loss(loss->second)),
+        "Read " + device_model_log(vm_));
     finding.headline = "lost its device model";
     return finding;
   }
@@ -316,9 +370,12 @@ class VmRules {
   [[nodiscard]] std::optional<Wait> stop_wait() const {
     if (vm_.ended_at) return std::nullopt;
     if (vm_.shut_down_at && vm_.shutdown_reason == "suspend")
-      return Wait{Phase::kSuspended, Component::kToolstack, "save the domain, and then destroy or resume it", *vm_.shut_down_at};
-    if (!is_open()) return Wait{Phase::kShutdown, Component::kToolstack, "destroy the domain", cutoff_.at};
-    if (request_finding() && !vm_.requests.back().withdrawn_at) return request_wait(vm_.requests.back());
+      return Wait{Phase::kSuspended, Component::kToolstack,
+                  "save the domain, and then destroy or resume it", *vm_.shut_down_at};
+    if (!is_open())
+      return Wait{Phase::kShutdown, Component::kToolstack, "destroy the domain", cutoff_.at};
+    if (request_finding() && !vm_.requests.back().withdrawn_at)
+      return request_wait(vm_.requests.back());
     return std::nullopt;
   }
 
@@ -330,8 +387,10 @@ class VmRules {
     auto finding = judge_silence(
         vm_, *wait, now, "the toolstack", "",
         {Cause::kToolstackExited, is_suspended ? kRecentTime : kTeardownTime,
-         "the domain still exists. The toolstack exited or hung, unless it was told to preserve the domain",
-         "Read " + toolstack_log(vm_) + ", and run 'xl destroy' if the domain is not needed", Verdict::kUnknown});
+         "the domain still exists. The toolstack exited or hung, unless it was told to preserve "
+         "the domain",
+         "Read " + toolstack_log(vm_) + ", and run 'xl destroy' if the domain is not needed",
+         Verdict::kUnknown});
     if (!finding) return std::nullopt;
     const bool is_waiting = finding->verdict == Verdict::kInProgress;
     finding->headline = is_suspended ? "is suspended" : "has stopped";
@@ -342,7 +401,8 @@ class VmRules {
 
   [[nodiscard]] std::optional<Finding> exhausted_driver_domain() const {
     for (const RefusedRequest& refusal : vm_.refusals | std::views::reverse) {
-      const bool is_serving = contains_path(fmt::format("/local/domain/{}/backend", vm_.domid), refusal.path);
+      const bool is_serving =
+          contains_path(fmt::format("/local/domain/{}/backend", vm_.domid), refusal.path);
       if (refusal.stamp.actor.domid != vm_.domid || refusal.quota.empty() || !is_serving) continue;
       if (cutoff_.at.time_us - refusal.stamp.time_us > kRecentTime) break;
       Finding finding = refusal_finding(vm_, refusal);
@@ -372,7 +432,8 @@ std::optional<Finding> judge_request(const Lifecycle& vm, const ControlRequest& 
   if (request.shut_down_at || request.resumed_at) return std::nullopt;
   // A log does not show whether the guest suspended and was resumed.
   if (is_suspend && request.acknowledged_at && !vm.has_shutdown_events) return std::nullopt;
-  const Cutoff cutoff = request.withdrawn_at ? Cutoff{Cutoff::Kind::kAborted, *request.withdrawn_at} : vm.cutoff;
+  const Cutoff cutoff =
+      request.withdrawn_at ? Cutoff{Cutoff::Kind::kAborted, *request.withdrawn_at} : vm.cutoff;
   const Wait wait = request_wait(request);
   const std::string requester = author_or(request.requested_at, "the toolstack");
   const std::string waited = format_elapsed(cutoff.at.time_us - wait.since.time_us);
@@ -382,20 +443,27 @@ std::optional<Finding> judge_request(const Lifecycle& vm, const ControlRequest& 
   });
   std::optional<Finding> finding;
   if (request.acknowledged_at) {
-    finding = judge_silence(vm, wait, cutoff, "the guest", "",
-                            {Cause::kShutdownStalled, kShutdownTime,
-                             fmt::format("the guest acknowledged the {} request, but was still running {} later", request.command, waited),
-                             "Look at the guest's console for a service or a program that delays it"});
+    finding = judge_silence(
+        vm, wait, cutoff, "the guest", "",
+        {Cause::kShutdownStalled, kShutdownTime,
+         fmt::format("the guest acknowledged the {} request, but was still running {} later",
+                     request.command, waited),
+         "Look at the guest's console for a service or a program that delays it"});
   } else if (denied != vm.refusals.end()) {
     finding = refusal_finding(vm, *denied);
   } else {
-    finding = judge_silence(vm, wait, cutoff, "the guest", "",
-                            {Cause::kShutdownIgnored, cutoff.kind == Cutoff::Kind::kOpen ? kAcknowledgeTime : kInitTimeout,
-                             fmt::format("the guest did not acknowledge the {} request from {} for {}", request.command, requester, waited),
-                             "Check that the guest is not paused or hung, and that it has PV drivers. For an HVM guest without them, use 'xl shutdown -F'"});
+    finding =
+        judge_silence(vm, wait, cutoff, "the guest", "",
+                      {Cause::kShutdownIgnored,
+                       cutoff.kind == Cutoff::Kind::kOpen ? kAcknowledgeTime : kInitTimeout,
+                       fmt::format("the guest did not acknowledge the {} request from {} for {}",
+                                   request.command, requester, waited),
+                       "Check that the guest is not paused or hung, and that it has PV drivers. "
+                       "For an HVM guest without them, use 'xl shutdown -F'"});
   }
   if (is_suspend) return with_headline(std::move(finding), "suspending", "failed to suspend");
-  if (request.command == "reboot") return with_headline(std::move(finding), "rebooting", "failed to reboot");
+  if (request.command == "reboot")
+    return with_headline(std::move(finding), "rebooting", "failed to reboot");
   return with_headline(std::move(finding), "shutting down", "failed to shut down");
 }
 

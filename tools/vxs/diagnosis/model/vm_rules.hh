@@ -20,9 +20,11 @@ struct VmAssessment {
 };
 
 /// `devices` has the assessment of each element of `vm.devices`.
-[[nodiscard]] VmAssessment assess_vm(const Lifecycle& vm, std::span<const DeviceAssessment> devices);
+[[nodiscard]] VmAssessment assess_vm(const Lifecycle& vm,
+                                     std::span<const DeviceAssessment> devices);
 
 /// Returns the finding for one of `vm.requests`, or nullopt if the guest complied.
-[[nodiscard]] std::optional<Finding> judge_request(const Lifecycle& vm, const ControlRequest& request);
+[[nodiscard]] std::optional<Finding> judge_request(const Lifecycle& vm,
+                                                   const ControlRequest& request);
 
 }  // namespace vxs::diagnosis

@@ -1,0 +1,223 @@
+#include "tools/vxs/diagnosis/investigator.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+#include "store/base/numbers.hh"
+#include "store/base/time_text.hh"
+#include "store/history/format/device_name.hh"
+#include "store/history/format/domain_file.hh"
+#include "store/history/format/message_parts.hh"
+#include "store/history/reader/commit_chain.hh"
+#include "store/history/reader/commit_records.hh"
+#include "store/history/reader/revision_lookup.hh"
+#include "store/history/reader/tree_diff.hh"
+#include "store/history/reader/vm.hh"
+#include "tools/vxs/context/context.hh"
+#include "tools/vxs/diagnosis/model/node_role.hh"
+#include "tools/vxs/diagnosis/model/timeouts.hh"
+
+namespace vxs::tools {
+namespace {
+
+using diagnosis::Diagnosis;
+using diagnosis::Lifecycle;
+
+constexpr std::size_t kMinMedianSamples = 3;
+/// The numbers of healthy VMs to sample, and of VMs to examine in order to find them.
+constexpr int kMedianVms = 7, kMaxMedianCandidates = 25;
+
+/// A crash is part of a loop if the VM had run for less than this.
+constexpr std::int64_t kMaxLoopUptime = 10 * diagnosis::kMinute;
+constexpr std::size_t kMaxEarlierCrashes = 50;
+
+/// Distinguishes a VM from stray nodes that were written manually, or by a late script.
+bool is_real_vm(const Lifecycle& vm) {
+  return vm.built_at || !vm.name.empty() || !vm.devices.empty();
+}
+
+bool may_be_in_crash_loop(const Lifecycle& vm) {
+  const bool is_young = vm.cutoff.at.time_us - vm.created_at.time_us < 2 * kMaxLoopUptime;
+  return is_young && !vm.name.empty() && vm.has_shutdown_events &&
+         (vm.has_crashed() || !vm.shut_down_at);
+}
+
+}  // namespace
+
+void SpanMedians::add(const Diagnosis& healthy) {
+  // One sample per VM, so that a VM that keeps reconnecting a device does not skew the median.
+  std::set<Key> seen;
+  for (const diagnosis::Operation& operation : healthy.operations) {
+    for (const diagnosis::Span& span : operation.spans) {
+      const Key key{operation.kind, span.component, span.device_class, span.action};
+      if (span.state == diagnosis::Span::State::kDone && seen.insert(key).second)
+        samples_[key].push_back(span.duration_us);
+    }
+  }
+}
+
+std::optional<std::int64_t> SpanMedians::median_us(const diagnosis::Operation& operation,
+                                                   const diagnosis::Span& span) const {
+  const auto found =
+      samples_.find({operation.kind, span.component, span.device_class, span.action});
+  if (found == samples_.end() || found->second.size() < kMinMedianSamples) return std::nullopt;
+  std::vector<std::int64_t> samples = found->second;
+  std::ranges::sort(samples);
+  return samples[samples.size() / 2];
+}
+
+Result<Investigator> Investigator::open(const CommonOptions& common,
+                                        const reader::Repository& repository,
+                                        const std::string& revision) {
+  const auto main = VXS_TRY(repository.main_head());
+  const auto newest = VXS_TRY(reader::read_commit_head(repository, main));
+  const std::int64_t now_us = history_as_of_us(common, newest);
+  if (revision.empty()) return Investigator(repository, newest, now_us);
+  const auto parsed = VXS_TRY(reader::parse_revision(repository, revision));
+  const auto id = VXS_TRY(reader::resolve_revision(repository, parsed));
+  const auto head = VXS_TRY(reader::read_commit_head(repository, id));
+  if (parsed.kind == reader::Revision::Kind::kHead) return Investigator(repository, head, now_us);
+  const bool is_time = parsed.kind == reader::Revision::Kind::kTime;
+  return Investigator(repository, head, std::max(head.time_us, is_time ? parsed.from_us : 0));
+}
+
+Result<std::optional<Instance>> Investigator::diagnose(const InstanceLocation& location,
+                                                       bool detects_crash_loops) const {
+  RecordedInstance recorded = VXS_TRY(read_instance(*repository_, location, now_us_));
+  if (recorded.history.records.empty()) return std::nullopt;
+  Diagnosis diagnosis = diagnosis::diagnose(recorded.history);
+  if (detects_crash_loops && may_be_in_crash_loop(diagnosis.vm)) {
+    recorded.history.earlier_crashes =
+        VXS_TRY(find_earlier_crashes(diagnosis.vm.name, recorded.commits.front()));
+    if (!recorded.history.earlier_crashes.empty())
+      diagnosis = diagnosis::diagnose(recorded.history);
+  }
+  return Instance{std::move(diagnosis), location.first_seq, location.end_seq,
+                  std::move(recorded.commits)};
+}
+
+Result<std::vector<diagnosis::EarlierRun>> Investigator::find_earlier_crashes(
+    const std::string& name, const InstanceCommit& start) const {
+  std::vector<diagnosis::EarlierRun> runs;
+  if (start.parent.is_null()) return runs;
+  const std::string formatted_name = store::format_vm_name(name);
+  std::int64_t restart_us = start.time_us;
+  // Returns false at the end of the series.
+  const auto add_run = [&](const reader::HistoryCommit& record) {
+    if (record.time_us < restart_us - diagnosis::kTeardownTime) return false;
+    const std::string_view event = record.domain_event();
+    const DomId domid = record.message.domid().value_or(0);
+    if (!event.starts_with("shutdown ") ||
+        reader::vm_name_in({*repository_, record.tree}, domid) != formatted_name)
+      return true;
+    const std::string file = reader::domain_file(*repository_, record.tree, domid);
+    const auto start_us = parse_utc_time(store::domain_file_value(file, "introduced"));
+    const bool has_crashed = event == "shutdown crash" || event == "shutdown watchdog";
+    if (!has_crashed || !start_us || record.time_us - *start_us > kMaxLoopUptime) return false;
+    runs.push_back({domid, *start_us, {record.time_us, record.seq(), {}}});
+    restart_us = *start_us;
+    return runs.size() < kMaxEarlierCrashes;
+  };
+  const reader::ChainQuery query{
+      .key_filters = {[](const store::CommitKey& key) {
+        return key.kind == store::CommitKey::Kind::kDomainEvent;
+      }},
+      .since_us = restart_us - static_cast<std::int64_t>(kMaxEarlierCrashes) * kMaxLoopUptime};
+  VXS_TRY(reader::walk_chain(*repository_, start.parent, query,
+                             [&](const reader::CommitHead& head, const std::string& bytes) {
+                               const auto commit = reader::parse_commit(head.id, bytes);
+                               return commit &&
+                                      std::ranges::all_of(reader::expand_records(*commit), add_run);
+                             }));
+  return runs;
+}
+
+Result<Instance> Investigator::find(const std::string& vm) const {
+  const auto found = VXS_TRY(reader::find_vm(*repository_, head_.id, vm));
+  // In a snapshot, a domain path may have been created before the instance's first record.
+  const Seq seq = found.from_seq == 0 ? found.to_seq : found.from_seq;
+  std::optional<Instance> result;
+  VXS_TRY(find_instances(
+      *repository_, head_, {.domids = {found.domid}},
+      [&](const InstanceLocation& location) -> Result<bool> {
+        const auto& snapshots = location.shared->snapshots;
+        const bool starts_in_snapshot =
+            !snapshots.empty() && snapshots.back().age == location.first_commit.age;
+        const bool is_later =
+            location.first_seq > seq && !(starts_in_snapshot && location.first_seq <= found.to_seq);
+        if (is_later) return true;
+        result = VXS_TRY(diagnose(location, true));
+        return !result;
+      }));
+  if (result) return *std::move(result);
+  return not_found(fmt::format(
+      "cannot find dom{0} in the history; for a VM named {0}, write {0}/DOMID", found.domid));
+}
+
+Result<void> Investigator::for_each(
+    const InstanceQuery& query, bool detects_crash_loops,
+    const std::function<Result<bool>(const Instance&)>& visit) const {
+  return find_instances(
+      *repository_, head_, query, [&](const InstanceLocation& location) -> Result<bool> {
+        const auto instance = VXS_TRY(diagnose(location, detects_crash_loops));
+        return instance && is_real_vm(instance->diagnosis.vm) ? visit(*instance) : true;
+      });
+}
+
+Result<SpanMedians> Investigator::span_medians(const Instance* excluded) const {
+  SpanMedians medians;
+  int sampled = 0, examined = 0;
+  VXS_TRY(for_each({}, false, [&](const Instance& instance) -> Result<bool> {
+    const bool is_excluded = excluded != nullptr && excluded->first_seq == instance.first_seq &&
+                             excluded->diagnosis.vm.domid == instance.diagnosis.vm.domid;
+    if (!is_excluded && instance.diagnosis.verdict() == diagnosis::Verdict::kHealthy) {
+      medians.add(instance.diagnosis);
+      ++sampled;
+    }
+    return sampled < kMedianVms && ++examined < kMaxMedianCandidates;
+  }));
+  return medians;
+}
+
+Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance) const {
+  const Lifecycle& vm = instance.diagnosis.vm;
+  std::vector<Dependent> dependents;
+  if (vm.domid == 0) return dependents;
+  store::ObjectId root = head_.tree;
+  const auto stop = std::ranges::find_if(instance.commits, [&](const InstanceCommit& commit) {
+    return commit.seq >= vm.cutoff.at.seq;
+  });
+  if (vm.ended_at && stop != instance.commits.end() && !stop->parent.is_null()) {
+    const auto parent = VXS_TRY(reader::read_commit_head(*repository_, stop->parent));
+    root = parent.tree;
+  }
+  const reader::TreeView tree(*repository_, root);
+  const auto add = [&](const reader::NodeChange& node) {
+    const diagnosis::NodeRole role = diagnosis::classify_node(node.path);
+    if (role.kind != diagnosis::NodeRole::Kind::kBackend) return true;
+    // The domain controls its own directory, so trust only the frontend's link to it.
+    const std::string_view device_class = diagnosis::frontend_class(role.device_class);
+    const auto link = tree.find(fmt::format("/local/domain/{}/device/{}/{}/backend", *role.domid,
+                                            device_class, role.device_id))
+                          .value_or(std::nullopt);
+    if (!link || tree.value(*link).value_or("") != node.path) return true;
+    auto dependent = std::ranges::find(dependents, *role.domid, &Dependent::domid);
+    if (dependent == dependents.end())
+      dependent =
+          dependents.insert(dependent, {*role.domid, reader::vm_name_in(tree, *role.domid), {}});
+    dependent->devices.push_back(store::device_name(device_class, role.device_id));
+    return true;
+  };
+  VXS_TRY(reader::diff_trees(
+      {*repository_, {}}, tree, fmt::format("/local/domain/{}/backend", vm.domid), add,
+      [](std::string_view path) {
+        const diagnosis::NodeRole role = diagnosis::classify_node(path);
+        return role.kind != diagnosis::NodeRole::Kind::kNone && role.key.empty();
+      }));
+  std::ranges::sort(dependents, {}, &Dependent::domid);
+  return dependents;
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,91 @@
+// Diagnoses the VMs in a history, as of one revision. This is the interface that commands use.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "store/base/result.hh"
+#include "store/history/reader/commit.hh"
+#include "store/history/reader/repository.hh"
+#include "tools/vxs/context/location.hh"
+#include "tools/vxs/diagnosis/instance_finder.hh"
+#include "tools/vxs/diagnosis/instance_reader.hh"
+#include "tools/vxs/diagnosis/model/diagnosis.hh"
+
+namespace vxs::tools {
+
+struct Instance {
+  diagnosis::Diagnosis diagnosis;
+  Seq first_seq = 0, end_seq = ~Seq{0};  ///< As in InstanceLocation.
+  std::vector<InstanceCommit> commits;   ///< As in RecordedInstance.
+};
+
+/// A VM that has backends in another domain.
+struct Dependent {
+  DomId domid = 0;
+  std::string name;                  ///< Formatted as in commit messages.
+  std::vector<std::string> devices;  ///< Not escaped.
+};
+
+/// The typical duration of each kind of span on this host.
+class SpanMedians {
+ public:
+  void add(const diagnosis::Diagnosis& healthy);
+  /// Returns microseconds, or nullopt if fewer than three VMs had such a span.
+  [[nodiscard]] std::optional<std::int64_t> median_us(const diagnosis::Operation& operation,
+                                                      const diagnosis::Span& span) const;
+
+ private:
+  using Key =
+      std::tuple<diagnosis::Operation::Kind, diagnosis::Component, std::string, std::string_view>;
+  std::map<Key, std::vector<std::int64_t>> samples_;
+};
+
+/// All methods can fail with kIo and kDamaged.
+class Investigator {
+ public:
+  /// An empty `revision` selects the present. `repository` must outlive the result. Also returns
+  /// the errors of parse_revision() and resolve_revision().
+  [[nodiscard]] static Result<Investigator> open(const CommonOptions& common,
+                                                 const store::reader::Repository& repository,
+                                                 const std::string& revision = "");
+
+  [[nodiscard]] const store::reader::CommitHead& head() const noexcept { return head_; }
+  /// The time of the revision, in microseconds since 1970.
+  [[nodiscard]] std::int64_t now_us() const noexcept { return now_us_; }
+
+  /// Diagnoses the instance that a VM argument names. Also returns the errors of find_vm().
+  [[nodiscard]] Result<Instance> find(const std::string& vm) const;
+  /// Calls `visit` for each VM, most recently created first, until it returns false or an error.
+  /// Detecting crash loops takes another search for each VM that may be in one.
+  [[nodiscard]] Result<void> for_each(
+      const InstanceQuery& query, bool detects_crash_loops,
+      const std::function<Result<bool>(const Instance&)>& visit) const;
+
+  /// Returns the medians over the most recent healthy VMs other than `excluded`.
+  [[nodiscard]] Result<SpanMedians> span_medians(const Instance* excluded) const;
+  /// Returns the VMs that the instance serves or, if it has stopped, served at that time.
+  [[nodiscard]] Result<std::vector<Dependent>> dependents(const Instance& instance) const;
+
+ private:
+  Investigator(const store::reader::Repository& repository, const store::reader::CommitHead& head,
+               std::int64_t now_us)
+      : repository_(&repository), head_(head), now_us_(now_us) {}
+
+  /// Returns nullopt if the commits say nothing about the instance.
+  [[nodiscard]] Result<std::optional<Instance>> diagnose(const InstanceLocation& location,
+                                                         bool detects_crash_loops) const;
+  [[nodiscard]] Result<std::vector<diagnosis::EarlierRun>> find_earlier_crashes(
+      const std::string& name, const InstanceCommit& start) const;
+
+  const store::reader::Repository* repository_;
+  store::reader::CommitHead head_;
+  std::int64_t now_us_;
+};
+
+}  // namespace vxs::tools
