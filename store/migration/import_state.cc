@@ -339,4 +339,8 @@ Result<ImportResult, ImportError> import_state(std::string_view stream,
   return std::move(importer.out_);
 }
 
+bool looks_like_saved_state(std::string_view bytes) noexcept {
+  return stream::DumpReader::is_dump(bytes) || stream::StreamReader::open(bytes).has_value();
+}
+
 }  // namespace vxs::store::migration

@@ -86,4 +86,7 @@ struct ImportError {
                                                              const ImportOptions& options,
                                                              PermTable& perms, Tree& tree);
 
+/// Returns true if `bytes` starts like a migration stream or an oxenstored database.
+[[nodiscard]] bool looks_like_saved_state(std::string_view bytes) noexcept;
+
 }  // namespace vxs::store::migration

@@ -4,6 +4,7 @@ add_subdirectory(commits)
 add_subdirectory(context)
 add_subdirectory(diagnosis)
 add_subdirectory(health)
+add_subdirectory(ingest)
 add_subdirectory(output)
 add_subdirectory(web)
 

@@ -5,6 +5,7 @@ vxs_library(vxs_history_format
     device_name.cc
     domain_file.cc
     git_path.cc
+    history_source.cc
     layout_version.cc
     message_builder.cc
     message_parts.cc

@@ -10,6 +10,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/history_source.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/format/trailer.hh"
 
@@ -26,8 +27,14 @@ std::optional<std::uint64_t> unless_zero(std::uint64_t number) noexcept {
 /// creates. The results are valid as long as this object and the arguments.
 class FieldBuilder {
  public:
-  ConnectionTrailer connection(const Origin& origin) {
+  ConnectionTrailer connection(const MessageParts& parts) {
+    const Origin& origin = parts.origin;
     if (origin.pid == 0 && origin.command.empty()) return {.id = origin.connection};
+    if (origin.pid == 0 && parse_history_source(parts.boot_id).is_ingested()) {
+      // A log identifies neither the process nor its user.
+      return {.id = origin.connection,
+              .peer = keep("command=" + protocol::escaped(origin.command))};
+    }
     constexpr std::size_t kTypicalPeerBytes = 80;
     std::string peer;
     peer.reserve(kTypicalPeerBytes);
@@ -126,7 +133,7 @@ std::string make_message(const MessageParts& parts) {
   } else {
     message.domain = DomainTrailer{.domid = parts.origin.domid};
     message.incarnation = unless_zero(parts.origin.incarnation);
-    message.connection = fields.connection(parts.origin);
+    message.connection = fields.connection(parts);
     message.started_by = validated_started_by(parts.origin);
   }
   if (parts.in_transaction) {
@@ -147,7 +154,7 @@ void append_record_lines(std::string& out, const MessageParts& parts) {
                        .time_us = parts.time_us,
                        .domain = DomainTrailer{.domid = parts.origin.domid},
                        .incarnation = unless_zero(parts.origin.incarnation),
-                       .connection = fields.connection(parts.origin),
+                       .connection = fields.connection(parts),
                        .started_by = validated_started_by(parts.origin)};
   if (parts.since_us != 0) record.since_us = parts.since_us;
   if (parts.in_transaction) {

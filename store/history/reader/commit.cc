@@ -109,6 +109,11 @@ Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& 
   return parse_commit(id, object);
 }
 
+Result<HistorySource> history_source(const Repository& repository) {
+  const ObjectId head = VXS_TRY(repository.main_head());
+  return read_commit(repository, head).map(&HistoryCommit::source);
+}
+
 std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch) {
   if (epoch == 0) return std::nullopt;
   const auto end = repository.ref(epoch_ref(epoch));

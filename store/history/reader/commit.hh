@@ -11,6 +11,7 @@
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/history_source.hh"
 #include "store/history/format/trailer.hh"
 #include "store/history/git/object_id.hh"
 #include "store/history/reader/repository.hh"
@@ -48,6 +49,10 @@ struct HistoryCommit {
   }
   /// Returns the record's sequence number, or 0 if the commit is not the result of a record.
   [[nodiscard]] Seq seq() const noexcept { return message.seq.value_or(0); }
+
+  [[nodiscard]] HistorySource source() const noexcept {
+    return parse_history_source(message.boot_id);
+  }
 
   // For a squashed commit, these two return the first such field of any of its records.
   [[nodiscard]] std::string_view domain_event() const noexcept;
@@ -87,6 +92,9 @@ struct CommitHead {
 
 /// Reads and parses a commit. Errors: kIo.
 [[nodiscard]] Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id);
+/// Reports whether `vxs ingest` wrote the history, and from what kind of input. Reads only the head
+/// of `main`. Errors: kNotFound (no commits yet), kIo.
+[[nodiscard]] Result<HistorySource> history_source(const Repository& repository);
 /// Returns the last commit of an epoch. Returns nullopt if `epoch` is 0, or if the epoch has
 /// expired or was not cloned.
 [[nodiscard]] std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch);

@@ -112,6 +112,14 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
   // digits and looks like a sequence number.
   constexpr std::size_t kPrintedIdDigits = 10;
   auto revision = parse_simple_revision(text);
+  if (revision && revision->kind == Revision::Kind::kTime) {
+    // An ingested log ends in the past, so "1h" and "07:24" are relative to its last line.
+    const auto head = repository.main_head().and_then(
+        [&](const ObjectId& id) { return read_commit(repository, id); });
+    if (head && head->source().is_ingested() && head->source().has_times()) {
+      return parse_simple_revision(text, head->time_us / kSecondUs);
+    }
+  }
   if (!revision && is_pin_name(text)) {
     const auto pin = repository.ref(pin_ref(text));
     if (pin || pin.error().kind != Error::Kind::kNotFound) return pin.map(revision_of_commit);

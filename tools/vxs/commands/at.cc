@@ -7,6 +7,7 @@
 #include "store/base/result.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
@@ -77,7 +78,7 @@ class NodePrinter {
     context_.out.write(" = \"" + protocol::escaped(value) + "\"");
     if (options_.permissions) {
       const auto meta = VXS_TRY(tree_.meta(item.child.node));
-      context_.out.write(Colour::kDim, "   (" + store::format_permissions(meta.perms) + ")");
+      context_.out.write(Colour::kDim, "   (" + display_permissions(meta.perms) + ")");
     }
     context_.out.write("\n");
     return {};
@@ -88,7 +89,7 @@ class NodePrinter {
     const auto meta = VXS_TRY(tree_.meta(node));
     Json json{{"path", path}};
     add_bytes(json, "value", value);
-    json["permissions"] = store::format_permissions(meta.perms);
+    json["permissions"] = display_permissions(meta.perms);
     const auto children = VXS_TRY(tree_.children(node));
     json["child_count"] = children.size();
     context_.out.write(json_line("node", std::move(json)));

@@ -22,7 +22,7 @@ struct BlameOptions {
 void write_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels,
                 const std::string& text) {
   out.write(Colour::kYellow, fmt::format("{:>8}", commit.seq()));
-  out.write(Colour::kDim, fmt::format("  {}  ", reader::format_local_time(commit.time_us)));
+  out.write(Colour::kDim, fmt::format("  {}  ", format_commit_time(commit)));
   out.write(Colour::kCyan, fmt::format("{:<14}", commit_author(commit, labels)));
   out.write(" " + text + "\n");
 }
@@ -31,13 +31,13 @@ void add_commit(Json& json, const std::string& prefix, const reader::HistoryComm
                 reader::VmLabels& labels) {
   json[prefix + "seq"] = commit.seq();
   json[prefix + "commit"] = commit.id.hex();
-  json[prefix + "time"] = reader::format_utc_time(commit.time_us);
+  json[prefix + "time"] = commit_time_json(commit);
   json[prefix + "author"] = commit_author(commit, labels);
   json[prefix + "domid"] = or_null(reader::domain_of(commit));
 }
 
 void print(Context& context, reader::VmLabels& labels, const reader::BlamedNode& node) {
-  const std::string perms = store::format_permissions(node.perms);
+  const std::string perms = display_permissions(node.perms);
   if (context.json()) {
     Json json{{"path", node.path}};
     add_bytes(json, "value", node.value);

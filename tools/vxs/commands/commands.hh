@@ -15,6 +15,7 @@ Command export_command();
 Command fleet_command();
 Command fsck_command();
 Command import_command();
+Command ingest_command();
 Command log_command();
 Command metrics_command();
 Command path_command();
@@ -36,7 +37,7 @@ Command why_command();
 /// Returns the commands in the order in which `vxs help` lists them.
 [[nodiscard]] inline std::vector<CommandGroup> all_commands() {
   return {
-      {"Diagnose VMs", {vms_command, why_command, report_command}},
+      {"Diagnose VMs", {vms_command, why_command, report_command, ingest_command}},
       {"Browse the history",
        {log_command, show_command, diff_command, blame_command, at_command, top_command,
         conflicts_command, path_command, web_command}},

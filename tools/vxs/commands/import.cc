@@ -24,6 +24,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/ingest/ingest.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/permission.hh"
 
@@ -101,8 +102,14 @@ Result<migration::ImportResult> read_stream(const std::string& path, StateTree& 
   const auto bytes = VXS_TRY(read_import_input(path));
   auto imported = migration::import_state(bytes, options, state.perms(), state.tree());
   if (!imported) {
-    return io_error(fmt::format("cannot import {}: {}", path == "-" ? "standard input" : path,
-                                imported.error().message));
+    const auto format =
+        migration::looks_like_saved_state(bytes) ? std::nullopt : ingest::detect_format(bytes);
+    const std::string cause =
+        format ? fmt::format("it is {}; hint: use 'vxs ingest' to create a history from it",
+                             ingest::format_name(*format))
+               : imported.error().message;
+    return io_error(
+        fmt::format("cannot import {}: {}", path == "-" ? "standard input" : path, cause));
   }
   migration::finalise_offline_import(state.tree(), options, *imported);
   return std::move(*imported);
@@ -188,7 +195,8 @@ Command import_command() {
       "Create a new store from a migration stream\n\n"
       "Reads a version 1 or 2 stream, or an oxenstored database, and writes a journal that "
       "vxenstored loads at its next start. Fails if a journal or history already exists. Import on "
-      "the host that wrote the stream, without rebooting in between.");
+      "the host that wrote the stream, without rebooting in between. To examine the output of "
+      "xenstore-ls or the log of another daemon, use 'vxs ingest' instead.");
   ImportOptions& options = command.runs<ImportOptions>(run);
   command.add("FILE", &options.file, "File to read, or - for standard input").required();
   command

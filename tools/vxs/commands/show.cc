@@ -82,7 +82,7 @@ void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& 
       field("Squashed", "this commit contains " + range);
     }
   }
-  field("Time", reader::format_local_time(commit.time_us));
+  if (commit.source().has_times()) field("Time", reader::format_local_time(commit.time_us));
   if (!entry.merge.is_null()) field("Merged-By", entry.merge.hex());
   for (const auto& [key, name, text] : commit.trailers()) {
     using enum store::TrailerKey;

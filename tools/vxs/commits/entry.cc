@@ -21,7 +21,7 @@ constexpr std::size_t kShortIdLength = 10;
 void add_side(Json& json, const std::string& prefix, const std::optional<std::string>& value,
               const std::vector<protocol::PermEntry>& perms) {
   add_bytes(json, prefix + "value", value);
-  json[prefix + "permissions"] = value ? Json(store::format_permissions(perms)) : Json();
+  json[prefix + "permissions"] = value ? Json(display_permissions(perms)) : Json();
 }
 
 /// Converts the process in a Connection: or Started-By: trailer. Returns null if there is none.
@@ -66,6 +66,14 @@ std::string format_process(const reader::CommitConnection& connection,
   return pid.empty() ? name : fmt::format("{}[{}]", name, pid);
 }
 
+std::string format_commit_time(const reader::HistoryCommit& commit) {
+  return commit.source().has_times() ? reader::format_local_time(commit.time_us) : "-";
+}
+
+Json commit_time_json(const reader::HistoryCommit& commit) {
+  return commit.source().has_times() ? Json(reader::format_utc_time(commit.time_us)) : Json();
+}
+
 void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   if (lists_keys(commit)) {
     const EntrySummary summary = summarise_entry(commit, labels);
@@ -85,7 +93,7 @@ void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmL
 void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   const Seq seq = commit.seq();
   out.write(Colour::kYellow, fmt::format("{:>8}", seq == 0 ? "-" : std::to_string(seq)));
-  out.write(Colour::kDim, fmt::format("  {}  {}  ", reader::format_local_time(commit.time_us),
+  out.write(Colour::kDim, fmt::format("  {}  {}  ", format_commit_time(commit),
                                       commit.id.hex().substr(0, kShortIdLength)));
   write_subject(out, commit, labels);
 }
@@ -113,7 +121,7 @@ void write_change(Output& out, const reader::NodeChange& change) {
   if (change.created) {
     write_line(Colour::kGreen, '+',
                fmt::format(" = {} ({})", display_value(*change.new_value),
-                           store::format_permissions(change.new_perms)));
+                           display_permissions(change.new_perms)));
     return;
   }
   if (change.removed) return;
@@ -124,8 +132,8 @@ void write_change(Output& out, const reader::NodeChange& change) {
   }
   if (change.perms_changed()) {
     write_line(Colour::kMagenta, 'p',
-               fmt::format(": {} → {}", store::format_permissions(change.old_perms),
-                           store::format_permissions(change.new_perms)));
+               fmt::format(": {} → {}", display_permissions(change.old_perms),
+                           display_permissions(change.new_perms)));
   }
 }
 
@@ -174,7 +182,7 @@ Result<Json> entry_json(const reader::Repository& repository, const reader::LogE
   const EntrySummary summary = summarise_entry(commit, labels);
   Json json{{"seq", or_null(commit.message.seq)},
             {"commit", commit.id.hex()},
-            {"time", reader::format_utc_time(commit.time_us)},
+            {"time", commit_time_json(commit)},
             {"author", or_null(summary.author)},
             {"vm_label", or_null(summary.vm)},
             {"description", summary.description},

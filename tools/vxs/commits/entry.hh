@@ -23,6 +23,11 @@ namespace vxs::tools {
 [[nodiscard]] std::string format_process(const reader::CommitConnection& connection,
                                          std::string_view started_by);
 
+/// Returns the commit's local time, or "-" if it was ingested from a dump and so has none.
+[[nodiscard]] std::string format_commit_time(const reader::HistoryCommit& commit);
+/// Returns the commit's time in UTC, or null if it has none.
+[[nodiscard]] nlohmann::ordered_json commit_time_json(const reader::HistoryCommit& commit);
+
 /// Writes the sequence number, time, abbreviated commit ID and subject, without a newline.
 void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
 

@@ -174,6 +174,8 @@ std::string list_errors(const reader::Repository& repository, const reader::Hist
 }
 
 std::string commit_author(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+  // An ingested snapshot has nodes that any client may have written.
+  if (!commit.message.domain && commit.source().is_ingested()) return "unknown";
   if (!reader::domain_of(commit)) return "daemon";
   const reader::CommitView view(commit);
   const store::MessageParts& parts = view.parts();

@@ -36,14 +36,15 @@ void TerminalLog::write(const reader::LogEntry& entry) {
   std::string time = reader::format_local_time(commit.time_us);
   time.resize(std::min(time.size(), kTimestampLength));
   if (time.size() < kTimestampLength) time += std::string(kTimestampLength - time.size(), ' ');
-  if (time.substr(0, kDateLength) != last_time_.substr(0, kDateLength)) {
+  const bool has_time = commit.source().has_times();
+  if (has_time && time.substr(0, kDateLength) != last_time_.substr(0, kDateLength)) {
     out_.write(Colour::kBold, time.substr(0, kDateLength));
     out_.write("\n");
   }
   const EntrySummary fields = summarise_entry(commit, labels_);
   const Seq seq = commit.seq();
   TerminalLine line(out_);
-  line.write(Colour::kDim, abbreviate_time(time) + "  ");
+  if (has_time) line.write(Colour::kDim, abbreviate_time(time) + "  ");
   line.write(Colour::kYellow, fmt::format("{:<8} ", seq == 0 ? "-" : fmt::format("#{}", seq)));
   if (show_commit_ids_) line.write(Colour::kDim, commit.id.hex().substr(0, 10) + "  ");
   line.write(Colour::kCyan, fmt::format("{:<{}} ", fields.author, kAuthorWidth));

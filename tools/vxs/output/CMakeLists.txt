@@ -6,4 +6,4 @@ vxs_library(vxs_tool_output
     pager.cc
     permission.cc
     report_filter.cc
-  LINK vxs_base vxs_base_json vxs_history_reader vxs_protocol)
+  LINK vxs_base vxs_base_json vxs_history_format vxs_history_reader vxs_protocol)

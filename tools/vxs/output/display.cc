@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "protocol/escape.hh"
+#include "store/history/format/history_source.hh"
+#include "store/history/format/meta_file.hh"
 #include "store/history/reader/revision.hh"
 
 namespace vxs::tools {
@@ -21,6 +23,10 @@ std::string display_value(std::string_view value) {
     quoted += c;
   }
   return quoted + '"';
+}
+
+std::string display_permissions(std::span<const protocol::PermEntry> entries) {
+  return store::are_permissions_unknown(entries) ? "unknown" : store::format_permissions(entries);
 }
 
 std::string format_elapsed(std::int64_t us) {

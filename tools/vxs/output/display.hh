@@ -2,14 +2,20 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
+
+#include "protocol/permissions.hh"
 
 namespace vxs::tools {
 
 /// Formats a value for display on one line. The value is escaped and quoted if it is empty or
 /// contains special characters.
 [[nodiscard]] std::string display_value(std::string_view value);
+
+/// Returns "n0,r5#1", or "unknown" for a node whose permissions were not in the ingested input.
+[[nodiscard]] std::string display_permissions(std::span<const protocol::PermEntry> entries);
 
 /// Formats a duration, for example "777 ms", "4.4 s", "35 min" or "12 d".
 [[nodiscard]] std::string format_elapsed(std::int64_t us);

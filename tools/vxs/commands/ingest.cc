@@ -1,0 +1,290 @@
+// `vxs ingest`: writes a new history from a xenstore-ls dump or from the log of another daemon.
+#include "tools/vxs/ingest/ingest.hh"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <chrono>
+#include <ctime>
+#include <filesystem>
+#include <iostream>
+#include <memory>
+
+#include "daemon/host/config/config.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/plural.hh"
+#include "store/base/time_text.hh"
+#include "store/base/version.hh"
+#include "store/history/writer/history_writer.hh"
+#include "store/migration/import_state.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commands/mapped_input.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/display.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+namespace {
+
+using SourceKind = store::HistorySource::Kind;
+
+struct IngestArguments {
+  std::vector<std::string> files;
+  std::string output, root;
+};
+
+/// Writes a new repository, and removes it again unless finish() succeeds.
+class NewHistory final : public ingest::HistorySink {
+ public:
+  /// With `may_number`, an existing "a.git" is avoided by using "a-2.git", and so on.
+  NewHistory(std::string path, bool may_number) : path_(std::move(path)), may_number_(may_number) {}
+  NewHistory(const NewHistory&) = delete;
+  NewHistory& operator=(const NewHistory&) = delete;
+  ~NewHistory() override {
+    writer_.reset();
+    std::error_code ignored;
+    if (is_unfinished_) std::filesystem::remove_all(path_, ignored);
+  }
+
+  [[nodiscard]] const std::string& path() const noexcept { return path_; }
+
+  Result<void> open(std::string_view boot_id) override {
+    VXS_TRY(create_directory());
+    is_unfinished_ = true;
+    // Every change gets its own commit, however fast a guest wrote.
+    const store::HistoryOptions options{.repository = path_,
+                                        .host = "unknown",
+                                        .boot_id = std::string(boot_id),
+                                        .version = std::string(version()),
+                                        .sync = false,
+                                        .squash_rate = 0,
+                                        .guest_burst_bytes = 0,
+                                        .redact = config::Config().redaction_rules()};
+    writer_ = VXS_TRY(store::open_history_writer(*env_, options));
+    return {};
+  }
+
+  Result<void> add_snapshot(const ingest::Snapshot& snapshot) override {
+    const Seq gap = snapshot.is_gap ? snapshot.seq : 0;
+    VXS_TRY(writer_->add_snapshot(snapshot.tree, snapshot.seq, snapshot.time_us, gap, gap, 0,
+                                  snapshot.reason, snapshot.domains));
+    return publish_if_full();
+  }
+
+  Result<void> add(const store::Record& record) override {
+    VXS_TRY(writer_->add(record));
+    return publish_if_full();
+  }
+
+  Result<void> add_reset(const store::StartRecord& start) override {
+    VXS_TRY(writer_->add_reset(start, start.seq));
+    return publish_if_full();
+  }
+
+  Result<void> finish() {
+    VXS_TRY(writer_->publish());
+    for (bool has_work = true; has_work;) has_work = VXS_TRY(writer_->maintain());
+    is_unfinished_ = false;
+    return {};
+  }
+
+ private:
+  Result<void> create_directory() {
+    const std::string stem = std::filesystem::path(path_).stem();
+    for (unsigned number = 2; ::mkdir(path_.c_str(), 0700) != 0; ++number) {
+      if (errno != EEXIST) return os_error("cannot create", path_, errno);
+      if (!may_number_) {
+        return rejected("cannot create " + path_ +
+                        ": it already exists; hint: remove it or choose another --output");
+      }
+      path_ = fmt::format("{}-{}.git", stem, number);
+    }
+    return {};
+  }
+
+  Result<void> publish_if_full() {
+    return writer_->pack_is_full() ? writer_->publish() : Result<void>();
+  }
+
+  std::string path_;
+  bool may_number_;
+  bool is_unfinished_ = false;
+  std::unique_ptr<Env> env_ = make_posix_env();
+  std::unique_ptr<store::HistoryWriter> writer_;
+};
+
+/// Returns "xenstored-access.git" for "/var/log/xenstored-access.log.2.gz".
+std::string default_output(const std::string& file) {
+  const std::string name = std::filesystem::path(file).filename();
+  const std::string stem = name.substr(0, name.find('.'));
+  const bool is_useful = !stem.empty() && !stem.starts_with('-') && !file.starts_with("/dev/");
+  return (is_useful ? stem : "xenstore") + ".git";
+}
+
+std::int64_t local_seconds_to_utc(std::int64_t local) {
+  const std::time_t seconds = local;
+  std::tm fields{};
+  if (::gmtime_r(&seconds, &fields) == nullptr) return local;
+  fields.tm_isdst = -1;
+  return std::mktime(&fields);
+}
+
+/// Reports each further tenth of the input on stderr, once a second has passed.
+class IngestProgress {
+ public:
+  explicit IngestProgress(std::uint64_t total) : total_(total) {}
+
+  void operator()(std::uint64_t bytes) {
+    const std::uint64_t tenths = 10 * bytes / total_;
+    if (std::exchange(tenths_, tenths) == tenths || tenths == 10 ||
+        std::chrono::steady_clock::now() - start_ < std::chrono::seconds(1)) {
+      return;
+    }
+    std::cerr << fmt::format("ingesting: {} of {}\n", format_size(bytes), format_size(total_));
+  }
+
+ private:
+  std::uint64_t total_;
+  std::uint64_t tenths_ = 0;
+  std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();
+};
+
+void print_warnings(const ingest::Warnings& warnings) {
+  for (const std::string& message : warnings.messages()) print_error("warning: " + message);
+  if (warnings.count() > warnings.messages().size()) {
+    print_error(fmt::format("warning: {} in total; only the first {} are shown",
+                            plural(warnings.count(), "warning"), warnings.messages().size()));
+  }
+}
+
+Json ingest_json(const std::string& path, const ingest::IngestReport& result,
+                 const ingest::Warnings& warnings) {
+  const auto time = [](std::optional<std::int64_t> us) {
+    return us ? Json(reader::format_utc_time(*us)) : Json();
+  };
+  const SourceKind kind = result.source.kind;
+  const char* log_format = kind == SourceKind::kAccessLog ? "access_log" : "trace_log";
+  return {{"repository", path},
+          {"format", kind == SourceKind::kDump ? "dump" : log_format},
+          {"is_partial", result.source.is_partial},
+          {"has_permissions", result.source.has_permissions},
+          {"nodes", result.nodes},
+          {"change_count", result.counts.commits},
+          {"refusal_count", result.counts.refusals},
+          {"gap_count", result.counts.gaps},
+          {"restart_count", result.counts.restarts},
+          {"start_time", time(result.counts.start_us)},
+          {"end_time", time(result.end_us)},
+          {"warning_count", warnings.count()}};
+}
+
+/// Quotes `word` for a POSIX shell if that is necessary.
+std::string shell_word(const std::string& word) {
+  if (display_value(word) == word) return word;
+  std::string quoted = "'";
+  for (const char c : word) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
+  return quoted + '\'';
+}
+
+void print_ingested(Output& out, const std::string& path, const ingest::IngestReport& result) {
+  const ingest::ReplayCounts& counts = result.counts;
+  const bool is_dump = result.source.kind == SourceKind::kDump;
+  std::string text =
+      fmt::format("Ingested {} into {}: ", ingest::format_name(result.source.kind), path);
+  text += is_dump ? plural(result.nodes, "node") : plural(counts.commits, "change");
+  for (const auto& [count, noun] :
+       {std::pair(counts.refusals, "refused request"), std::pair(counts.restarts, "restart"),
+        std::pair(counts.gaps, "gap")}) {
+    if (count != 0) text += ", " + plural(count, noun);
+  }
+  out.write(text + ".\n");
+  if (counts.start_us && result.end_us) {
+    out.write(fmt::format("The log covers {} to {}.\n",
+                          reader::format_local_time(*counts.start_us / kSecondUs * kSecondUs),
+                          reader::format_local_time(*result.end_us / kSecondUs * kSecondUs)));
+  }
+  if (result.source.is_partial) {
+    out.write(is_dump ? "The dump covers only part of the tree.\n"
+                      : "It begins after the start of the daemon, so older nodes are missing.\n");
+  }
+  out.write("\nNext:\n");
+  for (const char* command : {"why", "vms", is_dump ? "at HEAD /" : "log", "web"}) {
+    out.write(fmt::format("  vxs --repository {} {}\n", shell_word(path), command));
+  }
+}
+
+int run(Context& context, const IngestArguments& arguments) {
+  ingest::IngestOptions options{.now_us = std::int64_t{std::time(nullptr)} * kSecondUs,
+                                .local_to_utc = local_seconds_to_utc};
+  if (!arguments.root.empty()) {
+    const auto root = canonical_path(arguments.root);
+    if (!root) return report(context, root.error());
+    options.root = *root;
+  }
+  std::vector<MappedInput> files;
+  std::vector<ingest::Input> inputs;
+  std::uint64_t total_bytes = 0;
+  for (const std::string& path : arguments.files) {
+    if (path == "-" && ::isatty(STDIN_FILENO) == 1) {
+      std::cerr << "Paste the dump or log, then press Ctrl-D on an empty line.\n";
+    }
+    auto file = MappedInput::open(path);
+    if (!file) return report(context, file.error());
+    const std::string name = path == "-" ? "standard input" : path;
+    if (store::migration::looks_like_saved_state(file->text())) {
+      return report(context, rejected("cannot ingest " + name +
+                                      ": it is the saved state of a daemon, not a dump or log; "
+                                      "hint: use 'vxs import' to create a store from it"));
+    }
+    inputs.push_back({.name = name, .text = file->text()});
+    total_bytes += file->text().size();
+    files.push_back(*std::move(file));
+  }
+  options.on_progress = IngestProgress(total_bytes);
+
+  const bool has_output = !arguments.output.empty();
+  NewHistory history(has_output ? arguments.output : default_output(arguments.files.front()),
+                     !has_output);
+  ingest::Warnings warnings;
+  const auto result = ingest::ingest(inputs, options, history, warnings);
+  print_warnings(warnings);
+  if (!result) return report(context, result.error());
+  if (const auto finished = history.finish(); !finished) return report(context, finished.error());
+  if (context.json()) {
+    context.out.write(json_line("ingest", ingest_json(history.path(), *result, warnings)));
+  } else {
+    print_ingested(context.out, history.path(), *result);
+  }
+  return kExitOk;
+}
+
+}  // namespace
+
+Command ingest_command() {
+  Command command(
+      "ingest",
+      "Create a history from a xenstore-ls dump or another daemon's log\n\n"
+      "Reads the output of xenstore-ls, an oxenstored access log or a C xenstored trace log, and "
+      "writes a new history for the other commands to query with --repository. Needs neither root "
+      "nor a daemon. To create a store from a migration stream, use 'vxs import' instead.");
+  IngestArguments& arguments = command.runs<IngestArguments>(run);
+  command
+      .add("FILE", &arguments.files,
+           "Files of one format, in any order and optionally gzipped, or - for standard input")
+      .required();
+  command
+      .add("-o,--output", &arguments.output,
+           "Create the history here (default: NAME.git, after the first file)")
+      .takes("DIR");
+  command
+      .add("--root", &arguments.root,
+           "Path that an indented dump lists (default: inferred from the dump)")
+      .takes("PATH");
+  command.examples = {"vxs ingest /var/log/xen/xenstored-access.log*",
+                      "xenstore-ls -fp | vxs ingest - --output now.git"};
+  return command;
+}
+
+}  // namespace vxs::tools

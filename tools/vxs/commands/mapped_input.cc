@@ -1,0 +1,95 @@
+#include "tools/vxs/commands/mapped_input.hh"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <zlib.h>
+
+#include <array>
+#include <cerrno>
+#include <cstdint>
+#include <cstdlib>
+#include <filesystem>
+#include <memory>
+
+#include "store/base/descriptor.hh"
+#include "tools/vxs/context/context.hh"
+
+namespace vxs::tools {
+namespace {
+
+constexpr std::uint64_t kMaxExpandedBytes = std::uint64_t{4} << 30U;
+
+/// Files in /proc have a size of 0, and standard input may have been partly read.
+bool can_map_directly(int fd, const struct stat& status) {
+  std::array<char, 2> magic{};
+  return S_ISREG(status.st_mode) && status.st_size != 0 && ::lseek(fd, 0, SEEK_CUR) == 0 &&
+         ::pread(fd, magic.data(), magic.size(), 0) >= 0 &&
+         std::string_view(magic.data(), magic.size()) != "\x1F\x8B";
+}
+
+Result<Descriptor> open_unnamed_file() {
+  std::error_code error;
+  const std::filesystem::path directory = std::filesystem::temp_directory_path(error);
+  if (error) return os_error("cannot find a directory for temporary files", error.value());
+  std::string path = directory / "vxs-XXXXXX";
+  Descriptor file(::mkostemp(path.data(), O_CLOEXEC));
+  if (!file) return os_error("cannot create a file in", directory.string(), errno);
+  (void)::unlink(path.c_str());
+  return file;
+}
+
+/// Returns a copy of `source`, decompressed if it is gzipped.
+Result<Descriptor> expand_input(Descriptor source, const std::string& name) {
+  Descriptor copy = VXS_TRY(open_unnamed_file());
+  const auto close = [](gzFile file) { (void)::gzclose(file); };
+  const std::unique_ptr<gzFile_s, decltype(close)> file(::gzdopen(source.get(), "r"), close);
+  if (!file) return os_error("cannot read", name, ENOMEM);
+  (void)source.release();
+  std::array<char, 64 << 10> chunk;
+  for (std::uint64_t total = 0;;) {
+    const int count = ::gzread(file.get(), chunk.data(), chunk.size());
+    if (count <= 0) break;
+    std::string_view rest(chunk.data(), static_cast<std::size_t>(count));
+    total += rest.size();
+    if (total > kMaxExpandedBytes) return io_error("cannot read " + name + ": it exceeds 4 GiB");
+    while (!rest.empty()) {
+      const ssize_t written = ::write(copy.get(), rest.data(), rest.size());
+      if (written < 0 && errno == EINTR) continue;
+      if (written < 0) return os_error("cannot write a temporary copy of", name, errno);
+      rest.remove_prefix(static_cast<std::size_t>(written));
+    }
+  }
+  const int read_errno = errno;
+  int code = Z_OK;
+  (void)::gzerror(file.get(), &code);
+  if (code == Z_ERRNO) return os_error("cannot read", name, read_errno);
+  if (code != Z_OK) print_error("warning: " + name + ": the gzip data is truncated or damaged");
+  return copy;
+}
+
+}  // namespace
+
+Result<MappedInput> MappedInput::open(const std::string& path) {
+  const std::string name = path == "-" ? "standard input" : path;
+  Descriptor file(path == "-" ? ::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+                              : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  struct stat status {};
+  if (!file || ::fstat(file.get(), &status) != 0) return os_error("cannot read", name, errno);
+  if (!can_map_directly(file.get(), status)) {
+    file = VXS_TRY(expand_input(std::move(file), name));
+    if (::fstat(file.get(), &status) != 0) return os_error("cannot read", name, errno);
+  }
+  const auto size = static_cast<std::size_t>(status.st_size);
+  if (size == 0) return MappedInput(std::string_view());
+  void* address = ::mmap(nullptr, size, PROT_READ, MAP_PRIVATE, file.get(), 0);
+  if (address == MAP_FAILED) return os_error("cannot map", name, errno);
+  return MappedInput(std::string_view(static_cast<const char*>(address), size));
+}
+
+MappedInput::~MappedInput() {
+  if (!text_.empty()) (void)::munmap(const_cast<char*>(text_.data()), text_.size());
+}
+
+}  // namespace vxs::tools

@@ -1,0 +1,422 @@
+#include "tools/vxs/ingest/access_log.hh"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+#include "store/base/time_text.hh"
+
+namespace vxs::ingest {
+namespace {
+
+/// A line from the daemon or, in a syslog, from any program.
+struct Message {
+  Timestamp timestamp;
+  bool is_syslog = false;
+  bool is_from_daemon = true;
+  std::string_view body;
+};
+
+struct AccessRecord {
+  Client client;
+  TxId transaction = 0;
+  /// After a conflict, the daemon replays the requests of this transaction in `transaction`.
+  TxId replayed = 0;
+  std::string_view operation, data;
+};
+
+void skip_spaces(std::string_view& text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
+}
+
+std::optional<Message> parse_bare_message(std::string_view text) {
+  skip_spaces(text);
+  const bool has_bracket = consume_prefix(text, "[");
+  const auto timestamp = consume_timestamp(text);
+  if (!timestamp) return std::nullopt;
+  Message message{.timestamp = *timestamp, .is_syslog = !has_bracket, .body = {}};
+  if (has_bracket) {
+    // The daemon's other log has "|LEVEL|MODULE" before the bracket.
+    message.is_from_daemon = consume_prefix(text, "]");
+    if (!message.is_from_daemon && !text.starts_with('|')) return std::nullopt;
+  } else {
+    const std::size_t colon = text.find(": ");
+    if (colon == std::string_view::npos) return std::nullopt;
+    message.is_from_daemon = text.substr(0, colon).find("xenstored") != std::string_view::npos;
+    text.remove_prefix(colon + 1);
+  }
+  skip_spaces(text);
+  message.body = text;
+  return message;
+}
+
+/// Also accepts the "FILE:" that grep puts before each line.
+std::optional<Message> parse_message(std::string_view text) {
+  if (text.size() > kMaxRecordBytes) return std::nullopt;
+  if (auto message = parse_bare_message(text)) return message;
+  const std::string_view file = consume_until(text, ':');
+  if (file.find_first_of(" [") != std::string_view::npos) return std::nullopt;
+  return parse_bare_message(text);
+}
+
+bool is_message(std::string_view text) { return parse_message(text).has_value(); }
+
+/// Parses "A17", "D5.3" or "r(3):D5.4".
+bool consume_client(std::string_view& text, AccessRecord& record) {
+  if (consume_prefix(text, "r(")) {
+    record.replayed = consume_integer<TxId>(text).value_or(0);
+    if (record.replayed == 0 || !consume_prefix(text, "):")) return false;
+  }
+  if (consume_prefix(text, "A")) {
+    record.client.socket = consume_integer<std::uint32_t>(text).value_or(0);
+    if (record.client.socket == 0) return false;
+  } else {
+    const auto domid = consume_prefix(text, "D") ? consume_integer<DomId>(text) : std::nullopt;
+    if (!domid || *domid >= kDomIdFirstReserved) return false;
+    record.client.domid = *domid;
+  }
+  if (consume_prefix(text, ".")) {
+    const auto transaction = consume_integer<TxId>(text);
+    if (!transaction) return false;
+    record.transaction = *transaction;
+  }
+  return text.starts_with(' ');
+}
+
+std::optional<AccessRecord> parse_access_record(const Message& message) {
+  std::string_view text = message.body;
+  AccessRecord record;
+  if (!message.is_from_daemon || !consume_client(text, record)) return std::nullopt;
+  skip_spaces(text);
+  // Some operations have two words: "w event", "t start", "is introduced", "reset watches".
+  const std::size_t first = std::min(text.find(' '), text.size());
+  const bool has_two_words = first == 1 || text.starts_with("is ") || text.starts_with("reset ");
+  record.operation = text.substr(0, has_two_words ? text.find(' ', first + 1) : first);
+  const auto is_letter = [](char c) { return (c >= 'a' && c <= 'z') || c == ' ' || c == '_'; };
+  if (record.operation.empty() || !std::ranges::all_of(record.operation, is_letter)) {
+    return std::nullopt;
+  }
+  record.data = text.substr(record.operation.size());
+  skip_spaces(record.data);
+  if (has_control_characters(record.data)) return std::nullopt;  // The daemon escapes them.
+  return record;
+}
+
+/// Reverses OCaml's String.escaped, whose numeric escapes are decimal. Keeps invalid sequences.
+std::string unescape_ocaml(std::string_view text) {
+  constexpr std::string_view kLetters = "ntrb\\\"'";
+  constexpr std::string_view kBytes = "\n\t\r\b\\\"'";
+  std::string out;
+  for (std::size_t at = text.find('\\'); at != std::string_view::npos; at = text.find('\\')) {
+    out += text.substr(0, at);
+    text.remove_prefix(at + 1);
+    const std::size_t letter = text.empty() ? std::string_view::npos : kLetters.find(text.front());
+    const auto byte = parse_integer<std::uint8_t>(text.substr(0, 3));
+    if (letter != std::string_view::npos) {
+      out += kBytes[letter];
+      text.remove_prefix(1);
+    } else if (byte && text.size() >= 3) {
+      out += static_cast<char>(*byte);
+      text.remove_prefix(3);
+    } else {
+      out += '\\';
+    }
+  }
+  return out.append(text);
+}
+
+/// Returns true if the log has any of the lines that the daemon writes at level debug.
+bool shows_commits(LineReader lines) {
+  constexpr std::array<std::string_view, 5> kDebugOperations{"commit", "coalesce", "conflict",
+                                                             "newconn", "endconn"};
+  while (const auto line = lines.next()) {
+    const auto message = parse_message(line->text);
+    const auto record = message ? parse_access_record(*message) : std::nullopt;
+    if (record && std::ranges::count(kDebugOperations, record->operation) != 0) return true;
+  }
+  return false;
+}
+
+/// Matches the messages with which rsyslog and journald report their rate limits.
+bool reports_lost_messages(std::string_view body) {
+  const auto has = [&](std::string_view text) { return body.find(text) != std::string_view::npos; };
+  return has("rate-limiting") || (body.starts_with("Suppressed ") && has("xenstored"));
+}
+
+class AccessLogParser {
+ public:
+  explicit AccessLogParser(LogContext& context)
+      : context_(context), queue_(context), shows_commits_(shows_commits(context.lines)) {}
+
+  void run() {
+    Unwrapper unwrapper(context_.lines, is_message);
+    while (const auto line = queue_.next_line()) {
+      line_ = *line;
+      const auto message = parse_message(unwrapper.unwrap(line_, context_.lines));
+      if (!message) {
+        queue_.skip_unrecognised(line_);
+      } else if (const auto record = parse_access_record(*message)) {
+        queue_.begin_record(line_);
+        (void)context_.clock.convert(message->timestamp);
+        handle(*record);
+      } else {
+        handle_other(*message);
+      }
+    }
+    queue_.finish();
+  }
+
+ private:
+  using Kind = LogEvent::Kind;
+
+  /// The request that a client's next error may answer.
+  struct LastRequest {
+    std::string name, path;
+    TxId transaction = 0;
+    std::int64_t time_us = 0;
+    std::optional<EventQueue::Id> event;
+  };
+  struct ClientState {
+    std::optional<LastRequest> request;
+    TxId replayed = 0, replay = 0;  // The latest replay of a transaction.
+  };
+  static constexpr std::size_t kMaxClients = 8192;
+
+  void handle_other(const Message& message) {
+    if (message.is_from_daemon && message.body.ends_with("Live update begin")) {
+      last_socket_ = 0;
+      is_live_update_ = true;
+    } else if (reports_lost_messages(message.body)) {
+      queue_.push_gap(line_, "the system log dropped messages");
+    } else if (message.is_from_daemon &&
+               (!message.is_syslog || message.body.find_first_of("0123456789") == 1)) {
+      queue_.skip_unrecognised(line_);  // A damaged record, not one of the daemon's other messages.
+    }
+  }
+
+  void handle(const AccessRecord& record) {
+    const std::string_view operation = record.operation;
+    if (record.replayed != 0) track_replay(record);
+    if (operation == "w event") {
+      // The first event of a watch shows that it was registered.
+      auto& request = state_of(record.client).request;
+      if (request && request->name == "WATCH") request.reset();
+    } else if (operation == "error") {
+      handle_error(record, trim(record.data));
+    } else if (operation == "commit" || operation == "coalesce") {
+      push(Kind::kCommit, record.client, record.transaction);
+    } else if (operation == "conflict") {
+      push(Kind::kAbort, record.client, record.transaction);
+    } else if (operation == "newconn") {
+      handle_connect(record.client);
+    } else if (operation == "endconn") {
+      clients_.erase(record.client);
+      push(record.client.socket != 0 ? Kind::kDisconnect : Kind::kRelease, record.client);
+    } else if (operation != "w notfired") {
+      handle_request(record);
+    }
+  }
+
+  /// The daemon numbers its socket connections from 1, which reveals restarts and missing lines.
+  void handle_connect(Client client) {
+    clients_.erase(client);
+    if (client.socket == 0) {
+      push(Kind::kIntroduce, client);
+      return;
+    }
+    if (!is_live_update_ && (client.socket == 1 || client.socket < last_socket_)) {
+      clients_.clear();
+      push(Kind::kStart, {});
+      last_socket_ = 0;
+      if (client.socket != 1) queue_.push_gap(line_, "the start of the daemon is not in the log");
+    } else if (last_socket_ != 0 && client.socket > last_socket_ + 1) {
+      queue_.push_gap(line_, "the log skips from connection A" + std::to_string(last_socket_) +
+                                 " to A" + std::to_string(client.socket));
+    }
+    is_live_update_ = false;
+    last_socket_ = client.socket;
+    push(Kind::kDisconnect, client);  // A live update reuses the numbers.
+  }
+
+  void handle_request(const AccessRecord& record) {
+    struct Name {
+      std::string_view logged, request;
+      Kind kind;
+    };
+    static constexpr std::array<Name, 12> kNames{
+        {{"write", "WRITE", Kind::kWrite},
+         {"mkdir", "MKDIR", Kind::kMkdir},
+         {"rm", "RM", Kind::kRm},
+         {"setperms", "SET_PERMS", Kind::kSetPerms},
+         {"introduce", "INTRODUCE", Kind::kIntroduce},
+         {"release", "RELEASE", Kind::kRelease},
+         {"reset watches", "RESET_WATCHES", Kind::kReset},
+         {"watch", "WATCH", Kind::kOtherRequest},
+         {"read", "READ", Kind::kOtherRequest},
+         {"directory", "DIRECTORY", Kind::kOtherRequest},
+         {"getperms", "GET_PERMS", Kind::kOtherRequest},
+         {"t start", "TRANSACTION_START", Kind::kOtherRequest}}};
+    auto& last = state_of(record.client).request;
+    last.reset();
+    const auto* const name = std::ranges::find(kNames, record.operation, &Name::logged);
+    if (name == kNames.end()) return;
+    LogEvent event{.kind = name->kind,
+                   .line = line_,
+                   .client = record.client,
+                   .transaction = record.transaction,
+                   .request = std::string(name->request)};
+    LastRequest request{.name = event.request,
+                        .path = {},
+                        .transaction = record.transaction,
+                        .time_us = context_.clock.last_us(),
+                        .event = {}};
+    if (event.modifies()) {
+      request.event = push_modification(record.data, std::move(event));
+    } else if (event.kind == Kind::kOtherRequest) {
+      std::string_view data = record.data;
+      request.path = absolute_path(consume_until(data, ' '), record.client.domid).value_or("");
+      logs_reads_ = logs_reads_ || request.name == "READ";
+    } else if (event.kind == Kind::kReset) {
+      push(Kind::kReset, record.client);
+    } else if (const auto domid = parse_guest_domid(record.data);
+               domid && record.client.domid == 0 && !line_.is_unterminated) {
+      request.event = push(event.kind, {.domid = *domid});
+    }
+    state_of(record.client).request = std::move(request);
+  }
+
+  std::optional<EventQueue::Id> push_modification(std::string_view data, LogEvent event) {
+    // Each NUL becomes a space, so only a complete payload has one after its last field.
+    const bool ends_with_value =
+        event.kind == Kind::kWrite && trim(data).find(' ') != std::string_view::npos;
+    if (line_.is_unterminated) {
+      const bool is_usable = ends_with_value || (event.kind != Kind::kWrite && data.ends_with(' '));
+      context_.warnings.add(line_, is_usable ? "the last line may be truncated"
+                                             : "skipped the last line, which may be truncated");
+      if (!is_usable) return std::nullopt;
+    }
+    // The daemon ends a line with ".." if it exceeds access-log-nb-chars. A value keeps the mark.
+    const bool is_shortened = data.ends_with("..");
+    if (is_shortened && event.kind == Kind::kSetPerms) data = data.substr(0, data.rfind(' '));
+    if (data.starts_with('@')) return std::nullopt;  // The permissions of a special node.
+    if (!parse_payload(unescape_ocaml(data), event)) {
+      // A guest can send any path, and must not be able to put gaps into the history.
+      if (event.client.domid == 0) {
+        queue_.push_gap(
+            line_, is_shortened ? "oxenstored truncated the path" : "invalid path or permissions");
+      } else if (is_shortened) {
+        context_.warnings.add(line_, "skipped a guest's request whose path oxenstored truncated");
+      }
+      return std::nullopt;
+    }
+    if (shows_commits_) return queue_.push(std::move(event));
+    // Without connection lines, only xen-init-dom0 reveals a boot.
+    if (event.client.domid == 0 && event.kind == Kind::kWrite &&
+        event.path == "/local/domain/0/domid") {
+      push(Kind::kStart, {});
+    }
+    if (event.transaction != 0) {
+      if (LogEvent* previous = queue_.find_last_request(event.client, event.transaction)) {
+        previous->commits = false;
+      }
+      event.commits = true;
+    }
+    return queue_.push(std::move(event));
+  }
+
+  void track_replay(const AccessRecord& record) {
+    ClientState& state = state_of(record.client);
+    if (state.replayed == record.replayed) return;
+    state.replayed = record.replayed;
+    state.replay = record.transaction;
+    abort(record.client, record.replayed);
+  }
+
+  void abort(Client client, TxId transaction) {
+    if (LogEvent* last = shows_commits_ ? nullptr : queue_.find_last_request(client, transaction)) {
+      last->commits = false;
+    }
+    push(Kind::kAbort, client, transaction);
+  }
+
+  /// Returns true if `error` can be the reply to `request`, rather than to one that is not logged.
+  [[nodiscard]] bool can_answer(const LastRequest& request, const AccessRecord& reply,
+                                std::string_view error) const {
+    // The daemon replies at once, but a syslog may have only whole seconds.
+    const bool is_prompt = context_.clock.last_us() - request.time_us <= kSecondUs;
+    if (request.transaction != reply.transaction || !is_prompt) return false;
+    if (error == "EQUOTA") {
+      return reply.transaction != 0 || request.name == "WRITE" || request.name == "MKDIR" ||
+             request.name == "WATCH";
+    }
+    if (error == "E2BIG") return request.name == "WRITE" || request.name == "DIRECTORY";
+    if (error == "EACCES") return request.name != "WATCH" && request.name != "RESET_WATCHES";
+    // A toolstack's RELEASE, which is not logged by default, often fails like this.
+    if (error == "EINVAL") {
+      return reply.client.domid != 0 || (request.name != "WRITE" && request.name != "MKDIR" &&
+                                         request.name != "RM" && request.name != "SET_PERMS");
+    }
+    return error == "ENOENT" || error == "EIO";
+  }
+
+  void handle_error(const AccessRecord& record, std::string_view error) {
+    ClientState& state = state_of(record.client);
+    const auto request = std::exchange(state.request, std::nullopt);
+    if (error == "EAGAIN" && record.transaction != 0) {
+      abort(record.client,
+            state.replayed == record.transaction ? state.replay : record.transaction);
+      return;
+    }
+    LogEvent failure{.line = line_, .client = record.client, .error = std::string(error)};
+    if (request && can_answer(*request, record, error)) {
+      if (LogEvent* event = request->event ? queue_.find(*request->event) : nullptr) {
+        event->error = error;
+        event->is_error_ambiguous = record.replayed == 0 && (error != "EACCES" || !logs_reads_);
+        return;
+      }
+      failure.request = request->name;
+      failure.path = request->path;
+    } else {
+      const bool starts_transaction = error == "EQUOTA" && record.transaction == 0;
+      failure.request = starts_transaction ? "TRANSACTION_START" : "READ";
+    }
+    if (record.client.domid != 0 && record.replayed == 0) queue_.push(std::move(failure));
+  }
+
+  ClientState& state_of(Client client) {
+    // Without endconn lines, closed sockets accumulate. The newest have the highest numbers.
+    if (clients_.size() >= kMaxClients && !clients_.contains(client)) {
+      clients_.erase(clients_.begin());
+    }
+    return clients_[client];
+  }
+
+  EventQueue::Id push(Kind kind, Client client, TxId transaction = 0) {
+    return queue_.push({.kind = kind, .line = line_, .client = client, .transaction = transaction});
+  }
+
+  LogContext& context_;
+  EventQueue queue_;
+  const bool shows_commits_;
+  bool logs_reads_ = false;
+  bool is_live_update_ = false;
+  std::uint32_t last_socket_ = 0;
+  std::map<Client, ClientState> clients_;
+  Line line_;
+};
+
+}  // namespace
+
+std::optional<Timestamp> access_log_timestamp(std::string_view line) {
+  const auto message = parse_message(line);
+  if (!message || !parse_access_record(*message)) return std::nullopt;
+  return message->timestamp;
+}
+
+void parse_access_log(LogContext& context) { AccessLogParser(context).run(); }
+
+}  // namespace vxs::ingest

@@ -1,0 +1,450 @@
+#include "tools/vxs/ingest/dump.hh"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "protocol/path.hh"
+#include "store/base/numbers.hh"
+#include "store/base/plural.hh"
+#include "store/base/text.hh"
+#include "store/history/format/xen_path.hh"
+
+namespace vxs::ingest {
+namespace {
+
+constexpr std::string_view kPathCharacters =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_@/";
+
+struct DumpEntry {
+  Line line;
+  std::size_t indent = 0;
+  std::string name, value;                 // With -f, the name is a path.
+  std::vector<protocol::PermEntry> perms;  // Empty if unknown.
+
+  [[nodiscard]] bool is_path() const { return name.find('/') != std::string::npos; }
+};
+
+/// Reverses the escapes of xenstore-ls, and drops the backslash of its truncation mark.
+std::string unescape_listed(std::string_view text) {
+  constexpr std::string_view kLetters = "ntr\\";
+  constexpr std::string_view kBytes = "\n\t\r\\";
+  const bool is_truncated = text.ends_with("\\...");
+  if (is_truncated) text.remove_suffix(4);
+  std::string out;
+  for (std::size_t at = text.find('\\'); at != std::string_view::npos; at = text.find('\\')) {
+    out += text.substr(0, at);
+    text.remove_prefix(at + 1);
+    const std::size_t letter = text.empty() ? std::string_view::npos : kLetters.find(text.front());
+    const auto byte = text.starts_with('x') ? parse_integer<std::uint8_t>(text.substr(1, 2), 16)
+                                            : parse_integer<std::uint8_t>(text.substr(0, 3), 8);
+    if (letter != std::string_view::npos) {
+      out += kBytes[letter];
+      text.remove_prefix(1);
+    } else if (byte && text.size() >= 3) {
+      out += static_cast<char>(*byte);
+      text.remove_prefix(3);
+    } else {
+      out += '\\';
+    }
+  }
+  return out.append(text).append(is_truncated ? "..." : "");
+}
+
+/// Parses " . . .  (n0,r5)". Returns an empty list for anything else.
+std::vector<protocol::PermEntry> parse_permission_column(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" .\t"), text.size()));
+  const std::size_t end = text.find(')');
+  if (!text.starts_with('(') || end == std::string_view::npos) return {};
+  std::string list(text.substr(1, end - 1));
+  std::ranges::replace(list, ',', '\0');
+  return protocol::parse_perm_entries(list + '\0').value_or(std::vector<protocol::PermEntry>());
+}
+
+/// Web pages and mail programs preserve indentation with no-break spaces.
+std::string with_plain_spaces(std::string_view text) {
+  constexpr std::string_view kNoBreakSpace = "\xC2\xA0";
+  std::string out;
+  while (const auto parts = split_once(text, kNoBreakSpace)) {
+    out.append(parts->first) += ' ';
+    text = parts->second;
+  }
+  return out.append(text);
+}
+
+std::optional<DumpEntry> parse_dump_entry(std::string_view line) {
+  if (line.size() > kMaxRecordBytes || has_control_characters(line)) return std::nullopt;
+  const std::string plain = with_plain_spaces(line);
+  std::string_view text = plain;
+  DumpEntry entry;
+  entry.indent = std::min(text.find_first_not_of(" \t"), text.size());
+  text.remove_prefix(entry.indent);
+  entry.name = text.substr(0, text.find_first_not_of(kPathCharacters));
+  text.remove_prefix(entry.name.size());
+  if (entry.name.empty() || !consume_prefix(text, " = \"")) return std::nullopt;
+  // Quotes inside the value are not escaped.
+  const std::size_t end = text.rfind('"');
+  if (end == std::string_view::npos) return std::nullopt;
+  const std::string_view tail = text.substr(end + 1);
+  if (!tail.empty() && tail.front() != ' ' && tail.front() != '\t') return std::nullopt;
+  entry.value = unescape_listed(text.substr(0, end));
+  entry.perms = parse_permission_column(tail);
+  return entry;
+}
+
+/// Returns true if `line` is the beginning of an entry that was wrapped or truncated.
+bool starts_entry(std::string_view line) {
+  line = trim(line);
+  const std::size_t end = std::min(line.find_first_not_of(kPathCharacters), line.size());
+  const std::string_view rest = line.substr(end);
+  return end != 0 &&
+         (rest.starts_with(" = \"") || rest == " =" || (rest.empty() && line.starts_with('/')));
+}
+
+/// Returns the path in a command line such as "# xenstore-ls -p /vm". Returns "" if the command has
+/// none or its output was filtered, and nullopt if `line` is not such a command line.
+std::optional<std::string> listed_path(std::string_view line) {
+  auto parts = split_once(line, "xenstore-ls");
+  if (!parts) parts = split_once(line, "xenstore ls");
+  if (!parts || line.size() > kMaxRecordBytes) return std::nullopt;
+  if (parts->second.find("grep") != std::string_view::npos) return "";
+  const bool is_command = is_decoration(line);
+  const std::string_view arguments = parts->second.substr(0, parts->second.find_first_of("|>;`"));
+  for (std::string_view word : split_words(arguments)) {
+    if (word.starts_with('-')) continue;
+    if (word.size() > 1 && word.ends_with('/')) word.remove_suffix(1);
+    return is_command || word.starts_with('/') ? absolute_path(word, 0).value_or("") : "";
+  }
+  return "";
+}
+
+/// Calls `visit` with the path of each entry, relative to the listed path and with a leading slash,
+/// until it returns false.
+template <typename Visit>
+void for_each_relative_path(const std::vector<DumpEntry>& entries, Visit visit) {
+  std::string path;
+  std::vector<std::size_t> parent_sizes{0};  // for each level
+  for (const DumpEntry& entry : entries) {
+    parent_sizes.resize(entry.is_path() ? 1 : entry.indent - entries.front().indent + 1);
+    path.resize(parent_sizes.back());
+    // Everything below a path that is too long is invalid as well.
+    if (path.size() <= protocol::kPrivilegedPathLimit) path.append("/").append(entry.name);
+    parent_sizes.push_back(path.size());
+    if (!visit(entry, std::string_view(path))) return;
+  }
+}
+
+/// Returns the absolute path of the directory that contains this node, if its value reveals that.
+/// The backend's own domain is not revealed, and is taken to be dom0.
+std::optional<std::string> directory_named_by(std::string_view name, const std::string& value) {
+  if (name == "domid") {
+    return parse_integer<DomId>(value) ? std::optional("/local/domain/" + value) : std::nullopt;
+  }
+  const store::XenPath other = store::parse_xen_path(value);
+  if (!other.domid || !other.subpath.empty()) return std::nullopt;
+  const std::string device_class(other.device_class);
+  const std::string domid = std::to_string(*other.domid);
+  const std::string device(other.device);
+  if (name == "frontend" && other.side == store::XenPath::Side::kFrontend) {
+    return "/local/domain/0/backend/" + device_class + '/' + domid + '/' + device;
+  }
+  if (name != "backend" || other.side != store::XenPath::Side::kBackend) return std::nullopt;
+  if (device_class == "console" && device == "0") return "/local/domain/" + domid + "/console";
+  return "/local/domain/" + domid + "/device/" + device_class + '/' + device;
+}
+
+/// Infers the path that was listed. Returns "" for the root.
+std::optional<std::string> infer_listed_path(const std::vector<DumpEntry>& entries) {
+  std::optional<std::string> found;
+  bool is_conclusive = false;
+  std::string frontend_directory, backend_directory;
+  for_each_relative_path(entries, [&](const DumpEntry& entry, std::string_view path) {
+    if (path == "/local/domain" || path == "/tool/xenstored" ||
+        (path == "/libxl" && entry.value.empty())) {
+      found = "";
+      is_conclusive = true;
+      return false;
+    }
+    const std::string_view name = protocol::base_name(path);
+    const std::string_view directory = path.substr(0, path.rfind('/'));
+    const auto absolute = directory_named_by(name, entry.value);
+    if (!absolute) return true;
+    // libxl's copy of a device, below /libxl/N, names both ends.
+    if (name == "frontend") backend_directory = directory;
+    if (name == "backend") frontend_directory = directory;
+    if (name != "domid" && backend_directory == frontend_directory && !directory.empty()) {
+      found.reset();
+      return false;
+    }
+    if (!absolute->ends_with(directory)) return true;
+    // A domid is the best evidence, because it does not assume that backends are in dom0.
+    is_conclusive = name == "domid";
+    if (!found || is_conclusive) found = absolute->substr(0, absolute->size() - directory.size());
+    return !is_conclusive;
+  });
+  return found;
+}
+
+class DumpParser {
+ public:
+  DumpParser(std::span<const Input> inputs, const std::string& root, WorkingTree& state,
+             Warnings& warnings)
+      : lines_(inputs), default_root_(root), state_(state), warnings_(warnings) {}
+
+  store::HistorySource run() {
+    while (!is_full_) {
+      const auto line = lines_.next();
+      if (!line) break;
+      if (line->number == 1) start_listing("");
+      if (auto entry = read_entry(*line)) {
+        add(*std::move(entry));
+      } else {
+        skip(*line);
+      }
+    }
+    end_group();
+    return {.kind = store::HistorySource::Kind::kDump,
+            .is_partial = is_damaged_ || !has_local_ || !has_dom0_,
+            .has_permissions = has_permissions_};
+  }
+
+ private:
+  /// What separates an entry from the previous one, in order of severity.
+  enum class Break : std::uint8_t { kNone, kDamage, kOmission, kListing };
+
+  /// Also consumes the lines onto which the entry was wrapped.
+  std::optional<DumpEntry> read_entry(const Line& line) {
+    auto entry = parse_dump_entry(line.text);
+    if (!entry && line.text.size() <= kMaxRecordBytes && starts_entry(line.text)) {
+      entry = read_wrapped_entry(line);
+    }
+    if (!entry) return std::nullopt;
+    entry->line = line;
+    if (const auto next = entry->perms.empty() ? lines_.peek() : std::nullopt) {
+      entry->perms = parse_permission_column(next->text.substr(0, kMaxRecordBytes));
+      if (!entry->perms.empty()) (void)lines_.next();
+    }
+    return entry;
+  }
+
+  std::optional<DumpEntry> read_wrapped_entry(const Line& first) {
+    constexpr int kMaxLines = 8;
+    constexpr std::size_t kTerminalWidth = 80;
+    LineReader ahead = lines_;
+    std::string text(first.text);
+    for (int count = 1; count < kMaxLines && text.size() <= kMaxRecordBytes; ++count) {
+      const auto next = ahead.peek();
+      if (!next || trim(next->text).empty()) break;
+      // A terminal wraps within a word, and a mail program at a space.
+      const bool is_cut = first.raw.size() == kTerminalWidth && !next->text.starts_with('=');
+      const bool is_in_name = is_cut && text.find('=') == std::string::npos;
+      if (starts_entry(next->text) && (!is_in_name || next->text.starts_with("/local/"))) break;
+      if (!is_cut && !text.ends_with(' ')) text += ' ';
+      text += (is_cut ? next->text : trim(next->text)).substr(0, kMaxRecordBytes);
+      (void)ahead.next();
+      if (auto entry = parse_dump_entry(text)) {
+        lines_ = ahead;
+        return entry;
+      }
+    }
+    return std::nullopt;
+  }
+
+  void start_listing(std::string path) {
+    end_group();
+    command_root_ = std::move(path);
+    break_ = Break::kListing;
+    unrecognised_count_ = 0;
+  }
+
+  void skip(const Line& line) {
+    if (auto path = listed_path(line.text)) return start_listing(*std::move(path));
+    if (trim(line.text).empty()) {
+      // A single empty line may separate two excerpts, unless every line is followed by one.
+      if (is_single_spaced_) break_ = std::max(break_, Break::kDamage);
+    } else if (is_decoration(line.text)) {
+      if (break_ != Break::kListing) start_listing("");
+    } else if (break_ == Break::kListing) {
+      // Text before a listing is part of the report.
+    } else if (is_elision(line.text) || starts_entry(line.text) ||
+               has_control_characters(line.text) ||
+               (line.is_unterminated && line.number == last_number_ + 1)) {
+      const bool is_omission = is_elision(line.text);
+      warn_of_damage(line, is_omission ? "lines were omitted" : "skipped an incomplete line");
+      break_ = std::max(break_, is_omission ? Break::kOmission : Break::kDamage);
+    } else {
+      // This is reported only if more entries follow.
+      if (unrecognised_count_++ == 0) unrecognised_ = line;
+      break_ = std::max(break_, unrecognised_count_ == 1 ? Break::kDamage : Break::kOmission);
+    }
+  }
+
+  void warn_of_damage(const Line& line, std::string_view message) {
+    warnings_.add(line, message);
+    is_damaged_ = true;
+  }
+
+  void add(DumpEntry entry) {
+    if (const auto count = std::exchange(unrecognised_count_, 0); count != 0) {
+      warn_of_damage(unrecognised_, "skipped " + plural(count, "unrecognised line"));
+    }
+    is_single_spaced_ = break_ == Break::kListing
+                            ? false
+                            : is_single_spaced_ || entry.line.number == last_number_ + 1;
+    last_number_ = entry.line.number;
+    Break separator = std::exchange(break_, Break::kNone);
+    if (entry.name.starts_with('/')) {
+      end_group();
+      previous_path_.reset();
+      return insert(entry, entry.name);
+    }
+    if (!group_.empty() && separator == Break::kNone) {
+      const DumpEntry& last = group_.back();
+      if (entry.is_path() != last.is_path() ||
+          (!entry.is_path() && entry.indent > last.indent + 1) ||
+          entry.line.quote_size() != last.line.quote_size()) {
+        separator = Break::kOmission;
+      }
+    }
+    if (separator != Break::kNone ||
+        (!group_.empty() && !entry.is_path() && entry.indent < group_.front().indent)) {
+      end_group();
+    }
+    if (group_.empty()) group_break_ = separator;
+    group_bytes_ += 2 * sizeof entry + entry.name.size() + entry.value.size() +
+                    entry.perms.size() * sizeof(protocol::PermEntry);
+    const Line line = entry.line;
+    group_.push_back(std::move(entry));
+    if (group_bytes_ <= WorkingTree::kMaxBytes) return;
+    end_group();
+    stop(line);
+  }
+
+  void stop(const Line& line) {
+    if (std::exchange(is_full_, true)) return;
+    warn_of_damage(line, "skipped the rest of the dump, because it has exceeded 256 MiB");
+  }
+
+  /// Returns the parent of the group's first entry if the group continues the previous one.
+  [[nodiscard]] std::optional<std::string> continued_path() const {
+    const DumpEntry& first = group_.front();
+    if (!previous_path_ || first.is_path() || first.indent > previous_indent_ + 1) {
+      return std::nullopt;
+    }
+    std::string_view path = *previous_path_;
+    for (std::size_t level = first.indent; level <= previous_indent_; ++level) {
+      if (path.empty()) return std::nullopt;
+      path = path.substr(0, path.rfind('/'));
+    }
+    return std::string(path);
+  }
+
+  /// Returns the path below which the group belongs, with "" for the root.
+  [[nodiscard]] std::optional<std::string> group_root() const {
+    const auto as_prefix = [](const std::string& path) { return path == "/" ? "" : path; };
+    if (group_.front().is_path()) {  // `xenstore-ls -f` with a relative path
+      const auto inferred = infer_listed_path(group_);
+      return default_root_.empty() ? inferred.value_or("/local/domain/0")
+                                   : as_prefix(default_root_);
+    }
+    if (group_break_ == Break::kListing && !command_root_.empty()) return as_prefix(command_root_);
+    if (group_break_ == Break::kListing && !default_root_.empty()) return as_prefix(default_root_);
+    auto continued = group_break_ <= Break::kDamage ? continued_path() : std::nullopt;
+    if (continued && group_break_ == Break::kNone) return continued;
+    const auto inferred = infer_listed_path(group_);
+    return inferred ? inferred : continued;
+  }
+
+  void end_group() {
+    if (group_.empty()) return;
+    const auto root = group_root();
+    previous_path_.reset();
+    if (root) {
+      for_each_relative_path(group_, [&](const DumpEntry& entry, std::string_view path) {
+        previous_path_ = *root + std::string(path);
+        previous_indent_ = entry.indent;
+        insert(entry, *previous_path_);
+        return !is_full_;
+      });
+    } else {
+      warnings_.add(group_.front().line,
+                    "skipped " + plural(group_.size(), "indented node") +
+                        " whose location is unknown" +
+                        (group_break_ == Break::kListing ? "; hint: use --root" : ""));
+      // Text that is not near a listing, such as a VM's configuration, may just look like one.
+      is_damaged_ = is_damaged_ || group_break_ != Break::kListing;
+    }
+    group_.clear();
+    group_bytes_ = 0;
+  }
+
+  void insert(const DumpEntry& entry, const std::string& path) {
+    if (path.starts_with("/@")) return;  // oxenstored lists the special nodes.
+    if (!absolute_path(path, 0)) return warn_of_damage(entry.line, "skipped an invalid path");
+    has_local_ = has_local_ || path == "/local";
+    has_dom0_ = has_dom0_ || path == "/local/domain/0";
+    has_permissions_ = has_permissions_ || !entry.perms.empty();
+    const store::Tree::Lookup found = state_.tree.lookup(path);
+    std::vector<store::Change> run;
+    store::PermRef perms = state_.unknown;
+    if (found.node != nullptr) {
+      if (!found.node->value().empty() && found.node->value() != entry.value) {
+        warnings_.add(entry.line, "this value replaces an earlier one for the same node");
+      }
+      perms = found.node->perms();
+    } else {
+      for (std::size_t end = found.ancestor_length; end < path.size() || run.empty();) {
+        end = std::min(path.find('/', end + 1), path.size());
+        run.push_back({.kind = store::ChangeKind::kCreate,
+                       .path = std::string_view(path).substr(0, end),
+                       .value = {},
+                       .perms = state_.unknown});
+      }
+    }
+    if (!entry.perms.empty()) perms = state_.perms.intern(entry.perms);
+    constexpr Seq kSeq = 1;
+    const bool is_applied =
+        (run.empty() || state_.tree.apply_run(run, kSeq)) &&
+        state_.tree.apply({.path = path, .value = entry.value, .perms = {}}, kSeq) &&
+        state_.tree.apply(
+            {.kind = store::ChangeKind::kSetPerms, .path = path, .value = {}, .perms = perms},
+            kSeq);
+    if (!is_applied) warn_of_damage(entry.line, "skipped an invalid node");
+    if (state_.bytes() > WorkingTree::kMaxBytes) stop(entry.line);
+  }
+
+  LineReader lines_;
+  const std::string& default_root_;
+  WorkingTree& state_;
+  Warnings& warnings_;
+
+  std::string command_root_;
+  Break break_ = Break::kListing;
+  std::size_t last_number_ = 0;
+  bool is_single_spaced_ = false;
+  Line unrecognised_;
+  std::uint64_t unrecognised_count_ = 0;
+
+  /// Consecutive entries with relative names, none of them less indented than the first.
+  std::vector<DumpEntry> group_;
+  std::size_t group_bytes_ = 0;
+  Break group_break_ = Break::kListing;
+  std::optional<std::string> previous_path_;  // The last entry of the previous group.
+  std::size_t previous_indent_ = 0;
+
+  bool has_local_ = false, has_dom0_ = false, has_permissions_ = false;
+  bool is_damaged_ = false, is_full_ = false;
+};
+
+}  // namespace
+
+bool is_dump_line(std::string_view line) { return parse_dump_entry(line).has_value(); }
+
+store::HistorySource parse_dump(std::span<const Input> inputs, const std::string& root,
+                                WorkingTree& state, Warnings& warnings) {
+  return DumpParser(inputs, root, state, warnings).run();
+}
+
+}  // namespace vxs::ingest

@@ -1,0 +1,123 @@
+#include "tools/vxs/ingest/log_event.hh"
+
+#include <algorithm>
+#include <utility>
+
+#include "store/base/numbers.hh"
+#include "store/base/plural.hh"
+#include "store/base/text.hh"
+
+namespace vxs::ingest {
+namespace {
+
+/// The range of columns at which mail programs wrap.
+constexpr std::size_t kMinWrapColumn = 70;
+constexpr std::size_t kMaxWrapColumn = 80;
+
+}  // namespace
+
+bool parse_payload(std::string_view payload, LogEvent& event) {
+  auto path = absolute_path(consume_until(payload, ' '), event.client.domid);
+  if (!path) return false;
+  event.path = *std::move(path);
+  if (event.kind == LogEvent::Kind::kWrite) event.value = payload;
+  if (event.kind != LogEvent::Kind::kSetPerms) return true;
+  std::string list(trim(payload));
+  std::ranges::replace(list, ' ', '\0');
+  auto perms = protocol::parse_perm_entries(list + '\0');
+  if (perms) event.perms = *std::move(perms);
+  return perms.has_value();
+}
+
+std::optional<DomId> parse_guest_domid(std::string_view payload) {
+  const auto domid = parse_integer<DomId>(consume_until(payload, ' '));
+  return domid && *domid != 0 && *domid < kDomIdFirstReserved ? domid : std::nullopt;
+}
+
+EventQueue::Id EventQueue::push(LogEvent event) {
+  if (events_.size() == kCapacity) pop();
+  event.time_us = context_.clock.last_us();
+  events_.push_back(std::move(event));
+  return first_id_ + events_.size() - 1;
+}
+
+void EventQueue::pop() {
+  is_stopped_ = is_stopped_ || !context_.consume(std::move(events_.front()));
+  events_.pop_front();
+  ++first_id_;
+}
+
+void EventQueue::push_gap(const Line& line, std::string_view problem) {
+  context_.warnings.add(line, std::string(problem) + "; changes may be missing");
+  push({.kind = LogEvent::Kind::kGap, .line = line});
+}
+
+LogEvent* EventQueue::find(Id id) { return id < first_id_ ? nullptr : &events_[id - first_id_]; }
+
+LogEvent* EventQueue::find_last_request(Client client, TxId transaction) {
+  const auto found = std::find_if(events_.rbegin(), events_.rend(), [&](const LogEvent& event) {
+    return event.transaction == transaction && event.client == client;
+  });
+  return found == events_.rend() ? nullptr : &*found;
+}
+
+std::optional<Line> EventQueue::next_line() {
+  return is_stopped_ ? std::nullopt : context_.lines.next();
+}
+
+void EventQueue::skip_unrecognised(const Line& line) {
+  if (!last_record_ || is_decoration(line.text)) return;
+  if (unrecognised_count_++ == 0) unrecognised_ = line;
+}
+
+void EventQueue::begin_record(const Line& line) {
+  if (unrecognised_) {
+    push_gap(*unrecognised_, is_elision(unrecognised_->text)
+                                 ? "lines were omitted"
+                                 : "skipped " + plural(unrecognised_count_, "unrecognised line"));
+  }
+  unrecognised_.reset();
+  unrecognised_count_ = 0;
+  last_record_ = line;
+}
+
+void EventQueue::finish() {
+  // After an empty line, the remaining text is probably the rest of a report.
+  if (unrecognised_ && last_record_ && unrecognised_->number == last_record_->number + 1) {
+    context_.warnings.add(
+        *unrecognised_,
+        "skipped " + plural(unrecognised_count_, "unrecognised line") + " at the end of the log");
+  }
+  while (!events_.empty()) pop();
+}
+
+Unwrapper::Unwrapper(LineReader lines, IsRecord is_record) : is_record_(is_record) {
+  while (is_wrapped_) {
+    const auto line = lines.next();
+    if (!line) break;
+    is_wrapped_ = line->text.size() <= kMaxWrapColumn || !is_record(line->text);
+  }
+}
+
+std::string_view Unwrapper::unwrap(const Line& line, LineReader& lines) {
+  if (!is_wrapped_ || !is_record_(line.text)) return line.text;
+  joined_ = line.text;
+  for (std::size_t column = line.raw.size(); joined_.size() < kMaxRecordBytes;) {
+    const auto next = lines.peek();
+    if (!next || is_record_(next->text) || is_decoration(next->text) || is_elision(next->text) ||
+        has_control_characters(next->text)) {
+      break;
+    }
+    // A line was wrapped only if the next word did not fit. Padding may have been dropped.
+    constexpr std::size_t kMaxPadding = 8;
+    const std::size_t word = std::min(next->text.find(' '), next->text.size());
+    if (column + kMaxPadding + word < kMinWrapColumn) break;
+    if (!joined_.ends_with(' ')) joined_ += ' ';
+    joined_ += next->text.substr(0, kMaxRecordBytes);
+    column = next->raw.size();
+    (void)lines.next();
+  }
+  return joined_;
+}
+
+}  // namespace vxs::ingest

@@ -1,0 +1,144 @@
+// Executes the events of a log on a tree, and turns their effects into journal records.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "tools/vxs/ingest/history_sink.hh"
+#include "tools/vxs/ingest/log_event.hh"
+
+namespace vxs::ingest {
+
+/// Finds what a log reveals about the time before its first line. Pass it all events in order.
+class Survey {
+ public:
+  /// Returns false once later events cannot matter.
+  bool add(const LogEvent& event);
+
+  /// True if the log begins with the start of the daemon, so that nothing predates it.
+  [[nodiscard]] bool is_complete() const noexcept { return is_complete_; }
+  /// The domains whose domain path was in use although the log does not show its creation.
+  [[nodiscard]] const std::set<DomId>& existing() const noexcept { return existing_; }
+  /// Those guests among them that had been introduced.
+  [[nodiscard]] const std::set<DomId>& introduced() const noexcept { return introduced_; }
+
+ private:
+  std::optional<std::int64_t> start_us_;
+  bool may_be_booting_ = true;
+  bool is_complete_ = false;
+  std::set<DomId> existing_, introduced_;
+  std::set<DomId> created_in_log_, introduced_in_log_;
+};
+
+struct ReplayCounts {
+  std::uint64_t commits = 0;   ///< Requests and transactions that changed the tree.
+  std::uint64_t refusals = 0;  ///< Requests of guests that a permission or quota refused.
+  std::uint64_t gaps = 0;
+  std::uint64_t restarts = 0;
+  std::optional<std::int64_t> start_us;  ///< The time of the first event.
+};
+
+/// The log decides whether a request succeeded, so neither permissions nor quotas are enforced.
+/// Memory use is bounded. Not thread-safe.
+class Replay {
+ public:
+  /// `kind` is that of a log. The references must outlive this object.
+  Replay(store::HistorySource::Kind kind, const Survey& survey, HistorySink& sink,
+         Warnings& warnings);
+
+  /// Returns false if the tree is full, in which case only finish() may follow. Fails only with the
+  /// sink's errors.
+  [[nodiscard]] Result<bool> add(LogEvent event);
+  /// Ends the history with a commit at `time_us`. Open transactions are discarded.
+  [[nodiscard]] Result<void> finish(std::int64_t time_us);
+
+  [[nodiscard]] const ReplayCounts& counts() const noexcept { return counts_; }
+  [[nodiscard]] std::size_t node_count() const noexcept { return state_.tree.node_count(); }
+
+ private:
+  /// Limits the events for one kind of refusal.
+  struct RefusalWindow {
+    std::int64_t start_us = 0;
+    unsigned events = 0;
+    std::uint64_t unreported = 0;
+    std::string request, path;  // Of the latest refusal.
+  };
+  struct Domain {
+    Incarnation incarnation = 0;
+    ConnectionId connection = 0;
+    bool is_introduced = false;
+    bool has_lost_path = false;  ///< Its domain path was removed.
+    /// The paths that SET_PERMS gave to the domain. They may since have changed or disappeared.
+    std::set<std::string> owned;
+    std::map<std::pair<std::string, std::string>, RefusalWindow> refusals;  // by error and quota
+  };
+  struct Transaction {
+    std::vector<LogEvent> requests;
+    std::size_t bytes = 0;
+    Seq opened_at = 0;
+  };
+  using Transactions = std::map<std::pair<Client, TxId>, Transaction>;
+
+  Result<void> begin(std::int64_t time_us);
+  Result<void> dispatch(LogEvent&& event);
+  Result<void> add_request(LogEvent&& event);
+  /// Returns false if the request must have succeeded, so that an ambiguous error is not its reply.
+  [[nodiscard]] bool can_have_failed(const LogEvent& event);
+  Result<void> commit_transaction(Client client, TxId id);
+  Result<void> commit(std::span<const LogEvent> requests, TxId id);
+  void execute(const LogEvent& request, std::vector<store::Change>& changes);
+  void discard_transactions(Client client, std::optional<TxId> id = std::nullopt);
+  void discard_oldest_transactions(const Line& line);
+
+  Result<void> introduce(DomId domid);
+  Result<void> release(DomId domid);
+  void forget(DomId domid);
+  /// Removes `orphans_`, the nodes of the domain that was released last.
+  Result<void> remove_orphans();
+  Result<void> add_refusal(const LogEvent& event);
+  Result<void> report_refusals(DomId domid, const std::pair<std::string, std::string>& kind,
+                               RefusalWindow& window);
+  Result<void> flush_refusals(DomId domid);
+  Result<void> restart();
+  Result<void> add_gap(const Line& line);
+  Result<void> add_snapshot(bool is_gap, std::string_view reason);
+  Result<void> add_state(const store::StateChange& change);
+
+  /// Starts a new instance of the domain if there is none.
+  Domain& domain_of(DomId domid);
+  ConnectionId connection_of(Client client);
+  void clear_tree();
+  [[nodiscard]] bool is_access_log() const noexcept {
+    return source_.kind == store::HistorySource::Kind::kAccessLog;
+  }
+
+  store::HistorySource source_;
+  const Survey& survey_;
+  HistorySink& sink_;
+  Warnings& warnings_;
+  WorkingTree state_;
+  ReplayCounts counts_;
+
+  bool has_started_ = false;  // The first kStart event has been seen.
+  Seq seq_ = 0;
+  Seq last_gap_seq_ = 0;
+  std::uint64_t gap_work_ = 0;
+  std::int64_t time_us_ = 0;
+  Incarnation last_incarnation_ = 0;
+  ConnectionId last_connection_ = 0;
+  std::map<DomId, Domain> domains_;
+  std::size_t owned_bytes_ = 0;
+  std::map<std::uint32_t, ConnectionId> sockets_;
+  Transactions transactions_;
+  std::size_t transaction_bytes_ = 0;
+  DomId last_released_ = 0;
+  std::vector<std::string> orphans_;
+};
+
+}  // namespace vxs::ingest
