@@ -119,13 +119,14 @@ TEST(Investigation, LogShowsCrashTimeAndPrecedingChange) {
 }
 
 TEST(Investigation, WhyReportsMissingBridge) {
-  EXPECT_THAT(vxs_output({"why", "bridge1"}, 1),
-              ContainsRegex("^bridge1 \\(dom4\\): vif0 did not connect: .*vmnet7.*\nStarted "));
+  EXPECT_THAT(
+      vxs_output({"why", "bridge1"}, 1),
+      ContainsRegex("^bridge1 \\(dom4\\) failed to start: .* on vif0:.*vmnet7.*\nStarted "));
 }
 
 TEST(Investigation, WhyReportsUnresponsiveFrontend) {
   EXPECT_THAT(vxs_output({"why", "silent1", "vif"}, 1),
-              ContainsRegex("^silent1 .*never responded.*\nStarted "));
+              ContainsRegex("^silent1 .*never[ \n]+responded.*\nStarted "));
 }
 
 TEST(Investigation, WhyReportsReusedDomid) {

@@ -211,7 +211,7 @@ std::vector<StartCase> failing_starts() {
           {"module1", "backend_missing", "vif0", "xen-netback", backend_module_missing},
           {"stuck1", "frontend_stuck", "vif0", "Closed", frontend_stuck},
           {"perms1", "permission_denied", "vif0", "fix-perms[", permissions_wrong},
-          {"crash1", "guest_crashed", "xvda", "crash", guest_crashes}};
+          {"crash1", "guest_crashed", "", "did not connect", guest_crashes}};
 }
 
 std::vector<StartCase> healthy_starts() {
@@ -220,7 +220,7 @@ std::vector<StartCase> healthy_starts() {
           {"web2", "", "", "",
            [](Host& host, std::uint32_t domid) { return start_normally(host, domid, "web2"); }},
           {"stopped1", "", "", "", shuts_down},
-          {"later1", "", "", "", crashes_later},
+          {"later1", "guest_crashed", "", "after it had connected", crashes_later},
           {"hvm1", "", "", "", hvm},
           {"qemu1", "", "", "", qemu_disk},
           {"win1", "", "", "", closes_first},

@@ -12,7 +12,7 @@ namespace vxs::scenario {
 
 struct StartCase {
   std::string vm;                               ///< The VM's name.
-  std::string cause, device, message_fragment;  ///< Expected `vxs why` result; empty on success.
+  std::string cause, device, message_fragment;  ///< Expected `vxs why` result; empty if healthy.
   /// Simulates the start. The returned VM must stay alive until the scenario ends.
   std::function<std::unique_ptr<Vm>(Host& host, std::uint32_t domid)> simulate;
 };

@@ -30,7 +30,7 @@ class Why : public ::testing::Test {
     const auto json = nlohmann::json::parse(outcome.out, nullptr, false);
     ASSERT_TRUE(json.is_object()) << outcome.out;
     EXPECT_EQ(json["vm"], start.vm);
-    EXPECT_EQ(json["healthy"], is_healthy);
+    EXPECT_EQ(json["verdict"], is_healthy ? "healthy" : "failed");
     const std::string verdict = text.out.substr(0, text.out.find('\n'));
     EXPECT_THAT(verdict, StartsWith(start.vm + " (dom"));
     std::istringstream lines(text.out);
@@ -38,16 +38,17 @@ class Why : public ::testing::Test {
     const std::size_t failed = text.out.find("FAILED");
     if (is_healthy) {
       EXPECT_TRUE(json["cause"].is_null());
-      EXPECT_THAT(verdict, ContainsRegex("devices connected$| crashed at "));
+      EXPECT_THAT(verdict, ContainsRegex("devices connected$"));
       EXPECT_EQ(failed, std::string::npos);
       return;
     }
     EXPECT_EQ(json["cause"]["kind"], start.cause);
-    EXPECT_EQ(json["cause"]["device"], start.device);
+    EXPECT_EQ(json["cause"]["device"],
+              start.device.empty() ? nlohmann::json() : nlohmann::json(start.device));
     EXPECT_NE(json["cause"]["message"].get<std::string>().find(start.message_fragment),
               std::string::npos);
-    EXPECT_THAT(verdict, HasSubstr(start.device));
-    EXPECT_NE(failed, std::string::npos);
+    EXPECT_THAT(json["summary"].get<std::string>(), HasSubstr(start.device));
+    EXPECT_EQ(failed == std::string::npos, start.device.empty());
     EXPECT_EQ(text.out.rfind("FAILED"), failed) << "only one device is marked as failed";
   }
 };
@@ -56,7 +57,7 @@ TEST_F(Why, ReportsCauseOfEachFailedStart) {
   for (const StartCase& start : failing_starts()) check(start);
 }
 
-TEST_F(Why, ReportsNoCauseForHealthyStart) {
+TEST_F(Why, ReportsNoStartFailureForHealthyStart) {
   for (const StartCase& start : healthy_starts()) check(start);
 }
 
@@ -64,10 +65,9 @@ TEST_F(Why, ShowsStepsOfRequestedDevice) {
   const test::VxsResult outcome = recorded_host().vxs({"why", "slow1", "vif 0"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
   EXPECT_NE(outcome.out.find("frontend  Connected"), std::string::npos) << outcome.out;
-  EXPECT_NE(outcome.out.find("slow: the median on this host is "), std::string::npos)
-      << outcome.out;
+  EXPECT_NE(outcome.out.find("the median on this host is"), std::string::npos) << outcome.out;
   EXPECT_EQ(outcome.out.find("xvda"), std::string::npos) << outcome.out;
-  EXPECT_EQ(recorded_host().vxs({"why", "slow1", "vif", "7"}).exit_code, 1);
+  EXPECT_EQ(recorded_host().vxs({"why", "slow1", "vif", "7"}).exit_code, 5);
 }
 
 TEST_F(Why, AcceptsXenDeviceNames) {
@@ -87,14 +87,14 @@ TEST_F(Why, AcceptsXenDeviceNames) {
 
 TEST_F(Why, UnknownDeviceErrorListsDevices) {
   const test::VxsResult outcome = recorded_host().vxs({"why", "web1", "xvdb"});
-  EXPECT_EQ(outcome.exit_code, 1);
+  EXPECT_EQ(outcome.exit_code, 5);
   EXPECT_THAT(outcome.err, HasSubstr("cannot find device 'xvdb': web1 (dom1) has xvda, vif0\n"));
 }
 
 TEST_F(Why, ReportsCrashFirst) {
   const test::VxsResult outcome = recorded_host().vxs({"why", "later1"});
-  EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
-  EXPECT_THAT(outcome.out, ContainsRegex("^later1 \\(dom[0-9]+\\) crashed at "));
+  EXPECT_EQ(outcome.exit_code, 1) << outcome.err;
+  EXPECT_THAT(outcome.out, ContainsRegex("^later1 \\(dom[0-9]+\\) crashed: "));
 }
 
 }  // namespace

@@ -44,10 +44,7 @@ std::vector<std::string> rows(Host& host, const Vm& vm, const std::string& argum
     const auto row = nlohmann::json::parse(line);
     EXPECT_EQ(row["vm"], vm.name) << line;
     EXPECT_EQ(row.value("uuid", ""), vm.uuid) << line;
-    const auto& state = row["state_description"];
-    std::string text =
-        row["domid"].dump() + ' ' + (state.is_null() ? "running" : state.get<std::string>());
-    if (row["migration_in_time"].is_string()) text += ", migrated in";
+    std::string text = row["domid"].dump() + ' ' + row["state_description"].get<std::string>();
     if (!row["cause"].is_null()) text += ", " + row["cause"]["kind"].get<std::string>();
     if (!row["orphaned_paths"].empty()) text += ", orphaned " + row["orphaned_paths"].dump();
     result.push_back(text);
@@ -81,7 +78,7 @@ TEST(XenopsdIdentity, LifeCycleShowsNoFailure) {
   xenopsd.destroy(kDb);
   EXPECT_THAT(instances(host, kWeb), ElementsAre("4 shut down", "3 suspended", "1 rebooted"));
   EXPECT_THAT(instances(host, kDb), ElementsAre("2 destroyed by xenopsd_test"));
-  EXPECT_THAT(why(host, kWeb.uuid), StartsWith("web1 (dom4): all devices connected"));
+  EXPECT_THAT(why(host, kWeb.uuid), StartsWith("web1 (dom4) shut down; all devices connected"));
 }
 
 // The parameter selects whether the daemon is down during each change of handle.
@@ -104,33 +101,33 @@ TEST_P(XenopsdMigration, ToSameHostDistinguishesBothDomains) {
   add_kills(host);
   xenopsd.next_domid = 9;  // As text, the destination's domid sorts first.
   xenopsd.start(kWeb);
-  const auto expect_selected = [&](const std::string& verdict) {
+  const auto expect_selected = [&](const std::string& verdict, int exit_code = 0) {
     for (const std::string& vm : {kWeb.name, kWeb.uuid})
-      EXPECT_THAT(why(host, vm), StartsWith(verdict)) << vm;
+      EXPECT_THAT(why(host, vm, exit_code), StartsWith(verdict)) << vm;
   };
-  const std::string waiting = "web1 (dom10) is waiting for an incoming migration";
+  const std::string waiting = "web1 (dom10) is migrating in";
   xenopsd.migrate(kWeb, xenopsd, [&](Stage stage) {
     const std::vector<std::string> listed = instances(host, kWeb);
     switch (stage) {
       case Stage::kPrepared:
         EXPECT_THAT(listed, ElementsAre("10 migrating in", "9 running"));
-        expect_selected("web1 (dom9): all devices connected");
-        EXPECT_THAT(why(host, kIncomingUuid), StartsWith(waiting));
+        expect_selected("web1 (dom9) is running; all devices connected");
+        EXPECT_THAT(why(host, kIncomingUuid, 4), StartsWith(waiting));
         break;
       case Stage::kTransferred:
         EXPECT_THAT(listed, ElementsAre("10 migrating in", "9 suspended (not destroyed)"));
         break;
       case Stage::kHandedOver:
         EXPECT_THAT(listed, ElementsAre("10 migrating in", "9 migrated out (not destroyed)"));
-        expect_selected(waiting);
+        expect_selected(waiting, 4);
         break;
       case Stage::kRunning:
         EXPECT_THAT(listed,
-                    ElementsAre("10 running, migrated in", "9 migrated out (not destroyed)"));
-        expect_selected("web1 (dom10): all devices connected");
+                    ElementsAre("10 running (migrated in)", "9 migrated out (not destroyed)"));
+        expect_selected("web1 (dom10) is running (migrated in); all devices connected");
     }
   });
-  EXPECT_THAT(instances(host, kWeb), ElementsAre("10 running, migrated in", "9 migrated out"));
+  EXPECT_THAT(instances(host, kWeb), ElementsAre("10 running (migrated in)", "9 migrated out"));
   EXPECT_THAT(run_on(host, {"vms"}).out, HasSubstr("running (migrated in)"));
   EXPECT_THAT(why(host, "web1"), HasSubstr(", migrated in "));
   EXPECT_THAT(why(host, "web1/9"), AllOf(HasSubstr(", migrated out "), Not(HasSubstr("destroy"))));
@@ -157,13 +154,13 @@ TEST_P(XenopsdMigration, BetweenHostsShowsOneVmOnEach) {
   EXPECT_THAT(instances(source, kWeb), ElementsAre("1 migrated out"));
   EXPECT_THAT(
       instances(destination, kWeb),
-      ElementsAre("2 running, migrated in", "1 incoming migration failed, toolstack_aborted"));
+      ElementsAre("2 running (migrated in)", "1 incoming migration failed, migration_failed"));
 
   destination.xenopsd().migrate(kWeb, source.xenopsd());
-  EXPECT_THAT(instances(source, kWeb), ElementsAre("2 running, migrated in", "1 migrated out"));
+  EXPECT_THAT(instances(source, kWeb), ElementsAre("2 running (migrated in)", "1 migrated out"));
   EXPECT_THAT(why(destination, kWeb.uuid),
-              AllOf(StartsWith("web1 (dom2): all devices connected"), HasSubstr(", migrated in "),
-                    HasSubstr(", migrated out ")));
+              AllOf(StartsWith("web1 (dom2) migrated out; all devices connected"),
+                    HasSubstr(", migrated in "), HasSubstr(", migrated out ")));
 }
 
 TEST(XenopsdIdentity, FleetListHasOneEntryWithTheVmsOwnUuid) {

@@ -119,12 +119,10 @@ class Report {
     (void)run(context_, StatusOptions{.all = true});
     begin_section("vxs quota");
     (void)run(context_, QuotaOptions{});
-    if (!options_.vm.empty()) {
-      begin_section("vxs why " + options_.vm);
-      WhyOptions why;
-      why.vm = options_.vm;
-      (void)run(context_, why);
-    }
+    begin_section(options_.vm.empty() ? "vxs why" : "vxs why " + options_.vm);
+    WhyOptions why;
+    why.vm = options_.vm;
+    (void)run(context_, why);
     begin_section("vxs vms");
     VmsOptions vms;
     vms.limit = kMaxVms;

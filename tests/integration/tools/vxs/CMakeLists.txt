@@ -4,6 +4,7 @@ vxs_test(vxs_integration_test
     command_line_test.cc
     commands_test.cc
     daemon_test.cc
+    diagnosis_test.cc
     evidence_test.cc
     fixture.cc
     follow_test.cc
@@ -28,7 +29,7 @@ vxs_test(vxs_integration_test
   RUNS fakexen vxenstored vxenstored-supervise vxs
   SHARDS 3
   LABELS sanitize_long
-  SANITIZERS_SKIP QueryLatencyTest.*)
+  SANITIZERS_SKIP QueryLatencyTest.* VxsDiagnosisTest.MemoryIsBounded*)
 
 vxs_add_test(promtool_checks
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/promtool_checks

@@ -168,7 +168,7 @@ class OutputTest(unittest.TestCase):
             return self.vxs(*arguments, options=["--repository", repository])
 
         vms = [vm for vm in vxs("vms") if vm["incarnation"]]
-        ids = {f"dom{vm['domid']}#{vm['incarnation']}": vm["healthy"] for vm in vms}
+        ids = {f"dom{vm['domid']}#{vm['incarnation']}": vm["verdict"] == "healthy" for vm in vms}
         for instance in ids:
             self.assertTrue(all(device["steps"] for device in vxs("why", instance)[0]["devices"]))
         vxs("diff", "--starts", max(ids, key=ids.get), min(ids, key=ids.get))
@@ -216,6 +216,9 @@ class OutputTest(unittest.TestCase):
             read()
         request(client, XS_WATCH, b"/tool\0token\xff\0")
         self.vxs("watches", "/tool/x")
+        request(client, XS_WRITE, b"/libxl/77/type\0pv")
+        orphans = eventually(lambda: self.vxs("vms", "--orphans", may_be_empty=True))
+        self.assertIn("/libxl/77", orphans[0]["orphaned_paths"])
         self.vxs("quota")
         self.assertEqual(self.vxs("top")[0]["schema"], "client/v1")
         self.vxs("retention")

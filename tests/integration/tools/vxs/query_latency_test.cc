@@ -71,6 +71,7 @@ TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
   measure({"vms", "--orphans"}, "orphan (dom32000)");
   measure({"top"}, "changes");
   measure({"diff", "--starts", "first", "early"}, "");
+  measure({"why"}, " among ");
   measure({"why", "first"}, "first (dom1)");
   measure({"why", "early"}, "early (dom2)");
   measure({"why", "vm40"}, "vm40 (dom40)");

@@ -157,7 +157,7 @@ TEST_F(VxsVmTest, VmWithChangedUuidIsFoundByEitherUuid) {
   create_vm(3, "successor");
   flush();
   expect_found();
-  EXPECT_EQ(vxs({"why", "a3000000-0000-0000-0000-000000000000"}).exit_code, 1);
+  EXPECT_EQ(vxs({"why", "a3000000-0000-0000-0000-000000000000"}).exit_code, 5);
 }
 
 TEST_F(VxsVmTest, DistinguishesNamesWithLongCommonPrefix) {
@@ -200,7 +200,7 @@ TEST_F(VxsVmTest, WhyAcceptsUnconnectedOptionalDevice) {
   scenario.write("/local/domain/2/device/vkbd/0/state", "1");
   flush();
   const test::VxsResult run = vxs({"why", "web1", "vkbd"});
-  EXPECT_THAT(run.out, HasSubstr("the guest can start without it")) << run.err;
+  EXPECT_THAT(run.out, HasSubstr("the guest can run without it")) << run.err;
   EXPECT_EQ(run.exit_code, 0);
 }
 

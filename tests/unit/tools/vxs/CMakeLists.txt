@@ -1,9 +1,9 @@
 vxs_test(vxs_test
   SOURCES
-    baseline_latency_test.cc
     diagnosis/device_rules_test.cc
     diagnosis/healthy_test.cc
     diagnosis/scenario.cc
+    diagnosis/vm_rules_test.cc
     web/server_test.cc
   LINK vxs_tool_diagnosis vxs_tool_web vxs_test_support
   LABELS sanitize)

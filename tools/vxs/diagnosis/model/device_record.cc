@@ -76,9 +76,10 @@ DeviceStep* current_script_error(DeviceRecord& device) {
 
 /// Scripts write `hotplug-error` and `hotplug-status` in either order. Only the first failure is
 /// recorded: the script fails again when the toolstack runs it to undo its work.
-void apply_script_report(DeviceRecord& device, std::string_view key, const std::string& value,
+void apply_script_report(DeviceRecord& device, std::string_view key, std::string value,
                          const Stamp& stamp) {
   if (value.empty() || device.state.is_detaching) return;
+  std::ranges::replace(value, '\n', ' ');  // The block script wraps its messages.
   DeviceStep* const error = current_script_error(device);
   if (key == "hotplug-status" && value == "connected") {
     if (device.state.script_succeeded && error == nullptr) return;
@@ -105,8 +106,10 @@ void apply_backend_value(DeviceRecord& device, std::string_view key, const std::
     if (!value.empty()) add_step(device, Component::kBackend, stamp, value, true);
   } else if (key.starts_with("hotplug-")) {
     apply_script_report(device, key, value, stamp);
-  } else if (key.starts_with("physical-device") && !value.empty()) {
-    device.has_physical_device = true;
+  } else if (key.starts_with("physical-device") && !value.empty() && !device.state.has_disk) {
+    device.state.has_disk = true;
+    if (device.state.backend == Xenbus::kInitWait && current_script_error(device) == nullptr)
+      add_step(device, Component::kHotplugScript, stamp, "found disk");
   }
 }
 
@@ -129,8 +132,7 @@ void apply_permissions(DeviceRecord& device, const NodeRole& role, const NodeCha
 bool waits_for_script(const DeviceRecord& device, const DeviceState& state) {
   if (device.script.empty() || state.script_succeeded || state.was_connected) return false;
   if (state.backend == Xenbus::kConnected) return false;
-  return device.backend_class == "vif" ||
-         (device.backend_class == "vbd" && !device.has_physical_device);
+  return device.backend_class == "vif" || (device.backend_class == "vbd" && !state.has_disk);
 }
 
 Wait backend_must(Phase phase, std::string_view action) {
@@ -220,6 +222,7 @@ void DeviceRecord::remove_endpoint(Component side, const Stamp& stamp) {
   // xenopsd, and libxl when it uses force, detach a device by removing its frontend. A backend also
   // disappears with its driver domain, which is not a request to detach.
   if (side == Component::kFrontend) request_detach(*this, stamp);
+  if (side == Component::kBackend) backend_removed_at = stamp;
   current = Xenbus::kAbsent;
   add_step(*this, side, stamp, "removed");
 }

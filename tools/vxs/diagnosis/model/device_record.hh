@@ -41,6 +41,7 @@ enum class Xenbus : std::uint8_t {
 struct DeviceState {
   Xenbus frontend = Xenbus::kAbsent, backend = Xenbus::kAbsent;
   bool script_succeeded = false;
+  bool has_disk = false;       ///< The backend has a `physical-device` node.
   bool was_connected = false;  ///< Both sides have been Connected, now or earlier.
   bool is_detaching = false;   ///< The toolstack has requested the removal of the device.
 
@@ -75,12 +76,12 @@ struct DeviceRecord {
   bool is_linked = false;
   bool is_hotplugged = false;
   bool is_cdrom = false;
-  bool replaced_orphan = false;  ///< The backend directory already existed.
-  bool has_physical_device = false;
+  bool replaced_orphan = false;              ///< The backend directory already existed.
   std::string script, params, backend_type;  ///< The backend's `script`, `params` and `type`.
   NodePermissions frontend_permissions, frontend_state_permissions, backend_state_permissions;
   std::optional<Stamp> connected_at;  ///< When both sides first reached Connected.
   std::optional<Stamp> detach_requested_at;
+  std::optional<Stamp> backend_removed_at;
   DeviceState state;
   /// Oldest first. If there are too many, the middle ones are dropped.
   std::vector<DeviceStep> steps;

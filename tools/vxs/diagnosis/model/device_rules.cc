@@ -291,8 +291,10 @@ class DeviceRules {
           refusal.stamp.seq < device_.created_at.seq) {
         continue;
       }
-      // Drivers probe for optional nodes that they may not be allowed to read.
-      const bool is_harmless_read = refusal.request == "READ" && !refusal.path.ends_with("/state");
+      // Drivers probe for optional nodes, and reading a node that does not exist can be denied too.
+      const bool is_harmless_read =
+          refusal.request == "READ" &&
+          (!refusal.path.ends_with("/state") || wait_->phase == Phase::kCreation);
       if (concerns_device(refusal) && !is_harmless_read) return blame(refusal);
       if (!refusal.quota.empty() && may_stall_device(refusal)) found = &refusal;
     }
@@ -323,8 +325,7 @@ class DeviceRules {
 
   [[nodiscard]] std::optional<Finding> image_missing() const {
     const bool lacks_disk = device_.backend_class == "vbd" && state_.script_succeeded &&
-                            !state_.was_connected && !device_.has_physical_device &&
-                            !vm_.is_partial;
+                            !state_.was_connected && !device_.state.has_disk && !vm_.is_partial;
     const auto report =
         std::ranges::find(steps_, Component::kHotplugScript, &DeviceStep::component);
     if (!lacks_disk || state_.backend == Xenbus::kConnected || report == steps_.end())
@@ -389,14 +390,12 @@ class DeviceRules {
 
   [[nodiscard]] std::optional<Finding> backend_closed() const {
     const DeviceStep* step = first_closing_step();
-    const bool is_removed = state_.backend == Xenbus::kAbsent &&
-                            steps_.back().component == Component::kBackend &&
-                            steps_.back().text == "removed";
-    if (is_removed) {
-      return error_finding(Cause::kDisconnected, steps_.back().stamp,
-                           fmt::format("{} removed the backend of {}",
-                                       author_or(steps_.back().stamp, "a client"), name_),
-                           fmt::format("Detach {} and attach it again", name_));
+    const std::optional<Stamp>& removal = device_.backend_removed_at;
+    if (removal && removal->seq < cutoff_.at.seq && state_.backend == Xenbus::kAbsent) {
+      return error_finding(
+          Cause::kDisconnected, *removal,
+          fmt::format("{} removed the backend of {}", author_or(*removal, "a client"), name_),
+          fmt::format("Detach {} and attach it again", name_));
     }
     if (step == nullptr || step->component != Component::kBackend) return std::nullopt;
     return error_finding(

@@ -125,7 +125,7 @@ void add_notes(Diagnosis& diagnosis) {
 std::string describe_shutdown(const std::string& reason) {
   if (reason == "crash") return "crashed";
   if (reason == "watchdog") return "crashed (watchdog)";
-  if (reason == "poweroff") return "shut down";
+  if (reason == "poweroff" || reason == "unknown") return "shut down";
   if (reason == "reboot") return "rebooted";
   if (reason == "suspend") return "suspended";
   return reason == "soft-reset" ? "soft reset" : fmt::format("shut down ({})", reason);
@@ -184,7 +184,8 @@ std::string Diagnosis::state() const {
   if (vm.migrated_out_at) return has_ended ? "migrated out" : "migrated out (not destroyed)";
   if (vm.awaits_migration) return has_ended ? "incoming migration failed" : "migrating in";
   if (vm.shut_down_at)
-    return describe_shutdown(vm.shutdown_reason) + (has_ended ? "" : " (not destroyed)");
+    return (vm.is_crash_inferred ? "probably crashed" : describe_shutdown(vm.shutdown_reason)) +
+           (has_ended ? "" : " (not destroyed)");
   if (vm.ended_by_host_reboot) return "ended by a host reboot";
   if (has_ended) {
     // A log does not show that the guest shut down before the toolstack destroyed it.

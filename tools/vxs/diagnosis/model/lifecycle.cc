@@ -123,9 +123,25 @@ class Replayer {
     } else if (consume_prefix(event, "shutdown ") && !vm_.shut_down_at && !vm_.ended_at) {
       vm_.shut_down_at = stamp;
       vm_.shutdown_reason = event;
+      vm_.is_crash_inferred = event == "unknown" && looks_like_crash();
       if (ControlRequest* const request = open_request()) request->shut_down_at = stamp;
-      add_step(stamp, "guest", vm_.shutdown_reason, vm_.has_crashed());
+      add_step(stamp, "guest", event == "unknown" ? "stopped" : vm_.shutdown_reason,
+               vm_.has_crashed());
     }
+  }
+
+  /// A guest with PV drivers connects its devices, and closes them before it shuts down.
+  [[nodiscard]] bool looks_like_crash() {
+    const ControlRequest* const request = open_request();
+    if (request != nullptr && request->command == "suspend") return false;
+    bool is_in_use = false;
+    for (const DeviceRecord& device : vm_.devices) {
+      if (device.state.is_detaching) continue;
+      if (is_closing(device.state.frontend)) return false;
+      is_in_use =
+          is_in_use || is_active(device.state.frontend) || (!vm_.is_hvm && device.is_linked);
+    }
+    return is_in_use;
   }
 
   void apply_event_of_other_domain(std::string_view event, const Stamp& stamp) {
@@ -177,10 +193,12 @@ class Replayer {
       apply_name(value, stamp);
     } else if (key == "domid") {
       reach(vm_.built_at, stamp, "domain", "built");
-    } else if (key == "console") {
+    } else if (key == "console/ring-ref") {
       reach(vm_.console_added_at, stamp, "console", "added");
     } else if (key == "console/tty") {
       vm_.awaits_console = value.empty();
+      if (!vm_.built_at && !value.empty() && !stamp.is_inferred)
+        reach(vm_.boot_loader_at, stamp, "domain", "boot loader");
     } else if (key == "domain-type") {
       vm_.toolstack = Lifecycle::Toolstack::kXenopsd;
       set_type(value);
@@ -243,7 +261,8 @@ class Replayer {
       vm_.lost_domains.try_emplace(role.host_domid, DomainLoss{stamp, ""});
     if (role.kind == Kind::kDomain && role.domid == vm_.domid) {
       if (role.key == "control/shutdown") apply_control("", stamp);
-      if (role.key == "console" && !is_guest(stamp)) keep_first(vm_.teardown_at, stamp);
+      if (role.key == "console" && vm_.console_added_at && !is_guest(stamp))
+        keep_first(vm_.teardown_at, stamp);
     }
     if (contains_path(path, domain_path_)) {
       keep_first(vm_.removed_at, stamp);
@@ -357,7 +376,11 @@ class Replayer {
       vm_.teardown_at = vm_.ended_at;
     const std::optional<Stamp> last = vm_.teardown_at;
     for (const DeviceRecord& device : vm_.devices) {
-      const std::optional<Stamp>& detach = device.detach_requested_at;
+      std::optional<Stamp> detach = device.detach_requested_at;
+      const std::optional<Stamp>& removal = device.backend_removed_at;
+      // A backend also disappears with its driver domain.
+      if (removal && device.backend_domid == 0 && (!detach || removal->seq < detach->seq))
+        detach = removal;
       if (!detach || detach->is_inferred || !vm_.is_current(device)) continue;
       const bool undoes_start =
           !vm_.guest_started_at && !device.is_hotplugged && detach->actor == vm_.created_at.actor;
@@ -398,7 +421,8 @@ class Replayer {
 }  // namespace
 
 bool Lifecycle::has_crashed() const {
-  return shut_down_at && (shutdown_reason == "crash" || shutdown_reason == "watchdog");
+  return shut_down_at &&
+         (shutdown_reason == "crash" || shutdown_reason == "watchdog" || is_crash_inferred);
 }
 
 std::string Lifecycle::label_of(DomId domain) const {

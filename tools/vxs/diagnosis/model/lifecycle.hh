@@ -76,7 +76,8 @@ struct Lifecycle {
   Toolstack toolstack = Toolstack::kXl;
 
   // The start.
-  Stamp created_at;  ///< Its actor is the toolstack, unless it is inferred.
+  Stamp created_at;                     ///< Its actor is the toolstack, unless it is inferred.
+  std::optional<Stamp> boot_loader_at;  ///< A boot loader such as pygrub was started in dom0.
   std::optional<Stamp> built_at;
   std::optional<Stamp> console_added_at;
   bool awaits_console = false;  ///< `console/tty` exists, and xenconsoled has not filled it in.
@@ -92,9 +93,11 @@ struct Lifecycle {
   std::vector<ControlRequest> requests;  ///< The newest ones, oldest first.
   std::optional<Stamp> shut_down_at;     ///< Reset when the domain is resumed.
   std::string shutdown_reason;           ///< For example "crash" or "poweroff".
-  std::optional<Stamp> teardown_at;      ///< The first step of the domain's destruction.
-  std::optional<Stamp> ended_at;         ///< The domain was released, or its path was removed.
-  std::optional<Stamp> removed_at;       ///< The domain path was removed.
+  /// The source has no reason for the shutdown, and the guest behaved as if it had crashed.
+  bool is_crash_inferred = false;
+  std::optional<Stamp> teardown_at;  ///< The first step of the domain's destruction.
+  std::optional<Stamp> ended_at;     ///< The domain was released, or its path was removed.
+  std::optional<Stamp> removed_at;   ///< The domain path was removed.
   bool ended_by_host_reboot = false;
   Cutoff cutoff;
 

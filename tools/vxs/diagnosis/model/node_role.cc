@@ -85,9 +85,10 @@ NodeRole classify_below_domain(const NodeRole& role, std::string_view key) noexc
   if (first == "error") return classify_error(role, rest);
   if (first == "device-model") return classify_device_model(role, rest);
   if (key == "control" || key == "image") return with_kind(role, Kind::kAncestor);
-  const bool is_relevant = is_one_of(
-      key, {"", "name", "vm", "domid", "domain-type", "hvmloader", "console", "console/tty",
-            "control/shutdown", "control/feature-poweroff", "image/device-model-domid"});
+  const bool is_relevant =
+      is_one_of(key, {"", "name", "vm", "domid", "domain-type", "hvmloader", "console",
+                      "console/tty", "console/ring-ref", "control/shutdown",
+                      "control/feature-poweroff", "image/device-model-domid"});
   return is_relevant ? with_kind(role, Kind::kDomain, key) : NodeRole{};
 }
 

@@ -194,12 +194,19 @@ class VmRules {
       finding.is_silence = true;
       return finding;
     };
+    if (!vm_.built_at && vm_.boot_loader_at) {
+      return aborted(
+          Cause::kToolstackAborted, "after it had started the boot loader",
+          "a disk on which the boot loader finds no kernel, an invalid kernel, and too little "
+          "memory",
+          fmt::format("/var/log/xen/bootloader.{}.log and {}", vm_.domid, toolstack_log(vm_)));
+    }
     if (!vm_.built_at) {
       return aborted(
           Cause::kToolstackAborted,
           vm_.name.empty() ? "before it had named the domain" : "before it had built the domain",
-          "a missing disk image or volume, a missing or invalid kernel or firmware, a failed boot "
-          "loader, and too little memory on the host or in the VM",
+          "a missing disk image or volume, a missing or invalid kernel or firmware, too little "
+          "memory on the host or in the VM, and a driver domain that does not exist",
           toolstack_log(vm_));
     }
     if (wait && wait->phase == Phase::kDeviceModel) return std::nullopt;
@@ -298,6 +305,11 @@ class VmRules {
     Finding finding = error_finding(Cause::kGuestCrashed, *vm_.shut_down_at, progress(), hint);
     finding.headline =
         vm_.shutdown_reason == "watchdog" ? "crashed (its watchdog expired)" : "crashed";
+    if (vm_.is_crash_inferred) {
+      finding.headline = "probably crashed";
+      finding.message +=
+          ". It stopped without closing its devices; a log does not record the reason";
+    }
     return finding;
   }
 

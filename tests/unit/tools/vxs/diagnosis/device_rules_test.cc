@@ -1,270 +1,279 @@
-// Tests the diagnosis of a VM start that fails at each possible stage. The diagnosis must report
-// the root cause and not one of its consequences.
-#include <gtest/gtest.h>
+// Tests the diagnosis of devices that fail. It must name the root cause and not a consequence.
+#include <gmock/gmock.h>
 
 #include "tests/unit/tools/vxs/diagnosis/scenario.hh"
 
 namespace vxs::diagnosis {
 namespace {
 
-/// Returns the diagnosed device and cause, such as "vif0 hotplug_error". Stores the explanation in
-/// `text` unless it is null.
-std::string cause(Scenario& scenario, std::string* text = nullptr) {
-  const auto found = scenario.diagnose().cause;
-  if (!found) return "none";
-  if (text != nullptr) *text = found->text;
-  return (found->device.empty() ? "VM" : found->device) + ' ' +
-         std::string(cause_name(found->cause));
+using testing::AllOf;
+using testing::HasSubstr;
+using testing::Not;
+
+constexpr const char* kVifBackendError = "/local/domain/0/error/backend/vif/5/0/error";
+
+TEST(FailedDevice, HotplugErrorSurvivesTeardownAndSecondRunOfScript) {
+  Scenario vm;
+  vm.create().add_vbd().ready_vbd().add_vif().backend_state("2");
+  vm.hotplug("error", "Could not find bridge device xenbr1").after(0.3);
+  vm.remove_device("vbd/51712", "vbd/5/51712").request_detach("vif/5/0").after(7);
+  vm.hotplug("error", "vif-bridge failed; error detected.").destroy();
+  EXPECT_EQ(vm.result(), "failed vif0 hotplug_error");
+  EXPECT_THAT(vm.text(),
+              HasSubstr("vif-bridge failed on vif0: Could not find bridge device xenbr1"));
+  EXPECT_EQ(vm.outcomes(), "xvda not_reached, vif0 failed");
 }
 
-bool contains(const std::string& text, std::string_view part) {
-  return text.find(part) != std::string::npos;
+TEST(FailedDevice, DurationDistinguishesHungScriptFromSilentExit) {
+  for (const auto& [seconds, result] : {std::pair(40.0, "failed vif0 hotplug_timeout"),
+                                        std::pair(0.1, "failed vif0 hotplug_silent")}) {
+    Scenario vm;
+    vm.create().add_vbd().ready_vbd().add_vif().backend_state("2").after(seconds);
+    EXPECT_EQ(vm.remove_device("vif/0", "vif/5/0").destroy().result(), result);
+  }
 }
 
-TEST(FailedStart, HotplugScriptReportsError) {
-  Scenario scenario;
-  scenario.create().add_vif().backend_state("2").hotplug("error",
-                                                         "Could not find bridge device xenbr1");
-  scenario.after(0.2).remove_device("vif/0", "vif/5/0").destroy();
-  std::string text;
-  EXPECT_EQ(cause(scenario, &text), "vif0 hotplug_error");
-  EXPECT_EQ(text, "hotplug script vif-bridge failed: Could not find bridge device xenbr1");
+TEST(FailedDevice, ScriptNeverReportsWhileGuestRuns) {
+  Scenario vm;
+  vm.create().add_vif().backend_state("2").after(3).frontend_state("4").after(100);
+  EXPECT_EQ(vm.result(), "failed vif0 hotplug_silent");
 }
 
-TEST(FailedStart, HotplugScriptHangsUntilKilledByLibxl) {
-  Scenario scenario;
-  scenario.create().add_vbd().backend_state("2", "vbd/5/51712").run_block_script();
-  scenario.add_vif().backend_state("2").after(40).remove_device("vif/0", "vif/5/0").destroy();
-  EXPECT_EQ(cause(scenario), "vif0 hotplug_timeout");
+TEST(FailedDevice, RunningScriptIsOnlyWait) {
+  Scenario vm;
+  const Diagnosis diagnosis = vm.create().add_vif().backend_state("2").after(3).diagnose();
+  EXPECT_EQ(vm.result(), "in_progress vif0 waiting");
+  EXPECT_EQ(diagnosis.cause(), nullptr);
+  EXPECT_EQ(diagnosis.phase, Phase::kHotplugScript);
+  ASSERT_TRUE(diagnosis.wait);
+  EXPECT_EQ(diagnosis.wait->component, Component::kHotplugScript);
+  EXPECT_EQ(diagnosis.vm.until_us - diagnosis.wait->since.time_us, 3'000'000);
 }
 
-TEST(FailedStart, UdevHotplugScriptHangsWhileGuestRuns) {
-  Scenario scenario;
-  scenario.create().add_vif().backend_state("2").after(3).frontend_state("4").after(100);
-  EXPECT_EQ(cause(scenario), "vif0 hotplug_timeout");
-}
-
-TEST(FailedStart, RunningHotplugScriptIsReportedAsPending) {
-  Scenario scenario;
-  scenario.create().add_vif().backend_state("2").after(1);
-  EXPECT_EQ(cause(scenario), "vif0 hotplug_timeout");
-  EXPECT_TRUE(scenario.diagnose().cause->deadline_us.has_value());
-  scenario.after(39.5).remove_device("vif/0", "vif/5/0");
-  EXPECT_FALSE(scenario.diagnose().cause->deadline_us.has_value());
-}
-
-TEST(FailedStart, HotplugErrorIsReportedEvenIfBackendConnects) {
-  Scenario scenario;
-  scenario.create()
-      .add_vif()
-      .backend_state("2")
-      .frontend_state("4")
-      .backend_state("4")
-      .hotplug("error", "no bridge")
-      .after(50);
-  EXPECT_EQ(cause(scenario), "vif0 hotplug_error");
+TEST(FailedDevice, HotplugErrorIsReportedEvenIfBackendConnects) {
+  Scenario vm;
+  vm.create().add_vif().backend_state("2").frontend_state("4").backend_state("4");
+  EXPECT_EQ(vm.hotplug("error", "no bridge").after(50).result(), "failed vif0 hotplug_error");
 }
 
 // The block script behaves like this if the image file is missing.
-TEST(FailedStart, BlockScriptSucceedsWithoutDisk) {
-  Scenario scenario;
-  scenario.create().add_vbd().backend_state("2", "vbd/5/51712").by("block[811]").after(0.1);
-  scenario.write("/local/domain/0/backend/vbd/5/51712/hotplug-status", "connected");
-  scenario.add_vif()
-      .backend_state("2")
-      .hotplug("connected")
-      .after(3)
-      .frontend_state("3", "vbd/51712")
-      .after(400);
-  std::string text;
-  EXPECT_EQ(cause(scenario, &text), "xvda image_missing");
-  EXPECT_TRUE(contains(text, "/srv/web1.img")) << text;
+TEST(FailedDevice, BlockScriptSucceedsWithoutDisk) {
+  Scenario vm;
+  vm.create().add_vbd().backend_state("2", "vbd/5/51712").by("block[811]").after(0.1);
+  vm.write("/local/domain/0/backend/vbd/5/51712/hotplug-status", "connected");
+  vm.add_vif().ready_vif().after(3).frontend_state("3", "vbd/51712").after(400);
+  EXPECT_EQ(vm.result(), "failed xvda image_missing");
+  EXPECT_THAT(vm.text(), HasSubstr("/srv/web1.img"));
 }
 
-TEST(FailedStart, BackendDriverMissing) {
-  Scenario scenario;
-  scenario.create()
-      .add_vbd()
-      .connect_vbd()
-      .add_vif()
-      .after(10)
-      .remove_device("vif/0", "vif/5/0")
-      .destroy();
-  std::string text;
-  EXPECT_EQ(cause(scenario, &text), "vif0 backend_missing");
-  EXPECT_TRUE(contains(text, "xen-netback")) << text;
+TEST(FailedDevice, BackendDriverMissing) {
+  Scenario vm;
+  vm.create().add_vbd().ready_vbd().add_vif().after(10).remove_device("vif/0", "vif/5/0").destroy();
+  EXPECT_EQ(vm.result(), "failed vif0 backend_missing");
+  EXPECT_THAT(vm.text(), HasSubstr("xen-netback"));
 }
 
-TEST(FailedStart, BackendReportsError) {
-  Scenario scenario;
-  scenario.create()
-      .add_vif()
-      .backend_state("2")
-      .hotplug("connected")
-      .after(1)
-      .frontend_state("4")
-      .by("dom0 kernel");
-  scenario.write("/local/domain/0/error/backend/vif/5/0/error",
-                 "12 mapping shared-frames 8/9 port tx 4");
-  scenario.backend_state("5").frontend_state("5").backend_state("6").frontend_state("6").after(
-      1000);
-  std::string text;
-  EXPECT_EQ(cause(scenario, &text), "vif0 backend_error");
-  EXPECT_TRUE(contains(text, "mapping shared-frames")) << text;
+TEST(FailedDevice, BackendReportsError) {
+  Scenario vm;
+  vm.create().add_vif().ready_vif().after(1).frontend_state("4").by("dom0 kernel");
+  vm.write(kVifBackendError, "12 mapping shared-frames 8/9 port tx 4");
+  vm.backend_state("5").frontend_state("5").backend_state("6").frontend_state("6").after(1000);
+  EXPECT_EQ(vm.result(), "failed vif0 backend_error");
+  EXPECT_THAT(vm.text(), HasSubstr("12 mapping shared-frames 8/9 port tx 4 (ENOMEM)"));
 }
 
-TEST(FailedStart, FrontendDriverNeverResponds) {
-  Scenario scenario;
-  scenario.create()
-      .add_vbd()
-      .connect_vbd()
-      .add_vif()
-      .backend_state("2")
-      .hotplug("connected")
-      .after(1000);
-  EXPECT_EQ(cause(scenario), "vif0 frontend_timeout");
+TEST(FailedDevice, FrontendDriverNeverResponds) {
+  Scenario vm;
+  vm.create().add_vbd().add_vif().ready_vif().connect_vbd().after(30);
+  EXPECT_EQ(vm.result(), "in_progress vif0 waiting");
+  EXPECT_EQ(vm.after(200).result(), "failed vif0 frontend_timeout");
 }
 
-TEST(FailedStart, GuestCrashesWhileConnecting) {
-  Scenario scenario;
-  scenario.create()
-      .add_vbd()
-      .backend_state("2", "vbd/5/51712")
-      .run_block_script()
-      .add_vif()
-      .backend_state("2");
-  scenario.hotplug("connected").after(2).frontend_state("3", "vbd/51712").after(0.01);
-  scenario.shut_down(Shutdown::kCrash, "crash").after(0.5).destroy();
-  std::string text;
-  EXPECT_EQ(cause(scenario, &text), "xvda guest_crashed");
-  EXPECT_TRUE(contains(text, "crash")) << text;
+TEST(FailedDevice, GuestAgentShowsThatBootIsComplete) {
+  Scenario vm;
+  vm.create().add_vbd().add_vif().ready_vif().connect_vbd().after(2).by_guest().write(
+      "data/updated", "1");
+  EXPECT_EQ(vm.after(20).result(), "failed vif0 frontend_timeout");
 }
 
-TEST(FailedStart, GuestCrashDoesNotMaskMissingDiskBackend) {
-  Scenario scenario;
-  scenario.create()
-      .add_vbd()
-      .add_vif()
-      .backend_state("2")
-      .hotplug("connected")
-      .after(5)
-      .frontend_state("4")
-      .backend_state("4");
-  scenario.shut_down(Shutdown::kCrash, "crash").after(0.5).destroy();
-  EXPECT_EQ(cause(scenario), "xvda backend_missing");
+TEST(FailedDevice, FrontendStuckInClosedState) {
+  Scenario vm;
+  vm.create().add_vif().ready_vif().after(1).frontend_state("6").backend_state("6").after(400);
+  EXPECT_EQ(vm.result(), "failed vif0 frontend_stuck");
 }
 
-TEST(FailedStart, FrontendStuckInClosedState) {
-  Scenario scenario;
-  scenario.create()
-      .add_vif()
-      .backend_state("2")
-      .hotplug("connected")
-      .after(1)
-      .frontend_state("6")
-      .after(400);
-  EXPECT_EQ(cause(scenario), "vif0 frontend_stuck");
+TEST(FailedDevice, BackendDoesNotFollowWindowsCloseCycle) {
+  Scenario vm;
+  vm.create("hvm").add_vbd().connect_vbd().use_driver_domain().add_vif().ready_vif().after(20);
+  EXPECT_EQ(vm.frontend_state("5").after(400).result(), "failed vif0 backend_timeout");
+  EXPECT_THAT(vm.text(), HasSubstr("backend driver in netvm (dom1) did not follow the frontend"));
 }
 
-TEST(FailedStart, FrontendDirectoryHasWrongOwner) {
-  const std::string front = "/local/domain/5/device/vif/0";
-  Scenario scenario;
-  scenario.create()
-      .add_vif()
-      .backend_state("2")
-      .hotplug("connected")
-      .by("xenstore-chmod[99]")
-      .after(0.1);
-  scenario.set_permissions(front, {{0, protocol::Access::kNone, 0}});
-  scenario.set_permissions(front + "/state", {{0, protocol::Access::kNone, 0}}).after(400);
-  std::string text;
-  EXPECT_EQ(cause(scenario, &text), "vif0 permission_denied");
-  EXPECT_TRUE(contains(text, "xenstore-chmod[99]")) << text;
+TEST(FailedDevice, FrontendDirectoryHasWrongOwner) {
+  Scenario vm;
+  vm.create().add_vif().ready_vif().by("xenstore-chmod[99]").after(0.1);
+  vm.set_permissions("device/vif/0", {{0, protocol::Access::kNone, 0}}).after(400);
+  EXPECT_EQ(vm.result(), "failed vif0 permission_denied");
+  EXPECT_THAT(vm.text(), HasSubstr("xenstore-chmod[99]"));
 }
 
-TEST(FailedStart, GuestCannotReadBackend) {
-  Scenario scenario;
-  scenario.create().add_vif();
-  scenario.set_permissions("/local/domain/0/backend/vif/5/0/state",
-                           {{0, protocol::Access::kNone, 0}});
-  scenario.backend_state("2").hotplug("connected").after(400);
-  EXPECT_EQ(cause(scenario), "vif0 permission_denied");
+TEST(FailedDevice, GuestCannotReadBackend) {
+  Scenario vm;
+  vm.create().add_vif().set_permissions("/local/domain/0/backend/vif/5/0/state",
+                                        {{0, protocol::Access::kNone, 0}});
+  EXPECT_EQ(vm.ready_vif().after(400).result(), "failed vif0 permission_denied");
 }
 
-TEST(FailedStart, OrphanedBackendFromPreviousInstance) {
-  Scenario scenario;
-  scenario.create().add_vif().connect_vif().release().next_instance();
-  scenario.by(kXl).remove("/local/domain/5").create().add_vif().after(10).destroy();
-  EXPECT_EQ(cause(scenario), "vif0 orphaned_nodes");
+TEST(FailedDevice, QuotaOutranksTheErrorThatItCauses) {
+  Scenario vm;
+  vm.create().add_vif().ready_vif().after(3);
+  vm.refuse({"WRITE", "ENOSPC", "/local/domain/5/device/vif/0/queue-0/tx-ring-ref", "nodes", 1000});
+  vm.by_guest().write("error/device/vif/0/error", "28 writing tx-ring-ref").frontend_state("5");
+  EXPECT_EQ(vm.result(), "failed vif0 quota_exceeded");
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("'nodes' quota of 1000"), HasSubstr("vxs quota dom5")));
 }
 
-TEST(FailedStart, OrphanedFrontendFromPreviousInstance) {
-  Scenario scenario;
-  scenario.create().add_vif().connect_vif().frontend_state("6").release();
-  scenario.remove("/local/domain/0/backend").next_instance();
-  scenario.introduce()
-      .by(kXl)
-      .write("/local/domain/0/backend/vif/5/0/state", "1")
-      .backend_state("2")
-      .after(400);
-  EXPECT_EQ(cause(scenario), "vif0 orphaned_nodes");
+TEST(FailedDevice, OrphanedBackendFromPreviousInstance) {
+  Scenario vm;
+  vm.create().add_vif().connect_vif().release().next_instance();
+  EXPECT_EQ(vm.create().add_vif().after(10).destroy().result(), "failed vif0 orphaned_nodes");
 }
 
-TEST(FailedStart, ToolstackExitsBeforeIntroducingDomain) {
-  Scenario scenario;
-  scenario.by(kXl).write("/local/domain/5/name", "web1").after(60);
-  std::string text;
-  EXPECT_EQ(cause(scenario, &text), "VM toolstack_exited");
-  EXPECT_TRUE(contains(text, kXl)) << text;
+TEST(FailedDevice, ToolstackExitsBeforeWritingBackend) {
+  Scenario vm;
+  vm.create()
+      .write("device/vif/0/backend", "/local/domain/0/backend/vif/5/0")
+      .write("device/vif/0/state", "1");
+  EXPECT_EQ(vm.after(60).result(), "failed vif0 toolstack_exited");
 }
 
-TEST(FailedStart, ToolstackExitsBeforeWritingBackend) {
-  Scenario scenario;
-  scenario.create().by(kXl).write("/local/domain/5/device/vif/0/backend",
-                                  "/local/domain/0/backend/vif/5/0");
-  scenario.write("/local/domain/5/device/vif/0/state", "1").after(60);
-  EXPECT_EQ(cause(scenario), "vif0 toolstack_exited");
+TEST(FailedDevice, ToolstackExitsBeforeRunningHotplugScript) {
+  Scenario vm;
+  EXPECT_EQ(vm.create().add_vif().backend_state("2").after(600).result(),
+            "failed vif0 toolstack_exited");
 }
 
-TEST(FailedStart, ToolstackExitsBeforeRunningHotplugScript) {
-  Scenario scenario;
-  scenario.create().add_vif().backend_state("2").after(600);
-  EXPECT_EQ(cause(scenario), "vif0 toolstack_exited");
-}
-
-TEST(FailedStart, ToolstackAbortsBeforeAddingDevices) {
-  Scenario scenario;
-  scenario.by(kXl)
-      .write("/local/domain/5/name", "web1")
-      .after(0.5)
-      .remove("/local/domain/5")
-      .after(9);
-  EXPECT_EQ(cause(scenario), "VM toolstack_aborted");
-}
-
-TEST(FailedStart, DriverDisconnectsWhileVmIsRunning) {
-  Scenario scenario;
-  scenario.create().add_vif().connect_vif().after(500).frontend_state("6").backend_state("6").after(
-      500);
-  std::string text;
-  EXPECT_EQ(cause(scenario, &text), "vif0 disconnected");
-  EXPECT_TRUE(contains(text, "dom5")) << text;
-}
-
-TEST(FailedStart, EarliestStageIsReportedWhenSeveralDevicesFail) {
-  Scenario scenario;
-  scenario.create()
+TEST(FailedDevice, EachDeviceHasOneFindingAndErrorsOutrankSilences) {
+  Scenario vm;
+  vm.create()
       .add_vbd()
       .add_vif()
-      .add_vif(1)
-      .backend_state("2", "vbd/5/51712")
-      .run_block_script();
-  scenario.backend_state("2")
+      .backend_state("2")
+      .after(20)
       .hotplug("error", "no bridge")
-      .backend_state("2", "vif/5/1")
       .after(400);
-  EXPECT_EQ(cause(scenario), "vif0 hotplug_error");
-  EXPECT_EQ(scenario.diagnose().devices.size(), 3u);
+  const Diagnosis diagnosis = vm.diagnose();
+  ASSERT_EQ(diagnosis.findings.size(), 2U);
+  EXPECT_EQ(diagnosis.findings[0].cause, Cause::kHotplugError);
+  EXPECT_EQ(diagnosis.findings[1].cause, Cause::kBackendMissing);
+}
+
+TEST(LostDevice, GuestClosesDeviceAndDoesNotReopenIt) {
+  Scenario vm;
+  vm.run().frontend_state("6").backend_state("6").after(5);
+  EXPECT_EQ(vm.result(), "in_progress vif0 waiting");
+  EXPECT_EQ(vm.diagnose().devices.at(1).phase, Phase::kReconnect);
+  EXPECT_EQ(vm.after(500).result(), "failed vif0 disconnected");
+}
+
+TEST(LostDevice, DeclinedCdDriveDoesNotHideLaterFailure) {
+  Scenario vm;
+  vm.create("hvm")
+      .add_device("vbd", 5632, "qdisk")
+      .write("device/vbd/5632/device-type", "cdrom")
+      .add_vif();
+  vm.by_guest().write("error/device/vbd/5632/error", "19 xenbus_dev_probe on device/vbd/5632");
+  EXPECT_EQ(vm.connect_vif().after(3600).result(), "healthy");
+  vm.by("dom0 kernel").write(kVifBackendError, "12 mapping shared-frames");
+  EXPECT_EQ(vm.backend_state("5").frontend_state("6").backend_state("6").result(),
+            "failed vif0 backend_error");
+  EXPECT_EQ(vm.outcomes(), "hdc not_needed, vif0 failed");
+}
+
+TEST(LostDevice, CancelledSuspendDoesNotHideLaterFailure) {
+  Scenario vm;
+  vm.run()
+      .by("xl[9]")
+      .write("control/shutdown", "suspend")
+      .by_guest()
+      .write("control/shutdown", "");
+  vm.shut_down("suspend").event("resumed").after(86'400);
+  EXPECT_EQ(vm.result(), "healthy");
+  vm.by("dom0 kernel").write(kVifBackendError, "22 reading queue-0/tx-ring-ref");
+  EXPECT_EQ(vm.backend_state("5").frontend_state("6").backend_state("6").result(),
+            "failed vif0 backend_error");
+}
+
+TEST(LostDevice, PciReconfigurationWaitsForEachSideInTurn) {
+  Scenario vm;
+  vm.create()
+      .add_device("pci", 0, "pci")
+      .backend_state("3", "pci/5/0")
+      .frontend_state("4", "pci/0");
+  vm.backend_state("4", "pci/5/0").after(100).backend_state("7", "pci/5/0");
+  const auto waiting_for = [&] { return vm.diagnose().devices.at(0).wait.value().component; };
+  EXPECT_EQ(vm.diagnose().devices.at(0).phase, Phase::kReconfigure);
+  EXPECT_EQ(waiting_for(), Component::kFrontend);
+  vm.frontend_state("7", "pci/0");
+  EXPECT_EQ(waiting_for(), Component::kBackend);
+  EXPECT_EQ(vm.backend_state("8", "pci/5/0")
+                .frontend_state("4", "pci/0")
+                .backend_state("4", "pci/5/0")
+                .result(),
+            "healthy");
+}
+
+TEST(DriverDomain, LossIsNamedAsTheCause) {
+  Scenario vm;
+  vm.create().use_driver_domain().add_vif().connect_vif().after(600).event("released", 1).after(5);
+  EXPECT_EQ(vm.result(), "failed vif0 backend_domain_lost");
+  EXPECT_THAT(vm.text(), HasSubstr("netvm (dom1), which serves vif0, was destroyed"));
+}
+
+TEST(DriverDomain, ExhaustedQuotaIsNamedAsTheCause) {
+  Scenario vm;
+  vm.create().use_driver_domain().add_vif();
+  vm.refuse({"WRITE", "ENOSPC", "/local/domain/1/backend/vif/5/0/feature-sg", "nodes", 60}, 1)
+      .after(15);
+  EXPECT_EQ(vm.result(), "failed vif0 quota_exceeded");
+  EXPECT_THAT(vm.text(), HasSubstr("driver domain netvm (dom1) exceeded"));
+}
+
+TEST(DriverDomain, MissingScriptReportPointsToDevd) {
+  Scenario vm;
+  vm.create().use_driver_domain().add_vbd().backend_state("2", "vbd/5/51712").after(2);
+  EXPECT_EQ(vm.frontend_state("3", "vbd/51712").after(280).result(), "failed xvda hotplug_silent");
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("in netvm (dom1)"), HasSubstr("xl devd")));
+}
+
+TEST(HotUnplug, GuestRefuses) {
+  Scenario vm;
+  vm.run().toolstack = "xenopsd-xc[5]";
+  vm.request_detach("vbd/5/51712")
+      .by_guest()
+      .write("error/device/vbd/51712/error", "16 Device in use; refusing to close");
+  EXPECT_EQ(vm.frontend_state("5", "vbd/51712").after(120).result(), "failed xvda unplug_refused");
+  EXPECT_THAT(vm.text(), HasSubstr("Device in use"));
+}
+
+TEST(HotUnplug, GuestReleasesDeviceAfterToolstackHasGivenUp) {
+  Scenario vm;
+  vm.run().toolstack = "xl[8000]";
+  EXPECT_EQ(vm.request_detach("vbd/5/51712").after(3).result(), "in_progress xvda waiting");
+  EXPECT_EQ(vm.after(20).result(), "failed xvda unplug_timeout");
+  vm.frontend_state("6", "vbd/51712").backend_state("6", "vbd/5/51712").after(60);
+  EXPECT_EQ(vm.result(), "failed xvda unplug_timeout");
+  EXPECT_THAT(vm.text(), HasSubstr("left its nodes behind"));
+}
+
+TEST(HotPlug, FailureThatToolstackUndidIsReportedForAnHour) {
+  Scenario vm;
+  vm.create().add_vbd().connect_vbd().after(600).toolstack = "xenopsd-xc[5]";
+  vm.add_vif().backend_state("2").hotplug("error", "no bridge").remove_device("vif/0", "vif/5/0");
+  EXPECT_EQ(vm.after(60).result(), "failed vif0 hotplug_error");
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("failed to attach vif0"), Not(HasSubstr("start"))));
+  EXPECT_EQ(vm.after(3600).result(), "healthy");
+  EXPECT_EQ(vm.diagnose().operations.at(1).verdict, Verdict::kFailed);
 }
 
 }  // namespace

@@ -1,161 +1,170 @@
-// Tests VM starts that succeed, including unusual ones. The diagnosis must not report a failure.
-#include <gtest/gtest.h>
+// Tests VMs that work, including unusual ones. The diagnosis must not raise a false alarm.
+#include <gmock/gmock.h>
 
 #include "tests/unit/tools/vxs/diagnosis/scenario.hh"
 
 namespace vxs::diagnosis {
 namespace {
 
-/// Returns each device's outcome, such as "vif0 connected, xvda not needed", followed by the cause
-/// of failure if there is one.
-std::string outcome(Scenario& scenario) {
-  const Diagnosis diagnosis = scenario.diagnose();
-  std::string text;
-  for (const Device& device : diagnosis.devices) {
-    constexpr const char* kOutcomeNames[]{" connected", " removed", " not needed", " failed"};
-    text += (text.empty() ? "" : ", ") + device.name() +
-            kOutcomeNames[static_cast<std::size_t>(device.outcome)];
+/// Returns the verdict and each device's outcome.
+std::string state_of(Scenario& vm) { return vm.result() + ": " + vm.outcomes(); }
+
+Scenario& start_qemu(Scenario& vm) {
+  return vm.by("qemu-system-i38[50]").write("/local/domain/0/device-model/5/state", "running");
+}
+
+TEST(HealthyVm, DiskAndNetworkConnect) {
+  Scenario vm;
+  EXPECT_EQ(state_of(vm.run()), "healthy: xvda connected, vif0 connected");
+  EXPECT_EQ(vm.diagnose().phase, Phase::kRunning);
+}
+
+TEST(HealthyVm, GuestClosesDevicesOnShutdown) {
+  Scenario vm;
+  vm.create().add_vif().connect_vif().after(100);
+  vm.frontend_state("5").backend_state("5").frontend_state("6").backend_state("6").after(1);
+  EXPECT_EQ(state_of(vm.shut_down("poweroff").destroy()), "healthy: vif0 connected");
+  EXPECT_EQ(vm.diagnose().operations.size(), 2U) << "closing a device is not a reconnection";
+}
+
+TEST(HealthyVm, DestroyedWhileBooting) {
+  for (const char* const toolstack : {"xl[1]", "libvirtd[1]"}) {
+    Scenario vm;
+    vm.toolstack = toolstack;
+    vm.create().add_vif().ready_vif().after(20);
+    if (vm.toolstack == "xl[1]") vm.toolstack = "xl[2]";
+    EXPECT_EQ(state_of(vm.destroy()), "healthy: vif0 not_reached") << toolstack;
   }
-  if (diagnosis.cause) text += "; " + diagnosis.cause->device + ": " + diagnosis.cause->text;
-  return text;
 }
 
-TEST(HealthyStart, DiskAndNetworkConnect) {
-  Scenario scenario;
-  scenario.create().add_vbd().connect_vbd().add_vif().connect_vif();
-  EXPECT_EQ(outcome(scenario), "xvda connected, vif0 connected");
-}
-
-TEST(HealthyStart, GuestClosesDevicesOnShutdown) {
-  Scenario scenario;
-  scenario.create().add_vif().connect_vif().after(100);
-  scenario.frontend_state("5").backend_state("5").frontend_state("6").backend_state("6").after(1);
-  scenario.shut_down(Shutdown::kClean, "poweroff").destroy();
-  EXPECT_EQ(outcome(scenario), "vif0 connected");
-}
-
-TEST(HealthyStart, LaterCrashIsNotStartFailure) {
-  Scenario scenario;
-  scenario.create().add_vif().connect_vif().after(36).shut_down(Shutdown::kCrash, "crash");
-  scenario.after(1).destroy();
-  EXPECT_EQ(outcome(scenario), "vif0 connected");
+TEST(HealthyVm, BootLoaderUsesConsoleBeforeDomainIsBuilt) {
+  Scenario vm;
+  vm.write("name", "web1")
+      .after(0.1)
+      .write("console/tty", "/dev/pts/1")
+      .after(5)
+      .write("domid", "5");
+  vm.add_vbd().ready_vbd().by(kXl).remove("console").write("console/ring-ref", "1");
+  EXPECT_EQ(state_of(vm.connect_vbd().after(600)), "healthy: xvda connected");
+  EXPECT_EQ(vm.diagnose().phase, Phase::kRunning);
 }
 
 // The Windows PV drivers behave like this.
-TEST(HealthyStart, DriverClosesBeforeConnecting) {
-  Scenario scenario;
-  scenario.create().add_vif().backend_state("2").hotplug("connected").after(20);
-  scenario.frontend_state("5")
-      .backend_state("5")
-      .frontend_state("6")
-      .backend_state("6")
-      .frontend_state("1")
-      .backend_state("2")
-      .frontend_state("4")
-      .backend_state("4");
-  EXPECT_EQ(outcome(scenario), "vif0 connected");
+TEST(HealthyVm, DriverClosesBeforeConnecting) {
+  Scenario vm;
+  vm.create("hvm").add_vif().ready_vif().after(20);
+  for (const char* const state : {"5", "6"}) {
+    EXPECT_EQ(vm.frontend_state(state).result(), "in_progress vif0 waiting");
+    EXPECT_EQ(vm.backend_state(state).result(), "in_progress vif0 waiting");
+  }
+  vm.frontend_state("1").backend_state("2").frontend_state("4").backend_state("4");
+  EXPECT_EQ(state_of(vm), "healthy: vif0 connected");
 }
 
-TEST(HealthyStart, UnpluggedDeviceIsNotFailure) {
-  Scenario scenario;
-  scenario.create().add_vif().connect_vif().after(50).remove_device("vif/0", "vif/5/0").after(100);
-  EXPECT_EQ(outcome(scenario), "vif0 removed");
+TEST(HealthyVm, UnpluggedDeviceIsNotFailure) {
+  Scenario vm;
+  vm.create().add_vif().connect_vif().after(50).remove_device("vif/0", "vif/5/0").after(100);
+  EXPECT_EQ(state_of(vm), "healthy: vif0 removed");
 }
 
-TEST(HealthyStart, RepluggedDeviceIsEvaluatedAgain) {
-  Scenario scenario;
-  scenario.create().add_vif().backend_state("2").hotplug("error", "no bridge");
-  scenario.remove_device("vif/0", "vif/5/0").after(30).add_vif().connect_vif();
-  EXPECT_EQ(outcome(scenario), "vif0 connected");
+TEST(HealthyVm, RepluggedDeviceIsEvaluatedAgain) {
+  Scenario vm;
+  vm.create().add_vif().backend_state("2").hotplug("error", "no bridge");
+  vm.remove_device("vif/0", "vif/5/0").after(30).add_vif().connect_vif();
+  EXPECT_EQ(state_of(vm), "healthy: vif0 connected");
 }
 
-TEST(HealthyStart, HvmCdromAndKeyboardAreOptional) {
-  Scenario scenario;
-  scenario.create().write("/libxl/5/type", "hvm").add_vbd().connect_vbd();
-  scenario.add_device("vbd", 51728, "qdisk")
-      .write("/local/domain/5/device/vbd/51728/device-type", "cdrom");
-  scenario.backend_state("2", "qdisk/5/51728")
-      .add_device("vkbd", 0, "vkbd")
-      .backend_state("2", "vkbd/5/0");
-  scenario.after(400);
-  EXPECT_EQ(outcome(scenario), "xvda connected, xvdb not needed, vkbd0 not needed");
+TEST(HealthyVm, HvmCdDriveAndKeyboardAreOptional) {
+  Scenario vm;
+  vm.create("hvm")
+      .add_vbd()
+      .add_device("vbd", 51728, "qdisk")
+      .write("device/vbd/51728/device-type", "cdrom");
+  start_qemu(vm.add_device("vkbd", 0, "vkbd")).backend_state("2", "qdisk/5/51728").connect_vbd();
+  EXPECT_EQ(state_of(vm), "healthy: xvda connected, xvdb not_needed, vkbd0 not_needed");
 }
 
-TEST(HealthyStart, PrimaryConsoleHasNoHandshake) {
-  Scenario scenario;
-  scenario.create().write("/local/domain/0/backend/console/5/0/frontend",
-                          "/local/domain/5/console");
-  scenario.write("/local/domain/0/backend/console/5/0/state", "1").add_vif().connect_vif();
-  EXPECT_EQ(outcome(scenario), "vif0 connected");
+TEST(HealthyVm, HvmGuestWithoutPvDrivers) {
+  Scenario vm;
+  start_qemu(vm.create("hvm").add_vbd().ready_vbd()).add_vif().ready_vif();
+  EXPECT_EQ(vm.after(10).result(), "in_progress waiting");
+  EXPECT_EQ(state_of(vm.after(86'400)), "healthy: xvda not_needed, vif0 not_needed");
+  EXPECT_EQ(vm.shut_down("poweroff").destroy().result(), "healthy");
 }
 
-TEST(HealthyStart, ErrorIsIgnoredIfDeviceConnects) {
-  Scenario scenario;
-  scenario.create().add_vif().backend_state("2").by("dom5", 5);
-  scenario.write("/local/domain/5/error/device/vif/0/error", "2 reading feature-x");
-  scenario.hotplug("connected").frontend_state("4").backend_state("4");
-  EXPECT_EQ(outcome(scenario), "vif0 connected");
+TEST(HealthyVm, HvmGuestUsesPvDiskOnlyInFirmware) {
+  for (const char* const last_state : {"6", "1"}) {
+    Scenario vm;
+    start_qemu(vm.create("hvm").add_vbd()).connect_vbd().after(5);
+    vm.frontend_state("6", "vbd/51712").backend_state("6", "vbd/5/51712");
+    if (last_state[0] == '1') vm.frontend_state("1", "vbd/51712").backend_state("2", "vbd/5/51712");
+    EXPECT_EQ(vm.after(90).result(), "in_progress xvda waiting") << last_state;
+    EXPECT_EQ(state_of(vm.after(3600)), "healthy: xvda not_needed") << last_state;
+  }
 }
 
-TEST(HealthyStart, OrphanedNodesReplacedByToolstackAreIgnored) {
-  Scenario scenario;
-  scenario.create().add_vif().connect_vif().release().next_instance();
-  scenario.by(kXl).remove("/local/domain/5").remove("/local/domain/0/backend/vif/5/0");
-  scenario.create().add_vif().connect_vif();
-  EXPECT_EQ(outcome(scenario), "vif0 connected");
+TEST(HealthyVm, Dom0lessGuestHasNoConsoleAndNoDevices) {
+  Scenario vm;
+  vm.by("init-dom0less[70]")
+      .write("name", "rtos")
+      .write("domid", "5")
+      .event("introduced")
+      .after(600);
+  EXPECT_EQ(state_of(vm), "healthy: ");
 }
 
-TEST(HealthyStart, GuestCreatedDirectoriesAreNotDevices) {
-  Scenario scenario;
-  scenario.create().add_vif().connect_vif().by("dom5", 5);
-  scenario.write("/local/domain/5/device/nonsense/1/state", "1").after(1000);
-  EXPECT_EQ(outcome(scenario), "vif0 connected");
+TEST(HealthyVm, PrimaryConsoleHasNoHandshake) {
+  Scenario vm;
+  vm.create().write("/local/domain/0/backend/console/5/0/state", "1").add_vif().connect_vif();
+  EXPECT_EQ(state_of(vm), "healthy: vif0 connected");
 }
 
-TEST(HealthyStart, OtherGuestCannotImpersonateBackend) {
-  Scenario scenario(3);
-  const std::string front = "/local/domain/3/device/vkbd/0";
-  const std::string back = "/local/domain/0/backend/vkbd/3/0";
-  scenario.write(front + "/backend", back).write(front + "/state", "1");
-  scenario.write(back + "/frontend", front).write(back + "/state", "1");
-  scenario.introduce();
-  const std::string forged = "backend/vkbd/3/0";
-  scenario.by("dom5", 5).write("/local/domain/5/error/" + forged + "/error", "22 no such device");
-  EXPECT_EQ(scenario.after(1000).diagnose().devices.at(0).steps.size(), 1U);
-  scenario.by("dom5", 5).write("/local/domain/5/" + forged + "/frontend", front);
-  EXPECT_EQ(scenario.after(1000).diagnose().devices.at(0).steps.size(), 1U)
-      << "another guest must not be accepted as the backend";
-  EXPECT_EQ(outcome(scenario), "vkbd0 not needed");
+TEST(HealthyVm, ErrorsAndRefusalsAreHarmlessIfDeviceConnects) {
+  Scenario vm;
+  vm.create().add_vif().refuse({"WRITE", "E2BIG", "/local/domain/5/data/x", "node-size", 2048});
+  vm.by_guest().write("error/device/vif/0/error", "2 reading feature-x");
+  EXPECT_EQ(state_of(vm.connect_vif()), "healthy: vif0 connected");
+  EXPECT_THAT(vm.diagnose().notes, testing::ElementsAre(testing::HasSubstr("node-size")));
 }
 
-// Squashed commits truncate long values.
-TEST(HealthyStart, FrontendPathMayBeTruncated) {
-  Scenario scenario;
-  const std::string front = "/local/domain/5/device/vbd/51712";
-  const std::string back = "/local/domain/0/backend/qdisk/5/51712";
-  scenario.create()
-      .add_device("vbd", 51712, "qdisk")
-      .write(back + "/frontend", front.substr(0, 30) + "…");
-  scenario.after(1).write(back + "/state", "2").frontend_state("4", "vbd/51712");
-  scenario.by("qemu[9]").write(back + "/state", "4").after(1000);
-  EXPECT_EQ(outcome(scenario), "xvda connected");
+TEST(HealthyVm, OrphanedNodesReplacedByToolstackAreIgnored) {
+  Scenario vm;
+  vm.create().add_vif().connect_vif().release().next_instance();
+  vm.create().remove("/local/domain/0/backend/vif/5/0").add_vif().connect_vif();
+  EXPECT_EQ(state_of(vm), "healthy: vif0 connected");
 }
 
-TEST(HealthyStart, IntroductionIsNotRequiredWithoutXen) {
-  Scenario scenario;
-  scenario.instance.has_domain_events = false;
-  scenario.write("/local/domain/5/name", "web1").add_vif().backend_state("2").hotplug("connected");
-  scenario.by("guest[99]")
-      .write("/local/domain/5/device/vif/0/state", "4")
-      .backend_state("4")
-      .after(100);
-  EXPECT_EQ(outcome(scenario), "vif0 connected");
+TEST(HealthyVm, GuestCreatedDirectoriesAreNotDevices) {
+  Scenario vm;
+  vm.create().add_vif().connect_vif().by_guest().write("device/vif/1/state", "1").after(1000);
+  EXPECT_EQ(state_of(vm), "healthy: vif0 connected");
 }
 
-TEST(HealthyStart, VmWithoutDevices) {
-  Scenario scenario;
-  scenario.create().after(1000);
-  EXPECT_EQ(outcome(scenario), "");
+TEST(HealthyVm, OtherGuestCannotImpersonateBackend) {
+  Scenario vm;
+  vm.create().add_vif().ready_vif().by("dom9", 9);
+  vm.write("/local/domain/9/error/backend/vif/5/0/error", "22 no such device");
+  vm.write("/local/domain/9/backend/vif/5/0/hotplug-error", "forged")
+      .write("/local/domain/9/backend/vif/5/1/state", "1");
+  EXPECT_EQ(state_of(vm), "in_progress waiting: vif0 waiting");
+}
+
+TEST(HealthyVm, DriverDomainMayStopAfterItsClient) {
+  Scenario vm;
+  vm.create().use_driver_domain().add_vif().connect_vif().after(600).shut_down("poweroff");
+  EXPECT_EQ(vm.event("shutdown poweroff", 1).destroy().result(), "healthy");
+}
+
+TEST(HealthyVm, IntroductionIsNotRequiredWithoutXen) {
+  Scenario vm;
+  vm.write("name", "web1").add_vif().ready_vif();
+  vm.by("guest[99]").write("device/vif/0/state", "4").backend_state("4").after(100);
+  EXPECT_EQ(state_of(vm), "healthy: vif0 connected");
+}
+
+TEST(HealthyVm, VmWithoutDevices) {
+  Scenario vm;
+  EXPECT_EQ(state_of(vm.create().after(1000)), "healthy: ");
 }
 
 }  // namespace

@@ -1,21 +1,26 @@
 #include "tests/unit/tools/vxs/diagnosis/scenario.hh"
 
+#include <fmt/format.h>
+
 #include <utility>
+
+#include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::diagnosis {
 namespace {
 
 using protocol::Access;
+using store::ChangeKind;
 
-const std::string kFrontendPrefix = "/local/domain/5/device/";
-const std::string kBackendPrefix = "/local/domain/0/backend/";
+std::string absolute(const std::string& path) {
+  return path.starts_with('/') ? path : "/local/domain/5/" + path;
+}
 
 }  // namespace
 
-Scenario::Scenario(DomId domid) {
-  instance.domid = domid;
-  instance.incarnation = 7;
-  instance.has_domain_events = true;
+Scenario::Scenario() {
+  history.domid = 5;
+  history.incarnation = 7;
   by(kXl);
 }
 
@@ -31,155 +36,186 @@ Scenario& Scenario::by(std::string_view name, DomId domid) {
   return *this;
 }
 
-void Scenario::make_parents(const std::string& path) {
-  const std::string parent = path.substr(0, path.rfind('/'));
-  if (!parent.empty() && !tree_.contains(parent)) write(parent, "");
+Record& Scenario::record() {
+  if (history.records.empty() || history.records.back().stamp.seq != seq_)
+    history.records.push_back({.stamp = {time_us_, seq_, actor_, !history.has_times}});
+  return history.records.back();
+}
+
+void Scenario::add(NodeChange change) {
+  Record& current = record();
+  if (classify_node(change.path).kind != NodeRole::Kind::kNone)
+    current.changes.push_back(std::move(change));
 }
 
 Scenario& Scenario::write(const std::string& path, std::string_view value) {
-  make_parents(path);
-  const auto existing = tree_.find(path);
-  NodeChange change{now(), path, std::string(value), existing == tree_.end(), {}};
-  if (existing != tree_.end()) {
-    change.permissions = existing->second.permissions;
-  } else if (const auto parent = tree_.find(path.substr(0, path.rfind('/')));
-             parent != tree_.end()) {
-    change.permissions = parent->second.permissions;
-  }
-  tree_[path] = change;
-  instance.changes.push_back(std::move(change));
+  const std::string node = absolute(path);
+  const std::string parent = node.substr(0, node.rfind('/'));
+  if (!parent.empty() && !nodes_.contains(parent)) write(parent, "");
+  add({nodes_.insert(node).second ? ChangeKind::kCreate : ChangeKind::kWrite, node,
+       std::string(value)});
   return *this;
 }
 
 Scenario& Scenario::remove(const std::string& path) {
-  std::erase_if(tree_, [&](const auto& node) {
-    const bool in_subtree = node.first == path || node.first.starts_with(path + '/');
-    if (in_subtree) instance.changes.push_back({now(), node.first, std::nullopt, false, {}});
-    return in_subtree;
-  });
+  const std::string root = absolute(path);
+  if (std::erase_if(nodes_, [&](const std::string& node) { return contains_path(root, node); }) !=
+      0)
+    add({ChangeKind::kRemove, root});
   return *this;
 }
 
 Scenario& Scenario::set_permissions(const std::string& path,
                                     std::vector<protocol::PermEntry> permissions) {
-  NodeChange& node = tree_.at(path);
-  node.permissions = std::move(permissions);
-  NodeChange change = node;
-  change.stamp = now();
-  // Toolstacks set the permissions in the same transaction that creates the node.
-  change.is_new = node.is_new && node.stamp.seq == seq_;
-  instance.changes.push_back(std::move(change));
+  add({ChangeKind::kSetPerms, absolute(path), "", std::move(permissions)});
   return *this;
 }
 
-Scenario& Scenario::create() {
-  by(kXl).write("/local/domain/5", "").write("/local/domain/5/name", "web1");
-  after(0.2).write("/local/domain/5/console/ring-ref", "1");
-  return after(0.1).introduce();
-}
-
-Scenario& Scenario::introduce() {
-  instance.introduced_at = now();
+Scenario& Scenario::event(std::string text, DomId domid) {
+  history.records.push_back({.stamp = {time_us_, ++seq_, {domid, fmt::format("dom{}", domid)}},
+                             .domain_event = std::move(text)});
   return after(0.01);
 }
 
+Scenario& Scenario::refuse(const store::Refusal& refusal, DomId domid) {
+  return event(store::format_refusal(refusal), domid);
+}
+
+Scenario& Scenario::gap(double seconds) {
+  const std::int64_t since_us = time_us_;
+  after(seconds).by("");
+  record().gap_since_us = since_us;
+  record().stamp.is_inferred = true;
+  return *this;
+}
+
+Scenario& Scenario::create(std::string_view type) {
+  by(toolstack).write("name", "web1").write("/libxl/5/type", type);
+  after(0.2).write("domid", "5");
+  if (history.has_times) event("introduced");
+  return after(0.1).write("console/ring-ref", "1");
+}
+
+Scenario& Scenario::use_driver_domain() {
+  backend_domid_ = 1;
+  history.domain_labels[1] = "netvm (dom1)";
+  return *this;
+}
+
+std::string Scenario::backend_path(const std::string& device) const {
+  return fmt::format("/local/domain/{}/backend/{}", backend_domid_, device);
+}
+
+Scenario& Scenario::by_backend() {
+  return backend_domid_ == 0 ? by("dom0 kernel") : by("netvm (dom1)", 1);
+}
+
 Scenario& Scenario::add_device(const std::string& kind, int id, const std::string& backend_type) {
-  by(kXl);
-  const std::string front = kFrontendPrefix + kind + '/' + std::to_string(id);
-  const std::string back = kBackendPrefix + backend_type + "/5/" + std::to_string(id);
-  const std::vector<protocol::PermEntry> frontend_perms{{5, Access::kNone, 7},
-                                                        {0, Access::kRead, 0}};
-  const std::vector<protocol::PermEntry> backend_perms{{0, Access::kNone, 0},
-                                                       {5, Access::kRead, 7}};
-  write(front, "").set_permissions(front, frontend_perms);
+  by(toolstack);
+  const std::string front = fmt::format("device/{}/{}", kind, id);
+  const std::string back = backend_path(fmt::format("{}/5/{}", backend_type, id));
+  write(front, "").set_permissions(front,
+                                   {{5, Access::kNone, 7}, {backend_domid_, Access::kRead, 0}});
   write(front + "/backend", back).write(front + "/state", "1");
-  write(back, "").set_permissions(back, backend_perms);
-  return write(back + "/frontend", front).write(back + "/online", "1").write(back + "/state", "1");
+  return write(back + "/online", "1").write(back + "/state", "1");
 }
 
 Scenario& Scenario::add_vif(int id) {
-  add_device("vif", id, "vif");
-  const std::string back = kBackendPrefix + "vif/5/" + std::to_string(id);
-  return write(back + "/script", "/etc/xen/scripts/vif-bridge").write(back + "/hotplug-status", "");
+  const std::string back = backend_path(fmt::format("vif/5/{}", id));
+  return add_device("vif", id, "vif")
+      .write(back + "/script", "/etc/xen/scripts/vif-bridge")
+      .write(back + "/hotplug-status", "");
 }
 
 Scenario& Scenario::add_vbd(int id) {
-  add_device("vbd", id, "vbd");
-  const std::string back = kBackendPrefix + "vbd/5/" + std::to_string(id);
-  return write(back + "/script", "/etc/xen/scripts/block").write(back + "/params", "/srv/web1.img");
+  const std::string back = backend_path(fmt::format("vbd/5/{}", id));
+  return add_device("vbd", id, "vbd")
+      .write(back + "/script", "/etc/xen/scripts/block")
+      .write(back + "/params", "/srv/web1.img");
+}
+
+Scenario& Scenario::request_detach(const std::string& backend) {
+  return by(toolstack)
+      .write(backend_path(backend) + "/online", "0")
+      .write(backend_path(backend) + "/state", "5");
 }
 
 Scenario& Scenario::remove_device(const std::string& frontend, const std::string& backend) {
-  by(kXl)
-      .write(kBackendPrefix + backend + "/online", "0")
-      .write(kBackendPrefix + backend + "/state", "5");
-  by("dom0 kernel").after(0.01).write(kBackendPrefix + backend + "/state", "6");
-  return by(kXl).after(0.01).remove(kFrontendPrefix + frontend).remove(kBackendPrefix + backend);
+  request_detach(backend).backend_state("6", backend);
+  return by(toolstack).after(0.01).remove("device/" + frontend).remove(backend_path(backend));
 }
 
 Scenario& Scenario::destroy() {
-  by(kXl);
-  for (const char* const kind : {"vif/5", "vbd/5", "qdisk/5"}) remove(kBackendPrefix + kind);
+  by(toolstack).remove("console");
+  for (const char* const kind : {"vif/5", "vbd/5", "qdisk/5"}) remove(backend_path(kind));
   remove("/local/domain/5");
   return after(0.01).release();
 }
 
 Scenario& Scenario::backend_state(std::string_view state, const std::string& device) {
-  return by("dom0 kernel").after(0.03).write(kBackendPrefix + device + "/state", state);
+  return by_backend().after(0.03).write(backend_path(device) + "/state", state);
 }
 
 Scenario& Scenario::frontend_state(std::string_view state, const std::string& device) {
-  return by("dom5", 5).after(0.05).write(kFrontendPrefix + device + "/state", state);
+  return by_guest().after(0.05).write("device/" + device + "/state", state);
 }
 
 Scenario& Scenario::hotplug(std::string_view status, std::string_view error) {
-  by("vif-bridge[812]").after(0.1);
-  if (!error.empty()) write(kBackendPrefix + "vif/5/0/hotplug-error", error);
-  return write(kBackendPrefix + "vif/5/0/hotplug-status", status);
+  (backend_domid_ == 0 ? by("vif-bridge[812]") : by_backend()).after(0.1);
+  if (!error.empty()) write(backend_path("vif/5/0/hotplug-error"), error);
+  return write(backend_path("vif/5/0/hotplug-status"), status);
 }
 
 Scenario& Scenario::run_block_script() {
-  by("block[811]").after(0.1).write(kBackendPrefix + "vbd/5/51712/physical-device", "7:0");
-  return write(kBackendPrefix + "vbd/5/51712/hotplug-status", "connected");
+  by("block[811]").after(0.1).write(backend_path("vbd/5/51712/physical-device"), "7:0");
+  return write(backend_path("vbd/5/51712/hotplug-status"), "connected");
 }
 
 Scenario& Scenario::connect_vif() {
-  return backend_state("2").hotplug("connected").after(2).frontend_state("4").backend_state("4");
+  return ready_vif().after(2).frontend_state("4").backend_state("4");
 }
 
 Scenario& Scenario::connect_vbd() {
-  backend_state("2", "vbd/5/51712").run_block_script().after(2).frontend_state("3", "vbd/51712");
+  ready_vbd().after(2).frontend_state("3", "vbd/51712");
   return backend_state("4", "vbd/5/51712").frontend_state("4", "vbd/51712");
 }
 
-Scenario& Scenario::shut_down(Shutdown kind, std::string_view reason) {
-  instance.shut_down_at = now();
-  instance.shutdown_kind = kind;
-  instance.shutdown_reason = reason;
-  return after(0.01);
-}
-
-Scenario& Scenario::release() {
-  instance.released_at = now();
-  return after(0.01);
+Scenario& Scenario::run(std::string_view type) {
+  return create(type).add_vbd().add_vif().connect_vbd().connect_vif().after(600);
 }
 
 Scenario& Scenario::next_instance() {
-  const DomId domid = instance.domid;
-  instance = InstanceHistory();
-  instance.domid = domid;
-  instance.incarnation = 8;
-  instance.has_domain_events = true;
-  for (auto& [path, node] : tree_) {
-    node.is_new = false;
-    instance.orphaned_nodes.push_back(node);
-  }
+  history.records.clear();
+  std::erase_if(nodes_,
+                [](const std::string& node) { return contains_path("/local/domain/5", node); });
   return after(100);
 }
 
 Diagnosis Scenario::diagnose() {
-  instance.until_us = time_us_;
-  return diagnosis::diagnose(instance);
+  history.until_us = time_us_;
+  return diagnosis::diagnose(history);
+}
+
+std::string Scenario::result() {
+  const Diagnosis diagnosis = diagnose();
+  std::string words(name_of(diagnosis.verdict()));
+  if (diagnosis.findings.empty()) return words;
+  const Finding& first = diagnosis.findings.front();
+  return fmt::format("{} {}{}{}", words, first.device, first.device.empty() ? "" : " ",
+                     name_of(first.cause));
+}
+
+std::string Scenario::text() {
+  const Diagnosis diagnosis = diagnose();
+  return diagnosis.summary() +
+         (diagnosis.findings.empty() ? "" : ". " + diagnosis.findings.front().hint);
+}
+
+std::string Scenario::outcomes() {
+  std::vector<std::string> items;
+  for (const Device& device : diagnose().devices)
+    items.push_back(fmt::format("{} {}", device.record.name(), name_of(device.outcome)));
+  return fmt::format("{}", fmt::join(items, ", "));
 }
 
 }  // namespace vxs::diagnosis

@@ -1,0 +1,232 @@
+// Tests the diagnosis of failures that belong to no device, and of incomplete evidence.
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+
+#include "tests/unit/tools/vxs/diagnosis/scenario.hh"
+
+namespace vxs::diagnosis {
+namespace {
+
+using testing::AllOf;
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+using testing::Not;
+
+TEST(FailedStart, ToolstackAbortsBeforeBuildingDomain) {
+  Scenario vm;
+  vm.write("name", "web1").after(0.5).remove("/local/domain/5").after(9);
+  EXPECT_EQ(vm.result(), "failed toolstack_aborted");
+  EXPECT_THAT(vm.text(),
+              AllOf(HasSubstr("before it had built"), HasSubstr("kernel"), HasSubstr("xl -vvv")));
+}
+
+TEST(FailedStart, LongBuildIsNeverCalledFailure) {
+  Scenario vm;
+  EXPECT_EQ(vm.write("name", "web1").after(60).result(), "in_progress waiting");
+  EXPECT_EQ(vm.after(600).result(), "unknown toolstack_exited");
+  EXPECT_THAT(vm.text(), HasSubstr(kXl));
+}
+
+TEST(FailedStart, DeviceModelExitsAtOnce) {
+  Scenario vm;
+  vm.create("hvm")
+      .add_vbd()
+      .ready_vbd()
+      .add_device("vkbd", 0, "vkbd")
+      .write("/local/domain/0/device-model/5", "");
+  EXPECT_EQ(vm.after(0.3).destroy().result(), "failed device_model_failed");
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("probably exited"), HasSubstr("qemu-dm-web1.log")));
+}
+
+TEST(FailedStart, StubDomainNeverReportsRunning) {
+  Scenario vm;
+  vm.toolstack = "libvirtd[300]";
+  vm.history.domain_labels[6] = "web1-dm (dom6)";
+  vm.create("hvm").add_vbd().ready_vbd().by(vm.toolstack).write("image/device-model-domid", "6");
+  vm.write("/local/domain/6/device-model/5", "").after(30).event("released", 6).destroy();
+  EXPECT_EQ(vm.result(), "failed device_model_failed");
+  EXPECT_THAT(vm.text(), AllOf(HasSubstr("stub domain web1-dm (dom6)"), Not(HasSubstr("exited"))));
+}
+
+TEST(FailedStart, ConsoleDaemonIsNotRunning) {
+  Scenario vm;
+  vm.create().write("console/tty", "").add_vif().ready_vif().after(10).destroy();
+  EXPECT_EQ(vm.result(), "failed console_missing");
+}
+
+TEST(FailedStart, GuestThatNeverWroteIsNotBlamed) {
+  Scenario vm;
+  EXPECT_EQ(vm.create().add_vif().ready_vif().after(90).result(), "in_progress waiting");
+  EXPECT_EQ(vm.diagnose().phase, Phase::kGuestBoot);
+  EXPECT_EQ(vm.after(3600).result(), "unknown guest_silent");
+}
+
+TEST(FailedStart, GuestRebootsBeforeConnectingAnyDevice) {
+  Scenario vm;
+  EXPECT_EQ(vm.create().add_vif().ready_vif().after(3).shut_down("reboot").destroy().result(),
+            "failed guest_shutdown");
+}
+
+TEST(Crash, IsTheCauseWhicheverWayTheDomainIsDestroyed) {
+  for (const bool is_released_first : {false, true}) {
+    Scenario vm;
+    vm.create().add_vbd().ready_vbd().add_vif().ready_vif().after(2).shut_down("crash").after(1);
+    if (is_released_first) vm.release().remove_device("vif/0", "vif/5/0");
+    EXPECT_EQ(vm.destroy().after(60).result(), "failed guest_crashed");
+    EXPECT_EQ(vm.diagnose().findings.size(), 1U);
+  }
+}
+
+TEST(Crash, ComesAfterTheDiskFailureThatExplainsIt) {
+  Scenario vm;
+  vm.create().add_vbd().add_vif().connect_vif().after(30).shut_down("crash").after(0.5).destroy();
+  EXPECT_EQ(vm.result(), "failed xvda backend_missing");
+  EXPECT_EQ(vm.diagnose().findings.at(1).cause, Cause::kGuestCrashed);
+}
+
+TEST(Crash, ComesBeforeAnUnrelatedNetworkFailure) {
+  Scenario vm;
+  vm.run().backend_state("5").frontend_state("6").backend_state("6").after(3600).shut_down(
+      "watchdog");
+  EXPECT_EQ(vm.result(), "failed guest_crashed");
+}
+
+TEST(Crash, LoopEndsOnceGuestOutlivesItsPredecessors) {
+  Scenario vm;
+  vm.history.earlier_crashes = {{4, 980'000'000, {995'000'000, 90, {}}},
+                                {3, 960'000'000, {975'000'000, 80, {}}}};
+  EXPECT_EQ(vm.create().add_vif().connect_vif().result(), "failed crash_loop");
+  EXPECT_EQ(vm.after(60).result(), "healthy");
+}
+
+TEST(Crash, IsInferredFromLogOnlyIfDevicesStayedOpen) {
+  Scenario crashed, stopped;
+  EXPECT_EQ(crashed.run().shut_down("unknown").destroy().result(), "failed guest_crashed");
+  EXPECT_THAT(crashed.text(), HasSubstr("probably crashed"));
+  stopped.run().frontend_state("6").backend_state("6").shut_down("unknown").destroy();
+  EXPECT_EQ(stopped.result(), "healthy");
+}
+
+TEST(Crash, OfStubDomainFailsItsGuest) {
+  Scenario vm;
+  vm.create("hvm")
+      .write("image/device-model-domid", "6")
+      .write("/local/domain/6/device-model/5/state", "running");
+  EXPECT_EQ(vm.after(600).event("shutdown crash", 6).result(), "failed device_model_failed");
+}
+
+TEST(Shutdown, RequestIsIgnored) {
+  Scenario vm;
+  vm.run("hvm").by("xl[9]").write("control/shutdown", "poweroff");
+  EXPECT_EQ(vm.after(2).result(), "in_progress waiting");
+  EXPECT_EQ(vm.diagnose().phase, Phase::kShutdown);
+  EXPECT_EQ(vm.after(300).result(), "failed shutdown_ignored");
+  EXPECT_THAT(vm.text(), HasSubstr("poweroff request from xl[9]"));
+}
+
+TEST(Shutdown, AcknowledgementIsDenied) {
+  Scenario vm;
+  vm.run().by("xl[9]").write("control/shutdown", "poweroff");
+  vm.refuse({"WRITE", "EACCES", "/local/domain/5/control/shutdown", ""}).after(120);
+  EXPECT_EQ(vm.result(), "failed permission_denied");
+}
+
+TEST(Shutdown, GuestCannotForgeRequest) {
+  Scenario vm;
+  EXPECT_EQ(vm.run().by_guest().write("control/shutdown", "poweroff").after(600).result(),
+            "healthy");
+}
+
+TEST(Migration, XlMarksBothSidesByName) {
+  Scenario target, source;
+  target.write("name", "web1--incoming").after(1800);
+  EXPECT_EQ(target.result(), "in_progress waiting");
+  EXPECT_EQ(target.diagnose().phase, Phase::kMigration);
+  EXPECT_EQ(target.remove("/local/domain/5").result(), "failed migration_failed");
+
+  source.run().toolstack = "xl[9]";
+  source.by("xl[9]").write("control/shutdown", "suspend").by_guest().write("control/shutdown", "");
+  source.shut_down("suspend").by("xl[9]").write("name", "web1--migratedaway").after(2).destroy();
+  EXPECT_EQ(source.result(), "healthy");
+  EXPECT_EQ(source.diagnose().state(), "migrated out");
+}
+
+TEST(IncompleteEvidence, SilenceAcrossGapIsUnknown) {
+  Scenario vm;
+  vm.create().add_vif().backend_state("2").gap(100).after(5);
+  EXPECT_THAT(vm.result(), testing::StartsWith("unknown"));
+}
+
+TEST(IncompleteEvidence, StateAfterGapIsStillEvidence) {
+  Scenario connected, failed;
+  connected.create()
+      .add_vif()
+      .gap(100)
+      .write("device/vif/0/state", "4")
+      .write("/local/domain/0/backend/vif/5/0/state", "4");
+  EXPECT_EQ(connected.result(), "healthy");
+  EXPECT_EQ(connected.diagnose().devices.at(0).connect_duration_us, std::nullopt);
+  failed.create().add_vif().gap(100).write("/local/domain/0/backend/vif/5/0/hotplug-error",
+                                           "no bridge");
+  EXPECT_EQ(failed.result(), "failed vif0 hotplug_error");
+}
+
+TEST(IncompleteEvidence, VmThatDisappearsInGapIsUnknown) {
+  Scenario vm;
+  EXPECT_EQ(vm.create().add_vif().gap(100).remove("/local/domain/5").result(),
+            "unknown history_incomplete");
+}
+
+TEST(IncompleteEvidence, OmittedStateIsUnknown) {
+  Scenario vm;
+  vm.create().add_vif().ready_vif().frontend_state("<omitted>").backend_state("4").after(600);
+  EXPECT_EQ(vm.result(), "unknown vif0 history_incomplete");
+}
+
+TEST(IncompleteEvidence, DumpClaimsNoTime) {
+  Scenario vm;
+  vm.history.has_times = false;
+  vm.create().add_vif();
+  EXPECT_EQ(vm.result(), "unknown vif0 backend_missing");
+  EXPECT_THAT(vm.diagnose().operations, IsEmpty());
+}
+
+std::vector<std::string> describe_operations(Scenario& vm) {
+  std::vector<std::string> lines;
+  for (const Operation& operation : vm.diagnose().operations) {
+    std::string line = fmt::format("{} {}:", name_of(operation.kind), name_of(operation.verdict));
+    for (const Span& span : operation.spans) {
+      line += fmt::format(
+          " {}{}", name_of(span.component),
+          span.state == Span::State::kDone ? "" : fmt::format("({})", name_of(span.state)));
+    }
+    lines.push_back(line);
+  }
+  return lines;
+}
+
+TEST(Operations, EachOperationListsTheComponentsThatItWaitedFor) {
+  Scenario vm;
+  vm.create().add_vbd().connect_vbd().after(600).toolstack = "xl[2]";
+  vm.add_vif().connect_vif().after(600).toolstack = "xl[3]";
+  vm.remove_device("vif/0", "vif/5/0").after(600).toolstack = "xl[4]";
+  vm.by("xl[4]").write("control/shutdown", "poweroff").by_guest().write("control/shutdown", "");
+  vm.after(5).shut_down("poweroff").destroy();
+  EXPECT_THAT(
+      describe_operations(vm),
+      ElementsAre("start healthy: toolstack backend hotplug_script guest backend frontend",
+                  "attach healthy: backend hotplug_script frontend backend",
+                  "detach healthy: frontend toolstack", "stop healthy: guest guest toolstack"));
+}
+
+TEST(Operations, FailedSpanEndsAtTheError) {
+  Scenario vm;
+  vm.create().add_vif().backend_state("2").hotplug("error", "no bridge").after(7).destroy();
+  EXPECT_EQ(describe_operations(vm).at(0),
+            "start failed: toolstack backend hotplug_script(failed)");
+  EXPECT_EQ(vm.diagnose().operations.at(0).spans.back().duration_us, 100'000);
+}
+
+}  // namespace
+}  // namespace vxs::diagnosis
