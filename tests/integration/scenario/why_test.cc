@@ -38,7 +38,7 @@ class Why : public ::testing::Test {
     const std::size_t failed = text.out.find("FAILED");
     if (is_healthy) {
       EXPECT_TRUE(json["cause"].is_null());
-      EXPECT_THAT(verdict, ContainsRegex("devices connected$"));
+      EXPECT_THAT(verdict, ContainsRegex("devices (had )?connected$"));
       EXPECT_EQ(failed, std::string::npos);
       return;
     }

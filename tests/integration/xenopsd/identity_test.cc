@@ -78,7 +78,7 @@ TEST(XenopsdIdentity, LifeCycleShowsNoFailure) {
   xenopsd.destroy(kDb);
   EXPECT_THAT(instances(host, kWeb), ElementsAre("4 shut down", "3 suspended", "1 rebooted"));
   EXPECT_THAT(instances(host, kDb), ElementsAre("2 destroyed by xenopsd_test"));
-  EXPECT_THAT(why(host, kWeb.uuid), StartsWith("web1 (dom4) shut down; all devices connected"));
+  EXPECT_THAT(why(host, kWeb.uuid), StartsWith("web1 (dom4) shut down; all devices had connected"));
 }
 
 // The parameter selects whether the daemon is down during each change of handle.
@@ -159,7 +159,7 @@ TEST_P(XenopsdMigration, BetweenHostsShowsOneVmOnEach) {
   destination.xenopsd().migrate(kWeb, source.xenopsd());
   EXPECT_THAT(instances(source, kWeb), ElementsAre("2 running (migrated in)", "1 migrated out"));
   EXPECT_THAT(why(destination, kWeb.uuid),
-              AllOf(StartsWith("web1 (dom2) migrated out; all devices connected"),
+              AllOf(StartsWith("web1 (dom2) migrated out; all devices had connected"),
                     HasSubstr(", migrated in "), HasSubstr(", migrated out ")));
 }
 

@@ -433,6 +433,11 @@ class DeviceRules {
            (device_.device_class == "vif" && device_.backend_type != "vif");
   }
 
+  /// Firmware closes the devices that it used before it starts the operating system.
+  [[nodiscard]] bool is_closed_by_firmware() const {
+    return is_emulated() && wait_->since.time_us - vm_.last_setup_step().time_us <= kBootTime;
+  }
+
   [[nodiscard]] bool is_unused() const {
     if (first_driver_error() != nullptr) return false;
     if (!is_essential()) {
@@ -452,9 +457,8 @@ class DeviceRules {
           return concerns_device(refusal) && !refusal.quota.empty();
         }))
       return false;
-    // Firmware closes the devices that it used before it starts the operating system.
+    if (state_.was_connected && !is_closed_by_firmware()) return false;
     const Stamp boot = vm_.last_setup_step();
-    if (state_.was_connected && wait_->since.time_us - boot.time_us > kBootTime) return false;
     if (!vm_.has_times || boot.is_inferred) return true;
     if (!is_open()) return cutoff_.kind != Cutoff::Kind::kAborted;
     return cutoff_.at.time_us - std::max(boot.time_us, wait_->since.time_us) >= kDriverLoadTime;
@@ -581,6 +585,7 @@ class DeviceRules {
   /// Returns the time that the guest may take to claim the device, counted from `since_us`.
   [[nodiscard]] std::int64_t claim_limit_us(std::int64_t since_us) const {
     if (device_.is_hotplugged) return 2 * kReactionTime;
+    if (is_emulated()) return kBootTime;  // is_unused() applies before this has passed.
     // A guest that is stopped from outside had no more time.
     if (!is_open() && !vm_.has_crashed()) return kReactionTime;
     // User space loads the drivers before it starts any agent.
@@ -597,7 +602,8 @@ class DeviceRules {
       const bool was_used = state_.was_connected || closer->stamp.is_inferred;
       return judge(
           kDriver,
-          {was_used ? Cause::kDisconnected : Cause::kFrontendStuck, kReconnectTime,
+          {was_used ? Cause::kDisconnected : Cause::kFrontendStuck,
+           is_closed_by_firmware() ? kBootTime : kReconnectTime,
            was_used ? fmt::format("the guest closed {} and has not reopened it", name_)
                     : fmt::format("the frontend of {} went to {} without ever connecting", name_,
                                   state_.frontend == Xenbus::kClosing ? "Closing" : "Closed"),

@@ -23,16 +23,33 @@ bool is_crash(const Finding& finding) {
 /// and earlier findings before later ones. A crash comes first, unless the loss of a disk explains
 /// it.
 void rank_findings(const Lifecycle& vm, std::vector<Finding>& findings) {
+  const auto device_of = [&](const Finding& finding) -> const DeviceRecord* {
+    const auto found = std::ranges::find(vm.devices.rbegin(), vm.devices.rend(), finding.device,
+                                         &DeviceRecord::name);
+    return found == vm.devices.rend() ? nullptr : &*found;
+  };
   const auto explains_crash = [&](const Finding& finding) {
-    const auto device = std::ranges::find(vm.devices, finding.device, &DeviceRecord::name);
-    const bool is_vital = device == vm.devices.end() ? finding.cause == Cause::kDeviceModelFailed
-                                                     : device->device_class == "vbd";
+    const DeviceRecord* const device = device_of(finding);
+    const bool is_vital = device == nullptr ? finding.cause == Cause::kDeviceModelFailed
+                                            : device->device_class == "vbd" &&
+                                                  (device->connected_at || !device->is_hotplugged);
     return is_vital && vm.cutoff.at.time_us - finding.at.time_us < 2 * kBootTime;
+  };
+  // A device that was never in use cannot have caused a later failure.
+  Seq last_failure = 0;
+  for (const Finding& finding : findings) {
+    if (finding.verdict == Verdict::kFailed) last_failure = std::max(last_failure, finding.at.seq);
+  }
+  const auto is_earlier_hotplug = [&](const Finding& finding) {
+    const DeviceRecord* const device = device_of(finding);
+    return device != nullptr && device->is_hotplugged && !device->connected_at &&
+           finding.at.seq < last_failure;
   };
   const auto rank = [&](const Finding& finding) {
     const int crash_rank = is_crash(finding) ? 1 : (explains_crash(finding) ? 0 : 2);
     return std::tuple(-static_cast<int>(finding.verdict), vm.has_crashed() ? crash_rank : 0,
-                      is_crash(finding), finding.is_silence, finding.at.seq);
+                      is_earlier_hotplug(finding), is_crash(finding), finding.is_silence,
+                      finding.at.seq);
   };
   std::ranges::stable_sort(findings, {}, rank);
 }
@@ -145,12 +162,13 @@ std::string describe_devices(const Diagnosis& diagnosis) {
   }
   if (count(Outcome::kNotReached) != 0)
     return vm.guest_started_at ? "its devices had not all connected" : "the guest had not started";
-  if (count(Outcome::kConnected) != 0)
-    return count(Outcome::kNotNeeded) == 0 ? "all devices connected"
-                                           : "all required devices connected";
-  if (count(Outcome::kNotNeeded) != 0 && vm.is_hvm)
-    return "the guest uses emulated devices instead of PV drivers";
-  return count(Outcome::kNotNeeded) == 0 ? "it has no devices" : "it needs no devices";
+  if (count(Outcome::kConnected) != 0) {
+    return fmt::format("all {}devices {}connected",
+                       count(Outcome::kNotNeeded) == 0 ? "" : "required ",
+                       vm.ended_at ? "had " : "");
+  }
+  if (count(Outcome::kNotNeeded) != 0 && vm.is_hvm) return "no PV drivers, only emulated devices";
+  return count(Outcome::kNotNeeded) == 0 ? "no devices" : "no devices in use";
 }
 
 }  // namespace

@@ -444,7 +444,9 @@ Stamp Lifecycle::last_setup_step() const {
       const bool is_setup = !device.is_hotplugged && !step.state.is_detaching &&
                             step.state.frontend <= Xenbus::kInitialising &&
                             !step.state.was_connected;
-      if (!is_setup) break;
+      if (!is_setup ||
+          (device.backend_removed_at && step.stamp.seq >= device.backend_removed_at->seq))
+        break;
       consider(step.stamp);
     }
   }

@@ -266,6 +266,15 @@ TEST(HotUnplug, GuestReleasesDeviceAfterToolstackHasGivenUp) {
   EXPECT_THAT(vm.text(), HasSubstr("left its nodes behind"));
 }
 
+TEST(HotPlug, FailureDoesNotHideLaterOne) {
+  Scenario vm;
+  vm.create().add_vbd().connect_vbd().after(600).add_vif().backend_state("2").hotplug("error",
+                                                                                      "no bridge");
+  EXPECT_EQ(vm.after(600).request_detach("vbd/5/51712").after(60).result(),
+            "failed xvda unplug_timeout");
+  EXPECT_EQ(vm.diagnose().findings.size(), 2U);
+}
+
 TEST(HotPlug, FailureThatToolstackUndidIsReportedForAnHour) {
   Scenario vm;
   vm.create().add_vbd().connect_vbd().after(600).toolstack = "xenopsd-xc[5]";

@@ -92,6 +92,18 @@ TEST(HealthyVm, HvmGuestWithoutPvDrivers) {
   EXPECT_EQ(vm.shut_down("poweroff").destroy().result(), "healthy");
 }
 
+TEST(HealthyVm, HvmGuestWithAgentAndEmulatedNetworkCardNeverFails) {
+  Scenario vm;
+  start_qemu(vm.create("hvm").add_vbd())
+      .add_vif()
+      .ready_vif()
+      .connect_vbd()
+      .by_guest()
+      .write("data/updated", "1");
+  for (int i = 0; i < 600; ++i) ASSERT_NE(vm.after(1).diagnose().verdict(), Verdict::kFailed) << i;
+  EXPECT_EQ(state_of(vm), "healthy: xvda connected, vif0 not_needed");
+}
+
 TEST(HealthyVm, HvmGuestUsesPvDiskOnlyInFirmware) {
   for (const char* const last_state : {"6", "1"}) {
     Scenario vm;
