@@ -20,6 +20,7 @@ constexpr std::string_view kPathCharacters =
 
 struct DumpEntry {
   Line line;
+  std::size_t last_number = 0;  // Of the last line onto which it was wrapped.
   std::size_t indent = 0;
   std::string name, value;                 // With -f, the name is a path.
   std::vector<protocol::PermEntry> perms;  // Empty if unknown.
@@ -222,10 +223,16 @@ class DumpParser {
     }
     if (!entry) return std::nullopt;
     entry->line = line;
-    if (const auto next = entry->perms.empty() ? lines_.peek() : std::nullopt) {
-      entry->perms = parse_permission_column(next->text.substr(0, kMaxRecordBytes));
+    const auto next = entry->perms.empty() ? lines_.peek() : std::nullopt;
+    if (next && next->text.size() <= kMaxRecordBytes) {
+      // The permissions, or their end, may be on the next line.
+      const std::size_t quote = line.text.rfind('"');
+      const std::string tail(quote == std::string_view::npos ? "" : line.text.substr(quote + 1));
+      entry->perms = parse_permission_column(next->text);
+      if (entry->perms.empty()) entry->perms = parse_permission_column(tail + std::string(next->text));
       if (!entry->perms.empty()) (void)lines_.next();
     }
+    entry->last_number = lines_.line_number();
     return entry;
   }
 
@@ -268,9 +275,10 @@ class DumpParser {
       if (break_ != Break::kListing) start_listing("");
     } else if (break_ == Break::kListing) {
       // Text before a listing is part of the report.
-    } else if (is_elision(line.text) || starts_entry(line.text) ||
-               has_control_characters(line.text) ||
-               (line.is_unterminated && line.number == last_number_ + 1)) {
+    } else if (unrecognised_count_ == 0 &&
+               (is_elision(line.text) || starts_entry(line.text) ||
+                has_control_characters(line.text) ||
+                (line.is_unterminated && line.number == last_number_ + 1))) {
       const bool is_omission = is_elision(line.text);
       warn_of_damage(line, is_omission ? "lines were omitted" : "skipped an incomplete line");
       break_ = std::max(break_, is_omission ? Break::kOmission : Break::kDamage);
@@ -293,7 +301,7 @@ class DumpParser {
     is_single_spaced_ = break_ == Break::kListing
                             ? false
                             : is_single_spaced_ || entry.line.number == last_number_ + 1;
-    last_number_ = entry.line.number;
+    last_number_ = entry.last_number;
     Break separator = std::exchange(break_, Break::kNone);
     if (entry.name.starts_with('/')) {
       end_group();

@@ -42,6 +42,8 @@ class LineReader {
   [[nodiscard]] std::optional<Line> next();
   /// Returns the next line of the current file without consuming it.
   [[nodiscard]] std::optional<Line> peek() const;
+  /// Returns the number of the line that next() returned last.
+  [[nodiscard]] std::size_t line_number() const noexcept { return number_; }
   [[nodiscard]] std::uint64_t bytes_read() const noexcept { return earlier_bytes_ + offset_; }
 
  private:

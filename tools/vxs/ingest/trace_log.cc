@@ -10,6 +10,7 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/base/time_text.hh"
 #include "store/history/format/xen_path.hh"
 
 namespace vxs::ingest {
@@ -114,6 +115,13 @@ class TraceLogParser {
     std::string path;  // As sent, and only for a request that has no event.
     std::optional<EventQueue::Id> event;
   };
+  /// The requests that arrived while a transaction was open. Some may not belong to it, because the
+  /// threads of a kernel share one ring.
+  struct OpenTransaction {
+    TxId id = 0;
+    std::vector<EventQueue::Id> modifications{};
+    bool has_empty_read = false;
+  };
   struct Connection {
     Client client;
     /// False if the connection predates the log and nothing has revealed its domain yet.
@@ -121,13 +129,21 @@ class TraceLogParser {
     bool is_synchronised = true;  // False until the first request of such a connection.
     bool has_warned = false;
     std::vector<Pending> pending{};
-    std::vector<TxId> transactions{};
+    std::vector<OpenTransaction> transactions{};
+    /// The modifications of the transaction that ended last, and of the last one with a conflict.
+    std::vector<EventQueue::Id> ended{}, conflicted{};
   };
-  static constexpr std::size_t kMaxConnections = 16'384;
+  static constexpr std::size_t kMaxConnections = 8192;
   static constexpr std::size_t kMaxPending = 32;
   static constexpr std::size_t kMaxPendingPath = 256;
-  static constexpr std::size_t kMaxOpenTransactions = 32;
+  static constexpr std::size_t kMaxOpenTransactions = 10;
+  static constexpr std::size_t kMaxTrackedModifications = 128;
   static constexpr std::size_t kMaxRecentPaths = 256;
+  struct RecentPath {
+    DomId domid = 0;
+    std::string path;  // Relative to the domain path.
+    std::int64_t time_us = 0;
+  };
 
   void handle_message(std::string_view text) {
     consume_prefix(text, "obj: ");
@@ -250,16 +266,20 @@ class TraceLogParser {
   void handle_request(Connection& connection, std::string_view type, std::string_view payload) {
     Pending pending{.type = std::string(type), .path = {}, .event = {}};
     LogEvent event{.line = line_, .client = connection.client, .request = pending.type};
-    if (!connection.transactions.empty()) event.transaction = connection.transactions.back();
+    if (!connection.transactions.empty()) event.transaction = connection.transactions.back().id;
     if (type == "WRITE") event.kind = Kind::kWrite;
     if (type == "MKDIR") event.kind = Kind::kMkdir;
     if (type == "RM") event.kind = Kind::kRm;
     if (type == "SET_PERMS") event.kind = Kind::kSetPerms;
     if (event.modifies()) {
       pending.event = push_modification(connection, payload, std::move(event));
+      if (pending.event && !connection.transactions.empty()) {
+        auto& modifications = connection.transactions.back().modifications;
+        if (modifications.size() < kMaxTrackedModifications) modifications.push_back(*pending.event);
+      }
     } else if (type == "TRANSACTION_END" && event.transaction != 0) {
-      connection.transactions.pop_back();
       event.kind = payload.starts_with('T') ? Kind::kCommit : Kind::kAbort;
+      end_transaction(connection, event.kind == Kind::kCommit);
       pending.event = queue_.push(std::move(event));
     } else if (type == "INTRODUCE" || type == "RELEASE") {
       if (const auto domid = parse_guest_domid(payload); domid && connection.client.domid == 0) {
@@ -297,9 +317,43 @@ class TraceLogParser {
     if (!parse_payload(payload, event)) return std::nullopt;
     if (const auto split = split_domain_path(event.path)) {
       if (recent_paths_.size() == kMaxRecentPaths) recent_paths_.pop_front();
-      recent_paths_.emplace_back(split->first, split->second);
+      recent_paths_.push_back({split->first, std::string(split->second), context_.clock.last_us()});
     }
     return queue_.push(std::move(event));
+  }
+
+  /// Recovers the modifications that other threads made outside a transaction that fails.
+  void end_transaction(Connection& connection, bool commits) {
+    const bool has_empty_read = connection.transactions.back().has_empty_read;
+    connection.ended = std::move(connection.transactions.back().modifications);
+    connection.transactions.pop_back();
+    const std::vector<LogEvent*> events = find_events(connection.ended);
+    if (!commits) {
+      // Linux aborts either after a failed write or, without writing, if it finds nothing to do.
+      const bool has_failure =
+          std::ranges::any_of(events, [](const LogEvent* event) { return !event->error.empty(); });
+      if (connection.client.socket != 0 || !has_empty_read || has_failure) return;
+      for (LogEvent* event : events) event->transaction = 0;
+      return;
+    }
+    // After a conflict, the client repeats exactly the modifications that were in the transaction.
+    const auto is_repeated = [&](const LogEvent* earlier) {
+      return std::ranges::find(events, earlier->path, &LogEvent::path) != events.end();
+    };
+    const std::vector<LogEvent*> conflicted = find_events(connection.conflicted);
+    if (connection.client.socket != 0 || std::ranges::none_of(conflicted, is_repeated)) return;
+    for (LogEvent* event : conflicted) {
+      if (!is_repeated(event)) event->transaction = 0;
+    }
+    connection.conflicted.clear();
+  }
+
+  std::vector<LogEvent*> find_events(const std::vector<EventQueue::Id>& ids) {
+    std::vector<LogEvent*> events;
+    for (const EventQueue::Id id : ids) {
+      if (LogEvent* event = queue_.find(id)) events.push_back(event);
+    }
+    return events;
   }
 
   /// Each connection's replies are in the order of its requests.
@@ -316,19 +370,24 @@ class TraceLogParser {
         queue_.push({.kind = Kind::kCommit,
                      .line = line_,
                      .client = connection.client,
-                     .transaction = connection.transactions.back()});
+                     .transaction = connection.transactions.back().id});
         connection.transactions.pop_back();
       }
       return;
     }
     const Pending request = std::move(*match);
     pending.erase(pending.begin(), match + 1);
+    if (request.type == "READ" && !connection.transactions.empty() &&
+        (type == "ERROR" || payload.empty())) {
+      connection.transactions.back().has_empty_read = true;
+    }
     if (type == "ERROR") {
+      if (trim(payload) == "EAGAIN") connection.conflicted = std::move(connection.ended);
       handle_error(connection, request, trim(payload));
     } else if (type == "TRANSACTION_START") {
       const auto id = parse_integer<TxId>(trim(payload));
       if (id && *id != 0 && connection.transactions.size() < kMaxOpenTransactions) {
-        connection.transactions.push_back(*id);
+        connection.transactions.push_back({.id = *id});
       }
     } else if (type == "READ" && !connection.is_identified) {
       identify_by_read(connection, request.path, payload);
@@ -354,8 +413,8 @@ class TraceLogParser {
   void identify_by_event(Connection& connection, std::string_view payload) {
     const std::string_view path = consume_until(payload, ' ');
     std::optional<DomId> domid;
-    for (const auto& [candidate, changed] : recent_paths_) {
-      if (changed != path) continue;
+    for (const auto& [candidate, changed, time_us] : recent_paths_) {
+      if (context_.clock.last_us() - time_us > kSecondUs || changed != path) continue;
       if (domid && domid != candidate) return;
       domid = candidate;
     }
@@ -391,7 +450,7 @@ class TraceLogParser {
   std::map<std::uint64_t, Connection> connections_;
   std::uint32_t last_socket_ = 0;
   std::optional<DomId> next_ring_;  // The domain for which the daemon is creating a connection.
-  std::deque<std::pair<DomId, std::string>> recent_paths_;
+  std::deque<RecentPath> recent_paths_;
   bool has_domids_ = false;
   bool is_starting_ = false;
   bool is_live_update_ = false;

@@ -6,7 +6,8 @@
 //     io: OUT 0x562a010f1950 (d0) 20261227 12:43:11 ERROR (EACCES )             from 4.19
 //
 // The payload is not escaped, so it may span lines. The address identifies a connection. The log
-// has no transaction IDs, so a request belongs to its connection's newest open transaction.
+// has no transaction IDs, so a request belongs to its connection's newest open transaction, unless
+// the way in which a ring's transaction fails shows otherwise.
 #pragma once
 
 #include <optional>
