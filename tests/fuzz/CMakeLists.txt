@@ -24,6 +24,7 @@ vxs_fuzz_target(wire vxs_protocol)
 
 vxs_fuzz_target(checkpoint vxs_journal_checkpoint vxs_test_env)
 vxs_fuzz_target(branch_log vxs_transactions)
+vxs_fuzz_target(ingest vxs_tool_ingest)
 vxs_fuzz_target(journal_record vxs_journal_format)
 vxs_fuzz_target(journal_segment vxs_journal_recovery)
 vxs_fuzz_target(ring vxs_transport)

@@ -24,6 +24,7 @@ struct DumpEntry {
   std::size_t indent = 0;
   std::string name, value;                 // With -f, the name is a path.
   std::vector<protocol::PermEntry> perms;  // Empty if unknown.
+  std::string tail;  // The text after the value, if that is not a complete list of permissions.
 
   [[nodiscard]] bool is_path() const { return name.find('/') != std::string::npos; }
 };
@@ -92,6 +93,7 @@ std::optional<DumpEntry> parse_dump_entry(std::string_view line) {
   if (!tail.empty() && tail.front() != ' ' && tail.front() != '\t') return std::nullopt;
   entry.value = unescape_listed(text.substr(0, end));
   entry.perms = parse_permission_column(tail);
+  if (entry.perms.empty()) entry.tail = tail;
   return entry;
 }
 
@@ -223,13 +225,13 @@ class DumpParser {
     }
     if (!entry) return std::nullopt;
     entry->line = line;
+    const std::string tail = std::exchange(entry->tail, {});
     const auto next = entry->perms.empty() ? lines_.peek() : std::nullopt;
     if (next && next->text.size() <= kMaxRecordBytes) {
       // The permissions, or their end, may be on the next line.
-      const std::size_t quote = line.text.rfind('"');
-      const std::string tail(quote == std::string_view::npos ? "" : line.text.substr(quote + 1));
       entry->perms = parse_permission_column(next->text);
-      if (entry->perms.empty()) entry->perms = parse_permission_column(tail + std::string(next->text));
+      if (entry->perms.empty())
+        entry->perms = parse_permission_column(tail + std::string(next->text));
       if (!entry->perms.empty()) (void)lines_.next();
     }
     entry->last_number = lines_.line_number();

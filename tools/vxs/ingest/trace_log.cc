@@ -275,7 +275,8 @@ class TraceLogParser {
       pending.event = push_modification(connection, payload, std::move(event));
       if (pending.event && !connection.transactions.empty()) {
         auto& modifications = connection.transactions.back().modifications;
-        if (modifications.size() < kMaxTrackedModifications) modifications.push_back(*pending.event);
+        if (modifications.size() < kMaxTrackedModifications)
+          modifications.push_back(*pending.event);
       }
     } else if (type == "TRANSACTION_END" && event.transaction != 0) {
       event.kind = payload.starts_with('T') ? Kind::kCommit : Kind::kAbort;

@@ -30,6 +30,12 @@ vxs_test(vxs_integration_test
   LABELS sanitize_long
   SANITIZERS_SKIP QueryLatencyTest.*)
 
+vxs_test(ingest_integration_test
+  SOURCES ingest_test.cc
+  LINK vxs_test_support
+  RUNS fakexen vxs
+  LABELS sanitize)
+
 vxs_add_test(promtool_checks
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/promtool_checks
     $<TARGET_FILE:vxs> $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxs_integration_test>

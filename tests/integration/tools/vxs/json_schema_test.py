@@ -229,6 +229,11 @@ class OutputTest(unittest.TestCase):
         self.assertTrue(self.vxs("export v1", state)[0]["losses"])
         imported = self.dir / "imported"
         self.vxs("import", "--journal-dir", imported / "journal", state, options=["--state-dir", imported])
+        for name, text in (("dump", '/a = "1"\n'), ("log", "[20261227T10:00:00.250Z] A7 write /a 1\n")):
+            (self.dir / name).write_text(text)
+            ingested = self.vxs("ingest", self.dir / name, "-o", self.dir / f"{name}.git")[0]
+            for query in (["log", "-p"], ["blame", "/a"]):
+                self.vxs(*query, options=["--repository", ingested["repository"]])
         self.assertEqual(self.vxs("redact", "/tool/x", may_be_empty=True), [])
 
     def check_fleet(self):

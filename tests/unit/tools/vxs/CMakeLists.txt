@@ -7,3 +7,8 @@ vxs_test(vxs_test
     web/server_test.cc
   LINK vxs_tool_diagnosis vxs_tool_web vxs_test_support
   LABELS sanitize)
+
+vxs_test(ingest_test
+  SOURCES ingest/access_log_test.cc ingest/dump_test.cc ingest/trace_log_test.cc
+  LINK vxs_tool_ingest
+  LABELS sanitize)

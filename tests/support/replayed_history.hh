@@ -1,0 +1,131 @@
+// A HistorySink that checks the records of `vxs ingest` by applying them to its own tree, and
+// describes each of them in one line.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "store/history/format/meta_file.hh"
+#include "store/history/format/refusal.hh"
+#include "tools/vxs/ingest/history_sink.hh"
+
+namespace vxs::test {
+
+// Its methods fail if the records violate the contract of HistorySink or do not apply to the tree.
+class ReplayedHistory final : public ingest::HistorySink {
+ public:
+  struct Node {
+    std::string value, perms;
+  };
+
+  // For example "socket-2: /a=1 -/b", "dom5: perms /a", "introduced 5" or "gap".
+  std::vector<std::string> lines;
+  std::vector<std::int64_t> times;  // One for each line.
+  std::string boot_id;
+
+  [[nodiscard]] std::map<std::string, Node> nodes() const {
+    std::map<std::string, Node> found;
+    state_.tree.walk([&](std::string_view path, const store::Node& node) {
+      const auto perms = node.perms()->entries();
+      found[std::string(path)] = {
+          std::string(node.value()),
+          store::are_permissions_unknown(perms) ? "?" : store::format_permissions(perms)};
+      return true;
+    });
+    found.erase("/");
+    return found;
+  }
+
+  Result<void> open(std::string_view id) override {
+    if (!boot_id.empty()) return invalid("opened twice");
+    boot_id = id;
+    return {};
+  }
+
+  Result<void> add_snapshot(const ingest::Snapshot& snapshot) override {
+    if (snapshot.is_gap == lines.empty()) return invalid("only a later snapshot is a gap");
+    if (snapshot.is_gap && snapshot.tree.node_count() != state_.tree.node_count()) {
+      return invalid("the records do not add up to the snapshot");
+    }
+    clear();
+    bool is_loaded = true;
+    snapshot.tree.walk([&](std::string_view path, const store::Node& node) {
+      return is_loaded = state_.tree.load(path, node.value(), own(node.perms()), snapshot.seq);
+    });
+    if (!is_loaded) return invalid("invalid snapshot");
+    std::string line = snapshot.is_gap ? "gap" : "snapshot";
+    for (const auto& domain : snapshot.domains) line += ' ' + std::to_string(domain.domid);
+    return note(snapshot.seq, snapshot.time_us, line);
+  }
+
+  Result<void> add_reset(const store::StartRecord& start) override {
+    clear();
+    return note(start.seq, start.time_us, "reset");
+  }
+
+  Result<void> add(const store::Record& record) override {
+    if (lines.empty()) return invalid("a record precedes the first snapshot");
+    if (const auto* commit = std::get_if<store::CommitRecord>(&record)) return add_commit(*commit);
+    const auto* state = std::get_if<store::StateRecord>(&record);
+    return state == nullptr ? Result<void>() : note(state->seq, state->time_us, describe(*state));
+  }
+
+ private:
+  static std::string describe(const store::StateRecord& record) {
+    if (const auto* change = std::get_if<store::DomainIntroduced>(&record.change)) {
+      return "introduced " + std::to_string(change->domid);
+    }
+    if (const auto* change = std::get_if<store::DomainRemoved>(&record.change)) {
+      return "released " + std::to_string(change->domid);
+    }
+    const auto& refused = std::get<store::RequestRefused>(record.change);
+    return "dom" + std::to_string(refused.domid) + ": " +
+           store::format_refusal({.request = std::string(refused.request),
+                                  .error = std::string(refused.error),
+                                  .path = std::string(refused.path),
+                                  .quota = std::string(refused.quota),
+                                  .count = refused.count});
+  }
+
+  Result<void> add_commit(const store::CommitRecord& commit) {
+    std::string line(commit.origin.command);
+    if (line.empty()) line = "dom" + std::to_string(commit.origin.domid);
+    if (commit.kind == store::CommitKind::kDaemon) line = commit.note;
+    if (!commit.changes.empty()) line += ':';
+    for (store::Change change : commit.changes) {
+      if (change.perms) change.perms = own(change.perms);
+      if (!state_.tree.apply(change, commit.seq)) return invalid("a change does not apply");
+      if (change.implicit) continue;
+      const std::string path(change.path);
+      if (change.kind == store::ChangeKind::kRemove) {
+        line += " -" + path;
+      } else if (change.kind == store::ChangeKind::kSetPerms) {
+        line += " perms " + path;
+      } else {
+        line += ' ' + path + '=' + std::string(change.value);
+      }
+    }
+    return note(commit.seq, commit.time_us, line);
+  }
+
+  Result<void> note(Seq seq, std::int64_t time_us, std::string line) {
+    if (boot_id.empty() || seq <= seq_ || time_us < 0) return invalid("invalid order or time");
+    seq_ = seq;
+    lines.push_back(std::move(line));
+    times.push_back(time_us);
+    return {};
+  }
+
+  store::PermRef own(const store::PermRef& perms) { return state_.perms.intern(perms->entries()); }
+  void clear() {
+    state_.tree = store::Tree(state_.stats, state_.unknown, state_.unknown, state_.unknown);
+  }
+
+  ingest::WorkingTree state_;
+  Seq seq_ = 0;
+};
+
+}  // namespace vxs::test

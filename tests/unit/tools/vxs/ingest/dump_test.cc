@@ -1,0 +1,102 @@
+#include "tests/unit/tools/vxs/ingest/ingested.hh"
+
+namespace vxs::test {
+namespace {
+
+TEST(DumpTest, ReadsFullPathsEscapesAndPermissions) {
+  const Ingested dump({R"dump(/@releaseDomain = ""   (n0)
+/local = ""   (n0)
+/local/domain/0 = ""   (n0)
+/a = "x" = "\n\\\001\xe9 (n1)"   (n5,r0)
+)dump"});
+  EXPECT_EQ(dump.values(), Lines{"/a=x\" = \"\n\\\x01\xE9 (n1)"});
+  EXPECT_EQ(dump.perms("/a"), "n5,r0");
+  EXPECT_EQ(dump.perms("/local/domain"), "?");
+  EXPECT_EQ(dump.history.lines, Lines{"snapshot"});
+  EXPECT_EQ(dump.history.boot_id, "ingested-dump-1");
+  EXPECT_EQ(dump.report->nodes, 4U);
+}
+
+TEST(DumpTest, ReadsIndentedFormWithPaddingAndTruncation) {
+  const Ingested dump({R"(local = "" . . . . . . . .  (n0)
+ domain = ""  . . . . . . .  (n0)
+  0 = "" . . . . . . . . .  (n0)
+   long = "abc\..."  (n0,r1)
+vm = "1"  . . . . . . . . .  (n0)
+)"});
+  EXPECT_EQ(dump.values(), (Lines{"/local/domain/0/long=abc...", "/vm=1"}));
+  EXPECT_EQ(dump.perms("/local/domain/0/long"), "n0,r1");
+  EXPECT_FALSE(dump.report->source.is_partial);
+}
+
+TEST(DumpTest, ReadsQuotedAndWrappedMail) {
+  const Ingested dump(
+      {"Hello,\r\n\r\n> > # xenstore-ls -fp\r\n"
+       "> > /a = \"1\" \r\n> >    (n0,r1)\r\n"
+       "> > /b = \r\n> > \"2\"   (n2)\r\n"
+       "> > /c = \"two\r\n> > words\"   (n3)\r\n"
+       "> > /d\r\n> > =\xC2\xA0\"4\"   (n4,\r\n> > r0)\r\n\r\nThanks,\r\n/Jo\r\n"});
+  EXPECT_EQ(dump.values(), (Lines{"/a=1", "/b=2", "/c=two words", "/d=4"}));
+  EXPECT_EQ(dump.perms("/a"), "n0,r1");
+  EXPECT_EQ(dump.perms("/d"), "n4,r0");
+  EXPECT_EQ(dump.warnings.messages(), Lines{});
+}
+
+TEST(DumpTest, LocatesSubtreeFromCommandLineOrOption) {
+  EXPECT_EQ(Ingested({"root@xen1:~# xenstore-ls -p /vm/ | less\na = \"1\"\n b = \"2\"\n"
+                      "[root@xen1 ~]# xenstore-ls backend\nc = \"3\"\n"})
+                .values(),
+            (Lines{"/local/domain/0/backend/c=3", "/vm/a=1", "/vm/a/b=2"}));
+  EXPECT_EQ(Ingested({"a = \"1\"\n"}, {.root = "/vm"}).values(), Lines{"/vm/a=1"});
+  EXPECT_EQ(Ingested({"backend/a = \"1\"\n"}).values(), Lines{"/local/domain/0/backend/a=1"});
+  EXPECT_THAT(Ingested({"a = \"1\"\n"}).values(),
+              testing::ElementsAre(testing::HasSubstr("with --root")));
+}
+
+TEST(DumpTest, LocatesExcerptsFromTheirContents) {
+  const Ingested dump({R"(My configuration:
+name = "web1"
+Output of xenstore-ls for the guest:
+
+     vif = ""
+      1 = ""
+       0 = ""
+        frontend = "/local/domain/1/device/vif/0"
+
+     vif = ""
+      0 = ""
+       backend = "/local/domain/0/backend/vif/1/0"
+    name = "web1"
+...
+   2 = ""
+    domid = "2"
+)"});
+  EXPECT_EQ(dump.values(),
+            (Lines{"/local/domain/0/backend/vif/1/0/frontend=/local/domain/1/device/vif/0",
+                   "/local/domain/1/device/vif/0/backend=/local/domain/0/backend/vif/1/0",
+                   "/local/domain/1/name=web1", "/local/domain/2/domid=2"}));
+  EXPECT_EQ(dump.history.boot_id, "ingested-dump-partial-no-permissions-1");
+}
+
+TEST(DumpTest, DoesNotGuessLocationAfterOmission) {
+  const Ingested dump(
+      {"local = \"\"\n domain = \"\"\n  0 = \"\"\n   a = \"1\"\n\x01\x02\n"
+       "   b = \"2\"\n[snip]\n   c = \"3\"\n   d = \"cut"});
+  EXPECT_EQ(dump.values(), (Lines{"/local/domain/0/a=1", "/local/domain/0/b=2"}));
+  EXPECT_EQ(dump.warnings.messages(),
+            (Lines{"1:5: skipped an incomplete line", "1:7: lines were omitted",
+                   "1:9: skipped an incomplete line",
+                   "1:8: skipped 1 indented node whose location is unknown"}));
+  EXPECT_TRUE(dump.report->source.is_partial);
+}
+
+TEST(DumpTest, RejectsUnknownAndMixedFormats) {
+  const Ingested prose({"Hello\n"});
+  EXPECT_EQ(prose.report.error().kind, Error::Kind::kRejected);
+  const Ingested mixed({"/a = \"1\"\n", "[20261227T10:00:00.250Z]  A1 write /a 1\n"});
+  EXPECT_THAT(mixed.report.error().message, testing::HasSubstr("different formats"));
+  EXPECT_EQ(prose.history.boot_id + mixed.history.boot_id, "");
+}
+
+}  // namespace
+}  // namespace vxs::test
