@@ -39,26 +39,21 @@ class ReplayedHistory final : public ingest::HistorySink {
     return found;
   }
 
-  Result<void> open(std::string_view id) override {
+  Result<void> open(const ingest::Snapshot& snapshot) override {
     if (!boot_id.empty()) return invalid("opened twice");
-    boot_id = id;
-    return {};
-  }
-
-  Result<void> add_snapshot(const ingest::Snapshot& snapshot) override {
-    if (snapshot.is_gap == lines.empty()) return invalid("only a later snapshot is a gap");
-    if (snapshot.is_gap && snapshot.tree.node_count() != state_.tree.node_count()) {
-      return invalid("the records do not add up to the snapshot");
-    }
-    clear();
+    boot_id = snapshot.boot_id;
     bool is_loaded = true;
     snapshot.tree.walk([&](std::string_view path, const store::Node& node) {
-      return is_loaded = state_.tree.load(path, node.value(), own(node.perms()), snapshot.seq);
+      return is_loaded = state_.tree.load(path, node.value(), own(node.perms()), 1);
     });
     if (!is_loaded) return invalid("invalid snapshot");
-    std::string line = snapshot.is_gap ? "gap" : "snapshot";
+    std::string line = "snapshot";
     for (const auto& domain : snapshot.domains) line += ' ' + std::to_string(domain.domid);
-    return note(snapshot.seq, snapshot.time_us, line);
+    return note(1, snapshot.time_us, line);
+  }
+
+  Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view /*reason*/) override {
+    return note(seq, time_us, "gap");
   }
 
   Result<void> add_reset(const store::StartRecord& start) override {
@@ -70,7 +65,8 @@ class ReplayedHistory final : public ingest::HistorySink {
     if (lines.empty()) return invalid("a record precedes the first snapshot");
     if (const auto* commit = std::get_if<store::CommitRecord>(&record)) return add_commit(*commit);
     const auto* state = std::get_if<store::StateRecord>(&record);
-    return state == nullptr ? Result<void>() : note(state->seq, state->time_us, describe(*state));
+    if (state == nullptr) return invalid("unexpected record");
+    return note(state->seq, state->time_us, describe(*state));
   }
 
  private:

@@ -402,6 +402,19 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
   return {};
 }
 
+Result<void> CommitWriter::add_gap(Seq seq, std::int64_t time_us, std::string_view reason) {
+  VXS_TRY(flush_squash());
+  const ObjectId tree = main_.head().tree;
+  add_daemon_commit(tree, seq, time_us,
+                    make_snapshot_message({.seq = seq,
+                                           .time_us = time_us,
+                                           .gap_from = seq,
+                                           .gap_to = seq,
+                                           .reason = reason,
+                                           .boot_id = main_.boot_id()}));
+  return {};
+}
+
 Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from) {
   if (start.seq <= main_.last_seq()) return {};
   VXS_TRY(aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us));

@@ -59,6 +59,7 @@ class CommitWriter {
                                           Seq gap_from, Seq gap_to, std::uint64_t changes,
                                           std::string_view reason,
                                           std::span<const DomainSnapshot> domains = {});
+  [[nodiscard]] Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason);
   [[nodiscard]] Result<void> add_reset(const StartRecord& start, Seq from);
 
   void set_lag(std::int64_t lag_us) noexcept { lag_us_ = lag_us; }

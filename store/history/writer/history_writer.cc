@@ -73,6 +73,11 @@ void HistoryWriter::write_socket_file() {
   (void)files_.write_state("socket", text, false);
 }
 
+Result<void> HistoryWriter::remove_superseded_packs() {
+  VXS_TRY(compactor_->remove_expired(PackCompactor::Clock::now() + PackCompactor::kGracePeriod));
+  return {};
+}
+
 void HistoryWriter::remove_socket_file() {
   if (!options_.socket.empty()) (void)files_.remove("vxenstored/socket");
 }
@@ -116,6 +121,11 @@ Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t
                                          std::span<const DomainSnapshot> domains) {
   VXS_TRY(check_usable());
   return commits_->add_snapshot(tree, seq, time_us, gap_from, gap_to, changes, reason, domains);
+}
+
+Result<void> HistoryWriter::add_gap(Seq seq, std::int64_t time_us, std::string_view reason) {
+  VXS_TRY(check_usable());
+  return commits_->add_gap(seq, time_us, reason);
 }
 
 Result<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {

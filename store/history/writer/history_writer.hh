@@ -109,6 +109,9 @@ class HistoryWriter {
                                           Seq gap_from, Seq gap_to, std::uint64_t changes,
                                           std::string_view reason,
                                           std::span<const DomainSnapshot> domains = {});
+  /// Writes a gap commit with the tree of its parent. Use it if changes may be missing before `seq`
+  /// and the resulting state is unknown too. REQUIRES: there is a commit, and `seq` is newer.
+  [[nodiscard]] Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason);
   /// Adds `start`, a record at which the state was reset, as a commit with the empty tree and the
   /// reason for the reset. Any records from `from` up to but excluding `start` are reported as
   /// missing. Later records apply to the empty tree.
@@ -121,6 +124,9 @@ class HistoryWriter {
   /// Runs one bounded step of background work: redaction, size enforcement, indexing or compaction.
   /// Returns false if there is nothing to do.
   [[nodiscard]] Result<bool> maintain();
+  /// Deletes the superseded packs without waiting for the end of their grace period. Call it before
+  /// closing a repository that no writer will open again. Error: kIo.
+  [[nodiscard]] Result<void> remove_superseded_packs();
   /// Removes the socket path from the repository, so that readers stop asking the daemon to
   /// publish. Call it at shutdown, after everything has been published.
   void remove_socket_file();

@@ -50,26 +50,25 @@ class NewHistory final : public ingest::HistorySink {
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
 
-  Result<void> open(std::string_view boot_id) override {
+  Result<void> open(const ingest::Snapshot& snapshot) override {
     VXS_TRY(create_directory());
     is_unfinished_ = true;
     // Every change gets its own commit, however fast a guest wrote.
     const store::HistoryOptions options{.repository = path_,
                                         .host = "unknown",
-                                        .boot_id = std::string(boot_id),
+                                        .boot_id = snapshot.boot_id,
                                         .version = std::string(version()),
                                         .sync = false,
                                         .squash_rate = 0,
                                         .guest_burst_bytes = 0,
                                         .redact = config::Config().redaction_rules()};
     writer_ = VXS_TRY(store::open_history_writer(*env_, options));
-    return {};
+    return writer_->add_snapshot(snapshot.tree, 1, snapshot.time_us, 0, 0, 0, snapshot.reason,
+                                 snapshot.domains);
   }
 
-  Result<void> add_snapshot(const ingest::Snapshot& snapshot) override {
-    const Seq gap = snapshot.is_gap ? snapshot.seq : 0;
-    VXS_TRY(writer_->add_snapshot(snapshot.tree, snapshot.seq, snapshot.time_us, gap, gap, 0,
-                                  snapshot.reason, snapshot.domains));
+  Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason) override {
+    VXS_TRY(writer_->add_gap(seq, time_us, reason));
     return publish_if_full();
   }
 
@@ -86,6 +85,7 @@ class NewHistory final : public ingest::HistorySink {
   Result<void> finish() {
     VXS_TRY(writer_->publish());
     for (bool has_work = true; has_work;) has_work = VXS_TRY(writer_->maintain());
+    VXS_TRY(writer_->remove_superseded_packs());
     is_unfinished_ = false;
     return {};
   }

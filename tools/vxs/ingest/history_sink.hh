@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "store/base/result.hh"
@@ -14,11 +15,11 @@
 
 namespace vxs::ingest {
 
+/// The first commit, which has the sequence number 1.
 struct Snapshot {
+  std::string boot_id;
   const store::Tree& tree;
-  Seq seq = 0;
   std::int64_t time_us = 0;
-  bool is_gap = false;
   std::string_view reason;
   std::span<const store::DomainSnapshot> domains{};
 };
@@ -28,9 +29,9 @@ struct Snapshot {
 class HistorySink {
  public:
   virtual ~HistorySink() = default;
-  /// Called once, before the first snapshot, which precedes all records.
-  [[nodiscard]] virtual Result<void> open(std::string_view boot_id) = 0;
-  [[nodiscard]] virtual Result<void> add_snapshot(const Snapshot& snapshot) = 0;
+  /// Called once, before the other methods.
+  [[nodiscard]] virtual Result<void> open(const Snapshot& snapshot) = 0;
+  [[nodiscard]] virtual Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason) = 0;
   [[nodiscard]] virtual Result<void> add(const store::Record& record) = 0;
   [[nodiscard]] virtual Result<void> add_reset(const store::StartRecord& start) = 0;
 };

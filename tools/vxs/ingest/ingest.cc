@@ -78,8 +78,9 @@ Result<IngestReport> ingest_dump(const std::vector<Input>& inputs, const IngestO
                     ": the location of its nodes is unknown; hint: name the path that xenstore-ls "
                     "listed with --root, or use the output of 'xenstore-ls -f'");
   }
-  VXS_TRY(sink.open(store::ingested_boot_id(source, 1)));
-  VXS_TRY(sink.add_snapshot({.tree = state.tree, .seq = 1, .reason = "xenstore-ls dump"}));
+  VXS_TRY(sink.open({.boot_id = store::ingested_boot_id(source, 1),
+                     .tree = state.tree,
+                     .reason = "xenstore-ls dump"}));
   return IngestReport{.source = source, .nodes = nodes, .counts = {}, .end_us = {}};
 }
 

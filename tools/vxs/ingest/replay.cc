@@ -18,8 +18,6 @@ constexpr std::size_t kMaxOpenTransactionBytes = std::size_t{32} << 20U;
 constexpr std::size_t kMaxSockets = 65'536;
 constexpr std::size_t kMaxOrphans = 1024;
 constexpr std::size_t kBytesPerOwnedPath = 80;
-/// Each gap is a snapshot of the whole tree. This bounds their total size, in bytes of the tree.
-constexpr std::uint64_t kMaxGapWork = std::uint64_t{1} << 30U;
 constexpr std::int64_t kRefusalWindowUs = 10 * kSecondUs;
 constexpr unsigned kRefusalsPerWindow = 3;
 constexpr std::size_t kMaxRefusalPath = 256;
@@ -146,10 +144,18 @@ Result<void> Replay::begin(std::int64_t time_us) {
     std::vector<store::Change> changes;
     apply_operation(state_, operation_on(EventKind::kMkdir, path), 1, changes);
   }
-  for (const DomId domid : survey_.introduced()) domain_of(domid).is_introduced = true;
-  VXS_TRY(sink_.open(store::ingested_boot_id(source_, 1)));
-  return add_snapshot(false, source_.is_partial ? "the log begins after the start of the daemon"
-                                                : "the log begins at the start of the daemon");
+  std::vector<store::DomainSnapshot> introduced;
+  for (const DomId domid : survey_.introduced()) {
+    domain_of(domid).is_introduced = true;
+    introduced.push_back({.domid = domid, .incarnation = domain_of(domid).incarnation});
+  }
+  seq_ = 1;
+  return sink_.open({.boot_id = store::ingested_boot_id(source_, 1),
+                     .tree = state_.tree,
+                     .time_us = time_us_,
+                     .reason = source_.is_partial ? "the log begins after the start of the daemon"
+                                                  : "the log begins at the start of the daemon",
+                     .domains = introduced});
 }
 
 void Replay::clear_tree() {
@@ -465,34 +471,11 @@ Result<void> Replay::restart() {
 }
 
 Result<void> Replay::add_gap(const Line& line) {
-  if (last_gap_seq_ == seq_ || gap_work_ > kMaxGapWork) return {};
-  gap_work_ += state_.bytes() + domains_.size() * sizeof(Domain);
+  if (last_gap_seq_ == seq_) return {};
   ++counts_.gaps;
-  VXS_TRY(add_snapshot(true, "the log is incomplete at line " + std::to_string(line.number)));
-  if (gap_work_ > kMaxGapWork) {
-    warnings_.add(line, "the log has too many gaps, so the history does not mark the later ones");
-  }
-  // A snapshot makes the writer return to the boot ID with which it was opened.
-  if (counts_.restarts != 0) {
-    const std::string boot_id = store::ingested_boot_id(source_, counts_.restarts + 1);
-    VXS_TRY(sink_.add(store::StartRecord{.seq = ++seq_, .time_us = time_us_, .boot_id = boot_id}));
-  }
-  last_gap_seq_ = seq_;
-  return {};
-}
-
-Result<void> Replay::add_snapshot(bool is_gap, std::string_view reason) {
-  std::vector<store::DomainSnapshot> introduced;
-  for (const auto& [domid, domain] : domains_) {
-    if (domain.is_introduced)
-      introduced.push_back({.domid = domid, .incarnation = domain.incarnation});
-  }
-  return sink_.add_snapshot({.tree = state_.tree,
-                             .seq = ++seq_,
-                             .time_us = time_us_,
-                             .is_gap = is_gap,
-                             .reason = reason,
-                             .domains = introduced});
+  last_gap_seq_ = ++seq_;
+  return sink_.add_gap(seq_, time_us_,
+                       "the log is incomplete at line " + std::to_string(line.number));
 }
 
 Result<void> Replay::finish(std::int64_t time_us) {

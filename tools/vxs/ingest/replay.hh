@@ -107,7 +107,6 @@ class Replay {
   Result<void> flush_refusals(DomId domid);
   Result<void> restart();
   Result<void> add_gap(const Line& line);
-  Result<void> add_snapshot(bool is_gap, std::string_view reason);
   Result<void> add_state(const store::StateChange& change);
 
   /// Starts a new instance of the domain if there is none.
@@ -128,7 +127,6 @@ class Replay {
   bool has_started_ = false;  // The first kStart event has been seen.
   Seq seq_ = 0;
   Seq last_gap_seq_ = 0;
-  std::uint64_t gap_work_ = 0;
   std::int64_t time_us_ = 0;
   Incarnation last_incarnation_ = 0;
   ConnectionId last_connection_ = 0;

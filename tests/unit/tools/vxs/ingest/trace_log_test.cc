@@ -122,7 +122,7 @@ TEST(TraceLogTest, InfersDomainsOfConnectionsThatPredateTheLog) {
 TEST(TraceLogTest, LostRequestGivesGap) {
   EXPECT_EQ(trace_records({"0xb WRITE (/a 1)", "OUT 0xb WRITE (OK )", "0xb WRITE (/b 1)",
                            "IN 0xb WRITE (/c", "0xb WRITE (/d 1)"}),
-            (Lines{"socket-2: /a=1", "gap 5", "socket-2: /b=1", "gap 5", "socket-2: /d=1"}));
+            (Lines{"socket-2: /a=1", "gap", "socket-2: /b=1", "gap", "socket-2: /d=1"}));
 }
 
 }  // namespace
