@@ -13,32 +13,46 @@
 namespace vxs::store::reader {
 
 /// The nodes of the VM with domid N, where M is any domain:
-///   /local/domain/N  /libxl/N  /xenops/domain/N
-///   /local/domain/M/backend/CLASS/N  /local/domain/M/error/backend/CLASS/N
-///   /local/domain/M/device-model/N
-///   /vm/UUID  /xapi/UUID      while /local/domain/N/vm is "/vm/UUID"
+///
+///     /local/domain/N  /libxl/N  /xenops/domain/N  /local/domain/M/device-model/N
+///     /local/domain/M/backend/CLASS/N  /local/domain/M/error/backend/CLASS/N
+///     /vm/UUID  /xapi/UUID  (if /local/domain/N/vm is "/vm/UUID")
+///
+/// Toolstacks remove some of these after the domain path. The nodes named after the domid therefore
+/// remain the VM's until the domain path is created again, and those named after the UUID until one
+/// of them is created or written again.
 class VmNodes {
  public:
-  /// Finds the UUIDs of `vm` in the history up to `head`. The newest one is assumed to remain
-  /// valid. Errors: kIo.
+  /// Searches the history up to `head`. The newest UUID is assumed to remain valid. Errors: kIo.
   [[nodiscard]] static Result<VmNodes> find(const Repository& repository, const ObjectId& head,
                                             const DomainInstance& vm);
 
   /// Returns true if the node at `path` belonged to the VM when record `seq` changed it.
+  /// REQUIRES: `seq` is between DomainInstance::from_seq and last_seq().
   [[nodiscard]] bool contains(std::string_view path, Seq seq) const;
   /// Returns true if the node at `path` belonged to the VM at any time.
   [[nodiscard]] bool ever_contains(std::string_view path) const;
+  /// Returns false if no descendant of `path` can belong to the VM unless `path` itself does.
+  [[nodiscard]] static bool may_be_shared_ancestor(std::string_view path) noexcept;
+  /// The last record before the domid was reused, or ~0.
+  [[nodiscard]] Seq last_seq() const noexcept { return last_seq_; }
 
  private:
-  /// The inclusive range of records in which the VM had a UUID.
+  /// The inclusive range of records in which the nodes of a UUID belonged to the VM.
   struct UuidRange {
     std::string uuid;
     Seq first = 0, last = 0;
+    Seq unlinked_at = ~Seq{0};  ///< The record that removed the `vm` node, or ~0.
   };
   explicit VmNodes(DomId domid) : domid_(domid) {}
+  Result<void> find_uuids(const Repository& repository, const ObjectId& head,
+                          const DomainInstance& vm);
+  /// Sets the end of each range whose `vm` node was removed.
+  Result<void> find_uuid_reuse(const Repository& repository, const ObjectId& head);
   [[nodiscard]] bool contains(std::string_view path, Seq first, Seq last) const;
 
   DomId domid_;
+  Seq last_seq_ = ~Seq{0};
   std::vector<UuidRange> uuids_;  ///< Newest first.
 };
 

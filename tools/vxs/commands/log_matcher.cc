@@ -11,7 +11,6 @@
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/history/format/refusal.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/commits/entry.hh"
@@ -150,9 +149,9 @@ Result<LogMatcher> LogMatcher::create(const reader::Repository& repository,
   }
   if (!criteria.vm.empty()) {
     const auto vm = VXS_TRY(find_vm(repository, criteria.vm));
-    matcher.selected_vm_ = vm;
     const auto head = VXS_TRY(repository.main_head());
     matcher.vm_nodes_ = VXS_TRY(reader::VmNodes::find(repository, head, vm));
+    matcher.selected_vm_ = {vm.domid, vm.from_seq, matcher.vm_nodes_->last_seq()};
   }
   if (criteria.by.empty() || is_number(criteria.by)) return matcher;
   // A bare name such as "xl" is not looked up among past VMs. To select a past VM, the user must
@@ -234,7 +233,7 @@ bool LogMatcher::key_may_match_vm(const store::CommitKey& key) const {
   // A subtree that was created or removed as a whole may have contained nodes of the VM, unless it
   // belongs to another VM.
   return vm_nodes_->ever_contains(key.text) ||
-         (key.kind == Kind::kSubtree && store::parse_xen_path(key.text).domid.value_or(0) == 0);
+         (key.kind == Kind::kSubtree && reader::VmNodes::may_be_shared_ancestor(key.text));
 }
 
 bool LogMatcher::key_may_match_op(const store::CommitKey& key) const {

@@ -46,7 +46,8 @@ class LogMatcher {
   /// every change in full. Errors: kIo, kDamaged.
   [[nodiscard]] Result<bool> matches(const reader::HistoryCommit& commit) const;
 
-  /// Returns the instance selected by --vm, or nullopt without that option.
+  /// Returns the instance selected by --vm, or nullopt without that option. Its range includes the
+  /// clean-up that follows the removal of its domain path.
   [[nodiscard]] const std::optional<reader::DomainInstance>& selected_vm() const noexcept {
     return selected_vm_;
   }

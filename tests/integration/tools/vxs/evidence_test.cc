@@ -113,7 +113,8 @@ TEST_F(LiveEvidence, QuotaShowsWhichSubtreeFillsDriverDomain) {
   (void)start_guest(2, "app");
   ASSERT_EQ(support::write(netvm, "backend/vif/2/0/feature-sg", "1"), "ENOSPC");
   const std::string refusal =
-      "WRITE netvm:backend/vif/2/0/feature-sg refused: 'nodes' quota of 60 exceeded (ENOSPC)\n";
+      "WRITE /local/domain/1/backend/vif/2/0/feature-sg refused: "
+      "'nodes' quota of 60 exceeded (ENOSPC)\n";
   const std::string output = vxs({"quota", "netvm"});
   EXPECT_THAT(output, HasSubstr("57 nodes in backend/vif (56 children)\n    3 nodes elsewhere\n"));
   EXPECT_THAT(output, HasSubstr(refusal));
@@ -170,6 +171,24 @@ class RecordedEvidence : public history_test::HistoryFixture {
 };
 
 TEST_F(RecordedEvidence, LogOfVmIncludesToolstackNodes) { expect_vm_filter_follows_uuid(); }
+
+TEST_F(RecordedEvidence, LogOfVmIncludesCleanUpButNotSuccessors) {
+  const std::string uuid = kUuid;
+  create_vm(1, "web", uuid);                   // 1, 2
+  scenario.write("/xapi/" + uuid + "/a", "");  // 3
+  scenario.write("/xenops/domain/1/a", "");    // 4
+  scenario.remove("/local/domain/1");          // 5
+  scenario.remove("/xapi/" + uuid);            // 6
+  scenario.remove("/xenops/domain/1");         // 7
+  create_vm(2, "web", uuid);                   // 8, 9
+  scenario.write("/xapi/" + uuid + "/a", "");  // 10
+  scenario.remove("/xapi/" + uuid);            // 11
+  create_vm(1, "db", "2" + uuid.substr(1));    // 12, 13
+  scenario.write("/xenops/domain/1/a", "");    // 14
+  EXPECT_THAT(SampleTest::seqs(vxs({"log", "-r", "web/1"})),
+              ElementsAre("1", "2", "3", "4", "5", "6", "7"));
+  EXPECT_THAT(SampleTest::seqs(vxs({"log", "-r", "db"})), ElementsAre("12", "13", "14"));
+}
 
 TEST_F(RecordedEvidence, RollupsKeepRefusalsVmNodesAndWriteCounts) {
   adjust_options = [](store::HistoryOptions& options) { options.max_size = 2U << 20U; };

@@ -84,15 +84,30 @@ TEST_F(ClientCounting, SumsConnectionsOfOneCommand) {
   EXPECT_EQ(find(0, "a\tb\n").requests, 6U);
 }
 
-TEST_F(ClientCounting, NumberOfCommandsIsBoundedAndBusyOnesStay) {
-  server.remove_connection(run_command("busy", 10));
-  for (int i = 0; i < 500; ++i) server.remove_connection(run_command("once" + std::to_string(i)));
-  EXPECT_EQ(clients().size(), RequestCounters::kMaxCommands);
-  EXPECT_EQ(find(0, "busy").requests, 10U);
-  for (int i = 0; i < 500; ++i) run_command("connected-" + std::to_string(i));
-  EXPECT_EQ(clients().size(), RequestCounters::kMaxCommands + 1);
-  EXPECT_EQ(find(0, std::string(RequestCounters::kOtherCommands)).requests,
-            500 - (RequestCounters::kMaxCommands - 1));
+TEST_F(ClientCounting, ListsAllClientsOverSeveralPages) {
+  for (int i = 10; i < 70; ++i) run_command(std::string(13, '\xff') + std::to_string(i));
+  EXPECT_TRUE(client::parse_client_activity(control({"vxs-clients"})).next);
+  EXPECT_EQ(clients().size(), 61U);
+}
+
+TEST(RequestCounting, NumberOfCommandsIsBoundedAndBusyOnesStay) {
+  RequestCounters counters(0);
+  const auto run = [&](const std::string& command) {
+    daemon::Peer peer;
+    peer.command = command;
+    auto client = counters.open(peer);
+    counters.count_request(*client, peer, {}, "");
+    return client;
+  };
+  for (int i = 0; i < 10; ++i) run("busy");
+  for (int i = 0; i < 500; ++i) run("once" + std::to_string(i));
+  EXPECT_EQ(counters.commands().size(), RequestCounters::kMaxCommands);
+  EXPECT_EQ(counters.commands().at("busy")->requests, 10U);
+  std::vector<std::shared_ptr<daemon::ClientCounters>> connected(500);
+  for (std::size_t i = 0; i < connected.size(); ++i) connected[i] = run(std::to_string(i));
+  EXPECT_EQ(counters.commands().size(), RequestCounters::kMaxCommands + 1);
+  EXPECT_EQ(counters.commands().at(std::string(RequestCounters::kOtherCommands))->requests,
+            500 - RequestCounters::kMaxCommands);
 }
 
 class LargestSubtrees : public testing::Test {
