@@ -32,7 +32,9 @@ std::string_view area_of(std::string_view path) noexcept {
 
 RefusalLimiter::Class& RefusalLimiter::class_of(const RefusalCause& cause, std::string_view path,
                                                 std::int64_t now_us) {
-  Kind kind = reads_node(cause.request) ? Kind::kDeniedRead : Kind::kDeniedWrite;
+  // Drivers and `xl devd` routinely read and remove the nodes of a device that is already gone.
+  const bool is_routine = reads_node(cause.request) || cause.request == protocol::MessageType::kRm;
+  Kind kind = is_routine ? Kind::kReadOrRemoval : Kind::kOtherDenial;
   if (cause.quota) kind = Kind::kQuota;
   const std::string_view area = area_of(path);
   for (Class& known : classes_) {

@@ -1,10 +1,11 @@
-// Selects which of one guest's refused requests are recorded, and when (docs/reference/
-// git-format.md, "Refused requests"). Reads no clock: times are monotonic, in microseconds.
+// Selects which of one guest's refused requests are recorded, and when
+// (docs/reference/git-format.md, "Refused requests"). Reads no clock: the caller passes monotonic
+// times in microseconds.
 //
-// Refusals are divided into 15 classes by their cause (a denied read, another denied request or a
-// quota) and by the area of their path (device, backend, control, error or any other). Each class
-// has its own token bucket, so refusals of one class never delay those of another. Every event
-// costs one token, which bounds the rate whatever the guest does.
+// Refusals are divided into 15 classes by their cause (a denied read or removal, another denied
+// request, or a quota) and by the area of their path (device, backend, control, error or any
+// other). Each class has its own token bucket, so refusals of one class never delay those of
+// another. Every event costs one token, which bounds the rate whatever the guest does.
 //
 // A new refusal is recorded at once. Its repeats are counted and recorded at growing intervals, and
 // only from the upper half of the bucket, which leaves the lower half for new refusals.
@@ -65,7 +66,7 @@ class RefusalLimiter {
   [[nodiscard]] bool has_pending() const noexcept { return pending_count_ != 0; }
 
  private:
-  enum class Kind : std::uint8_t { kDeniedRead, kDeniedWrite, kQuota };
+  enum class Kind : std::uint8_t { kReadOrRemoval, kOtherDenial, kQuota };
   struct Entry {
     Event pending;  ///< Its count may be 0.
     std::int64_t last_refusal_us = 0;
@@ -73,7 +74,7 @@ class RefusalLimiter {
     std::int64_t interval_us = 0;  ///< The wait after `last_event_us`; 0 if the refusal is new.
   };
   struct Class {
-    Kind kind = Kind::kDeniedRead;
+    Kind kind = Kind::kReadOrRemoval;
     std::string_view area;     ///< Has static lifetime.
     std::int64_t full_us = 0;  ///< The time at which the bucket is full again.
     std::vector<Entry> entries{};

@@ -144,8 +144,7 @@ Result<void> Replay::begin(std::int64_t time_us) {
   for (const DomId domid : survey_.existing()) {
     const std::string path = domain_path(domid);
     std::vector<store::Change> changes;
-    apply_operation(state_, operation_on(EventKind::kMkdir, path), 1,
-                    changes);
+    apply_operation(state_, operation_on(EventKind::kMkdir, path), 1, changes);
   }
   for (const DomId domid : survey_.introduced()) domain_of(domid).is_introduced = true;
   VXS_TRY(sink_.open(store::ingested_boot_id(source_, 1)));
@@ -404,8 +403,7 @@ Result<void> Replay::remove_orphans() {
   const std::vector<std::string> paths = std::exchange(orphans_, {});
   std::vector<store::Change> changes;
   for (const std::string& path : paths) {
-    apply_operation(state_, operation_on(EventKind::kRm, path), seq_ + 1,
-                    changes);
+    apply_operation(state_, operation_on(EventKind::kRm, path), seq_ + 1, changes);
   }
   if (changes.empty()) return {};
   const std::string note = "clean up after dom" + std::to_string(last_released_) + " (released)";

@@ -18,8 +18,9 @@ namespace {
 constexpr std::size_t kBufferBytes = 64 << 10;
 /// end_of_item() flushes the buffer if this much time has passed since the last flush.
 constexpr std::chrono::milliseconds kFlushInterval{50};
-/// The only non-ASCII characters that are not escaped: the arrow and ellipsis of commit subjects.
-constexpr std::array<std::string_view, 2> kAllowedUtf8{"\xe2\x86\x92", "\xe2\x80\xa6"};
+/// The only non-ASCII characters that are not escaped: the arrow, ellipsis and multiplication sign
+/// of commit messages.
+constexpr std::array<std::string_view, 3> kAllowedUtf8{"\xe2\x86\x92", "\xe2\x80\xa6", "\xc3\x97"};
 
 std::string_view escape_sequence(Colour colour) {
   switch (colour) {
@@ -51,10 +52,14 @@ void append_printable(std::string& out, std::string_view text) {
     const auto byte = static_cast<unsigned char>(text[i]);
     if ((byte >= 0x20 && byte < 0x7f) || byte == '\n' || byte == '\t') {
       out += text[i];
-    } else if (std::find(kAllowedUtf8.begin(), kAllowedUtf8.end(), text.substr(i, 3)) !=
-               kAllowedUtf8.end()) {
-      out += text.substr(i, 3);
-      i += 2;
+      continue;
+    }
+    const auto* const allowed = std::ranges::find_if(kAllowedUtf8, [&](std::string_view character) {
+      return text.substr(i).starts_with(character);
+    });
+    if (allowed != kAllowedUtf8.end()) {
+      out += *allowed;
+      i += allowed->size() - 1;
     } else {
       out += "\\x";
       out += kHex[byte >> 4];

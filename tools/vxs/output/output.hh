@@ -1,9 +1,9 @@
 // Buffered standard output for vxs, with optional colours and protection against terminal escape
 // sequences in guest-controlled data.
 //
-// Only printable ASCII, newline, tab, and the arrow and ellipsis used in commit subjects are
-// written unchanged. Every other byte is printed as \xNN. The only escape sequences in the output
-// are the colour codes that Output adds itself. write_raw(), used for --raw, bypasses the escaping.
+// Only printable ASCII, newline, tab, and the characters →, … and × of commit messages are written
+// unchanged. Every other byte is printed as \xNN. The only escape sequences in the output are the
+// colour codes that Output adds itself. write_raw(), used for --raw, bypasses the escaping.
 #pragma once
 
 #include <unistd.h>

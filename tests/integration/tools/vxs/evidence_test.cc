@@ -39,6 +39,13 @@ TEST(RefusalText, RoundTripsAndRejectsMalformedText) {
 
 class LiveEvidence : public testing::Test {
  protected:
+  LiveEvidence() {
+    // The daemon creates the repository in the background.
+    EXPECT_TRUE(support::eventually([&] { return run({"log"}).exit_code == 0; }));
+  }
+  [[nodiscard]] VxsResult run(const std::vector<std::string>& arguments) const {
+    return run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon_.dir()}, {"XENSTORED_PATH", ""}});
+  }
   support::FakeGuest& start_guest(std::uint32_t domid, const std::string& name) {
     machine_.create_domain(domid);
     EXPECT_EQ(support::create_domain_path(dom0_, domid), "");
@@ -48,10 +55,9 @@ class LiveEvidence : public testing::Test {
     return guest;
   }
   [[nodiscard]] std::string vxs(const std::vector<std::string>& arguments) const {
-    const VxsResult run =
-        run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon_.dir()}, {"XENSTORED_PATH", ""}});
-    EXPECT_EQ(run.exit_code, 0) << run.err;
-    return run.out;
+    const VxsResult result = run(arguments);
+    EXPECT_EQ(result.exit_code, 0) << result.err;
+    return result.out;
   }
   [[nodiscard]] nlohmann::json first_object(std::vector<std::string> arguments) const {
     arguments.emplace_back("--json");
@@ -143,7 +149,9 @@ class RecordedEvidence : public history_test::HistoryFixture {
   std::string logged_values(const std::string& vm) {
     std::string values;
     for (const std::string& line : SampleTest::lines(vxs({"log", "-r", "--vm", vm}))) {
-      if (line.ends_with("v" + line.substr(line.size() - 1))) values += line.back();
+      for (const char digit : std::string("123456789")) {
+        if (line.find(std::string(" v") + digit) != std::string::npos) values += digit;
+      }
     }
     return values;
   }

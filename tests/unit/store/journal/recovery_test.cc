@@ -302,6 +302,25 @@ TEST_F(RecoveryTest, OtherSegmentVersionsAreRejectedAndLeftUnchanged) {
   }
 }
 
+TEST_F(RecoveryTest, OnlyRefusalIsMarkedSkippable) {
+  env.set_memory_file_system(true);
+  Workload w(env, small_options(Durability::kProcess), 11);
+  fill(w, 2);
+  ASSERT_TRUE(w.journal->append(
+      StateRecord{.seq = 3, .change = RequestRefused{.request = "READ", .error = "EACCES"}}));
+  ASSERT_TRUE(w.journal->append(StateRecord{.seq = 4, .change = ConnectionReset{}}));
+  const std::string file = segments().front();
+  const std::string bytes = env.contents(file);
+  SegmentIdentity identity;
+  ASSERT_EQ(decode_identity(bytes, identity), HeaderState::kGood);
+  for (const Seq seq : {2U, 3U, 4U}) {
+    const auto frame =
+        parse_frame(std::string_view(bytes).substr(find_seq(file, seq)), identity.seed());
+    ASSERT_TRUE(frame);
+    EXPECT_EQ(frame->flags == kFrameMaySkip, seq == 3) << seq;
+  }
+}
+
 TEST_F(RecoveryTest, SkipsUnknownRecordTypeOnlyIfMarkedSkippable) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 11);

@@ -114,8 +114,9 @@ TEST_F(Refusals, FloodHidesNeitherOtherAreasNorQuotaHitsNorOtherGuests) {
   for (int i = 0; i < 1000; ++i) {
     ASSERT_EQ(write(guest, "attr/" + std::to_string(i), ""), "EACCES");
     ASSERT_EQ(read(guest, "device/" + std::to_string(i)), "EACCES");
+    ASSERT_EQ(call(guest, wire::kRm, zstrings({"backend/" + std::to_string(i)})), "EACCES");
   }
-  EXPECT_EQ(take_refusals().size(), 2 * RefusalLimiter::kBurst);
+  EXPECT_EQ(take_refusals().size(), 3 * RefusalLimiter::kBurst);
   for (const std::string area : {"device", "backend", "control", "error"}) {
     ASSERT_EQ(write(guest, area + "/x", ""), "EACCES");
     EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/" + area + "/x EACCES 1"));
