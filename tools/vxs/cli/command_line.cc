@@ -188,7 +188,9 @@ std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& gr
       "  0  Success\n"
       "  1  Nothing matched, or a problem was found\n"
       "  2  Invalid command line or configuration\n"
-      "  3  The daemon, journal or history cannot be accessed");
+      "  3  The daemon, journal or history cannot be accessed\n"
+      "  4  (why) An operation is still in progress\n"
+      "  5  (why) The answer is unknown");
   exit_code = kExitOk;
   if (argc <= 1) {
     std::cout << format_help(app);

@@ -40,8 +40,7 @@ bool is_real_vm(const Lifecycle& vm) {
 
 bool may_be_in_crash_loop(const Lifecycle& vm) {
   const bool is_young = vm.cutoff.at.time_us - vm.created_at.time_us < 2 * kMaxLoopUptime;
-  return is_young && !vm.name.empty() && vm.has_shutdown_events &&
-         (vm.has_crashed() || !vm.shut_down_at);
+  return is_young && !vm.name.empty() && vm.has_times && (vm.has_crashed() || !vm.shut_down_at);
 }
 
 }  // namespace
@@ -114,8 +113,7 @@ Result<std::vector<diagnosis::EarlierRun>> Investigator::find_earlier_crashes(
       return true;
     const std::string file = reader::domain_file(*repository_, record.tree, domid);
     const auto start_us = parse_utc_time(store::domain_file_value(file, "introduced"));
-    const bool has_crashed = event == "shutdown crash" || event == "shutdown watchdog";
-    if (!has_crashed || !start_us || record.time_us - *start_us > kMaxLoopUptime) return false;
+    if (!start_us || record.time_us - *start_us > kMaxLoopUptime || !is_crash(record)) return false;
     runs.push_back({domid, *start_us, {record.time_us, record.seq(), {}}});
     restart_us = *start_us;
     return runs.size() < kMaxEarlierCrashes;
@@ -132,6 +130,20 @@ Result<std::vector<diagnosis::EarlierRun>> Investigator::find_earlier_crashes(
                                       std::ranges::all_of(reader::expand_records(*commit), add_run);
                              }));
   return runs;
+}
+
+bool Investigator::is_crash(const reader::HistoryCommit& shutdown) const {
+  const std::string_view event = shutdown.domain_event();
+  if (event != "shutdown unknown") return event == "shutdown crash" || event == "shutdown watchdog";
+  const auto head = reader::read_commit_head(*repository_, shutdown.id);
+  bool has_crashed = false;
+  const auto judge = [&](const Instance& instance) -> Result<bool> {
+    has_crashed = instance.diagnosis.vm.has_crashed();
+    return false;
+  };
+  const InstanceQuery query{.domids = {shutdown.message.domid().value_or(0)}};
+  return head && Investigator(*repository_, *head, head->time_us).for_each(query, false, judge) &&
+         has_crashed;
 }
 
 Result<Instance> Investigator::find(const std::string& vm) const {

@@ -83,6 +83,9 @@ class Investigator {
   [[nodiscard]] Result<std::vector<diagnosis::EarlierRun>> find_earlier_crashes(
       const std::string& name, const InstanceCommit& start) const;
 
+  /// Whether a shutdown event is a crash or, if it has no reason, looks like one.
+  [[nodiscard]] bool is_crash(const store::reader::HistoryCommit& shutdown) const;
+
   const store::reader::Repository* repository_;
   store::reader::CommitHead head_;
   std::int64_t now_us_;

@@ -204,7 +204,11 @@ class AccessLogParser {
     if (operation == "w event") {
       // The first event of a watch shows that it was registered.
       auto& request = state_of(record.client).request;
-      if (request && request->name == "WATCH") request.reset();
+      if (request && request->name == "WATCH") {
+        request.reset();
+      } else if (trim(record.data).starts_with("@releaseDomain")) {
+        push(Kind::kNotified, record.client, 0);
+      }
     } else if (operation == "error") {
       handle_error(record, trim(record.data));
     } else if (operation == "commit" || operation == "coalesce") {

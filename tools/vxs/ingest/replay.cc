@@ -5,6 +5,8 @@
 #include <limits>
 
 #include "protocol/path.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/xen_path.hh"
 #include "transactions/operation.hh"
@@ -21,6 +23,8 @@ constexpr std::size_t kBytesPerOwnedPath = 80;
 constexpr std::int64_t kRefusalWindowUs = 10 * kSecondUs;
 constexpr unsigned kRefusalsPerWindow = 3;
 constexpr std::size_t kMaxRefusalPath = 256;
+/// The longest delay between a cause and its effect, allowing for logs that have whole seconds.
+constexpr std::int64_t kReactionUs = 2 * kSecondUs;
 
 std::string domain_path(DomId domid) {
   std::string path;
@@ -205,6 +209,9 @@ Result<void> Replay::dispatch(LogEvent&& event) {
       return event.error.empty() && client.domid != 0 ? introduce(client.domid) : Result<void>();
     case EventKind::kRelease:
       return event.error.empty() && client.domid != 0 ? release(client.domid) : Result<void>();
+    case EventKind::kNotified:
+      note_notification(client);
+      return {};
     case EventKind::kOrphan:
       orphans_.push_back(std::move(event.path));
       return {};
@@ -292,6 +299,7 @@ Result<void> Replay::commit(std::span<const LogEvent> requests, TxId id) {
   const Client client = requests.front().client;
   const std::string command =
       client.socket == 0 ? std::string() : "socket-" + std::to_string(client.socket);
+  for (const LogEvent& request : requests) VXS_TRY(infer_shutdown(request));
   std::vector<store::Change> changes;
   for (const LogEvent& request : requests) {
     // One request can create 1,500 nodes, so a single transaction could exhaust the memory.
@@ -372,6 +380,34 @@ Result<void> Replay::add_state(const store::StateChange& change) {
   return sink_.add(store::StateRecord{.seq = ++seq_, .time_us = time_us_, .change = change});
 }
 
+void Replay::note_notification(Client client) {
+  if (client.socket == 0 || time_us_ - last_release_us_ <= kSecondUs) return;
+  if (time_us_ - notified_us_ > kReactionUs || notified_.size() == kMaxSockets) notified_.clear();
+  notified_.insert(client.socket);
+  notified_us_ = time_us_;
+}
+
+// No log names the domain that shut down. But its toolstack reacts to @releaseDomain, and first
+// removes the domain's device model or console.
+Result<void> Replay::infer_shutdown(const LogEvent& request) {
+  if (request.kind != EventKind::kRm || !notified_.contains(request.client.socket) ||
+      time_us_ - notified_us_ > kReactionUs)
+    return {};
+  std::string_view rest = request.path;
+  std::optional<DomId> domid = host_domain(rest);
+  if (consume_prefix(rest, "/local/domain/0/device-model/")) {
+    domid = parse_integer<DomId>(rest);
+  } else if (!domid || rest != domain_path(*domid) + "/console") {
+    return {};
+  }
+  const auto found = domains_.find(domid.value_or(0));
+  if (found == domains_.end() || !found->second.is_introduced ||
+      std::exchange(found->second.has_shut_down, true))
+    return {};
+  notified_.erase(request.client.socket);
+  return add_state(store::DomainShutdown{.domid = *domid, .seen = true});
+}
+
 Result<void> Replay::introduce(DomId domid) {
   discard_transactions({.domid = domid});
   Domain& domain = domain_of(domid);
@@ -386,6 +422,8 @@ Result<void> Replay::release(DomId domid) {
   if (found == domains_.end()) return {};
   VXS_TRY(flush_refusals(domid));
   last_released_ = domid;
+  last_release_us_ = time_us_;
+  notified_.clear();
   // oxenstored does not log the removal of the domain's nodes.
   for (const std::string& path : found->second.owned) {
     const store::Node* node = state_.tree.find(path);

@@ -73,6 +73,7 @@ class Replay {
     Incarnation incarnation = 0;
     ConnectionId connection = 0;
     bool is_introduced = false;
+    bool has_shut_down = false;
     bool has_lost_path = false;  ///< Its domain path was removed.
     /// The paths that SET_PERMS gave to the domain. They may since have changed or disappeared.
     std::set<std::string> owned;
@@ -96,6 +97,9 @@ class Replay {
   void discard_transactions(Client client, std::optional<TxId> id = std::nullopt);
   void discard_oldest_transactions(const Line& line);
 
+  void note_notification(Client client);
+  /// Adds a shutdown event if `request` starts the teardown that a shutdown has triggered.
+  Result<void> infer_shutdown(const LogEvent& request);
   Result<void> introduce(DomId domid);
   Result<void> release(DomId domid);
   void forget(DomId domid);
@@ -136,6 +140,10 @@ class Replay {
   Transactions transactions_;
   std::size_t transaction_bytes_ = 0;
   DomId last_released_ = 0;
+  std::int64_t last_release_us_ = 0;
+  /// The sockets that have just received a @releaseDomain event which no release explains.
+  std::set<std::uint32_t> notified_;
+  std::int64_t notified_us_ = 0;
   std::vector<std::string> orphans_;
 };
 

@@ -258,6 +258,8 @@ class TraceLogParser {
       handle_request(connection, type, *payload);
     } else if (type == "WATCH_EVENT") {
       if (!connection.is_identified) identify_by_event(connection, *payload);
+      if (payload->starts_with("@releaseDomain"))
+        queue_.push({.kind = Kind::kNotified, .line = line_, .client = connection.client});
     } else if (record.direction != "OUT(START)") {
       handle_reply(connection, type, *payload);
     }

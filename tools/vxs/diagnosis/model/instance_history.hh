@@ -86,7 +86,7 @@ struct InstanceHistory {
 
   // The limits of the source.
   bool has_times = true;            ///< False for a dump.
-  bool has_shutdown_events = true;  ///< False for an ingested log or dump.
+  bool has_shutdown_events = true;  ///< False if shutdowns may be missing, as in a log.
   bool is_partial = false;          ///< The absence of a node proves nothing.
 };
 
