@@ -123,13 +123,8 @@ class Explanation {
 
   void write_next_step() const {
     if (diagnosis_.findings.empty() || diagnosis_.findings.front().hint.empty()) return;
-    const Finding& first = diagnosis_.findings.front();
     out_.write("\n");
-    write_wrapped(
-        out_, Colour::kBold,
-        fmt::format("{}: {}.",
-                    first.verdict == Verdict::kInProgress ? "If it does not continue" : "Next",
-                    first.hint));
+    write_wrapped(out_, Colour::kBold, fmt::format("Next: {}.", diagnosis_.findings.front().hint));
   }
 
  private:

@@ -25,7 +25,9 @@ void add_text(Json& json, const std::string& key, std::string_view text) {
 Json step_json(const diagnosis::Step& step) {
   Json json{{"time", stamp_time(step.stamp)}, {"seq", step.stamp.seq}};
   add_text(json, "author", step.stamp.is_inferred ? "" : step.stamp.actor.name);
-  add_bytes(json, "text", fmt::format("{} {}", step.subject, step.text));
+  const bool is_message = step.is_error && step.text.find(' ') != std::string::npos;
+  add_bytes(json, "text",
+            fmt::format("{} {}{}", step.subject, is_message ? "error: " : "", step.text));
   return json;
 }
 

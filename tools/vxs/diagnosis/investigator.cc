@@ -26,8 +26,8 @@ using diagnosis::Diagnosis;
 using diagnosis::Lifecycle;
 
 constexpr std::size_t kMinMedianSamples = 3;
-/// The numbers of healthy VMs to sample, and of VMs to examine in order to find them.
-constexpr int kMedianVms = 7, kMaxMedianCandidates = 25;
+/// The numbers of healthy VMs and of all VMs after which the sample is large enough.
+constexpr int kMedianVms = 7, kMaxMedianCandidates = 20;
 
 /// A crash is part of a loop if the VM had run for less than this.
 constexpr std::int64_t kMaxLoopUptime = 10 * diagnosis::kMinute;
@@ -45,10 +45,10 @@ bool may_be_in_crash_loop(const Lifecycle& vm) {
 
 }  // namespace
 
-void SpanMedians::add(const Diagnosis& healthy) {
+void SpanMedians::add(const Diagnosis& sample) {
   // One sample per VM, so that a VM that keeps reconnecting a device does not skew the median.
   std::set<Key> seen;
-  for (const diagnosis::Operation& operation : healthy.operations) {
+  for (const diagnosis::Operation& operation : sample.operations) {
     for (const diagnosis::Span& span : operation.spans) {
       const Key key{operation.kind, span.component, span.device_class, span.action};
       if (span.state == diagnosis::Span::State::kDone && seen.insert(key).second)
@@ -184,10 +184,9 @@ Result<SpanMedians> Investigator::span_medians(const Instance* excluded) const {
   VXS_TRY(for_each({}, false, [&](const Instance& instance) -> Result<bool> {
     const bool is_excluded = excluded != nullptr && excluded->first_seq == instance.first_seq &&
                              excluded->diagnosis.vm.domid == instance.diagnosis.vm.domid;
-    if (!is_excluded && instance.diagnosis.verdict() == diagnosis::Verdict::kHealthy) {
-      medians.add(instance.diagnosis);
-      ++sampled;
-    }
+    if (is_excluded) return true;
+    medians.add(instance.diagnosis);
+    if (instance.diagnosis.verdict() == diagnosis::Verdict::kHealthy) ++sampled;
     return sampled < kMedianVms && ++examined < kMaxMedianCandidates;
   }));
   return medians;

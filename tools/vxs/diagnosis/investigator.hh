@@ -35,7 +35,8 @@ struct Dependent {
 /// The typical duration of each kind of span on this host.
 class SpanMedians {
  public:
-  void add(const diagnosis::Diagnosis& healthy);
+  /// Only the spans that completed count.
+  void add(const diagnosis::Diagnosis& sample);
   /// Returns microseconds, or nullopt if fewer than three VMs had such a span.
   [[nodiscard]] std::optional<std::int64_t> median_us(const diagnosis::Operation& operation,
                                                       const diagnosis::Span& span) const;
@@ -67,7 +68,7 @@ class Investigator {
       const InstanceQuery& query, bool detects_crash_loops,
       const std::function<Result<bool>(const Instance&)>& visit) const;
 
-  /// Returns the medians over the most recent healthy VMs other than `excluded`.
+  /// Returns the medians over the most recent VMs other than `excluded`.
   [[nodiscard]] Result<SpanMedians> span_medians(const Instance* excluded) const;
   /// Returns the VMs that the instance serves or, if it has stopped, served at that time.
   [[nodiscard]] Result<std::vector<Dependent>> dependents(const Instance& instance) const;

@@ -566,7 +566,7 @@ class DeviceRules {
     }
     const bool is_abandoned = !vm_.guest_started_at && !device_.is_hotplugged &&
                               vm_.toolstack != Lifecycle::Toolstack::kXenopsd;
-    if (is_abandoned && vm_.has_times && vm_.last_setup_step().seq <= steps_.back().stamp.seq) {
+    if (is_abandoned && is_late && vm_.last_setup_step().seq <= steps_.back().stamp.seq) {
       // libxl would have killed the script and destroyed the domain.
       return judge(script, {Cause::kToolstackExited, kHotplugScriptTimeout + 5 * kSecond,
                             fmt::format("{} never reported on {}, and {} did not clean up after "

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cctype>
 #include <ranges>
 
 #include "tools/vxs/diagnosis/model/timeouts.hh"
@@ -46,6 +47,10 @@ std::optional<Finding> judge_silence(const Lifecycle& vm, const Wait& wait, cons
   if (cutoff.kind != Cutoff::Kind::kOpen) return std::nullopt;
   finding.cause = Cause::kWaiting;
   finding.verdict = Verdict::kInProgress;
+  if (!finding.hint.empty()) {
+    finding.hint.front() = static_cast<char>(std::tolower(finding.hint.front()));
+    finding.hint.insert(0, "If it does not continue, ");
+  }
   finding.message = fmt::format("{} has been waiting {}{} for {} to {}", subject,
                                 wait.since.is_inferred ? "at least " : "",
                                 tools::format_elapsed(waited_us), actor, wait.action);
