@@ -84,7 +84,9 @@ Server::~Server() { head_.set_ledger(nullptr); }
 void Server::handle(Connection& connection, const Header& header, std::string_view payload) {
   assert(connection.ready());
   ++connection.ordinal;
-  if (!connection.counters) connection.counters = request_counters_.open(connection.peer());
+  if (!connection.counters) [[unlikely]] {
+    connection.counters = request_counters_.open(connection.peer());
+  }
   request_counters_.count_request(*connection.counters, connection.peer(), header, payload);
   if (observer_.wants(TraceSwitch::kIo)) observer_.request_in(connection.peer(), header, payload);
   // If the request has to wait, execute_held() executes it later.
@@ -102,7 +104,9 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
   const auto finish = [&](const Reply& reply) {
     recorder_.set_current_request({});
     if (!reply.sent) {
-      if (const auto error = delivery_.respond(request, reply)) refusals_.on_error(request, *error);
+      if (const auto error = delivery_.respond(request, reply)) [[unlikely]] {
+        refusals_.on_error(request, *error);
+      }
     }
     committer_.set_journal_full(false);
     delivery_.end_request();

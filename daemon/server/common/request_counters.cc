@@ -8,14 +8,14 @@
 namespace vxs::daemon {
 namespace {
 
-/// Samples are 1 to 128 requests apart. The distance varies, so that a loop of any length is
+/// Samples are 1 to 256 requests apart. The distance varies, so that a loop of any length is
 /// sampled at all its positions.
-constexpr std::uint64_t kMaxSampleDistance = 128;
+constexpr std::uint64_t kMaxSampleDistance = 256;
 constexpr std::size_t kMaxSampledPathBytes = 200;
 /// A path is reported only with at least this weight.
 constexpr std::uint32_t kMinReportedWeight = 3;
 /// All weights are halved when one reaches this value, so that old samples fade.
-constexpr std::uint32_t kMaxSampleWeight = 64;
+constexpr std::uint32_t kMaxSampleWeight = 32;
 
 }  // namespace
 

@@ -160,6 +160,7 @@ class RecordedEvidence : public history_test::HistoryFixture {
     const std::string other = "2" + uuid.substr(1);
     create_vm(1, "web", uuid);
     create_vm(11, "other", other);
+    scenario.write("/local/domain/12/name", "web-dm");
     scenario.write("/vm/" + uuid + "/rtc/timeoffset", "v1");
     scenario.write("/xapi/" + uuid + "/private/vif/0/bridge", "v2");
     scenario.write("/xenops/domain/1/device/vif/0/id", "v3");
