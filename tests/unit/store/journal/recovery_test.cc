@@ -305,7 +305,7 @@ TEST_F(RecoveryTest, OtherSegmentVersionsAreRejectedAndLeftUnchanged) {
 TEST_F(RecoveryTest, OnlyRefusalIsMarkedSkippable) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 11);
-  fill(w, 2);
+  ASSERT_TRUE(w.open() && w.commit() && w.commit());
   ASSERT_TRUE(w.journal->append(
       StateRecord{.seq = 3, .change = RequestRefused{.request = "READ", .error = "EACCES"}}));
   ASSERT_TRUE(w.journal->append(StateRecord{.seq = 4, .change = ConnectionReset{}}));
