@@ -136,7 +136,7 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
                          record.time_us, make_message(parts));
   vm_names_.end_record();
   main_.advance(commit, root, record.seq, record.time_us);
-  const auto result = add_splits(record.seq, record.time_us);
+  auto result = add_splits(record.seq, record.time_us);
   if (!parts.by_daemon) charge(record.origin.domid);
   return result;
 }
@@ -284,7 +284,7 @@ Result<void> CommitWriter::flush_squash() {
       main_.write_commit(*root, {&parent, 1}, format_author(author), time_us, squash_.message());
   if (squash_.count() > 1) stats_.squashed += squash_.count();
   main_.advance(commit, *root, seq, time_us, first_seq);
-  const auto result = add_splits(seq, time_us);
+  auto result = add_splits(seq, time_us);
   charge(squash_.domains(), squash_.costs());
   squash_.clear();
   return result;

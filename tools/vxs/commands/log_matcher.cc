@@ -301,8 +301,8 @@ std::vector<store::KeyPredicate> LogMatcher::index_predicates() const {
 
 Result<bool> LogMatcher::matches(const reader::HistoryCommit& commit) const {
   if (!matches_author(commit)) return false;
-  if (const auto affects_vm = matches_vm(commit); !affects_vm || !*affects_vm) return affects_vm;
-  if (const auto found = matches_grep(commit); !found || !*found) return found;
+  if (auto affects_vm = matches_vm(commit); !affects_vm || !*affects_vm) return affects_vm;
+  if (auto found = matches_grep(commit); !found || !*found) return found;
   if (op_.empty() && value_.empty() && paths_.empty()) return true;
   const reader::CommitRequests commit_requests = reader::parse_requests(commit);
   bool is_conclusive = commit_requests.complete;
