@@ -97,10 +97,10 @@ TEST(Investigation, RestoreRecreatesSubtreeWithPermissions) {
 }
 
 TEST(Investigation, TopReportsBusiestWriter) {
-  const auto lines = split_lines(vxs_output({"top"}));
+  const auto lines = split_lines(vxs_output({"top", "--changes"}));
   ASSERT_GT(lines.size(), 2U);
   EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2 \\(dom3\\) +web2:data/load$"));
-  const auto by_path = split_lines(vxs_output({"top", "--by", "path"}));
+  const auto by_path = split_lines(vxs_output({"top", "--changes", "--by", "path"}));
   EXPECT_THAT(by_path.at(2), HasSubstr("web2:data/load"));
   const std::size_t column = by_path.at(1).find("TOP CLIENT");
   for (std::size_t i = 2; i < by_path.size(); ++i) {

@@ -93,6 +93,7 @@ VmPtr frontend_stuck(Host& host, std::uint32_t domid) {
     write(vm->guest(), vm->device(1).frontend + "/state", state);
   }
   vm->faults.missing_frontends = {"vif/0"};
+  write(host.kernel(), vm->device(1).backend + "/state", "6");
   vm->boot();
   return vm;
 }

@@ -60,6 +60,7 @@ class SecretsTest : public testing::Test {
     put(backend + "/frontend", frontend);
     put(kParams, kTarget);
     put(backend + "/state", "1");
+    put("/local/domain/0/device-model/5/state", "running");
     put("/local/domain/0/backend/vbd/6/768/hotplug-error",
         "iscsi://u%hunter2-which-is-cut-off-in-the-commit-message@h/i/0 does not exist.");
     put("/local/domain/0/backend/vbd/7/768/params",

@@ -82,11 +82,11 @@ class DeviceRules {
     }
     if (!wait_ || closed_for_shutdown()) return {Outcome::kConnected};
     if (is_unused()) return {Outcome::kNotNeeded};
-    if (auto finding = first_match({&DeviceRules::refused_request, &DeviceRules::driver_error}))
+    if (auto finding = first_match({&DeviceRules::permission_denied, &DeviceRules::refused_request, &DeviceRules::driver_error}))
       return with(std::move(finding));
     if (lacks_nodes()) return assess_partial_device();
     return with(first_match({&DeviceRules::image_missing, &DeviceRules::orphaned_nodes,
-                             &DeviceRules::permission_denied, &DeviceRules::backend_closed,
+                             &DeviceRules::backend_closed,
                              &DeviceRules::silence}));
   }
 
@@ -534,7 +534,7 @@ class DeviceRules {
         {Cause::kBackendMissing, is_kernel_driver ? kInitTimeout : kDeviceModelTimeout,
          fmt::format("no backend driver{} claimed {}, which stayed in Initialising",
                      in_backend_domain(), name_),
-         fmt::format("Check that {}{}", drivers_of(device_).backend, in_backend_domain())});
+         fmt::format("Check that {}{}{}", drivers_of(device_).backend, device_.backend_class == "qdisk" ? ' ' + device_.params : "", in_backend_domain())});
   }
 
   [[nodiscard]] std::optional<Finding> script_silence() const {
