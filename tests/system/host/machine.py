@@ -12,13 +12,9 @@ from harness import qemu
 from harness.errors import SetupError
 
 IMAGE_SOURCES = Path(__file__).resolve().parent / "image"
-MEMORY_MB = 2048
-# While the CPU is busy, the machine's clock advances by 2 ns per instruction, not in real time.
-# The timeouts of libxl and systemd therefore do not depend on the load of the machine outside.
-CLOCK = ["-icount", "shift=1", "-rtc", "clock=vm"]
+# The disk is larger than the image's file system. Files leave dom0 through the rest.
+OUTBOX_OFFSET_MB, OUTBOX_MB = 7168, 128
 XEN_ARGUMENTS = [*(word for word in qemu.XEN_ARGUMENTS if word != "noreboot"), "bootscrub=0"]
-KERNEL_ARGUMENTS = [*qemu.KERNEL_ARGUMENTS, "root=/dev/sda", "ro", "cryptomgr.notests",
-                    "systemd.show_status=1"]
 
 
 class HostError(Exception):
@@ -46,8 +42,15 @@ class Machine:
     unchanged. `echo` receives each line of output from the commands in dom0.
     """
 
+    MEMORY_MB = 2048
+    # While the CPU is busy, the machine's clock advances by 2 ns per instruction, not in real time.
+    # The timeouts of libxl and systemd therefore do not depend on the load of the machine outside.
+    ICOUNT = "shift=1"
+    KERNEL_ARGUMENTS = [*qemu.KERNEL_ARGUMENTS, "root=/dev/sda", "ro", "cryptomgr.notests",
+                        "systemd.show_status=1"]
+
     def __init__(self, image, work, echo):
-        self._image, self._work, self._echo = image, work, echo
+        self._image, self.work, self._echo = image, work, echo
         self._disk = work / "disk.qcow2"
         self.console = work / "console.log"
         self._process = self._monitor = self._agent = None
@@ -56,7 +59,8 @@ class Machine:
     def __enter__(self):
         if not self._disk.exists():
             subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw",
-                            "-b", self._image / "disk.img", self._disk], check=True)
+                            "-b", self._image / "disk.img", self._disk,
+                            f"{OUTBOX_OFFSET_MB + OUTBOX_MB}M"], check=True)
         monitor, qemu_monitor = socket.socketpair()
         self._agent, qemu_agent = socket.socketpair()
         with qemu_monitor, qemu_agent:
@@ -77,7 +81,7 @@ class Machine:
         return [
             "qemu-system-x86_64", "-S", "-no-shutdown", "-nodefaults", "-display", "none",
             "-accel", "tcg,tb-size=1024", "-machine", "pc", "-cpu", qemu.CPU_MODEL, "-smp", "1",
-            "-m", str(MEMORY_MB), *CLOCK,
+            "-m", str(self.MEMORY_MB), "-icount", self.ICOUNT, "-rtc", "clock=vm",
             "-chardev", f"socket,id=monitor,fd={monitor_fd}", "-mon", "monitor,mode=control",
             "-chardev", f"file,id=console,path={self.console},append=on",
             "-serial", "chardev:console",
@@ -86,7 +90,7 @@ class Machine:
             "-drive", "id=files,if=none,media=cdrom",
             "-device", "ide-cd,id=cdrom,bus=ide.1,drive=files",
             "-kernel", image / "xen", "-append", " ".join(XEN_ARGUMENTS),
-            "-initrd", f"{image}/vmlinux {' '.join(KERNEL_ARGUMENTS)},{image}/initrd",
+            "-initrd", f"{image}/vmlinux {' '.join(self.KERNEL_ARGUMENTS)},{image}/initrd",
         ]
 
     def _qmp(self, command, **arguments):
@@ -130,7 +134,7 @@ class Machine:
 
     def copy_files(self, files, timeout):
         """Replaces /test in dom0 with `files`, a mapping from names to local paths."""
-        archive = self._work / "files.tar"
+        archive = self.work / "files.tar"
         archive.unlink(missing_ok=True)
         with tarfile.open(archive, "w", dereference=True) as tar:
             for name, path in files.items():
@@ -141,6 +145,18 @@ class Machine:
         extract = "blockdev --flushbufs /dev/sr0 && tar -C /test -xmf /dev/sr0"
         self.run(f"rm -rf /test; mkdir /test; until {{ {extract}; }} 2>/dev/null; do sleep 1; done",
                  timeout)
+
+    def fetch_files(self, directory, destination, timeout):
+        """Copies the contents of `directory` in dom0 to the local directory `destination`."""
+        if self.run(f"set -o pipefail; tar -C {directory} -c . | dd of=/dev/sda bs=1M "
+                    f"seek={OUTBOX_OFFSET_MB} conv=fsync status=none", timeout) != 0:
+            raise HostError(f"cannot read {directory} in dom0")
+        self._hmp('qemu-io ide0-hd0 "flush"')
+        archive = self.work / "outbox.tar"
+        subprocess.run(["qemu-img", "convert", "--force-share", "--image-opts",
+                        f"driver=raw,offset={OUTBOX_OFFSET_MB << 20},size={OUTBOX_MB << 20},"
+                        f"file.driver=qcow2,file.file.filename={self._disk}", archive], check=True)
+        subprocess.run(["tar", "-C", destination, "-xmf", archive], check=True)
 
     def power_on(self, timeout):
         """Boots the host, without a shutdown if it is running, and waits for systemd to finish."""

@@ -1,0 +1,3 @@
+# Debian boots until just before Xen's daemons start
+mkdir -p /var/log/xen/console /srv/recording/dumps
+echo XENCONSOLED_ARGS=--log=guest >>/etc/default/xen
