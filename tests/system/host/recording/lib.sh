@@ -20,12 +20,17 @@ cases() {
   for name; do
     echo "---- $name"
     (
-      trap '[ $? = 0 ] || { echo "$name" >>$out/failed; tail -n 15 /var/log/xen/console/*; xl list; }' EXIT
+      trap '[ $? = 0 ] || { echo "$name" >>$out/failed; describe_host; }' EXIT
       "$name"
     ) &
     wait $! || true
     pause 5
   done
+}
+
+describe_host() {
+  xl list
+  find /var/log/xen/console -type f -mmin -2 -exec tail -v -n 8 {} +
 }
 
 # mark LABEL VM: a user runs `vxs why VM` now. expected.tsv has the truth for each label.
@@ -159,7 +164,8 @@ backend() { store read "$(frontend "$1" "$2")/backend"; }
 xvda=vbd/51712 xvdb=vbd/51728 xvdc=vbd/51744
 # check_state VM DEVICE FRONTEND_STATE BACKEND_STATE
 check_state() {
-  local directories=("$(frontend "$1" "$2")" "$(backend "$1" "$2")")
+  local directories
+  directories=("$(frontend "$1" "$2")" "$(backend "$1" "$2")")
   check "$2 of $1 is in states $3 and $4" await 30 has_states "$3"$'\n'"$4" "${directories[@]}"
 }
 has_states() { [ "$(store read "$2/state" "$3/state")" = "$1" ]; }

@@ -1,9 +1,9 @@
 # Devices that are attached, detached and reconnected while the guest runs
 # daemons: vxenstored oxenstored
 
-# The healthy cases come first, and share vm50.
+# The first six cases share vm50.
 attach_disk() {
-  start vm50 "$vif" maxvcpus=2 vcpus=1
+  start vm50 "$vif"
   pause 60
   run xl block-attach vm50 "$(image vm50),raw,xvdb,rw"
   check_connected vm50 $xvdb
@@ -24,17 +24,27 @@ attach_vif() {
 
 resize() {
   run xl mem-set vm50 150
-  run xl vcpu-set vm50 2
   pause 5
   mark resize.running vm50
 }
 
 reload_frontend() {
-  guest vm50 'rmmod xen_netfront'
+  guest vm50 'echo vif-0 >/sys/bus/xen/drivers/vif/unbind && rmmod xen_netfront'
   pause 2
   guest vm50 'load netfront; ip link set eth0 up'
   check_connected vm50 vif/0
   mark reload-frontend.running vm50
+}
+
+# Current Linux closes the frontend although the disk is open.
+detach_open_disk() {
+  run xl block-attach vm50 "$(image vm50),raw,xvdb,rw"
+  check_connected vm50 $xvdb
+  guest vm50 'sleep 1; exec 7</dev/xvdb'
+  pause 20
+  run xl block-detach vm50 xvdb
+  pause 2
+  mark detach-open-disk.detached vm50
 }
 
 attach_missing_bridge() {
@@ -42,20 +52,15 @@ attach_missing_bridge() {
   pause 2
   mark attach-missing-bridge.failed vm50
   run xl network-attach vm50 bridge=xenbr0
-  check_connected vm50 vif/1
+  check_connected vm50 vif/2
+  check_state vm50 vif/1 4 2
   mark attach-missing-bridge.retried vm50
-}
-
-detach_open_disk() {
-  run xl block-attach vm50 "$(image vm50),raw,xvdb,rw"
-  check_connected vm50 $xvdb
-  guest vm50 'sleep 1; exec 7</dev/xvdb'
-  pause 20
-  fails 'unable to remove device|timed out' xl block-detach vm50 xvdb
+  dump attach-missing-bridge.retried
+  # The script fails again when it takes the interface offline, but xl removes the device.
+  run xl network-detach vm50 1 || true
+  check 'vif/1 is removed' not store exists "$(frontend vm50 vif/1)"
   pause 2
-  mark detach-open-disk.failed vm50
-  dump detach-open-disk.failed
-  guest vm50 'exec 7<&-'
+  mark attach-missing-bridge.detached vm50
   destroy vm50
 }
 
@@ -63,7 +68,7 @@ detach_while_paused() {
   start vm51 "$(disk vm51)"
   pause 60
   xl pause vm51
-  fails 'unable to remove device|timed out' xl block-detach vm51 xvda &
+  fails 'unable to remove device' xl block-detach vm51 xvda &
   pause 3
   mark detach-while-paused.waiting vm51
   wait $!
@@ -96,5 +101,5 @@ attach_without_driver() {
   mark attach-without-driver.failed vm52
 }
 
-cases attach_disk attach_vif resize reload_frontend attach_missing_bridge detach_open_disk \
+cases attach_disk attach_vif resize reload_frontend detach_open_disk attach_missing_bridge \
   detach_while_paused attach_used_disk attach_without_driver

@@ -8,9 +8,9 @@ native_tsc="tsc_mode='native'"
 # define_hvm VM [XL_SETTING...]
 define_hvm() { define "$1" "type='hvm'" vnc=0 "vga='none'" "$native_tsc" "${@:2}"; }
 # define_legacy VM [XL_SETTING...]: the guest boots from a disk whose boot sector prints "!" on the
-# serial port and halts. It stands for an operating system without PV drivers.
+# serial port and idles. It stands for an operating system without PV drivers.
 define_legacy() {
-  printf '\xba\xf8\x03\xb0!\xee\xfa\xf4\xeb\xfd%500s\x55\xaa' '' >"/srv/$1.img"
+  printf '\xba\xf8\x03\xb0!\xee\xfb\xf4\xeb\xfd%500s\x55\xaa' '' >"/srv/$1.img"
   define_hvm "$1" "disk=['$(image "$1"),raw,hda,rw']" "serial='file:/srv/$1.serial'" "${@:2}"
   sed -i '/^kernel\|^ramdisk\|^extra/d' "/etc/xen/$1.cfg"
 }
@@ -53,7 +53,8 @@ no_pv_drivers() {
 
 qemu_exits() {
   define_legacy vm83 "device_model_args=['-device', 'site-device']"
-  create_fails vm83 'device model .* exited with error status 1'
+  create_fails vm83 'device model: spawn failed'
+  check 'QEMU rejected the option' file_matches /var/log/xen/qemu-dm-vm83.log 'not a valid device model'
   mark qemu-exits.failed vm83
 }
 

@@ -41,7 +41,7 @@ renamed() {
   mark rename.stopped vm41
 }
 
-# The remaining cases share vm42.
+# The next four cases share vm42.
 checkpoint() {
   start vm42 "$(disk vm42)" "$vif"
   pause 60
@@ -72,11 +72,15 @@ shutdown_ignored() {
   mark shutdown-ignored.failed vm42
 }
 
+# xl's background process exited at the first suspend, so nothing removes the crashed domain.
 late_crash() {
   send vm42 crash
-  await_removal vm42
-  check 'the guest crashed' file_matches /var/log/xen/xl-vm42.log 'reason code 3'
+  await_console vm42 'Kernel Offset'
+  pause 10
+  check 'the guest crashed' matches "$(xl list vm42)" ' ---sc- '
   mark late-crash.failed vm42
+  destroy vm42
+  mark late-crash.destroyed vm42
 }
 
 # The next two cases share vm43, which is paused and therefore acknowledges no request.
@@ -92,8 +96,11 @@ suspend_unanswered() {
 }
 
 shutdown_unanswered() {
-  run xl shutdown vm43
-  pause 600
+  fails "guest didn't acknowledge control request" xl shutdown vm43 &
+  pause 3
+  mark shutdown-unanswered.waiting vm43
+  wait $!
+  pause 60
   check 'the request is pending' has_value "/local/domain/$(domid vm43)/control/shutdown" poweroff
   mark shutdown-unanswered.failed vm43
   dump shutdown-unanswered.failed

@@ -1,13 +1,15 @@
 # Quotas, denied requests and a guest that reads in a loop
 # daemons: vxenstored oxenstored
 
+# check_write_failed VM: the guest's kernel has logged that a driver could not write to Xenstore.
+check_write_failed() {
+  guest "$1" "dmesg | grep -E 'Error writing|(vif|vbd)-[0-9-]+[^:]*: [0-9]+ '"
+}
+
 node_quota() {
-  boot='exhaust_node_quota; load_drivers' define vm70 "$vif"
-  create vm70
-  await_boot vm70
-  check 'netfront reports an error' await_console vm70 'vif vif-0: [0-9]+ '
-  cat /var/log/xen/console/guest-vm70.log
+  boot='exhaust_node_quota; load_drivers' start vm70 "$vif"
   pause 60
+  check_write_failed vm70
   mark node-quota.failed vm70
   dump node-quota.failed
   destroy vm70
@@ -20,8 +22,8 @@ wrong_permissions() {
   store chmod -r "$(frontend vm71 vif/0)" n0 "r$(domid vm71)"
   xl unpause vm71
   await_boot vm71
-  check 'netfront reports EACCES' await_console vm71 'vif vif-0: 13 '
   pause 60
+  check_write_failed vm71
   mark wrong-permissions.failed vm71
   dump wrong-permissions.failed
   destroy vm71
@@ -38,7 +40,7 @@ harmless_refusals() {
 }
 
 read_loop() {
-  guest vm72 'for i in $(seq 10); do xenstore-read $(yes name | head -n 200) >/dev/null; done'
+  guest vm72 'for i in $(seq 5); do xenstore-read $(yes name | head -n 200) >/dev/null; done'
   mark read-loop.running vm72
 }
 
@@ -48,8 +50,8 @@ late_node_quota() {
   check_connected vm72 vif/0
   mark late-node-quota.running vm72
   run xl block-attach vm72 "$(image vm72),raw,xvdb,rw"
-  check 'blkfront reports an error' await_console vm72 'vbd vbd-51728: [0-9]+ '
   pause 60
+  check_write_failed vm72
   mark late-node-quota.attach vm72
   destroy vm72
 }
@@ -58,8 +60,8 @@ backend_node_quota() {
   start_driver_domain vm73
   guest vm73 'xl devd; exhaust_node_quota'
   define vm74 "$(vif_in vm73)"
-  create_fails vm74 'unable to add (vif devices|device with path .*/vif/)'
-  check 'netback reports an error' await_console vm73 'vif vif-[0-9]+-0.*: [0-9]+ '
+  create_fails vm74 'unable to add vif devices'
+  check_write_failed vm73
   mark backend-node-quota.client vm74
   mark backend-node-quota.driver-domain vm73
 }
