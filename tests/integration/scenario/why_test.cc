@@ -45,7 +45,8 @@ class Why : public ::testing::Test {
     EXPECT_EQ(json["cause"]["kind"], start.cause);
     EXPECT_EQ(json["cause"]["device"],
               start.device.empty() ? nlohmann::json() : nlohmann::json(start.device));
-    EXPECT_THAT(json["cause"]["message"].dump() + json["cause"]["hint"].dump(), HasSubstr(start.message_fragment));
+    EXPECT_THAT(json["cause"]["message"].dump() + json["cause"]["hint"].dump(),
+                HasSubstr(start.message_fragment));
     EXPECT_THAT(json["summary"].get<std::string>(), HasSubstr(start.device));
     EXPECT_EQ(failed == std::string::npos, start.device.empty());
     EXPECT_EQ(text.out.rfind("FAILED"), failed) << "only one device is marked as failed";

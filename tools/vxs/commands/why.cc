@@ -29,6 +29,8 @@ namespace {
 using diagnosis::Verdict;
 
 constexpr std::int64_t kDefaultPeriodUs = kSecondUs * 60 * 60 * 24;
+/// Limits the default period on a host that starts many VMs.
+constexpr std::size_t kDefaultRecentVms = 75;
 constexpr std::size_t kMaxListedProblems = 100;
 
 int exit_code_of(Verdict verdict) {
@@ -109,10 +111,15 @@ class HostOverview {
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     // Someone who ingests a log wants to know about all of it.
     const auto source = VXS_TRY(reader::history_source(repository_));
-    if (since_text.empty() && !source.is_ingested())
+    if (since_text.empty() && !source.is_ingested()) {
       query.since_us = investigator_.now_us() - kDefaultPeriodUs;
+      query.max_recent = kDefaultRecentVms;
+    }
+    std::optional<std::int64_t> since_us = query.since_us;
     VXS_TRY(investigator_.for_each(query, true, [&](const Instance& instance) -> Result<bool> {
       add(instance);
+      if (vm_count_ == query.max_recent)
+        since_us = std::max(*since_us, instance.diagnosis.vm.created_at.time_us);
       return problems_.size() < kMaxListedProblems;
     }));
     std::ranges::stable_sort(problems_, std::greater<>(), [](const Instance& instance) {
@@ -121,7 +128,7 @@ class HostOverview {
     if (context_.json()) {
       VXS_TRY(write_json());
     } else {
-      write_summary(query.since_us);
+      write_summary(since_us);
       VXS_TRY(write_text());
     }
     return problems_.empty() ? Verdict::kHealthy : problems_.front().diagnosis.verdict();
@@ -244,7 +251,8 @@ Command why_command() {
       .takes("REV");
   command
       .add("--since", &options.since,
-           "Without a VM, include VMs that ended after this revision (default: 1 day ago)")
+           "Without a VM, include VMs that ended after this revision (default: the last day or the "
+           "last 75 VMs)")
       .takes("REV")
       .excludes("VM");
   command.use_pager();

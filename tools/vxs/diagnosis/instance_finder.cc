@@ -315,6 +315,7 @@ class InstanceScanner {
     instance.location.first_commit = commit;
     const bool continues = VXS_TRY(visit_(instance.location));
     is_stopped_ = !continues;
+    if (++found_count_ == query_.max_recent) is_in_range_ = false;
     return {};
   }
 
@@ -327,6 +328,7 @@ class InstanceScanner {
   std::unordered_map<DomId, std::pair<Seq, CommitRef>> successors_;
   SharedCommits shared_;
   std::uint64_t age_ = 0;  ///< The age of the newest commit of the current index part.
+  std::size_t found_count_ = 0;
   bool is_in_range_ = true, is_stopped_ = false;
 };
 

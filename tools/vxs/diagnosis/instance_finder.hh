@@ -56,6 +56,8 @@ struct InstanceQuery {
   // Instances that ended before these bounds are skipped.
   Seq after_seq = 0;
   std::optional<std::int64_t> since_us{};
+  /// Once this many instances have been found, those that ended before them are skipped too.
+  std::optional<std::size_t> max_recent{};
 };
 
 /// Calls `visit` for each instance up to the commit `newest`, most recently created first, until it

@@ -39,8 +39,11 @@ bool is_real_vm(const Lifecycle& vm) {
 }
 
 bool may_be_in_crash_loop(const Lifecycle& vm) {
-  const bool is_young = vm.cutoff.at.time_us - vm.created_at.time_us < 2 * kMaxLoopUptime;
-  return is_young && !vm.name.empty() && vm.has_times && (vm.has_crashed() || !vm.shut_down_at);
+  if (vm.name.empty() || !vm.has_times || (vm.shut_down_at && !vm.has_crashed())) return false;
+  // An administrator who stops a loop destroys its last instance early.
+  const bool is_destroyed = vm.ended_at && !vm.has_crashed();
+  return vm.cutoff.at.time_us - vm.created_at.time_us <
+         (is_destroyed ? diagnosis::kDriverLoadTime : 2 * kMaxLoopUptime);
 }
 
 }  // namespace

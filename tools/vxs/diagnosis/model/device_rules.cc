@@ -82,12 +82,12 @@ class DeviceRules {
     }
     if (!wait_ || closed_for_shutdown()) return {Outcome::kConnected};
     if (is_unused()) return {Outcome::kNotNeeded};
-    if (auto finding = first_match({&DeviceRules::permission_denied, &DeviceRules::refused_request, &DeviceRules::driver_error}))
+    if (auto finding = first_match({&DeviceRules::permission_denied, &DeviceRules::refused_request,
+                                    &DeviceRules::driver_error}))
       return with(std::move(finding));
     if (lacks_nodes()) return assess_partial_device();
     return with(first_match({&DeviceRules::image_missing, &DeviceRules::orphaned_nodes,
-                             &DeviceRules::backend_closed,
-                             &DeviceRules::silence}));
+                             &DeviceRules::backend_closed, &DeviceRules::silence}));
   }
 
   [[nodiscard]] DeviceAssessment assess_detach() const {
@@ -529,12 +529,13 @@ class DeviceRules {
                              !device_.is_hotplugged;
     if (awaits_qemu) return std::nullopt;
     const bool is_kernel_driver = !device_.is_served_by_qemu() && device_.backend_class != "vbd3";
-    return judge(
-        backend_name(),
-        {Cause::kBackendMissing, is_kernel_driver ? kInitTimeout : kDeviceModelTimeout,
-         fmt::format("no backend driver{} claimed {}, which stayed in Initialising",
-                     in_backend_domain(), name_),
-         fmt::format("Check that {}{}{}", drivers_of(device_).backend, device_.backend_class == "qdisk" ? ' ' + device_.params : "", in_backend_domain())});
+    return judge(backend_name(),
+                 {Cause::kBackendMissing, is_kernel_driver ? kInitTimeout : kDeviceModelTimeout,
+                  fmt::format("no backend driver{} claimed {}, which stayed in Initialising",
+                              in_backend_domain(), name_),
+                  fmt::format("Check that {}{}{}", drivers_of(device_).backend,
+                              device_.backend_class == "qdisk" ? ' ' + device_.params : "",
+                              in_backend_domain())});
   }
 
   [[nodiscard]] std::optional<Finding> script_silence() const {
@@ -559,10 +560,11 @@ class DeviceRules {
                                           toolstack_name(vm_), waited),
                               "Read " + script_log() + " to see where the script stopped"});
       }
-      return judge(script, {Cause::kHotplugSilent, 0,
-                            fmt::format("{} failed on {} after {} without reporting an error",
-                                        script, name_, waited),
-                            hint});
+      return judge(script,
+                   {Cause::kHotplugSilent, 0,
+                    fmt::format("{} failed on {} {} without reporting an error", script, name_,
+                                waited_us() < kSecond ? "at once" : "after " + waited),
+                    hint});
     }
     const bool is_abandoned = !vm_.guest_started_at && !device_.is_hotplugged &&
                               vm_.toolstack != Lifecycle::Toolstack::kXenopsd;

@@ -1,0 +1,4 @@
+vxs_add_test(recordings
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/why_test.py
+  RUNS vxs
+  LABELS sanitize_long)

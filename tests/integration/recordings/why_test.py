@@ -1,0 +1,155 @@
+#!/usr/bin/python3
+"""Checks `vxs why` against recordings of a real Xen host. See README.md. Requires VXS_BUILD_DIR."""
+
+import csv
+import json
+import lzma
+import os
+import pathlib
+import re
+import subprocess
+import tempfile
+import unittest
+
+import jsonschema
+
+HERE = pathlib.Path(__file__).resolve().parent
+ROOT = HERE.parents[2]
+RECORDINGS = ROOT / "tests/recordings"
+VXS = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve() / "tools/vxs"
+EXIT_STATUS = {"healthy": 0, "failed": 1, "in_progress": 4, "unknown": 5}
+SECOND = 1_000_000
+
+
+def read_table(path):
+    with path.open() as file:
+        return {row["label"]: row for row in csv.DictReader(file, delimiter="\t")}
+
+
+def read_marks(path):
+    """Returns {label: (VM, time in microseconds)}."""
+    rows = (line.split("\t") for line in path.read_text().splitlines())
+    return {label: (vm, int(time)) for label, vm, _, time in rows if label != "label"}
+
+
+TRUTH = read_table(RECORDINGS / "expected.tsv")
+CAUSES = read_table(HERE / "causes.tsv")
+DEFINITIONS = json.loads((ROOT / "tools/schema/vxs.schema.json").read_text())["$defs"]
+VALIDATOR = jsonschema.Draft202012Validator({"$defs": DEFINITIONS, "$ref": "#/$defs/diagnosis"})
+
+
+def revision(time_us):
+    return f"@{time_us // SECOND}.{time_us % SECOND:06}"
+
+
+def mismatches(label, diagnosis):
+    """Returns the ways in which a diagnosis differs from the truth."""
+    truth, cause = TRUTH[label], CAUSES.get(label)
+    verdict = "unknown" if cause and cause["limit"] == "unknown" else truth["verdict"]
+    found = diagnosis["cause"] or {}
+    checks = {
+        f"the verdict is {verdict}": diagnosis["verdict"] == verdict,
+        f"the cause is {cause and cause['kind']}": found.get("kind") == (cause and cause["kind"]),
+    }
+    if cause:
+        checks[f"mentions '{cause['phrase']}'"] = cause["phrase"] in f"{diagnosis['summary']} {found.get('hint')}"
+    if truth["in_xenstore"] == "yes" and truth["device"] != "-":
+        devices = truth["device"].split(",")
+        blamed = [finding["device"] for finding in diagnosis["findings"]]
+        checks[f"the first findings are for {devices}"] = set(blamed[: len(devices)]) == set(devices)
+    return [description for description, holds in checks.items() if not holds]
+
+
+class RecordingsTest(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="vxs-recordings-")))
+        self.repository = None
+
+    def vxs(self, *arguments):
+        command = [VXS, "--utc", "--repository", self.repository, *arguments]
+        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+    def load(self, path):
+        """Makes a recording the current repository."""
+        directory = pathlib.Path(tempfile.mkdtemp(dir=self.directory))
+        self.repository = directory / "history.git"
+        data = lzma.decompress(path.read_bytes())
+        if path.name.endswith(".fast-export.xz"):
+            subprocess.run(["git", "init", "--quiet", "--bare", "--initial-branch=main", self.repository], check=True)
+            subprocess.run(["git", "-C", self.repository, "fast-import", "--quiet"], input=data, check=True)
+        else:
+            command = [VXS, "--utc", "ingest", "--output", self.repository, "-"]
+            subprocess.run(command, input=data, check=True, stdout=subprocess.DEVNULL)
+
+    def why(self, vm, *options):
+        """Returns the diagnosis, and checks that its text and exit status agree with it."""
+        result = self.vxs("--json", "why", vm, *options)
+        self.assertTrue(result.stdout, result.stderr)
+        diagnosis = json.loads(result.stdout)
+        VALIDATOR.validate(diagnosis)
+        text = self.vxs("why", vm, *options)
+        self.assertEqual([result.returncode, text.returncode], [EXIT_STATUS[diagnosis["verdict"]]] * 2)
+        self.assertLessEqual(max(map(len, text.stdout.splitlines())), 80, text.stdout)
+        verdict = " ".join(text.stdout.split("\n\n")[0].split())
+        self.assertTrue(verdict.endswith(f"(dom{diagnosis['domid']}) {diagnosis['summary']}"), text.stdout)
+        if diagnosis["cause"]:
+            self.assertIn("\nNext: ", text.stdout)
+        return diagnosis | {"text": text.stdout}
+
+    def marks_of(self, pattern):
+        """Loads each matching recording, and yields the name, label, VM and time of its marks."""
+        paths = sorted(RECORDINGS.glob(pattern))
+        self.assertTrue(paths)
+        for path in paths:
+            self.load(path)
+            for label, mark in read_marks(path.with_name(path.name.split(".")[0] + ".marks")).items():
+                yield str(path.relative_to(RECORDINGS)), label, *mark
+
+    def test_every_mark_is_recorded_and_every_failure_has_a_cause(self):
+        recorded = {label for path in RECORDINGS.glob("vxenstored/*.marks") for label in read_marks(path)}
+        self.assertEqual(recorded, set(TRUTH))
+        self.assertLessEqual({label for label, row in TRUTH.items() if row["verdict"] == "failed"}, set(CAUSES))
+        self.assertLessEqual(set(CAUSES), set(TRUTH))
+
+    def test_histories(self):
+        for name, label, vm, time in self.marks_of("vxenstored/*.fast-export.xz"):
+            with self.subTest(name, label=label):
+                diagnosis = self.why(vm, "--at", revision(time))
+                self.assertEqual(mismatches(label, diagnosis), [], diagnosis["text"])
+                overview = self.vxs("--json", "why", "--at", revision(time)).stdout.splitlines()
+                listed = [json.loads(line)["domid"] for line in overview]
+                self.assertEqual(diagnosis["domid"] in listed, diagnosis["verdict"] != "healthy")
+
+    def test_logs_give_the_same_causes(self):
+        for name, label, vm, time in self.marks_of("*/*.log.xz"):
+            with self.subTest(name, label=label):
+                diagnosis = self.why(vm, "--at", revision(time))
+                if name.startswith("xenstored") and mismatches(label, diagnosis):
+                    # A trace log has whole seconds, so the mark's second may include the next step.
+                    diagnosis = self.why(vm, "--at", revision(time - SECOND))
+                if CAUSES.get(label, {}).get("limit") != "history" or diagnosis["cause"]:
+                    self.assertEqual(mismatches(label, diagnosis), [], diagnosis["text"])
+
+    def test_dumps_give_no_wrong_cause_and_no_time(self):
+        paths = sorted(RECORDINGS.glob("dumps/*/*.xz"))
+        self.assertTrue(paths)
+        for path in paths:
+            label = path.name.rsplit(".", 2)[0]
+            marks = RECORDINGS.glob(f"{path.parent.name}/*.marks")
+            vm = next(marks[label][0] for marks in map(read_marks, marks) if label in marks)
+            with self.subTest(str(path.relative_to(RECORDINGS))):
+                self.load(path)
+                diagnosis = self.why(vm)
+                self.assertIsNone(re.search(r"\d\d:\d\d:\d\d[.Z]|\d m?s\b", json.dumps(diagnosis)), diagnosis["text"])
+                cause = CAUSES.get(label, {})
+                if TRUTH[label]["verdict"] == "healthy" or diagnosis["verdict"] == "healthy":
+                    expected = "healthy" if cause.get("limit") == "history" else TRUTH[label]["verdict"]
+                    self.assertEqual(diagnosis["verdict"], expected, diagnosis["text"])
+                elif diagnosis["verdict"] == "failed":
+                    self.assertEqual(diagnosis["cause"]["kind"], cause["kind"], diagnosis["text"])
+                elif TRUTH[label]["device"] != "-":
+                    self.assertIn(diagnosis["cause"]["device"], TRUTH[label]["device"].split(","))
+
+
+if __name__ == "__main__":
+    unittest.main()
