@@ -31,7 +31,8 @@ class HistorySink {
   virtual ~HistorySink() = default;
   /// Called once, before the other methods.
   [[nodiscard]] virtual Result<void> open(const Snapshot& snapshot) = 0;
-  [[nodiscard]] virtual Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason) = 0;
+  [[nodiscard]] virtual Result<void> add_gap(Seq seq, std::int64_t time_us,
+                                             std::string_view reason) = 0;
   [[nodiscard]] virtual Result<void> add(const store::Record& record) = 0;
   [[nodiscard]] virtual Result<void> add_reset(const store::StartRecord& start) = 0;
 };

@@ -149,9 +149,9 @@ TEST_P(IngestStockTest, LogAndDumpsGiveTheSameTree) {
   EXPECT_EQ(nodes(ingest(path("indented"))), expected);
 
   const std::string changes = shell("git --git-dir " + history + " log main | grep -v data/[0-9]");
-  for (const char* text : {"web5 (dom5): introduced", "web6 (dom6): released",
-                           "dom0: create backend/state 2", "web5 (dom5): create data/odd",
-                           "refused WRITE /local/domain/5/name EACCES"}) {
+  for (const char* text :
+       {"web5 (dom5): introduced", "web6 (dom6): released", "dom0: create backend/state 2",
+        "web5 (dom5): create data/odd", "refused WRITE /local/domain/5/name EACCES"}) {
     EXPECT_THAT(changes, HasSubstr(text));
   }
   EXPECT_THAT(query(history, {"log", "--op", "refused"}), HasSubstr("exceeded (" + error + ')'));
