@@ -208,8 +208,14 @@ class DumpParser {
       }
     }
     end_group();
+    const bool is_whole_tree = has_local_ && has_dom0_;
+    // Both daemons list /vm after /local, so this detects a dump that was cut between two lines.
+    if (is_whole_tree && !is_damaged_ && !last_reference_.empty() &&
+        state_.tree.find("/vm") == nullptr && state_.tree.find(last_reference_) == nullptr) {
+      warn_of_damage(last_line_, "the dump seems to be truncated, because it lacks /vm");
+    }
     return {.kind = store::HistorySource::Kind::kDump,
-            .is_partial = is_damaged_ || !has_local_ || !has_dom0_,
+            .is_partial = is_damaged_ || !is_whole_tree,
             .has_permissions = has_permissions_};
   }
 
@@ -395,6 +401,11 @@ class DumpParser {
     if (!absolute_path(path, 0)) return warn_of_damage(entry.line, "skipped an invalid path");
     has_local_ = has_local_ || path == "/local";
     has_dom0_ = has_dom0_ || path == "/local/domain/0";
+    last_line_ = entry.line;
+    if (path.starts_with("/local/") && (path.ends_with("/vm") || path.ends_with("/frontend")) &&
+        entry.value.starts_with('/') && absolute_path(entry.value, 0)) {
+      last_reference_ = entry.value;
+    }
     has_permissions_ = has_permissions_ || !entry.perms.empty();
     const store::Tree::Lookup found = state_.tree.lookup(path);
     std::vector<store::Change> run;
@@ -444,6 +455,8 @@ class DumpParser {
   std::optional<std::string> previous_path_;  // The last entry of the previous group.
   std::size_t previous_indent_ = 0;
 
+  Line last_line_;
+  std::string last_reference_;  // The latest path of a VM or frontend that a node has named.
   bool has_local_ = false, has_dom0_ = false, has_permissions_ = false;
   bool is_damaged_ = false, is_full_ = false;
 };

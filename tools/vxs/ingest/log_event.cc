@@ -25,8 +25,9 @@ bool parse_payload(std::string_view payload, LogEvent& event) {
   std::string list(trim(payload));
   std::ranges::replace(list, ' ', '\0');
   auto perms = protocol::parse_perm_entries(list + '\0');
-  if (perms) event.perms = *std::move(perms);
-  return perms.has_value();
+  if (!perms) return false;
+  event.perms = *std::move(perms);
+  return true;
 }
 
 std::optional<DomId> parse_guest_domid(std::string_view payload) {

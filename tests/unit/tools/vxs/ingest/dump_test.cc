@@ -90,6 +90,15 @@ TEST(DumpTest, DoesNotGuessLocationAfterOmission) {
   EXPECT_TRUE(dump.report->source.is_partial);
 }
 
+TEST(DumpTest, DetectsTruncationBetweenLines) {
+  const std::string text =
+      "/local = \"\"\n/local/domain/0 = \"\"\n/local/domain/5/vm = \"/vm/u\"\n";
+  EXPECT_FALSE(Ingested({text + "/vm = \"\"\n"}).report->source.is_partial);
+  const Ingested cut({text});
+  EXPECT_TRUE(cut.report->source.is_partial);
+  EXPECT_THAT(cut.warnings.messages(), testing::ElementsAre(testing::StartsWith("1:3: ")));
+}
+
 TEST(DumpTest, RejectsUnknownAndMixedFormats) {
   const Ingested prose({"Hello\n"});
   EXPECT_EQ(prose.report.error().kind, Error::Kind::kRejected);
