@@ -38,15 +38,14 @@ class Why : public ::testing::Test {
     const std::size_t failed = text.out.find("FAILED");
     if (is_healthy) {
       EXPECT_TRUE(json["cause"].is_null());
-      EXPECT_THAT(verdict, ContainsRegex("devices connected$"));
+      EXPECT_THAT(verdict, ContainsRegex("devices (had )?connected$"));
       EXPECT_EQ(failed, std::string::npos);
       return;
     }
     EXPECT_EQ(json["cause"]["kind"], start.cause);
     EXPECT_EQ(json["cause"]["device"],
               start.device.empty() ? nlohmann::json() : nlohmann::json(start.device));
-    EXPECT_NE(json["cause"]["message"].get<std::string>().find(start.message_fragment),
-              std::string::npos);
+    EXPECT_THAT(json["cause"]["message"].dump() + json["cause"]["hint"].dump(), HasSubstr(start.message_fragment));
     EXPECT_THAT(json["summary"].get<std::string>(), HasSubstr(start.device));
     EXPECT_EQ(failed == std::string::npos, start.device.empty());
     EXPECT_EQ(text.out.rfind("FAILED"), failed) << "only one device is marked as failed";

@@ -11,7 +11,6 @@
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/history/format/refusal.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/commits/entry.hh"
@@ -150,9 +149,9 @@ Result<LogMatcher> LogMatcher::create(const reader::Repository& repository,
   }
   if (!criteria.vm.empty()) {
     const auto vm = VXS_TRY(find_vm(repository, criteria.vm));
-    matcher.selected_vm_ = vm;
     const auto head = VXS_TRY(repository.main_head());
     matcher.vm_nodes_ = VXS_TRY(reader::VmNodes::find(repository, head, vm));
+    matcher.selected_vm_ = {vm.domid, vm.from_seq, matcher.vm_nodes_->last_seq()};
   }
   if (criteria.by.empty() || is_number(criteria.by)) return matcher;
   // A bare name such as "xl" is not looked up among past VMs. To select a past VM, the user must
@@ -234,7 +233,7 @@ bool LogMatcher::key_may_match_vm(const store::CommitKey& key) const {
   // A subtree that was created or removed as a whole may have contained nodes of the VM, unless it
   // belongs to another VM.
   return vm_nodes_->ever_contains(key.text) ||
-         (key.kind == Kind::kSubtree && store::parse_xen_path(key.text).domid.value_or(0) == 0);
+         (key.kind == Kind::kSubtree && reader::VmNodes::may_be_shared_ancestor(key.text));
 }
 
 bool LogMatcher::key_may_match_op(const store::CommitKey& key) const {
@@ -302,8 +301,8 @@ std::vector<store::KeyPredicate> LogMatcher::index_predicates() const {
 
 Result<bool> LogMatcher::matches(const reader::HistoryCommit& commit) const {
   if (!matches_author(commit)) return false;
-  if (const auto affects_vm = matches_vm(commit); !affects_vm || !*affects_vm) return affects_vm;
-  if (const auto found = matches_grep(commit); !found || !*found) return found;
+  if (auto affects_vm = matches_vm(commit); !affects_vm || !*affects_vm) return affects_vm;
+  if (auto found = matches_grep(commit); !found || !*found) return found;
   if (op_.empty() && value_.empty() && paths_.empty()) return true;
   const reader::CommitRequests commit_requests = reader::parse_requests(commit);
   bool is_conclusive = commit_requests.complete;
