@@ -43,7 +43,7 @@ no_pv_drivers() {
   define_legacy vm82 "$vif"
   create vm82
   await 60 file_matches /srv/vm82.serial '!$'
-  pause 600
+  pause 420
   check_state vm82 vif/0 1 2
   mark no-pv-drivers.running vm82
   dump no-pv-drivers.running
@@ -86,12 +86,12 @@ hvm_linux() {
     "disk=['$(image vm87),raw,xvda,rw', '$(image vm87-cd),raw,hdc,cdrom']"
   create vm87
   await_boot vm87
-  pause 300
+  pause 150
   check_connected vm87 $xvda vif/0
   mark hvm-linux.running vm87
   dump hvm-linux.running
   run xl cd-eject vm87 hdc
-  pause 300
+  pause 150
   mark hvm-linux.ejected vm87
   shut_down vm87
   mark hvm-linux.stopped vm87

@@ -16,10 +16,11 @@ node_quota() {
   mark node-quota.destroyed vm70
 }
 
+# The state node stays writable. Otherwise the guest never becomes idle, and waiting is very slow.
 wrong_permissions() {
   define vm71 "$vif"
   create vm71 -p
-  store chmod -r "$(frontend vm71 vif/0)" n0 "r$(domid vm71)"
+  store chmod "$(frontend vm71 vif/0)" n0 "r$(domid vm71)"
   xl unpause vm71
   await_boot vm71
   pause 60
@@ -49,7 +50,8 @@ late_node_quota() {
   pause 60
   check_connected vm72 vif/0
   mark late-node-quota.running vm72
-  run xl block-attach vm72 "$(image vm72),raw,xvdb,rw"
+  # The block script fails too if the frontend gives up before the script has finished.
+  run xl block-attach vm72 "$(image vm72),raw,xvdb,rw" || true
   pause 60
   check_write_failed vm72
   mark late-node-quota.attach vm72
