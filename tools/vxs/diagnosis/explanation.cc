@@ -66,9 +66,11 @@ class Explanation {
       if (!is_first) {
         out_.write("\n");
         write_wrapped(out_, colour_of(finding.verdict),
-                      fmt::format("It also {}: {}", finding.headline, finding.message));
+                      finding.cause == diagnosis::Cause::kHistoryIncomplete
+                          ? "Also, " + finding.message
+                          : fmt::format("It also {}: {}", finding.headline, finding.message));
       }
-      out_.write("\n");
+      if (!finding.evidence.empty()) out_.write("\n");
       write_steps(finding.evidence);
     }
   }
@@ -145,7 +147,9 @@ class Explanation {
     add("migrated out", vm_.migrated_out_at);
     if (vm_.migrated_out_at) return text;
     add(vm_.ended_by_host_reboot ? "host rebooted" : "destroyed", vm_.ended_at);
-    return vm_.shut_down_at ? text + "; shutdown reason: " + vm_.shutdown_reason : text;
+    return vm_.shut_down_at && vm_.shutdown_reason != "unknown"
+               ? text + "; shutdown reason: " + vm_.shutdown_reason
+               : text;
   }
 
   [[nodiscard]] std::string describe(const diagnosis::Device& device) const {

@@ -8,9 +8,11 @@
 #include <utility>
 
 #include "store/base/numbers.hh"
+#include "store/history/format/history_source.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
+#include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/tree_view.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
@@ -259,6 +261,30 @@ class InstanceScanner {
     for (const auto& [domid, seq] : before) {
       if (selects(domid)) pending(domid).is_vm = true;
     }
+    const store::HistorySource source = store::parse_history_source(parsed.message.boot_id);
+    return source.is_partial && !source.has_times() ? scan_partial_dump(commit, parsed, after)
+                                                    : Result<void>();
+  }
+
+  /// Emits the VMs of which a dump shows only the backends.
+  Result<void> scan_partial_dump(const CommitRef& commit, const reader::HistoryCommit& dump,
+                                 const std::map<DomId, Seq>& emitted) {
+    const auto add = [&](const reader::NodeChange& node) {
+      const NodeRole role = diagnosis::classify_node(node.path);
+      if (role.kind == NodeRole::Kind::kBackend && selects(*role.domid) &&
+          !emitted.contains(*role.domid)) {
+        pending(*role.domid).is_vm = true;
+        pending(*role.domid).location.unlinked_backends.push_back(node.path);
+      }
+      return true;
+    };
+    VXS_TRY(reader::diff_trees({repository_, {}}, {repository_, dump.tree}, "/local/domain", add,
+                               [](std::string_view path) {
+                                 const NodeRole role = diagnosis::classify_node(path);
+                                 return role.kind != NodeRole::Kind::kNone && role.key.empty();
+                               }));
+    while (!pending_.empty())
+      VXS_TRY(emit(pending_.begin()->first, dump.message.newest_seq(), commit));
     return {};
   }
 

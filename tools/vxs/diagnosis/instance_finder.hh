@@ -47,6 +47,8 @@ struct InstanceLocation {
   /// The commits that changed its nodes, by the domain whose domain path contains the nodes.
   /// Separate lists keep one guest from displacing the evidence of another.
   std::map<DomId, CommitList> commits{};
+  /// For a dump of a subtree, the backend directories of a VM whose domain path it does not show.
+  std::vector<std::string> unlinked_backends{};
   const SharedCommits* shared = nullptr;  ///< Valid only during the visit.
 };
 

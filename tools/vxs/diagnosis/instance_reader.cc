@@ -37,6 +37,7 @@ using store::ObjectId;
 constexpr std::size_t kMaxValueBytes = 512;
 constexpr std::size_t kMaxBackends = 512;
 constexpr std::size_t kMaxServingDomains = 16;
+constexpr int kMaxComparisonsForGuests = 16;
 /// Limits on the changes that are taken from one comparison of trees.
 constexpr std::size_t kMaxChanges = 16'384, kMaxChangesByGuest = 64;
 
@@ -169,7 +170,7 @@ class InstanceReader {
   Result<void> finish(Stamp stamp) {
     is_finished_ = true;
     history_.until_us = stamp.time_us;
-    instance_.commits.pop_back();
+    if (instance_.commits.size() > 1) instance_.commits.pop_back();
     stamp.actor = {.domid = 0, .name = "", .is_daemon = true};
     if (!history_.records.empty())
       history_.records.push_back(
@@ -205,6 +206,10 @@ class InstanceReader {
     }
     if (stamp.seq >= location_.end_seq) return finish(stamp);
     if (is_in_gap()) return {};
+    for (const std::string& backend : location_.unlinked_backends) {
+      follow_domain(diagnosis::classify_node(backend).host_domid);
+      backends_.insert(backend);
+    }
     Record record{.stamp = stamp};
     const InstanceCommit& current = instance_.commits.back();
     ObjectId before;
@@ -289,7 +294,9 @@ class InstanceReader {
     if (is_in_gap()) return {};
     const bool is_complete =
         std::ranges::all_of(commit.message.requests, &store::RequestTrailer::is_listed);
-    if (!is_complete && !commit.enclosing_range) {
+    // Drivers need no large transactions, so a guest gets only a few of these costly comparisons.
+    if (!is_complete && !commit.enclosing_range &&
+        (author == 0 || ++comparisons_for_guests_ <= kMaxComparisonsForGuests)) {
       const ObjectId before = VXS_TRY(tree_of(instance_.commits.back().parent));
       VXS_TRY(compare_trees(record, before, tree().root()));
     } else {
@@ -299,7 +306,7 @@ class InstanceReader {
       const auto is_device = [](const NodeChange& change) {
         return !diagnosis::classify_node(change.path).device_id.empty();
       };
-      if (!is_complete && std::ranges::any_of(record.changes, is_device))
+      if (!is_complete && author == 0 && std::ranges::any_of(record.changes, is_device))
         record.gap_since_us = record.stamp.time_us;
     }
     add(std::move(record));
@@ -436,6 +443,7 @@ class InstanceReader {
   std::set<DomId> domains_;
   std::set<std::string> backends_;  ///< The backend directories that the toolstack linked to.
   DomId device_model_domid_ = 0;
+  int comparisons_for_guests_ = 0;
   std::string name_;
   std::map<Seq, std::string> started_by_;  ///< By the first record of each connection.
 };

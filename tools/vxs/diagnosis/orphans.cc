@@ -6,6 +6,7 @@
 #include <set>
 
 #include "store/base/numbers.hh"
+#include "store/history/reader/commit.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
 
@@ -125,6 +126,8 @@ class OrphanFinder {
 }  // namespace
 
 Result<std::vector<Orphan>> find_orphans(const reader::TreeView& tree) {
+  const auto source = VXS_TRY(reader::history_source(tree.repository()));
+  if (source.is_partial) return std::vector<Orphan>();
   return OrphanFinder(tree).run();
 }
 

@@ -21,8 +21,8 @@ struct Orphan {
 };
 
 /// Searches /libxl, /xenops, /vm and /xapi, and each domain's `backend`, `error/backend`,
-/// `device-model` and `data/vchan`, and finds domain paths that outlived their domains. Errors:
-/// kIo, kDamaged.
+/// `device-model` and `data/vchan`, and finds domain paths that outlived their domains. Finds none
+/// in a partial dump or log, where a missing domain path proves nothing. Errors: kIo, kDamaged.
 [[nodiscard]] Result<std::vector<Orphan>> find_orphans(const store::reader::TreeView& tree);
 
 /// Returns the paths of the nodes at and below `root`, up to a limit of 10,000. Errors: kIo.

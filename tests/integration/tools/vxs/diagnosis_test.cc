@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
+#include <fstream>
+
 #include "store/base/text.hh"
 #include "tests/support/history/history_fixture.hh"
 #include "tests/support/run_vxs.hh"
@@ -258,6 +260,18 @@ TEST_F(VxsDiagnosisTest, SlowSpanIsComparedWithOtherVms) {
   scenario.write(backend(4) + "/state", "4");
   EXPECT_THAT(vxs({"why", "slow"}), HasSubstr("to boot; the median on this host is 250 ms"));
   EXPECT_THAT(vxs({"why", "fast1"}), Not(HasSubstr("Slow")));
+}
+
+TEST_F(VxsDiagnosisTest, DumpOfBackendsAloneShowsTheirErrors) {
+  const std::string dump = scratch.path() + "/dump", output = scratch.path() + "/dump.git";
+  std::ofstream(dump) << "/local/domain/0/backend/vif/4/0/state = \"2\"\n"
+                         "/local/domain/0/backend/vif/4/0/hotplug-error = \"no bridge\"\n"
+                         "/local/domain/0/backend/vif/5/0/state = \"4\"\n";
+  ASSERT_EQ(test::run_vxs({"ingest", "--output", output, dump}).exit_code, 0);
+  repository = output;
+  EXPECT_THAT(vxs({"why"}), AllOf(StartsWith("1 1 failed among 2 VMs dom4 "),
+                                  HasSubstr("no bridge"), Not(HasSubstr("behind"))));
+  EXPECT_THAT(vxs({"why", "5"}), StartsWith("0 "));
 }
 
 }  // namespace

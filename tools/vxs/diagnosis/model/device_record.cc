@@ -227,6 +227,17 @@ void DeviceRecord::remove_endpoint(Component side, const Stamp& stamp) {
   add_step(*this, side, stamp, "removed");
 }
 
+void DeviceRecord::invalidate_frontend(const Stamp& stamp) {
+  if (state.frontend == Xenbus::kAbsent || state.frontend == Xenbus::kInvalid) return;
+  state.frontend = Xenbus::kInvalid;
+  add_step(*this, Component::kFrontend, stamp, "removed");
+}
+
+bool DeviceRecord::lacks_frontend_steps(const DeviceState& at) const {
+  return (backend_class == "vif" || backend_class == "vbd") && !at.was_connected &&
+         at.frontend == Xenbus::kInitialising && at.backend == Xenbus::kConnected;
+}
+
 std::optional<Wait> DeviceRecord::wait_after(std::span<const DeviceStep> history) const {
   auto wait = next_wait(*this, history.back().state);
   for (auto step = history.rbegin(); wait && step != history.rend(); ++step) {

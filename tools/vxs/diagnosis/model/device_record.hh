@@ -91,6 +91,11 @@ struct DeviceRecord {
   /// Applies the removal of the frontend or backend directory, or of one of its ancestors.
   void remove_endpoint(Component side, const Stamp& stamp);
 
+  /// Applies the guest's removal of its own `state` node, which the backend treats as closing.
+  void invalidate_frontend(const Stamp& stamp);
+
+  /// Whether the backend has responded to a frontend that, according to the history, has not acted.
+  [[nodiscard]] bool lacks_frontend_steps(const DeviceState& at) const;
   /// Returns the component that must act after the last of `history`, which is a non-empty prefix
   /// of `steps`. Returns nullopt if the device is connected or removed.
   [[nodiscard]] std::optional<Wait> wait_after(std::span<const DeviceStep> history) const;

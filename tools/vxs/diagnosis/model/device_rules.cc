@@ -19,6 +19,9 @@ namespace {
 
 using tools::format_elapsed;
 
+constexpr const char* kFrontendDriver = "the guest's frontend driver";
+constexpr const char* kGuestLog = "the guest's console or kernel log";
+
 struct Drivers {
   std::string_view backend_class, backend, frontend;
 };
@@ -76,6 +79,7 @@ class DeviceRules {
         name_(device.name()) {}
 
   [[nodiscard]] DeviceAssessment assess_connection() const {
+    if (stopped_with_backend_domain()) return {Outcome::kConnected};
     if (auto finding = first_match({&DeviceRules::omitted_state, &DeviceRules::backend_domain_lost,
                                     &DeviceRules::script_error})) {
       return with(std::move(finding));
@@ -134,9 +138,12 @@ class DeviceRules {
     };
     if (state_.is_detaching) return pick("detaching", "failed to detach", true);
     if (state_.was_connected) return pick("reconnecting", "lost", true);
+    if (vm_.is_partial) return pick("connecting", "failed to connect", true);
     if (device_.is_hotplugged) return pick("attaching", "failed to attach", true);
-    if (vm_.guest_started_at && verdict != Verdict::kInProgress)
-      return pick("", "failed to connect", true);
+    // libxl does not wait for a script in a driver domain.
+    const bool has_started = vm_.guest_started_at || (device_.backend_domid != 0 &&
+                                                      state_.backend != Xenbus::kInitialising);
+    if (has_started && verdict != Verdict::kInProgress) return pick("", "failed to connect", true);
     return pick("starting", "failed to start", false);
   }
 
@@ -181,7 +188,8 @@ class DeviceRules {
   // Explicit errors.
 
   [[nodiscard]] std::optional<Finding> omitted_state() const {
-    if (state_.frontend != Xenbus::kOmitted && state_.backend != Xenbus::kOmitted)
+    if (state_.frontend != Xenbus::kOmitted && state_.backend != Xenbus::kOmitted &&
+        !device_.lacks_frontend_steps(state_))
       return std::nullopt;
     Finding finding = incomplete_finding(
         steps_.back().stamp, fmt::format("the history omits the state of {}, because its writer "
@@ -206,8 +214,9 @@ class DeviceRules {
         Cause::kBackendDomainLost, loss->at,
         fmt::format("driver domain {}, which serves {}, {}", domain, name_, describe_loss(*loss)),
         fmt::format(
-            "Run 'vxs why dom{}'. Once the driver domain is running, detach {} and attach it again",
-            device_.backend_domid, name_));
+            "Run 'vxs why dom{}'{}", device_.backend_domid,
+            is_open() ? ". Once the driver domain is running, detach the device and attach it again"
+                      : ""));
     if (loss->at.is_inferred) finding.headline = "lost " + name_;
     return finding;
   }
@@ -259,12 +268,11 @@ class DeviceRules {
     const DeviceStep* const error = first_driver_error();
     if (error == nullptr) return std::nullopt;
     const bool is_frontend = error->component == Component::kFrontend;
-    return error_finding(
-        is_frontend ? Cause::kFrontendError : Cause::kBackendError, error->stamp,
-        fmt::format("{} reported an error on {}: {}",
-                    is_frontend ? "the guest's frontend driver" : backend_name(), name_,
-                    with_error_name(error->text)),
-        "Read " + (is_frontend ? "the guest's console or kernel log" : backend_log()));
+    return error_finding(is_frontend ? Cause::kFrontendError : Cause::kBackendError, error->stamp,
+                         fmt::format("{} reported an error on {}: {}",
+                                     is_frontend ? kFrontendDriver : backend_name(), name_,
+                                     with_error_name(error->text)),
+                         "Read " + (is_frontend ? kGuestLog : backend_log()));
   }
 
   [[nodiscard]] bool concerns_device(const RefusedRequest& refusal) const {
@@ -382,7 +390,9 @@ class DeviceRules {
   [[nodiscard]] const DeviceStep* first_closing_step() const {
     const DeviceStep* first = nullptr;
     for (const DeviceStep& step : steps_ | std::views::reverse) {
-      if (!is_closing(step.state.frontend) && !is_closing(step.state.backend)) break;
+      if (!is_closing(step.state.frontend) && !is_closing(step.state.backend) &&
+          step.state.frontend != Xenbus::kInvalid)
+        break;
       first = &step;
     }
     return first;
@@ -406,6 +416,14 @@ class DeviceRules {
 
   // States that are not failures.
 
+  /// When a host shuts down, a driver domain may stop just before its clients.
+  [[nodiscard]] bool stopped_with_backend_domain() const {
+    const DomainLoss* const loss = loss_of_backend_domain();
+    return loss != nullptr && loss->reason == "poweroff" && state_.was_connected &&
+           cutoff_.kind == Cutoff::Kind::kGuestStopped && !vm_.has_crashed() &&
+           cutoff_.at.time_us - loss->at.time_us < kTeardownTime && first_driver_error() == nullptr;
+  }
+
   /// Linux closes its devices just before it shuts down.
   [[nodiscard]] bool closed_for_shutdown() const {
     const DeviceStep* const step = first_closing_step();
@@ -422,7 +440,7 @@ class DeviceRules {
   /// Whether a guest is expected to have a driver for the device, if it has any PV drivers.
   [[nodiscard]] bool is_essential() const {
     const std::string& kind = device_.device_class;
-    if (device_.is_cdrom) return !vm_.is_hvm && !device_.params.empty();
+    if (device_.is_cdrom) return !vm_.is_hvm;
     return kind == "vbd" || kind == "vif" || kind == "vscsi" || (kind == "pci" && !vm_.is_hvm);
   }
 
@@ -435,11 +453,17 @@ class DeviceRules {
 
   /// Firmware closes the devices that it used before it starts the operating system.
   [[nodiscard]] bool is_closed_by_firmware() const {
-    return is_emulated() && wait_->since.time_us - vm_.last_setup_step().time_us <= kBootTime;
+    const bool has_pv_drivers = std::ranges::any_of(vm_.devices, [&](const DeviceRecord& other) {
+      const auto steps = other.steps_before(cutoff_.at.seq);
+      return !steps.empty() && steps.back().state.is_connected();
+    });
+    return is_emulated() && !has_pv_drivers &&
+           wait_->since.time_us - vm_.last_setup_step().time_us <= kBootTime;
   }
 
   [[nodiscard]] bool is_unused() const {
     if (first_driver_error() != nullptr) return false;
+    if (device_.is_cdrom && device_.params.empty()) return true;
     if (!is_essential()) {
       // libxl waits for every kernel backend, whether the guest needs it or not.
       return cutoff_.kind != Cutoff::Kind::kAborted || device_.is_served_by_qemu() ||
@@ -457,7 +481,7 @@ class DeviceRules {
           return concerns_device(refusal) && !refusal.quota.empty();
         }))
       return false;
-    if (state_.was_connected && !is_closed_by_firmware()) return false;
+    if ((state_.was_connected || closer != nullptr) && !is_closed_by_firmware()) return false;
     const Stamp boot = vm_.last_setup_step();
     if (!vm_.has_times || boot.is_inferred) return true;
     if (!is_open()) return cutoff_.kind != Cutoff::Kind::kAborted;
@@ -475,7 +499,9 @@ class DeviceRules {
     const auto is_connected = [](Xenbus side) {
       return side == Xenbus::kConnected || side == Xenbus::kAbsent;
     };
-    if (is_connected(state_.frontend) && is_connected(state_.backend)) return {Outcome::kConnected};
+    const bool is_stopping = !is_open() && is_closing(state_.frontend);
+    if (is_stopping || (is_connected(state_.frontend) && is_connected(state_.backend)))
+      return {Outcome::kConnected};
     Finding finding = incomplete_finding(
         steps_.back().stamp,
         fmt::format("{} is not connected, but the input shows only some of its nodes", name_));
@@ -519,8 +545,8 @@ class DeviceRules {
     if (state_.backend != Xenbus::kInitialising) {
       return judge(backend_name(),
                    {Cause::kBackendTimeout, kReactionTime,
-                    fmt::format("{} did not {} within {} after the frontend of {} changed state",
-                                backend_name(), wait_->action, format_elapsed(waited_us()), name_),
+                    fmt::format("{} did not {}; the frontend of {} has been waiting for {}",
+                                backend_name(), wait_->action, name_, format_elapsed(waited_us())),
                     "Read " + backend_log()});
     }
     // libxl starts QEMU after it has added the disks. The rules for the VM judge that stage.
@@ -550,7 +576,9 @@ class DeviceRules {
           {Cause::kHotplugSilent, kHotplugScriptTimeout,
            fmt::format("{} has not reported on {} for {}", script, name_, waited),
            fmt::format("Check that 'xl devd' (xendriverdomain.service) is running{}, and read {}",
-                       in_backend_domain(), script_log())});
+                       in_backend_domain(), script_log()),
+           // Some backends, such as unikernels, run no script.
+           state_.frontend == Xenbus::kInitialising ? Verdict::kUnknown : Verdict::kFailed});
     }
     const bool is_late = waited_us() >= kHotplugScriptTimeout - kTimeoutTolerance;
     if (cutoff_.kind == Cutoff::Kind::kAborted) {
@@ -584,51 +612,67 @@ class DeviceRules {
          hint});
   }
 
-  /// Returns the time that the guest may take to claim the device, counted from `since_us`.
-  [[nodiscard]] std::int64_t claim_limit_us(std::int64_t since_us) const {
-    if (device_.is_hotplugged) return 2 * kReactionTime;
-    if (is_emulated()) return kBootTime;  // is_unused() applies before this has passed.
-    // A guest that is stopped from outside had no more time.
-    if (!is_open() && !vm_.has_crashed()) return kReactionTime;
-    // User space loads the drivers before it starts any agent.
-    if (!vm_.guest_agent_at) return kDriverLoadTime;
-    return std::clamp(vm_.guest_agent_at->time_us - since_us + kReactionTime, kReactionTime,
-                      kDriverLoadTime);
+  [[nodiscard]] std::optional<Finding> frontend_silence() const {
+    const DeviceStep* const closer = first_closing_step();
+    if (closer != nullptr || state_.was_connected)
+      return closed_frontend(state_.was_connected || closer->stamp.is_inferred);
+    if (state_.frontend == Xenbus::kInitialising) return unclaimed_frontend();
+    return judge(kFrontendDriver,
+                 {Cause::kFrontendTimeout, kReconnectTime,
+                  fmt::format("{} stalled while connecting {}", kFrontendDriver, name_),
+                  fmt::format("Read {}", kGuestLog)});
   }
 
-  [[nodiscard]] std::optional<Finding> frontend_silence() const {
-    constexpr const char* kDriver = "the guest's frontend driver";
-    const std::string console = "the guest's console or kernel log";
-    if (const DeviceStep* const closer = first_closing_step();
-        closer != nullptr || state_.was_connected) {
-      const bool was_used = state_.was_connected || closer->stamp.is_inferred;
-      return judge(
-          kDriver,
-          {was_used ? Cause::kDisconnected : Cause::kFrontendStuck,
-           is_closed_by_firmware() ? kBootTime : kReconnectTime,
-           was_used ? fmt::format("the guest closed {} and has not reopened it", name_)
-                    : fmt::format("the frontend of {} went to {} without ever connecting", name_,
-                                  state_.frontend == Xenbus::kClosing ? "Closing" : "Closed"),
-           fmt::format("Read {}, and check that {} is loaded", console,
-                       drivers_of(device_).frontend)});
+  [[nodiscard]] std::optional<Finding> closed_frontend(bool was_used) const {
+    std::string message =
+        was_used ? fmt::format("the guest disconnected {} and has not reconnected it", name_)
+                 : fmt::format("the frontend of {} went to {} without ever connecting", name_,
+                               first_closing_step()->text);
+    const bool is_early = wait_->since.time_us - vm_.last_setup_step().time_us < kDriverLoadTime;
+    if (was_used && is_early && !wait_->since.is_inferred && !device_.is_hotplugged &&
+        device_.device_class == "vbd")
+      message += ". If a boot loader closed it, the kernel did not start or lacks the driver";
+    return judge(kFrontendDriver,
+                 {was_used ? Cause::kDisconnected : Cause::kFrontendStuck,
+                  is_closed_by_firmware() ? kBootTime : kReconnectTime, std::move(message),
+                  fmt::format("Read {}, and check that {} is loaded", kGuestLog,
+                              drivers_of(device_).frontend)});
+  }
+
+  /// Returns how long the guest may take to claim the device, counted from `since_us`, and the
+  /// verdict after that time.
+  [[nodiscard]] std::pair<std::int64_t, Verdict> claim_limit(std::int64_t since_us) const {
+    if (!vm_.guest_started_at) return {2 * kReactionTime, Verdict::kUnknown};
+    if (device_.is_hotplugged) return {2 * kReactionTime, Verdict::kFailed};
+    if (is_emulated()) return {kBootTime, Verdict::kUnknown};  // is_unused() applies earlier.
+    // User space loads the drivers before it starts any agent.
+    if (vm_.guest_agent_at) {
+      const std::int64_t limit_us =
+          vm_.guest_agent_at->time_us - since_us + (is_open() ? kReactionTime : 0);
+      return {std::clamp<std::int64_t>(limit_us, 2 * kTimeoutTolerance, kDriverLoadTime),
+              Verdict::kFailed};
     }
-    if (state_.frontend != Xenbus::kInitialising) {
-      return judge(kDriver, {Cause::kFrontendTimeout, kReconnectTime,
-                             fmt::format("{} stalled while connecting {}", kDriver, name_),
-                             "Read " + console});
-    }
+    const bool is_stopped = !is_open() && !vm_.has_crashed();
+    return {is_stopped ? kReactionTime : kDriverLoadTime,
+            cutoff_.at.time_us - since_us < kBootTime ? Verdict::kUnknown : Verdict::kFailed};
+  }
+
+  [[nodiscard]] std::optional<Finding> unclaimed_frontend() const {
     // Until the guest runs, the rules for the VM judge the wait.
     const std::optional<Stamp> boot = vm_.last_guest_step();
     if (!boot && !device_.is_hotplugged) return std::nullopt;
     Wait wait = *wait_;
     if (boot && boot->seq > wait.since.seq && boot->seq < cutoff_.at.seq) wait.since = *boot;
-    return judge_silence(vm_, wait, cutoff_, kDriver, name_,
-                         {Cause::kFrontendTimeout, claim_limit_us(wait.since.time_us),
-                          fmt::format("{} never responded to {}{}", kDriver, name_,
+    const auto [limit_us, verdict] = claim_limit(wait.since.time_us);
+    const char* const alternative =
+        device_.is_hotplugged ? "is not paused" : "is not waiting at a boot prompt";
+    return judge_silence(vm_, wait, cutoff_, kFrontendDriver, name_,
+                         {Cause::kFrontendTimeout, limit_us,
+                          fmt::format("{} never responded to {}{}", kFrontendDriver, name_,
                                       boot ? ", although the guest was running" : ""),
-                          fmt::format("Check that the guest {}has {}, and read {}",
-                                      device_.is_hotplugged ? "is not paused and " : "",
-                                      drivers_of(device_).frontend, console)});
+                          fmt::format("Check that the guest has {} and {}, and read {}",
+                                      drivers_of(device_).frontend, alternative, kGuestLog),
+                          verdict});
   }
 
   // Hot-unplug.
@@ -668,7 +712,7 @@ class DeviceRules {
           fmt::format("the guest refused to release {}: {}", name_, with_error_name(step.text)),
           hint);
     }
-    return judge("the guest's frontend driver",
+    return judge(kFrontendDriver,
                  {Cause::kUnplugTimeout, kCloseTimeout,
                   fmt::format("the guest has not released {} for {}, so it is still attached",
                               name_, format_elapsed(waited_us())),

@@ -89,7 +89,9 @@ Device describe_device(const Lifecycle& vm, const DeviceRecord& record,
                                  vm.built_at->seq < record.connected_at->seq
                              ? *vm.built_at
                              : record.created_at;
-    device.connect_duration_us = record.connected_at->time_us - start.time_us;
+    // Zero means that the source has only whole seconds.
+    if (record.connected_at->time_us > start.time_us)
+      device.connect_duration_us = record.connected_at->time_us - start.time_us;
   }
   return device;
 }
@@ -134,6 +136,18 @@ void add_notes(Diagnosis& diagnosis) {
       diagnosis.notes.push_back(fmt::format("{}; {} of this kind recorded", finding.message,
                                             plural(entry.first, "refusal")));
   }
+  const auto has = [&](Outcome outcome, std::string_view device_class) {
+    return std::ranges::any_of(diagnosis.devices, [&](const Device& device) {
+      return device.outcome == outcome && device.record.device_class == device_class;
+    });
+  };
+  if (has(Outcome::kConnected, "vbd") && has(Outcome::kNotNeeded, "vif"))
+    diagnosis.notes.emplace_back(
+        "the guest has a PV driver for its disk but not for its network card; if it has unplugged "
+        "the emulated card, it has no network");
+  if (vm.is_hvm && !vm.guest_started_at && !vm.ended_at && diagnosis.findings.empty())
+    diagnosis.notes.emplace_back(
+        "an HVM guest that is paused or has not booted looks the same as one without PV drivers");
   if (!vm.gaps.empty())
     diagnosis.notes.emplace_back(
         "the history of this VM has a gap, so some of its changes are missing");
@@ -160,6 +174,8 @@ std::string describe_devices(const Diagnosis& diagnosis) {
     return subject + (count(Outcome::kConnected) == diagnosis.devices.size() ? " connected"
                                                                              : " did not fail");
   }
+  if (vm.is_partial && count(Outcome::kConnected) == 0)
+    return "the input does not show its devices";
   if (count(Outcome::kNotReached) != 0)
     return vm.guest_started_at ? "its devices had not all connected" : "the guest had not started";
   if (count(Outcome::kConnected) != 0) {
@@ -167,7 +183,8 @@ std::string describe_devices(const Diagnosis& diagnosis) {
                        count(Outcome::kNotNeeded) == 0 ? "" : "required ",
                        vm.ended_at ? "had " : "");
   }
-  if (count(Outcome::kNotNeeded) != 0 && vm.is_hvm) return "no PV drivers, only emulated devices";
+  if (count(Outcome::kNotNeeded) != 0 && vm.is_hvm)
+    return vm.guest_started_at ? "it uses only emulated devices" : "no sign of PV drivers";
   return count(Outcome::kNotNeeded) == 0 ? "no devices" : "no devices in use";
 }
 

@@ -71,6 +71,7 @@ class Replayer {
     if (!has_type_) vm_.is_hvm = has_hvmloader_;
     std::erase_if(vm_.devices, [](const DeviceRecord& device) { return device.steps.empty(); });
     find_teardown();
+    infer_running_device_model();
     find_cutoff();
     return std::move(vm_);
   }
@@ -133,7 +134,8 @@ class Replayer {
   /// A guest with PV drivers connects its devices, and closes them before it shuts down.
   [[nodiscard]] bool looks_like_crash() {
     const ControlRequest* const request = open_request();
-    if (request != nullptr && request->command == "suspend") return false;
+    if (request != nullptr && (request->acknowledged_at || request->command == "suspend"))
+      return false;
     bool is_in_use = false;
     for (const DeviceRecord& device : vm_.devices) {
       if (device.state.is_detaching) continue;
@@ -278,8 +280,11 @@ class Replayer {
   void remove_endpoints(DeviceRecord& device, std::string_view path, const Stamp& stamp) const {
     const auto frontend =
         fmt::format("{}/device/{}/{}", domain_path_, device.device_class, device.id);
-    if (contains_path(path, frontend) && !is_guest(stamp))
+    if (is_guest(stamp) && contains_path(path, frontend + "/state")) {
+      device.invalidate_frontend(stamp);
+    } else if (contains_path(path, frontend)) {
       device.remove_endpoint(Component::kFrontend, stamp);
+    }
     if (contains_path(path, backend_path(device)))
       device.remove_endpoint(Component::kBackend, stamp);
   }
@@ -299,6 +304,9 @@ class Replayer {
     DeviceRecord* const device = device_for(role, change, stamp);
     if (device == nullptr) return;
     if (role.kind == Kind::kFrontend && role.key == "backend") link(*device, change.value, stamp);
+    // A dump may show only the backend.
+    if (role.kind == Kind::kBackend && vm_.is_partial && stamp.is_inferred && !device->is_linked)
+      device->backend_domid = role.host_domid;
     const bool is_backend = role.kind == Kind::kBackend || role.kind == Kind::kBackendError;
     // Any guest can write such nodes below its own domain path.
     if (is_backend && role.host_domid != device->backend_domid) return;
@@ -307,7 +315,8 @@ class Replayer {
       if (role.key == "state") detect_orphan(*device, change, stamp);
     }
     device->apply(role, change, stamp);
-    if (is_active(device->state.frontend)) mark_guest_started(stamp);
+    if (is_active(device->state.frontend) || device->lacks_frontend_steps(device->state))
+      mark_guest_started(stamp);
   }
 
   /// Returns the attachment that a change belongs to, or null. Starts a new one if necessary.
@@ -319,7 +328,8 @@ class Replayer {
         });
     // Only the toolstack creates devices. A late script may recreate a backend directory.
     const bool is_frontend = role.kind == Kind::kFrontend && !is_guest(stamp);
-    const bool is_first_backend = role.kind == Kind::kBackend && role.host_domid == 0;
+    const bool is_first_backend = role.kind == Kind::kBackend &&
+                                  (role.host_domid == 0 || (vm_.is_partial && stamp.is_inferred));
     if (found == vm_.devices.rend())
       return is_frontend || is_first_backend ? add_device(device_class, role.device_id, stamp)
                                              : nullptr;
@@ -368,6 +378,21 @@ class Replayer {
                              std::ranges::count(removed_backends_, backend_path(device)) != 0;
   }
 
+  /// With `dm_restrict`, QEMU does not report that it is running. But libxl adds the network
+  /// devices only afterwards, and destroys the domain if QEMU does not start in time.
+  void infer_running_device_model() {
+    DeviceModel& model = vm_.device_model;
+    if (!model.started_at || model.running_at || model.domid != 0) return;
+    for (const DeviceRecord& device : vm_.devices) {
+      if (device.device_class == "vif" && device.created_at.seq >= model.started_at->seq &&
+          !device.is_hotplugged)
+        keep_first(model.running_at, device.created_at);
+    }
+    const std::int64_t end_us = vm_.teardown_at ? vm_.teardown_at->time_us : vm_.until_us;
+    if (end_us - model.started_at->time_us > kDeviceModelTimeout + kReactionTime)
+      keep_first(model.running_at, *model.started_at);
+  }
+
   // The end of the domain.
 
   /// Moves `teardown_at` back to the first device that was detached to destroy the domain.
@@ -392,6 +417,12 @@ class Replayer {
     }
   }
 
+  /// A toolstack that runs as a daemon also destroys VMs on request, long after their start.
+  [[nodiscard]] bool may_have_given_up(const Stamp& teardown) const {
+    return !vm_.built_at || vm_.is_created_by_command() ||
+           teardown.time_us - vm_.last_setup_step().time_us < kDeviceModelTimeout + kReactionTime;
+  }
+
   void find_cutoff() {
     const std::optional<Stamp>& teardown = vm_.teardown_at;
     if (vm_.shut_down_at && (!teardown || vm_.shut_down_at->seq <= teardown->seq)) {
@@ -405,7 +436,7 @@ class Replayer {
       const Stamp& remover =
           vm_.removed_at && teardown->seq == vm_.ended_at->seq ? *vm_.removed_at : *teardown;
       const bool is_aborted = !vm_.guest_started_at && remover.actor == vm_.created_at.actor &&
-                              !vm_.ended_by_host_reboot;
+                              !vm_.ended_by_host_reboot && may_have_given_up(*teardown);
       vm_.cutoff = {is_aborted ? Cutoff::Kind::kAborted : Cutoff::Kind::kRemoved, *teardown};
       vm_.cutoff.at.actor = remover.actor;
     }

@@ -115,6 +115,10 @@ struct Lifecycle {
   bool has_times = true, has_shutdown_events = true, is_partial = false;
 
   [[nodiscard]] bool has_crashed() const;
+  /// Whether the toolstack is known to be a command that only creates this VM.
+  [[nodiscard]] bool is_created_by_command() const {
+    return created_at.actor.name.starts_with("xl[");
+  }
   /// Returns "netvm (dom1)", or "dom1" if the name is unknown.
   [[nodiscard]] std::string label_of(DomId domain) const;
   /// Returns the last step that the toolstack, a backend or a script took to start the VM.

@@ -124,7 +124,7 @@ std::string device_model_log(const Lifecycle& vm) {
 }
 
 std::string_view describe_loss(const DomainLoss& loss) {
-  if (loss.at.is_inferred) return "no longer exists";
+  if (loss.at.is_inferred) return "has no nodes, so it probably no longer exists";
   if (loss.reason.empty()) return "was destroyed";
   if (loss.reason == "suspend") return "is suspended";
   return loss.reason == "crash" || loss.reason == "watchdog" ? "crashed" : "shut down";

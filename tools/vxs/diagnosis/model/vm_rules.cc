@@ -16,8 +16,6 @@ using tools::format_elapsed;
 
 /// The number of earlier crashes after which a VM is in a crash loop.
 constexpr std::size_t kCrashLoopLength = 2;
-/// libxl starts to destroy a domain as soon as a step has failed.
-constexpr std::int64_t kAbortDelay = 5 * kSecond;
 
 constexpr const char* kConsoleLog =
     "the guest's console log (xenconsoled --log=guest writes it to /var/log/xen/console) and 'xl "
@@ -74,6 +72,7 @@ class VmRules {
 
   /// Returns the milestones of the VM and the times at which its devices connected.
   [[nodiscard]] std::vector<Step> evidence() const {
+    if (!vm_.has_times) return {};  // A dump does not show the order.
     std::vector<Step> steps = vm_.steps;
     for (const DeviceRecord& device : vm_.devices) {
       if (device.connected_at && !device.is_hotplugged)
@@ -217,9 +216,17 @@ class VmRules {
                       format_elapsed(delay_us)),
           "Check that xenconsoled is running");
     }
-    // A toolstack that runs as a daemon also destroys VMs on request.
-    const bool is_command = vm_.created_at.actor.name.starts_with("xl[");
-    if (delay_us > kAbortDelay && !is_command) return std::nullopt;
+    if (delay_us > kTimeoutTolerance && !vm_.is_created_by_command()) {
+      Finding finding = incomplete_finding(
+          cutoff_.at, fmt::format("{} destroyed it {} after the last step of its start, either on "
+                                  "request or because a step failed that Xenstore does not show",
+                                  toolstack_, format_elapsed(delay_us)));
+      finding.cause = Cause::kToolstackAborted;
+      finding.headline = "may have failed to start";
+      finding.hint = "Read " + toolstack_log(vm_) +
+                     ". A PCI device that cannot be assigned fails at this stage";
+      return finding;
+    }
     if (!vm_.console_added_at) {
       return aborted(Cause::kToolstackAborted, "while adding the disks",
                      "an invalid disk specification, an unknown backend domain, and an I/O port, "
@@ -252,17 +259,20 @@ class VmRules {
     }
     return judge(wait, model,
                  {Cause::kDeviceModelFailed, is_aborted() ? 0 : limit_us, message,
-                  "Read " + device_model_log(vm_)});
+                  "Read " + device_model_log(vm_),
+                  is_aborted() || stub != 0 ? Verdict::kFailed : Verdict::kUnknown});
   }
 
   [[nodiscard]] std::optional<Finding> guest_silence(const Wait& wait) const {
-    auto finding =
-        judge(wait, "the guest",
-              {Cause::kGuestSilent, kBootTime,
-               "its backends are ready, but the guest has not written to Xenstore. It was never "
-               "unpaused, or it hangs early in its boot",
-               fmt::format("Check whether 'xl list' shows it as paused, then read {}", kConsoleLog),
-               Verdict::kUnknown});
+    auto finding = judge(
+        wait, "the guest",
+        {Cause::kGuestSilent, kBootTime,
+         "its backends are ready, but the guest has not written to Xenstore. It was never "
+         "unpaused, or it hangs early in its boot",
+         fmt::format("{} {}",
+                     is_open() ? "Check whether 'xl list' shows it as paused, then read" : "Read",
+                     kConsoleLog),
+         Verdict::kUnknown});
     if (finding && finding->verdict == Verdict::kUnknown) finding->headline = "has not booted";
     return finding;
   }
@@ -318,7 +328,7 @@ class VmRules {
     std::int64_t longest_us = 0;
     for (const EarlierRun& run : vm_.earlier_crashes)
       longest_us = std::max(longest_us, run.crashed_at.time_us - run.start_us);
-    return cutoff_.at.time_us - vm_.created_at.time_us < 2 * longest_us;
+    return cutoff_.at.time_us - vm_.created_at.time_us < longest_us + kReactionTime;
   }
 
   [[nodiscard]] Finding crash_loop() const {
@@ -334,6 +344,10 @@ class VmRules {
         fmt::format("Set on_crash=\"preserve\" to stop the loop, and read {}", kConsoleLog));
     finding.headline =
         vm_.ended_at && !vm_.has_crashed() ? "was in a crash loop" : "is in a crash loop";
+    if (is_open() && has_device(Outcome::kConnected)) {
+      finding.verdict = Verdict::kUnknown;
+      finding.headline = "is running, but may still be in a crash loop";
+    }
     return finding;
   }
 
@@ -341,15 +355,18 @@ class VmRules {
   [[nodiscard]] std::optional<Finding> early_shutdown() const {
     const bool is_voluntary = cutoff_.kind == Cutoff::Kind::kGuestStopped && !vm_.has_crashed() &&
                               vm_.requests.empty() && vm_.shutdown_reason != "suspend" &&
-                              !vm_.created_at.is_inferred;
-    if (!is_voluntary || has_device(Outcome::kConnected) || !has_device(Outcome::kNotReached) ||
-        has_device(Outcome::kFailed))
+                              !vm_.is_partial && !vm_.created_at.is_inferred;
+    if (!is_voluntary || !has_device(Outcome::kNotReached) || has_device(Outcome::kFailed) ||
+        has_device(Outcome::kUnknown))
       return std::nullopt;
     Finding finding = error_finding(
         Cause::kGuestShutdown, cutoff_.at,
         fmt::format("{}, then shut itself down ({})", progress(), vm_.shutdown_reason),
         fmt::format("Read {}", kConsoleLog));
-    finding.headline = "failed to boot";
+    // A boot loader connects the disk, but so does a guest that needs nothing else.
+    if (has_device(Outcome::kConnected)) finding.verdict = Verdict::kUnknown;
+    finding.headline =
+        has_device(Outcome::kConnected) ? "may have failed to boot" : "failed to boot";
     return finding;
   }
 

@@ -86,7 +86,9 @@ TEST(FailedDevice, FrontendDriverNeverResponds) {
   Scenario vm;
   vm.create().add_vbd().add_vif().ready_vif().connect_vbd().after(30);
   EXPECT_EQ(vm.result(), "in_progress vif0 waiting");
-  EXPECT_EQ(vm.after(200).result(), "failed vif0 frontend_timeout");
+  EXPECT_EQ(vm.after(150).result(), "unknown vif0 frontend_timeout")
+      << "it may be waiting at a prompt";
+  EXPECT_EQ(vm.after(150).result(), "failed vif0 frontend_timeout");
 }
 
 TEST(FailedDevice, GuestAgentShowsThatBootIsComplete) {
@@ -283,6 +285,25 @@ TEST(HotPlug, FailureThatToolstackUndidIsReportedForAnHour) {
   EXPECT_THAT(vm.text(), AllOf(HasSubstr("failed to attach vif0"), Not(HasSubstr("start"))));
   EXPECT_EQ(vm.after(3600).result(), "healthy");
   EXPECT_EQ(vm.diagnose().operations.at(1).verdict, Verdict::kFailed);
+}
+
+TEST(LostDevice, FirmwareIsNoExcuseOnceGuestHasPvDrivers) {
+  Scenario vm;
+  vm.create("hvm").add_vbd().add_vif().connect_vbd().connect_vif().after(60);
+  EXPECT_EQ(vm.frontend_state("6").backend_state("6").after(600).result(),
+            "failed vif0 disconnected");
+}
+
+TEST(LostDevice, GuestCannotShiftTheBlameToTheBackend) {
+  Scenario vm;
+  vm.run().by_guest().remove("device/vif/0").backend_state("6").after(600);
+  EXPECT_THAT(vm.text(), HasSubstr("the guest disconnected vif0"));
+}
+
+TEST(HotPlug, GuestThatNeverRanIsNotBlamed) {
+  Scenario vm;
+  vm.create().after(60).toolstack = "xl[2]";
+  EXPECT_EQ(vm.add_vif().ready_vif().after(100).result(), "unknown vif0 frontend_timeout");
 }
 
 }  // namespace

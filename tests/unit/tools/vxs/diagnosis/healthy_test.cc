@@ -31,7 +31,7 @@ TEST(HealthyVm, DestroyedWhileBooting) {
   for (const char* const toolstack : {"xl[1]", "libvirtd[1]"}) {
     Scenario vm;
     vm.toolstack = toolstack;
-    vm.create().add_vif().ready_vif().after(20);
+    vm.create().add_vif().ready_vif().after(100);
     if (vm.toolstack == "xl[1]") vm.toolstack = "xl[2]";
     EXPECT_EQ(state_of(vm.destroy()), "healthy: vif0 not_reached") << toolstack;
   }
@@ -177,6 +177,46 @@ TEST(HealthyVm, IntroductionIsNotRequiredWithoutXen) {
 TEST(HealthyVm, VmWithoutDevices) {
   Scenario vm;
   EXPECT_EQ(state_of(vm.create().after(1000)), "healthy: ");
+}
+
+TEST(HealthyVm, RestrictedQemuDoesNotReportItsState) {
+  for (const bool has_vif : {false, true}) {
+    Scenario vm;
+    vm.create("hvm")
+        .add_vbd()
+        .ready_vbd()
+        .by(kXl)
+        .write("/local/domain/0/device-model/5", "")
+        .after(1);
+    if (has_vif) vm.add_vif().ready_vif();
+    for (int i = 0; i < 200; ++i)
+      ASSERT_NE(vm.after(1).diagnose().verdict(), Verdict::kFailed) << i;
+    EXPECT_EQ(vm.result(), "healthy");
+  }
+}
+
+TEST(HealthyVm, ApplianceIsDestroyedByTheDaemonThatCreatedIt) {
+  Scenario vm;
+  vm.toolstack = "xenopsd-xc[5]";
+  vm.create("hvm").add_vbd().ready_vbd().add_vif().ready_vif().after(86'400);
+  EXPECT_EQ(vm.remove_device("vif/0", "vif/5/0").destroy().result(), "healthy");
+}
+
+TEST(HealthyVm, GuestShutsDownOnRequestWithoutClosingDevices) {
+  Scenario vm;
+  vm.run()
+      .by("xl[9]")
+      .write("control/shutdown", "poweroff")
+      .by_guest()
+      .write("control/shutdown", "");
+  EXPECT_EQ(vm.shut_down("unknown").destroy().result(), "healthy");
+}
+
+TEST(HealthyVm, DriverDomainMayStopJustBeforeItsClient) {
+  Scenario vm;
+  vm.create().use_driver_domain().add_vif().connect_vif().after(600).backend_state("5").event(
+      "shutdown poweroff", 1);
+  EXPECT_EQ(vm.after(20).shut_down("poweroff").destroy().result(), "healthy");
 }
 
 }  // namespace

@@ -96,7 +96,8 @@ TEST(Crash, LoopEndsOnceGuestOutlivesItsPredecessors) {
   Scenario vm;
   vm.history.earlier_crashes = {{4, 980'000'000, {995'000'000, 90, {}}},
                                 {3, 960'000'000, {975'000'000, 80, {}}}};
-  EXPECT_EQ(vm.create().add_vif().connect_vif().result(), "failed crash_loop");
+  EXPECT_EQ(vm.create().add_vif().result(), "failed crash_loop");
+  EXPECT_EQ(vm.connect_vif().result(), "unknown crash_loop");
   EXPECT_EQ(vm.after(60).result(), "healthy");
 }
 
@@ -226,6 +227,19 @@ TEST(Operations, FailedSpanEndsAtTheError) {
   EXPECT_EQ(describe_operations(vm).at(0),
             "start failed: toolstack backend hotplug_script(failed)");
   EXPECT_EQ(vm.diagnose().operations.at(0).spans.back().duration_us, 100'000);
+}
+
+TEST(IncompleteEvidence, DaemonThatDestroysNewVmMayHaveGivenUp) {
+  Scenario vm;
+  vm.toolstack = "libvirtd[300]";
+  EXPECT_EQ(vm.create().add_vif().ready_vif().after(12).destroy().result(),
+            "unknown toolstack_aborted");
+}
+
+TEST(IncompleteEvidence, ConnectedBackendShowsThatGuestChangesAreDeferred) {
+  Scenario vm;
+  EXPECT_EQ(vm.create().add_vif().ready_vif().backend_state("4").after(600).result(),
+            "unknown vif0 history_incomplete");
 }
 
 }  // namespace
