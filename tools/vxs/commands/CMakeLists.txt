@@ -1,5 +1,6 @@
 vxs_library(vxs_tool_commands
   SOURCES
+    activity.cc
     at.cc
     blame.cc
     conflicts.cc
@@ -12,6 +13,7 @@ vxs_library(vxs_tool_commands
     log.cc
     log_matcher.cc
     metrics.cc
+    names.cc
     path.cc
     pin.cc
     quota.cc

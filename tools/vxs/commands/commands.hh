@@ -7,6 +7,7 @@
 
 namespace vxs::tools {
 
+Command activity_command();
 Command at_command();
 Command blame_command();
 Command conflicts_command();
@@ -17,6 +18,7 @@ Command fsck_command();
 Command import_command();
 Command log_command();
 Command metrics_command();
+Command names_command();
 Command path_command();
 Command pin_command();
 Command quota_command();
@@ -36,10 +38,10 @@ Command why_command();
 /// Returns the commands in the order in which `vxs help` lists them.
 [[nodiscard]] inline std::vector<CommandGroup> all_commands() {
   return {
-      {"Diagnose VMs", {vms_command, why_command, report_command}},
+      {"Diagnose VMs", {vms_command, names_command, why_command, report_command}},
       {"Browse the history",
        {log_command, show_command, diff_command, blame_command, at_command, top_command,
-        conflicts_command, path_command, web_command}},
+        activity_command, conflicts_command, path_command, web_command}},
       {"Work with the live store", {wait_command, watches_command, restore_command}},
       {"Monitor the daemon", {status_command, quota_command, metrics_command, fleet_command}},
       {"Manage the history and journal",

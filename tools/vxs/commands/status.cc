@@ -13,6 +13,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
+#include "store/base/version.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/daemon_state.hh"
@@ -283,6 +284,7 @@ int run(Context& context, const StatusOptions& options) {
   if (context.json()) {
     const auto& replicator = health->replicator;
     Json json;
+    json["vxs_version"] = std::string(vxs::version());
     json["problems"] = problems_json(problems);
     json["daemon"] = daemon ? daemon_status_json(*daemon) : Json();
     json["daemon_error"] = daemon ? Json() : Json(daemon.error().message);

@@ -27,7 +27,7 @@ namespace vxs::tools {
 namespace {
 
 struct TopOptions {
-  std::string by = "client";  ///< "client" or "path"
+  std::string by = "client";  ///< "client", "command" or "path"
   std::string since, until;
   std::uint64_t limit = 20;  ///< 0: no limit
 };
@@ -153,7 +153,10 @@ class Top {
     if (parsed.category == "gap" || parsed.category == "snapshot") guests_.clear();
     if (!commit.domain_event().empty()) guests_.erase(domid);
     if (parsed.requests.empty()) return;
-    const std::string writer = writer_key(commit);
+    std::string writer = writer_key(commit);
+    if (options_.by == "command" && writer.ends_with(']')) {
+      writer.resize(std::min(writer.rfind('['), writer.size()));  // Remove the process ID.
+    }
     // Do not cache the author of a squashed or aggregate commit: the author may be an earlier
     // instance of the domain.
     if (domid != 0 && !commit.enclosing_range) guests_[domid] = writer;
@@ -251,9 +254,9 @@ Command top_command() {
       "Shows the number of changes and the peak rate for each client (a VM or process) or each "
       "path.");
   TopOptions& options = command.runs<TopOptions>(run);
-  command.add("--by", &options.by, "Group by client (default) or path")
+  command.add("--by", &options.by, "Group by client (default), command or path")
       .takes("KEY")
-      .one_of({"client", "path"});
+      .one_of({"client", "command", "path"});
   command
       .add("--since", &options.since,
            "Count changes after this revision (default: the last 10,000 commits)")

@@ -178,6 +178,7 @@ Result<Json> entry_json(const reader::Repository& repository, const reader::LogE
             {"author", or_null(summary.author)},
             {"vm_label", or_null(summary.vm)},
             {"description", summary.description},
+            {"is_error", summary.is_error},
             {"domid", or_null(reader::domain_of(commit))},
             {"connection", or_null(connection.id)},
             {"op", or_null(snake_case(requests.category))},

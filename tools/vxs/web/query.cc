@@ -19,7 +19,9 @@ struct Endpoint {
 
 constexpr std::array kEndpoints{
     Endpoint{.name = "vms", .options = "since limit", .flags = "orphans", .operands = "vm"},
-    Endpoint{.name = "why", .operands = "vm device"},
+    Endpoint{.name = "why", .options = "since at", .operands = "vm device"},
+    Endpoint{.name = "names", .options = "limit"},
+    Endpoint{.name = "activity", .options = "since until intervals"},
     Endpoint{.name = "log",
              .options = "since until by domain vm op value limit pin",
              .flags = "patch follow",

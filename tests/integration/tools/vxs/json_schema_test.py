@@ -183,6 +183,8 @@ class OutputTest(unittest.TestCase):
         vxs("blame", "/local")
         vxs("top")
         vxs("top", "--by", "path")
+        vxs("activity")
+        vxs("names")
         vxs("path", "/local")
         vxs("path", "/missing")
         vxs("retention")

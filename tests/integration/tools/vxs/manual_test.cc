@@ -20,9 +20,9 @@ namespace vxs::test {
 namespace {
 
 const std::vector<std::string> kCommands{
-    "why",     "vms",    "log",   "show",      "at",   "diff",   "top",     "restore", "wait",
-    "watches", "report", "blame", "conflicts", "path", "status", "metrics", "quota",   "fsck",
-    "export",  "import", "fleet", "retention", "pin",  "redact", "web"};
+    "why",     "vms",    "log",   "show",      "at",   "diff",   "top",     "restore",  "wait",
+    "watches", "report", "blame", "conflicts", "path", "status", "metrics", "quota",    "fsck",
+    "export",  "import", "fleet", "retention", "pin",  "redact", "web",     "activity", "names"};
 
 /// Extracts the option names, such as "--follow" and "-p", from the option column of `help`.
 std::set<std::string> parse_help_options(const std::string& help) {

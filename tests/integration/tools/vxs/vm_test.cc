@@ -66,6 +66,27 @@ class VxsVmTest : public HistoryFixture {
   }
 };
 
+TEST_F(VxsVmTest, NamesListsExistingAndPastVmsOnce) {
+  const std::string long_name(100, 'x');
+  for (const std::string& name : {std::string("with \"quotes\""), long_name, std::string("gone")}) {
+    create_vm(3, name);
+    scenario.remove("/local/domain/3");
+  }
+  flush();
+  EXPECT_THAT(lines(vxs({"names"}).out),
+              ElementsAre("db", "web1", "gone", long_name, "with \"quotes\""));
+  EXPECT_THAT(lines(vxs({"names", "-n", "3"}).out), ElementsAre("db", "web1", "gone"));
+}
+
+TEST_F(VxsVmTest, ActivityCountsCommitsInRange) {
+  const auto intervals = lines(vxs({"--json", "activity", "--since=3", "--until=9", "-n2"}).out);
+  EXPECT_THAT(intervals, ElementsAre(HasSubstr(R"("commit_count":3,"first_seq":4,"last_seq":6)"),
+                                     HasSubstr(R"("commit_count":3,"first_seq":7,"last_seq":9)")));
+  EXPECT_THAT(vxs({"activity", "-n1"}).out, HasSubstr(" 11  ####"));
+  EXPECT_EQ(vxs({"activity", "--since=11"}).exit_code, 1);
+  EXPECT_EQ(vxs({"activity", "-n0"}).exit_code, 2);
+}
+
 TEST_F(VxsVmTest, VmPathResolvesToInstanceAtRevision) {
   EXPECT_EQ(value("web1:data/x"), "new\n");
   EXPECT_EQ(value("web1/2:data/x"), "new\n");

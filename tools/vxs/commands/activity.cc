@@ -1,0 +1,142 @@
+// `vxs activity`: prints a histogram of commits over time. It reads only the index.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <limits>
+#include <string>
+#include <vector>
+
+#include "store/base/result.hh"
+#include "store/history/reader/commit_chain.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/since.hh"
+#include "tools/vxs/output/display.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+namespace {
+
+struct ActivityOptions {
+  std::string since, until;
+  std::uint64_t intervals = 20;
+};
+
+constexpr std::uint64_t kMaxIntervals = 10'000;
+
+struct ActivityInterval {
+  std::int64_t start_us = 0, end_us = 0;  ///< `end_us` is exclusive
+  std::uint64_t commits = 0;
+  Seq first_seq = ~Seq{0}, last_seq = 0;  ///< valid only if there are commits
+};
+
+/// Calls `visit` with the sequence number and time of each commit in the range of `filter`.
+template <typename Visit>
+Result<void> for_each_stamp(const reader::Repository& repository, const store::ObjectId& head,
+                            const reader::LogFilter& filter, Visit visit) {
+  const auto visit_part = [&](const store::IndexPart& part, std::size_t first,
+                              const reader::CommitIdLookup&) {
+    const auto stamps = part.stamps();
+    for (std::size_t i = first; i < stamps.size(); ++i) {
+      const auto [seq, time_us] = stamps[i];
+      if (seq > filter.after_seq && seq <= filter.up_to_seq.value_or(seq) &&
+          time_us >= filter.since_us.value_or(time_us) &&
+          time_us <= filter.until_us.value_or(time_us)) {
+        visit(seq, time_us);
+      }
+    }
+    return part.oldest_seq() > filter.after_seq;
+  };
+  return reader::walk_index_parts(repository, head, visit_part);
+}
+
+/// Divides the range into equal intervals. A bound that is not a time is replaced by the time of
+/// the first or last commit. Errors: kNotFound (no commit is in the range), and those of
+/// set_range().
+Result<std::vector<ActivityInterval>> count_activity(const reader::Repository& repository,
+                                                     const ActivityOptions& options) {
+  const auto head = VXS_TRY(repository.main_head());
+  reader::LogFilter filter;
+  VXS_TRY(set_range(repository, options.since, options.until, filter));
+  std::int64_t from = std::numeric_limits<std::int64_t>::max();
+  std::int64_t to = std::numeric_limits<std::int64_t>::min();
+  VXS_TRY(for_each_stamp(repository, head, filter, [&](Seq, std::int64_t time_us) {
+    from = std::min(from, time_us);
+    to = std::max(to, time_us);
+  }));
+  if (from > to) return not_found("no changes found in this range");
+  from = filter.since_us.value_or(from);
+  to = filter.until_us.value_or(to);
+  const std::int64_t width = (to - from) / static_cast<std::int64_t>(options.intervals) + 1;
+  std::vector<ActivityInterval> intervals;
+  for (std::int64_t start = from; start <= to; start += width) {
+    intervals.push_back({.start_us = start, .end_us = std::min(start + width, to + 1)});
+  }
+  VXS_TRY(for_each_stamp(repository, head, filter, [&](Seq seq, std::int64_t time_us) {
+    ActivityInterval& interval = intervals.at(static_cast<std::size_t>((time_us - from) / width));
+    ++interval.commits;
+    interval.first_seq = std::min(interval.first_seq, seq);
+    interval.last_seq = std::max(interval.last_seq, seq);
+  }));
+  return intervals;
+}
+
+Json interval_json(const ActivityInterval& interval) {
+  const bool is_empty = interval.commits == 0;
+  return {{"start_time", reader::format_utc_time(interval.start_us)},
+          {"end_time", reader::format_utc_time(interval.end_us)},
+          {"commit_count", interval.commits},
+          {"first_seq", is_empty ? Json() : Json(interval.first_seq)},
+          {"last_seq", is_empty ? Json() : Json(interval.last_seq)}};
+}
+
+void write_histogram(Output& out, const std::vector<ActivityInterval>& intervals) {
+  constexpr std::uint64_t kBarWidth = 44;
+  const std::uint64_t peak = std::ranges::max(intervals, {}, &ActivityInterval::commits).commits;
+  out.write(Colour::kBold, fmt::format("{:<23} {:>9}", "FROM", "COMMITS"));
+  out.write("\n");
+  for (const ActivityInterval& interval : intervals) {
+    out.write(fmt::format("{} {:>9}", format_timestamp_ms(interval.start_us), interval.commits));
+    const std::uint64_t length = (interval.commits * kBarWidth + peak - 1) / peak;
+    if (length != 0) out.write(Colour::kCyan, "  " + std::string(length, '#'));
+    out.write("\n");
+  }
+}
+
+int run(Context& context, const ActivityOptions& options) {
+  if (options.intervals == 0 || options.intervals > kMaxIntervals) {
+    return report(context,
+                  invalid(fmt::format("invalid value '{}' for --intervals: expected 1 to {}",
+                                      options.intervals, kMaxIntervals)));
+  }
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  const auto intervals = count_activity(*repository, options);
+  if (!intervals) return report(context, intervals.error());
+  if (context.json()) {
+    for (const ActivityInterval& interval : *intervals) {
+      context.out.write(json_line("activity", interval_json(interval)));
+    }
+  } else {
+    write_histogram(context.out, *intervals);
+  }
+  return kExitOk;
+}
+
+}  // namespace
+
+Command activity_command() {
+  Command command("activity", "Show a histogram of commits over time");
+  ActivityOptions& options = command.runs<ActivityOptions>(run);
+  command.add("--since", &options.since, "Count commits after this revision").takes("REV");
+  command.add("--until", &options.until, "Count commits up to this revision").takes("REV");
+  command
+      .add("-n,--intervals", &options.intervals,
+           "Divide the time range into COUNT intervals (default: 20)")
+      .takes("COUNT");
+  command.examples = {"vxs activity", "vxs activity --since 1h -n 60"};
+  return command;
+}
+
+}  // namespace vxs::tools

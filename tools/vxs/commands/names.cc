@@ -1,0 +1,143 @@
+// `vxs names`: lists the names of current and past VMs. Unlike `vxs vms`, it does not read the
+// history of each VM, so it is fast enough for completion.
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "protocol/escape.hh"
+#include "store/base/result.hh"
+#include "store/history/format/message_parts.hh"
+#include "store/history/format/xen_path.hh"
+#include "store/history/reader/commit_chain.hh"
+#include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/output/display.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+namespace {
+
+struct NamesOptions {
+  std::uint64_t limit = 0;  ///< 0: no limit
+};
+
+/// Whether `key` records a change to the name node of a guest.
+bool is_guest_name_key(const store::CommitKey& key) {
+  if (!key.is_node() || !key.text.ends_with("/name")) return false;
+  const store::XenPath node = store::parse_xen_path(key.text);
+  return node.side == store::XenPath::Side::kNone && node.host_domid != 0 &&
+         node.host_domid == node.domid && node.subpath == "name";
+}
+
+class NameLister {
+ public:
+  NameLister(Context& context, const NamesOptions& options, const reader::Repository& repository)
+      : context_(context), options_(options), repository_(repository) {}
+
+  Result<void> run() {
+    const auto head = VXS_TRY(repository_.main_head());
+    VXS_TRY(add_existing(head));
+    Result<void> status;
+    const auto visit_part = [&](const store::IndexPart& part, std::size_t,
+                                const reader::CommitIdLookup& id_of) {
+      status = add_indexed(part, id_of);
+      return status && !is_done();
+    };
+    VXS_TRY(reader::walk_index_parts(repository_, head, visit_part));
+    return status;
+  }
+
+  [[nodiscard]] bool empty() const noexcept { return seen_.empty(); }
+
+ private:
+  [[nodiscard]] bool is_done() const {
+    return !context_.out.is_open() || (options_.limit != 0 && seen_.size() >= options_.limit);
+  }
+
+  /// Adds the VMs that exist now. The index lacks those that are older than the history.
+  Result<void> add_existing(const store::ObjectId& head) {
+    const auto tree = VXS_TRY(tree_at(repository_, head));
+    const auto domains = VXS_TRY(tree.find("/local/domain"));
+    if (!domains) return {};
+    const auto children = VXS_TRY(tree.children(*domains));
+    for (const reader::HistoryChild& child : children) {
+      if (child.name != "0") VXS_TRY(add_node(tree, "/local/domain/" + child.name + "/name"));
+    }
+    return {};
+  }
+
+  /// Takes each name from the index if the commit set only that name and the index has all of it.
+  /// Otherwise reads the commit's tree.
+  Result<void> add_indexed(const store::IndexPart& part, const reader::CommitIdLookup& id_of) {
+    const auto found = part.find([](const store::CommitKey& key) {
+      return key.kind == store::CommitKey::Kind::kVmName || is_guest_name_key(key);
+    });
+    for (auto it = found.matches.begin(); it != found.matches.end() && !is_done();) {
+      const std::uint32_t commit = it->commit;
+      std::set<std::string_view> names, paths;
+      for (; it != found.matches.end() && it->commit == commit; ++it) {
+        const store::CommitKey key = found.key(*it);
+        (key.is_node() ? paths : names).insert(key.text);
+      }
+      if (paths.size() == 1 && names.size() == 1 && !names.begin()->ends_with(store::kEllipsis)) {
+        const std::string_view name = *names.begin();
+        add(name.starts_with('"') ? protocol::unescape(name.substr(1, name.size() - 2)).value_or("")
+                                  : std::string(name));
+        continue;
+      }
+      for (const std::string_view path : paths) {
+        const auto tree = VXS_TRY(tree_at(repository_, id_of(commit)));
+        VXS_TRY(add_node(tree, path));
+      }
+    }
+    return {};
+  }
+
+  Result<void> add_node(const reader::TreeView& tree, std::string_view path) {
+    const auto node = VXS_TRY(tree.find(path));
+    if (!node) return {};
+    const auto name = VXS_TRY(tree.value(*node));
+    add(name);
+    return {};
+  }
+
+  void add(const std::string& name) {
+    if (name.empty() || is_done() || !seen_.insert(name).second) return;
+    if (context_.json()) {
+      Json json;
+      add_bytes(json, "vm", name);
+      context_.out.write(json_line("vm_name", std::move(json)));
+    } else {
+      context_.out.write(escape_line_breaks(name) + '\n');
+    }
+  }
+
+  Context& context_;
+  const NamesOptions& options_;
+  const reader::Repository& repository_;
+  std::set<std::string> seen_;
+};
+
+int run(Context& context, const NamesOptions& options) {
+  const auto repository = open_history(context);
+  if (!repository) return report(context, repository.error());
+  NameLister lister(context, options, *repository);
+  if (const auto result = lister.run(); !result) return report(context, result.error());
+  return lister.empty() ? report(context, not_found("no named VMs in the history")) : kExitOk;
+}
+
+}  // namespace
+
+Command names_command() {
+  Command command("names",
+                  "List the names of current and past VMs\n\n"
+                  "Prints each name once: first the existing VMs, then the others, newest first.");
+  NamesOptions& options = command.runs<NamesOptions>(run);
+  command.add("-n,--limit", &options.limit, "List at most COUNT names (0: all)").takes("COUNT");
+  command.examples = {"vxs names | grep -i web"};
+  return command;
+}
+
+}  // namespace vxs::tools
