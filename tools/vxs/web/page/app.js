@@ -1,27 +1,26 @@
-// The application shell: navigation, the search box and the connection status.
-import { ChangePanel, Placeholder } from './changes.js';
-import { followHistory, hostName, isExternalRepository, storeTokenFromUrl, streamRows, useHasPainted, useQuery } from './client.js';
+// The application shell: the navigation bar, view selection and the connection to the server.
+import { ChangePanel } from './changes.js';
+import { followHistory, hostName, isExternalRepository, storeTokenFromUrl, useHasPainted, useQuery } from './client.js';
 import { shortcuts, useKeyboardShortcuts } from './keyboard.js';
+import { Overview, useStatus } from './overview.js';
 import { html, render, useEffect, useRef, useState } from './preact.js';
-import { navigate, routeUrl, useRoute } from './route.js';
+import { rangeOf, RangePicker } from './range.js';
+import { routeUrl, useRoute } from './route.js';
+import { SearchBox } from './search_box.js';
+import { parseTime } from './time.js';
 import { Timeline } from './timeline.js';
+import { Placeholder, StatusContext } from './widgets.js';
 
 const views = {
   __proto__: null, // The keys are looked up with untrusted input from the URL.
   timeline: 'Timeline',
   log: 'Log',
   tree: 'Tree',
+  compare: 'Compare',
   conflicts: 'Conflicts',
   writers: 'Writers',
   hosts: 'Hosts',
   search: 'Search',
-};
-const statusBadges = {
-  connecting: ['…', 'Connecting'],
-  live: ['live', 'New changes appear within one second'],
-  repository: ['repository', 'Showing the history given by --repository. New commits appear automatically'],
-  critical: ['critical', 'vxs status reports a critical problem. The data shown may be out of date'],
-  disconnected: ['disconnected', 'Reconnecting automatically. Check that vxs web and any SSH tunnel are still running'],
 };
 
 /// Returns the view components by name, or {error} if loading failed. All views except Timeline are
@@ -38,43 +37,26 @@ function useComponents(isEnabled) {
   return { ...components, Timeline };
 }
 
-/// Returns the critical problems and warnings from `vxs status`. Polls once a minute, because a
-/// crashed daemon produces no change that would trigger a refresh.
-function useProblems(isEnabled) {
-  const [problems, setProblems] = useState([]);
-  useEffect(() => {
-    if (!isEnabled) return undefined;
-    async function poll() {
-      try {
-        if (document.hidden) return;
-        for await (const row of streamRows('status')) if (row.problems) setProblems(row.problems.filter((problem) => problem.severity !== 'info'));
-      } catch {
-        // followHistory() already reports an unreachable server.
-      }
-    }
-    poll();
-    const timer = setInterval(poll, 60_000);
-    return () => clearInterval(timer);
-  }, [isEnabled]);
-  return problems;
+/// Returns the query result for the failed transactions in the time range.
+function useConflicts(isEnabled, route) {
+  const result = useQuery(isEnabled ? 'conflicts' : null);
+  const { from, to } = rangeOf(route.fields);
+  return { ...result, rows: result.rows.filter((row) => !(parseTime(row.time) < from || parseTime(row.time) > to)) };
 }
 
-function Header({ view, route, state, conflicts, openHelp }) {
-  const hosts = useQuery(useHasPainted() ? 'fleet' : null, {}, true);
-  const [text, title] = statusBadges[state];
-  const submit = (event) => {
-    event.preventDefault();
-    navigate('search', { q: new FormData(event.target).get('q').trim() });
-  };
+function Header({ view, route, status, conflicts, openHelp }) {
+  const hosts = useQuery(useHasPainted() ? 'fleet' : null, {}, { isImmutable: true });
   const tabs = Object.entries(views).filter(([key]) => key !== 'search' && (key !== 'hosts' || hosts.rows.length > 0));
+  const version = (!isExternalRepository() && status?.daemon?.version) || status?.vxs_version;
+  const hasTimes = !status?.history?.time || parseTime(status.history.time) > 0;
   return html`<header id="top">
-    <h1>vxenstored <small>${hostName()}</small></h1>
+    <h1><a href=${routeUrl('timeline')}>vxenstored</a> <small class="version" title=${version}>${version?.split('+')[0]}</small>
+      <span class="host">${hostName()}</span></h1>
     <nav id="views">${tabs.map(([key, name]) => html`<a key=${key} href=${routeUrl(key)}
       aria-current=${view === key ? 'page' : null}>${name}
       ${key === 'conflicts' && conflicts.rows.length > 0 && html` <small>${conflicts.rows.length}</small>`}</a>`)}</nav>
-    <form role="search" onSubmit=${submit}><input id="search" name="q" key=${route.fields.q} defaultValue=${route.fields.q ?? ''}
-      placeholder="Search VMs, paths, commands and values (/)" aria-label="Search" spellcheck=${false} autocomplete="off" /></form>
-    <span class=${`state ${state}`} title=${title} role="status">${text}</span>
+    <${SearchBox} key=${route.fields.q} initialText=${route.fields.q ?? ''} />
+    ${hasTimes && html`<${RangePicker} route=${route} />`}
     <button class="shortcuts" onClick=${openHelp} title="Keyboard shortcuts (?)" aria-label="Keyboard shortcuts">?</button>
   </header>`;
 }
@@ -92,7 +74,7 @@ const Unauthorised = () => html`<main class="unauthorised"><div>
 
 function App() {
   const route = useRoute();
-  const [state, setState] = useState('connecting');
+  const [connection, setConnection] = useState('connecting');
   const [showHelp, setShowHelp] = useState(false);
   const isHelpOpen = useRef(false);
   isHelpOpen.current = showHelp;
@@ -102,29 +84,27 @@ function App() {
     return wasOpen;
   });
   const hasPainted = useHasPainted();
-  useEffect(() => (hasPainted ? followHistory(setState) : undefined), [hasPainted]);
+  useEffect(() => (hasPainted ? followHistory(setConnection) : undefined), [hasPainted]);
   const view = route.view in views ? route.view : 'timeline';
   const components = useComponents(hasPainted || view !== 'timeline');
   useEffect(() => {
     document.title = [views[view], hostName(), 'vxenstored'].filter(Boolean).join(' – ');
   }, [view]);
-  const conflicts = useQuery(hasPainted || route.view === 'conflicts' ? 'conflicts' : null);
-  const problems = useProblems(state === 'live' && !isExternalRepository());
-  const connectedState = isExternalRepository() ? 'repository' : problems.some((problem) => problem.severity === 'critical') ? 'critical' : 'live';
-  if (state === 'unauthorised') return html`<${Unauthorised} />`;
+  const conflicts = useConflicts(hasPainted || view === 'conflicts', route);
+  const status = useStatus(connection === 'live');
+  if (connection === 'unauthorised') return html`<${Unauthorised} />`;
   const View = components[views[view]];
-  const { change, ...fields } = route.fields;
-  return html`
-    <${Header} view=${view} route=${route} state=${state === 'live' ? connectedState : state} conflicts=${conflicts}
-      openHelp=${() => setShowHelp(true)} />
-    ${problems.map(({ severity, message, advice }) => html`<p class=${severity === 'critical' ? 'note bad' : 'note'} role=${severity === 'critical' ? 'alert' : 'note'}><b>${message}</b> ${advice}</p>`)}
+  const { change } = route.fields;
+  return html`<${StatusContext.Provider} value=${status}>
+    <${Header} view=${view} route=${route} status=${status} conflicts=${conflicts} openHelp=${() => setShowHelp(true)} />
+    <${Overview} connection=${connection} status=${status} />
     ${conflicts.note && html`<p class="note">${conflicts.note}</p>`}
     <main class=${change ? 'has-change' : ''}>
       ${View ? html`<${View} route=${route} conflicts=${conflicts} />` : html`<${Placeholder} error=${components.error} />`}
-      ${change && html`<${ChangePanel} key=${change} name=${change} close=${routeUrl(route.view, fields)} />`}
+      ${change && html`<${ChangePanel} name=${change} />`}
     </main>
     ${showHelp && html`<${HelpDialog} close=${() => setShowHelp(false)} />`}
-  `;
+  <//>`;
 }
 
 storeTokenFromUrl();

@@ -1,72 +1,140 @@
-// Shared components: the change list, the change details panel and the placeholder text.
+// Lists of changes and of changed nodes, and the panel that shows one commit.
 import { useQuery } from './client.js';
-import { html } from './preact.js';
-import { routeUrl } from './route.js';
-import { formatDate, formatTime } from './time.js';
+import { html, useState } from './preact.js';
+import { routeUrl, urlWith } from './route.js';
+import { formatDate, formatDateTime, formatDuration, formatTime, parseTime, zoneName } from './time.js';
+import { classes, collator, Command, formatCount, Panel, Permissions, Placeholder, Value } from './widgets.js';
+import { explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
 
 /// Returns the revision that identifies a change for `vxs show`.
-const revisionOf = (row) => row.seq ?? row.commit;
+const revisionOf = (row) => String(row.seq ?? row.commit);
+const dayOf = (row) => formatDate(parseTime(row.time));
 
-export const formatNodeCount = (count) => `${count} ${count === 1 ? 'node' : 'nodes'}`;
+/// Whether a change is an error report, a failed transaction, a refused request or a crash. Only a
+/// domain event has no author, so a guest cannot forge these descriptions.
+const isFailure = (row) =>
+  row.is_error || row.conflicts_with !== null || (row.author === null && /^(refused|shutdown (crash|watchdog))/.test(row.description));
 
-/// Lists changes one per row, newest first, with a heading for each day. Clicking a row opens its
-/// details in the side panel.
-export function ChangeList({ rows, route }) {
-  let day = '';
+const describe = ({ op, description }) =>
+  op === 'perms' ? description.replace(/(?<= )[nrwb]\d[\w#,]*$/, (text) => `(${explainPermissions(text)})`) : description;
+
+const minRepeats = 5;
+
+/// Groups the writes that one author repeats to the same nodes on one day, such as a counter, at the
+/// position of the newest. Returns an array of groups, each an array of changes. Errors and the
+/// steps of a device's handshake are never grouped.
+export function groupRepeats(rows) {
+  const repeats = new Map();
+  const groupOf = rows.map((row) => {
+    if (row.op !== 'write' || isFailure(row) || row.paths.some((path) => parseDevicePath(path).key)) return [row];
+    const key = JSON.stringify([dayOf(row), row.author, row.paths]);
+    if (!repeats.has(key)) repeats.set(key, []);
+    repeats.get(key).push(row);
+    return repeats.get(key);
+  });
+  return rows.flatMap((row, i) => (groupOf[i].length < minRepeats ? [[row]] : groupOf[i][0] === row ? [groupOf[i]] : []));
+}
+
+function ChangeRow({ row, route }) {
+  const name = revisionOf(row);
+  return html`<a data-row class=${classes('change', route.fields.change === name && 'open', isFailure(row) && 'bad')} href=${urlWith({ change: name })}>
+    <span class="seq">${row.seq && `#${row.seq}`}</span>
+    <time>${formatTime(parseTime(row.time))}</time>
+    <span class="author">${row.author}</span>
+    <span class="vm">${row.vm_label}</span>
+    <span class="description" title=${row.description}>${describe(row)}</span>
+  </a>`;
+}
+
+function RepeatedChange({ rows, route }) {
+  const [isOpen, setOpen] = useState(false);
+  const period = parseTime(rows[0].time) - parseTime(rows.at(-1).time);
+  return html`<div class="repeats">
+    <${ChangeRow} row=${rows[0]} route=${route} />
+    <button aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)} title="Show or hide the repeated writes">
+      ×${rows.length}${period > 0 && html` <small>in ${formatDuration(period)}</small>`}</button>
+    ${isOpen && html`<div>${rows.slice(1).map((row) => html`<${ChangeRow} key=${row.seq} row=${row} route=${route} />`)}</div>`}
+  </div>`;
+}
+
+/// Lists changes one per row, newest first, with a heading for each day. Pass `rows`, or `groups`
+/// from groupRepeats(). Clicking a row opens its details in the side panel.
+export function ChangeList({ rows, groups = rows.map((row) => [row]), route }) {
   return html`<div class="changes">
-    ${rows.map((row) => {
-      const ms = Date.parse(row.time);
-      const isNewDay = formatDate(ms) !== day;
-      day = formatDate(ms);
-      const name = String(revisionOf(row));
-      const isOpen = route.fields.change === name;
-      return html`${isNewDay && html`<h3 key=${day}>${day}</h3>`}
-        <a
-          key=${row.commit + name}
-          data-row
-          class=${`change ${isOpen ? 'open' : ''} ${row.conflicts_with ? 'bad' : ''}`}
-          href=${routeUrl(route.view, { ...route.fields, change: name })}
-        >
-          <time>${formatTime(ms)}</time>
-          <span class="author">${row.author}</span>
-          <span class="vm">${row.vm_label}</span>
-          <span class="description" title=${row.description}>${row.description}</span>
-        </a>`;
+    ${groups.flatMap((group, i) => {
+      const [row] = group;
+      const day = dayOf(row);
+      return [
+        day && (i === 0 || day !== dayOf(groups[i - 1][0])) && html`<h3 key=${`${day} ${i}`}>${day}</h3>`,
+        group.length === 1
+          ? html`<${ChangeRow} key=${row.commit + row.seq} row=${row} route=${route} />`
+          : html`<${RepeatedChange} key=${day + row.author + row.paths} rows=${group} route=${route} />`,
+      ];
     })}
   </div>`;
 }
 
-const renderValue = (text) => (text === '' ? html`<i>empty</i>` : html`<q>${text}</q>`);
-
-function NodeChange({ change, seq }) {
-  const { old_value: before, new_value: after, old_permissions: oldPermissions, new_permissions: newPermissions } = change;
-  return html`<li class=${change.op}>
-    <a href=${routeUrl('tree', { path: change.path, at: change.op === 'rm' ? seq - 1 : seq })}>${change.path}</a>
-    <div>
-      ${before !== null && before !== after && html`<del>${renderValue(before)}</del>`}
-      ${after !== null && before !== after && html`<ins>${renderValue(after)}</ins>`}
-      ${oldPermissions !== newPermissions && html`<small>permissions ${oldPermissions} ${oldPermissions && newPermissions && '→'} ${newPermissions}</small>`}
-    </div>
-  </li>`;
+/// Lists the differences in nodes, grouped by directory. `linkTo(change)` returns the URL for a
+/// node; without it, nodes are not links.
+export function NodeChanges({ changes: all, linkTo }) {
+  const directoryOf = ({ path }) => path.slice(0, path.lastIndexOf('/') + 1);
+  // A directory without a value that appears or disappears with its children is only their heading.
+  const directories = new Set(all.map(directoryOf));
+  const isHeading = (change) => ['create', 'rm'].includes(change.op) && !change.old_value && !change.new_value && directories.has(`${change.path}/`);
+  const changes = all.filter((change) => !isHeading(change)).sort((a, b) => collator.compare(directoryOf(a), directoryOf(b)));
+  return html`<ul class="nodes">${changes.map((change, i) => {
+    const { path, old_value: before, new_value: after, old_permissions: oldPermissions, new_permissions: newPermissions } = change;
+    const directory = directoryOf(change);
+    const isFirst = i === 0 || directory !== directoryOf(changes[i - 1]);
+    const { disk } = parseDevicePath(path);
+    const hasNewPermissions = oldPermissions && newPermissions && oldPermissions !== newPermissions;
+    // New nodes in one directory usually have the same permissions, so show them once.
+    const showsPermissions = hasNewPermissions || (!oldPermissions && (isFirst || newPermissions !== changes[i - 1].new_permissions));
+    return html`
+      ${isFirst && html`<li class="directory">${directory} ${disk && html`<span class="tag">${disk}</span>`}</li>`}
+      <li>
+        <a data-row href=${linkTo?.(change)} title=${path}>${path.slice(directory.length) || '/'}</a>
+        <div>
+          ${before !== null && before !== after && html`<del><${Value} path=${path} value=${before} /></del>`}
+          ${after !== null && before !== after && html`<ins class=${classes(isErrorValue(path, after) && 'error')}><${Value} path=${path} value=${after} /></ins>`}
+          ${showsPermissions && newPermissions && html`<small class="permissions">
+            ${hasNewPermissions && html`<${Permissions} text=${oldPermissions} /> → `}<${Permissions} text=${newPermissions} /></small>`}
+        </div>
+      </li>`;
+  })}</ul>`;
 }
 
-/// The side panel that shows the details of one change.
-export function ChangePanel({ name, close }) {
-  const { rows, error, isComplete } = useQuery('show', { commit: name }, true);
-  const [row] = rows;
-  if (!row) return html`<${Panel} title=${`Change ${name}`} close=${close}>
-    <${Placeholder} error=${error} isComplete=${isComplete} emptyText="This change is no longer in the history." />
-  <//>`;
+/// Links to the changes before and after `seq`. `urlFor(seq)` returns the URL for one of them.
+export function Steppers({ seq, urlFor }) {
+  const [previous] = useQuery(seq > 1 ? 'log' : null, { until: seq - 1, limit: 1 }, { isImmutable: true }).rows;
+  // The log is newest first, and many sequence numbers have no commit. Search a window after `seq`,
+  // and widen it while it is empty.
+  const [widened, setWidened] = useState({});
+  const width = widened.seq === seq ? widened.width : 16;
+  const later = useQuery(seq ? 'log' : null, { since: seq, until: seq + width });
+  if (later.isComplete && later.rows.length === 0 && width < 65_536) setWidened({ seq, width: 16 * width });
+  const next = later.isComplete ? later.rows.findLast((row) => row.seq > seq) : null;
+  // Each link keeps the focus while it is disabled, so that Enter can be pressed repeatedly.
+  const link = (row, text) => html`<a class="button" role="link" tabindex="0" aria-disabled=${!row?.seq} href=${row?.seq && urlFor(row.seq)}>${text}</a>`;
+  return html`<span class="steppers">${link(previous, '‹ Previous')}${link(next, 'Next ›')}</span>`;
+}
+
+const maxListedNodes = 300;
+
+function ChangeDetails({ row }) {
   const client = row.process ?? {};
   const parent = row.started_by ?? {};
   const changes = row.changes ?? [];
-  return html`<${Panel} title=${[row.author, row.vm_label].filter(Boolean).join(' ')} close=${close}>
-    <p class=${row.conflicts_with ? 'cause' : ''}>${row.description}</p>
+  const time = parseTime(row.time);
+  return html`
+    <p class=${classes('subject', isFailure(row) && 'cause')}>${describe(row)}</p>
     <dl>
-      <dt>Time</dt><dd>${formatDate(Date.parse(row.time))} ${formatTime(Date.parse(row.time))}</dd>
-      <dt>Sequence number</dt><dd>${row.seq && `#${row.seq}`}</dd>
+      ${row.author && html`<dt>Author</dt><dd>${row.author}</dd>`}
+      ${row.vm_label && html`<dt>VM</dt><dd><a href=${routeUrl('timeline', { vm: `dom${/(\d+)\)?$/.exec(row.vm_label)?.[1]}@${revisionOf(row)}` })}>${row.vm_label}</a></dd>`}
+      ${time > 0 && html`<dt>Time</dt><dd>${formatDateTime(time)} <small>${zoneName(time)}</small></dd>`}
+      <dt>Commit</dt><dd><q class="commit" title=${row.commit}>${row.commit.slice(0, 12)}</q></dd>
       ${client.command && html`<dt>Client</dt><dd>
-        ${client.command} (pid ${client.pid})
+        ${client.command}${client.pid && ` (pid ${client.pid})`}
         ${parent.command && `, started by ${parent.command}`}
         ${parent.unit && `, unit ${parent.unit}`}
         ${Number.isInteger(parent.login_uid) && `, login ${parent.login_uid}`}
@@ -76,26 +144,22 @@ export function ChangePanel({ name, close }) {
     </dl>
     <p class="links">
       ${client.pid > 0 && html`<a href=${routeUrl('log', { by: client.pid })}>All changes by this process</a>`}
-      <a href=${routeUrl('tree', { at: row.seq - 1, path: row.paths?.[0] })}>Tree before this change</a>
+      ${row.seq > 1 && html`<a href=${routeUrl('tree', { at: row.seq - 1, path: row.paths[0] })}>Tree before this change</a>`}
+      <a href=${routeUrl('compare', { from: revisionOf(row), to: 'now' })}>Compare with now</a>
     </p>
-    <ul class="nodes">
-      ${changes.slice(0, 300).map((change) => html`<${NodeChange} change=${change} seq=${row.seq} />`)}
-      ${(row.requests ?? []).map((request) => html`<li>${request}</li>`)}
-    </ul>
-    ${changes.length > 300 && html`<p>${formatNodeCount(changes.length - 300)} not shown. Run <code>vxs show ${name}</code> for the full list.</p>`}
+    <${Command} name="show" operands=${[revisionOf(row)]} />
+    <${NodeChanges} changes=${changes.slice(0, maxListedNodes)}
+      linkTo=${({ path, op }) => routeUrl('tree', { path, at: op === 'rm' ? row.seq - 1 : row.seq })} />
+    ${row.requests?.map((request) => html`<p><q>${request}</q></p>`)}
+    ${changes.length > maxListedNodes && html`<p class="muted">${formatCount(changes.length - maxListedNodes, 'node')} not shown. The command lists all.</p>`}`;
+}
+
+/// The side panel that shows one commit.
+export function ChangePanel({ name }) {
+  const { rows: [row], error, isComplete } = useQuery('show', { commit: name }, { isImmutable: true, keepsRows: true });
+  return html`<${Panel} kind="commit-panel" title=${`Change ${row?.seq ? `#${row.seq}` : name.slice(0, 12)}`} close=${urlWith({ change: '' })}
+    tools=${html`<${Steppers} seq=${row?.seq} urlFor=${(change) => urlWith({ change })} />`}>
+    ${row ? html`<${ChangeDetails} row=${row} />`
+      : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="This change is not in the history." />`}
   <//>`;
-}
-
-/// A panel next to the main view. On narrow screens it covers the view.
-export function Panel({ title, close, children }) {
-  return html`<aside aria-label=${title}>
-    <header><h2>${title}</h2><a class="close" href=${close} title="Close (Esc)" aria-label="Close">✕</a></header>
-    ${children}
-  </aside>`;
-}
-
-/// Shown instead of an empty result: the error, a loading message or `emptyText`.
-export function Placeholder({ error, isComplete, emptyText }) {
-  if (error && error.status !== 404) return html`<p class="placeholder error">${error.message}</p>`;
-  return html`<p class="placeholder">${isComplete ? emptyText : 'Loading…'}</p>`;
 }

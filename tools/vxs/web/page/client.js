@@ -22,7 +22,7 @@ export const isExternalRepository = () => Boolean(sessionStorage.getItem('copy')
 /// in vxs: \n, \x1b, \u202e.
 const invisibleCharacters = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
 const escapes = { '\n': '\\n', '\t': '\\t', '\r': '\\r', '\0': '\\0' };
-function escapeInvisible(text) {
+export function escapeInvisible(text) {
   return text.replace(invisibleCharacters, (c) => {
     const code = c.charCodeAt(0).toString(16);
     return escapes[c] ?? (code.length > 2 ? `\\u${code.padStart(4, '0')}` : `\\x${code.padStart(2, '0')}`);
@@ -55,7 +55,7 @@ function apiUrl(command, fields) {
   for (const [name, value] of Object.entries(fields)) {
     for (const item of [value].flat()) {
       if (item === undefined || item === null || item === '' || item === false) continue;
-      query.append(name, ['since', 'until', 'rev'].includes(name) ? withTimeZone(item) : item);
+      query.append(name, ['since', 'until', 'rev', 'from', 'to'].includes(name) ? withTimeZone(item) : item);
     }
   }
   return `/api/${command}?${query}`;
@@ -71,17 +71,21 @@ export async function* streamRows(command, fields = {}, signal = undefined) {
   });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let partialLine = '';
-  for (;;) {
-    const { done, value } = await reader.read();
-    if (done) return;
-    const lines = (partialLine + value).split('\n');
-    partialLine = lines.pop();
-    for (const line of lines) {
-      if (line === '') continue; // Keep-alive.
-      const row = parseRow(line);
-      if (row.error !== undefined) throw new ApiError(row.error, response.status);
-      yield row;
+  try {
+    for (;;) {
+      const { done, value } = await reader.read();
+      if (done) return;
+      const lines = (partialLine + value).split('\n');
+      partialLine = lines.pop();
+      for (const line of lines) {
+        if (line === '') continue; // Keep-alive.
+        const row = parseRow(line);
+        if (row.error !== undefined) throw new ApiError(row.error, response.status);
+        yield row;
+      }
     }
+  } finally {
+    reader.cancel().catch(() => {}); // Terminates the command if the caller stopped early.
   }
 }
 
@@ -151,14 +155,17 @@ export function useHasPainted() {
   return hasPainted;
 }
 
-const emptyResult = { rows: [], isComplete: false, error: null, note: null };
+const emptyResult = { rows: [], isComplete: false, isStale: false, error: null, note: null };
 
-/// Runs a query and returns {rows, isComplete, error, note}. The previous rows remain visible
-/// during a refresh and when only `limit` changes. No request is made if `command` is null. Set
-/// `isImmutable` if later changes cannot affect the result, to disable refreshing.
-export function useQuery(command, fields = {}, isImmutable = false) {
+/// Runs a query and returns {rows, isComplete, isStale, error, note}. No request is made if `command`
+/// is null. The previous rows remain visible during a refresh and when only `limit` changes.
+/// Options:
+///   isImmutable  later changes cannot affect the result, so it is not refreshed
+///   keepsRows    the previous rows remain visible, with `isStale` set, when any field changes
+///   maxRows      ends the query after this many rows
+export function useQuery(command, fields = {}, { isImmutable = false, keepsRows = false, maxRows = Infinity } = {}) {
   const url = command === null ? null : apiUrl(command, fields);
-  const queryKey = url && apiUrl(command, { ...fields, limit: '' });
+  const queryKey = url && (keepsRows ? command : apiUrl(command, { ...fields, limit: '' }));
   const [result, setResult] = useState({ ...emptyResult, queryKey });
   // Unlike useEffect, this sends the request before the browser paints, so the two overlap.
   useLayoutEffect(() => {
@@ -174,6 +181,7 @@ export function useQuery(command, fields = {}, isImmutable = false) {
         for await (const row of streamRows(command, fields, controller.signal)) {
           if (row.note === undefined) rows.push(row);
           else note = row.note;
+          if (rows.length === maxRows) break;
           // On the first load, show partial results of a slow query every 100 ms.
           if (isFirst && performance.now() - lastUpdate > 100) {
             const partial = { ...emptyResult, queryKey, rows: [...rows] };
@@ -198,5 +206,5 @@ export function useQuery(command, fields = {}, isImmutable = false) {
     };
   }, [url, isImmutable]);
   if (result.queryKey !== queryKey) return emptyResult;
-  return result.url === url ? result : { ...result, isComplete: false };
+  return result.url === url ? result : { ...result, isComplete: false, isStale: result.isComplete };
 }

@@ -1,10 +1,10 @@
 // The Conflicts view. Draws each failed transaction as two branches: its own requests, and the
 // concurrent changes.
-import { Placeholder } from './changes.js';
 import { useQuery } from './client.js';
 import { html } from './preact.js';
 import { routeUrl } from './route.js';
-import { formatDate, formatTime } from './time.js';
+import { formatDateTime, parseTime } from './time.js';
+import { Placeholder } from './widgets.js';
 
 const rowHeight = 30;
 const mainX = 12;
@@ -45,9 +45,9 @@ function Graph({ steps }) {
 
 function Branches({ conflict }) {
   const { seq } = conflict.conflicts_with;
-  const details = useQuery('show', { commit: conflict.commit }, true);
-  const others = useQuery('log', { since: conflict.base_seq, until: conflict.seq, limit: 8 }, true);
-  const cause = useQuery(seq === null ? null : 'show', { commit: seq }, true);
+  const details = useQuery('show', { commit: conflict.commit }, { isImmutable: true });
+  const others = useQuery('log', { since: conflict.base_seq, until: conflict.seq, limit: 8 }, { isImmutable: true });
+  const cause = useQuery(seq === null ? null : 'show', { commit: seq }, { isImmutable: true });
   if (!details.isComplete || !others.isComplete) return html`<${Placeholder} isComplete=${false} />`;
   const steps = buildSteps(conflict, (details.rows[0]?.changes ?? []).slice(0, 12), others.rows, cause.rows[0]);
   return html`<div class="branches">
@@ -63,12 +63,12 @@ function Branches({ conflict }) {
 export function Conflicts({ route, conflicts: { rows, error, isComplete } }) {
   const open = route.fields.conflict;
   return html`<div class="view conflicts">
-    ${rows.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No transaction conflicts in the history." />`}
+    ${rows.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No transaction conflicts in this time range." />`}
     ${rows.map((row) => {
       const isOpen = open === String(row.seq) || (open === undefined && row === rows[0]);
       return html`<section key=${row.commit} class=${isOpen ? 'open' : ''}>
         <a data-row href=${routeUrl('conflicts', { conflict: isOpen ? 0 : row.seq })} aria-expanded=${isOpen}>
-          <time>${formatDate(Date.parse(row.time))} ${formatTime(Date.parse(row.time))}</time>
+          <time>${formatDateTime(parseTime(row.time))}</time>
           <b>${row.author}</b>: transaction failed because
           ${row.conflicts_with?.path ? html` <span class="path">${row.conflicts_with.path}</span> changed` : ' of a concurrent change'}
         </a>

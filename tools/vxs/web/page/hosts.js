@@ -1,10 +1,8 @@
 // The Hosts view. Shows which VM runs on which host, for hosts that mirror their stores to etcd.
-import { Placeholder } from './changes.js';
 import { useQuery } from './client.js';
 import { html } from './preact.js';
-import { formatDate, formatTime } from './time.js';
-
-const formatTimestamp = (text) => (text ? `${formatDate(Date.parse(text))} ${formatTime(Date.parse(text), false)}` : '');
+import { formatDateTime, parseTime } from './time.js';
+import { Placeholder } from './widgets.js';
 
 export function Hosts() {
   const { rows, error, isComplete } = useQuery('fleet');
@@ -15,7 +13,7 @@ export function Hosts() {
       <tbody>${rows.map((row) => html`<tr key=${row.host + row.uuid} class=${row.duplicate_hosts.length > 0 ? 'bad' : ''}>
         <td><b data-row tabindex="0">${row.vm}</b>${row.duplicate_hosts.length > 0 && html` <small>▲ also running on ${row.duplicate_hosts.join(' and ')}</small>`}</td>
         <td>${row.host}${!row.host_reachable && html` <small>unreachable</small>`}</td>
-        <td>dom${row.domid}</td><td>${formatTimestamp(row.start_time)}</td><td><small>${row.uuid}</small></td>
+        <td>dom${row.domid}</td><td>${formatDateTime(parseTime(row.start_time), false)}</td><td><small>${row.uuid}</small></td>
       </tr>`)}</tbody>
     </table>`}
   </div>`;

@@ -4,12 +4,12 @@ import { useEffect } from './preact.js';
 
 export const shortcuts = [
   ['/', 'Search'],
-  ['1 … 6', 'Switch view: Timeline, Log, Tree, Conflicts, Writers, Hosts'],
+  ['1 … 7', 'Switch view: Timeline, Log, Tree, Compare, Conflicts, Writers, Hosts'],
   ['↓ ↑ or j k', 'Next or previous row'],
   ['Enter', 'Open the selected row'],
-  ['Esc', 'Close the panel or dialog'],
+  ['Esc', 'Close the menu, dialog or panel'],
   ['+ − 0', 'Timeline: zoom in, zoom out, reset'],
-  ['← →', 'Timeline: pan left or right'],
+  ['← →', 'Timeline: pan. Tree slider: step. Log histogram: move, or select with Shift'],
   ['?', 'Show keyboard shortcuts'],
 ];
 
@@ -30,8 +30,11 @@ export function useKeyboardShortcuts(toggleHelp) {
     const onKeyDown = (event) => {
       if (event.ctrlKey || event.metaKey || event.altKey) return;
       if (event.key === 'Escape') {
+        const menu = document.querySelector('.menu[open]');
+        const wasTyping = event.target.matches('#search');
         document.activeElement.blur();
-        if (!toggleHelp(false)) [...document.querySelectorAll('aside .close')].at(-1)?.click();
+        if (menu) menu.open = false;
+        else if (!toggleHelp(false) && !wasTyping) [...document.querySelectorAll('aside .close')].at(-1)?.click();
         return;
       }
       if (event.target.matches('input, select, textarea')) return;

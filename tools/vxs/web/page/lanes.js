@@ -1,18 +1,13 @@
 // Timeline geometry: converts domain instances and devices to bars. Positions are percentages of
 // the timeline width.
-
-/// Returns the VM argument that identifies this instance in other queries: dom7#161, or dom7@TIME
-/// if the domain was never introduced.
-export const instanceKey = (instance) =>
-  instance.incarnation === null ? `dom${instance.domid}@${instance.start_time}` : `dom${instance.domid}#${instance.incarnation}`;
-/// Returns "web1 (dom1)", or "dom1" if the VM has no name.
-export const vmLabel = (instance) => (instance.vm ? `${instance.vm} (dom${instance.domid})` : `dom${instance.domid}`);
+import { parseTime } from './time.js';
 
 /// Returns the initial time range as {from, to} in milliseconds. It covers the 40 newest instances,
 /// unless a few old ones would make the rest too small to see.
 export function defaultRange(instances) {
-  const startTimes = instances.slice(0, 40).map((instance) => Date.parse(instance.start_time)).sort((a, b) => b - a);
-  const end = Math.max(...instances.map((instance) => Date.parse(instance.as_of_time)));
+  const end = Math.max(...instances.map((instance) => parseTime(instance.as_of_time) || 0), 0) || Date.now();
+  const startTimes = instances.slice(0, 40).map((instance) => parseTime(instance.start_time)).filter(Boolean).sort((a, b) => b - a);
+  if (startTimes.length === 0) return { from: end - 60_000, to: end };
   const typicalSpan = end - startTimes[Math.floor((startTimes.length - 1) * 0.8)];
   const fullSpan = end - startTimes.at(-1);
   const span = Math.max(fullSpan > 4 * typicalSpan ? typicalSpan : fullSpan, 1000);
@@ -29,26 +24,26 @@ function bar(range, kind, from, to) {
   return { kind, left, width: toPercent(range, to) - left };
 }
 
+/// A VM or device without a start time is older than the history.
+const startOf = (item) => parseTime(item.start_time) || -Infinity;
+
 /// Returns a device's bars. Their kinds are starting, connected, failed, not-reached and idle.
 export function deviceBars(range, instance, device) {
-  const end = Date.parse(device.end_time ?? instance.end_time ?? instance.as_of_time);
-  const from = Date.parse(device.start_time ?? instance.start_time);
-  if (device.outcome === 'not_needed') return [bar(range, 'idle', from, end)].filter(Boolean);
-  if (device.outcome === 'not_reached') return [bar(range, 'not-reached', from, end)].filter(Boolean);
-  const hasFailed = device.outcome === 'failed';
-  const failureKind = hasFailed && instance.cause?.pending ? 'starting' : 'failed';
-  if (device.connect_duration_us === null) return [bar(range, hasFailed ? failureKind : 'idle', from, end)].filter(Boolean);
-  const connected = from + device.connect_duration_us / 1000;
-  const disconnected = hasFailed ? Math.max(connected, Date.parse(instance.cause.start_time)) : end;
+  const { outcome, connect_duration_us: connectDuration } = device;
+  const from = Math.max(startOf(device), startOf(instance));
+  const end = parseTime(device.end_time ?? instance.end_time ?? instance.as_of_time);
+  const kind = { connected: 'connected', removed: 'connected', waiting: 'starting', failed: 'failed', not_reached: 'not-reached' }[outcome] ?? 'idle';
+  if (connectDuration === null) return [bar(range, outcome === 'removed' ? 'idle' : kind, from, end)].filter(Boolean);
+  const connected = from + connectDuration / 1000;
+  const lost = kind === 'connected' ? end : Math.min(end, Math.max(connected, parseTime(instance.cause?.start_time) || 0));
   return [
     bar(range, 'starting', from, connected),
-    bar(range, 'connected', connected, disconnected),
-    hasFailed && bar(range, failureKind, disconnected, end),
+    bar(range, 'connected', connected, lost),
+    kind !== 'connected' && bar(range, kind, lost, end),
   ].filter(Boolean);
 }
 
-export const instanceBar = (range, instance) =>
-  bar(range, 'running', Date.parse(instance.start_time), Date.parse(instance.end_time ?? instance.as_of_time));
+export const instanceBar = (range, instance) => bar(range, 'running', startOf(instance), parseTime(instance.end_time ?? instance.as_of_time));
 
 /// Positions the annotation for a set of bars: after them if there is space, otherwise before them,
 /// and inside them as a last resort.

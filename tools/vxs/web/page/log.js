@@ -1,44 +1,61 @@
-// The Log view: a list of changes with the filters of `vxs log`.
-import { ChangeList, Placeholder } from './changes.js';
+// The Log view: an activity histogram and a list of changes, with the filters of `vxs log`.
+import { ChangeList, groupRepeats } from './changes.js';
 import { useQuery } from './client.js';
-import { html, useState } from './preact.js';
-import { navigate } from './route.js';
+import { Histogram } from './histogram.js';
+import { html, useEffect, useMemo, useState } from './preact.js';
+import { navigate, routeUrl, urlWith } from './route.js';
+import { zoneName } from './time.js';
+import { Command, Placeholder } from './widgets.js';
 
 const filterFields = [
   ['path', 'Path or pattern', '/tool/**'],
   ['vm', 'VM', 'web1'],
   ['by', 'Author', 'xl, 812 or web1'],
   ['value', 'Value contains', 'xenbr7'],
-  ['since', 'Since', '22:35, -5m'],
-  ['until', 'Until', '22:40, now'],
 ];
 const operations = ['', 'create', 'write', 'rm', 'perms', 'introduced', 'shutdown', 'resumed', 'uuid-changed', 'released'];
 
-function Filters({ fields }) {
+function Filters({ filter, isCollapsed }) {
+  const { path, ...options } = filter;
   const submit = (event) => {
     event.preventDefault();
-    const values = Object.fromEntries(new FormData(event.target));
-    navigate('log', Object.fromEntries(Object.entries(values).map(([name, text]) => [name, text.trim()])));
+    navigate(urlWith({ change: '', ...Object.fromEntries([...new FormData(event.target)].map(([name, text]) => [name, text.trim()])) }));
   };
   return html`<form class="filters" onSubmit=${submit}>
     ${filterFields.map(([name, label, example]) => html`<label key=${name}>${label}
-      <input name=${name} defaultValue=${fields[name] ?? ''} placeholder=${example} spellcheck=${false} autocomplete="off" /></label>`)}
-    <label>Operation <select name="op" value=${fields.op ?? ''} onChange=${(event) => event.target.form.requestSubmit()}>
+      <input name=${name} defaultValue=${filter[name] ?? ''} placeholder=${example} spellcheck=${false} autocomplete="off" /></label>`)}
+    <label>Operation <select name="op" value=${filter.op ?? ''} onChange=${(event) => event.target.form.requestSubmit()}>
       ${operations.map((op) => html`<option value=${op}>${op || 'any'}</option>`)}
     </select></label>
     <button>Apply</button>
-    ${Object.keys(fields).some((name) => name !== 'change') && html`<a href="#/log">Clear</a>`}
+    ${(filter.op || filterFields.some(([name]) => filter[name])) && html`<a href=${routeUrl('log')}>Clear</a>`}
+    <label class="check"><input type="checkbox" checked=${isCollapsed}
+      onChange=${() => navigate(urlWith({ repeats: isCollapsed ? 'all' : '' }))} />Collapse repeats</label>
+    <${Command} name="log" options=${options} operands=${[path]} />
   </form>`;
 }
 
-export function Log({ route }) {
+function Changes({ filter, isCollapsed, route }) {
   const [limit, setLimit] = useState(200);
-  const { change, ...fields } = route.fields;
-  const { rows, error, isComplete } = useQuery('log', { ...fields, limit });
+  const { rows, error, isComplete } = useQuery('log', { ...filter, limit });
+  const groups = useMemo(() => (isCollapsed ? groupRepeats(rows) : undefined), [rows, isCollapsed]);
+  const hasMore = isComplete && rows.length === limit;
+  // Look past a flood of repeats, within bounds, until there is a screenful of rows.
+  const needsMore = hasMore && groups?.length < 40 && limit < 1800;
+  useEffect(() => void (needsMore && setLimit(3 * limit)), [needsMore, limit]);
+  if (rows.length === 0) return html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No changes match these filters in this time range." />`;
+  return html`
+    <div class="column-headers"><span class="seq">Seq</span><span>Time <small>${zoneName()}</small></span><span>Author</span><span>VM</span><span>Change</span></div>
+    <${ChangeList} rows=${rows} groups=${groups} route=${route} />
+    ${hasMore && html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load older changes</button>`}`;
+}
+
+export function Log({ route }) {
+  const { path, vm, by, value, op, domain, pin, since, until, repeats } = route.fields;
+  const filter = { path, vm, by, value, op, domain, pin, since, until };
   return html`<div class="view log">
-    <${Filters} key=${JSON.stringify(fields)} fields=${fields} />
-    ${rows.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No changes match these filters." />`}
-    <${ChangeList} rows=${rows} route=${route} />
-    ${isComplete && rows.length === limit && html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load older changes</button>`}
+    <${Filters} key=${JSON.stringify(filter)} filter=${filter} isCollapsed=${!repeats} />
+    <${Histogram} route=${route} />
+    <${Changes} key=${`changes ${JSON.stringify(filter)}`} filter=${filter} isCollapsed=${!repeats} route=${route} />
   </div>`;
 }

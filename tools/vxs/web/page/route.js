@@ -7,15 +7,20 @@ const parseRoute = () => {
   return { view: view || 'timeline', fields: Object.fromEntries(new URLSearchParams(query)) };
 };
 
-/// Returns the URL of a view. Empty fields are omitted.
+/// Returns the URL of a view. Empty fields are omitted. The time range (`since` and `until`) is
+/// inherited from the current URL unless `fields` sets it, because it applies to all views.
 export function routeUrl(view, fields = {}) {
-  const nonEmpty = Object.entries(fields).filter(([, value]) => value !== undefined && value !== null && value !== '');
+  const { since, until } = parseRoute().fields;
+  const nonEmpty = Object.entries({ since, until, ...fields }).filter(([, value]) => (value ?? '') !== '');
   const query = new URLSearchParams(nonEmpty).toString();
   return `#/${view}${query === '' ? '' : `?${query}`}`;
 }
-export const navigate = (view, fields) => {
-  location.hash = routeUrl(view, fields);
-};
+/// Returns the current URL with some fields changed.
+export function urlWith(fields) {
+  const route = parseRoute();
+  return routeUrl(route.view, { ...route.fields, ...fields });
+}
+export const navigate = (url) => location.assign(url);
 
 /// Returns the current {view, fields}, and re-renders the component when the URL changes.
 export function useRoute() {
@@ -23,7 +28,21 @@ export function useRoute() {
   useEffect(() => {
     const update = () => setRoute(parseRoute());
     addEventListener('hashchange', update);
+    update();
     return () => removeEventListener('hashchange', update);
   }, []);
   return route;
+}
+
+/// Supports a control that changes the URL continuously, such as a slider. Returns [draft,
+/// setDraft]. A draft is an object of fields. It replaces the URL's fields, without a new entry in
+/// the browser's history, once it has been stable for `delayMs`, and then becomes null.
+export function useDraftFields(route, delayMs) {
+  const [draft, setDraft] = useState(null);
+  useEffect(() => {
+    const timer = draft && setTimeout(() => location.replace(urlWith(draft)), delayMs);
+    return () => clearTimeout(timer);
+  }, [draft]);
+  useEffect(() => setDraft(null), [route]);
+  return [draft, setDraft];
 }

@@ -1,13 +1,17 @@
 // The Search view. Matches one search term against VMs, paths, commands, process IDs and values.
-import { ChangeList, Placeholder } from './changes.js';
+import { ChangeList } from './changes.js';
 import { useQuery } from './client.js';
-import { instanceKey, vmLabel } from './lanes.js';
 import { html } from './preact.js';
 import { routeUrl } from './route.js';
-import { formatDate, formatTime } from './time.js';
+import { useMatchingNames } from './search_box.js';
+import { instanceKey, VmCard } from './vms.js';
+import { Placeholder } from './widgets.js';
+
+const maxNames = 10;
 
 function ChangeResults({ title, query, route }) {
-  const { rows, error, isComplete } = useQuery('log', { ...query, limit: 10 });
+  const { since, until } = route.fields;
+  const { rows, error, isComplete } = useQuery('log', { ...query, since, until, limit: 10 });
   return html`<section>
     <h2>${title} ${rows.length > 0 && html`<a href=${routeUrl('log', query)}>Show all</a>`}</h2>
     ${rows.length === 0 && html`<${Placeholder} error=${error?.status === 400 ? null : error} isComplete=${isComplete} emptyText="No matches." />`}
@@ -15,21 +19,20 @@ function ChangeResults({ title, query, route }) {
   </section>`;
 }
 
-/// Matches substrings against the newest VMs, and the exact name against the whole history.
+const cards = (rows) => rows.map((instance) => html`<${VmCard} key=${instanceKey(instance)} instance=${instance} />`);
+const NewestInstance = ({ vm }) => cards(useQuery('vms', { vm, limit: 1 }, { isImmutable: true }).rows);
+
+/// Lists every instance of the VM that `text` identifies, and the newest instance of each VM whose
+/// name contains it.
 function VmResults({ text }) {
-  const newest = useQuery('vms', { limit: 40 });
-  const { rows: exactMatches, error, isComplete } = useQuery('vms', { vm: text, limit: 20 });
-  const matchesName = (instance) => vmLabel(instance).toLowerCase().includes(text.toLowerCase());
-  const matches = new Map([...newest.rows.filter(matchesName), ...exactMatches].map((instance) => [instanceKey(instance), instance]));
-  const found = [...matches.values()];
+  const exact = useQuery('vms', { vm: text, limit: 20 });
+  const { names, isComplete } = useMatchingNames(text, maxNames + 1);
   return html`<section>
     <h2>VMs</h2>
-    ${found.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete && newest.isComplete}
-      emptyText="No matches. Partial names are matched only against the 40 newest VMs." />`}
-    ${found.slice(0, 20).map((instance) => html`<a key=${instanceKey(instance)} data-row class=${`result ${instance.healthy ? '' : 'bad'}`}
-      href=${routeUrl('timeline', { vm: instanceKey(instance) })}>
-      <b>${vmLabel(instance)}</b>${' '}
-      ${formatDate(Date.parse(instance.start_time))} ${formatTime(Date.parse(instance.start_time), false)} ${instance.state_description} ${instance.cause?.message}</a>`)}
+    ${exact.rows.length + names.length === 0 && html`<${Placeholder} error=${exact.error} isComplete=${isComplete && exact.isComplete} emptyText="No matches." />`}
+    ${cards(exact.rows)}
+    ${names.slice(0, maxNames).filter((name) => name !== text).map((name) => html`<${NewestInstance} key=${name} vm=${name} />`)}
+    ${names.length > maxNames && html`<p class="placeholder">More VMs match. Enter more of the name.</p>`}
   </section>`;
 }
 

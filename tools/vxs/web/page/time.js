@@ -1,16 +1,29 @@
 // Formats times and durations as vxs does, but in the browser's time zone.
 const pad2 = (number) => String(number).padStart(2, '0');
 
+/// Converts a timestamp from vxs to milliseconds since 1970, keeping the microseconds. Returns NaN
+/// if the time is unknown. The functions below format NaN as an empty string.
+export const parseTime = (text) => (Date.parse(text) || NaN) + Number(`0.${/\.\d{3}(\d*)/.exec(text)?.[1] ?? ''}0`);
+
 /// Formats milliseconds since 1970 as "22:35:14.328".
 export function formatTime(ms, hasMilliseconds = true) {
+  if (!ms) return '';
   const time = new Date(ms);
   const text = `${pad2(time.getHours())}:${pad2(time.getMinutes())}:${pad2(time.getSeconds())}`;
   return hasMilliseconds ? `${text}.${String(time.getMilliseconds()).padStart(3, '0')}` : text;
 }
 /// Formats milliseconds since 1970 as "2026-12-20".
 export function formatDate(ms) {
+  if (!ms) return '';
   const time = new Date(ms);
   return `${time.getFullYear()}-${pad2(time.getMonth() + 1)}-${pad2(time.getDate())}`;
+}
+export const formatDateTime = (ms, hasMilliseconds = true) => `${formatDate(ms)} ${formatTime(ms, hasMilliseconds)}`.trim();
+/// Returns the browser's time zone at a time, such as "UTC" or "UTC+5:45".
+export function zoneName(ms = Date.now()) {
+  const offset = -new Date(ms).getTimezoneOffset();
+  const minutes = Math.abs(offset) % 60;
+  return offset === 0 ? 'UTC' : `UTC${offset < 0 ? '−' : '+'}${Math.floor(Math.abs(offset) / 60)}${minutes ? `:${pad2(minutes)}` : ''}`;
 }
 /// Appends the browser's UTC offset to a time that the user entered. The UI displays all times in
 /// that zone, but the host may be in another. Other revisions are returned unchanged.
@@ -34,7 +47,7 @@ const units = [
 ];
 /// Formats a duration as "777 ms", "4.4 s", "35 min" or "12 d".
 export function formatDuration(ms) {
-  const [unit, , text] = units.find(([size, limit]) => ms < size * limit);
+  const [unit, , text] = units.find(([size, limit]) => ms < size * limit) ?? [1, 0, () => ''];
   return text(ms / unit);
 }
 
@@ -45,14 +58,27 @@ const steps = [
   ...[1, 2, 3, 6, 12].map((h) => h * 3_600_000),
   ...[1, 2, 7, 14, 30, 90, 365].map((d) => d * 86_400_000),
 ];
-/// Returns about `count` or fewer axis ticks at round times between `from` and `to`, as {at, text}.
-export function ticks(from, to, count) {
-  const step = steps.find((candidate) => (to - from) / candidate <= count) ?? steps.at(-1);
+const stepFor = (length, count) => steps.find((candidate) => length / candidate <= count) ?? steps.at(-1);
+
+/// Returns the ticks for an axis of `width` pixels as {at, text}, at round times in the range. A tick
+/// shows the date if it is the first of a day, or the first of the axis and `startsWithDate` is set.
+export function ticks({ from, to }, width, startsWithDate = true) {
+  const step = stepFor(to - from, Math.max(2, width / 130));
   const zoneOffset = new Date(from).getTimezoneOffset() * 60_000;
   const list = [];
+  let day = startsWithDate ? '' : formatDate(from);
   for (let at = Math.ceil((from - zoneOffset) / step) * step + zoneOffset; at <= to; at += step) {
-    const text = step >= 86_400_000 ? formatDate(at) : formatTime(at, step < 1000);
-    list.push({ at, text: step % 60_000 === 0 && step < 86_400_000 ? text.slice(0, 5) : text });
+    const time = step >= 86_400_000 ? '' : formatTime(at, step < 1000).slice(0, step >= 60_000 ? 5 : undefined);
+    const text = formatDate(at) === day && time ? time : `${formatDate(at)} ${time}`;
+    day = formatDate(at);
+    if (((to - at) / (to - from)) * width > 7 * text.length) list.push({ at, text });
   }
   return list;
+}
+
+/// Returns the ticks for an axis from 0 to `length` milliseconds as {at, text}.
+export function offsetTicks(length) {
+  const step = stepFor(length, 6);
+  const [size, unit] = [[86_400_000, 'd'], [3_600_000, 'h'], [60_000, 'min'], [1000, 's'], [1, 'ms']].find(([limit]) => step >= limit);
+  return Array.from({ length: Math.floor((0.92 * length) / step) + 1 }, (_, i) => ({ at: i * step, text: i === 0 ? '0' : `${(i * step) / size} ${unit}` }));
 }

@@ -1,9 +1,16 @@
-// The Tree view: browses the Xenstore tree at any revision. A node's panel lists its changes and
-// links to the tree before the last one.
-import { ChangeList, formatNodeCount, Panel, Placeholder } from './changes.js';
+// The Tree view: browses the Xenstore tree at any revision, and highlights the nodes that differ
+// from another revision. A node's panel lists its changes.
+import { ChangeList, Steppers } from './changes.js';
 import { useQuery } from './client.js';
-import { html, useEffect, useState } from './preact.js';
-import { navigate, routeUrl } from './route.js';
+import { html, useEffect, useMemo, useRef, useState } from './preact.js';
+import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
+import { formatDateTime, parseTime } from './time.js';
+import { classes, collator, Command, formatCount, Panel, Permissions, Placeholder, Value } from './widgets.js';
+import { parseDevicePath } from './xen.js';
+
+const maxHighlights = 2000;
+/// Changed nodes are revealed only if that opens at most this many directories. Each is a query.
+const maxRevealed = 16;
 
 /// Returns the last component of a path.
 const baseName = (path) => path.slice(path.lastIndexOf('/') + 1) || '/';
@@ -13,98 +20,137 @@ function ancestorsOf(path) {
   return ['/', ...names.map((_, i) => `/${names.slice(0, i + 1).join('/')}`)];
 }
 
-/// A ref callback that scrolls the newly selected node into view. It waits for one frame, because a
+/// A ref callback that scrolls a node into view. It waits for one frame, because a
 /// new element is not yet attached to the document.
 const reveal = (element) => requestAnimationFrame(() => element?.scrollIntoView({ block: 'nearest' }));
 
-/// Lists the children of `path`, recursing into those that are expanded.
-function Children({ path, at, depth, opened, toggle, selected }) {
-  const hasVms = path === '/local/domain';
-  const result = useQuery('at', { rev: at || 'now', action: 'ls', path, depth: hasVms ? 2 : 1 }, at !== '');
-  const { error, isComplete } = result;
-  const names = new Map(result.rows.map((row) => [row.path, row.value]));
-  const rows = hasVms ? result.rows.filter((row) => row.path.split('/').length === 4) : result.rows;
-  const collator = new Intl.Collator('en', { numeric: true });
-  rows.sort((a, b) => collator.compare(a.path, b.path));
-  // Do not show partial results: rows that arrive later could push the selected node out of view.
-  if (rows.length === 0 || !isComplete) {
-    return html`<li class="empty" style=${{ paddingLeft: `${depth * 16}px` }}><${Placeholder} error=${error} isComplete=${isComplete}
-      emptyText=${error ? `${path} does not exist at this revision.` : 'No child nodes.'} /></li>`;
-  }
-  return rows.map((row) => {
-    const isOpen = opened.has(row.path);
-    return html`<li key=${row.path}>
-      <div class=${`node ${row.path === selected ? 'open' : ''}`} style=${{ paddingLeft: `${depth * 16}px` }}
-        ref=${row.path === selected ? reveal : null}>
-        ${row.child_count > 0
-          ? html`<button class="twisty" aria-expanded=${isOpen} aria-label=${`Children of ${baseName(row.path)}`}
-              onClick=${() => toggle(row.path)}>${isOpen ? '▾' : '▸'}</button>`
-          : html`<span class="twisty" />`}
-        <a data-row href=${routeUrl('tree', { path: row.path, at })}>
-          <b>${baseName(row.path)}</b>
-          ${row.value !== '' && html`<q>${row.value}</q>`}
-          ${hasVms && html`<span class="vm">${names.get(`${row.path}/name`)}</span>`}
-          ${row.child_count > 0 && !isOpen && html`<small>${formatNodeCount(row.child_count)}</small>`}
-        </a>
-      </div>
-      ${isOpen && row.child_count > 0 && html`<ul><${Children}
-        path=${row.path} at=${at} depth=${depth + 1} opened=${opened} toggle=${toggle} selected=${selected} /></ul>`}
-    </li>`;
-  });
+/// One node and, if it is open, its children. `tree` is the state that Tree() shares with all nodes.
+function Node({ row, depth, vmName, tree }) {
+  const { path, value, child_count: childCount = 0 } = row;
+  const isOpen = tree.isOpen(path);
+  const change = tree.changes.get(path);
+  const { disk, key } = parseDevicePath(path);
+  const hasOldValue = change && ![null, value].includes(change.old_value);
+  return html`<li>
+    <div class=${classes('node', path === tree.selected && 'open', change && `changed ${change.op}`)}
+      style=${{ paddingLeft: `${depth * 16}px` }} ref=${path === tree.revealed ? reveal : null}>
+      ${childCount > 0
+        ? html`<button class="twisty" aria-expanded=${isOpen} aria-label=${`Children of ${baseName(path)}`}
+            onClick=${() => tree.toggle(path)}>${isOpen ? '▾' : '▸'}</button>`
+        : html`<span class="twisty" />`}
+      <a data-row href=${urlWith({ path, change: '' })}>
+        <b>${baseName(path)}</b>
+        ${disk && key === '' && html`<span class="tag">${disk}</span>`}
+        ${vmName && html`<span class="tag">${vmName}</span>`}
+        ${hasOldValue && html`<span class="old"><${Value} path=${path} value=${change.old_value} /> →</span>`}
+        ${value !== '' && html`<${Value} path=${path} value=${value} />`}
+        ${childCount > 0 && !isOpen && html`<small>${formatCount(childCount, 'node')}</small>`}
+        ${change && html`<small class="what">${{ create: 'added', rm: 'removed', perms: 'permissions changed' }[change.op] ?? 'changed'}</small>`}
+        ${!change && !isOpen && tree.changedDirectories.has(path) && html`<small class="what">changes inside</small>`}
+      </a>
+    </div>
+    ${isOpen && childCount > 0 && html`<ul><${Children} path=${path} depth=${depth + 1} tree=${tree} /></ul>`}
+  </li>`;
 }
 
-function NodePanel({ path, at, route }) {
-  const { rows, error, isComplete } = useQuery('at', { rev: at || 'now', action: 'read', path }, at !== '');
-  const changes = useQuery('log', { path, until: at, limit: 20 }, at !== '');
-  const [node] = rows;
+function Children({ path, depth, tree }) {
+  const hasVms = path === '/local/domain';
+  const { rows, error, isComplete, isStale } = useQuery('at', { rev: tree.at || 'now', action: 'ls', path, depth: hasVms ? 2 : 1 },
+    { isImmutable: tree.isFixed, keepsRows: true });
+  const values = new Map(rows.map((row) => [row.path, row.value]));
+  const removed = [...tree.changes.values()].filter((change) => change.op === 'rm' && !values.has(change.path));
+  const prefix = path === '/' ? path : `${path}/`;
+  const children = [...rows, ...removed.map((change) => ({ path: change.path, value: change.old_value }))]
+    .filter((row) => !row.path.startsWith('/') || row.path === prefix + baseName(row.path))
+    .sort((a, b) => collator.compare(a.path, b.path));
+  // Do not show partial results: rows that arrive later could push the selected node out of view.
+  if (children.length === 0 || !(isComplete || isStale)) {
+    return html`<li class="empty" style=${{ paddingLeft: `${depth * 16}px` }}><${Placeholder} error=${error} isComplete=${isComplete}
+      emptyText=${error?.message ?? 'No child nodes.'} /></li>`;
+  }
+  return children.map((row) => html`<${Node} key=${row.path} row=${row} depth=${depth} tree=${tree}
+    vmName=${hasVms && values.get(`${row.path}/name`)} />`);
+}
+
+function NodePanel({ path, tree: { at, isFixed }, route }) {
+  const options = { isImmutable: isFixed, keepsRows: true };
+  const { rows: [node], error, isComplete } = useQuery('at', { rev: at || 'now', action: 'read', path }, options);
+  const changes = useQuery('log', { path, until: at, limit: 20 }, options);
   const [last] = changes.rows;
-  const close = routeUrl('tree', { at });
+  const close = urlWith({ path: '' });
   if (error?.status === 400) return html`<${Panel} title=${path} close=${close}><${Placeholder} error=${error} /><//>`;
   return html`<${Panel} title=${path} close=${close}>
     ${node
       ? html`<dl>
-          <dt>Value</dt><dd>${node.value === '' ? html`<i>empty</i>` : html`<q>${node.value}</q>`}</dd>
-          <dt>Permissions</dt><dd>${node.permissions}</dd>
+          <dt>Value</dt><dd><${Value} path=${node.path} value=${node.value} /></dd>
+          <dt>Permissions</dt><dd><${Permissions} text=${node.permissions} /> <small>${node.permissions}</small></dd>
         </dl>`
       : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText=${at ? 'This node does not exist at this revision.' : 'This node does not exist.'} />`}
     <p class="links">
-      ${last?.seq && html`<a href=${routeUrl('tree', { path, at: last.seq - 1 })}>◂ Before the last change</a>`}
-      ${at && html`<a href=${routeUrl('tree', { path })}>Current version</a>`}
+      ${last?.seq > 1 && html`<a href=${routeUrl('tree', { path, at: last.seq - 1 })}>‹ Before the last change</a>`}
+      ${at && html`<a href=${routeUrl('tree', { path, until: '' })}>Current version</a>`}
     </p>
-    ${at && node && last?.seq && html`<p>To preview restoring this subtree, run on the host:${' '}
-      <code>vxs restore ${node.path} --at ${last.seq}</code></p>`}
+    ${at && node && last?.seq && html`<p class="muted">To preview restoring this subtree, run on the host:</p>
+      <${Command} name="restore" options=${{ at: last.seq }} operands=${[node.path]} />`}
     <h3>Changes to this subtree</h3>
     <${ChangeList} rows=${changes.rows} route=${route} />
     ${changes.rows.length === 0 && html`<${Placeholder} error=${changes.error} isComplete=${changes.isComplete} emptyText="No changes in the history." />`}
   <//>`;
 }
 
+/// Moves through the sequence numbers of the time range. `seq` is the current position. Each
+/// movement highlights the differences from the position at which it began.
+function Slider({ route, seq }) {
+  const { since, until } = route.fields;
+  const [bounds] = useQuery('activity', { since, until, intervals: 1 }, { keepsRows: true }).rows;
+  const [draft, setDraft] = useDraftFields(route, 120);
+  const origin = useRef();
+  const begin = () => (origin.current = draft?.at ?? seq);
+  return bounds?.last_seq > bounds?.first_seq && html`<input type="range" aria-label="Revision slider"
+    min=${bounds.first_seq} max=${bounds.last_seq} value=${draft?.at ?? seq ?? bounds.last_seq} onPointerDown=${begin} onKeyDown=${begin}
+    onInput=${(event) => setDraft({ at: event.target.value, from: origin.current ?? seq })} />`;
+}
+
 export function Tree({ route }) {
-  const { path = '', at = '' } = route.fields;
-  const [opened, setOpened] = useState(new Set());
-  const toggle = (nodePath) => {
-    const next = new Set(opened);
-    if (!next.delete(nodePath)) next.add(nodePath);
-    setOpened(next);
-  };
+  const { path = '', since, until, at = until ?? '' } = route.fields;
+  const isFixed = /^\d+$/.test(at); // A time may be in the future, or an age.
+  const [commit] = useQuery('log', { until: at, limit: 1 }, { isImmutable: isFixed, keepsRows: true }).rows;
+  const seq = isFixed ? Number(at) : commit?.seq;
+  const from = route.fields.from ?? since ?? (commit?.seq > 1 ? commit.seq - 1 : null);
+  const diff = useQuery(from === null ? null : 'diff', { from, to: at || 'now' }, { maxRows: maxHighlights, keepsRows: true });
+  const changes = useMemo(() => new Map(diff.rows.map((row) => [row.path, row])), [diff.rows]);
+  const changedDirectories = useMemo(() => new Set(diff.rows.flatMap((row) => ancestorsOf(row.path))), [diff.rows]);
+  const [toggled, setToggled] = useState(new Map()); // Whether the user opened or closed a directory.
   useEffect(() => {
-    if (path) setOpened(new Set([...opened, ...ancestorsOf(path), path]));
+    if (path) setToggled(new Map([...toggled, ...[...ancestorsOf(path), path].map((item) => [item, true])]));
   }, [path]);
+  const isOpen = (item) => toggled.get(item) ?? (at !== '' && changedDirectories.size <= maxRevealed && changedDirectories.has(item));
+  const toggle = (item) => setToggled(new Map([...toggled, [item, !isOpen(item)]]));
+  const tree = { at, isFixed, selected: path, revealed: path || (at && diff.rows[0]?.path), changes, changedDirectories, isOpen, toggle };
   const submit = (event) => {
     event.preventDefault();
-    navigate('tree', { path, at: new FormData(event.target).get('at').trim() });
+    navigate(routeUrl('tree', { path, at: new FormData(event.target).get('at').trim() }));
   };
   return html`
     <div class="view tree">
-      <form class="filters" onSubmit=${submit}>
-        <label>Revision
-          <input key=${at} name="at" defaultValue=${at} placeholder="now" spellcheck=${false} autocomplete="off" /></label>
-        <button>Show</button>
-        ${at && html`<a href=${routeUrl('tree', { path })}>Now</a>`}
-        <span class="hint">A time (22:35:10, -5m, 2026-12-19T22:35), sequence number, commit or pin</span>
-      </form>
-      <ul><${Children} path="/" at=${at} depth=${0} opened=${opened} toggle=${toggle} selected=${path} /></ul>
+      <div class="revision">
+        <form class="filters" onSubmit=${submit}>
+          <label>Revision <input key=${at} name="at" defaultValue=${at} placeholder="now" spellcheck=${false} autocomplete="off"
+            title="A sequence number, commit, pin, time (22:35:10) or age (-5m)" /></label>
+          <button>Show</button>
+          <${Slider} route=${route} seq=${seq} />
+          <${Steppers} seq=${commit?.seq} urlFor=${(other) => routeUrl('tree', { path, at: other })} />
+          ${at && html`<a href=${routeUrl('tree', { path, until: '' })}>Now</a>`}
+        </form>
+        <p class="position">
+          ${commit && html`<a href=${urlWith({ change: commit.seq ?? commit.commit })}>${commit.seq && `#${commit.seq}`}</a>
+            <time>${formatDateTime(parseTime(commit.time))}</time> <span class="description">${commit.author} ${commit.vm_label} ${commit.description}</span>`}
+          ${changes.size > 0 && html`<a class="differences" href=${routeUrl('compare', { from, to: at || 'now' })}>
+            ${changes.size === maxHighlights && 'at least '}${formatCount(changes.size, 'difference')} from ${/^\d+$/.test(from) ? `#${from}` : 'the start of the range'}</a>`}
+        </p>
+      </div>
+      <ul><${Children} path="/" depth=${0} tree=${tree} /></ul>
     </div>
-    ${path && html`<${NodePanel} key=${path} path=${path} at=${at} route=${route} />`}
+    ${path && html`<${NodePanel} key=${path} path=${path} tree=${tree} route=${route} />`}
   `;
 }

@@ -1,117 +1,136 @@
-// The side panel for one VM: the cause of a failure, the handshake of each device, and recent
-// changes.
-import { ChangeList, Panel, Placeholder } from './changes.js';
+// The panel for one VM. It shows `vxs why`: the verdict, the evidence and the next step, then a
+// waterfall for each operation, the devices and the recent changes.
+import { ChangeList, groupRepeats, NodeChanges } from './changes.js';
 import { useQuery } from './client.js';
-import { instanceKey, vmLabel } from './lanes.js';
 import { html, useState } from './preact.js';
-import { routeUrl } from './route.js';
-import { formatDate, formatDuration, formatTime } from './time.js';
+import { rangeFields } from './range.js';
+import { routeUrl, urlWith } from './route.js';
+import { formatDateTime, formatDuration, formatTime, parseTime, zoneName } from './time.js';
+import { instanceKey, VerdictIcon, vmLabel } from './vms.js';
+import { isSlow, Waterfall } from './waterfall.js';
+import { classes, Command, Panel, Placeholder } from './widgets.js';
 
-const outcomeLabels = {
-  connected: 'connected',
-  failed: 'failed',
-  removed: 'removed',
-  not_needed: 'not connected (optional: the guest can start without it)',
-  not_reached: 'not reached',
-};
+const capitalise = (text) => text.replace(/^[a-z](?=[a-z]*\b)/, (letter) => letter.toUpperCase());
+const changeUrl = (seq) => (seq ? urlWith({ change: seq }) : null);
 
-function Cause({ cause }) {
-  return html`<p class="cause">
-    ${cause.message}${cause.pending && ' (still waiting: the timeout has not expired)'}
-  </p>`;
+function Finding({ verdict, title, finding }) {
+  return html`<section class=${`finding ${verdict}`}>
+    <h3><${VerdictIcon} verdict=${verdict} /><span>${title}</span></h3>
+    ${finding && html`<dl>
+      ${finding.evidence.length > 0 && html`<dt>Evidence</dt><dd><ol class="evidence">${finding.evidence.map((item) => html`<li>
+        ${item.time && html`<time>${formatTime(parseTime(item.time))}</time>`}
+        <span>${item.author && html`<b>${item.author}</b> `}${item.text} ${item.seq && html`<a href=${changeUrl(item.seq)}>#${item.seq}</a>`}</span>
+      </li>`)}</ol></dd>`}
+      ${finding.hint && html`<dt>Next step</dt><dd class="next-step">${finding.hint}</dd>`}
+    </dl>`}
+  </section>`;
 }
 
-function Device({ device, cause, isOpen, route }) {
-  const { name } = device;
-  const isCause = cause?.device === name;
-  const connectDuration = device.connect_duration_us;
-  const isSlow = (step) =>
-    step.median_us !== null && step.duration_us > 3 * step.median_us && step.duration_us > step.median_us + 500_000;
-  return html`<details class="device" open=${isOpen || isCause}>
+function Lifetime({ instance }) {
+  const start = parseTime(instance.start_time);
+  const end = parseTime(instance.end_time ?? instance.as_of_time);
+  const shutdown = parseTime(instance.shutdown_time);
+  const reason = instance.shutdown_reason;
+  const facts = [
+    start > 0 && `Created ${formatDateTime(start, false)} ${zoneName(start)}`,
+    reason && `${reason === 'crash' ? 'Crashed' : `Shut down (${reason})`}${shutdown > 0 ? ` at ${formatTime(shutdown)}` : ''}`,
+    end >= start && `${instance.end_time ? 'Destroyed after' : 'Exists for'} ${formatDuration(end - start)}`,
+    instance.uuid,
+  ];
+  return html`<p class="facts">${facts.filter(Boolean).map((fact) => html`<span>${fact}</span> `)}</p>`;
+}
+
+function Device({ device, isOpen }) {
+  const { connect_duration_us: connectDuration, backend_domid: backend, outcome } = device;
+  return html`<details class="device" open=${isOpen}>
     <summary>
-      <b>${name}</b> <span class=${device.outcome}>${outcomeLabels[device.outcome]}</span>
-      ${device.outcome === 'connected' && connectDuration !== null && ` after ${formatDuration(connectDuration / 1000)}`}
+      <b>${device.name}</b> <span class=${outcome}>${outcome.replace('_', ' ')}</span>
+      ${outcome === 'connected' && connectDuration !== null && ` after ${formatDuration(connectDuration / 1000)}`}
+      ${backend !== null && html` <small>backend in dom${backend}</small>`}
     </summary>
-    ${isCause && html`<${Cause} cause=${cause} />`}
     <ol class="steps">
-      ${device.steps.map((step, i) => html`<li class=${isSlow(step) ? 'slow' : ''}>
-        <time>${formatTime(Date.parse(step.time))}</time>
-        <span class="delta">${i > 0 && `+${formatDuration(step.duration_us / 1000)}`}</span>
-        <a href=${routeUrl(route.view, { ...route.fields, change: step.seq })}>${step.description}</a>
-        <small>${step.author}${isSlow(step) && `, slow: the median on this host is ${formatDuration(step.median_us / 1000)}`}</small>
+      ${device.steps.map((step, i) => html`<li class=${classes(isSlow(step) && 'slow')}>
+        <time>${formatTime(parseTime(step.time))}</time>
+        <span class="delta">${i > 0 && step.duration_us !== null && `+${formatDuration(step.duration_us / 1000)}`}</span>
+        <span><a href=${changeUrl(step.seq)}>${step.description}</a> <small>${step.author}</small></span>
       </li>`)}
     </ol>
   </details>`;
 }
 
-/// Shows how a failed start differs from a successful one.
-function StartDiff({ baseline, vm }) {
-  const { rows, error, isComplete } = useQuery('diff', { starts: 1, from: baseline, to: vm }, true);
-  if (rows.length === 0) return html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No differences." />`;
-  return html`<ul class="nodes">
-    ${rows.map((row) => html`<li>${row.path}
-      <div>
-        ${row.old_value !== null && html`<del><q>${row.old_value}</q></del>`}
-        ${row.new_value !== null && html`<ins><q>${row.new_value}</q></ins>`}
-      </div></li>`)}
-  </ul>`;
-}
-
-/// A collapsible comparison. The query runs only when the user expands it.
-function Comparison({ baseline, vm }) {
+/// Compares a failed start with that of `peer`. The query runs only when the user expands it.
+function Comparison({ peer, vm }) {
   const [isOpen, setOpen] = useState(false);
+  const { rows, error, isComplete } = useQuery(isOpen ? 'diff' : null, { starts: 1, from: instanceKey(peer), to: vm }, { isImmutable: true });
   return html`<details onToggle=${(event) => setOpen(event.target.open)}>
-    <summary>Compare with the successful start of ${baseline.label}</summary>
-    ${isOpen && html`<${StartDiff} baseline=${baseline.key} vm=${vm} />`}
+    <summary>Compare with the successful start of ${vmLabel(peer)}</summary>
+    ${rows.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No differences." />`}
+    <${NodeChanges} changes=${rows.map((row) => ({ ...row, old_permissions: null, new_permissions: null, ...(row.op.endsWith('perms') && row) }))} />
   </details>`;
 }
 
 /// Finds a successfully started VM to compare with `instance`. Prefers VMs with the same device
 /// classes, and then the closest start time.
 function findHealthyPeer(instances, instance) {
-  const classes = (item) => item.devices.map((device) => device.class).sort().join();
+  const deviceClasses = (item) => item.devices.map((device) => device.class).sort().join();
   const distance = (item) =>
-    Math.abs(Date.parse(item.start_time) - Date.parse(instance.start_time)) + (classes(item) === classes(instance) ? 0 : 1e15);
-  const candidates = instances.filter((item) => item.healthy && item.devices.length > 0);
-  const best = candidates.sort((a, b) => distance(a) - distance(b))[0];
-  return best && { key: instanceKey(best), label: vmLabel(best) };
+    (Math.abs(parseTime(item.start_time) - parseTime(instance.start_time)) || 0) + (deviceClasses(item) === deviceClasses(instance) ? 0 : 1e15);
+  return instances.filter((item) => item.verdict === 'healthy' && item.devices.length > 0).sort((a, b) => distance(a) - distance(b))[0];
 }
 
-/// `vm` is a VM argument such as the result of instanceKey(). `instances` are the candidates for
-/// comparison. `orphanedPaths` lists the nodes that the VM left behind.
-export function VmPanel({ vm, device, route, close, instances, orphanedPaths }) {
-  const { rows, error, isComplete } = useQuery('why', { vm });
-  const [instance] = rows;
+function RecentChanges({ instance, vm, route }) {
   // Hide the toolstack's clean-up after a crash.
-  const crash = instance?.shutdown_reason === 'crash' ? instance.shutdown_time : '';
-  const last = useQuery(instance ? 'log' : null, { vm, until: crash, limit: 15 });
-  if (!instance) return html`<${Panel} title=${vm} close=${close}>
-    <${Placeholder} error=${error} isComplete=${isComplete} emptyText="This VM is not in the history." />
-  <//>`;
-  const from = Date.parse(instance.start_time);
-  const end = Date.parse(instance.end_time ?? instance.as_of_time);
-  const { cause } = instance;
-  const baseline = cause && findHealthyPeer(instances, instance);
-  return html`<${Panel} title=${vmLabel(instance)} close=${close}>
-    <p>
-      Started ${formatDate(from)} ${formatTime(from)}, ${instance.end_time ? `ran for ${formatDuration(end - from)}` : `running for ${formatDuration(end - from)}`}
-      ${instance.shutdown_reason && html`<br />${instance.shutdown_reason === 'crash' ? 'Crashed' : `Shut down (${instance.shutdown_reason})`} at ${formatTime(Date.parse(instance.shutdown_time))}`}
-    </p>
-    ${cause && !cause.device && html`<${Cause} cause=${cause} />`}
-    ${instance.devices.map((item) => html`<${Device}
-      device=${item} cause=${cause} route=${route} isOpen=${device === item.name} />`)}
-    ${instance.devices.length === 0 && html`<p class="placeholder">This VM has no devices.</p>`}
-    ${baseline && html`<${Comparison} baseline=${baseline} vm=${vm} />`}
-    ${orphanedPaths?.length > 0 && html`<details open>
-      <summary>Orphaned nodes (${orphanedPaths.length})</summary>
-      <ul class="nodes">${orphanedPaths.slice(0, 100).map((path) => html`<li>
-        <a href=${routeUrl('tree', { path })}>${path}</a></li>`)}</ul>
-    </details>`}
+  const crash = instance.shutdown_reason === 'crash' && instance.shutdown_time;
+  const { rows } = useQuery('log', { vm, until: crash, limit: 15 });
+  const [start, end] = [instance.start_time, instance.end_time ?? instance.as_of_time].map(parseTime);
+  const margin = Math.max((end - start) / 10, 100);
+  return html`
     <h3>${crash ? 'Changes up to the crash' : 'Recent changes'}</h3>
-    <${ChangeList} rows=${last.rows} route=${route} />
+    <${ChangeList} groups=${groupRepeats(rows)} route=${route} />
     <p class="links">
-      <a href=${routeUrl('log', { vm })}>All changes</a>
+      <a href=${routeUrl('log', { vm, since: '', until: '' })}>All changes</a>
       <a href=${routeUrl('tree', { path: `/local/domain/${instance.domid}`, at: instance.end_time && new Date(end - 1).toISOString() })}>Browse nodes</a>
-    </p>
+      ${end >= start && html`<a href=${routeUrl('timeline', rangeFields({ from: start - margin, to: end + margin }))}>Zoom the timeline to this VM</a>`}
+    </p>`;
+}
+
+/// `instance` is the result of `vxs why` for the VM argument `vm`, and `listed` that of `vxs vms`
+/// if it has been loaded.
+function Diagnosis({ instance, listed, vm, instances, route }) {
+  const { findings, operations, devices, dependents } = instance;
+  const peer = instance.verdict === 'failed' && findHealthyPeer(instances, instance);
+  const orphans = listed?.orphaned_paths ?? [];
+  const isRelevant = (operation, i) => operations.length <= 3 || operation.verdict !== 'healthy' || i === operations.length - 1;
+  return html`
+    <${Lifetime} instance=${instance} />
+    <${Finding} verdict=${instance.verdict} title=${capitalise(instance.summary)} finding=${findings[0]} />
+    ${findings.length > 1 && html`<details class="other-findings">
+      <summary>Other findings (${findings.length - 1})</summary>
+      ${findings.slice(1).map((finding) => html`<${Finding} verdict=${finding.verdict} finding=${finding}
+        title=${[finding.device, finding.message].filter(Boolean).join(': ')} />`)}
+    </details>`}
+    ${operations.map((operation, i) => html`<${Waterfall} key=${i} operation=${operation} findings=${findings} isOpen=${isRelevant(operation, i)} />`)}
+    ${dependents.length > 0 && html`<h3>VMs with a backend in this domain</h3>
+      <p class="links dependents">${dependents.map((item) => html`<span>
+        <a href=${routeUrl('timeline', { vm: item.vm ? vmLabel(item) : `dom${item.domid}` })}>${vmLabel(item)}</a> <small>${item.devices.join(', ')}</small></span>`)}</p>`}
+    ${devices.length > 0 && html`<h3>Devices</h3>`}
+    ${devices.map((device) => html`<${Device} device=${device} isOpen=${[route.fields.device, instance.cause?.device].includes(device.name)} />`)}
+    ${peer && html`<${Comparison} peer=${peer} vm=${vm} />`}
+    ${orphans.length > 0 && html`<details open>
+      <summary>Orphaned nodes (${orphans.length})</summary>
+      <ul class="paths">${orphans.slice(0, 100).map((path) => html`<li><a href=${routeUrl('tree', { path })}>${path}</a></li>`)}</ul>
+    </details>`}
+    <${RecentChanges} instance=${instance} vm=${vm} route=${route} />`;
+}
+
+/// `query` is the result of `vxs why` for the VM in the URL. `instances` are the loaded VMs.
+export function VmPanel({ query: { rows: [instance], error, isComplete }, instances, route }) {
+  const { vm } = route.fields;
+  const listed = instance && instances.find((item) => instanceKey(item) === instanceKey(instance));
+  return html`<${Panel} kind="vm-panel" title=${instance ? vmLabel(instance) : vm} close=${urlWith({ vm: '', device: '', change: '' })}
+    tools=${html`<${Command} name="why" operands=${[vm]} />`}>
+    ${instance
+      ? html`<${Diagnosis} instance=${instance} listed=${listed} vm=${vm} instances=${instances} route=${route} />`
+      : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText=${error?.message ?? 'This VM is not in the history.'} />`}
   <//>`;
 }

@@ -1,0 +1,213 @@
+// The chart of the Timeline view: one lane for each domain instance and each of its devices. Only
+// lanes near the viewport are rendered, because a host can have thousands of instances.
+import { useHasPainted, useQuery } from './client.js';
+import { defaultRange, deviceBars, instanceBar, placeAnnotation, toPercent } from './lanes.js';
+import { html, useEffect, useMemo, useRef, useState } from './preact.js';
+import { rangeFields, rangeOf } from './range.js';
+import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
+import { formatDate, formatTime, parseTime, ticks, zoneName } from './time.js';
+import { instanceKey, VerdictIcon, vmLabel, VmName, vmUrl } from './vms.js';
+import { classes, formatCount } from './widgets.js';
+
+const vmHeight = 24;
+const deviceHeight = 18;
+const gap = 8;
+/// The part of the view's width that the labels and the margin take.
+const marginWidth = 216;
+
+const legend = { starting: 'connecting', connected: 'connected', failed: 'failed', 'not-reached': 'not reached' };
+
+const Bars = ({ bars }) =>
+  bars.map((bar) => html`<i class=${`bar ${bar.kind}`} style=${{ left: `${bar.left}%`, width: `${bar.width}%` }} />`);
+
+function Annotation({ bars, verdict, children }) {
+  const placement = placeAnnotation(bars);
+  return placement && html`<span class=${classes('annotation', placement.kind, verdict)} style=${placement.style}>${children}</span>`;
+}
+
+function DeviceLane({ instance, device, range, show }) {
+  const { name } = device;
+  const { cause } = instance;
+  const bars = deviceBars(range, instance, device);
+  const hasFailed = device.outcome === 'failed';
+  return html`<a data-row class="lane device" href=${vmUrl(instance, { show, device: name })}>
+    <span class=${classes('label', hasFailed && 'bad')}>${hasFailed && '▲ '}${name}</span>
+    <span class="track">
+      <${Bars} bars=${bars} />
+      ${cause?.device === name && html`<${Annotation} bars=${bars} verdict=${cause.verdict}>${cause.message}<//>`}
+    </span>
+  </a>`;
+}
+
+function InstanceLanes({ instance, isVisible, top, range, show, writer }) {
+  // Render an empty placeholder. Otherwise Preact would move the following elements, and a moved
+  // element loses the focus.
+  if (!isVisible) return html`<section class="instance" />`;
+  const bars = [instanceBar(range, instance)].filter(Boolean);
+  const cause = instance.devices.some((device) => device.name === instance.cause?.device) ? null : instance.cause;
+  const remarks = [
+    cause?.message ?? instance.state_description,
+    instance.orphaned_paths.length > 0 && `${formatCount(instance.orphaned_paths.length, 'node')} orphaned`,
+    writer && `peak ${writer.peak_per_second} writes/s`,
+  ].filter(Boolean).join(', ');
+  const crash = instance.shutdown_reason === 'crash' ? parseTime(instance.shutdown_time) : NaN;
+  return html`<section class="instance" style=${{ top: `${top}px` }}>
+    <a data-row class="lane vm" href=${vmUrl(instance, { show })}>
+      <span class="label" title=${vmLabel(instance)}><${VerdictIcon} verdict=${instance.verdict} /> <${VmName} instance=${instance} /></span>
+      <span class="track">
+        <${Bars} bars=${bars} />
+        ${crash >= range.from && crash <= range.to && html`<i class="crash" style=${{ left: `${toPercent(range, crash)}%` }} />`}
+        ${remarks && html`<${Annotation} bars=${bars} verdict=${cause?.verdict}>${remarks}<//>`}
+      </span>
+    </a>
+    ${instance.devices.map((device) => html`<${DeviceLane}
+      key=${`${device.class} ${device.id}`} instance=${instance} device=${device} range=${range} show=${show} />`)}
+  </section>`;
+}
+
+/// Returns the vertical offset of each instance and the total height, in pixels.
+function computeLayout(instances) {
+  let top = gap;
+  const tops = instances.map((instance) => {
+    const at = top;
+    top += vmHeight + instance.devices.length * deviceHeight + gap;
+    return at;
+  });
+  return { tops, height: top };
+}
+
+/// Tracks the scroll position and size of `element`.
+function useViewport(element) {
+  const [viewport, setViewport] = useState({ top: 0, height: 1200, width: 800 });
+  useEffect(() => {
+    const update = () =>
+      setViewport({ top: element.current.scrollTop, height: element.current.clientHeight, width: element.current.clientWidth });
+    const observer = new ResizeObserver(update);
+    observer.observe(element.current);
+    element.current.addEventListener('scroll', update, { passive: true });
+    return () => observer.disconnect();
+  }, []);
+  return viewport;
+}
+
+/// Returns the displayed range and the functions that change it. Zooming and panning set the time
+/// range of all views. An open end is that of `fallback`.
+function useZoom(route, fallback) {
+  const [draft, setDraft] = useDraftFields(route, 400);
+  const selected = rangeOf(draft ?? route.fields);
+  const to = Number.isFinite(selected.to) ? selected.to : Math.max(fallback.to, selected.from + 1000);
+  const from = Number.isFinite(selected.from) ? selected.from : Math.min(fallback.from, to - 1000);
+  const show = (start, span) => setDraft(rangeFields({ from: start, to: start + span }));
+  return {
+    range: { from, to },
+    /// `anchor` is the fraction of the width that stays in place.
+    zoom(factor, anchor = 0.5) {
+      const span = Math.min(Math.max((to - from) * factor, 10), 3.2e11);
+      show(from + (to - from - span) * anchor, span);
+    },
+    pan: (fraction) => show(from + (to - from) * fraction, to - from),
+    reset() {
+      setDraft(null);
+      navigate(urlWith({ since: '', until: '' }));
+    },
+  };
+}
+
+/// Connects the input devices to the result of useZoom(), and returns the event handlers for the
+/// lanes. Ctrl+wheel, + and - zoom. Dragging, Shift+wheel and the arrow keys pan.
+function useGestures(controls, width) {
+  const latest = useRef();
+  latest.current = controls;
+  useEffect(() => {
+    const onKeyDown = (event) => {
+      if (event.target.matches('input, select') || event.ctrlKey || event.metaKey || event.altKey) return;
+      const { zoom, pan, reset } = latest.current;
+      ({ '+': () => zoom(0.5), '=': () => zoom(0.5), '-': () => zoom(2), 0: reset, ArrowLeft: () => pan(-0.25), ArrowRight: () => pan(0.25) })[event.key]?.();
+    };
+    addEventListener('keydown', onKeyDown);
+    return () => removeEventListener('keydown', onKeyDown);
+  }, []);
+  const drag = useRef(null);
+  return {
+    onWheel(event) {
+      if (!event.ctrlKey && !event.metaKey && !event.shiftKey) return;
+      event.preventDefault();
+      if (event.shiftKey) controls.pan((event.deltaY || event.deltaX) / 1000);
+      else controls.zoom(event.deltaY > 0 ? 1.25 : 0.8, Math.min(1, Math.max(0, (event.clientX - marginWidth) / width)));
+    },
+    onPointerDown: (event) => (drag.current = { x: event.clientX, pan: controls.pan }),
+    onPointerMove(event) {
+      if (event.buttons !== 1 || !drag.current) return;
+      const distance = drag.current.x - event.clientX;
+      if (Math.abs(distance) < 4 && !event.currentTarget.hasPointerCapture(event.pointerId)) return;
+      event.currentTarget.setPointerCapture(event.pointerId); // This also keeps the click from the lane.
+      drag.current.pan(distance / width);
+    },
+    onPointerUp: () => (drag.current = null),
+    onDragStart: (event) => event.preventDefault(),
+  };
+}
+
+/// Draws the date, the time labels and, below them, the conflict markers. Where markers would
+/// overlap, only the first is drawn.
+function Axis({ range, width, conflicts }) {
+  let nextFree = -Infinity;
+  return html`<div class=${classes('axis', conflicts.length > 0 && 'has-conflicts')}>
+    <span class="date">${formatDate(range.from)} <small>${zoneName(range.from)}</small></span>
+    <div class="ticks">
+      ${ticks(range, width, false).map(({ at, text }) => html`<span key=${at} style=${{ left: `${toPercent(range, at)}%` }}>${text}</span>`)}
+      ${conflicts.map(({ row, at }) => {
+        if (at < nextFree) return null;
+        nextFree = at + 15_000 / width;
+        return html`<a key=${row.commit} class="conflict" style=${{ left: `${at}%` }} href=${routeUrl('conflicts', { conflict: row.seq })}
+          title=${`${formatTime(parseTime(row.time))}: transaction conflict (${row.author})`}>✕ EAGAIN ${row.author}</a>`;
+      })}
+    </div>
+  </div>`;
+}
+
+/// Draws the ticks and conflicts of the axis as vertical lines behind the lanes.
+const Grid = ({ range, width, conflicts }) => html`<div class="grid">
+  ${ticks(range, width, false).map(({ at }) => html`<i key=${at} style=${{ left: `${toPercent(range, at)}%` }} />`)}
+  ${conflicts.map(({ row, at }) => html`<i key=${row.commit} class="conflict" style=${{ left: `${at}%` }} />`)}
+</div>`;
+
+/// `loadMore` loads older instances, and is null if there are none.
+export function Chart({ instances, tabs, placeholder, loadMore, conflicts, route }) {
+  const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, { limit: 50 });
+  const busyWriters = new Map(writers.filter((row) => row.peak_per_second >= 10).map((row) => [row.author, row]));
+  const element = useRef();
+  const viewport = useViewport(element);
+  const width = Math.max(100, viewport.width - marginWidth);
+  const controls = useZoom(route, useMemo(() => defaultRange(instances), [instances]));
+  const { range, zoom, reset } = controls;
+  const { tops, height } = useMemo(() => computeLayout(instances), [instances]);
+  useEffect(() => {
+    if (viewport.top + 2 * viewport.height > height) loadMore?.();
+  }, [loadMore === null, viewport, height]);
+  const isVisible = (i) => tops[i] < viewport.top + viewport.height + 600 && (tops[i + 1] ?? height) > viewport.top - 600;
+  const markers = conflicts
+    .map((row) => ({ row, at: toPercent(range, parseTime(row.time)) }))
+    .filter(({ at }) => at > 0 && at < 100)
+    .slice(0, 200)
+    .reverse();
+  return html`<div class="view timeline" ref=${element}>
+    <div class="toolbar">
+      ${tabs}
+      <span class="legend">${Object.entries(legend).map(([kind, text]) => html`<span><i class=${`bar ${kind}`} />${text}</span>`)}</span>
+      <span class="zoom">
+        <button onClick=${() => zoom(2)} title="Zoom out (-)" aria-label="Zoom out">−</button>
+        <button onClick=${() => zoom(0.5)} title="Zoom in (+)" aria-label="Zoom in">+</button>
+        <button onClick=${reset} title="Reset the time range (0)">Fit</button>
+      </span>
+    </div>
+    <${Axis} range=${range} width=${width} conflicts=${markers} />
+    ${placeholder}
+    <div class="lanes" style=${{ height: `${height}px` }} ...${useGestures(controls, width)}>
+      ${instances.length > 0 && html`<${Grid} range=${range} width=${width} conflicts=${markers} />`}
+      ${instances.map((instance, i) => html`<${InstanceLanes}
+        key=${instanceKey(instance)} isVisible=${isVisible(i)} instance=${instance} top=${tops[i]} range=${range} show=${route.fields.show}
+        writer=${busyWriters.get(vmLabel(instance))} />`)}
+    </div>
+  </div>`;
+}

@@ -1,0 +1,37 @@
+// Names, links and cards for the domain instances that `vxs vms` and `vxs why` print.
+import { html } from './preact.js';
+import { routeUrl } from './route.js';
+import { formatDateTime, formatTime, parseTime } from './time.js';
+import { classes, formatCount } from './widgets.js';
+
+/// Returns the VM argument that identifies this instance in other queries: dom7#161, or dom7@TIME
+/// if the domain was never introduced, or dom7 if the history has no times either.
+export function instanceKey({ domid, incarnation, start_time: start }) {
+  if (incarnation !== null) return `dom${domid}#${incarnation}`;
+  return start ? `dom${domid}@${start}` : `dom${domid}`;
+}
+/// Returns "web1 (dom1)", or "dom1" if the VM has no name.
+export const vmLabel = (instance) => (instance.vm ? `${instance.vm} (dom${instance.domid})` : `dom${instance.domid}`);
+export const vmUrl = (instance, fields = {}) => routeUrl('timeline', { ...fields, vm: instanceKey(instance) });
+
+const verdicts = { healthy: ['✓', 'Healthy'], failed: ['✕', 'Failed'], in_progress: ['…', 'In progress'], unknown: ['?', 'Unknown'] };
+
+/// A symbol for a verdict, so that the verdict does not depend on colour alone.
+export function VerdictIcon({ verdict }) {
+  const [symbol, name] = verdicts[verdict] ?? verdicts.unknown;
+  return html`<i class=${`verdict-icon ${verdict}`} role="img" aria-label=${name} title=${name}>${symbol}</i>`;
+}
+
+export const VmName = ({ instance }) => html`<b>${instance.vm || vmLabel(instance)}</b> <small>${instance.vm && `(dom${instance.domid})`}</small>`;
+
+/// A link to a VM's diagnosis, with its verdict and summary. `fields` are added to the link.
+export function VmCard({ instance, isOpen, fields }) {
+  const start = parseTime(instance.start_time);
+  const orphans = instance.orphaned_paths?.length;
+  return html`<a data-row class=${classes('card', instance.verdict, isOpen && 'open')} href=${vmUrl(instance, fields)}>
+    <${VerdictIcon} verdict=${instance.verdict} />
+    <span class="name"><${VmName} instance=${instance} /></span>
+    ${start > 0 && html`<time title=${`Created ${formatDateTime(start)}`}>${new Date(start).toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} ${formatTime(start).slice(0, 5)}</time>`}
+    <span class="summary">${instance.summary}${orphans > 0 && `; ${formatCount(orphans, 'node')} orphaned`}</span>
+  </a>`;
+}
