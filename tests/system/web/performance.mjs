@@ -86,6 +86,10 @@ const vm = (i) => `dom${3 + Math.floor(((newestDomid - 3) * i) / repeats)}`;
 const queries = {
   'newest VMs': () => ['vms', { limit: 40 }],
   'VM by name': (i) => ['vms', { vm: `vm${3 + i}`, limit: 20 }],
+  'VM names': () => ['names', { limit: 50_000 }],
+  'recent failures': () => ['why'],
+  'activity histogram': () => ['activity', { intervals: 120 }],
+  'neighbouring revisions compared': (i) => ['diff', { from: seq(i) - 1, to: seq(i) }],
   'VM diagnosis': (i) => ['why', { vm: vm(i) }],
   'comparison of two starts': (i) => ['diff', { starts: 1, from: vm(i), to: vm(0) }],
   'recent changes of a VM': (i) => ['log', { vm: vm(i), limit: 15 }],
@@ -101,6 +105,7 @@ const queries = {
   'current value of a node': () => ['at', { rev: 'now', action: 'read', path: '/tool/seldom' }],
   'failed transactions': () => ['conflicts'],
   'top writers': () => ['top', { limit: 50 }],
+  'top commands': () => ['top', { by: 'command', limit: 100 }],
   'top paths': () => ['top', { by: 'path', limit: 100 }],
   // The history ended some minutes ago, so the range is a sequence number: ten minutes at 50 changes per second.
   'top writers in ten minutes': () => ['top', { since: Math.max(1, newestSeq - 30_000), limit: 100 }],
@@ -158,6 +163,14 @@ test('the first VM is rendered within 500 ms', async () => {
   report(`first render: browser and server CPU ${quantile(cpuCosts, 0.5).toFixed()} ms;`,
     `wall median ${quantile(times, 0.5).toFixed()} ms, min ${Math.min(...times).toFixed()} ms`);
   assertBelow(quantile(isStrict ? times : cpuCosts, 0.5), 500, 'time to first render (ms)');
+});
+
+test('the search box suggests the oldest VMs too', async () => {
+  const page = await openPage(browser, server);
+  await page.fill('#search', 'EARL'); // The second VM, which stopped at once.
+  await page.getByRole('option', { name: 'early' }).click();
+  await page.locator('aside h2', { hasText: 'early (dom2)' }).waitFor();
+  await page.context().close();
 });
 
 test('a change is displayed within 1 s', async () => {

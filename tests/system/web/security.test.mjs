@@ -9,7 +9,7 @@ import net from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { openPage, startBrowser, startDaemon, startServer, timeoutMs } from './support.mjs';
+import { openPage, startBrowser, startDaemon, startServer, timeoutMs, vxs } from './support.mjs';
 
 const run = promisify(execFile);
 const xssPayload = '<img src=x onerror=document.title="owned">';
@@ -62,7 +62,7 @@ const navigate = (path) => page.goto(`${server.origin}/${path}`);
 
 test('escapes HTML in a guest name in every view', async () => {
   for (const path of ['#/', '#/timeline?vm=dom7', '#/log', '#/log?change=3', '#/tree?path=/local/domain/7/name',
-    '#/conflicts', '#/writers?by=path', `#/search?q=${encodeURIComponent(xssPayload)}`]) {
+    '#/compare?from=1', '#/conflicts', '#/writers?by=path', `#/search?q=${encodeURIComponent(xssPayload)}`]) {
     await navigate('icon.svg'); // Clear the previous view.
     await navigate(path);
     await page.locator('main', { hasText: /onerror|domain\/7/ }).waitFor();
@@ -70,6 +70,44 @@ test('escapes HTML in a guest name in every view', async () => {
     assert.equal(await page.locator('img').count(), 0, path);
     assert.doesNotMatch(await page.title(), /owned/);
     assert.deepEqual(page.errors, [], path);
+  }
+});
+
+test('escapes HTML in a suggested name', async () => {
+  await page.fill('#search', 'onerror');
+  await page.getByRole('option', { name: xssPayload }).click();
+  await page.locator('aside h2', { hasText: `${xssPayload} (dom7)` }).waitFor();
+  assert.equal(await page.locator('img').count(), 0);
+});
+
+test('a copied command passes hostile text to vxs as one argument', async () => {
+  for (const vm of ["a'; echo owned; '", '$(echo owned) `echo owned` *', '--repository=/x', '~', '#7', 'a\necho owned']) {
+    await navigate('icon.svg');
+    await navigate(`#/timeline?vm=${encodeURIComponent(vm)}`);
+    const command = await page.locator('aside .command code').getAttribute('title');
+    const { stdout } = await run('bash', ['-c', `vxs() { printf '[%s]' "$@"; }; ${command}`]);
+    assert.equal(stdout, `[why]${vm.startsWith('-') ? '[--]' : ''}[${vm.replace('\n', '\\n')}]`);
+  }
+});
+
+test('the overview shows the health, version and request rate of the daemon', async () => {
+  const socket = net.connect(daemon.environment.XENSTORED_PATH).resume();
+  const path = Buffer.from('/tool/ready\0');
+  const read = Buffer.concat([Buffer.from(new Uint32Array([2, 0, 0, path.length]).buffer), path]);
+  const timer = setInterval(() => socket.write(Buffer.concat(Array(100).fill(read))), 100);
+  const tab = await openPage(browser, server, { path: '#/writers' });
+  try {
+    await tab.locator('.state.live', { hasText: 'Daemon healthy' }).waitFor();
+    const [status] = await vxs(['status'], daemon.environment);
+    assert.equal(await tab.locator('#top .version').getAttribute('title'), status.daemon.version);
+    // At most 1,000 requests per second are sent, and far fewer on a loaded machine.
+    await tab.locator('.figure', { hasText: /^(1,\d{3}|\d{2,3}) requests\/s/ }).waitFor();
+    await tab.reload();
+    await tab.locator('.requests tr', { hasText: '/tool/ready' }).waitFor();
+  } finally {
+    clearInterval(timer);
+    socket.destroy();
+    await tab.context().close();
   }
 });
 
@@ -84,7 +122,7 @@ test('the Hosts view lists the VMs of all hosts and escapes their names', async 
   await tab.route('**/api/fleet?*', (route) => route.fulfill({ body: rows.map((row) => `${JSON.stringify(row)}\n`).join('') }));
   await tab.reload();
   await tab.locator('#views a', { hasText: 'Hosts' }).waitFor();
-  await tab.keyboard.press('6');
+  await tab.keyboard.press('7');
   await tab.locator('tr.bad', { hasText: `${xssPayload} ▲ also running on xen2` }).waitFor();
   await tab.locator('tr', { hasText: 'xen3 unreachable' }).waitFor();
   assert.equal(await tab.locator('img').count(), 0);
@@ -94,7 +132,7 @@ test('the Hosts view lists the VMs of all hosts and escapes their names', async 
 
 test('long guest values do not overflow a phone screen', async () => {
   const phone = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
-  for (const path of ['#/log', '#/conflicts', '#/writers?by=path', '#/search?q=onerror']) {
+  for (const path of ['#/log', '#/compare?from=1', '#/conflicts', '#/writers?by=path', '#/search?q=onerror']) {
     await phone.goto(`${server.origin}/${path}`);
     const view = phone.locator(`.view.${/\w+/.exec(path)}`, { hasText: /xxx/ });
     assert.equal(await view.evaluate((element) => element.scrollWidth - element.clientWidth), 0, path);

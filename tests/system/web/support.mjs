@@ -1,7 +1,6 @@
 // Shared helpers for the web UI tests. They start the daemon, the web server and Debian's Chromium.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,6 +13,13 @@ const { chromium } = createRequire(`${build}/tests/system/web/npm/`)('playwright
 
 /// Default timeout. It is long because the machine may be loaded and `vxs web` runs at low priority.
 export const timeoutMs = Number(process.env.VXS_WEB_TIMEOUT_MS ?? 300_000);
+
+/// Runs `vxs --json` and returns the objects that it prints, whatever its exit status.
+export async function vxs(args, environment = process.env) {
+  // If vxs exits with a non-zero status, the error object contains its output.
+  const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', ...args], { env: environment, maxBuffer: 1 << 26 }).catch((error) => error);
+  return stdout.split('\n').filter(Boolean).map((line) => JSON.parse(line));
+}
 
 /// Starts a daemon that keeps all its files in `dir`.
 /// Returns {environment, pid, write(path, value), waitForHistory(), stop()}.
@@ -42,11 +48,9 @@ export async function startDaemon(dir) {
     /// Waits until the history has caught up. vxs itself waits for only two seconds.
     async waitForHistory() {
       for (const deadline = performance.now() + timeoutMs; ; await sleep(100)) {
-        // If vxs exits with a non-zero status, the error object contains its output.
-        const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', 'status'], { env: environment })
-          .catch((error) => error);
-        if (JSON.parse(stdout).daemon?.history_lag_records === 0) return;
-        if (performance.now() > deadline) throw new Error(`timed out waiting for the history: ${stdout}`);
+        const [status] = await vxs(['status'], environment);
+        if (status.daemon?.history_lag_records === 0) return;
+        if (performance.now() > deadline) throw new Error(`timed out waiting for the history: ${JSON.stringify(status)}`);
       }
     },
     async stop() {
@@ -106,8 +110,9 @@ export async function openPage(browser, server, { path = '', ...options } = {}) 
   if (assetDir) {
     await page.route(new RegExp(`^${server.origin}/[^/]*$`), async (route) => {
       const name = new URL(route.request().url()).pathname.slice(1) || 'index.html';
-      const response = await route.fetch();
-      await route.fulfill({ response, body: await readFile(`${assetDir}/${name}`) });
+      // Keep the security headers, but not the content type: the server may not have the file yet.
+      const { 'content-type': _, 'content-length': __, ...headers } = (await route.fetch()).headers();
+      await route.fulfill({ headers, path: `${assetDir}/${name}` });
     });
   }
   await page.goto(server.address);

@@ -3,7 +3,7 @@
 // the command line.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { openPage, startBrowser, startServer } from './support.mjs';
+import { openPage, startBrowser, startServer, vxs } from './support.mjs';
 
 let server;
 let browser;
@@ -11,7 +11,7 @@ let page;
 before(async () => {
   server = await startServer(['--repository', process.env.VXS_WEB_REPOSITORY]);
   browser = await startBrowser();
-  page = await openPage(browser, server);
+  page = await openPage(browser, server, { permissions: ['clipboard-read', 'clipboard-write'] });
 });
 after(async () => {
   await browser?.close();
@@ -41,6 +41,21 @@ async function waitForText(selector, text) {
   const found = page.locator(selector).filter({ hasText: text }).first();
   await found.waitFor();
   return found.innerText();
+}
+
+/// Returns the fields of the page's URL.
+const urlFields = () => Object.fromEntries(new URLSearchParams(new URL(page.url()).hash.split('?')[1]));
+/// Runs vxs on the history that the page shows, and returns its objects.
+const query = (...args) => vxs(['--repository', process.env.VXS_WEB_REPOSITORY, ...args]);
+/// Returns the newest change that matches the options of `vxs log`.
+const newestChange = async (...args) => (await query('log', '-n1', ...args))[0];
+/// Drags the mouse across an element, between two fractions of its width.
+async function drag(element, from, to) {
+  const { x, y, width } = await element.boundingBox();
+  await page.mouse.move(x + from * width, y + 20);
+  await page.mouse.down();
+  await page.mouse.move(x + to * width, y + 20, { steps: 4 });
+  await page.mouse.up();
 }
 
 /// Moves the focus to `element` using only Tab and Shift+Tab.
@@ -80,7 +95,8 @@ function testTask(name, path, steps) {
 
 testTask('shows the cause of a failed start', '', async (input) => {
   await input.open(await findLane('bridge1'));
-  await waitForText('aside .cause', 'vmnet7');
+  await waitForText('.finding.failed h3', 'vmnet7');
+  await waitForText('.waterfall .span.hotplug_script.failed .message', 'vmnet7');
   await waitForText('aside .device[open] .steps', 'hotplug error');
 });
 
@@ -90,7 +106,7 @@ testTask('shows an unresponsive frontend in the timeline', '', async () => {
 
 testTask('shows a failure caused by a reused domid', '#/timeline?show=failed', async (input) => {
   await input.open(await findLane('reused1'));
-  await waitForText('aside .cause', 'earlier dom');
+  await waitForText('.finding.failed h3', 'earlier dom');
 });
 
 testTask('shows the time and duration of each device step', '', async (input) => {
@@ -117,7 +133,7 @@ testTask('lists orphaned nodes', '', async (input) => {
   await input.open(page.locator('.toolbar a:has-text("Orphaned nodes")').first());
   await input.open(await findLane('earlier1'));
   await waitForText('aside details', '/local/domain/0/backend/vbd/12');
-  assert.equal(await page.locator('.lane.vm:has-text("web1")').count(), 0);
+  assert.equal(await page.locator('.cards .card:has-text("web1")').count(), 0);
 });
 
 testTask('shows the writer and the previous value of a node', '#/tree?path=/local/domain/0/backend/vif/1/0/bridge', async (input) => {
@@ -145,15 +161,19 @@ testTask('shows the tree at a time entered by the user', '#/log?by=backupd', asy
   const [day, time] = await Promise.all(['h3', 'time'].map((selector) => page.locator(`.changes ${selector}`).first().innerText()));
   await input.open(page.locator('#views a:has-text("Tree")'));
   await input.type(page.locator('input[name=at]'), `${day}T${time}`);
-  await input.open(page.locator('.filters button'));
+  await input.open(page.locator('.filters > button'));
   await waitForText('.filters a', 'Now');
   await input.open(page.getByLabel('Children of tool'));
   await waitForText('.node', 'backup');
 });
 
-testTask('lists the busiest writer first', '', async (input) => {
+testTask('groups writers by command or process, and flags a noisy guest', '', async (input) => {
   await input.open(page.locator('#views a:has-text("Writers")').first());
-  assert.match(await waitForText('tbody tr', 'web2'), /web2 \(dom3\)\s+20\d\s+[12]\d/);
+  await waitForText('.writers .legend', '▲ a guest that wrote');
+  assert.match(await waitForText('tbody tr', 'web2'), /web2 \(dom3\)\s+20\d\s+▲ [12]\d/);
+  assert.deepEqual(await page.locator('tbody td:first-child', { hasText: /^xl/ }).allInnerTexts(), ['xl']);
+  await input.open(page.locator('.toolbar a:has-text("By process")'));
+  await waitForText('tbody tr', /xl\[\d+\]/);
   assert.match(await page.locator('tbody tr').first().innerText(), /web2/);
 });
 
@@ -162,7 +182,7 @@ testTask('filters the log by path and operation', '#/log', async (input) => {
   await input.choose(page.locator('select[name=op]'), 'perms');
   await page.waitForURL(/op=perms/);
   await page.locator('.change', { hasText: 'create' }).first().waitFor({ state: 'detached' });
-  assert.match(await page.locator('.change').first().innerText(), /tidy\s+(web2 \(dom3\)\s+)?perms web2:data n0/);
+  assert.match(await page.locator('.change').first().innerText(), /tidy\s+(web2 \(dom3\)\s+)?perms web2:data \(owner: dom0, others: none\)/);
 });
 
 testTask('searches for the changes of a command', '', async (input) => {
@@ -176,10 +196,182 @@ testTask('searches for the changes of a command', '', async (input) => {
 
 testTask('filters the log by value', '#/log', async (input) => {
   await input.type(page.locator('input[name=value]'), 'xenbr7');
-  await input.open(page.locator('.filters button'));
+  await input.open(page.locator('.filters > button'));
   await page.locator('.change', { hasText: 'cleanup' }).first().waitFor({ state: 'detached' });
   await waitForText('.change', 'netadmin');
   assert.match(await page.locator('.change').last().innerText(), /netadmin/);
+});
+
+testTask('the overview shows the version and the failed VMs', '#/log', async (input) => {
+  await waitForText('#top .version', /^\d+\.\d+\.\d+/);
+  await waitForText('.state', 'Saved history');
+  const failed = (await query('why')).filter((row) => row.verdict === 'failed');
+  await waitForText('#vm-problems summary', `${failed.length} VMs failed`);
+  await input.open(page.locator('#vm-problems summary'));
+  await input.open(page.locator('#vm-problems .card', { hasText: 'bridge1' }));
+  await waitForText('.finding.failed h3', 'vmnet7');
+  assert.equal(await page.locator('#vm-problems[open]').count(), 0);
+});
+
+testTask('the log collapses repeats and has headers and sequence numbers', '#/log', async (input) => {
+  assert.match(await waitForText('.column-headers', 'Seq'), /Seq\s+Time UTC\s+Author\s+VM\s+Change/);
+  const { seq } = await newestChange('web2:data/load');
+  assert.match(await waitForText('.repeats', '×199'), new RegExp(`^#${seq}\\s.*198→199`, 's'));
+  await waitForText('.change', 'netadmin'); // Older than the 200 writes, but loaded without a click.
+  const writes = page.locator('.change', { hasText: 'write web2:data/load' });
+  assert.equal(await writes.count(), 1);
+  await input.open(page.locator('.repeats > button'));
+  await writes.nth(198).waitFor();
+});
+
+testTask('the change panel has a commit ID, neighbours and a command', '#/log?by=netadmin', async (input) => {
+  const { seq, commit } = await newestChange('--by=netadmin');
+  await input.open(page.locator('.change').first());
+  await waitForText('aside .commit', commit.slice(0, 12));
+  await input.open(page.locator('aside').getByLabel('Copy as vxs command'));
+  await waitForText('aside .command', 'Copied');
+  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), `vxs --repository=${process.env.VXS_WEB_REPOSITORY} show ${seq}`);
+  await input.open(page.locator('.steppers a[href]', { hasText: 'Next' }));
+  await waitForText('aside .subject', 'create /tool/pool/master');
+  await input.open(page.locator(`.steppers a[href$="change=${seq}"]`, { hasText: 'Previous' }));
+  await waitForText('aside .subject', 'xenbr0→xenbr7');
+});
+
+testTask('compares two revisions', '#/compare', async (input) => {
+  const { seq } = await newestChange('--by=netadmin');
+  await input.type(page.locator('input[name=from]'), String(seq - 1));
+  await input.type(page.locator('input[name=to]'), String(seq + 1));
+  await input.open(page.locator('.filters > button'));
+  await waitForText('.totals', '2 added, 1 changed, 0 removed');
+  assert.match(await waitForText('.nodes li', 'bridge'), /xenbr0.*xenbr7/s);
+  await input.open(page.locator('.nodes a', { hasText: 'bridge' }));
+  await waitForText('.node.changed.open', /xenbr0 →\s*xenbr7/);
+});
+
+testTask('a preset time range applies to all views', '#/log', async (input) => {
+  await waitForText('#overview', 'Last change');
+  await input.open(page.locator('#range summary'));
+  await input.open(page.locator('#range a', { hasText: 'Last 5 minutes' }));
+  await page.locator('.change', { hasText: 'cleanup' }).waitFor({ state: 'detached' });
+  await waitForText('.change', '/scenario/end');
+  const { since } = urlFields();
+  await input.open(page.locator('#views a', { hasText: 'Writers' }));
+  await waitForText('tbody', 'scenario_test');
+  assert.equal(await page.locator('tbody tr').count(), 1);
+  await input.open(page.locator('#views a', { hasText: 'Conflicts' }));
+  await waitForText('.placeholder', 'No transaction conflicts in this time range');
+  await input.open(page.locator('#views a', { hasText: 'Timeline' }));
+  await waitForText('.lane.vm', 'slow1');
+  assert.equal(await page.locator('.lane.vm', { hasText: 'crash1' }).count(), 0);
+  assert.equal(urlFields().since, since);
+  await input.open(page.getByLabel('Clear the time range'));
+  await waitForText('.lane.vm', 'crash1');
+});
+
+test('the range picker and the axis use the displayed time zone', async () => {
+  const { time } = await newestChange('--by=netadmin');
+  const local = (seconds) => new Date(Date.parse(time) + (345 * 60 + seconds) * 1000).toISOString().slice(0, 19).replace(/:00$/, '');
+  const zonedPage = await openPage(browser, server, { path: '#/log', timezoneId: 'Asia/Kathmandu' });
+  await zonedPage.locator('#range summary', { hasText: 'UTC+5:45' }).click();
+  await zonedPage.fill('#range [name=since]', local(-5));
+  await zonedPage.fill('#range [name=until]', local(5));
+  await zonedPage.click('#range button');
+  await zonedPage.locator('.histogram', { hasText: /^1 commit / }).waitFor();
+  await zonedPage.locator('.change', { hasText: 'netadmin' }).waitFor();
+  assert.equal(await zonedPage.locator('.change').count(), 1);
+  await zonedPage.keyboard.press('Escape');
+  await zonedPage.keyboard.press('1');
+  await zonedPage.locator('.axis .date', { hasText: `${local(-5).slice(0, 10)} UTC+5:45` }).waitFor();
+  await zonedPage.context().close();
+});
+
+test('the histogram selects a time range with the mouse and the keyboard', () =>
+  onPage('#/log?repeats=all', async () => {
+    const total = (await query('log')).length;
+    await waitForText('.histogram', `${total} commits`);
+    await drag(page.locator('.columns'), 0.001, 0.06);
+    await page.waitForURL(/since=.*until=/);
+    const { since, until } = urlFields();
+    const expected = await query('log', `--since=${since}`, `--until=${until}`);
+    assert.ok(expected.length > 10 && expected.length < total / 2);
+    await waitForText('.histogram', `${expected.length} commits`);
+    await waitForText('.changes > .change:nth-child(2) .seq', `#${expected[0].seq}`);
+    await page.goBack();
+    await waitForText('.histogram', `${total} commits`);
+    await page.locator('.columns').focus();
+    for (const key of ['ArrowLeft', 'Shift+ArrowLeft']) await page.keyboard.press(key);
+    await page.locator('.columns .selected').nth(1).waitFor();
+    await page.keyboard.press('Enter');
+    await waitForText('.histogram', /^1 commit /);
+  }));
+
+test('the timeline zooms to a VM, and dragging pans it', () =>
+  onPage('#/timeline?vm=bridge1', async () => {
+    await page.getByText('Zoom the timeline to this VM').click();
+    const bar = page.locator('.lane.vm', { hasText: 'bridge1' }).locator('.bar');
+    const before = await bar.boundingBox();
+    assert.ok(before.width > 600, `a start of about one second is ${before.width} px wide`);
+    const { since } = urlFields();
+    await drag(page.locator('.lanes'), 0.5, 0.6);
+    await page.waitForURL(() => urlFields().since < since);
+    assert.ok(Math.abs((await bar.boundingBox()).x - before.x - 128) < 3);
+    assert.equal(urlFields().vm, undefined, 'a drag is not a click');
+  }));
+
+test('the tree slider highlights the nodes that changed', async () => {
+  const { seq } = await newestChange('--by=netadmin');
+  await onPage(`#/tree?at=${seq - 1}`, async () => {
+    await waitForText('.position', `#${seq - 1}`);
+    await page.getByLabel('Revision slider').press('ArrowRight');
+    await waitForText('.node.changed', /bridge\s*xenbr0 →\s*xenbr7/);
+    await waitForText('.differences', `1 difference from #${seq - 1}`);
+    assert.equal(await page.locator('.node.changed').count(), 1);
+    await page.keyboard.press('End');
+    await waitForText('.position', '/scenario/end');
+  });
+  await onPage(`#/tree?at=${(await newestChange('--by=cleanup')).seq}`, () => waitForText('.node.changed.rm', 'backup'));
+});
+
+test('decodes disks, states and permissions, and shows errors in red', async () => {
+  await onPage('#/tree?path=/local/domain/1/device/vbd/51712/state', async () => {
+    await waitForText('.node', /51712\s*xvda/);
+    await waitForText('aside dd', '4 (Connected)');
+    await waitForText('aside dd', 'owner: dom1, dom0: read, others: none');
+  });
+  await onPage('#/log?vm=bridge1', async () => {
+    await page.locator('.change.bad', { hasText: 'hotplug-error' }).click();
+    const colourOf = (selector) => page.locator(selector).first().evaluate((element) => getComputedStyle(element).backgroundColor.match(/\d+/g).map(Number));
+    const [red, green] = await colourOf('aside ins:has-text("vmnet7")');
+    assert.ok(red > green);
+  });
+  const names = await page.evaluate(async (ids) => {
+    const { parseDevicePath } = await import('./xen.js');
+    return ids.map((id) => parseDevicePath(`/local/domain/0/backend/qdisk/1/${id}`).disk);
+  }, [51730, 768, 5632, 2049, 268_572_709, 1, '051712']);
+  assert.deepEqual(names, ['xvdb2', 'hda', 'hdc', 'sda1', 'xvdtq37', null, null]);
+});
+
+test('the search box suggests VMs, including destroyed ones', () =>
+  onPage('#/log', async () => {
+    await page.fill('#search', 'RIDG');
+    await page.getByRole('option', { name: 'bridge1' }).click();
+    await waitForText('aside h2', 'bridge1');
+    await page.fill('#search', 'web');
+    await page.getByRole('option', { name: 'web2' }).waitFor();
+    for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
+    await waitForText('aside h2', 'web2');
+  }));
+
+test('a phone shows cards with the whole cause', async () => {
+  const phone = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
+  const [{ summary }] = await query('why', 'dead1');
+  const text = phone.locator('.cards .card .summary', { hasText: summary });
+  assert.ok(await text.evaluate((element) => element.scrollHeight <= element.clientHeight && element.scrollWidth <= element.clientWidth && element.clientWidth > 300));
+  assert.equal(await phone.locator('.lane').count(), 0);
+  await text.click();
+  await phone.locator('.waterfall .bar').first().waitFor();
+  assert.equal(await phone.locator('aside').evaluate((element) => element.scrollWidth - element.clientWidth), 0);
+  await phone.context().close();
 });
 
 test('keyboard shortcuts control views, rows, the panel, search and help', () =>
@@ -190,16 +382,16 @@ test('keyboard shortcuts control views, rows, the panel, search and help', () =>
     await waitForText('aside h2', 'crash1');
     await page.keyboard.press('Escape');
     await page.locator('aside').waitFor({ state: 'detached' });
-    await page.keyboard.press('4');
+    await page.keyboard.press('5');
     await waitForText('.branches', 'EAGAIN');
     await page.keyboard.press('/');
     await page.keyboard.type('hang1');
     await page.keyboard.press('Enter');
-    await waitForText('.result', 'hung');
+    await waitForText('.search .card', 'hung');
     await page.keyboard.press('Escape');
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
-    await waitForText('aside .cause', 'hung');
+    await waitForText('.finding.failed h3', 'hung');
     await page.keyboard.press('?');
     await waitForText('[role=dialog]', 'Next or previous row');
     await page.keyboard.press('Escape');
@@ -244,7 +436,7 @@ test('the tree scrolls to a linked node even if responses are slow', async () =>
 
 test('search matches a partial path, and each writer links to its changes', async () => {
   await onPage('#/search?q=0/bridge', () => waitForText('.change', 'xenbr7'));
-  for (const writer of ['dom0 kernel', 'daemon']) {
+  for (const writer of ['dom0 kernel', 'daemon', 'xl']) {
     await onPage('#/writers', async () => {
       await page.click(`td a:text-is("${writer}")`);
       await page.locator('.log .change').first().waitFor();
@@ -261,7 +453,7 @@ test('supports both colour schemes and fits laptop and phone screens', async () 
   assert.equal(await background(), 'rgb(255, 255, 255)');
   for (const [width, height] of [[1280, 720], [390, 800]]) {
     await page.setViewportSize({ width, height });
-    for (const path of ['#/', '#/log', '#/tree', '#/conflicts', '#/writers', '#/search?q=web1']) {
+    for (const path of ['#/', '#/log', '#/tree', '#/compare', '#/conflicts', '#/writers', '#/search?q=web1']) {
       await onPage(path, async () => {
         await page.locator('.view [data-row]').first().waitFor();
         assert.equal(await isTooWide(), false, `${path} at ${width}`);

@@ -3,7 +3,7 @@ import { ChangePanel } from './changes.js';
 import { followHistory, hostName, isExternalRepository, storeTokenFromUrl, useHasPainted, useQuery } from './client.js';
 import { shortcuts, useKeyboardShortcuts } from './keyboard.js';
 import { Overview, useStatus } from './overview.js';
-import { html, render, useEffect, useRef, useState } from './preact.js';
+import { html, render, useEffect, useErrorBoundary, useRef, useState } from './preact.js';
 import { rangeOf, RangePicker } from './range.js';
 import { routeUrl, useRoute } from './route.js';
 import { SearchBox } from './search_box.js';
@@ -72,6 +72,13 @@ const Unauthorised = () => html`<main class="unauthorised"><div>
   The token changes each time <code>vxs web</code> starts.</p>
 </div></main>`;
 
+/// Confines an exception during rendering to `children`, until the URL changes.
+function ErrorBoundary({ route, children }) {
+  const [error, reset] = useErrorBoundary((caught) => console.error(caught));
+  useEffect(() => void (error && reset()), [route]);
+  return error ? html`<${Placeholder} error=${new Error(`Cannot display this view: ${error.message}`)} />` : children;
+}
+
 function App() {
   const route = useRoute();
   const [connection, setConnection] = useState('connecting');
@@ -99,10 +106,10 @@ function App() {
     <${Header} view=${view} route=${route} status=${status} conflicts=${conflicts} openHelp=${() => setShowHelp(true)} />
     <${Overview} connection=${connection} status=${status} />
     ${conflicts.note && html`<p class="note">${conflicts.note}</p>`}
-    <main class=${change ? 'has-change' : ''}>
+    <main class=${change ? 'has-change' : ''}><${ErrorBoundary} route=${route}>
       ${View ? html`<${View} route=${route} conflicts=${conflicts} />` : html`<${Placeholder} error=${components.error} />`}
       ${change && html`<${ChangePanel} name=${change} />`}
-    </main>
+    <//></main>
     ${showHelp && html`<${HelpDialog} close=${() => setShowHelp(false)} />`}
   <//>`;
 }

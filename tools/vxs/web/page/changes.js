@@ -10,10 +10,9 @@ import { explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
 const revisionOf = (row) => String(row.seq ?? row.commit);
 const dayOf = (row) => formatDate(parseTime(row.time));
 
-/// Whether a change is an error report, a failed transaction, a refused request or a crash. Only a
-/// domain event has no author, so a guest cannot forge these descriptions.
+/// Whether a change is an error report, a failed transaction, a refused request or a crash.
 const isFailure = (row) =>
-  row.is_error || row.conflicts_with !== null || (row.author === null && /^(refused|shutdown (crash|watchdog))/.test(row.description));
+  row.is_error || row.conflicts_with !== null || row.op === 'refused' || (row.op === 'shutdown' && /crash|watchdog/.test(row.description));
 
 const describe = ({ op, description }) =>
   op === 'perms' ? description.replace(/(?<= )[nrwb]\d[\w#,]*$/, (text) => `(${explainPermissions(text)})`) : description;
@@ -104,14 +103,15 @@ export function NodeChanges({ changes: all, linkTo }) {
   })}</ul>`;
 }
 
-/// Links to the changes before and after `seq`. `urlFor(seq)` returns the URL for one of them.
-export function Steppers({ seq, urlFor }) {
+/// Links to the changes before and after `seq`. `urlFor(seq)` returns the URL for one of them. Set
+/// `isNewest` if there can be no later change.
+export function Steppers({ seq, urlFor, isNewest = false }) {
   const [previous] = useQuery(seq > 1 ? 'log' : null, { until: seq - 1, limit: 1 }, { isImmutable: true }).rows;
   // The log is newest first, and many sequence numbers have no commit. Search a window after `seq`,
   // and widen it while it is empty.
   const [widened, setWidened] = useState({});
   const width = widened.seq === seq ? widened.width : 16;
-  const later = useQuery(seq ? 'log' : null, { since: seq, until: seq + width });
+  const later = useQuery(seq && !isNewest ? 'log' : null, { since: seq, until: seq + width });
   if (later.isComplete && later.rows.length === 0 && width < 65_536) setWidened({ seq, width: 16 * width });
   const next = later.isComplete ? later.rows.findLast((row) => row.seq > seq) : null;
   // Each link keeps the focus while it is disabled, so that Enter can be pressed repeatedly.

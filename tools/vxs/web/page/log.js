@@ -13,7 +13,7 @@ const filterFields = [
   ['by', 'Author', 'xl, 812 or web1'],
   ['value', 'Value contains', 'xenbr7'],
 ];
-const operations = ['', 'create', 'write', 'rm', 'perms', 'introduced', 'shutdown', 'resumed', 'uuid-changed', 'released'];
+const operations = ['', 'create', 'write', 'rm', 'perms', 'introduced', 'shutdown', 'resumed', 'uuid-changed', 'released', 'refused'];
 
 function Filters({ filter, isCollapsed }) {
   const { path, ...options } = filter;

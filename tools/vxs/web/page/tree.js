@@ -139,7 +139,7 @@ export function Tree({ route }) {
             title="A sequence number, commit, pin, time (22:35:10) or age (-5m)" /></label>
           <button>Show</button>
           <${Slider} route=${route} seq=${seq} />
-          <${Steppers} seq=${commit?.seq} urlFor=${(other) => routeUrl('tree', { path, at: other })} />
+          <${Steppers} seq=${commit?.seq} isNewest=${!at} urlFor=${(other) => routeUrl('tree', { path, at: other })} />
           ${at && html`<a href=${routeUrl('tree', { path, until: '' })}>Now</a>`}
         </form>
         <p class="position">
