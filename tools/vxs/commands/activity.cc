@@ -3,11 +3,12 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <limits>
+#include <deque>
 #include <string>
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/base/time_text.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -31,24 +32,40 @@ struct ActivityInterval {
   Seq first_seq = ~Seq{0}, last_seq = 0;  ///< valid only if there are commits
 };
 
-/// Calls `visit` with the sequence number and time of each commit in the range of `filter`.
-template <typename Visit>
-Result<void> for_each_stamp(const reader::Repository& repository, const store::ObjectId& head,
-                            const reader::LogFilter& filter, Visit visit) {
+/// The commits of one index part that belong to the history.
+struct ActivityPart {
+  store::IndexPart part;
+  std::size_t first = 0;
+
+  /// Returns the commits in the range of `filter`, newest first.
+  [[nodiscard]] std::vector<store::IndexPart::Stamp> stamps(const reader::LogFilter& filter) const {
+    auto result = part.stamps();
+    result.erase(result.begin(), result.begin() + static_cast<std::ptrdiff_t>(first));
+    std::erase_if(result, [&](const store::IndexPart::Stamp& stamp) {
+      const auto [seq, time_us] = stamp;
+      return seq <= filter.after_seq || seq > filter.up_to_seq.value_or(seq) ||
+             time_us < filter.since_us.value_or(time_us) ||
+             time_us > filter.until_us.value_or(time_us);
+    });
+    return result;
+  }
+};
+
+/// Returns the index parts from the newest to the oldest commit in the range of `filter`.
+Result<std::deque<ActivityPart>> parts_in_range(const reader::Repository& repository,
+                                                const reader::LogFilter& filter) {
+  const auto head = VXS_TRY(repository.main_head());
+  std::deque<ActivityPart> parts;
   const auto visit_part = [&](const store::IndexPart& part, std::size_t first,
                               const reader::CommitIdLookup&) {
-    const auto stamps = part.stamps();
-    for (std::size_t i = first; i < stamps.size(); ++i) {
-      const auto [seq, time_us] = stamps[i];
-      if (seq > filter.after_seq && seq <= filter.up_to_seq.value_or(seq) &&
-          time_us >= filter.since_us.value_or(time_us) &&
-          time_us <= filter.until_us.value_or(time_us)) {
-        visit(seq, time_us);
-      }
-    }
-    return part.oldest_seq() > filter.after_seq;
+    parts.push_back({part, first});
+    return part.oldest_seq() > filter.after_seq &&
+           part.committer_time() >= filter.since_us.value_or(0) / kSecondUs;
   };
-  return reader::walk_index_parts(repository, head, visit_part);
+  VXS_TRY(reader::walk_index_parts(repository, head, visit_part));
+  while (!parts.empty() && parts.front().stamps(filter).empty()) parts.pop_front();
+  while (!parts.empty() && parts.back().stamps(filter).empty()) parts.pop_back();
+  return parts;
 }
 
 /// Divides the range into equal intervals. A bound that is not a time is replaced by the time of
@@ -56,29 +73,31 @@ Result<void> for_each_stamp(const reader::Repository& repository, const store::O
 /// set_range().
 Result<std::vector<ActivityInterval>> count_activity(const reader::Repository& repository,
                                                      const ActivityOptions& options) {
-  const auto head = VXS_TRY(repository.main_head());
   reader::LogFilter filter;
   VXS_TRY(set_range(repository, options.since, options.until, filter));
-  std::int64_t from = std::numeric_limits<std::int64_t>::max();
-  std::int64_t to = std::numeric_limits<std::int64_t>::min();
-  VXS_TRY(for_each_stamp(repository, head, filter, [&](Seq, std::int64_t time_us) {
-    from = std::min(from, time_us);
-    to = std::max(to, time_us);
-  }));
-  if (from > to) return not_found("no changes found in this range");
-  from = filter.since_us.value_or(from);
-  to = filter.until_us.value_or(to);
+  const auto parts = VXS_TRY(parts_in_range(repository, filter));
+  if (parts.empty()) return not_found("no changes found in this range");
+  const std::int64_t from = filter.since_us.value_or(parts.back().stamps(filter).back().time_us);
+  const std::int64_t to =
+      std::max(from, filter.until_us.value_or(parts.front().stamps(filter).front().time_us));
   const std::int64_t width = (to - from) / static_cast<std::int64_t>(options.intervals) + 1;
   std::vector<ActivityInterval> intervals;
   for (std::int64_t start = from; start <= to; start += width) {
     intervals.push_back({.start_us = start, .end_us = std::min(start + width, to + 1)});
   }
-  VXS_TRY(for_each_stamp(repository, head, filter, [&](Seq seq, std::int64_t time_us) {
-    ActivityInterval& interval = intervals.at(static_cast<std::size_t>((time_us - from) / width));
-    ++interval.commits;
-    interval.first_seq = std::min(interval.first_seq, seq);
-    interval.last_seq = std::max(interval.last_seq, seq);
-  }));
+  ActivityInterval* interval = &intervals.back();
+  for (const ActivityPart& part : parts) {
+    for (const auto [seq, time_us] : part.stamps(filter)) {
+      if (time_us < interval->start_us || time_us >= interval->end_us) {
+        // A time can be out of bounds if the clock was set back.
+        const std::int64_t offset = std::clamp(time_us, from, to) - from;
+        interval = &intervals[static_cast<std::size_t>(offset / width)];
+      }
+      ++interval->commits;
+      interval->first_seq = std::min(interval->first_seq, seq);
+      interval->last_seq = std::max(interval->last_seq, seq);
+    }
+  }
   return intervals;
 }
 
