@@ -39,6 +39,13 @@ TEST(RefusalText, RoundTripsAndRejectsMalformedText) {
 
 class LiveEvidence : public testing::Test {
  protected:
+  LiveEvidence() {
+    // The daemon creates the repository in the background.
+    EXPECT_TRUE(support::eventually([&] { return run({"log"}).exit_code == 0; }));
+  }
+  [[nodiscard]] VxsResult run(const std::vector<std::string>& arguments) const {
+    return run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon_.dir()}, {"XENSTORED_PATH", ""}});
+  }
   support::FakeGuest& start_guest(std::uint32_t domid, const std::string& name) {
     machine_.create_domain(domid);
     EXPECT_EQ(support::create_domain_path(dom0_, domid), "");
@@ -48,10 +55,9 @@ class LiveEvidence : public testing::Test {
     return guest;
   }
   [[nodiscard]] std::string vxs(const std::vector<std::string>& arguments) const {
-    const VxsResult run =
-        run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon_.dir()}, {"XENSTORED_PATH", ""}});
-    EXPECT_EQ(run.exit_code, 0) << run.err;
-    return run.out;
+    const VxsResult result = run(arguments);
+    EXPECT_EQ(result.exit_code, 0) << result.err;
+    return result.out;
   }
   [[nodiscard]] nlohmann::json first_object(std::vector<std::string> arguments) const {
     arguments.emplace_back("--json");
@@ -113,7 +119,8 @@ TEST_F(LiveEvidence, QuotaShowsWhichSubtreeFillsDriverDomain) {
   (void)start_guest(2, "app");
   ASSERT_EQ(support::write(netvm, "backend/vif/2/0/feature-sg", "1"), "ENOSPC");
   const std::string refusal =
-      "WRITE netvm:backend/vif/2/0/feature-sg refused: 'nodes' quota of 60 exceeded (ENOSPC)\n";
+      "WRITE /local/domain/1/backend/vif/2/0/feature-sg refused: "
+      "'nodes' quota of 60 exceeded (ENOSPC)\n";
   const std::string output = vxs({"quota", "netvm"});
   EXPECT_THAT(output, HasSubstr("57 nodes in backend/vif (56 children)\n    3 nodes elsewhere\n"));
   EXPECT_THAT(output, HasSubstr(refusal));
@@ -142,7 +149,9 @@ class RecordedEvidence : public history_test::HistoryFixture {
   std::string logged_values(const std::string& vm) {
     std::string values;
     for (const std::string& line : SampleTest::lines(vxs({"log", "-r", "--vm", vm}))) {
-      if (line.ends_with("v" + line.substr(line.size() - 1))) values += line.back();
+      for (const char digit : std::string("123456789")) {
+        if (line.find(std::string(" v") + digit) != std::string::npos) values += digit;
+      }
     }
     return values;
   }
@@ -170,6 +179,24 @@ class RecordedEvidence : public history_test::HistoryFixture {
 };
 
 TEST_F(RecordedEvidence, LogOfVmIncludesToolstackNodes) { expect_vm_filter_follows_uuid(); }
+
+TEST_F(RecordedEvidence, LogOfVmIncludesCleanUpButNotSuccessors) {
+  const std::string uuid = kUuid;
+  create_vm(1, "web", uuid);                   // 1, 2
+  scenario.write("/xapi/" + uuid + "/a", "");  // 3
+  scenario.write("/xenops/domain/1/a", "");    // 4
+  scenario.remove("/local/domain/1");          // 5
+  scenario.remove("/xapi/" + uuid);            // 6
+  scenario.remove("/xenops/domain/1");         // 7
+  create_vm(2, "web", uuid);                   // 8, 9
+  scenario.write("/xapi/" + uuid + "/a", "");  // 10
+  scenario.remove("/xapi/" + uuid);            // 11
+  create_vm(1, "db", "2" + uuid.substr(1));    // 12, 13
+  scenario.write("/xenops/domain/1/a", "");    // 14
+  EXPECT_THAT(SampleTest::seqs(vxs({"log", "-r", "web/1"})),
+              ElementsAre("1", "2", "3", "4", "5", "6", "7"));
+  EXPECT_THAT(SampleTest::seqs(vxs({"log", "-r", "db"})), ElementsAre("12", "13", "14"));
+}
 
 TEST_F(RecordedEvidence, RollupsKeepRefusalsVmNodesAndWriteCounts) {
   adjust_options = [](store::HistoryOptions& options) { options.max_size = 2U << 20U; };
