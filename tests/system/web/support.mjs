@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 const build = process.env.VXS_BUILD_DIR;
@@ -19,6 +20,16 @@ export async function vxs(args, environment = process.env) {
   // If vxs exits with a non-zero status, the error object contains its output.
   const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', ...args], { env: environment, maxBuffer: 1 << 26 }).catch((error) => error);
   return stdout.split('\n').filter(Boolean).map((line) => JSON.parse(line));
+}
+
+/// Creates a history at `repository` from a file in tests/recordings: a recorded history, or the
+/// dump or log of another daemon.
+export async function loadRecording(name, repository) {
+  const script = name.endsWith('.fast-export')
+    ? 'git init --quiet --bare --initial-branch=main "$2" && xzcat "$1" | git -C "$2" fast-import --quiet'
+    : 'xzcat "$1" | "$0" ingest - --output "$2"';
+  const file = fileURLToPath(new URL(`../../recordings/${name}.xz`, import.meta.url));
+  await promisify(execFile)('bash', ['-o', 'pipefail', '-c', script, `${build}/tools/vxs`, file, repository]);
 }
 
 /// Starts a daemon that keeps all its files in `dir`.

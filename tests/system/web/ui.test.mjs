@@ -97,7 +97,7 @@ testTask('shows the cause of a failed start', '', async (input) => {
   await input.open(await findLane('bridge1'));
   await waitForText('.finding.failed h3', 'vmnet7');
   await waitForText('.waterfall .span.hotplug_script.failed .message', 'vmnet7');
-  await waitForText('aside .device[open] .steps', 'hotplug error');
+  await waitForText('.finding .steps', 'vif-bridge');
 });
 
 testTask('shows an unresponsive frontend in the timeline', '', async () => {
@@ -114,6 +114,18 @@ testTask('shows the time and duration of each device step', '', async (input) =>
   await input.open(page.locator('.instance:has-text("web1")').locator('.lane.device:has-text("vif0")'));
   const steps = await waitForText('aside .device[open] .steps', 'frontend Connected');
   assert.match(steps, /\d\d:\d\d:\d\d\.\d{3}\s+\+[\d.]+ m?s\s+frontend Connected/);
+});
+
+testTask('the waterfall compares a slow start with the median', '', async (input) => {
+  await input.open(await findLane('slow1'));
+  await waitForText('.span.guest .duration.slow', '▲');
+  const [{ operations: [start] }] = await query('why', 'slow1');
+  const boot = start.spans.find((span) => span.component === 'guest');
+  const [bar, median] = await Promise.all(['.bar', '.median'].map((selector) => page.locator(`.span.guest ${selector}`).first().boundingBox()));
+  assert.ok(Math.abs(median.x - bar.x) < 1);
+  assert.ok(Math.abs(median.width - Math.max(2, (bar.width * boot.median_us) / boot.duration_us)) < 1);
+  await input.open(page.locator('.span.guest').first());
+  await waitForText('.commit-panel h2', `#${boot.seq}`);
 });
 
 testTask('compares a failed start with a successful start', '', async (input) => {
@@ -169,7 +181,7 @@ testTask('shows the tree at a time entered by the user', '#/log?by=backupd', asy
 
 testTask('groups writers by command or process, and flags a noisy guest', '', async (input) => {
   await input.open(page.locator('#views a:has-text("Writers")').first());
-  await waitForText('.writers .legend', '▲ a guest that wrote');
+  await waitForText('.writers .legend', '▲ a guest that writes');
   assert.match(await waitForText('tbody tr', 'web2'), /web2 \(dom3\)\s+20\d\s+▲ [12]\d/);
   assert.deepEqual(await page.locator('tbody td:first-child', { hasText: /^xl/ }).allInnerTexts(), ['xl']);
   await input.open(page.locator('.toolbar a:has-text("By process")'));

@@ -69,10 +69,12 @@ Result<std::deque<ActivityPart>> parts_in_range(const reader::Repository& reposi
 }
 
 /// Divides the range into equal intervals. A bound that is not a time is replaced by the time of
-/// the first or last commit. Errors: kNotFound (no commit is in the range), and those of
+/// the first or last commit. Errors: kNotFound (no commit with a time is in the range), and those of
 /// set_range().
 Result<std::vector<ActivityInterval>> count_activity(const reader::Repository& repository,
                                                      const ActivityOptions& options) {
+  const auto source = VXS_TRY(reader::history_source(repository));
+  if (!source.has_times()) return not_found("cannot show activity: a dump has no times");
   reader::LogFilter filter;
   VXS_TRY(set_range(repository, options.since, options.until, filter));
   const auto parts = VXS_TRY(parts_in_range(repository, filter));

@@ -96,7 +96,7 @@ export function NodeChanges({ changes: all, linkTo }) {
         <div>
           ${before !== null && before !== after && html`<del><${Value} path=${path} value=${before} /></del>`}
           ${after !== null && before !== after && html`<ins class=${classes(isErrorValue(path, after) && 'error')}><${Value} path=${path} value=${after} /></ins>`}
-          ${showsPermissions && newPermissions && html`<small class="permissions">
+          ${showsPermissions && ![null, 'unknown'].includes(newPermissions) && html`<small class="permissions">
             ${hasNewPermissions && html`<${Permissions} text=${oldPermissions} /> → `}<${Permissions} text=${newPermissions} /></small>`}
         </div>
       </li>`;
@@ -126,11 +126,12 @@ function ChangeDetails({ row }) {
   const parent = row.started_by ?? {};
   const changes = row.changes ?? [];
   const time = parseTime(row.time);
+  const vm = row.vm_label && `dom${/(\d+)\)?$/.exec(row.vm_label)?.[1]}@${revisionOf(row)}`;
   return html`
     <p class=${classes('subject', isFailure(row) && 'cause')}>${describe(row)}</p>
     <dl>
       ${row.author && html`<dt>Author</dt><dd>${row.author}</dd>`}
-      ${row.vm_label && html`<dt>VM</dt><dd><a href=${routeUrl('timeline', { vm: `dom${/(\d+)\)?$/.exec(row.vm_label)?.[1]}@${revisionOf(row)}` })}>${row.vm_label}</a></dd>`}
+      ${row.vm_label && html`<dt>VM</dt><dd><a href=${routeUrl('timeline', { vm })}>${row.vm_label}</a></dd>`}
       ${time > 0 && html`<dt>Time</dt><dd>${formatDateTime(time)} <small>${zoneName(time)}</small></dd>`}
       <dt>Commit</dt><dd><q class="commit" title=${row.commit}>${row.commit.slice(0, 12)}</q></dd>
       ${client.command && html`<dt>Client</dt><dd>
@@ -146,6 +147,7 @@ function ChangeDetails({ row }) {
       ${client.pid > 0 && html`<a href=${routeUrl('log', { by: client.pid })}>All changes by this process</a>`}
       ${row.seq > 1 && html`<a href=${routeUrl('tree', { at: row.seq - 1, path: row.paths[0] })}>Tree before this change</a>`}
       <a href=${routeUrl('compare', { from: revisionOf(row), to: 'now' })}>Compare with now</a>
+      ${vm && html`<a href=${routeUrl('timeline', { vm, at: revisionOf(row) })}>Diagnose the VM at this change</a>`}
     </p>
     <${Command} name="show" operands=${[revisionOf(row)]} />
     <${NodeChanges} changes=${changes.slice(0, maxListedNodes)}

@@ -6,7 +6,7 @@ import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { rangeFields, rangeOf } from './range.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
 import { formatDate, formatTime, parseTime, ticks, zoneName } from './time.js';
-import { instanceKey, VerdictIcon, vmLabel, VmName, vmUrl } from './vms.js';
+import { instanceKey, isNoisyGuest, VerdictIcon, vmLabel, VmName, vmUrl } from './vms.js';
 import { classes, formatCount } from './widgets.js';
 
 const vmHeight = 24;
@@ -44,9 +44,10 @@ function InstanceLanes({ instance, isVisible, top, range, show, writer }) {
   // element loses the focus.
   if (!isVisible) return html`<section class="instance" />`;
   const bars = [instanceBar(range, instance)].filter(Boolean);
-  const cause = instance.devices.some((device) => device.name === instance.cause?.device) ? null : instance.cause;
+  // A cause is written on its device's bar if it has one, and otherwise here.
+  const needsCause = instance.verdict !== 'healthy' && !instance.devices.some((device) => device.name === instance.cause?.device);
   const remarks = [
-    cause?.message ?? instance.state_description,
+    needsCause ? instance.summary : instance.state_description,
     instance.orphaned_paths.length > 0 && `${formatCount(instance.orphaned_paths.length, 'node')} orphaned`,
     writer && `peak ${writer.peak_per_second} writes/s`,
   ].filter(Boolean).join(', ');
@@ -57,7 +58,7 @@ function InstanceLanes({ instance, isVisible, top, range, show, writer }) {
       <span class="track">
         <${Bars} bars=${bars} />
         ${crash >= range.from && crash <= range.to && html`<i class="crash" style=${{ left: `${toPercent(range, crash)}%` }} />`}
-        ${remarks && html`<${Annotation} bars=${bars} verdict=${cause?.verdict}>${remarks}<//>`}
+        ${remarks && html`<${Annotation} bars=${bars} verdict=${needsCause && instance.verdict}>${remarks}<//>`}
       </span>
     </a>
     ${instance.devices.map((device) => html`<${DeviceLane}
@@ -175,7 +176,7 @@ const Grid = ({ range, width, conflicts }) => html`<div class="grid">
 /// `loadMore` loads older instances, and is null if there are none.
 export function Chart({ instances, tabs, placeholder, loadMore, conflicts, route }) {
   const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, { limit: 50 });
-  const busyWriters = new Map(writers.filter((row) => row.peak_per_second >= 10).map((row) => [row.author, row]));
+  const busyWriters = new Map(writers.filter(isNoisyGuest).map((row) => [row.author, row]));
   const element = useRef();
   const viewport = useViewport(element);
   const width = Math.max(100, viewport.width - marginWidth);

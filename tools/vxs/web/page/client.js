@@ -55,7 +55,7 @@ function apiUrl(command, fields) {
   for (const [name, value] of Object.entries(fields)) {
     for (const item of [value].flat()) {
       if (item === undefined || item === null || item === '' || item === false) continue;
-      query.append(name, ['since', 'until', 'rev', 'from', 'to'].includes(name) ? withTimeZone(item) : item);
+      query.append(name, ['since', 'until', 'rev', 'at', 'from', 'to'].includes(name) ? withTimeZone(item) : item);
     }
   }
   return `/api/${command}?${query}`;

@@ -7,6 +7,7 @@ import { VmCard, vmLabel, vmUrl } from './vms.js';
 import { formatCount, Menu } from './widgets.js';
 
 const maxListedVms = 50;
+const problemNames = { failed: 'failed', unknown: 'unknown', in_progress: 'in progress' };
 
 /// Returns the latest object from `vxs status`, or null. Its additional field `requestRate` is the
 /// number of requests per second since the previous poll, or null. Polls once a minute, because a
@@ -72,13 +73,11 @@ function VmProblems() {
     if (error && error.status !== 404) return html`<span class="figure error" title=${error.message}>Cannot diagnose VMs</span>`;
     return isComplete && html`<span class="figure">No recent VM failures</span>`;
   }
-  const failed = rows.filter((row) => row.verdict === 'failed');
-  const waiting = rows.length - failed.length;
-  const first = failed[0] ?? rows[0];
-  const more = rows.length === maxListedVms ? 'At least ' : '';
-  const label = [failed.length > 0 && `${formatCount(failed.length, 'VM')} failed`, waiting > 0 && `${formatCount(waiting, 'VM')} waiting`];
+  const groups = Object.entries(problemNames).map(([verdict, name]) => [name, rows.filter((row) => row.verdict === verdict)]).filter(([, vms]) => vms.length > 0);
+  const first = groups[0]?.[1][0] ?? rows[0];
+  const label = groups.map(([name, { length }], i) => `${i === 0 ? formatCount(length, 'VM') : length} ${name}`).join(', ');
   return html`<span class=${`vm-problems ${first.verdict}`}>
-    <${Menu} id="vm-problems" label=${more + label.filter(Boolean).join(', ')}>
+    <${Menu} id="vm-problems" label=${rows.length === maxListedVms ? `At least ${label}` : label}>
       ${rows.map((row) => html`<${VmCard} instance=${row} />`)}
     <//>
     <a class="latest" href=${vmUrl(first)}><b>${vmLabel(first)}</b> ${first.summary}</a>

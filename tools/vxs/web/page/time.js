@@ -79,6 +79,6 @@ export function ticks({ from, to }, width, startsWithDate = true) {
 /// Returns the ticks for an axis from 0 to `length` milliseconds as {at, text}.
 export function offsetTicks(length) {
   const step = stepFor(length, 6);
-  const [size, unit] = [[86_400_000, 'd'], [3_600_000, 'h'], [60_000, 'min'], [1000, 's'], [1, 'ms']].find(([limit]) => step >= limit);
-  return Array.from({ length: Math.floor((0.92 * length) / step) + 1 }, (_, i) => ({ at: i * step, text: i === 0 ? '0' : `${(i * step) / size} ${unit}` }));
+  const [size, unit] = [[86_400_000, 'd'], [3_600_000, 'h'], [60_000, 'min'], [1000, 's'], [1, 'ms']].find(([limit]) => length >= 1.5 * limit) ?? [1, 'ms'];
+  return Array.from({ length: Math.floor((0.92 * length) / step) + 1 }, (_, i) => ({ at: i * step, text: i === 0 ? '0' : `${Number(((i * step) / size).toFixed(2))} ${unit}` }));
 }

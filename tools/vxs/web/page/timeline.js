@@ -52,10 +52,10 @@ function Cards({ instances, selectedKey, tabs, placeholder, loadMore, route }) {
 }
 
 export function Timeline({ route, conflicts }) {
-  const { vm, since, until, show = '' } = route.fields;
+  const { vm, at, since, until, show = '' } = route.fields;
   const [limit, setLimit] = useState(40);
   const { rows, error, isComplete } = useQuery('vms', { since, limit }, { keepsRows: true });
-  const diagnosis = useQuery(vm ? 'why' : null, { vm });
+  const diagnosis = useQuery(vm ? 'why' : null, { vm, at });
   const inRange = useMemo(() => rows.filter((instance) => !(parseTime(instance.start_time) > rangeOf({ until }).to)), [rows, until]);
   const instances = useMemo(() => inRange.filter((filters[show] ?? filters['']).matches), [inRange, show]);
   const hasMore = isComplete && rows.length === limit;

@@ -83,7 +83,7 @@ function NodePanel({ path, tree: { at, isFixed }, route }) {
     ${node
       ? html`<dl>
           <dt>Value</dt><dd><${Value} path=${node.path} value=${node.value} /></dd>
-          <dt>Permissions</dt><dd><${Permissions} text=${node.permissions} /> <small>${node.permissions}</small></dd>
+          <dt>Permissions</dt><dd><${Permissions} text=${node.permissions} /></dd>
         </dl>`
       : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText=${at ? 'This node does not exist at this revision.' : 'This node does not exist.'} />`}
     <p class="links">

@@ -7,20 +7,23 @@ import { rangeFields } from './range.js';
 import { routeUrl, urlWith } from './route.js';
 import { formatDateTime, formatDuration, formatTime, parseTime, zoneName } from './time.js';
 import { instanceKey, VerdictIcon, vmLabel } from './vms.js';
-import { isSlow, Waterfall } from './waterfall.js';
-import { classes, Command, Panel, Placeholder } from './widgets.js';
+import { Waterfall } from './waterfall.js';
+import { Command, Panel, Placeholder } from './widgets.js';
 
-const capitalise = (text) => text.replace(/^[a-z](?=[a-z]*\b)/, (letter) => letter.toUpperCase());
-const changeUrl = (seq) => (seq ? urlWith({ change: seq }) : null);
+/// The evidence of a finding, or the steps of a device.
+const Steps = ({ steps }) => html`<ol class="steps">${steps.map(({ time, seq, author, text }, i) => {
+  const delta = parseTime(time) - parseTime(steps[i - 1]?.time);
+  return html`<li>
+    ${time && html`<time>${formatTime(parseTime(time))}</time> <span class="delta">${delta > 0 && `+${formatDuration(delta)}`}</span> `}
+    <span>${text} <small>${author} ${seq && html`<a href=${urlWith({ change: seq })}>#${seq}</a>`}</small></span>
+  </li>`;
+})}</ol>`;
 
 function Finding({ verdict, title, finding }) {
   return html`<section class=${`finding ${verdict}`}>
     <h3><${VerdictIcon} verdict=${verdict} /><span>${title}</span></h3>
     ${finding && html`<dl>
-      ${finding.evidence.length > 0 && html`<dt>Evidence</dt><dd><ol class="evidence">${finding.evidence.map((item) => html`<li>
-        ${item.time && html`<time>${formatTime(parseTime(item.time))}</time>`}
-        <span>${item.author && html`<b>${item.author}</b> `}${item.text} ${item.seq && html`<a href=${changeUrl(item.seq)}>#${item.seq}</a>`}</span>
-      </li>`)}</ol></dd>`}
+      ${finding.evidence.length > 0 && html`<dt>Evidence</dt><dd><${Steps} steps=${finding.evidence} /></dd>`}
       ${finding.hint && html`<dt>Next step</dt><dd class="next-step">${finding.hint}</dd>`}
     </dl>`}
   </section>`;
@@ -48,13 +51,7 @@ function Device({ device, isOpen }) {
       ${outcome === 'connected' && connectDuration !== null && ` after ${formatDuration(connectDuration / 1000)}`}
       ${backend !== null && html` <small>backend in dom${backend}</small>`}
     </summary>
-    <ol class="steps">
-      ${device.steps.map((step, i) => html`<li class=${classes(isSlow(step) && 'slow')}>
-        <time>${formatTime(parseTime(step.time))}</time>
-        <span class="delta">${i > 0 && step.duration_us !== null && `+${formatDuration(step.duration_us / 1000)}`}</span>
-        <span><a href=${changeUrl(step.seq)}>${step.description}</a> <small>${step.author}</small></span>
-      </li>`)}
-    </ol>
+    <${Steps} steps=${device.steps} />
   </details>`;
 }
 
@@ -65,7 +62,7 @@ function Comparison({ peer, vm }) {
   return html`<details onToggle=${(event) => setOpen(event.target.open)}>
     <summary>Compare with the successful start of ${vmLabel(peer)}</summary>
     ${rows.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No differences." />`}
-    <${NodeChanges} changes=${rows.map((row) => ({ ...row, old_permissions: null, new_permissions: null, ...(row.op.endsWith('perms') && row) }))} />
+    <${NodeChanges} changes=${rows} />
   </details>`;
 }
 
@@ -81,11 +78,11 @@ function findHealthyPeer(instances, instance) {
 function RecentChanges({ instance, vm, route }) {
   // Hide the toolstack's clean-up after a crash.
   const crash = instance.shutdown_reason === 'crash' && instance.shutdown_time;
-  const { rows } = useQuery('log', { vm, until: crash, limit: 15 });
+  const { rows } = useQuery('log', { vm, until: route.fields.at ?? crash, limit: 15 });
   const [start, end] = [instance.start_time, instance.end_time ?? instance.as_of_time].map(parseTime);
   const margin = Math.max((end - start) / 10, 100);
   return html`
-    <h3>${crash ? 'Changes up to the crash' : 'Recent changes'}</h3>
+    ${rows.length > 0 && html`<h3>${crash ? 'Changes up to the crash' : 'Recent changes'}</h3>`}
     <${ChangeList} groups=${groupRepeats(rows)} route=${route} />
     <p class="links">
       <a href=${routeUrl('log', { vm, since: '', until: '' })}>All changes</a>
@@ -103,18 +100,21 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
   const isRelevant = (operation, i) => operations.length <= 3 || operation.verdict !== 'healthy' || i === operations.length - 1;
   return html`
     <${Lifetime} instance=${instance} />
-    <${Finding} verdict=${instance.verdict} title=${capitalise(instance.summary)} finding=${findings[0]} />
+    ${route.fields.at && html`<p class="note">This diagnosis ignores the changes after ${formatDateTime(parseTime(instance.as_of_time)) || route.fields.at}.
+      ${' '}<a href=${urlWith({ at: '' })}>Show the latest</a></p>`}
+    <${Finding} verdict=${instance.verdict} title=${`${instance.vm || vmLabel(instance)} ${instance.summary}`} finding=${findings[0]} />
     ${findings.length > 1 && html`<details class="other-findings">
       <summary>Other findings (${findings.length - 1})</summary>
       ${findings.slice(1).map((finding) => html`<${Finding} verdict=${finding.verdict} finding=${finding}
-        title=${[finding.device, finding.message].filter(Boolean).join(': ')} />`)}
+        title=${finding.message} />`)}
     </details>`}
+    ${instance.notes.map(({ message }) => html`<p class="note">Note: ${message}</p>`)}
     ${operations.map((operation, i) => html`<${Waterfall} key=${i} operation=${operation} findings=${findings} isOpen=${isRelevant(operation, i)} />`)}
     ${dependents.length > 0 && html`<h3>VMs with a backend in this domain</h3>
       <p class="links dependents">${dependents.map((item) => html`<span>
         <a href=${routeUrl('timeline', { vm: item.vm ? vmLabel(item) : `dom${item.domid}` })}>${vmLabel(item)}</a> <small>${item.devices.join(', ')}</small></span>`)}</p>`}
     ${devices.length > 0 && html`<h3>Devices</h3>`}
-    ${devices.map((device) => html`<${Device} device=${device} isOpen=${[route.fields.device, instance.cause?.device].includes(device.name)} />`)}
+    ${devices.map((device) => html`<${Device} device=${device} isOpen=${device.name === route.fields.device} />`)}
     ${peer && html`<${Comparison} peer=${peer} vm=${vm} />`}
     ${orphans.length > 0 && html`<details open>
       <summary>Orphaned nodes (${orphans.length})</summary>
@@ -125,10 +125,10 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
 
 /// `query` is the result of `vxs why` for the VM in the URL. `instances` are the loaded VMs.
 export function VmPanel({ query: { rows: [instance], error, isComplete }, instances, route }) {
-  const { vm } = route.fields;
+  const { vm, at } = route.fields;
   const listed = instance && instances.find((item) => instanceKey(item) === instanceKey(instance));
-  return html`<${Panel} kind="vm-panel" title=${instance ? vmLabel(instance) : vm} close=${urlWith({ vm: '', device: '', change: '' })}
-    tools=${html`<${Command} name="why" operands=${[vm]} />`}>
+  return html`<${Panel} kind="vm-panel" title=${instance ? vmLabel(instance) : vm} close=${urlWith({ vm: '', at: '', device: '', change: '' })}
+    tools=${html`<${Command} name="why" options=${{ at }} operands=${[vm]} />`}>
     ${instance
       ? html`<${Diagnosis} instance=${instance} listed=${listed} vm=${vm} instances=${instances} route=${route} />`
       : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText=${error?.message ?? 'This VM is not in the history.'} />`}

@@ -14,6 +14,10 @@ export function instanceKey({ domid, incarnation, start_time: start }) {
 export const vmLabel = (instance) => (instance.vm ? `${instance.vm} (dom${instance.domid})` : `dom${instance.domid}`);
 export const vmUrl = (instance, fields = {}) => routeUrl('timeline', { ...fields, vm: instanceKey(instance) });
 
+/// Whether a row of `vxs top` is a guest that puts load on the host. The same rate is normal for a
+/// toolstack, and for a guest during the second in which its drivers connect.
+export const isNoisyGuest = (row) => row.peak_per_second >= 10 && row.change_count >= 200 && /^dom\d+$| \(dom\d+\)$/.test(row.author);
+
 const verdicts = { healthy: ['✓', 'Healthy'], failed: ['✕', 'Failed'], in_progress: ['…', 'In progress'], unknown: ['?', 'Unknown'] };
 
 /// A symbol for a verdict, so that the verdict does not depend on colour alone.

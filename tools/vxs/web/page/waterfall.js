@@ -17,14 +17,8 @@ const componentNames = {
 };
 
 const formatMicroseconds = (us) => (us === null ? '' : formatDuration(us / 1000));
-/// Whether a span or a step took much longer than is usual on this host.
-export const isSlow = ({ duration_us: duration, median_us: median }) => median !== null && duration > 3 * median && duration > median + 500_000;
-
-/// Keeps the spans of each device together, in the order of their first span.
-function orderSpans(spans) {
-  const firstOf = (span) => (span.device === null ? spans.indexOf(span) : spans.findIndex((other) => other.device === span.device));
-  return spans.map((span) => [firstOf(span), span]).sort(([a], [b]) => a - b).map(([, span]) => span);
-}
+/// Whether a span took much longer than is usual on this host.
+const isSlow = ({ duration_us: duration, median_us: median }) => median !== null && duration > 3 * median && duration > median + 500_000;
 
 /// Returns the length of the time axis in milliseconds, or 0 if the history has no times. A span
 /// that is still waiting runs off the end, because a wait of hours would hide all other spans.
@@ -36,16 +30,16 @@ function axisLength(spans, offsetOf) {
   return Math.min(latest((span) => endOf(span, span.duration_us)), Math.max(1.5 * finished, 1000));
 }
 
-function Span({ span, offset, length, showsDevice, message }) {
+function Span({ span, offset, length, message }) {
   const percent = (ms) => Math.min(100, (100 * ms) / length);
   const place = (us) => ({ left: `${percent(offset)}%`, width: `${percent(offset + us / 1000) - percent(offset)}%` });
   const isPlaced = length > 0 && offset >= 0;
   // The message is aligned with the bar, on the side that has more space.
   const isLate = isPlaced && percent(offset) > 45;
   const margin = isPlaced && (isLate ? { marginRight: `${100 - percent(offset + span.duration_us / 1000)}%` } : { marginLeft: `${percent(offset)}%` });
-  return html`<a class=${classes('span', span.component, span.state, showsDevice && 'first')} href=${span.seq ? urlWith({ change: span.seq }) : null}
+  return html`<a class=${classes('span', span.component, span.state)} href=${span.seq ? urlWith({ change: span.seq }) : null}
     title=${`${span.description} (${span.state})${offset >= 0 ? `, starts at +${formatDuration(offset)}` : ''}`}>
-    <b class="device-name">${showsDevice && span.device}</b>
+    <b class="device-name" title=${span.device}>${span.device ?? html`<small>VM</small>`}</b>
     <span class="step"><span class="component">${componentNames[span.component] ?? span.component}</span> <span>${span.description}</span></span>
     <span class="plot">
       ${isPlaced && html`<span class="bars">
@@ -56,13 +50,13 @@ function Span({ span, offset, length, showsDevice, message }) {
       ${message && html`<span class=${classes('message', isLate && 'late')} style=${margin || null}><span>${message}</span></span>`}
     </span>
     <span class=${classes('duration', isSlow(span) && 'slow')}>${isSlow(span) && '▲ '}${formatMicroseconds(span.duration_us)}</span>
-    <span class="duration usual">${formatMicroseconds(span.median_us)}</span>
+    <span class="duration usual">${formatMicroseconds(span.median_us) || '–'}</span>
   </a>`;
 }
 
 /// `findings` supply the messages that are written on the bars of failed and waiting spans.
 export function Waterfall({ operation, findings, isOpen }) {
-  const spans = orderSpans(operation.spans);
+  const { spans } = operation;
   const start = parseTime(operation.start_time);
   const offsetOf = (span) => parseTime(span.start_time) - start;
   const length = axisLength(spans, offsetOf);
@@ -82,13 +76,13 @@ export function Waterfall({ operation, findings, isOpen }) {
     </summary>
     <div class="spans">
       ${length > 0 && html`<div class="span axis-row">
-        <span class="legend"><i class="median" />host median</span>
+        <span class="legend">${spans.some((span) => span.median_us !== null)
+          ? html`<i class="median" />median on this host` : 'Too few VMs for a median'}</span>
         <span class="plot">${axis.map((tick) => html`<span style=${at(tick)}>${tick.text}</span>`)}</span>
         <span class="duration">Duration</span><span class="duration usual">Median</span>
       </div>
       <div class="span grid-row" aria-hidden="true"><span class="plot">${axis.map((tick) => html`<i style=${at(tick)} />`)}</span></div>`}
-      ${spans.map((span, i) => html`<${Span} span=${span} offset=${offsetOf(span)} length=${length} message=${messageFor(span)}
-        showsDevice=${span.device !== spans[i - 1]?.device} />`)}
+      ${spans.map((span) => html`<${Span} span=${span} offset=${offsetOf(span)} length=${length} message=${messageFor(span)} />`)}
     </div>
   </details>`;
 }

@@ -3,14 +3,11 @@
 import { useQuery } from './client.js';
 import { html } from './preact.js';
 import { routeUrl, urlWith } from './route.js';
+import { isNoisyGuest } from './vms.js';
 import { classes, Command, Placeholder } from './widgets.js';
 
 const groupings = { command: 'By command', client: 'By process', path: 'By path' };
-const noisyRate = 10;
 
-/// Flags VMs with a high write rate, which puts load on the host. The same rate is normal for a
-/// toolstack that is creating a VM.
-const isNoisy = (row) => row.peak_per_second >= noisyRate && /^dom\d+$| \(dom\d+\)$/.test(row.author);
 /// Links to the changes of a writer: a VM ("web1 (dom7)", "dom0 kernel"), a command or a process
 /// ("xl[812]"). The daemon is none of these, so its link filters by path.
 const logLinkFor = ({ author, path }) =>
@@ -45,7 +42,7 @@ export function Writers({ route }) {
         class=${classes(by === key && 'selected')} href=${urlWith({ by: key })}>${label}</a>`)}</nav>
       <span class="legend">
         ${!since && html`<span>Counts the last 10,000 commits</span>`}
-        <span><b class="noisy">▲</b> a guest that wrote ${noisyRate} or more times in one second</span>
+        <span><b class="noisy">▲</b> a guest that writes often and fast</span>
       </span>
       <${Command} name="top" options=${{ by, since, until }} />
     </div>
@@ -57,7 +54,7 @@ export function Writers({ route }) {
         <td><a data-row href=${isByPath ? routeUrl('tree', { path: row.path }) : logLinkFor(row)}>${isByPath ? row.path : row.author}</a></td>
         <td class="number">${row.change_count.toLocaleString('en')}</td>
         <td class="share"><i style=${{ width: `${(100 * row.change_count) / maxCount}%` }} /></td>
-        <td class=${classes('number', isNoisy(row) && 'noisy')}>${isNoisy(row) && '▲ '}${row.peak_per_second}</td>
+        <td class=${classes('number', isNoisyGuest(row) && 'noisy')}>${isNoisyGuest(row) && '▲ '}${row.peak_per_second}</td>
         <td class="top">${isByPath ? row.author : html`<a href=${routeUrl('tree', { path: row.path })}>${row.path}</a>`}</td>
       </tr>`)}</tbody>
     </table>`}

@@ -44,8 +44,7 @@ const accessNames = { n: 'none', r: 'read', w: 'write', b: 'read and write' };
 /// Converts "n0,r4#71" to "owner: dom0, dom4: read, others: none". The owner has full access
 /// whatever its own entry says.
 export function explainPermissions(permissions) {
-  // vxs ingest uses b0,b32756 if its input has no permissions.
-  if (!/^[nrwb]\d/.test(permissions) || permissions === 'b0,b32756') return 'unknown';
+  if (!/^[nrwb]\d/.test(permissions)) return permissions; // "unknown", in an ingested history.
   const [owner, ...others] = permissions.split(',').map((entry) => ({
     access: accessNames[entry[0]],
     domain: `dom${parseInt(entry.slice(1), 10)}${entry.endsWith('#stale') ? ' (destroyed)' : ''}`,

@@ -1,0 +1,139 @@
+// Tests the diagnosis and the waterfalls on recordings of a real Xen host (tests/recordings), without
+// a daemon: histories, an ingested log and an ingested dump.
+import assert from 'node:assert/strict';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { after, before, test } from 'node:test';
+import { loadRecording, openPage, startBrowser, startServer, vxs } from './support.mjs';
+
+let dir;
+let browser;
+before(async () => {
+  dir = await mkdtemp('/tmp/vxs-web-');
+  browser = await startBrowser();
+});
+after(async () => {
+  await browser?.close();
+  await rm(dir, { recursive: true, force: true });
+});
+
+/// Registers a test that calls `steps` with a page that shows the recording, and these helpers:
+///   show(route)           navigates to a route such as log?vm=vm01
+///   see(selector, text)   waits for an element with that text, and returns it
+///   query(...args)        runs vxs on the same history
+function testRecording(name, recording, steps) {
+  test(name, async () => {
+    const repository = `${await mkdtemp(`${dir}/`)}/history.git`;
+    await loadRecording(recording, repository);
+    const server = await startServer(['--repository', repository]);
+    const page = await openPage(browser, server);
+    const see = async (selector, hasText) => {
+      const element = page.locator(selector, { hasText }).first();
+      await element.waitFor();
+      return element;
+    };
+    try {
+      await steps({ page, see, show: (route) => page.goto(`${server.origin}/#/${route}`), query: (...args) => vxs(['--repository', repository, ...args]) });
+      assert.deepEqual(page.errors, []);
+    } finally {
+      await page.context().close();
+      await server.stop();
+    }
+  });
+}
+
+/// Returns the route of the VM and the moment that a mark names.
+async function routeOfMark(group, label) {
+  const marks = await readFile(new URL(`../../recordings/vxenstored/${group}.marks`, import.meta.url), 'utf8');
+  const [, vm, , timeUs] = marks.split('\n').map((line) => line.split('\t')).find(([name]) => name === label);
+  return `timeline?vm=${vm}&at=${new Date(timeUs / 1000).toISOString()}`;
+}
+
+const basic = 'vxenstored/basic.fast-export';
+
+testRecording('a missing bridge has the verdict, the evidence and the next step above its waterfall', basic, async ({ page, see, show }) => {
+  await see('.lane.device .annotation', 'Could not find bridge device xenbr7');
+  await show('timeline?vm=vm02');
+  const parts = [
+    await see('.finding.failed h3', /^✕vm02 failed to start: .*xenbr7/),
+    await see('.finding .steps li', /xenbr7.*vif-bridge/),
+    await see('.next-step', /\w/),
+    await see('.waterfall .span.hotplug_script.failed', /vif0.*xenbr7/),
+  ];
+  const tops = await Promise.all(parts.map(async (part) => (await part.boundingBox()).y));
+  assert.deepEqual(tops, [...tops].sort((a, b) => a - b));
+  assert.ok(tops.at(-1) < 600, 'the failed span is visible without scrolling');
+  assert.ok((await parts.at(-1).locator('.bar').boundingBox()).width > 40);
+  assert.equal(await page.locator('.span.failed').count(), 1);
+});
+
+testRecording('the bars of a start and a stop are to scale', basic, async ({ page, see, show, query }) => {
+  await show('timeline?vm=vm01');
+  await see('.finding.healthy', 'vm01');
+  const [{ operations }] = await query('why', 'vm01');
+  assert.deepEqual((await page.locator('.waterfall > summary b').allInnerTexts()), ['Start', 'Stop']);
+  for (const component of ['toolstack', 'backend', 'hotplug_script', 'guest', 'frontend']) await see(`.span.${component}`);
+  for (const [i, { spans, start_time: start }] of operations.entries()) {
+    const waterfall = page.locator('.waterfall').nth(i);
+    const track = await waterfall.locator('.bars').first().boundingBox();
+    const offsetOf = (span) => Date.parse(span.start_time) - Date.parse(start);
+    const pixelsPerMs = track.width / Math.max(...spans.map((span) => offsetOf(span) + span.duration_us / 1000));
+    for (const [j, span] of spans.entries()) {
+      const bar = await waterfall.locator('.bar').nth(j).boundingBox();
+      assert.ok(Math.abs(bar.x - track.x - offsetOf(span) * pixelsPerMs) < 2, span.description);
+      assert.ok(Math.abs(bar.width - Math.max(3, (span.duration_us / 1000) * pixelsPerMs)) < 2, span.description);
+    }
+  }
+});
+
+testRecording('a start in progress shows the component that it waits for', basic, async ({ see, show }) => {
+  await show(await routeOfMark('basic', 'script-hangs.waiting'));
+  await see('.finding.in_progress');
+  await see('.span.hotplug_script.waiting .message', 'vif-site2');
+  await (await see('.note a', 'Show the latest')).click();
+  await see('.span.hotplug_script.failed .message', 'hung');
+});
+
+testRecording('each hot-plug and unplug has a waterfall', 'vxenstored/hot-plug.fast-export', async ({ see, show }) => {
+  await show(await routeOfMark('hot-plug', 'attach-missing-bridge.failed'));
+  await see('.waterfall[open]', /Hot-plug vif\d.*Could not find bridge/s);
+  await (await see('.waterfall:not([open]) > summary', /Unplug xvd/)).click();
+  await see('.waterfall[open]:has-text("Unplug xvd") .bar');
+});
+
+testRecording('an HVM start has a span for the device model', 'vxenstored/hvm.fast-export', async ({ see, show, query }) => {
+  const { vm } = (await query('vms')).findLast((row) => row.verdict === 'healthy');
+  await show(`timeline?vm=${vm}`);
+  await see('.span.device_model .bar');
+});
+
+testRecording('a driver domain links to the VMs that depend on it', 'vxenstored/driver-domain.fast-export', async ({ see, show }) => {
+  await show('timeline?vm=vm65');
+  await (await see('.dependents a', 'vm66')).click();
+  await see('.finding.failed h3', /vm66 .*driver domain vm65/);
+});
+
+testRecording('an ingested log has the same cause and a waterfall', 'oxenstored/basic.log', async ({ see, show }) => {
+  await see('.state', 'Saved history');
+  await show('timeline?vm=vm02');
+  await see('.span.hotplug_script.failed .message', 'xenbr7');
+  await show('log');
+  await see('.histogram', /\d+ commits/);
+});
+
+testRecording('no view of a dump claims a time', 'dumps/vxenstored/script-hangs.waiting.f', async ({ page, see, show }) => {
+  await see('#overview', 'No times recorded');
+  const views = {
+    timeline: ['.cards .card', 'vif-site2'],
+    'timeline?vm=vm05&device=vif0': ['.device[open]', 'InitWait'],
+    'log?change=1': ['aside .nodes', 'qemu_xen'],
+    'tree?path=/local/domain/5/name': ['aside dd', 'vm05'],
+    'search?q=vm0': ['.search .card', 'vm01'],
+  };
+  for (const [route, expected] of Object.entries(views)) {
+    await show(route);
+    await see(...expected);
+    assert.deepEqual((await page.locator('time').allInnerTexts()).filter(Boolean), [], route);
+    assert.doesNotMatch(await page.locator('body').innerText(), /1970-|NaN|undefined|\bnull\b|\b\d[\d.]* (ms|s|min)\b/, route);
+    assert.equal(await page.locator('#range, .histogram, .axis, .bar').count(), 0, route);
+  }
+});
