@@ -76,7 +76,7 @@ testRecording('the bars of a start and a stop are to scale', basic, async ({ pag
     const waterfall = page.locator('.waterfall').nth(i);
     const track = await waterfall.locator('.bars').first().boundingBox();
     const offsetOf = (span) => Date.parse(span.start_time) - Date.parse(start);
-    const pixelsPerMs = track.width / Math.max(...spans.map((span) => offsetOf(span) + span.duration_us / 1000));
+    const pixelsPerMs = track.width / Math.max(...spans.map((span) => offsetOf(span) + Math.max(span.duration_us, span.median_us) / 1000));
     for (const [j, span] of spans.entries()) {
       const bar = await waterfall.locator('.bar').nth(j).boundingBox();
       assert.ok(Math.abs(bar.x - track.x - offsetOf(span) * pixelsPerMs) < 2, span.description);
@@ -100,9 +100,8 @@ testRecording('each hot-plug and unplug has a waterfall', 'vxenstored/hot-plug.f
   await see('.waterfall[open]:has-text("Unplug xvd") .bar');
 });
 
-testRecording('an HVM start has a span for the device model', 'vxenstored/hvm.fast-export', async ({ see, show, query }) => {
-  const { vm } = (await query('vms')).findLast((row) => row.verdict === 'healthy');
-  await show(`timeline?vm=${vm}`);
+testRecording('an HVM start has a span for the device model', 'vxenstored/hvm.fast-export', async ({ see, show }) => {
+  await show('timeline?vm=vm81');
   await see('.span.device_model .bar');
 });
 

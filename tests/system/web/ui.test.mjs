@@ -165,7 +165,7 @@ testTask('shows the cause of a transaction conflict', '', async (input) => {
 testTask('shows the tree before a removal and the command to restore it', '#/log?by=cleanup', async (input) => {
   await input.open(page.locator('.change:has-text("/tool/backup")').first());
   await input.open(page.locator('aside a:has-text("Tree before this change")').first());
-  await waitForText('aside code', /vxs restore \/tool\/backup --at \d+/);
+  await waitForText('aside code', /vxs restore --at=\d+ \/tool\/backup/);
   await waitForText('.node', 'monday');
 });
 

@@ -39,7 +39,10 @@ export function useKeyboardShortcuts(toggleHelp) {
       }
       if (event.target.matches('input, select, textarea')) return;
       const actions = {
-        '/': () => document.querySelector('#search').focus(),
+        '/': () => {
+          document.querySelector('#search').focus();
+          document.querySelector('#search').select();
+        },
         '?': () => toggleHelp(true),
         ArrowDown: () => moveFocus(1),
         ArrowUp: () => moveFocus(-1),

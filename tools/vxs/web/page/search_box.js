@@ -22,7 +22,10 @@ export function SearchBox({ initialText }) {
     navigate(url);
     document.activeElement.blur();
   };
-  const openVm = (vm) => open(routeUrl('timeline', { vm }));
+  const openVm = (vm) => {
+    setText('');
+    open(routeUrl('timeline', { vm }));
+  };
   const onSubmit = (event) => {
     event.preventDefault();
     if (names[selected]) openVm(names[selected]);

@@ -20,14 +20,12 @@ const formatMicroseconds = (us) => (us === null ? '' : formatDuration(us / 1000)
 /// Whether a span took much longer than is usual on this host.
 const isSlow = ({ duration_us: duration, median_us: median }) => median !== null && duration > 3 * median && duration > median + 500_000;
 
-/// Returns the length of the time axis in milliseconds, or 0 if the history has no times. A span
-/// that is still waiting runs off the end, because a wait of hours would hide all other spans.
+/// Returns the length of the time axis in milliseconds, or 0 if the history has no times. It covers
+/// all bars and medians, except that a long wait runs off the end, because it would hide the rest.
 function axisLength(spans, offsetOf) {
-  const timed = spans.filter((span) => offsetOf(span) >= 0);
-  const endOf = (span, us) => offsetOf(span) + us / 1000;
-  const latest = (end) => Math.max(0, ...timed.map(end));
-  const finished = latest((span) => endOf(span, span.state === 'waiting' ? span.median_us : span.duration_us));
-  return Math.min(latest((span) => endOf(span, span.duration_us)), Math.max(1.5 * finished, 1000));
+  const latestEnd = (durationOf) => Math.max(0, ...spans.map((span) => offsetOf(span) + Math.max(durationOf(span), span.median_us) / 1000 || 0));
+  const withoutWaits = latestEnd((span) => (span.state === 'waiting' ? 0 : span.duration_us));
+  return Math.min(latestEnd((span) => span.duration_us), Math.max(3 * withoutWaits, 10_000));
 }
 
 function Span({ span, offset, length, message }) {
