@@ -104,7 +104,7 @@ const queries = {
   'VMs at a revision': (i) => ['at', { rev: seq(i), action: 'ls', path: '/local/domain', depth: 2 }],
   'current value of a node': () => ['at', { rev: 'now', action: 'read', path: '/tool/seldom' }],
   'failed transactions': () => ['conflicts'],
-  'top writers': () => ['top', { limit: 50 }],
+  'top writers': () => ['top', { changes: 1, limit: 50 }],
   'top commands': () => ['top', { by: 'command', limit: 100 }],
   'top paths': () => ['top', { by: 'path', limit: 100 }],
   // The history ended some minutes ago, so the range is a sequence number: ten minutes at 50 changes per second.

@@ -100,7 +100,7 @@ testRecording('each hot-plug and unplug has a waterfall', 'vxenstored/hot-plug.f
   await see('.waterfall[open]:has-text("Unplug xvd") .bar');
 });
 
-testRecording('an HVM start has a span for the device model', 'vxenstored/hvm.fast-export', async ({ see, show }) => {
+testRecording('a start with QEMU has a span for the device model', 'vxenstored/hvm.fast-export', async ({ see, show }) => {
   await show('timeline?vm=vm81');
   await see('.span.device_model .bar');
 });

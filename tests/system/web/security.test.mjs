@@ -44,6 +44,7 @@ before(async () => {
   await write('/local/domain/7/name', xssPayload);
   await write('/local/domain/7/device/vif/0/state', xssPayload);
   await write(`/tool/${'x'.repeat(200)}`, xssPayload.repeat(20));
+  await write('/local/domain/8/name', `vm${xssPayload}`); // vxs ignores a name that starts with "<".
   await write('/tool/bidi', 'ab\u202Ecd\u0007');
   await makeConflict(`/tool/${'x'.repeat(200)}`, xssPayload);
   await daemon.waitForHistory();
@@ -62,7 +63,7 @@ const navigate = (path) => page.goto(`${server.origin}/${path}`);
 
 test('escapes HTML in a guest name in every view', async () => {
   for (const path of ['#/', '#/timeline?vm=dom7', '#/log', '#/log?change=3', '#/tree?path=/local/domain/7/name',
-    '#/compare?from=1', '#/conflicts', '#/writers?by=path', `#/search?q=${encodeURIComponent(xssPayload)}`]) {
+    '#/compare?from=2', '#/conflicts', '#/writers?by=path', `#/search?q=${encodeURIComponent(xssPayload)}`]) {
     await navigate('icon.svg'); // Clear the previous view.
     await navigate(path);
     await page.locator('main', { hasText: /onerror|domain\/7/ }).waitFor();
@@ -76,7 +77,7 @@ test('escapes HTML in a guest name in every view', async () => {
 test('escapes HTML in a suggested name', async () => {
   await page.fill('#search', 'onerror');
   await page.getByRole('option', { name: xssPayload }).click();
-  await page.locator('aside h2', { hasText: `${xssPayload} (dom7)` }).waitFor();
+  await page.locator('aside h2', { hasText: `vm${xssPayload} (dom8)` }).waitFor();
   assert.equal(await page.locator('img').count(), 0);
 });
 
@@ -132,7 +133,7 @@ test('the Hosts view lists the VMs of all hosts and escapes their names', async 
 
 test('long guest values do not overflow a phone screen', async () => {
   const phone = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
-  for (const path of ['#/log', '#/compare?from=1', '#/conflicts', '#/writers?by=path', '#/search?q=onerror']) {
+  for (const path of ['#/log', '#/compare?from=2', '#/conflicts', '#/writers?by=path', '#/search?q=onerror']) {
     await phone.goto(`${server.origin}/${path}`);
     const view = phone.locator(`.view.${/\w+/.exec(path)}`, { hasText: /xxx/ });
     assert.equal(await view.evaluate((element) => element.scrollWidth - element.clientWidth), 0, path);

@@ -104,7 +104,8 @@ class NameLister {
   }
 
   void add(const std::string& name) {
-    if (name.empty() || is_done() || !seen_.insert(name).second) return;
+    // A name that vxs does not display, such as "dom3", does not identify a VM either.
+    if (store::format_vm_name(name).empty() || is_done() || !seen_.insert(name).second) return;
     if (context_.json()) {
       Json json;
       add_bytes(json, "vm", name);

@@ -31,7 +31,7 @@ constexpr std::array kEndpoints{
     Endpoint{.name = "diff", .flags = "starts", .operands = "from to path"},
     Endpoint{.name = "blame", .operands = "path"},
     Endpoint{.name = "conflicts", .options = "since domain"},
-    Endpoint{.name = "top", .options = "by since until limit", .subcommand = "top --changes"},
+    Endpoint{.name = "top", .options = "by since until limit", .flags = "changes"},
     Endpoint{.name = "watches", .operands = "path"},
     Endpoint{.name = "status"},
     Endpoint{.name = "quota", .operands = "vm"},

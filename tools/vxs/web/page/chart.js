@@ -175,7 +175,7 @@ const Grid = ({ range, width, conflicts }) => html`<div class="grid">
 
 /// `loadMore` loads older instances, and is null if there are none.
 export function Chart({ instances, tabs, placeholder, loadMore, conflicts, route }) {
-  const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, { limit: 50 });
+  const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, { changes: 1, limit: 50 });
   const busyWriters = new Map(writers.filter(isNoisyGuest).map((row) => [row.author, row]));
   const element = useRef();
   const viewport = useViewport(element);

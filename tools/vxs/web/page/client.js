@@ -113,6 +113,15 @@ function scheduleRefresh() {
   if (timer === 0 && !isRefreshing) timer = setTimeout(refreshQueries, Math.max(0, nextRefreshTime - performance.now()));
 }
 
+/// While `isEnabled` is set, also refreshes the queries every ten seconds. This is for results that
+/// change without a commit, such as a wait that times out.
+export function usePeriodicRefresh(isEnabled) {
+  useEffect(() => {
+    const interval = isEnabled && !isExternalRepository() && setInterval(() => document.hidden || scheduleRefresh(), 10_000);
+    return () => clearInterval(interval);
+  }, [isEnabled]);
+}
+
 /// Refreshes the queries whenever the history changes, as long as the page is visible. Calls
 /// `onStatus` with 'live', 'disconnected' or 'unauthorised'.
 export function followHistory(onStatus) {

@@ -1,6 +1,6 @@
 // The overview below the navigation bar: the daemon's health and load, and the VMs that have failed
 // recently or are still waiting.
-import { isExternalRepository, streamRows, useHasPainted, useQuery } from './client.js';
+import { isExternalRepository, streamRows, useHasPainted, usePeriodicRefresh, useQuery } from './client.js';
 import { html, useEffect, useState } from './preact.js';
 import { formatDateTime, parseTime } from './time.js';
 import { VmCard, vmLabel, vmUrl } from './vms.js';
@@ -64,11 +64,12 @@ function Figures({ status: { daemon, history, requestRate } }) {
   return html`
     <${Figure} value=${format(requestRate)} unit="requests/s" title="Mean since the previous poll, at most a minute earlier" />
     <${Figure} value=${format(daemon.nodes)} unit="nodes" />
-    <${Figure} value=${format(daemon.connections)} unit="connections" />`;
+    <${Figure} value=${format(daemon.connections)} unit=${daemon.connections === 1 ? 'connection' : 'connections'} />`;
 }
 
 function VmProblems() {
   const { rows, error, isComplete } = useQuery(useHasPainted() ? 'why' : null, {}, { maxRows: maxListedVms });
+  usePeriodicRefresh(rows.some((row) => row.verdict === 'in_progress'));
   if (rows.length === 0) {
     if (error && error.status !== 404) return html`<span class="figure error" title=${error.message}>Cannot diagnose VMs</span>`;
     return isComplete && html`<span class="figure">No recent VM failures</span>`;

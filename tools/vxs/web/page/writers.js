@@ -1,6 +1,6 @@
 // The Writers view: the most active commands, processes and VMs, or the most frequently written
 // paths. With a running daemon, it also shows the clients that send the most requests.
-import { useQuery } from './client.js';
+import { usePeriodicRefresh, useQuery } from './client.js';
 import { html } from './preact.js';
 import { routeUrl, urlWith } from './route.js';
 import { isNoisyGuest } from './vms.js';
@@ -33,6 +33,7 @@ export function Writers({ route }) {
   const { rows: objects, error, isComplete } = useQuery('top', { by, since, until, limit: 100 });
   const rows = objects.filter((row) => row.schema.startsWith('top/'));
   const clients = objects.filter((row) => row.schema.startsWith('client/')).slice(0, 5);
+  usePeriodicRefresh(clients.length > 0);
   const maxCount = Math.max(1, ...rows.map((row) => row.change_count));
   const isByPath = by === 'path';
   return html`<div class="view writers">
