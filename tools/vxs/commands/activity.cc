@@ -69,8 +69,8 @@ Result<std::deque<ActivityPart>> parts_in_range(const reader::Repository& reposi
 }
 
 /// Divides the range into equal intervals. A bound that is not a time is replaced by the time of
-/// the first or last commit. Errors: kNotFound (no commit with a time is in the range), and those of
-/// set_range().
+/// the first or last commit. Errors: kNotFound (no commit with a time is in the range), and those
+/// of set_range().
 Result<std::vector<ActivityInterval>> count_activity(const reader::Repository& repository,
                                                      const ActivityOptions& options) {
   const auto source = VXS_TRY(reader::history_source(repository));
