@@ -34,8 +34,9 @@ ${rows}  };
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/assets.cc PROPERTIES OBJECT_DEPENDS "${files}")
 add_library(vxs_web_assets STATIC ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
 target_link_libraries(vxs_web_assets PRIVATE vxs_flags)
-# Bypass ccache, which does not track files included with .incbin.
-set_target_properties(vxs_web_assets PROPERTIES CXX_COMPILER_LAUNCHER "")
+# Bypass ccache, which does not track files included with .incbin. A unity build would lose
+# OBJECT_DEPENDS, and keep the old files after an edit.
+set_target_properties(vxs_web_assets PROPERTIES CXX_COMPILER_LAUNCHER "" UNITY_BUILD OFF)
 
 vxs_library(vxs_tool_web
   SOURCES
