@@ -89,29 +89,37 @@ export async function* streamRows(command, fields = {}, signal = undefined) {
   }
 }
 
-/// The refresh function of every mounted query. They all run again when the history changes.
-const activeQueries = new Set();
-let isStale = false;
-let isRefreshing = false;
-let timer = 0;
-let nextRefreshTime = 0;
-async function refreshQueries() {
-  timer = 0;
-  isRefreshing = true;
-  isStale = false;
-  const start = performance.now();
-  await Promise.all([...activeQueries].map((run) => run()));
-  const end = performance.now();
-  // Pause nine times as long as the refresh took, so that refreshing uses at most 10% of the
-  // server's time.
-  nextRefreshTime = end + Math.max(150, 9 * (end - start));
-  isRefreshing = false;
-  if (isStale) scheduleRefresh();
+/// A set of queries that run again when the history changes.
+class RefreshGroup {
+  queries = new Set(); // The refresh function of each mounted query.
+  #isStale = false;
+  #isBusy = false;
+  #nextTime = 0;
+
+  constructor(minPauseMs) {
+    this.minPauseMs = minPauseMs;
+  }
+
+  async schedule() {
+    this.#isStale = true;
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    while (this.#isStale) {
+      await new Promise((resolve) => setTimeout(resolve, this.#nextTime - performance.now()));
+      this.#isStale = false;
+      const start = performance.now();
+      await Promise.all([...this.queries].map((run) => run()));
+      const end = performance.now();
+      // Pause nine times as long as the refresh took, so that refreshing uses at most 10% of the
+      // server's time.
+      this.#nextTime = end + Math.max(this.minPauseMs, 9 * (end - start));
+    }
+    this.#isBusy = false;
+  }
 }
-function scheduleRefresh() {
-  isStale = true;
-  if (timer === 0 && !isRefreshing) timer = setTimeout(refreshQueries, Math.max(0, nextRefreshTime - performance.now()));
-}
+const foreground = new RefreshGroup(150);
+const background = new RefreshGroup(3000);
+const scheduleRefresh = () => [foreground, background].forEach((group) => group.schedule());
 
 /// While `isEnabled` is set, also refreshes the queries every ten seconds. This is for results that
 /// change without a commit, such as a wait that times out.
@@ -169,10 +177,11 @@ const emptyResult = { rows: [], isComplete: false, isStale: false, error: null, 
 /// Runs a query and returns {rows, isComplete, isStale, error, note}. No request is made if `command`
 /// is null. The previous rows remain visible during a refresh and when only `limit` changes.
 /// Options:
-///   isImmutable  later changes cannot affect the result, so it is not refreshed
-///   keepsRows    the previous rows remain visible, with `isStale` set, when any field changes
-///   maxRows      ends the query after this many rows
-export function useQuery(command, fields = {}, { isImmutable = false, keepsRows = false, maxRows = Infinity } = {}) {
+///   isBackground  is refreshed less often, and does not delay the other queries
+///   isImmutable   later changes cannot affect the result, so it is not refreshed
+///   keepsRows     the previous rows remain visible, with `isStale` set, when any field changes
+///   maxRows       ends the query after this many rows
+export function useQuery(command, fields = {}, { isBackground = false, isImmutable = false, keepsRows = false, maxRows = Infinity } = {}) {
   const url = command === null ? null : apiUrl(command, fields);
   const queryKey = url && (keepsRows ? command : apiUrl(command, { ...fields, limit: '' }));
   const [result, setResult] = useState({ ...emptyResult, queryKey });
@@ -208,10 +217,11 @@ export function useQuery(command, fields = {}, { isImmutable = false, keepsRows 
       signalFirstPaint();
     }
     run();
-    if (!isImmutable) activeQueries.add(run);
+    const { queries } = isBackground ? background : foreground;
+    if (!isImmutable) queries.add(run);
     return () => {
       controller.abort();
-      activeQueries.delete(run);
+      queries.delete(run);
     };
   }, [url, isImmutable]);
   if (result.queryKey !== queryKey) return emptyResult;

@@ -8,7 +8,7 @@ import { formatDateTime, formatDuration, parseTime, ticks } from './time.js';
 import { classes, formatCount } from './widgets.js';
 
 export function Histogram({ route: { fields: { since, until } } }) {
-  const { rows } = useQuery('activity', { since, until, intervals: innerWidth > 900 ? 120 : 40 }, { keepsRows: true });
+  const { rows } = useQuery('activity', { since, until, intervals: innerWidth > 900 ? 120 : 40 }, { isBackground: true, keepsRows: true });
   const [selection, setSelection] = useState(null); // {anchor, head}, as indices into `rows`.
   const element = useRef();
   const range = { from: parseTime(rows[0]?.start_time), to: parseTime(rows.at(-1)?.end_time) };

@@ -41,7 +41,7 @@ function Changes({ filter, isCollapsed, route }) {
   const groups = useMemo(() => (isCollapsed ? groupRepeats(rows) : undefined), [rows, isCollapsed]);
   const hasMore = isComplete && rows.length === limit;
   // Look past a flood of repeats, within bounds, until there is a screenful of rows.
-  const needsMore = hasMore && groups?.length < 40 && limit < 1800;
+  const needsMore = hasMore && groups?.length < 40 && limit < 600;
   useEffect(() => void (needsMore && setLimit(3 * limit)), [needsMore, limit]);
   if (rows.length === 0) return html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No changes match these filters in this time range." />`;
   return html`

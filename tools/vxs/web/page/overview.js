@@ -68,7 +68,7 @@ function Figures({ status: { daemon, history, requestRate } }) {
 }
 
 function VmProblems() {
-  const { rows, error, isComplete } = useQuery(useHasPainted() ? 'why' : null, {}, { maxRows: maxListedVms });
+  const { rows, error, isComplete } = useQuery(useHasPainted() ? 'why' : null, {}, { isBackground: true, maxRows: maxListedVms });
   usePeriodicRefresh(rows.some((row) => row.verdict === 'in_progress'));
   if (rows.length === 0) {
     if (error && error.status !== 404) return html`<span class="figure error" title=${error.message}>Cannot diagnose VMs</span>`;
