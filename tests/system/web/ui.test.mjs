@@ -175,6 +175,9 @@ testTask('shows the tree at a time entered by the user', '#/log?by=backupd', asy
   await input.type(page.locator('input[name=at]'), `${day}T${time}`);
   await input.open(page.locator('.filters > button'));
   await waitForText('.filters a', 'Now');
+  await waitForText('.node.changed', 'day'); // The last change before that time is revealed.
+  await input.open(page.getByLabel('Children of tool'));
+  await page.locator('.node', { hasText: 'backup' }).waitFor({ state: 'detached' });
   await input.open(page.getByLabel('Children of tool'));
   await waitForText('.node', 'backup');
 });
