@@ -190,17 +190,24 @@ test('a change is displayed within 1 s', async () => {
   if (isStrict) assert.ok(Math.max(...times) < 1000);
 });
 
-test('the compressed assets are smaller than 60 kB', async () => {
-  const page = await openPage(browser, server, { path: '#/log' }); // The default view renders before all assets have loaded.
-  await page.locator('.change').first().waitFor();
-  const urls = await page.evaluate(() => performance.getEntriesByType('resource').map((entry) => entry.name));
+test('the compressed assets of any one view are smaller than 60 kB', async () => {
+  const sizes = new Map();
+  const sum = (urls) => urls.reduce((bytes, url) => bytes + sizes.get(url), 0);
+  let largest = 0;
+  const page = await openPage(browser, server);
+  for (const view of ['timeline', 'log', 'tree', 'compare', 'conflicts', 'writers', 'hosts', 'search']) {
+    await page.goto(`${server.origin}/icon.svg`);
+    await page.goto(`${server.origin}/#/${view}`);
+    await page.locator(`.view.${view}`).waitFor();
+    const urls = await page.evaluate(() => performance.getEntriesByType('resource').map((entry) => entry.name));
+    const files = [`${server.origin}/`, ...new Set(urls.filter((url) => !url.includes('/api/')))];
+    for (const url of files) sizes.set(url, sizes.get(url) ?? gzipSync(Buffer.from(await (await fetch(url)).arrayBuffer())).length);
+    assert.ok(files.length > 10);
+    largest = Math.max(largest, sum(files));
+  }
   await page.context().close();
-  const files = [`${server.origin}/`, ...new Set(urls.filter((url) => !url.includes('/api/')))];
-  let bytes = 0;
-  for (const url of files) bytes += gzipSync(Buffer.from(await (await fetch(url)).arrayBuffer())).length;
-  report(`${files.length} files, ${(bytes / 1024).toFixed(1)} KiB compressed`);
-  assert.ok(files.length > 10);
-  assert.ok(bytes < 60_000);
+  report(`compressed assets: ${largest} bytes for the largest view, ${sum([...sizes.keys()])} bytes in ${sizes.size} files for all views`);
+  assert.ok(largest < 60_000);
 });
 
 test('an idle page uses almost no CPU, and the server uses little memory', async () => {

@@ -23,18 +23,18 @@ const views = {
   search: 'Search',
 };
 
-/// Returns the view components by name, or {error} if loading failed. All views except Timeline are
-/// loaded only once `isEnabled` is true, so that the start page needs fewer files.
-function useComponents(isEnabled) {
-  const [components, setComponents] = useState({});
+/// Returns the component of a view, or a placeholder while its file is loading. Each view except
+/// Timeline is loaded when it is first shown.
+function useView(view) {
+  const [loaded, setLoaded] = useState({ timeline: Timeline });
   useEffect(() => {
-    if (!isEnabled) return;
-    Promise.all(Object.keys(views).filter((key) => key !== 'timeline').map((key) => import(`./${key}.js`))).then(
-      (modules) => setComponents(Object.assign({}, ...modules)),
-      () => setComponents({ error: new Error('Cannot load this view from the server. Reload the page.') }),
-    );
-  }, [isEnabled]);
-  return { ...components, Timeline };
+    if (loaded[view]) return;
+    const error = new Error('Cannot load this view from the server. Reload the page.');
+    import(`./${view}.js`)
+      .then((module) => module[views[view]], () => () => html`<${Placeholder} error=${error} />`)
+      .then((component) => setLoaded((old) => ({ ...old, [view]: component })));
+  }, [view]);
+  return loaded[view] ?? Placeholder;
 }
 
 /// Returns the query result for the failed transactions in the time range.
@@ -93,21 +93,20 @@ function App() {
   const hasPainted = useHasPainted();
   useEffect(() => (hasPainted ? followHistory(setConnection) : undefined), [hasPainted]);
   const view = route.view in views ? route.view : 'timeline';
-  const components = useComponents(hasPainted || view !== 'timeline');
+  const View = useView(view);
   useEffect(() => {
     document.title = [views[view], hostName(), 'vxenstored'].filter(Boolean).join(' – ');
   }, [view]);
   const conflicts = useConflicts(hasPainted || view === 'conflicts', route);
   const status = useStatus(connection === 'live');
   if (connection === 'unauthorised') return html`<${Unauthorised} />`;
-  const View = components[views[view]];
   const { change } = route.fields;
   return html`<${StatusContext.Provider} value=${status}>
     <${Header} view=${view} route=${route} status=${status} conflicts=${conflicts} openHelp=${() => setShowHelp(true)} />
     <${Overview} connection=${connection} status=${status} />
     ${conflicts.note && html`<p class="note">${conflicts.note}</p>`}
     <main class=${change ? 'has-change' : ''}><${ErrorBoundary} route=${route}>
-      ${View ? html`<${View} route=${route} conflicts=${conflicts} />` : html`<${Placeholder} error=${components.error} />`}
+      <${View} route=${route} conflicts=${conflicts} />
       ${change && html`<${ChangePanel} name=${change} />`}
     <//></main>
     ${showHelp && html`<${HelpDialog} close=${() => setShowHelp(false)} />`}

@@ -75,7 +75,8 @@ export function Waterfall({ operation, findings, isOpen }) {
     <div class="spans">
       ${length > 0 && html`<div class="span axis-row">
         <span class="legend">${spans.some((span) => span.median_us !== null)
-          ? html`<i class="median" />median on this host` : 'Too few VMs for a median'}</span>
+          ? html`<i class="median" />median on this host` : 'Too few VMs for a median'}
+          ${spans.some(isSlow) && html`<b class="duration slow">▲</b> much slower`}</span>
         <span class="plot">${axis.map((tick) => html`<span style=${at(tick)}>${tick.text}</span>`)}</span>
         <span class="duration">Duration</span><span class="duration usual">Median</span>
       </div>
