@@ -86,6 +86,10 @@ const vm = (i) => `dom${3 + Math.floor(((newestDomid - 3) * i) / repeats)}`;
 const queries = {
   'newest VMs': () => ['vms', { limit: 40 }],
   'VM by name': (i) => ['vms', { vm: `vm${3 + i}`, limit: 20 }],
+  'VM names': () => ['names', { limit: 50_000 }],
+  'recent failures': () => ['why'],
+  'activity histogram': () => ['activity', { intervals: 120 }],
+  'neighbouring revisions compared': (i) => ['diff', { from: seq(i) - 1, to: seq(i) }],
   'VM diagnosis': (i) => ['why', { vm: vm(i) }],
   'comparison of two starts': (i) => ['diff', { starts: 1, from: vm(i), to: vm(0) }],
   'recent changes of a VM': (i) => ['log', { vm: vm(i), limit: 15 }],
@@ -100,7 +104,8 @@ const queries = {
   'VMs at a revision': (i) => ['at', { rev: seq(i), action: 'ls', path: '/local/domain', depth: 2 }],
   'current value of a node': () => ['at', { rev: 'now', action: 'read', path: '/tool/seldom' }],
   'failed transactions': () => ['conflicts'],
-  'top writers': () => ['top', { limit: 50 }],
+  'top writers': () => ['top', { changes: 1, limit: 50 }],
+  'top commands': () => ['top', { by: 'command', limit: 100 }],
   'top paths': () => ['top', { by: 'path', limit: 100 }],
   // The history ended some minutes ago, so the range is a sequence number: ten minutes at 50 changes per second.
   'top writers in ten minutes': () => ['top', { since: Math.max(1, newestSeq - 30_000), limit: 100 }],
@@ -160,6 +165,14 @@ test('the first VM is rendered within 500 ms', async () => {
   assertBelow(quantile(isStrict ? times : cpuCosts, 0.5), 500, 'time to first render (ms)');
 });
 
+test('the search box suggests the oldest VMs too', async () => {
+  const page = await openPage(browser, server);
+  await page.fill('#search', 'EARL'); // The second VM, which stopped at once.
+  await page.getByRole('option', { name: 'early' }).click();
+  await page.locator('aside h2', { hasText: 'early (dom2)' }).waitFor();
+  await page.context().close();
+});
+
 test('a change is displayed within 1 s', async () => {
   const page = await openPage(browser, server, { path: '#/log' });
   await page.locator('.state.live').waitFor();
@@ -177,17 +190,24 @@ test('a change is displayed within 1 s', async () => {
   if (isStrict) assert.ok(Math.max(...times) < 1000);
 });
 
-test('the compressed assets are smaller than 60 kB', async () => {
-  const page = await openPage(browser, server, { path: '#/log' }); // The default view renders before all assets have loaded.
-  await page.locator('.change').first().waitFor();
-  const urls = await page.evaluate(() => performance.getEntriesByType('resource').map((entry) => entry.name));
+test('the compressed assets of any one view are smaller than 60 kB', async () => {
+  const sizes = new Map();
+  const sum = (urls) => urls.reduce((bytes, url) => bytes + sizes.get(url), 0);
+  let largest = 0;
+  const page = await openPage(browser, server);
+  for (const view of ['timeline', 'log', 'tree', 'compare', 'conflicts', 'writers', 'hosts', 'search']) {
+    await page.goto(`${server.origin}/icon.svg`);
+    await page.goto(`${server.origin}/#/${view}`);
+    await page.locator(`.view.${view}`).waitFor();
+    const urls = await page.evaluate(() => performance.getEntriesByType('resource').map((entry) => entry.name));
+    const files = [`${server.origin}/`, ...new Set(urls.filter((url) => !url.includes('/api/')))];
+    for (const url of files) sizes.set(url, sizes.get(url) ?? gzipSync(Buffer.from(await (await fetch(url)).arrayBuffer())).length);
+    assert.ok(files.length > 10);
+    largest = Math.max(largest, sum(files));
+  }
   await page.context().close();
-  const files = [`${server.origin}/`, ...new Set(urls.filter((url) => !url.includes('/api/')))];
-  let bytes = 0;
-  for (const url of files) bytes += gzipSync(Buffer.from(await (await fetch(url)).arrayBuffer())).length;
-  report(`${files.length} files, ${(bytes / 1024).toFixed(1)} KiB compressed`);
-  assert.ok(files.length > 10);
-  assert.ok(bytes < 60_000);
+  report(`compressed assets: ${largest} bytes for the largest view, ${sum([...sizes.keys()])} bytes in ${sizes.size} files for all views`);
+  assert.ok(largest < 60_000);
 });
 
 test('an idle page uses almost no CPU, and the server uses little memory', async () => {

@@ -1,5 +1,6 @@
 vxs_library(vxs_tool_commands
   SOURCES
+    activity.cc
     at.cc
     blame.cc
     conflicts.cc
@@ -14,6 +15,7 @@ vxs_library(vxs_tool_commands
     log_matcher.cc
     mapped_input.cc
     metrics.cc
+    names.cc
     path.cc
     pin.cc
     quota.cc

@@ -29,7 +29,7 @@ namespace vxs::tools {
 namespace {
 
 struct TopOptions {
-  std::string by = "client";  ///< "client" or "path"
+  std::string by = "client";  ///< "client", "command" or "path"
   std::string since, until;
   std::uint64_t limit = 20;  ///< 0: no limit
   bool changes_only = false;
@@ -157,7 +157,10 @@ class Top {
     if (parsed.category == "gap" || parsed.category == "snapshot") guests_.clear();
     if (!commit.domain_event().empty()) guests_.erase(domid);
     if (parsed.requests.empty()) return;
-    const std::string writer = writer_key(commit);
+    std::string writer = writer_key(commit);
+    if (options_.by == "command" && writer.ends_with(']')) {
+      writer.resize(std::min(writer.rfind('['), writer.size()));  // Remove the process ID.
+    }
     // Do not cache the author of a squashed or aggregate commit: the author may be an earlier
     // instance of the domain.
     if (domid != 0 && !commit.enclosing_range) guests_[domid] = writer;
@@ -249,7 +252,7 @@ int run(Context& context, const TopOptions& options) {
   }
   // The request counters describe the present, and are worth showing even without a history.
   const bool is_usage_error = !status && status.error().kind == Error::Kind::kInvalid;
-  const bool has_requests = !options.changes_only && options.by == "client" &&
+  const bool has_requests = !options.changes_only && options.by != "path" &&
                             options.until.empty() && !is_usage_error &&
                             print_top_requests(context, options.limit);
   if (status) {
@@ -269,9 +272,9 @@ Command top_command() {
       "running daemon, and is omitted with --by path or --until. The second table shows the number "
       "of changes and the peak rate for each client (a VM or process) or each path.");
   TopOptions& options = command.runs<TopOptions>(run);
-  command.add("--by", &options.by, "Group by client (default) or path")
+  command.add("--by", &options.by, "Group by client (default), command or path")
       .takes("KEY")
-      .one_of({"client", "path"});
+      .one_of({"client", "command", "path"});
   command
       .add("--since", &options.since,
            "Count changes after this revision (default: the last 10,000 commits)")

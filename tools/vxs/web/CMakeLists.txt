@@ -1,7 +1,9 @@
 # The web UI of `vxs web`. Its files are embedded in the binary unmodified.
 set(page
-  app.js changes.js client.js conflicts.js hosts.js icon.svg index.html keyboard.js lanes.js log.js
-  preact.js route.js search.js style.css time.js timeline.js tree.js vm_panel.js writers.js)
+  app.js changes.js chart.js client.js compare.js conflicts.js histogram.js hosts.js icon.svg
+  index.html keyboard.js lanes.js log.js overview.js preact.js range.js route.js search.js
+  search_box.js style.css time.js timeline.js tree.js vm_panel.js vms.js waterfall.js widgets.js
+  writers.js xen.js)
 set(labels "")
 set(rows "")
 set(files "")
@@ -32,8 +34,9 @@ ${rows}  };
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/assets.cc PROPERTIES OBJECT_DEPENDS "${files}")
 add_library(vxs_web_assets STATIC ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
 target_link_libraries(vxs_web_assets PRIVATE vxs_flags)
-# Bypass ccache, which does not track files included with .incbin.
-set_target_properties(vxs_web_assets PROPERTIES CXX_COMPILER_LAUNCHER "")
+# Bypass ccache, which does not track files included with .incbin. A unity build would lose
+# OBJECT_DEPENDS, and keep the old files after an edit.
+set_target_properties(vxs_web_assets PROPERTIES CXX_COMPILER_LAUNCHER "" UNITY_BUILD OFF)
 
 vxs_library(vxs_tool_web
   SOURCES

@@ -22,7 +22,7 @@ export const isExternalRepository = () => Boolean(sessionStorage.getItem('copy')
 /// in vxs: \n, \x1b, \u202e.
 const invisibleCharacters = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
 const escapes = { '\n': '\\n', '\t': '\\t', '\r': '\\r', '\0': '\\0' };
-function escapeInvisible(text) {
+export function escapeInvisible(text) {
   return text.replace(invisibleCharacters, (c) => {
     const code = c.charCodeAt(0).toString(16);
     return escapes[c] ?? (code.length > 2 ? `\\u${code.padStart(4, '0')}` : `\\x${code.padStart(2, '0')}`);
@@ -55,7 +55,7 @@ function apiUrl(command, fields) {
   for (const [name, value] of Object.entries(fields)) {
     for (const item of [value].flat()) {
       if (item === undefined || item === null || item === '' || item === false) continue;
-      query.append(name, ['since', 'until', 'rev'].includes(name) ? withTimeZone(item) : item);
+      query.append(name, ['since', 'until', 'rev', 'at', 'from', 'to'].includes(name) ? withTimeZone(item) : item);
     }
   }
   return `/api/${command}?${query}`;
@@ -71,42 +71,63 @@ export async function* streamRows(command, fields = {}, signal = undefined) {
   });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let partialLine = '';
-  for (;;) {
-    const { done, value } = await reader.read();
-    if (done) return;
-    const lines = (partialLine + value).split('\n');
-    partialLine = lines.pop();
-    for (const line of lines) {
-      if (line === '') continue; // Keep-alive.
-      const row = parseRow(line);
-      if (row.error !== undefined) throw new ApiError(row.error, response.status);
-      yield row;
+  try {
+    for (;;) {
+      const { done, value } = await reader.read();
+      if (done) return;
+      const lines = (partialLine + value).split('\n');
+      partialLine = lines.pop();
+      for (const line of lines) {
+        if (line === '') continue; // Keep-alive.
+        const row = parseRow(line);
+        if (row.error !== undefined) throw new ApiError(row.error, response.status);
+        yield row;
+      }
     }
+  } finally {
+    reader.cancel().catch(() => {}); // Terminates the command if the caller stopped early.
   }
 }
 
-/// The refresh function of every mounted query. They all run again when the history changes.
-const activeQueries = new Set();
-let isStale = false;
-let isRefreshing = false;
-let timer = 0;
-let nextRefreshTime = 0;
-async function refreshQueries() {
-  timer = 0;
-  isRefreshing = true;
-  isStale = false;
-  const start = performance.now();
-  await Promise.all([...activeQueries].map((run) => run()));
-  const end = performance.now();
-  // Pause nine times as long as the refresh took, so that refreshing uses at most 10% of the
-  // server's time.
-  nextRefreshTime = end + Math.max(150, 9 * (end - start));
-  isRefreshing = false;
-  if (isStale) scheduleRefresh();
+/// A set of queries that run again when the history changes.
+class RefreshGroup {
+  queries = new Set(); // The refresh function of each mounted query.
+  #isStale = false;
+  #isBusy = false;
+  #nextTime = 0;
+
+  constructor(minPauseMs) {
+    this.minPauseMs = minPauseMs;
+  }
+
+  async schedule() {
+    this.#isStale = true;
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    while (this.#isStale) {
+      await new Promise((resolve) => setTimeout(resolve, this.#nextTime - performance.now()));
+      this.#isStale = false;
+      const start = performance.now();
+      await Promise.all([...this.queries].map((run) => run()));
+      const end = performance.now();
+      // Pause nine times as long as the refresh took, so that refreshing uses at most 10% of the
+      // server's time.
+      this.#nextTime = end + Math.max(this.minPauseMs, 9 * (end - start));
+    }
+    this.#isBusy = false;
+  }
 }
-function scheduleRefresh() {
-  isStale = true;
-  if (timer === 0 && !isRefreshing) timer = setTimeout(refreshQueries, Math.max(0, nextRefreshTime - performance.now()));
+const foreground = new RefreshGroup(150);
+const background = new RefreshGroup(3000);
+const scheduleRefresh = () => [foreground, background].forEach((group) => group.schedule());
+
+/// While `isEnabled` is set, also refreshes the queries every ten seconds. This is for results that
+/// change without a commit, such as a wait that times out.
+export function usePeriodicRefresh(isEnabled) {
+  useEffect(() => {
+    const interval = isEnabled && !isExternalRepository() && setInterval(() => document.hidden || scheduleRefresh(), 10_000);
+    return () => clearInterval(interval);
+  }, [isEnabled]);
 }
 
 /// Refreshes the queries whenever the history changes, as long as the page is visible. Calls
@@ -151,14 +172,18 @@ export function useHasPainted() {
   return hasPainted;
 }
 
-const emptyResult = { rows: [], isComplete: false, error: null, note: null };
+const emptyResult = { rows: [], isComplete: false, isStale: false, error: null, note: null };
 
-/// Runs a query and returns {rows, isComplete, error, note}. The previous rows remain visible
-/// during a refresh and when only `limit` changes. No request is made if `command` is null. Set
-/// `isImmutable` if later changes cannot affect the result, to disable refreshing.
-export function useQuery(command, fields = {}, isImmutable = false) {
+/// Runs a query and returns {rows, isComplete, isStale, error, note}. No request is made if `command`
+/// is null. The previous rows remain visible during a refresh and when only `limit` changes.
+/// Options:
+///   isBackground  is refreshed less often, and does not delay the other queries
+///   isImmutable   later changes cannot affect the result, so it is not refreshed
+///   keepsRows     the previous rows remain visible, with `isStale` set, when any field changes
+///   maxRows       ends the query after this many rows
+export function useQuery(command, fields = {}, { isBackground = false, isImmutable = false, keepsRows = false, maxRows = Infinity } = {}) {
   const url = command === null ? null : apiUrl(command, fields);
-  const queryKey = url && apiUrl(command, { ...fields, limit: '' });
+  const queryKey = url && (keepsRows ? command : apiUrl(command, { ...fields, limit: '' }));
   const [result, setResult] = useState({ ...emptyResult, queryKey });
   // Unlike useEffect, this sends the request before the browser paints, so the two overlap.
   useLayoutEffect(() => {
@@ -174,6 +199,7 @@ export function useQuery(command, fields = {}, isImmutable = false) {
         for await (const row of streamRows(command, fields, controller.signal)) {
           if (row.note === undefined) rows.push(row);
           else note = row.note;
+          if (rows.length === maxRows) break;
           // On the first load, show partial results of a slow query every 100 ms.
           if (isFirst && performance.now() - lastUpdate > 100) {
             const partial = { ...emptyResult, queryKey, rows: [...rows] };
@@ -191,12 +217,13 @@ export function useQuery(command, fields = {}, isImmutable = false) {
       signalFirstPaint();
     }
     run();
-    if (!isImmutable) activeQueries.add(run);
+    const { queries } = isBackground ? background : foreground;
+    if (!isImmutable) queries.add(run);
     return () => {
       controller.abort();
-      activeQueries.delete(run);
+      queries.delete(run);
     };
   }, [url, isImmutable]);
   if (result.queryKey !== queryKey) return emptyResult;
-  return result.url === url ? result : { ...result, isComplete: false };
+  return result.url === url ? result : { ...result, isComplete: false, isStale: result.isComplete };
 }
