@@ -1,5 +1,5 @@
 # Guests that boot slowly, crash or lack a driver
-# daemons: vxenstored oxenstored
+# daemons: vxenstored
 
 early_panic() {
   boot='exit 1' define vm30 "$vif"

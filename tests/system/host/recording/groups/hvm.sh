@@ -1,5 +1,5 @@
 # HVM and PVH guests, the device model and live migration
-# daemons: vxenstored oxenstored
+# daemons: vxenstored
 install_qemu
 
 # The emulator reports an intercepted RDTSCP as RDTSC, so Xen must not intercept either.

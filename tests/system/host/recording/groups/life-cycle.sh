@@ -1,5 +1,5 @@
 # Reboot, save, restore, migration, renaming and shutdown
-# daemons: vxenstored oxenstored
+# daemons: vxenstored
 
 reboots() {
   start vm40 "$vif"

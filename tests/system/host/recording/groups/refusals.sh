@@ -1,5 +1,5 @@
 # Quotas, denied requests and a guest that reads in a loop
-# daemons: vxenstored oxenstored
+# daemons: vxenstored
 
 # check_write_failed VM: the guest's kernel has logged that a driver could not write to Xenstore.
 check_write_failed() {
