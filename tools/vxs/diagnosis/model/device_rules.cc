@@ -226,6 +226,10 @@ class DeviceRules {
     const auto reports = steps_ | std::views::reverse;
     const auto last = std::ranges::find(reports, Component::kHotplugScript, &DeviceStep::component);
     if (last == reports.end() || !last->is_error) return std::nullopt;
+    // A script also fails if a driver closes the device while it runs.
+    if (!last->stamp.is_inferred &&
+        (is_closing(last->state.frontend) || is_closing(last->state.backend)))
+      return std::nullopt;
     // A snapshot does not show whether the error is older than the connection.
     if (last->stamp.is_inferred && state_.is_connected()) return std::nullopt;
     const bool has_message = last->text != "error";

@@ -144,7 +144,7 @@ class OperationFinder {
     const bool is_saved = vm_.shut_down_at && vm_.shutdown_reason == "suspend";
     if (vm_.cutoff.kind != Cutoff::Kind::kOpen && (vm_.teardown_at || !is_saved)) {
       stop_.add({Phase::kShutdown, Component::kToolstack, "destroy the domain",
-                 is_saved ? *vm_.teardown_at : vm_.cutoff.at},
+                 vm_.teardown_at.value_or(vm_.cutoff.at)},
                 vm_.ended_at, now_);
     }
     if (!vm_.ended_at) stop_.set_verdict(Verdict::kInProgress);
