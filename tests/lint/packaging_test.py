@@ -18,6 +18,8 @@ COPYRIGHT = "tools/packaging/debian/copyright"
 OWN = {"LICENSE", COPYRIGHT, "tests/lint/packaging_test.py",
        *(f"tools/vxs/web/third_party/{name}" for name in ("README.md", "bundle", "jsconfig.json"))}
 
+OWN_PATTERN = "tests/recordings/*.xz"  # recorded by tests/system/host/record
+
 NOTICE = re.compile(
     r"copyright\s+(\(c\)|©|\d{4})|©\s*\d{4}|spdx-(license|filecopyright)|@license|licensed under the"
     r"|permission is hereby granted|redistribution and use in|general public license", re.IGNORECASE)
@@ -58,7 +60,7 @@ def check():
             yield f"{COPYRIGHT}: no file matches {pattern}"
         if pattern != "*":
             declared.update(matches)
-    for name in sorted(names - declared - OWN):
+    for name in sorted(names - declared - OWN - set(fnmatch.filter(names, OWN_PATTERN))):
         if sign := third_party_sign(name):
             yield f"{name}: {sign} suggests third-party code: add a paragraph to {COPYRIGHT}"
 

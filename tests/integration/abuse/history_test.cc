@@ -171,7 +171,8 @@ TEST_F(History, OpenTransactionsDoNotPinOldTrees) {
   for (const std::uint32_t tx : open_txs) {
     EXPECT_THAT(commit(bad_guest(), tx), AnyOf(kOk, "!EAGAIN", "!ENOMEM"));
   }
-  EXPECT_EQ(status(dom0(), "snapshot-bytes"), 0);
+  // The node index keeps a snapshot from start-up until the first housekeeping run.
+  EXPECT_TRUE(eventually([&] { return status(dom0(), "snapshot-bytes") == 0; }));
   ASSERT_EQ(rm(dom0(), "/tree"), kOk);
 }
 

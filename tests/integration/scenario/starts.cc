@@ -210,7 +210,7 @@ std::vector<StartCase> failing_starts() {
           {"dead1", "toolstack_exited", "vif0", "xl[", toolstack_killed},
           {"reused1", "orphaned_nodes", "vif0", "earlier dom", domid_reused},
           {"module1", "backend_missing", "vif0", "xen-netback", backend_module_missing},
-          {"stuck1", "frontend_stuck", "vif0", "Closed", frontend_stuck},
+          {"stuck1", "frontend_stuck", "vif0", "went to Closing", frontend_stuck},
           {"perms1", "permission_denied", "vif0", "fix-perms[", permissions_wrong},
           {"crash1", "guest_crashed", "", "did not connect", guest_crashes}};
 }

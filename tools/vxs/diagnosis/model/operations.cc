@@ -143,8 +143,11 @@ class OperationFinder {
   std::vector<Operation> finish() && {
     const bool is_saved = vm_.shut_down_at && vm_.shutdown_reason == "suspend";
     if (vm_.cutoff.kind != Cutoff::Kind::kOpen && (vm_.teardown_at || !is_saved)) {
+      // If the teardown left no step of its own, it began when the guest stopped.
+      const bool has_teardown_step =
+          vm_.teardown_at && (!vm_.ended_at || vm_.teardown_at->seq < vm_.ended_at->seq);
       stop_.add({Phase::kShutdown, Component::kToolstack, "destroy the domain",
-                 vm_.teardown_at.value_or(vm_.cutoff.at)},
+                 has_teardown_step || is_saved ? *vm_.teardown_at : vm_.cutoff.at},
                 vm_.ended_at, now_);
     }
     if (!vm_.ended_at) stop_.set_verdict(Verdict::kInProgress);
