@@ -61,7 +61,7 @@ bool same(const StateRecord& a, const StateRecord& b) {
 }
 
 bool is_known_type(std::uint16_t type) {
-  return (type >= 1 && type <= 3) || (type >= 10 && type <= 12) || (type >= 30 && type <= 34) ||
+  return (type >= 1 && type <= 3) || (type >= 10 && type <= 12) || (type >= 30 && type <= 35) ||
          type == 40 || type == 41;
 }
 

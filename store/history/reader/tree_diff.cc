@@ -121,8 +121,7 @@ class Differ {
       const ObjectId other_tree = other == others.end() ? ObjectId{} : other->tree;
       if (other_tree == container.tree) continue;
       std::vector<HistoryChild> children;
-      const auto done = append_children(repository, container.tree, children, other_tree);
-      if (!done) return done;
+      VXS_TRY(append_children(repository, container.tree, children, other_tree));
       for (HistoryChild& child : children) {
         auto& side = child_pairs[std::move(child.name)];
         (is_from ? side.first : side.second) = std::move(child.node);

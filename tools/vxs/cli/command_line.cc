@@ -1,5 +1,7 @@
 #include "tools/vxs/cli/command_line.hh"
 
+#include <fmt/format.h>
+
 #include <array>
 #include <cstdlib>
 #include <ctime>
@@ -117,8 +119,8 @@ void add_value_checks(CLI::App& command) {
     const bool is_count = option->get_type_name() == "COUNT";
     option->check([is_count, name = option->get_name()](const std::string& value) -> std::string {
       if (!value.empty() && !(is_count && value.starts_with('-'))) return {};
-      return "invalid value '" + value + "' for " + name + ": expected " +
-             (is_count ? "a non-negative integer" : "a non-empty value");
+      return fmt::format("invalid value '{}' for {}: expected {}", value, name,
+                         is_count ? "a non-negative integer" : "a non-empty value");
     });
   }
   for (CLI::App* const subcommand : command.get_subcommands([](CLI::App*) { return true; }))

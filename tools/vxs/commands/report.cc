@@ -162,7 +162,8 @@ class Report {
     for (const auto& [key, name, text] : commit.trailers()) {
       using enum store::TrailerKey;
       if (key == kRequest) requests.push_back(hide_value(text));
-      if (key == kDomainEvent || key == kConflictsWith) requests.push_back(name + ": " + text);
+      if (key == kDomainEvent || key == kConflictsWith)
+        requests.push_back(fmt::format("{}: {}", name, text));
     }
     const std::string author = commit_author(commit, labels);
     if (context_.json()) {

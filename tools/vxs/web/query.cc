@@ -1,5 +1,7 @@
 #include "tools/vxs/web/query.hh"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 
@@ -60,7 +62,7 @@ std::optional<std::vector<std::string>> query_to_args(std::string_view command,
     // A NUL byte would truncate the argument.
     if (value.find('\0') != std::string::npos) return std::nullopt;
     if (contains_name(endpoint->options, name)) {
-      args.push_back("--" + name + '=' + value);
+      args.push_back(fmt::format("--{}={}", name, value));
     } else if (contains_name(endpoint->flags, name)) {
       args.push_back("--" + name);
     } else if (!contains_name(endpoint->operands, name)) {

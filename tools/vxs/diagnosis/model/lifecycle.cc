@@ -163,9 +163,10 @@ class Replayer {
     const NodeRole role = classify_node(change.path);
     if (change.kind == store::ChangeKind::kRemove) {
       apply_removal(role, change.path, stamp);
-    } else if (role.domid != vm_.domid || role.kind == Kind::kAncestor) {
       return;
-    } else if (!role.device_id.empty()) {
+    }
+    if (role.domid != vm_.domid || role.kind == Kind::kAncestor) return;
+    if (!role.device_id.empty()) {
       apply_device_change(role, change, stamp);
     } else if (change.kind == store::ChangeKind::kSetPerms) {
       return;
