@@ -47,7 +47,8 @@ class IngestTest : public testing::Test {
   std::string ingest(const std::string& file) const {
     const VxsResult result = run_vxs({"ingest", file, "--output", file + ".git"});
     EXPECT_EQ(result.exit_code, 0);
-    EXPECT_EQ(result.err, "");
+    // A slow machine also reports progress.
+    EXPECT_EQ(std::regex_replace(result.err, std::regex("ingesting: .*\n"), ""), "");
     return file + ".git";
   }
 
