@@ -31,16 +31,18 @@ constexpr std::int64_t kHousekeepingIntervalUs = 250'000;
 constexpr std::int64_t kFileCheckIntervalUs = 2'000'000;
 /// Interval between rebase steps while open transactions hold too much snapshot memory.
 constexpr std::int64_t kRebaseIntervalUs = 10'000;
-constexpr std::int64_t kHistoryStopTimeoutMs = 5000;
+constexpr std::chrono::seconds kHistoryStopTimeout{5};
 
 }  // namespace
 
 // --- Start-up ---------------------------------------------------------------
 
 Daemon::Daemon(const config::Config& config, Listener& listener,
+               const history::HistoryProgram& history_program,
                JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor)
     : config_(config),
       listener_(listener),
+      history_program_(history_program),
       supervisor_(supervisor),
       directories_(config, supervisor),
       trace_(config.log_dir),
@@ -56,11 +58,13 @@ Daemon::Daemon(const config::Config& config, Listener& listener,
 
 Result<std::unique_ptr<Daemon>> Daemon::create(const config::Config& config,
                                                const process::XenPresence& xen, Listener& listener,
+                                               const history::HistoryProgram& history_program,
                                                StartTimes& times,
                                                JournalLossHandler::ExitFunction exit_process,
                                                supervisor::Client* supervisor,
                                                supervisor::InheritedState inherited) {
-  std::unique_ptr<Daemon> daemon(new Daemon(config, listener, std::move(exit_process), supervisor));
+  std::unique_ptr<Daemon> daemon(
+      new Daemon(config, listener, history_program, std::move(exit_process), supervisor));
   VXS_TRY(daemon->recover(xen, inherited, times));
   VXS_TRY(daemon->start_services(times));
   return daemon;
@@ -86,6 +90,7 @@ Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::Inheri
   Recovery recovery(
       {.config = config_,
        .env = directories_.env(),
+       .history_program = history_program_,
        .perms = perms_,
        .stats = stats_,
        .clock = clock_,
@@ -105,10 +110,9 @@ Result<void> Daemon::start_services(StartTimes& times) {
   // Install the handlers before the pid is published, so that a signal cannot terminate the process
   // partway through start-up.
   handle_signals();
-  std::optional<TreeVersion> imported;
+  std::optional<history::Snapshot> imported;
   if (const Seq seq = recovered_.history.imported_seq; seq != 0) {
-    imported = {recovered_.head->tree(), seq, clock_.wall_us(),
-                domain_instances(recovered_.report.system)};
+    imported = {recovered_.head->tree(), seq, clock_.wall_us(), recovered_.report.system};
   }
   create_server();
   create_checkpoint_scheduler();
@@ -140,8 +144,7 @@ Result<void> Daemon::start_services(StartTimes& times) {
   times.mark("clients");
 
   if (recovered_.writes_history) {
-    history_ = make_history_thread(config_, directories_.env(), loop_, *server_, journal(),
-                                   std::move(imported));
+    create_history_process(std::move(imported));
   } else {
     journal().history_done(~Seq{0});  // old segments are not needed for the history
   }
@@ -264,6 +267,24 @@ void Daemon::create_transports() {
                                                                       .supervisor = supervisor_});
 }
 
+void Daemon::create_history_process(std::optional<history::Snapshot> imported) {
+  const auto on_durable = [this](Seq seq) {
+    journal().history_done(seq);
+    server_->accounts().trim_history_backlog(seq);
+  };
+  history_ = std::make_unique<history::HistoryProcess>(
+      history::HistoryProcess::Dependencies{
+          .config = config_,
+          .program = history_program_,
+          .env = directories_.env(),
+          .loop = loop_,
+          .journal = journal(),
+          .tree = recovered_.head->tree(),
+          .take_snapshot = snapshot_source(*server_, std::move(imported)),
+          .on_durable = on_durable},
+      recovered_.history);
+}
+
 void Daemon::set_up_live_update() {
   update_preparation_ = std::make_unique<UpdatePreparation>(
       UpdatePreparation::Dependencies{.server = *server_,
@@ -346,7 +367,7 @@ void Daemon::run(Hooks hooks) {
   });
   file_check_timer.enable_after(kFileCheckIntervalUs);
 
-  if (history_) history_->start(recovered_.history);
+  if (history_) history_->tick();
   if (supervisor_ != nullptr) start_supervisor_client();
   transports_->start();
   check_files();
@@ -414,7 +435,10 @@ void Daemon::housekeeping(EventHandle& rebase_timer) {
   if (supervisor_ != nullptr) supervisor_->heartbeat();
   if (server_->tick()) rebase_timer.enable_after(kRebaseIntervalUs);
   if (!journal().failing()) journal_loss_.release_previous();
-  if (history_) relieve_history_backlog(*history_, *server_, journal());
+  if (history_) {
+    history_->tick();
+    relieve_history_backlog(*history_, *server_, journal());
+  }
   checkpoints_->start_if_due();
   incidents_.save_if_due(server_->delivery().backpressure().losses(), clock_.monotonic_us());
   deferred_work_due_ = true;
@@ -439,8 +463,7 @@ ReloadTargets Daemon::reload_targets() {
           .server = *server_,
           .journal = journal(),
           .trace = trace_,
-          .updater = *updater_,
-          .history = history_.get()};
+          .updater = *updater_};
 }
 
 void Daemon::check_files() {
@@ -520,7 +543,7 @@ void Daemon::shut_down() {
 }
 
 void Daemon::stop_history() {
-  history_->stop(kHistoryStopTimeoutMs, [this] {
+  history_->stop(kHistoryStopTimeout, [this] {
     // Domains may be destroyed during the wait. Their watch events are sent either here or by the
     // next daemon.
     loop_.run_once(true);

@@ -20,7 +20,7 @@
 #include "daemon/app/maintenance/update_preparation.hh"
 #include "daemon/app/startup/recovery.hh"
 #include "daemon/app/startup/start_times.hh"
-#include "daemon/history/history_thread.hh"
+#include "daemon/history/history_process.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/config/settings.hh"
 #include "daemon/host/event_loop.hh"
@@ -52,13 +52,14 @@ class Daemon {
   /// `xen` determines whether guests are served. `times` records the duration of each step.
   /// `exit_process` is called if the journal loses records. `inherited` is the state received from
   /// `supervisor`. If `supervisor` is nullptr, connections are not preserved when the process
-  /// exits. `supervisor` and `listener` must outlive the daemon.
+  /// exits. `supervisor`, `listener` and `history_program` must outlive the daemon.
   ///
   /// On failure, returns a message for the administrator; the caller exits with status 1.
   [[nodiscard]] static Result<std::unique_ptr<Daemon>> create(
       const config::Config& config, const process::XenPresence& xen, Listener& listener,
-      StartTimes& times, JournalLossHandler::ExitFunction exit_process,
-      supervisor::Client* supervisor = nullptr, supervisor::InheritedState inherited = {});
+      const history::HistoryProgram& history_program, StartTimes& times,
+      JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor = nullptr,
+      supervisor::InheritedState inherited = {});
 
   /// Returns the components that a configuration reload can change.
   [[nodiscard]] ReloadTargets reload_targets();
@@ -78,6 +79,7 @@ class Daemon {
 
  private:
   Daemon(const config::Config& config, Listener& listener,
+         const history::HistoryProgram& history_program,
          JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor);
 
   // Start-up, in order of execution.
@@ -94,6 +96,7 @@ class Daemon {
   void open_trace();
   void record_start();
   void create_transports();
+  void create_history_process(std::optional<history::Snapshot> imported);
   void set_up_live_update();
   void add_control_commands();
 
@@ -124,6 +127,7 @@ class Daemon {
   // Declaration order matters: a member may depend on the members above it.
   config::Config config_;
   Listener& listener_;
+  const history::HistoryProgram& history_program_;
   supervisor::Client* supervisor_;
   DirectoryMonitor directories_;
   SystemClock clock_;
@@ -150,7 +154,7 @@ class Daemon {
   std::unique_ptr<SocketServer> sockets_;
   std::unique_ptr<Transports> transports_;
   std::unique_ptr<CheckpointScheduler> checkpoints_;
-  std::unique_ptr<HistoryThread> history_;  ///< null if no history is written
+  std::unique_ptr<history::HistoryProcess> history_;  ///< null if no history is written
   std::unique_ptr<UpdatePreparation> update_preparation_;
   /// If set, run_deferred_work() is called at the end of the current loop iteration.
   bool deferred_work_due_ = true;

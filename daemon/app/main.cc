@@ -162,6 +162,11 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   if (update_marker && !config.preserve_connections) {
     return fail("these options disable preserve-connections, so clients would be disconnected");
   }
+  const daemon::history::HistoryProgram history_program(
+      config, inherited.take(daemon::history::kProgramName));
+  if (update_marker && config.history_enabled && history_program.fd() < 0) {
+    return fail(history_program.error().message);
+  }
   daemon::Listener listener(config, supervisor);
   auto instance = process::Instance::acquire(config, listener.take_inherited(inherited),
                                              take_inherited_locks(inherited));
@@ -205,8 +210,8 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
     if (!marker_saved && marker_fd >= 0) daemon::reexec_self(marker_fd);
     ::_exit(supervisor::kJournalFailureExitCode);
   };
-  auto daemon = daemon::Daemon::create(config, xen, listener, times, exit_process, supervisor,
-                                       std::move(inherited));
+  auto daemon = daemon::Daemon::create(config, xen, listener, history_program, times, exit_process,
+                                       supervisor, std::move(inherited));
   if (!daemon) {
     // With quorum durability the replicator decides whether to retry, because it may have to
     // restore the state first.
@@ -234,6 +239,8 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
     // Until this point the live update could have failed, and the old daemon would have needed its
     // locks back.
     if (update_marker) register_locks(*supervisor, *instance);
+    // After an upgrade of the files, a restarted daemon still needs this version.
+    (void)supervisor->keep(daemon::history::kProgramName, history_program.fd());
   } else if (!manager.notify_sync("READY=1")) {
     spdlog::warn(
         "cannot send the readiness notification; the service manager may terminate the daemon");
@@ -247,6 +254,7 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   (void)manager.notify_sync("STOPPING=1");
   if (supervisor != nullptr) {
     for (const auto& lock : instance->locks()) supervisor->release(lock.first);
+    supervisor->release(daemon::history::kProgramName);
   }
   instance->remove_pid_file();
   return 0;

@@ -83,6 +83,7 @@ void visit_daemon_fields(auto& status, const auto& field) {
   field("poison-requests", status.poison_requests);
   field("poison-request-file", status.poison_request_file);
   field("history", status.history.state);
+  field("history-pid", status.history.pid);
   field("history-repository", status.history.repository);
   field("history-seq", status.history.seq);
   field("history-lag", status.history.lag);

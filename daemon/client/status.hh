@@ -41,7 +41,7 @@ enum class HistoryState : std::uint8_t {
   kOk,
   kSuspended,    ///< Disk space is low.
   kFailing,      ///< Writes fail.
-  kCrashed,      ///< Disabled because it repeatedly crashed the daemon.
+  kCrashed,      ///< The history process keeps terminating.
   kUnavailable,  ///< Enabled in the configuration, but not started.
   kOff,
 };
@@ -91,6 +91,7 @@ struct Status {
   /// Only `state` is set if it is kUnavailable or kOff.
   struct History {
     std::optional<HistoryState> state;
+    std::optional<std::uint64_t> pid;  ///< The history process, while one is running.
     std::optional<std::string> repository;
     std::optional<Seq> seq;            ///< The newest record that is durable in the history.
     std::optional<std::uint64_t> lag;  ///< Journal records that are not yet in the history.

@@ -1,7 +1,10 @@
-vxs_library(vxs_history_thread
+add_subdirectory(follower)
+add_subdirectory(protocol)
+
+vxs_library(vxs_history_process
   SOURCES
-    history_command_queue.cc
-    history_crash_counter.cc
-    history_thread.cc
-  LINK vxs_base vxs_history_format vxs_history_writer vxs_host_process vxs_journal
-    vxs_journal_writer vxs_protocol vxs_tree)
+    command_queue.cc
+    history_process.cc
+    history_program.cc
+  LINK vxs_base vxs_history_protocol vxs_host vxs_host_config vxs_host_process vxs_journal
+    vxs_protocol vxs_state vxs_supervisor_protocol vxs_tree)

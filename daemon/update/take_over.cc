@@ -13,6 +13,7 @@
 #include <optional>
 #include <set>
 
+#include "daemon/history/history_program.hh"
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/server/connection/connection.hh"
@@ -25,7 +26,6 @@
 #include "store/base/byte_size.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/result.hh"
-#include "store/history/format/newest_seq.hh"
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/recovery/load_state.hh"
 #include "store/migration/finalise_import.hh"
@@ -103,7 +103,7 @@ class Takeover {
                               loaded.error().message, config_.journal_dir, kSetAsideDir));
     }
     if (config_.history_enabled && initial_.env.exists(config_.history_dir())) {
-      const auto newest = store::newest_history_seq(initial_.env, config_.history_dir());
+      const auto newest = daemon::history::HistoryProgram(config_).newest_seq();
       last_seq = std::max(last_seq, newest.value_or(last_seq + kUnknownSeqGap));
     }
     meta_.seq = last_seq + 1;

@@ -5,6 +5,7 @@ vxs_library(vxs_base
     crc32c.cc
     env.cc
     keep_free.cc
+    packet.cc
     posix_env.cc
     process_exit.cc
     replace_file.cc

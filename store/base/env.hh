@@ -2,7 +2,7 @@
 // fault-injecting implementation (tests/support/store/fault_env.hh) can fail, tear, delay or lose
 // writes and simulate a power failure.
 //
-// Implementations are thread-safe: the journal, checkpoint and history threads call them
+// Implementations are thread-safe: the main, journal and checkpoint threads call them
 // concurrently. Failures are returned as an Error with a host errno value. The only exception
 // thrown is std::bad_alloc.
 #pragma once
@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 
 namespace vxs {
@@ -46,6 +47,9 @@ class EnvMapping {
  public:
   virtual ~EnvMapping() = default;
   [[nodiscard]] virtual std::span<std::byte> bytes() noexcept = 0;
+  /// For anonymous memory, returns a descriptor through which another process can read it. The
+  /// mapping keeps ownership. Returns -1 for a file.
+  [[nodiscard]] virtual int descriptor() const noexcept { return -1; }
 };
 
 /// The size of a file system in bytes. The default values mean that the size is unknown.
@@ -97,6 +101,9 @@ class Env {
 /// Writes and syncs a file, first removing any file left at `path` by an earlier failure. Removes
 /// the new file if it cannot be written completely.
 [[nodiscard]] Result<void> write_file(Env& env, const std::string& path, std::string_view bytes);
+
+/// Wraps a file that is already open. `name` is used in error messages.
+[[nodiscard]] std::unique_ptr<EnvFile> make_posix_file(Descriptor fd, std::string name);
 
 /// Returns the production Env. It is stateless, so one instance per process is enough.
 [[nodiscard]] std::unique_ptr<Env> make_posix_env();

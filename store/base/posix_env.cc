@@ -24,24 +24,6 @@ tl::unexpected<Error> io_failure(int code, std::string_view action, std::string_
   return os_error(action, path, code);
 }
 
-/// RAII wrapper for a file descriptor.
-class Fd {
- public:
-  explicit Fd(int fd) noexcept : fd_(fd) {}
-  Fd(Fd&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-  Fd(const Fd&) = delete;
-  Fd& operator=(const Fd&) = delete;
-  Fd& operator=(Fd&&) = delete;
-  ~Fd() {
-    if (fd_ >= 0) ::close(fd_);
-  }
-  [[nodiscard]] int get() const noexcept { return fd_; }
-  explicit operator bool() const noexcept { return fd_ >= 0; }
-
- private:
-  int fd_;
-};
-
 int open_retrying(const std::string& path, int flags) {
   int fd = -1;
   do {
@@ -76,7 +58,7 @@ Result<void> read_some(int fd, const std::string& path, std::uint64_t offset, st
 
 class PosixFile final : public EnvFile {
  public:
-  PosixFile(Fd fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
+  PosixFile(Descriptor fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
 
   Result<void> write_at(std::uint64_t offset, std::string_view data) override {
     while (!data.empty()) {
@@ -126,40 +108,43 @@ class PosixFile final : public EnvFile {
   }
 
  private:
-  Fd fd_;
+  Descriptor fd_;
   std::string path_;
 };
 
 class PosixMapping final : public EnvMapping {
  public:
-  PosixMapping(void* base, std::size_t size) noexcept : base_(base), size_(size) {}
+  PosixMapping(void* base, std::size_t size, Descriptor memory = {}) noexcept
+      : base_(base), size_(size), memory_(std::move(memory)) {}
   PosixMapping(const PosixMapping&) = delete;
   PosixMapping& operator=(const PosixMapping&) = delete;
   ~PosixMapping() override { ::munmap(base_, size_); }
   std::span<std::byte> bytes() noexcept override { return {static_cast<std::byte*>(base_), size_}; }
+  [[nodiscard]] int descriptor() const noexcept override { return memory_.get(); }
 
  private:
   void* base_;
   std::size_t size_;
+  Descriptor memory_;
 };
 
 class PosixEnv final : public Env {
  public:
   Result<std::unique_ptr<EnvFile>> create_file(const std::string& path) override {
-    Fd fd(open_retrying(path, O_RDWR | O_CREAT | O_EXCL));
+    Descriptor fd(open_retrying(path, O_RDWR | O_CREAT | O_EXCL));
     if (!fd) return io_failure(errno, "create", path);
     return std::make_unique<PosixFile>(std::move(fd), path);
   }
 
   Result<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override {
-    Fd fd(open_retrying(path, writable ? O_RDWR : O_RDONLY));
+    Descriptor fd(open_retrying(path, writable ? O_RDWR : O_RDONLY));
     if (!fd) return io_failure(errno, "open", path);
     return std::make_unique<PosixFile>(std::move(fd), path);
   }
 
   Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
                                                      std::size_t size) override {
-    const Fd fd(open_retrying(path, O_RDWR | O_CREAT | O_EXCL));
+    const Descriptor fd(open_retrying(path, O_RDWR | O_CREAT | O_EXCL));
     if (!fd) return io_failure(errno, "create", path);
     if (const int code = fallocate_retrying(fd.get(), size); code != 0) {
       ::unlink(path.c_str());
@@ -177,14 +162,23 @@ class PosixEnv final : public Env {
   }
 
   Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
-    void* base = ::mmap(nullptr, size, PROT_READ | PROT_WRITE,
-                        MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
-    if (base == MAP_FAILED) return io_failure(errno, "map", "anonymous memory");
-    return std::make_unique<PosixMapping>(base, size);
+    constexpr std::string_view kName = "anonymous memory";
+    Descriptor fd(::memfd_create("vxenstored-segment", MFD_CLOEXEC | MFD_ALLOW_SEALING));
+    if (!fd) return io_failure(errno, "create", kName);
+    if (const int code = fallocate_retrying(fd.get(), size); code != 0) {
+      return io_failure(code, "preallocate", kName);
+    }
+    void* base =
+        ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE, fd.get(), 0);
+    if (base == MAP_FAILED) return io_failure(errno, "map", kName);
+    // Make the descriptor read-only. The second seal needs Linux 5.1.
+    (void)::fcntl(fd.get(), F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW);
+    (void)::fcntl(fd.get(), F_ADD_SEALS, F_SEAL_FUTURE_WRITE);
+    return std::make_unique<PosixMapping>(base, size, std::move(fd));
   }
 
   Result<std::string> read_file(const std::string& path) override {
-    const Fd fd(open_retrying(path, O_RDONLY));
+    const Descriptor fd(open_retrying(path, O_RDONLY));
     if (!fd) return io_failure(errno, "open", path);
     struct stat info {};
     if (::fstat(fd.get(), &info) < 0) return io_failure(errno, "stat", path);
@@ -248,7 +242,7 @@ class PosixEnv final : public Env {
   }
 
   Result<void> sync_directory(const std::string& path) override {
-    const Fd fd(open_retrying(path, O_RDONLY | O_DIRECTORY));
+    const Descriptor fd(open_retrying(path, O_RDONLY | O_DIRECTORY));
     if (!fd) return io_failure(errno, "open", path);
     if (::fsync(fd.get()) < 0) return io_failure(errno, "fsync", path);
     return {};
@@ -292,6 +286,10 @@ class PosixEnv final : public Env {
 };
 
 }  // namespace
+
+std::unique_ptr<EnvFile> make_posix_file(Descriptor fd, std::string name) {
+  return std::make_unique<PosixFile>(std::move(fd), std::move(name));
+}
 
 std::unique_ptr<Env> make_posix_env() { return std::make_unique<PosixEnv>(); }
 

@@ -10,4 +10,7 @@ namespace vxs {
 /// is omitted if it is unknown.
 [[nodiscard]] std::string_view version() noexcept;
 
+/// Every program also has its version, with a terminating NUL, in an ELF note of this name.
+inline constexpr char kVersionNoteName[] = "vxs-version";
+
 }  // namespace vxs

@@ -3,7 +3,7 @@
 // format, and "Journal" in docs/explanation/architecture.md for the design.
 //
 // Journal methods must be called from the main thread unless documented otherwise. With
-// Durability::kDisk, a dedicated thread syncs the files. Any thread can read durable records
+// Durability::kDisk, a dedicated thread syncs the files. Other processes read durable records
 // through a JournalTail (writer/tail.hh).
 #pragma once
 
@@ -14,6 +14,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "protocol/ids.hh"
@@ -126,6 +127,21 @@ struct ReplayHook {
   std::function<Result<void>(const Tree& tree, const RecoveryReport& report)> confirm{};
 };
 
+/// What a reader must know to parse a segment.
+struct SegmentInfo {
+  std::uint64_t number = 0;  ///< Unique within the journal.
+  std::uint32_t seed = 0;    ///< The seed of the segment's checksums.
+  bool is_batched = false;   ///< SegmentKind::kBatched
+  Seq last_seq = 0;          ///< The newest durable record in the segment so far.
+};
+
+/// A segment and the location of its data.
+struct LocatedSegment {
+  SegmentInfo info;
+  std::string_view path;  ///< Empty for anonymous memory. Valid as long as this object exists.
+  std::shared_ptr<EnvMapping> mapping;  ///< Null unless this process has mapped the segment.
+};
+
 /// The writing side of an open journal. Create one with open_journal() (writer/open_journal.hh).
 class Journal {
  public:
@@ -183,6 +199,15 @@ class Journal {
   ///
   /// REQUIRES: record last_seq() is durable, and the directory contains a checkpoint at it.
   [[nodiscard]] virtual Result<void> reopen() { return {}; }
+
+  /// Returns the segment that holds the durable record `seq`, or nullopt if it has been removed.
+  /// Thread-safe.
+  [[nodiscard]] virtual std::optional<LocatedSegment> find_segment(Seq /*seq*/) const {
+    return std::nullopt;
+  }
+  /// Returns the first sequence number at or after `from` at which the state was reset to empty, or
+  /// 0. Thread-safe.
+  [[nodiscard]] virtual Seq next_reset(Seq /*from*/) const { return 0; }
 
   /// Returns the total size of all segments. Thread-safe.
   [[nodiscard]] virtual std::uint64_t bytes() const noexcept = 0;

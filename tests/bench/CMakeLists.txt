@@ -54,7 +54,7 @@ vxs_test(bench_test SOURCES bench_test.cc LINK vxs_bench)
 file(GLOB VXS_MICRO_BENCHMARKS CONFIGURE_DEPENDS micro_*.cc)
 foreach(source ${VXS_MICRO_BENCHMARKS})
   get_filename_component(name ${source} NAME_WE)
-  vxs_executable(${name} SOURCES ${source} LINK vxs_app benchmark::benchmark benchmark::benchmark_main)
+  vxs_executable(${name} SOURCES ${source} LINK vxs_app vxs_test_journal benchmark::benchmark benchmark::benchmark_main)
 endforeach()
 
 foreach(program instructions loadgen recovery restart update)

@@ -12,7 +12,7 @@
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/writer/open_journal.hh"
-#include "store/journal/writer/tail.hh"
+#include "tests/support/store/local_tail.hh"
 
 namespace {
 

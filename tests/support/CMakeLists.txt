@@ -52,6 +52,7 @@ vxs_test_library(vxs_test_tree
 
 vxs_test_library(vxs_test_journal
   SOURCES
+    store/local_tail.cc
     store/state_changes.cc
     store/workload.cc
   LINK vxs_journal_writer vxs_test_env)

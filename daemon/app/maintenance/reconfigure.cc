@@ -82,11 +82,6 @@ Result<void> apply_trace_control(const ReloadTargets& targets, const Config& nex
   return {};
 }
 
-Result<void> apply_redaction(const ReloadTargets& targets, const Config& next) {
-  if (targets.history != nullptr) targets.history->redact(next.redaction_rules());
-  return {};
-}
-
 Result<void> apply_journal_max_size(const ReloadTargets& targets, const Config& next) {
   if (next.journal_max_bytes < targets.config.journal_max_bytes) {
     return rejected("reducing it requires a restart");
@@ -114,6 +109,13 @@ Setting reloadable(std::string_view name, T Config::*field, Apply apply) {
     return {};
   };
   return setting;
+}
+
+/// Like reloadable(), for a setting whose user reads the active configuration each time.
+template <typename T>
+Setting reloadable(std::string_view name, T Config::*field) {
+  return reloadable(name, field,
+                    [](const ReloadTargets&, const Config&) { return Result<void>(); });
 }
 
 /// Like reloadable(), for a setter that cannot fail.
@@ -201,13 +203,9 @@ std::vector<Setting> settings() {
               &Config::guest_burst_bytes),
       as_size(needs_restart("history.guest-rate", &Config::guest_bytes_per_day),
               &Config::guest_bytes_per_day, "/day"),
-      reloadable_with_setter("history.keep-free", &Config::keep_free,
-                             [](Targets targets, KeepFree value) {
-                               if (targets.history != nullptr)
-                                 targets.history->set_keep_free(value);
-                             }),
-      reloadable("history.redact", &Config::redact, apply_redaction),
-      reloadable("history.redact-secrets", &Config::redact_secrets, apply_redaction),
+      reloadable("history.keep-free", &Config::keep_free),
+      reloadable("history.redact", &Config::redact),
+      reloadable("history.redact-secrets", &Config::redact_secrets),
       reloadable("trace.file", &Config::trace_file, apply_trace_file),
       reloadable("trace.control", &Config::trace_control, apply_trace_control),
       reloadable_with_setter("timeout.watch-event", &Config::watch_event_timeout,

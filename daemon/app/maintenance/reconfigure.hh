@@ -6,7 +6,6 @@
 #include <string>
 #include <vector>
 
-#include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/logging/trace_file.hh"
 #include "daemon/server/server.hh"
@@ -23,7 +22,6 @@ struct ReloadTargets {
   store::Journal& journal;
   logging::TraceFile& trace;
   LiveUpdater& updater;
-  HistoryThread* history;  ///< nullptr if no history is written
 };
 
 /// Describes one key of the configuration file.

@@ -91,10 +91,11 @@ void add_ring_slots(const SessionArea& area, client::Status& status) {
   status.free_ring_slots = std::min(free_below_limit, area.slot_count() - area.open_count());
 }
 
-HistoryState history_state(const HistoryThread& history) {
-  if (history.disabled()) return HistoryState::kCrashed;
-  if (history.suspended()) return HistoryState::kSuspended;
-  return history.failing() ? HistoryState::kFailing : HistoryState::kOk;
+HistoryState history_state(history::HistoryProcess::State state) {
+  using enum history::HistoryProcess::State;
+  if (state == kCrashing) return HistoryState::kCrashed;
+  if (state == kSuspended) return HistoryState::kSuspended;
+  return state == kFailing ? HistoryState::kFailing : HistoryState::kOk;
 }
 
 /// `last_seq` is the newest record in the journal.
@@ -105,9 +106,11 @@ client::Status::History history_status(const StatusSources& sources, Seq last_se
     status.state = config.history_enabled ? HistoryState::kUnavailable : HistoryState::kOff;
     return status;
   }
-  const auto stats = sources.history->stats();
+  const history::HistoryProcess::Status& stats = sources.history->status();
   const Seq history_seq = sources.history->durable_seq();
-  status.state = history_state(*sources.history);
+  status.state = history_state(stats.state);
+  if (const pid_t pid = sources.history->pid(); pid != 0)
+    status.pid = static_cast<std::uint64_t>(pid);
   status.repository = config.history_dir();
   status.seq = history_seq;
   status.lag = last_seq - std::min(last_seq, history_seq);

@@ -4,7 +4,7 @@
 #include <cstdint>
 
 #include "daemon/app/maintenance/poison_reports.hh"
-#include "daemon/history/history_thread.hh"
+#include "daemon/history/history_process.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/logging/trace_file.hh"
 #include "daemon/server/control/control.hh"
@@ -31,7 +31,7 @@ struct StatusSources {
   const supervisor::Client* supervisor;  ///< null without a supervisor
   const RingServer* rings;               ///< null without Xen
   const Lease* lease;                    ///< null unless durability is quorum
-  HistoryThread* history;                ///< null if no history is written
+  history::HistoryProcess* history;      ///< null if no history is written
 };
 
 /// Returns the text of a client::Status. Also asks the history to publish its commits, because the

@@ -1,13 +1,13 @@
 #include "daemon/app/maintenance/update_preparation.hh"
 
-#include <cstdint>
+#include <chrono>
 
 #include "store/state/system_state.hh"
 
 namespace vxs::daemon {
 namespace {
 
-constexpr std::int64_t kSwapHistoryTimeoutMs = 200;
+constexpr std::chrono::milliseconds kSwapHistoryTimeout{200};
 
 }  // namespace
 
@@ -53,7 +53,7 @@ Result<void> UpdatePreparation::quiesce() {
   // The history may still lag. It catches up from the journal when vxenstored next runs on this
   // host.
   if (deps_.history != nullptr) {
-    deps_.history->stop(kSwapHistoryTimeoutMs, [this] {
+    deps_.history->stop(kSwapHistoryTimeout, [this] {
       if (deps_.supervisor != nullptr) deps_.supervisor->heartbeat();
     });
   }

@@ -7,7 +7,7 @@
 
 #include "daemon/app/maintenance/directory_monitor.hh"
 #include "daemon/app/maintenance/incident_file.hh"
-#include "daemon/history/history_thread.hh"
+#include "daemon/history/history_process.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/sessions.hh"
@@ -29,8 +29,8 @@ class UpdatePreparation {
     Transports& transports;
     const DirectoryMonitor& directories;
     IncidentFile& incidents;
-    supervisor::Client* supervisor;                 ///< nullptr if there is none
-    const std::unique_ptr<HistoryThread>& history;  ///< null if no history is written
+    supervisor::Client* supervisor;                           ///< nullptr if there is none
+    const std::unique_ptr<history::HistoryProcess>& history;  ///< null if no history is written
   };
   explicit UpdatePreparation(const Dependencies& deps) : deps_(deps) {}
 

@@ -10,7 +10,7 @@ vxs_library(vxs_app_startup
     start_times.cc
     supervisor_role.cc
     xen_setup.cc
-  LINK vxs_app_maintenance vxs_base vxs_history_format vxs_history_reader vxs_history_thread
+  LINK vxs_app_maintenance vxs_base vxs_history_process
     vxs_host vxs_host_config vxs_host_logging vxs_host_process vxs_journal vxs_journal_writer
     vxs_protocol vxs_server vxs_server_common vxs_server_domains vxs_server_watches vxs_state
     vxs_supervisor vxs_supervisor_client vxs_supervisor_protocol vxs_transactions vxs_transport

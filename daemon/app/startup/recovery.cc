@@ -13,9 +13,9 @@
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
-#include "store/history/format/seq_jump.hh"
 #include "store/journal/format/segment_format.hh"
 #include "store/journal/writer/open_journal.hh"
+#include "store/state/seq_jump.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -166,7 +166,7 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
                                                         : HistoryContinuity::kContinuous;
   }
   const Seq journal_seq = state_.journal->last_seq();
-  const auto history_seq = last_history_seq();
+  const auto& history_seq = last_history_seq();
   if (!history_seq) {
     // The history contains only durable records, so it can be ahead of the journal only if the
     // journal has lost some. If that is possible, disable history for this run, so that the next
@@ -229,8 +229,7 @@ Result<void> Recovery::continue_diverged_history() {
 }
 
 Result<void> Recovery::recover_from_history() {
-  const store::Tree tree = state_.head->tree();
-  const store::OlderState older{tree, state_.journal->last_seq()};
+  const history::Snapshot older{.tree = state_.head->tree(), .seq = state_.journal->last_seq()};
   state_.journal.reset();
   state_.head.reset();
   // Without a journal, preserved connections are the only evidence that the host has not rebooted.
@@ -258,30 +257,26 @@ void Recovery::remove_new_journal() {
   }
 }
 
-void Recovery::restore_tree_from_history(const store::OlderState& older) {
-  const std::string repository = deps_.config.history_dir();
-  store::Tree tree = initial_tree(deps_.stats, deps_.perms, deps_.config.control_domid);
-  std::vector<std::string> missing;
-  const auto seq = store::load_tree_from_history(repository, deps_.perms, tree, missing, &older);
-  if (!seq) {
+void Recovery::restore_tree_from_history(const history::Snapshot& older) {
+  auto restored = deps_.history_program.restore(older, deps_.stats, deps_.perms);
+  if (!restored) {
     continue_without_history(state_.report.is_fresh ? "starting with an empty store"
                                                     : "using the older state from the journal",
-                             seq.error().message);
+                             restored.error().message);
     return;
   }
   spdlog::warn(
       "{}: restored nodes and permissions from the latest commit in {}; generations start at {}",
-      describe_loss(), repository, *seq);
-  for (const auto& path : missing) {
-    spdlog::warn("the history does not contain the value of {}{}", path,
-                 tree.find(path)->value().empty()
-                     ? ""
-                     : fmt::format("; using its value at #{}, which may be stale", older.seq));
-  }
+      describe_loss(), deps_.config.history_dir(), restored->seq);
   is_from_history_ = true;
-  state_.history.restored_seq = *seq;
-  const auto written = write_checkpoint(*seq, tree, {});
-  if (!written) enter_read_only_mode(*seq, std::move(tree), written.error());
+  state_.history.restored_seq = restored->seq;
+  const auto written = write_checkpoint(restored->seq, restored->tree, {});
+  if (!written) enter_read_only_mode(restored->seq, std::move(restored->tree), written.error());
+}
+
+const Result<Seq>& Recovery::last_history_seq() const {
+  if (!last_history_seq_) last_history_seq_ = deps_.history_program.newest_seq();
+  return *last_history_seq_;
 }
 
 bool Recovery::history_is_from_current_boot() const {
@@ -289,16 +284,15 @@ bool Recovery::history_is_from_current_boot() const {
   // exist, the history may not have recorded the last reset yet. It then has another boot ID, or
   // ends far below the sequence number of the sessions.
   const Seq published = deps_.sessions.published_seq();
-  const auto history_seq = last_history_seq();
+  const auto& history_seq = last_history_seq();
   return published != 0 && history_seq && *history_seq != 0 &&
          published < *history_seq + store::kSeqJump / 2 &&
-         store::newest_history_boot_id(deps_.env, deps_.config.history_dir())
-                 .value_or(options_.boot_id) == options_.boot_id;
+         deps_.history_program.newest_boot_id().value_or(options_.boot_id) == options_.boot_id;
 }
 
 /// No commit is written here: the history writer detects the reset from this run's StartRecord.
 void Recovery::start_empty_after_history() {
-  const auto history_seq = last_history_seq();
+  const auto& history_seq = last_history_seq();
   if (!history_seq) {
     continue_without_history("starting with an empty store", history_seq.error().message);
   } else if (*history_seq != 0) {
@@ -315,7 +309,7 @@ void Recovery::start_empty_after_history() {
 /// The resulting HistoryMark ensures that a later start that can read the history does not treat it
 /// as newer than the state, even if the history has higher sequence numbers.
 void Recovery::continue_without_history(std::string_view fallback, std::string_view error) {
-  const auto history_seq = last_history_seq();
+  const auto& history_seq = last_history_seq();
   if (history_seq && *history_seq == 0) return;  // the history is merely empty
   state_.writes_history = false;
   spdlog::error(

@@ -11,7 +11,7 @@
 #include "daemon/app/maintenance/journal_loss.hh"
 #include "daemon/app/startup/history_continuity.hh"
 #include "daemon/app/startup/shutdown_marker.hh"
-#include "daemon/history/history_thread.hh"
+#include "daemon/history/history_process.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/watches/replayed_events.hh"
@@ -20,8 +20,6 @@
 #include "daemon/update/update_start.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
-#include "store/history/format/newest_seq.hh"
-#include "store/history/reader/load_tree.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/writer/open_journal.hh"
 #include "transactions/head.hh"
@@ -41,7 +39,7 @@ struct RecoveredState {
   RingResets ring_resets;
   /// False if history is disabled or cannot be continued from this state.
   bool writes_history = false;
-  HistoryStartInfo history;
+  history::HistoryStartInfo history;
   store::HistoryMark history_mark;  ///< stored in this run's StartRecord and checkpoints
 };
 
@@ -59,6 +57,7 @@ class Recovery {
   struct Dependencies {
     const config::Config& config;
     Env& env;
+    const history::HistoryProgram& history_program;
     store::PermTable& perms;
     store::TreeStats& stats;
     Clock& clock;
@@ -86,7 +85,7 @@ class Recovery {
   void remove_new_journal();
   /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
   /// write fails, installs a read-only journal instead.
-  void restore_tree_from_history(const store::OlderState& older);
+  void restore_tree_from_history(const history::Snapshot& older);
   /// For --on-reboot reset: starts with an empty store, whose sequence numbers continue above the
   /// last sequence number in the history.
   void start_empty_after_history();
@@ -95,9 +94,8 @@ class Recovery {
   void enter_read_only_mode(Seq seq, store::Tree tree, const Error& error);
   [[nodiscard]] Result<void> write_checkpoint(Seq seq, const store::Tree& tree,
                                               const store::HistoryMark& mark) const;
-  [[nodiscard]] auto last_history_seq() const {
-    return store::newest_history_seq(deps_.env, deps_.config.history_dir());
-  }
+  /// Queries the history only once, because each query starts a process.
+  [[nodiscard]] const Result<Seq>& last_history_seq() const;
   /// Describes why the state has to be recovered from the history, for log messages.
   [[nodiscard]] std::string_view describe_loss() const noexcept {
     return state_.report.is_fresh ? "no journal or checkpoint found"
@@ -108,8 +106,9 @@ class Recovery {
   store::JournalOptions options_;
   RecoveredState state_;
   std::optional<ShutdownMarker> shutdown_marker_;  ///< left by the previous run
-  bool is_from_history_ = false;                   ///< the tree was restored from the history
-  bool is_renumbered_ = false;  ///< the state was renumbered to follow the history's last record
+  mutable std::optional<Result<Seq>> last_history_seq_;
+  bool is_from_history_ = false;  ///< the tree was restored from the history
+  bool is_renumbered_ = false;    ///< the state was renumbered to follow the history's last record
 };
 
 }  // namespace vxs::daemon

@@ -1,6 +1,6 @@
 // A file in the state directory that proves that the history contains every record of the previous
 // run. A reboot removes the default journal, so without this proof the next start has to assume
-// that records were lost, and skips their sequence numbers (store/history/format/seq_jump.hh).
+// that records were lost, and skips their sequence numbers (store/state/seq_jump.hh).
 #pragma once
 
 #include <optional>

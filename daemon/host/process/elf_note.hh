@@ -29,4 +29,8 @@ struct ElfNote {
 /// concurrently, the result is unspecified.
 [[nodiscard]] std::optional<ElfNote> read_elf_note(int fd);
 
+/// Returns true if the binary `fd` has the same version() as this program, according to the note
+/// that store/base/version.hh describes.
+[[nodiscard]] bool has_same_version(int fd);
+
 }  // namespace vxs::process

@@ -8,9 +8,9 @@
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/redaction.hh"
-#include "store/history/format/seq_jump.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
+#include "store/state/seq_jump.hh"
 
 namespace vxs::store {
 namespace {

@@ -8,9 +8,9 @@
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/pin_names.hh"
 #include "store/history/format/refusal.hh"
-#include "store/history/format/seq_jump.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/shadow/snapshot_builder.hh"
+#include "store/state/seq_jump.hh"
 
 namespace vxs::store {
 namespace {

@@ -40,6 +40,10 @@ void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
                                             const CheckpointMeta& meta, const Tree& snapshot,
                                             const SystemState& system = {});
 
+/// Writes a checkpoint to the empty `file`, without syncing it.
+[[nodiscard]] Result<void> write_checkpoint(EnvFile& file, const CheckpointMeta& meta,
+                                            const Tree& snapshot, const SystemState& system);
+
 /// Replaces the contents of `tree` and `system` with the checkpoint at `path`. Uses bulk loading:
 /// 600,000 nodes take well under a second. Verifies the CRC32C and the structure of every block. If
 /// the file has no system state, `system` becomes empty.
@@ -47,6 +51,10 @@ void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
 /// Returns kDamaged for a corrupt file, and kRejected for an unknown format version or an
 /// unknown section that must not be skipped. On error, `tree` and `system` are unchanged.
 [[nodiscard]] Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path,
+                                                     PermTable& perms, Tree& tree,
+                                                     SystemState& system);
+/// Loads a checkpoint from an open file. `path` is used in error messages.
+[[nodiscard]] Result<CheckpointMeta> load_checkpoint(EnvFile& file, const std::string& path,
                                                      PermTable& perms, Tree& tree,
                                                      SystemState& system);
 /// Loads only the tree, but still verifies the whole file.

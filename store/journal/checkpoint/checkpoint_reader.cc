@@ -161,17 +161,12 @@ using BlockVisitor =
 
 /// Calls `visit` for every block in file order, after verifying its checksum, and finishes with
 /// the end block. The payload is valid only during the call. Errors: kIo, kDamaged, kRejected.
-Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
+Result<CheckpointMeta> scan_checkpoint(EnvFile& file, const std::string& path,
                                        const BlockVisitor& visit) {
-  auto file = env.open_file(path, false);
-  if (!file && file.error().code == ENOENT && !env.link_target(path).empty()) {
-    return damaged_at(path, 0, "the target of the symbolic link does not exist");
-  }
-  if (!file) return read_error(path, 0, file.error());
-  auto size = (*file)->size();
+  auto size = file.size();
   if (!size) return read_error(path, 0, size.error());
   std::string file_header;
-  if (auto read = (*file)->read_at(0, kCheckpointHeaderBytes, file_header); !read) {
+  if (auto read = file.read_at(0, kCheckpointHeaderBytes, file_header); !read) {
     return read_error(path, 0, read.error());
   }
   CheckpointMeta meta;
@@ -188,7 +183,7 @@ Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
   std::string header_bytes;
   std::string payload;
   for (std::uint32_t index = 0;; ++index) {
-    if (auto read = (*file)->read_at(offset, kBlockHeaderBytes, header_bytes); !read) {
+    if (auto read = file.read_at(offset, kBlockHeaderBytes, header_bytes); !read) {
       return read_error(path, offset, read.error());
     }
     if (header_bytes.size() < kBlockHeaderBytes)
@@ -197,7 +192,7 @@ Result<CheckpointMeta> scan_checkpoint(Env& env, const std::string& path,
     if (header.bytes > kMaxBlockBytes || offset + kBlockHeaderBytes + header.bytes > *size) {
       return damaged_at(path, offset, "invalid block length");
     }
-    if (auto read = (*file)->read_at(offset + kBlockHeaderBytes, header.bytes, payload); !read) {
+    if (auto read = file.read_at(offset + kBlockHeaderBytes, header.bytes, payload); !read) {
       return read_error(path, offset, read.error());
     }
     if (payload.size() != header.bytes || header.index != index ||
@@ -233,13 +228,23 @@ Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path, PermTa
 
 Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path, PermTable& perms,
                                        Tree& tree, SystemState& system) {
+  auto file = env.open_file(path, false);
+  if (!file && file.error().code == ENOENT && !env.link_target(path).empty()) {
+    return damaged_at(path, 0, "the target of the symbolic link does not exist");
+  }
+  if (!file) return read_error(path, 0, file.error());
+  return load_checkpoint(**file, path, perms, tree, system);
+}
+
+Result<CheckpointMeta> load_checkpoint(EnvFile& file, const std::string& path, PermTable& perms,
+                                       Tree& tree, SystemState& system) {
   Tree loaded_tree = tree;
   clear(loaded_tree);
   TreeLoader loader(perms, loaded_tree);
   SystemLoader system_loader;
   std::uint64_t block_count = 0;
   std::string rings;
-  auto meta = scan_checkpoint(env, path, [&](const BlockHeader& header, std::string_view payload) {
+  auto meta = scan_checkpoint(file, path, [&](const BlockHeader& header, std::string_view payload) {
     switch (static_cast<Section>(header.section)) {
       case Section::kEnd:
         return end_block_matches(payload, loader.node_count(), loader.list_count(), block_count)

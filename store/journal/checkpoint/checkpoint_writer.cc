@@ -155,23 +155,7 @@ class BlockWriter {
 Result<void> write_file(Env& env, const std::string& path, const CheckpointMeta& meta,
                         const Tree& snapshot, const SystemState& system) {
   auto file = VXS_TRY(env.create_file(path));
-  BlockWriter writer(*file, meta);
-  for (const std::string_view name : {"@introduceDomain", "@releaseDomain"}) {
-    if (const Node* node = snapshot.find(name)) writer.add_special_node(name, *node);
-  }
-  writer.end_section(Section::kSpecialNodes);
-  snapshot.walk([&writer](std::string_view node_path, const Node& node) {
-    const auto slashes = std::count(node_path.begin(), node_path.end(), '/');
-    writer.add_node(node_path.size() == 1 ? 0 : static_cast<std::size_t>(slashes), node);
-    return !writer.failed();
-  });
-  writer.end_section(Section::kNodes);
-  write_system_entries(system, [&writer](Section section, std::string_view entry) {
-    writer.add_entry(section, entry);
-  });
-  writer.end_entries();
-  writer.add_rings(meta.rings);
-  VXS_TRY(writer.finish());
+  VXS_TRY(write_checkpoint(*file, meta, snapshot, system));
   return file->sync();
 }
 
@@ -207,6 +191,27 @@ Result<void> write_to_overflow(Env& env, const CheckpointLocation& location,
 }
 
 }  // namespace
+
+Result<void> write_checkpoint(EnvFile& file, const CheckpointMeta& meta, const Tree& snapshot,
+                              const SystemState& system) {
+  BlockWriter writer(file, meta);
+  for (const std::string_view name : {"@introduceDomain", "@releaseDomain"}) {
+    if (const Node* node = snapshot.find(name)) writer.add_special_node(name, *node);
+  }
+  writer.end_section(Section::kSpecialNodes);
+  snapshot.walk([&writer](std::string_view node_path, const Node& node) {
+    const auto slashes = std::count(node_path.begin(), node_path.end(), '/');
+    writer.add_node(node_path.size() == 1 ? 0 : static_cast<std::size_t>(slashes), node);
+    return !writer.failed();
+  });
+  writer.end_section(Section::kNodes);
+  write_system_entries(system, [&writer](Section section, std::string_view entry) {
+    writer.add_entry(section, entry);
+  });
+  writer.end_entries();
+  writer.add_rings(meta.rings);
+  return writer.finish();
+}
 
 Result<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
                                 const CheckpointMeta& meta, const Tree& snapshot,

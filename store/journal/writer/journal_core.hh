@@ -27,6 +27,10 @@ class JournalCore : public Journal {
   }
   void raise_budget(std::uint64_t bytes) final { store_->raise_budget(bytes); }
   [[nodiscard]] bool segment_file_exists() const final { return store_->segment_file_exists(); }
+  [[nodiscard]] std::optional<LocatedSegment> find_segment(Seq seq) const final {
+    return store_->find(seq);
+  }
+  [[nodiscard]] Seq next_reset(Seq from) const final { return store_->next_reset(from); }
   void checkpoint_done(Seq seq) final;
   void history_done(Seq seq) final;
 

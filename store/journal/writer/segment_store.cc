@@ -250,15 +250,23 @@ bool SegmentStore::segment_file_exists() const {
   return path.empty() || env_.exists(path);
 }
 
-SegmentStore::FindResult SegmentStore::find(Seq seq) const {
+std::optional<LocatedSegment> SegmentStore::find(Seq seq) const {
+  // Read this first. A segment that is still open afterwards contains all of these records.
+  const Seq durable = durable_seq.load(std::memory_order_acquire);
   const std::scoped_lock lock(mutex_);
   for (auto it = segments_.rbegin(); it != segments_.rend(); ++it) {
     const Segment& segment = **it;
     if (seq < segment.opening.first_seq) continue;
-    if (!segment.open && seq > segment.last_seq) return {};
-    return {*it, segment.last_seq, segment.open};
+    const Seq last_seq = segment.open ? durable : std::min(segment.last_seq, durable);
+    if (seq > last_seq) break;
+    return LocatedSegment{.info = {.number = segment.identity.number,
+                                   .seed = segment.seed,
+                                   .is_batched = segment.identity.kind == SegmentKind::kBatched,
+                                   .last_seq = last_seq},
+                          .path = segment.path,
+                          .mapping = {*it, segment.mapping.get()}};
   }
-  return {};
+  return std::nullopt;
 }
 
 Seq SegmentStore::next_reset(Seq from) const {

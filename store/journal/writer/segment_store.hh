@@ -1,5 +1,5 @@
 // Manages the segments of a journal: creates, numbers and removes their files, enforces the size
-// budget, and maps sequence numbers to segments. Shared by the writer and the readers in a process.
+// budget, and maps sequence numbers to segments. Shared by the journal's threads.
 #pragma once
 
 #include <atomic>
@@ -83,16 +83,9 @@ class SegmentStore {
   /// Returns false if the open segment is backed by a file that has been deleted.
   [[nodiscard]] bool segment_file_exists() const;
 
-  struct FindResult {
-    std::shared_ptr<Segment> segment;
-    Seq last_seq = 0;  ///< Undefined while the segment is open.
-    bool open = false;
-  };
-  /// Finds the segment that holds or will hold record `seq`. The result's `segment` is null if
-  /// there is no such segment.
-  [[nodiscard]] FindResult find(Seq seq) const;
-  /// Returns the first sequence number at or after `from` at which the state was reset to empty, or
-  /// 0.
+  /// Implements Journal::find_segment().
+  [[nodiscard]] std::optional<LocatedSegment> find(Seq seq) const;
+  /// Implements Journal::next_reset().
   [[nodiscard]] Seq next_reset(Seq from) const;
 
   [[nodiscard]] std::uint64_t bytes() const noexcept {

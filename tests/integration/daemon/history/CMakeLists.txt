@@ -1,15 +1,16 @@
-vxs_test(history_thread_integration_test
+vxs_test(history_process_integration_test
   SOURCES
     attribution_test.cc
     boots_test.cc
     commit_graph_test.cc
     disk_cost_test.cc
     domain_events_test.cc
-    history_thread_test.cc
+    history_process_test.cc
+    isolation_test.cc
     layout_version_test.cc
     publish_latency_test.cc
     stop_test.cc
-  LINK vxs_history_thread vxs_test_history
+  LINK vxs_history_process vxs_test_history
   RUNS fakexen slow_disk vxenstored
   SHARDS 2
   LABELS sanitize threads

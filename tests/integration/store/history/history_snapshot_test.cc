@@ -1,10 +1,10 @@
 // Tests writing snapshots of the full tree and loading the tree from the history.
 #include <random>
 
-#include "store/history/format/seq_jump.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/reader/load_tree.hh"
 #include "store/history/shadow/shadow_tree.hh"
+#include "store/state/seq_jump.hh"
 #include "tests/support/history/history_fixture.hh"
 
 namespace vxs::history_test {

@@ -8,8 +8,8 @@
 #include <cerrno>
 #include <cstdlib>
 
-#include "store/journal/writer/tail.hh"
 #include "tests/support/store/fault_env.hh"
+#include "tests/support/store/local_tail.hh"
 #include "tests/support/store/workload.hh"
 
 namespace vxs::store::test {

@@ -14,7 +14,7 @@
 
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/segment_format.hh"
-#include "store/journal/writer/tail.hh"
+#include "tests/support/store/local_tail.hh"
 #include "tests/support/store/workload.hh"
 #include "tests/support/temp_dir.hh"
 

@@ -1,4 +1,4 @@
-vxs_test(history_thread_test
-  SOURCES history_crash_counter_test.cc
-  LINK vxs_history_thread vxs_test_support
+vxs_test(history_process_test
+  SOURCES history_process_test.cc
+  LINK vxs_history_process
   LABELS sanitize)

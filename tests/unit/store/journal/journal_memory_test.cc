@@ -8,8 +8,8 @@
 #include "record.pb.h"
 #include "store/journal/format/record_codec.hh"
 #include "store/journal/writer/open_journal.hh"
-#include "store/journal/writer/tail.hh"
 #include "tests/support/store/fault_env.hh"
+#include "tests/support/store/local_tail.hh"
 #include "tests/support/store/workload.hh"
 
 namespace {

@@ -1,4 +1,4 @@
-#include "store/journal/writer/tail.hh"
+#include "tests/support/store/local_tail.hh"
 
 #include <gtest/gtest.h>
 

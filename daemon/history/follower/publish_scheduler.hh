@@ -1,4 +1,4 @@
-// Timing policy of the history thread: when to publish, how far the history lags behind the
+// Timing policy of the history process: when to publish, how far the history lags behind the
 // journal, and when to release memory.
 #pragma once
 
@@ -12,7 +12,7 @@
 #include "daemon/host/process/heap.hh"
 #include "store/history/writer/history_writer.hh"
 
-namespace vxs::daemon {
+namespace vxs::daemon::history {
 
 /// Tracks one HistoryWriter from the time it is opened. Not thread-safe.
 class PublishScheduler {
@@ -25,7 +25,7 @@ class PublishScheduler {
   static constexpr std::chrono::milliseconds kPollInterval{200};
   static constexpr std::chrono::seconds kIdleAfter{1};
   /// After this many records, an idle writer also returns free heap pages to the kernel. Trimming
-  /// blocks allocations in other threads, so it is not done after every burst.
+  /// is slow, so it is not done after every burst.
   static constexpr std::uint64_t kTrimThresholdRecords = 1000;
 
   /// Call when a record is added to the writer.
@@ -52,7 +52,7 @@ class PublishScheduler {
     assert(has_unpublished());
     return Clock::now() >= due_at();
   }
-  /// Returns how long to wait before polling the journal again.
+  /// Returns how long to wait for an update from the daemon.
   [[nodiscard]] std::chrono::milliseconds wait_time() const {
     using std::chrono::ceil;
     using std::chrono::milliseconds;
@@ -101,4 +101,4 @@ class PublishScheduler {
   std::uint64_t records_ = kTrimThresholdRecords;
 };
 
-}  // namespace vxs::daemon
+}  // namespace vxs::daemon::history

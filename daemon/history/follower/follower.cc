@@ -1,0 +1,484 @@
+#include "daemon/history/follower/follower.hh"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+#include <vector>
+
+#include "daemon/history/follower/publish_scheduler.hh"
+#include "store/base/byte_size.hh"
+#include "store/base/version.hh"
+#include "store/history/format/domain_file.hh"
+#include "store/state/seq_jump.hh"
+
+namespace vxs::daemon::history {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr auto kInfo = pb::Log::LEVEL_INFO;
+constexpr auto kError = pb::Log::LEVEL_ERROR;
+constexpr std::chrono::milliseconds kBusyPause = 20ms;
+constexpr std::chrono::milliseconds kRetryPause = 2s;
+constexpr int kRecordsPerBatch = 512;
+/// Number of unread records that take at least 0.1 s to process.
+constexpr Seq kLargeBacklog = 4000;
+
+/// Returns microseconds since the Unix epoch, the time base of journal records.
+std::int64_t wall_us() {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+}
+
+store::HistoryOptions writer_options(const pb::Task& task) {
+  const pb::Follow& follow = task.follow();
+  store::HistoryOptions options;
+  options.repository = task.repository();
+  options.host = follow.host();
+  options.boot_id = follow.boot_id();
+  options.version = version();
+  options.socket = follow.socket();
+  options.exempt_domains.clear();
+  for (const std::uint32_t domid : follow.exempt_domains()) {
+    options.exempt_domains.push_back(static_cast<DomId>(domid));
+  }
+  options.guest_burst_bytes = follow.guest_burst_bytes();
+  options.guest_bytes_per_day = follow.guest_bytes_per_day();
+  options.max_size = follow.max_size();
+  return options;
+}
+
+/// Returns the domains that are introduced and not yet released.
+std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& state) {
+  std::vector<store::DomainSnapshot> instances;
+  for (const auto& [domid, domain] : state.domains) {
+    if (!domain.introduced) continue;
+    instances.push_back({.domid = domid,
+                         .incarnation = domain.incarnation,
+                         .handle = domain.handle,
+                         .is_shut_down = domain.shutdown_seen});
+  }
+  return instances;
+}
+
+Result<void> execute(store::HistoryWriter& writer, const std::vector<std::string>& args) {
+  if (args.size() == 3 && args[0] == "pin") {
+    const auto commit = store::ObjectId::from_hex(args[2]);
+    return writer.pin(args[1], commit.value_or(store::ObjectId{}));
+  }
+  if (args.size() == 2 && args[0] == "unpin") return writer.unpin(args[1]);
+  if (args.size() >= 2 && args[0] == "redact") {
+    // The rewrite starts afterwards, so one rewrite applies all of the rules.
+    for (std::size_t i = 1; i < args.size(); ++i) {
+      VXS_TRY(writer.redact_history(args[i]));
+    }
+    return {};
+  }
+  return rejected(
+      "invalid history command: expected status <id>, pin <name> <commit>, unpin <name> or redact "
+      "<pattern>...");
+}
+
+}  // namespace
+
+Follower::Follower(DaemonLink& daemon, const pb::Task& task)
+    : daemon_(daemon),
+      task_(task),
+      options_(writer_options(task)),
+      resync_from_(task.follow().resync_from()) {
+  options_.stopping = &stopping_;
+  keep_free_env_.reserve([this] { return daemon_.state().journal_reserve(); });
+  if (task.follow().skip_pending()) skip_reason_ = "the history process crashed on these records";
+}
+
+void Follower::run() {
+  while (!daemon_.state().has_durable_seq()) poll_daemon(kRetryPause);
+  // Retry if the repository cannot be written. The journal retains the records in the meantime.
+  while (!run_writer() && !is_directory_replaced()) {
+    aggregate_snapshot_.reset();
+    if (std::exchange(reopen_immediately_, false)) continue;
+    sent_progress_.clear();  // Always report, so that the daemon does not assume a hang.
+    send_progress();
+    if (!sleep(kRetryPause)) return;
+  }
+}
+
+Result<void> Follower::acquire_directory() {
+  VXS_TRY(env_->make_directories(options_.repository));
+  Descriptor directory(::open(options_.repository.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!directory) return os_error("open", options_.repository, errno);
+  // A killed predecessor may still be in a system call. NFS cannot lock directories.
+  (void)::flock(directory.get(), LOCK_EX);
+  directory_ = std::move(directory);
+  return {};
+}
+
+bool Follower::is_directory_replaced() const {
+  struct stat opened {};
+  struct stat current {};
+  if (!directory_ || ::fstat(directory_.get(), &opened) != 0) return false;
+  if (::stat(options_.repository.c_str(), &current) != 0) return errno == ENOENT;
+  return opened.st_dev != current.st_dev || opened.st_ino != current.st_ino;
+}
+
+// --- The daemon -------------------------------------------------------------
+
+void Follower::poll_daemon(std::chrono::milliseconds timeout) {
+  daemon_.receive_updates(timeout);
+  const pb::Update& state = daemon_.state();
+  keep_free_env_.set_limit({.percent = state.keep_free_percent(), .mib = state.keep_free_mib()});
+  if (state.has_stop_ms() && !stopping_.exchange(true)) {
+    backlog_deadline_ = Clock::now() + std::chrono::milliseconds(state.stop_ms());
+  }
+}
+
+bool Follower::sleep(std::chrono::milliseconds time) {
+  for (const auto end = Clock::now() + time; !stopping_ && Clock::now() < end;) {
+    poll_daemon(std::chrono::ceil<std::chrono::milliseconds>(end - Clock::now()));
+  }
+  return !stopping_;
+}
+
+bool Follower::is_too_far_behind(const store::JournalTail& tail) const {
+  return stopping_ && Clock::now() >= backlog_deadline_ &&
+         daemon_.durable_seq() >= tail.position() + kLargeBacklog;
+}
+
+void Follower::update_redaction_rules(store::HistoryWriter& writer) {
+  if (!daemon_.take_redaction_change()) return;
+  const auto& rules = daemon_.state().redact();
+  options_.redact.assign(rules.begin(), rules.end());
+  writer.redact(options_.redact);
+}
+
+void Follower::execute_command(store::HistoryWriter& writer) {
+  const pb::Command& command = daemon_.state().command();
+  if (command.id() <= progress_.command_id()) return;
+  const auto result = execute(writer, {command.args().begin(), command.args().end()});
+  // The writer must be reopened. The command stays pending and is retried with the new writer.
+  if (!result && result.error().code == store::HistoryWriter::kRewritten) return;
+  progress_.set_command_id(command.id());
+  result ? progress_.clear_command_error() : progress_.set_command_error(result.error().message);
+  report_progress(writer);
+}
+
+void Follower::send_progress() {
+  std::string bytes = progress_.SerializeAsString();
+  if (bytes == sent_progress_) return;
+  sent_progress_ = std::move(bytes);
+  pb::Report report;
+  *report.mutable_progress() = progress_;
+  daemon_.send(report);
+}
+
+void Follower::report_progress(store::HistoryWriter& writer) {
+  for (const DomId domid : writer.take_newly_over_quota()) {
+    daemon_.log(
+        kError,
+        fmt::format("history: dom{0} exceeded its history quota (burst {1}, then {2} per "
+                    "day). Its values are omitted, and the nodes it creates and removes are "
+                    "aggregated into one commit per minute. Run 'vxs log --domain {0}' to see "
+                    "its changes; raise guest-burst and guest-rate in [history] to allow more",
+                    domid, format_size(options_.guest_burst_bytes),
+                    format_size(options_.guest_bytes_per_day)));
+  }
+  const store::HistoryStats stats = writer.stats();
+  progress_.set_durable_seq(writer.durable_seq());
+  progress_.set_is_resynchronised(resync_from_ == 0);
+  progress_.set_commits(stats.commits);
+  progress_.set_packs(stats.packs);
+  progress_.mutable_over_quota_domains()->Assign(stats.over_quota_domains.begin(),
+                                                 stats.over_quota_domains.end());
+  progress_.set_redact_written_bytes(stats.redact_written_bytes);
+  progress_.set_redact_total_bytes(stats.redact_total_bytes);
+  progress_.set_redact_error(stats.redact_error);
+  send_progress();
+}
+
+// --- Errors -----------------------------------------------------------------
+
+bool Follower::fail(const Error& error) {
+  if (error.code == store::HistoryWriter::kRewritten) {
+    reopen_immediately_ = true;
+    return false;
+  }
+  if (is_directory_replaced()) return false;
+  if (error.code == ENOSPC) {
+    if (const std::uint64_t shortfall = space_shortfall(); shortfall != 0) {
+      suspend(shortfall);
+      return false;
+    }
+    // There is enough space for a full tree. If the pack of pending changes has failed again and
+    // still does not fit, replace those changes with a gap commit.
+    const bool fits =
+        keep_free_env_.last_rejected_bytes() <= keep_free_env_.space(options_.repository).free;
+    if (failing() && !fits) skip_reason_ = "not enough disk space for these changes";
+  }
+  if (!failing()) {
+    progress_.set_state(pb::Progress::STATE_FAILING);
+    daemon_.log(kError, fmt::format("cannot write history: {}. Xenstore is unaffected; the history "
+                                    "resumes automatically once the problem is fixed",
+                                    error.message));
+  }
+  return false;
+}
+
+/// Ends the failing state. Called after a successful write or when nothing is left to write; merely
+/// opening the repository does not prove that it is writable.
+void Follower::clear_failure() {
+  if (failing()) {
+    progress_.set_state(pb::Progress::STATE_WRITING);
+    daemon_.log(kInfo, "history resumed");
+  }
+}
+
+std::uint64_t Follower::space_shortfall() {
+  // A small node needs more space in Git than in memory: an object, a pack index entry, a tree
+  // entry and a line in .meta.
+  constexpr std::uint64_t kGitBytesPerHeapByte = 2;
+  std::uint64_t needed = daemon_.state().tree_bytes() * kGitBytesPerHeapByte;
+  const DiskSpace space = env_->space(options_.repository);
+  // Require twice the keep-free amount, so that the history is not suspended again soon. Cap the
+  // extra margin so that the target stays reachable.
+  const std::uint64_t reserved = keep_free_env_.min_free_bytes(space);
+  const std::uint64_t usable = space.total - std::min(space.total, reserved);
+  needed += reserved + std::min(keep_free_env_.limit().bytes(space), usable / 4);
+  return needed - std::min(needed, space.free);
+}
+
+void Follower::suspend(std::uint64_t shortfall) {
+  if (suspended()) return;
+  progress_.set_state(pb::Progress::STATE_SUSPENDED);
+  constexpr std::uint64_t kMib = 1U << 20;
+  daemon_.log(kError,
+              fmt::format("history suspended: low disk space on {} (see keep-free in [history]). "
+                          "Free {} to resume. Xenstore is unaffected; the history will have a gap",
+                          options_.repository, format_size((shortfall / kMib + 1) * kMib)));
+}
+
+// --- Gaps -------------------------------------------------------------------
+
+bool Follower::handle_gap(store::HistoryWriter& writer, const store::JournalTail& tail) {
+  const Seq from = tail.position();
+  const Seq reset_seq = from == resync_from_ ? 0 : tail.next_reset();
+  return reset_seq == 0 ? write_gap_commit(writer, from)
+                        : write_reset_commit(writer, from, reset_seq);
+}
+
+bool Follower::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq reset_seq) {
+  std::optional<Result<void>> result;
+  const auto on_record = [&](const store::Record& record) {
+    if (const auto* start = std::get_if<store::StartRecord>(&record)) {
+      result = writer.add_reset(*start, from);
+    }
+  };
+  store::JournalTail tail(daemon_, perms_, reset_seq);
+  auto next = tail.next(on_record);
+  if (next == store::JournalTail::Next::kReset) next = tail.next(on_record);
+  // The record is not durable yet, so try again later.
+  if (next == store::JournalTail::Next::kEnd) {
+    (void)sleep(kBusyPause);
+    return true;
+  }
+  // The start record is missing if the journal was not writable when that daemon started.
+  if (!result) return write_gap_commit(writer, from);
+  if (!*result) return fail(result->error());
+  if (!publish(writer)) return false;
+  daemon_.log(kInfo, fmt::format("history: recorded a reset to the empty tree at #{}", reset_seq));
+  return true;
+}
+
+Follower::Gap Follower::explain_gap(Seq from, std::uint64_t missing) const {
+  if (from <= task_.follow().restored_seq()) {
+    return {"journal and checkpoints were lost; state restored from the history", 0};
+  }
+  if (from == resync_from_) return {"history was disabled", task_.follow().missing_records()};
+  if (!skip_reason_.empty()) return {skip_reason_, missing};
+  if (from <= suspended_until_seq_) return {"low disk space", missing};
+  return {"records are no longer in the journal", missing};
+}
+
+bool Follower::write_gap_commit(store::HistoryWriter& writer, Seq from) {
+  const auto received = daemon_.get_snapshot(tree_stats_, perms_);
+  if (!received) return fail(received.error());
+  const Snapshot& snapshot = *received;
+  if (!skip_reason_.empty() && snapshot.seq < from) return true;  // There are no records to skip.
+  update_redaction_rules(writer);
+  const bool is_first_commit = writer.durable_seq() == 0;
+  const Seq gap_from = is_first_commit ? 1 : from;
+  const std::uint64_t missing =
+      snapshot.seq >= gap_from ? (snapshot.seq - gap_from + 1) % store::kSeqJump : 0;
+  const bool is_import = snapshot.seq == task_.follow().imported_seq();
+  const Gap gap = is_import ? Gap{"state imported from another Xenstore daemon", 0}
+                            : explain_gap(from, missing);
+  // A history that begins with an import has no gap.
+  const bool has_gap = !is_import || !is_first_commit;
+  const auto added =
+      writer.add_snapshot(snapshot.tree, snapshot.seq, snapshot.time_us, has_gap ? gap_from : 0,
+                          snapshot.seq, gap.records, gap.reason, domain_instances(snapshot.system));
+  if (!added) return fail(added.error());
+  if (!publish(writer)) return false;
+  daemon_.log(kInfo, is_import
+                         ? fmt::format("history: recorded the imported state at #{}", snapshot.seq)
+                         : fmt::format("history: recorded #{}..#{} as a single gap commit ({})",
+                                       gap_from, snapshot.seq, gap.reason));
+  resync_from_ = 0;
+  report_progress(writer);
+  return true;
+}
+
+bool Follower::recover_lost_aggregate(store::HistoryWriter& writer, const store::JournalTail& tail,
+                                      PublishScheduler& scheduler) {
+  if (!writer.has_lost_aggregate()) {
+    aggregate_snapshot_.reset();  // A reset to the empty tree may have made it unnecessary.
+    return true;
+  }
+  if (!aggregate_snapshot_) {
+    auto received = daemon_.get_snapshot(tree_stats_, perms_);
+    if (!received) return fail(received.error());
+    aggregate_snapshot_ = *std::move(received);
+  }
+  if (tail.position() <= aggregate_snapshot_->seq) return true;
+  const Snapshot snapshot = *std::exchange(aggregate_snapshot_, std::nullopt);
+  // If the tail is already past the snapshot, request a newer one next time.
+  if (tail.position() != snapshot.seq + 1) return true;
+  update_redaction_rules(writer);
+  scheduler.mark_unpublished();
+  const auto result = writer.recover_aggregate(snapshot.tree, snapshot.seq, snapshot.time_us,
+                                               domain_instances(snapshot.system));
+  return result ? true : fail(result.error());
+}
+
+// --- The main loop ----------------------------------------------------------
+
+bool Follower::run_writer() {
+  if (!directory_) {
+    if (const auto acquired = acquire_directory(); !acquired) return fail(acquired.error());
+  }
+  if (is_directory_replaced()) return true;
+  options_.redact.assign(daemon_.state().redact().begin(), daemon_.state().redact().end());
+  // Open the writer even while suspended: opening deletes superseded packs, which frees space.
+  auto writer = store::open_history_writer(keep_free_env_, options_);
+  if (!writer) return fail(writer.error());
+  report_progress(**writer);
+  if (suspended()) {
+    if (space_shortfall() != 0) return false;
+    suspended_until_seq_ = daemon_.durable_seq();
+    progress_.set_state(pb::Progress::STATE_FAILING);  // Cleared by the first successful write.
+    send_progress();
+  }
+  return follow(**writer);
+}
+
+bool Follower::publish(store::HistoryWriter& writer) {
+  if (const auto result = writer.publish(); !result) return fail(result.error());
+  clear_failure();
+  report_progress(writer);
+  return true;
+}
+
+Result<bool> Follower::maintain(store::HistoryWriter& writer) {
+  auto more = writer.maintain();
+  if (!more && more.error().kind == Error::Kind::kDamaged) {
+    // Logged once per damaged pack, because the writer skips that pack afterwards.
+    daemon_.log(kError,
+                fmt::format("history maintenance failed: {}. New changes are still recorded; "
+                            "run 'vxs fsck' to check the repository",
+                            more.error().message));
+    return true;
+  }
+  if (more && !*more) clear_failure();
+  if (more) report_progress(writer);
+  return more;
+}
+
+Result<Follower::BatchResult> Follower::read_records(store::HistoryWriter& writer,
+                                                     store::JournalTail& tail,
+                                                     PublishScheduler& scheduler) {
+  Result<void> added;
+  const auto add = [&](const store::Record& record) {
+    scheduler.add_record();
+    update_redaction_rules(writer);
+    added = writer.add(record);
+  };
+  for (int i = 0; i < kRecordsPerBatch; ++i) {
+    if (tail.position() == resync_from_) return BatchResult::kGap;
+    const auto next = tail.next(add);
+    if (!added) return tl::unexpected(added.error());
+    if (next == store::JournalTail::Next::kEnd) return BatchResult::kEnd;
+    if (next != store::JournalTail::Next::kRecord) return BatchResult::kGap;
+    if (writer.pack_is_full() ||
+        (aggregate_snapshot_ && tail.position() > aggregate_snapshot_->seq))
+      break;
+  }
+  return BatchResult::kMore;
+}
+
+bool Follower::publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool is_final,
+                              PublishScheduler& scheduler) {
+  const bool at_end = batch_result == BatchResult::kEnd;
+  if (at_end && (is_final || !scheduler.has_unpublished())) {
+    const auto written =
+        writer.flush_aggregate(is_final ? store::HistoryWriter::kShutdownTime : wall_us());
+    if (!written) return fail(written.error());
+    if (*written) scheduler.mark_unpublished();
+  }
+  const bool immediately = batch_result == BatchResult::kGap || writer.pack_is_full() || is_final;
+  if (!scheduler.has_unpublished() || !(immediately || scheduler.is_due())) return true;
+  scheduler.on_publish(at_end);
+  return publish(writer);
+}
+
+bool Follower::follow(store::HistoryWriter& writer) {
+  PublishScheduler scheduler;
+  std::optional<store::JournalTail> tail(std::in_place, daemon_, perms_, writer.durable_seq() + 1);
+  while (true) {
+    poll_daemon();
+    if (is_directory_replaced()) return true;
+    if (daemon_.take_publish_request()) scheduler.request_publish();
+    if (!recover_lost_aggregate(writer, *tail, scheduler)) return false;
+    writer.set_lag(scheduler.lag().count());
+    execute_command(writer);
+    const auto batch_result =
+        !skip_reason_.empty() ? BatchResult::kGap : read_records(writer, *tail, scheduler);
+    if (!batch_result) return fail(batch_result.error());
+    const bool is_final = (stopping_ && *batch_result == BatchResult::kEnd) ||
+                          (*batch_result == BatchResult::kMore && is_too_far_behind(*tail));
+    if (!publish_if_due(writer, *batch_result, is_final, scheduler)) return false;
+    if (is_final) {
+      if (*batch_result == BatchResult::kEnd) writer.remove_socket_file();
+      return true;
+    }
+    if (*batch_result == BatchResult::kGap) {
+      const Seq previous_seq = writer.durable_seq();
+      if (!handle_gap(writer, *tail)) return false;
+      skip_reason_ = {};
+      if (stopping_ && writer.durable_seq() == previous_seq) return true;
+      tail.emplace(daemon_, perms_, writer.durable_seq() + 1);
+      scheduler.mark_caught_up();  // Restart the lag measurement after the gap.
+    }
+    if (*batch_result != BatchResult::kEnd) {
+      scheduler.mark_behind();
+      continue;
+    }
+    scheduler.mark_caught_up();
+    if (!scheduler.has_unpublished() || writer.is_redacting()) {
+      const auto more = maintain(writer);
+      if (!more) return fail(more.error());
+      if (*more) {
+        // Most maintenance runs only when all commits are published, so publish early.
+        scheduler.request_publish();
+        continue;
+      }
+      scheduler.release_memory_if_idle(writer);
+    }
+    poll_daemon(scheduler.wait_time());
+  }
+}
+
+}  // namespace vxs::daemon::history

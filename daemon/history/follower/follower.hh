@@ -1,0 +1,131 @@
+// Converts journal records into Git commits (docs/explanation/architecture.md, "History").
+// ../README.md defines the terms "publish" and "gap commit".
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "daemon/history/follower/daemon_link.hh"
+#include "store/base/keep_free.hh"
+#include "store/base/result.hh"
+#include "store/history/writer/history_options.hh"
+
+namespace vxs::store {
+class HistoryWriter;
+}
+
+namespace vxs::daemon::history {
+
+class PublishScheduler;
+
+/// The main loop of the history process. Not thread-safe.
+class Follower {
+ public:
+  /// `task` must be a Follow task. Both arguments must outlive the follower.
+  Follower(DaemonLink& daemon, const pb::Task& task);
+
+  /// Follows the journal, and retries after errors. Returns when the daemon stops, or if the
+  /// repository's directory has been removed or replaced; only a new process can use the new one.
+  void run();
+
+ private:
+  using Clock = std::chrono::steady_clock;
+  /// The outcome of reading a batch of journal records.
+  enum class BatchResult : std::uint8_t {
+    kMore,  ///< More records may be available.
+    kEnd,   ///< All durable records have been read.
+    kGap,   ///< The next records cannot be committed individually; see handle_gap().
+  };
+  struct Gap {
+    std::string_view reason;
+    std::uint64_t records = 0;  ///< Number of records that have no commit.
+  };
+
+  /// Creates and locks the repository's directory, and confines the process to it.
+  Result<void> acquire_directory();
+  [[nodiscard]] bool is_directory_replaced() const;
+
+  // Unless documented otherwise, the functions below that return bool return false after an error.
+  // The error has already been logged, and the repository must be reopened.
+
+  /// Opens the repository and follows the journal until run() must return.
+  bool run_writer();
+  /// Passes new journal records to `writer` and publishes the commits.
+  bool follow(store::HistoryWriter& writer);
+  /// Passes up to 512 records from `tail` to the writer.
+  Result<BatchResult> read_records(store::HistoryWriter& writer, store::JournalTail& tail,
+                                   PublishScheduler& scheduler);
+  /// Publishes the added records if publication is due. `is_final` means that the process is about
+  /// to exit.
+  bool publish_if_due(store::HistoryWriter& writer, BatchResult batch_result, bool is_final,
+                      PublishScheduler& scheduler);
+  bool publish(store::HistoryWriter& writer);
+  /// If a crash lost an aggregate commit (the combined changes of over-quota guests), takes a
+  /// snapshot and commits it once `tail` has reached the snapshot's sequence number.
+  bool recover_lost_aggregate(store::HistoryWriter& writer, const store::JournalTail& tail,
+                              PublishScheduler& scheduler);
+  /// Passes changed redaction rules to the writer. Must be called before adding each record or
+  /// tree.
+  void update_redaction_rules(store::HistoryWriter& writer);
+  /// Executes the daemon's oldest pending command, if there is one.
+  void execute_command(store::HistoryWriter& writer);
+  /// Runs one maintenance step while the writer is idle. Returns true if more work remains.
+  Result<bool> maintain(store::HistoryWriter& writer);
+  /// Writes one commit in place of the records starting at the position of `tail`. The commit holds
+  /// the empty tree if a later boot started with one, and the current tree otherwise.
+  bool handle_gap(store::HistoryWriter& writer, const store::JournalTail& tail);
+  bool write_reset_commit(store::HistoryWriter& writer, Seq from, Seq reset_seq);
+  bool write_gap_commit(store::HistoryWriter& writer, Seq from);
+  [[nodiscard]] Gap explain_gap(Seq from, std::uint64_t missing) const;
+
+  /// Logs quota warnings and passes the writer's progress and statistics to the daemon.
+  void report_progress(store::HistoryWriter& writer);
+  void send_progress();
+  [[nodiscard]] bool failing() const { return progress_.state() != pb::Progress::STATE_WRITING; }
+  [[nodiscard]] bool suspended() const {
+    return progress_.state() == pb::Progress::STATE_SUSPENDED;
+  }
+  void clear_failure();
+  /// Handles a writer error, logging only the first of a series. Always returns false.
+  bool fail(const Error& error);
+  /// Returns how many more bytes must be freed before the history can resume. Resuming needs twice
+  /// the keep-free amount plus space for a full tree.
+  std::uint64_t space_shortfall();
+  void suspend(std::uint64_t shortfall);
+
+  /// Applies the daemon's updates. If there is none, waits up to `timeout` for one.
+  void poll_daemon(std::chrono::milliseconds timeout = {});
+  /// Sleeps for the given time. Returns false immediately if the daemon is stopping.
+  bool sleep(std::chrono::milliseconds time);
+  /// Returns true if the daemon's time for a backlog has elapsed and many records are still unread.
+  [[nodiscard]] bool is_too_far_behind(const store::JournalTail& tail) const;
+
+  DaemonLink& daemon_;
+  const pb::Task& task_;
+  std::unique_ptr<Env> env_ = make_posix_env();
+  KeepFreeEnv keep_free_env_{*env_};  ///< Enforces keep-free; used for all history writes.
+  store::HistoryOptions options_;
+  Descriptor directory_;  ///< Locked, so that there is only one writer.
+  store::PermTable perms_;
+  store::TreeStats tree_stats_;
+  pb::Progress progress_;
+  std::string sent_progress_;  ///< Serialised.
+
+  std::atomic<bool> stopping_{false};
+  Clock::time_point backlog_deadline_;  ///< Set together with stopping_.
+  /// The history was rewritten, so reopen the writer without the retry delay.
+  bool reopen_immediately_ = false;
+  Seq resync_from_;
+  /// If not empty, the reason for replacing the next records with a gap commit.
+  std::string_view skip_reason_;
+  /// The journal's last durable record when the latest suspension ended.
+  Seq suspended_until_seq_ = 0;
+  std::optional<Snapshot> aggregate_snapshot_;  ///< See recover_lost_aggregate().
+};
+
+}  // namespace vxs::daemon::history

@@ -1,0 +1,341 @@
+#include "daemon/history/history_process.hh"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <history.pb.h>
+#include <spdlog/spdlog.h>
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <csignal>
+#include <cstring>
+#include <new>
+#include <system_error>
+#include <thread>
+#include <utility>
+
+#include "daemon/host/host_info.hh"
+#include "daemon/host/process/signals.hh"
+#include "daemon/supervisor/protocol/message.hh"
+
+namespace vxs::daemon::history {
+namespace {
+
+using namespace std::chrono_literals;
+
+/// A single fsync can take 12 s on a busy disk.
+constexpr std::chrono::seconds kStallTimeout = 30s;
+/// Keeps a flood of messages from delaying requests.
+constexpr int kMessagesPerTurn = 8;
+
+// A crash counts as several failures, because SIGKILL may have an unrelated cause.
+constexpr unsigned kCrashFailures = 3;
+constexpr unsigned kSkipAfterFailures = 2 * kCrashFailures;
+constexpr unsigned kCrashingAfterFailures = 3 * kCrashFailures;
+/// The restart delay doubles with each failure, up to 41 s.
+constexpr std::chrono::milliseconds kFirstRestartDelay = 10ms;
+constexpr unsigned kMaxDelayDoublings = 12;
+constexpr std::chrono::seconds kStartRetryDelay = 2s;
+/// An idle process that has run for this long is not part of a series of failures.
+constexpr std::chrono::seconds kStableAfter = 10s;
+
+/// Returns a directory on the history's file system. The repository may be a separate mount point.
+std::string history_location(const config::Config& config, Env& env) {
+  return env.exists(config.history_dir()) ? config.history_dir() : config.state_dir;
+}
+
+Descriptor open_read_only(const store::LocatedSegment& segment) {
+  if (segment.path.empty()) {
+    return Descriptor(::fcntl(segment.mapping->descriptor(), F_DUPFD_CLOEXEC, 0));
+  }
+  return Descriptor(::open(std::string(segment.path).c_str(), O_RDONLY | O_CLOEXEC));
+}
+
+}  // namespace
+
+/// The state that belongs to one process.
+struct HistoryProcess::Running {
+  Subprocess process;
+  Channel channel;  ///< Closed once the process has exited or been killed.
+  EventHandle readable{};
+  Clock::time_point started_at = Clock::now();
+  Clock::time_point last_heard_at = started_at;
+  std::string last_update{};  ///< Serialised, without the one-time fields.
+  bool wants_snapshot = false;
+  bool is_snapshot_started = false;
+  std::optional<pb::Reply> reply{};  ///< Not sent yet.
+  Descriptor reply_file{};
+};
+
+HistoryProcess::HistoryProcess(Dependencies deps, HistoryStartInfo start_info)
+    : deps_(std::move(deps)),
+      start_info_(start_info),
+      max_size_(deps_.config.history_max_bytes(
+          deps_.env.space(history_location(deps_.config, deps_.env)))),
+      shares_file_system_with_journal_(on_same_file_system(
+          deps_.config.journal_dir, history_location(deps_.config, deps_.env))) {}
+
+HistoryProcess::~HistoryProcess() {
+  if (!running_) return;
+  running_->process.signal(SIGKILL);
+  // A process that is blocked on its disk cannot exit yet. Its lock keeps the next one waiting.
+  if (!running_->process.wait_for(1s)) (void)std::move(running_->process).release();
+}
+
+pid_t HistoryProcess::pid() const noexcept {
+  return running_ && running_->channel ? running_->process.pid() : 0;
+}
+
+bool HistoryProcess::is_progressing() const {
+  return status_.state == State::kWriting && Clock::now() - last_progress_at_ < kStallTimeout;
+}
+
+void HistoryProcess::publish_soon() {
+  publish_requested_ = true;
+  send_update();
+}
+
+std::uint64_t HistoryProcess::add_command(std::vector<std::string> args) {
+  const std::uint64_t id = commands_.add(std::move(args));
+  send_update();
+  return id;
+}
+
+// --- Supervision ------------------------------------------------------------
+
+void HistoryProcess::tick() {
+  const Clock::time_point now = Clock::now();
+  if (!is_lagging()) last_progress_at_ = now;
+  if (pid() != 0) {
+    if (!is_lagging() && commands_.next() == nullptr) running_->last_heard_at = now;
+    if (now - running_->last_heard_at > deps_.hang_timeout) {
+      spdlog::error("the history process is not responding; killing it");
+      disconnect();
+    }
+  }
+  if (running_ && !running_->channel) {
+    if (const auto wait_status = running_->process.wait_for(0ms)) handle_exit(*wait_status);
+  }
+  if (!running_ && !is_finished_ && now >= restart_at_) start();
+  advance_snapshot();
+  send_update();
+}
+
+void HistoryProcess::stop(std::chrono::milliseconds timeout, const std::function<void()>& pump) {
+  stop_timeout_ = timeout;
+  for (const auto deadline = Clock::now() + timeout; Clock::now() < deadline;) {
+    tick();
+    if (is_finished_ || (!running_ && status_.state != State::kWriting)) break;
+    pump();
+    std::this_thread::sleep_for(1ms);
+    receive();
+  }
+  is_finished_ = true;
+}
+
+void HistoryProcess::start() {
+  const config::Config& config = deps_.config;
+  pb::Task task;
+  pb::Follow& follow = *task.mutable_follow();
+  follow.set_host(host_name());
+  follow.set_boot_id(boot_id());
+  follow.set_socket(config.socket_path);
+  follow.add_exempt_domains(config.control_domid);
+  follow.add_exempt_domains(config.store_domid);
+  follow.set_guest_burst_bytes(config.guest_burst_bytes);
+  follow.set_guest_bytes_per_day(config.guest_bytes_per_day);
+  follow.set_max_size(max_size_);
+  follow.set_restored_seq(start_info_.restored_seq);
+  follow.set_resync_from(start_info_.resync_from);
+  follow.set_missing_records(start_info_.missing_records);
+  follow.set_imported_seq(start_info_.imported_seq);
+  follow.set_skip_pending(skip_pending_);
+
+  auto child = deps_.env.make_directories(config.state_dir).and_then([&] {
+    return deps_.program.start(std::move(task));
+  });
+  if (!child) {
+    if (!std::exchange(start_failed_, true)) {
+      spdlog::error(
+          "cannot write history: {}. Xenstore is unaffected; the history resumes automatically "
+          "once the problem is fixed",
+          child.error().message);
+    }
+    status_.state = State::kFailing;
+    restart_at_ = Clock::now() + kStartRetryDelay;
+    return;
+  }
+  if (std::exchange(start_failed_, false)) spdlog::info("history resumed");
+  running_ = std::make_unique<Running>(
+      Running{.process = std::move(child->process), .channel = std::move(child->channel)});
+  running_->readable = deps_.loop.readable(running_->channel.fd(), [this] { receive(); });
+  running_->readable.enable();
+}
+
+void HistoryProcess::disconnect() {
+  running_->readable = {};
+  running_->channel = {};
+  running_->process.signal(SIGKILL);
+}
+
+void HistoryProcess::handle_exit(int wait_status) {
+  const bool was_stable = Clock::now() - running_->started_at > kStableAfter;
+  running_.reset();
+  if (wait_status == 0) {
+    // Unless it was asked to stop, the process has found that its repository was replaced.
+    is_finished_ = stop_timeout_.has_value();
+    return;
+  }
+  const bool was_killed = WIFSIGNALED(wait_status) && WTERMSIG(wait_status) == SIGKILL;
+  if (was_stable && !is_lagging()) failures_ = 0;
+  failures_ += was_killed ? 1 : kCrashFailures;
+  skip_pending_ = failures_ >= kSkipAfterFailures && is_lagging();
+  restart_at_ = Clock::now() + kFirstRestartDelay * (1U << std::min(failures_, kMaxDelayDoublings));
+  if (status_.state == State::kCrashing) return;
+  spdlog::error("the history process terminated with {} after #{}; restarting it",
+                supervisor::describe_status(wait_status), durable_seq());
+  if (failures_ < kCrashingAfterFailures) return;
+  status_.state = State::kCrashing;
+  spdlog::error(
+      "the history process keeps terminating, and is now restarted less often. Xenstore is "
+      "unaffected; the history will have a gap. Please report this bug and include {}",
+      deps_.config.history_dir());
+}
+
+// --- Messages ---------------------------------------------------------------
+
+void HistoryProcess::receive() {
+  for (int i = 0; i < kMessagesPerTurn && pid() != 0; ++i) {
+    pb::Report report;
+    Descriptor ignored;
+    const auto received = running_->channel.receive(report, ignored);
+    if (!received) return disconnect();
+    if (!*received) return;
+    running_->last_heard_at = Clock::now();
+    handle(report);
+  }
+}
+
+void HistoryProcess::handle(const pb::Report& report) {
+  if (report.has_log()) write_to_log(report.log());
+  if (report.has_progress()) handle_progress(report.progress());
+  if (report.has_find_segment()) reply_with_segment(report.find_segment());
+  if (report.has_get_snapshot()) running_->wants_snapshot = true;
+  advance_snapshot();
+  if (running_->reply || commands_.next() != nullptr) send_update();
+}
+
+void HistoryProcess::handle_progress(const pb::Progress& progress) {
+  status_.confinement = progress.confinement();
+  if (progress.has_durable_seq()) {
+    if (std::exchange(status_.durable_seq, progress.durable_seq()) != progress.durable_seq()) {
+      last_progress_at_ = Clock::now();
+      failures_ = 0;
+      skip_pending_ = false;
+    }
+    if (progress.is_resynchronised()) start_info_.resync_from = 0;
+    status_.commits = progress.commits();
+    status_.packs = progress.packs();
+    status_.over_quota_domains.clear();
+    for (const std::uint32_t domid : progress.over_quota_domains()) {
+      status_.over_quota_domains.push_back(static_cast<DomId>(domid));
+    }
+    status_.redact_written_bytes = progress.redact_written_bytes();
+    status_.redact_total_bytes = progress.redact_total_bytes();
+    commands_.update(progress);
+    deps_.on_durable(std::min(durable_seq(), deps_.journal.last_seq()));
+  }
+  if (progress.state() == pb::Progress::STATE_SUSPENDED) {
+    if (std::exchange(status_.state, State::kSuspended) != State::kSuspended) {
+      deps_.on_durable(deps_.journal.durable_seq());
+    }
+  } else if (failures_ < kCrashingAfterFailures || !is_lagging()) {
+    status_.state =
+        progress.state() == pb::Progress::STATE_WRITING ? State::kWriting : State::kFailing;
+  }
+}
+
+void HistoryProcess::reply_with_segment(Seq seq) {
+  pb::Reply& reply = running_->reply.emplace();
+  reply.set_next_reset(deps_.journal.next_reset(seq));
+  const auto segment = deps_.journal.find_segment(seq);
+  running_->reply_file = segment ? open_read_only(*segment) : Descriptor();
+  if (!segment) return;
+  reply.set_number(segment->info.number);
+  reply.set_seed(segment->info.seed);
+  reply.set_is_batched(segment->info.is_batched);
+  reply.set_last_seq(segment->info.last_seq);
+}
+
+void HistoryProcess::start_snapshot() {
+  snapshot_ = deps_.take_snapshot();
+  const auto write = [this]() -> Result<Descriptor> {
+    try {
+      return create_snapshot_file(*snapshot_);
+    } catch (const std::bad_alloc&) {
+      return os_error("cannot write a snapshot", ENOMEM);
+    }
+  };
+  const process::ScopedSignalBlock blocked;
+  try {
+    snapshot_file_ = std::async(std::launch::async, write);
+    running_->is_snapshot_started = true;
+  } catch (const std::system_error&) {
+    snapshot_.reset();  // The next tick() tries again.
+  }
+}
+
+void HistoryProcess::advance_snapshot() {
+  if (snapshot_ && snapshot_file_.wait_for(0s) == std::future_status::ready) {
+    auto file = snapshot_file_.get();
+    snapshot_.reset();
+    // A snapshot that was taken for an earlier process may be too old for this one.
+    if (pid() != 0 && std::exchange(running_->is_snapshot_started, false)) {
+      running_->wants_snapshot = false;
+      running_->reply.emplace().set_error(file ? "" : file.error().message);
+      running_->reply_file = file ? *std::move(file) : Descriptor();
+    }
+  }
+  if (!snapshot_ && pid() != 0 && running_->wants_snapshot) start_snapshot();
+}
+
+pb::Update HistoryProcess::make_update() const {
+  const config::Config& config = deps_.config;
+  pb::Update update;
+  update.set_durable_seq(deps_.journal.durable_seq());
+  for (const std::string& rule : config.redaction_rules()) update.add_redact(rule);
+  update.set_keep_free_percent(config.keep_free.percent);
+  update.set_keep_free_mib(config.keep_free.mib);
+  if (shares_file_system_with_journal_) {
+    update.set_journal_reserve(config.journal_max_bytes -
+                               std::min(config.journal_max_bytes, deps_.journal.bytes()));
+  }
+  update.set_tree_bytes(deps_.tree.bytes());
+  if (const CommandQueue::Command* command = commands_.next()) {
+    update.mutable_command()->set_id(command->id);
+    for (const std::string& arg : command->args) update.mutable_command()->add_args(arg);
+  }
+  if (stop_timeout_) update.set_stop_ms(static_cast<std::uint64_t>(stop_timeout_->count() / 20));
+  return update;
+}
+
+void HistoryProcess::send_update() {
+  if (pid() == 0) return;
+  pb::Update update = make_update();
+  std::string state = update.SerializeAsString();
+  if (state == running_->last_update && !publish_requested_ && !running_->reply) return;
+  update.set_publish(publish_requested_);
+  if (running_->reply) *update.mutable_reply() = *running_->reply;
+  if (const auto sent = running_->channel.send(update, running_->reply_file.get()); !sent) {
+    if (sent.error() != EMSGSIZE) return;  // receive() notices if the process has exited
+    spdlog::error("cannot write history: the redaction rules are too long");
+    return disconnect();
+  }
+  running_->last_update = std::move(state);
+  running_->reply.reset();
+  running_->reply_file.reset();
+  publish_requested_ = false;
+}
+
+}  // namespace vxs::daemon::history

@@ -1,0 +1,161 @@
+// The daemon's side of the history (docs/explanation/architecture.md, "History"). It runs
+// vxenstored-history, gives it access to the journal's segments, and restarts it if it exits or
+// hangs. Except in stop(), it never waits for that process.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <future>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "daemon/history/command_queue.hh"
+#include "daemon/history/history_program.hh"
+#include "daemon/history/protocol/snapshot.hh"
+#include "daemon/host/config/config.hh"
+#include "daemon/host/event_loop.hh"
+#include "store/base/env.hh"
+#include "store/journal/journal.hh"
+
+namespace vxs::daemon::history {
+
+namespace pb {
+class Reply;
+class Report;
+class Update;
+}  // namespace pb
+
+/// Describes changes that are missing from the repository at start-up for a reason other than lost
+/// journal records.
+struct HistoryStartInfo {
+  /// If the tree was restored from this repository, the sequence number that it was given. No
+  /// records are missing up to that number.
+  Seq restored_seq = 0;
+  /// Non-zero if the history was disabled for a while. The existing commits, which end just before
+  /// this sequence number, do not lead to the current state, so a snapshot commit is written next.
+  Seq resync_from = 0;
+  std::uint64_t missing_records = 0;  ///< Records created while the history was disabled.
+  /// Non-zero if this run starts from a state that was imported from another daemon, with this
+  /// sequence number.
+  Seq imported_seq = 0;
+};
+
+/// Main thread only.
+class HistoryProcess {
+ public:
+  using Clock = std::chrono::steady_clock;
+
+  /// The referenced objects must outlive the process.
+  struct Dependencies {
+    /// Changes to keep-free and the redaction rules take effect without a call.
+    const config::Config& config;
+    const HistoryProgram& program;
+    Env& env;  ///< Must refuse to create the state directory if another daemon owns it.
+    EventLoop& loop;
+    const store::Journal& journal;
+    const store::Tree& tree;  ///< The current tree.
+    /// Returns the newest durable state. The first call may return the state at
+    /// HistoryStartInfo::imported_seq instead.
+    std::function<Snapshot()> take_snapshot;
+    /// Reports that the history no longer needs the journal records up to this sequence number,
+    /// because they are in the repository or there is no disk space for them.
+    std::function<void(Seq)> on_durable;
+    /// The process is killed if it is silent for this long although it has records to write.
+    Clock::duration hang_timeout = std::chrono::seconds(60);
+  };
+
+  enum class State : std::uint8_t {
+    kWriting,
+    kFailing,  ///< The repository cannot be written, or the process cannot be started.
+    /// Disk space is low. The journal need not retain records: a single gap commit covers them once
+    /// space is available again.
+    kSuspended,
+    kCrashing,  ///< The process keeps terminating, even though its records have been skipped.
+  };
+  /// The last report of the process.
+  struct Status {
+    State state = State::kWriting;
+    Seq durable_seq = 0;  ///< The newest record in the repository.
+    std::uint64_t commits = 0, packs = 0;
+    std::vector<DomId> over_quota_domains;
+    std::uint64_t redact_written_bytes = 0, redact_total_bytes = 0;
+    std::uint32_t confinement = 0;
+  };
+
+  /// The first tick() starts the process.
+  HistoryProcess(Dependencies deps, HistoryStartInfo start_info);
+  /// Kills the process. The next one continues from the last published record.
+  ~HistoryProcess();
+  HistoryProcess(const HistoryProcess&) = delete;
+  HistoryProcess& operator=(const HistoryProcess&) = delete;
+
+  /// Tells the process about new records and restarts it if necessary. Call it a few times per
+  /// second.
+  void tick();
+  /// Publishes all records that are currently durable and stops the process. Waits at most
+  /// `timeout`, but gives up after a twentieth of that if thousands of records are still unread;
+  /// the next start processes the remaining records. Calls `pump` repeatedly while waiting.
+  void stop(std::chrono::milliseconds timeout, const std::function<void()>& pump);
+  /// Requests that all currently durable records be published promptly instead of within ten
+  /// seconds. Used when a client is about to read the history or a guest is waiting for journal
+  /// space.
+  void publish_soon();
+  /// See CommandQueue.
+  [[nodiscard]] std::uint64_t add_command(std::vector<std::string> args);
+  [[nodiscard]] std::string command_status(std::uint64_t id) const { return commands_.status(id); }
+
+  /// Returns false if callers should not wait for the history, because it is not being written or
+  /// has been stalled for a long time.
+  [[nodiscard]] bool is_progressing() const;
+  [[nodiscard]] const Status& status() const noexcept { return status_; }
+  [[nodiscard]] Seq durable_seq() const noexcept { return status_.durable_seq; }
+  /// Returns 0 while no process is running.
+  [[nodiscard]] pid_t pid() const noexcept;
+
+ private:
+  struct Running;
+
+  [[nodiscard]] bool is_lagging() const { return durable_seq() < deps_.journal.durable_seq(); }
+  void start();
+  /// Kills the process, which tick() then reaps.
+  void disconnect();
+  void handle_exit(int wait_status);
+
+  void receive();
+  void handle(const pb::Report& report);
+  void handle_progress(const pb::Progress& progress);
+  void reply_with_segment(Seq seq);
+  void start_snapshot();
+  /// Turns a finished snapshot into a reply, and starts one that has been requested.
+  void advance_snapshot();
+  [[nodiscard]] pb::Update make_update() const;
+  /// Sends the current state and any pending reply, unless the process already has them. If the
+  /// socket is full, a later call tries again.
+  void send_update();
+
+  Dependencies deps_;
+  HistoryStartInfo start_info_;
+  std::uint64_t max_size_;
+  bool shares_file_system_with_journal_;
+  Status status_;
+  CommandQueue commands_;
+  bool publish_requested_ = false;
+  std::optional<std::chrono::milliseconds> stop_timeout_;  ///< Set by stop().
+  bool is_finished_ = false;                               ///< The process has obeyed stop().
+  Clock::time_point last_progress_at_ = Clock::now();
+
+  std::unique_ptr<Running> running_;  ///< Null between processes.
+  Clock::time_point restart_at_{};
+  /// Weighs the exits since the history last advanced; see handle_exit().
+  unsigned failures_ = 0;
+  bool skip_pending_ = false;
+  bool start_failed_ = false;
+
+  std::optional<Snapshot> snapshot_;  ///< Read by the thread that produces snapshot_file_.
+  std::future<Result<Descriptor>> snapshot_file_;
+};
+
+}  // namespace vxs::daemon::history

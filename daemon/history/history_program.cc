@@ -1,0 +1,184 @@
+#include "daemon/history/history_program.hh"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <history.pb.h>
+#include <spdlog/spdlog.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <csignal>
+#include <filesystem>
+#include <utility>
+
+#include "daemon/host/process/elf_note.hh"
+#include "daemon/supervisor/protocol/message.hh"
+#include "protocol/escape.hh"
+#include "protocol/path.hh"
+#include "protocol/wire.hh"
+#include "store/base/version.hh"
+#include "store/state/seq_jump.hh"
+
+namespace vxs::daemon::history {
+namespace {
+
+constexpr const char* kFileName = "vxenstored-history";
+constexpr std::chrono::seconds kReadHeadTimeout{20};
+constexpr std::chrono::seconds kRestoreTimeout{240};
+constexpr int kQueryAttempts = 3;
+/// No history comes near this. The limit keeps sequence numbers from overflowing.
+constexpr Seq kMaxSeq = Seq{1} << 62U;
+
+Result<Descriptor> find_binary(Descriptor inherited, const std::string& directory) {
+  if (inherited && process::has_same_version(inherited.get())) return inherited;
+  const std::string path = directory + '/' + kFileName;
+  Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  if (!file) return os_error("cannot open", path, errno);
+  if (process::has_same_version(file.get())) return file;
+  return rejected(fmt::format("{} does not have the daemon's version, {}", path, version()));
+}
+
+/// Truncates `text` and replaces its control characters.
+std::string printable(std::string_view text) {
+  constexpr std::size_t kMaxBytes = 4096;
+  std::string result(text.substr(0, kMaxBytes));
+  std::ranges::replace_if(
+      result, [](unsigned char byte) { return byte < ' ' || byte == 0x7F; }, '?');
+  return result;
+}
+
+/// Error::code is ETIMEDOUT if the process is still running.
+Result<pb::Answer> await_answer(Channel& channel, std::chrono::seconds timeout) {
+  using Clock = std::chrono::steady_clock;
+  for (const auto deadline = Clock::now() + timeout; Clock::now() < deadline;) {
+    pb::Report report;
+    Descriptor ignored;
+    if (!VXS_TRY(channel.receive(report, ignored))) channel.wait_readable(std::chrono::seconds(1));
+    if (report.has_log()) write_to_log(report.log());
+    if (report.has_answer()) return report.answer();
+  }
+  return io_error(fmt::format("{} did not answer within {} s", kFileName, timeout.count()),
+                  ETIMEDOUT);
+}
+
+}  // namespace
+
+HistoryProgram::HistoryProgram(const config::Config& config, Descriptor inherited,
+                               const std::string& directory)
+    : repository_(config.history_dir()), binary_(find_binary(std::move(inherited), directory)) {}
+
+std::string HistoryProgram::own_directory() {
+  std::error_code ignored;
+  return std::filesystem::read_symlink("/proc/self/exe", ignored).parent_path();
+}
+
+Result<HistoryProgram::Child> HistoryProgram::start(pb::Task task, int file) const {
+  if (!binary_) return tl::unexpected(binary_.error());
+  std::array<int, 2> fds{};
+  if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds.data()) != 0) {
+    return os_error("cannot create a socket pair", errno);
+  }
+  Channel channel{Descriptor(fds[0])};
+  const Descriptor child_end(fds[1]);
+  task.set_repository(repository_);
+  if (const auto sent = channel.send(task, file); !sent) {
+    return os_error("cannot send a message to", kFileName, sent.error());
+  }
+  // The path is only tried if the descriptor cannot be executed, and must not be found in PATH.
+  Subprocess process = VXS_TRY(Subprocess::start({.arguments = {kFileName},
+                                                  .program = std::string("/dev/null/") + kFileName,
+                                                  .program_fd = binary_->get(),
+                                                  .descriptors = {{STDIN_FILENO, child_end.get()}},
+                                                  .parent_death_signal = SIGKILL}));
+  return Child{std::move(process), std::move(channel)};
+}
+
+Result<pb::Answer> HistoryProgram::query(const pb::Task& task, int file) const {
+  Child child = VXS_TRY(start(task, file));
+  auto answer =
+      await_answer(child.channel, task.has_restore() ? kRestoreTimeout : kReadHeadTimeout);
+  if (answer && answer->has_error()) return io_error(printable(answer->error()));
+  child.process.signal(SIGKILL);
+  if (answer) return answer;
+  if (answer.error().code == ETIMEDOUT) {
+    (void)std::move(child.process).release();  // It may be blocked in the kernel.
+    return answer;
+  }
+  return io_error(fmt::format("{} terminated with {}", kFileName,
+                              supervisor::describe_status(child.process.wait())),
+                  EAGAIN);
+}
+
+namespace {
+
+/// Repeats a query whose process terminated, because it may have been killed from outside.
+template <typename Query>
+auto with_retries(const Query& query) {
+  for (int attempt = 1;; ++attempt) {
+    auto result = query();
+    if (result || result.error().code != EAGAIN || attempt == kQueryAttempts) return result;
+  }
+}
+
+}  // namespace
+
+Result<Seq> HistoryProgram::newest_seq() const {
+  if (::access((repository_ + "/HEAD").c_str(), F_OK) != 0) return Seq{0};
+  pb::Task task;
+  task.mutable_read_head();
+  const Seq seq = VXS_TRY(with_retries([&] { return query(task); })).seq();
+  if (seq > kMaxSeq) return damaged(fmt::format("invalid sequence number {}", seq));
+  return seq;
+}
+
+Result<std::string> HistoryProgram::newest_boot_id() const {
+  pb::Task task;
+  task.mutable_read_head()->set_with_boot_id(true);
+  return with_retries([&] { return query(task); }).map([](const pb::Answer& answer) {
+    return answer.boot_id();
+  });
+}
+
+Result<Snapshot> HistoryProgram::restore(const Snapshot& older, store::TreeStats& stats,
+                                         store::PermTable& perms) const {
+  const Seq history_seq = VXS_TRY(newest_seq());
+  pb::Task task;
+  task.mutable_restore();
+  Snapshot restored = VXS_TRY(with_retries([&]() -> Result<Snapshot> {
+    const Descriptor file = VXS_TRY(create_snapshot_file(older));
+    VXS_TRY(query(task, file.get()));
+    return read_snapshot(file, stats, perms);
+  }));
+  VXS_TRY(validate_restored(restored, history_seq));
+  return restored;
+}
+
+void write_to_log(const pb::Log& log) {
+  auto level = spdlog::level::info;
+  if (log.level() == pb::Log::LEVEL_WARNING) level = spdlog::level::warn;
+  if (log.level() == pb::Log::LEVEL_ERROR) level = spdlog::level::err;
+  spdlog::log(level, "{}", printable(log.text()));
+}
+
+Result<void> validate_restored(const Snapshot& snapshot, Seq newest_seq) {
+  if (snapshot.seq <= newest_seq || snapshot.seq - newest_seq > store::kSeqJump) {
+    return damaged(fmt::format("the restored tree is at #{}, but the history ends at #{}",
+                               snapshot.seq, newest_seq));
+  }
+  Result<void> result;
+  std::string scratch;
+  snapshot.tree.walk([&](std::string_view path, const store::Node& node) {
+    if (!protocol::canonicalize_path(path, {.is_privileged = true}, scratch) ||
+        node.value().size() > protocol::kMaxPayload || node.generation() > snapshot.seq) {
+      result = damaged("the restored tree has the invalid node " + protocol::escaped(path));
+    }
+    return result.has_value();
+  });
+  return result;
+}
+
+}  // namespace vxs::daemon::history
