@@ -408,7 +408,11 @@ void Daemon::run_iteration() {
   }
   transports_->flush();  // sends replies and watch events
   if (rings_) update_throttling();
-  if (journal().wants_preparation()) journal().prepare();
+  if (journal().wants_preparation()) {
+    journal().prepare();
+    checkpoints_->start_if_due();  // a flood can fill the journal between housekeeping runs
+    deferred_work_due_ = true;
+  }
   if (deferred_work_due_) run_deferred_work();
 }
 

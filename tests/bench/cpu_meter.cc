@@ -5,6 +5,7 @@
 #include <fstream>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "tests/bench/error.hh"
 
@@ -12,7 +13,16 @@ namespace vxs::bench {
 
 namespace {
 
-std::uint64_t process_clock_ns(pid_t pid) {
+// Returns `pid` and its children, such as vxenstored's history process.
+std::vector<pid_t> with_children(pid_t pid) {
+  const std::string id = std::to_string(pid);
+  std::ifstream children("/proc/" + id + "/task/" + id + "/children");
+  std::vector<pid_t> pids{pid};
+  for (pid_t child = 0; children >> child;) pids.push_back(child);
+  return pids;
+}
+
+std::uint64_t own_clock_ns(pid_t pid) {
   clockid_t clock{};
   timespec now{};
   if (::clock_getcpuclockid(pid, &clock) != 0 || ::clock_gettime(clock, &now) != 0) {
@@ -20,6 +30,12 @@ std::uint64_t process_clock_ns(pid_t pid) {
   }
   return static_cast<std::uint64_t>(now.tv_sec) * 1'000'000'000U +
          static_cast<std::uint64_t>(now.tv_nsec);
+}
+
+std::uint64_t process_clock_ns(pid_t pid) {
+  std::uint64_t total = 0;
+  for (const pid_t process : with_children(pid)) total += own_clock_ns(process);
+  return total;
 }
 
 struct SchedStat {
@@ -70,15 +86,19 @@ bool wait_until_idle(pid_t pid, int settle_ms, int timeout_ms) {
 }
 
 std::uint64_t read_rss_bytes(pid_t pid) {
-  std::ifstream file("/proc/" + std::to_string(pid) + "/status");
-  std::string token;
-  while (file >> token) {
-    if (token != "VmRSS:") continue;
+  std::uint64_t total_kib = 0;
+  for (const pid_t process : with_children(pid)) {
+    std::ifstream file("/proc/" + std::to_string(process) + "/status");
     std::uint64_t kib = 0;
-    file >> kib;
-    return kib * 1024;
+    for (std::string token; file >> token;) {
+      if (token == "VmRSS:") file >> kib;
+    }
+    if (kib == 0 && process == pid) {
+      throw BenchError("cannot read the RSS of pid " + std::to_string(pid));
+    }
+    total_kib += kib;
   }
-  throw BenchError("cannot read the RSS of pid " + std::to_string(pid));
+  return total_kib * 1024;
 }
 
 }  // namespace vxs::bench

@@ -9,7 +9,7 @@ namespace vxs::bench {
 
 struct CpuTimes {
   std::uint64_t main_ns = 0;  // Main thread only (first field of /proc/PID/task/PID/schedstat).
-  std::uint64_t all_ns = 0;   // All threads, including those that have exited.
+  std::uint64_t all_ns = 0;   // All threads, including those that have exited, and all children.
 };
 
 // Throws BenchError if the process has exited. `all_ns` comes from the process CPU clock, which has

@@ -97,7 +97,7 @@ TEST(PoisonRequest, Bug_ExternalKillsAreNotBlamedOnRequest) {
   EXPECT_GE(std::filesystem::file_size(directory.path() + "/kills"), 3U);
 }
 
-/// Runs a daemon whose history thread crashes on the planted bug.
+/// Runs a daemon whose history process crashes on the planted bug.
 class HistoryCrash : public testing::Test {
  protected:
   static VxenstoredOptions options(bool with_bug) {
@@ -112,6 +112,9 @@ class HistoryCrash : public testing::Test {
       return status.find(line) != std::string::npos;
     });
   }
+  static std::size_t count_history_exits(const SupervisedDaemon& supervisor) {
+    return count_crashes(supervisor, "the history process terminated");
+  }
   static constexpr const char* kTrigger = "trigger for the planted bug";
 };
 
@@ -123,32 +126,27 @@ TEST_F(HistoryCrash, WritesGapAfterRecordCrashesWriterTwice) {
   client.send_bytes(support::encode({support::kWrite, 1, 0, zstrings({"/c"}) + kTrigger}) +
                     support::encode({support::kWrite, 2, 0, zstrings({"/c"}) + "fine"}));
   for (int i = 0; i < 2; ++i) ASSERT_EQ(client.reply().error(), "");
-  EXPECT_TRUE(eventually([&] { return count_crashes(supervisor) >= 2; }));
+  EXPECT_TRUE(eventually([&] { return count_history_exits(supervisor) >= 2; }));
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/d"}) + "after").error(), "");
   EXPECT_TRUE(wait_for_status(client, "history-lag: 0\n")) << supervisor.output();
   EXPECT_TRUE(wait_for_status(client, "history: ok\n")) << supervisor.output();
-  EXPECT_EQ(count_crashes(supervisor), 2U) << supervisor.output();
-  const std::string gap = "as a single gap commit (writing these records crashed the daemon twice)";
+  EXPECT_EQ(count_history_exits(supervisor), 2U) << supervisor.output();
+  EXPECT_EQ(count_crashes(supervisor), 0U) << supervisor.output();
+  const std::string gap = "as a single gap commit (the history process crashed on these records)";
   EXPECT_TRUE(eventually([&] { return supervisor.output().find(gap) != std::string::npos; }))
       << supervisor.output();
   EXPECT_EQ(client.call(support::kRead, zstrings({"/c"})).payload, "fine");
 }
 
-TEST_F(HistoryCrash, RepeatedCrashesDisableHistoryUntilCleanShutdown) {
+TEST_F(HistoryCrash, RepeatedCrashesAreReportedUntilTheCauseIsGone) {
   SupervisedDaemon supervisor(options(true));
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kTrigger).error(), "");
   EXPECT_TRUE(wait_for_status(client, "history: crashed\n")) << supervisor.output();
-  expect_crashes(supervisor, 3);
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "fine").error(), "");
-  const auto status = supervisor.terminate();
-  ASSERT_TRUE(status.has_value());
-  EXPECT_EQ(*status, 0);
-
-  supervisor.restart();
-  WireClient new_client(supervisor.socket_path());
-  EXPECT_EQ(new_client.call(support::kRead, zstrings({"/c"})).payload, "fine");
-  EXPECT_TRUE(wait_for_status(new_client, "history-lag: 0\n")) << supervisor.output();
+  EXPECT_TRUE(wait_for_status(client, "history: ok\n")) << supervisor.output();
+  EXPECT_TRUE(wait_for_status(client, "history-lag: 0\n")) << supervisor.output();
+  EXPECT_EQ(count_crashes(supervisor), 0U) << supervisor.output();
 }
 
 // External kills are not blamed on a record, even if they repeatedly occur at the same one.

@@ -1,4 +1,4 @@
-# `ninja static_programs` links fully static versions of vxenstored, vxenstored-supervise and vxs
+# `ninja static_programs` links fully static versions of the daemon's programs and of vxs
 # from the same object files. They are for hosts with older libraries (`tools/package static`).
 
 # vxs_or_static(NAME PACKAGE ARCHIVES...): makes static binaries link ARCHIVES, from the Debian
@@ -19,7 +19,7 @@ endforeach()
 
 # Use -static-pie rather than -static, which makes the first exception in a process take 5 ms to
 # sort the unwind table. The linker's warnings about NSS functions are harmless: see nss_config.cc.
-foreach(program vxenstored vxenstored-supervise vxs)
+foreach(program vxenstored vxenstored-history vxenstored-supervise vxs)
   add_executable(${program}-static EXCLUDE_FROM_ALL
     ${CMAKE_CURRENT_LIST_DIR}/linked_in/nss_config.cc $<TARGET_OBJECTS:${program}>)
   get_target_property(libraries ${program} LINK_LIBRARIES)

@@ -88,7 +88,9 @@ bool Pidfd::has_exited() const {
   return poll(&entry, 1, 0) == 1;
 }
 
-void Pidfd::kill9() const { (void)syscall(SYS_pidfd_send_signal, fd_, SIGKILL, nullptr, 0); }
+void Pidfd::signal(int number) const {
+  (void)syscall(SYS_pidfd_send_signal, fd_, number, nullptr, 0);
+}
 
 Host::Host(const Options& options, const std::string& machine)
     : supervised_(options.supervised), process_(process_options(options, machine)) {}
@@ -110,6 +112,11 @@ Pidfd Host::newest_child() const {
   pid_t newest = -1;
   for (pid_t child = 0; children >> child;) newest = child;
   return newest > 0 ? Pidfd(newest) : Pidfd();
+}
+
+Pidfd Host::history_process() const {
+  pid_t child = 0;
+  return open_child_list(daemon().pid()) >> child ? Pidfd(child) : Pidfd();
 }
 
 std::optional<pid_t> Host::supervisor() const {

@@ -3,6 +3,7 @@
 
 #include <sys/types.h>
 
+#include <csignal>
 #include <optional>
 #include <string>
 
@@ -27,7 +28,8 @@ class Pidfd {
   [[nodiscard]] int fd() const { return fd_; }
   [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] bool has_exited() const;
-  void kill9() const;
+  void signal(int number) const;
+  void kill9() const { signal(SIGKILL); }
 
  private:
   int fd_ = -1;
@@ -47,6 +49,9 @@ class Host {
   [[nodiscard]] std::string socket_path() const { return process_.socket_path(); }
   // Returns the current daemon process, or an empty Pidfd if none is running.
   [[nodiscard]] Pidfd daemon() const;
+  // Returns the daemon's history process, or an empty Pidfd if none is running.
+  [[nodiscard]] Pidfd history_process() const;
+  [[nodiscard]] std::string history_dir() const { return process_.history_dir(); }
   [[nodiscard]] std::optional<pid_t> supervisor() const;
   // Returns the supervisor's most recent child, whichever binary it is running.
   [[nodiscard]] Pidfd newest_child() const;

@@ -4,6 +4,7 @@
 #include <stdexcept>
 #include <thread>
 
+#include "tests/support/history/repository.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/store_dump.hh"
 
@@ -36,7 +37,9 @@ Soak::Soak(const Options& options)
     : options_(options),
       machine_(options.guests == 0 ? nullptr : std::make_unique<support::FakeMachine>()),
       host_(options, machine_ ? machine_->dir() : ""),
+      history_killer_(host_, options.seed),
       daemon_leaks_("the daemon", kDaemonSlack),
+      history_leaks_("the history process", kDaemonSlack),
       supervisor_leaks_("the supervisor", kSupervisorSlack) {
   WireClient client(host_.socket_path());
   ClientPoolConfig config;
@@ -106,6 +109,7 @@ void Soak::run() {
       continue;
     }
     killer_->run_once(now);
+    history_killer_.run_once(now);
     if (pool_->shared_state().kills >= next_check && killer_->is_serving()) {
       run_full_check();
       next_check = pool_->shared_state().kills + options_.check_interval;
@@ -118,6 +122,7 @@ void Soak::run() {
 }
 
 void Soak::run_full_check() {
+  history_killer_.resume();
   quiesce();
   {
     WireClient client(host_.socket_path());
@@ -131,6 +136,7 @@ void Soak::run_full_check() {
     check_daemon_counts(client);
   }
   wait_for_history_idle();
+  check_history();
   sample_resources();
   ++full_checks_;
   pool_->set_quiescing(false);
@@ -198,16 +204,26 @@ void Soak::wait_for_history_idle() {
     std::this_thread::sleep_for(milliseconds(50));
   }
   std::this_thread::sleep_for(kHistorySettleTime);
-  // On a busy machine the history thread may still be compacting packs, or may have closed them but
-  // not yet freed its memory.
-  const pid_t pid = host_.daemon().pid();
-  while (count_open_files(pid, "/history.git/objects/") != 0 ||
-         !is_thread_sleeping(pid, "vxs-history")) {
+  // On a busy machine the process may still be compacting packs, or may have closed them but not
+  // yet freed its memory.
+  const auto is_idle = [](pid_t pid) {
+    return count_open_files(pid, "/history.git/objects/") == 0 &&
+           is_thread_sleeping(pid, "vxs-history");
+  };
+  while (!is_idle(host_.history_process().pid())) {
     if (Clock::now() - begin > 2 * pool_->shared_state().timeout) {
-      throw Violation("timed out waiting for the history thread to become idle");
+      throw Violation("timed out waiting for the history process to become idle");
     }
     std::this_thread::sleep_for(milliseconds(50));
   }
+}
+
+void Soak::check_history() {
+  WireClient client(host_.socket_path());
+  // A guest over its history quota has its values omitted, which the history also records.
+  if (host_.count_in_output("exceeded its history quota") != 0) return;
+  const std::string error = compare_with_history(host_.history_dir(), dump_store(client));
+  if (!error.empty()) throw Violation(error);
 }
 
 void Soak::sample_resources() {
@@ -220,6 +236,7 @@ void Soak::sample_resources() {
     if (const auto error = detector.add(*usage, clients); !error.empty()) throw Violation(error);
   };
   add(daemon_leaks_, host_.daemon().pid());
+  add(history_leaks_, host_.history_process().pid());
   if (const auto supervisor = host_.supervisor()) add(supervisor_leaks_, *supervisor);
 }
 
@@ -234,7 +251,8 @@ std::string Soak::summary() const {
       "\nlongest wait for a reply per kill: " + format_distribution(pauses.max_waits()) +
       (toolstack_ ? "; guests: " + format_distribution(pool_->guest_pauses().max_waits()) : "") +
       "\ntime from kill to recovery: " + format_distribution(pauses.recovery_times()) + '\n' +
-      daemon_leaks_.summary();
+      daemon_leaks_.summary() + '\n' + history_leaks_.summary() + '\n' + history_killer_.summary() +
+      ", " + std::to_string(host_.count_in_output("as a single gap commit")) + " gaps";
   if (toolstack_) text += '\n' + toolstack_->format_statistics();
   if (options_.supervised) text += '\n' + supervisor_leaks_.summary();
   return text;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "tests/crash/preserved/client_pool.hh"
+#include "tests/crash/preserved/history_killer.hh"
 #include "tests/crash/preserved/host.hh"
 #include "tests/crash/preserved/killer.hh"
 #include "tests/crash/preserved/options.hh"
@@ -46,6 +47,9 @@ class Soak {
   void check_pairs(support::WireClient& client);
   void check_daemon_counts(support::WireClient& client);
   void wait_for_history_idle();
+  // Checks that the newest commit has the store's tree. A change that the history dropped without a
+  // gap commit, which is a snapshot, would make them differ.
+  void check_history();
   void sample_resources();
 
   Options options_;
@@ -56,7 +60,8 @@ class Soak {
   std::unique_ptr<Toolstack> toolstack_;
   std::unique_ptr<ClientPool> pool_;
   std::unique_ptr<Killer> killer_;
-  LeakDetector daemon_leaks_, supervisor_leaks_;
+  HistoryKiller history_killer_;
+  LeakDetector daemon_leaks_, history_leaks_, supervisor_leaks_;
   std::uint64_t full_checks_ = 0;
   Clock::duration duration_{};
 };

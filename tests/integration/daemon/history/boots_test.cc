@@ -1,12 +1,11 @@
-// Tests how the history thread processes a journal that spans several host boots, each of which
+// Tests how the history process processes a journal that spans several host boots, each of which
 // started with an empty tree.
-#include <atomic>
 #include <chrono>
 #include <fstream>
 #include <thread>
 
-#include "daemon/history/history_thread.hh"
 #include "store/journal/writer/open_journal.hh"
+#include "tests/integration/daemon/history/history_driver.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/history/history_fixture.hh"
@@ -55,30 +54,23 @@ class BootsTest : public ::testing::Test {
     return text.find("aggregate-pending") != std::string::npos;
   }
 
-  // Runs a history thread until it has caught up. With `stop_immediately`, a clean shutdown is
-  // requested right after the thread starts.
-  void run_history_thread(bool stop_immediately = false) {
-    daemon::HistoryThread thread(
-        *env_,
-        {.repository = repository_, .host = "host", .boot_id = options_.boot_id, .version = "0"},
-        *journal_,
-        {.post = [](const auto& task) { task(); },
-         .pin =
-             [this] {
-               EXPECT_TRUE(lost_aggregate_) << "the journal is complete, so no snapshot is needed";
-               ++pin_count_;
-               return daemon::HistorySnapshot{.tree = &*tree_, .seq = journal_->last_seq()};
-             },
-         .unpin = [this] { --pin_count_; },
-         .on_durable = [this](Seq seq) { journal_->history_done(seq); },
-         .log = [](bool error, const std::string& message) { EXPECT_FALSE(error) << message; }});
-    thread.start();
-    if (stop_immediately) return thread.stop(60'000, [] {});
-    EXPECT_TRUE(support::eventually([&] {
-      return thread.durable_seq() == journal_->last_seq() && !aggregate_pending() &&
-             pin_count_ == 0;
-    })) << pin_count_
-        << " trees are pinned";
+  // Runs a history process until it has caught up. With `stop_immediately`, a clean shutdown is
+  // requested right after the process starts.
+  void run_history(bool stop_immediately = false) {
+    config::Config config;
+    config.state_dir = dir_.path();
+    config.journal_dir = options_.directory;
+    config.journal_max_bytes = 0;
+    daemon::history::HistoryDriver history(config, *journal_, *tree_);
+    if (stop_immediately) {
+      history.stop();
+    } else {
+      EXPECT_TRUE(history.run_until(
+          [&] { return history->durable_seq() == journal_->last_seq() && !aggregate_pending(); }));
+    }
+    EXPECT_TRUE(lost_aggregate_ || history.snapshot_count() == 0)
+        << "the journal is complete, so no snapshot is needed";
+    for (const std::string& line : history.log()) EXPECT_TRUE(line.starts_with("info")) << line;
   }
 
   support::TempDir dir_{"/dev/shm"};
@@ -90,8 +82,7 @@ class BootsTest : public ::testing::Test {
   std::optional<store::Tree> tree_;
   store::JournalOptions options_;
   std::unique_ptr<store::Journal> journal_;
-  std::atomic<bool> lost_aggregate_ = false;
-  std::atomic<int> pin_count_ = 0;
+  bool lost_aggregate_ = false;
 };
 
 // Regression test: only the first daemon after a reboot knew where the previous boot's state ended.
@@ -99,12 +90,12 @@ class BootsTest : public ::testing::Test {
 // to the history's tree.
 TEST_F(BootsTest, Bug_RecordsEveryRebootEvenIfItsDaemonCrashed) {
   boot("one", "/a");
-  run_history_thread();
+  run_history();
   boot("two", "/a");
   boot("three", "/lost", true);
   boot("three", "/b");
   boot("four", "/a");
-  run_history_thread();
+  run_history();
   EXPECT_EQ(git_ok(repository_, "log --reverse --format='%s|%(trailers:key=Boot,valueonly)' main"),
             "dom0: create /a v|one\n\n"
             "reset: empty tree at #3: host rebooted|two\n\n"
@@ -127,7 +118,7 @@ TEST_F(BootsTest, KeepsEmptyFirstSegmentUntilHistoryHasRecordedReset) {
   journal_->history_done(10);
   boot("one", "/a");
   EXPECT_EQ(journal_->last_seq(), 1002U);
-  run_history_thread();
+  run_history();
   EXPECT_EQ(git_ok(repository_, "log --reverse --format=%s main"),
             "reset: empty tree at #1001: earlier history is unavailable\ndom0: create /a v\n");
 }
@@ -135,7 +126,7 @@ TEST_F(BootsTest, KeepsEmptyFirstSegmentUntilHistoryHasRecordedReset) {
 // The recovery commit must be published even though no further record arrives.
 TEST_F(BootsTest, RecoversLostAggregateWithoutNewRecord) {
   boot("one", "/a");
-  run_history_thread();
+  run_history();
   for (const bool stop_immediately : {false, true}) {
     const std::string path = stop_immediately ? "/c" : "/b";
     ASSERT_TRUE(tree_->apply({.kind = store::ChangeKind::kCreate,
@@ -145,7 +136,7 @@ TEST_F(BootsTest, RecoversLostAggregateWithoutNewRecord) {
                               .perms = default_perms_},
                              journal_->last_seq()));
     lose_aggregate();
-    run_history_thread(stop_immediately);
+    run_history(stop_immediately);
     EXPECT_FALSE(aggregate_pending());
     EXPECT_EQ(git_ok(repository_, "cat-file blob main:" + path.substr(1)), "aggregated\n");
   }
@@ -154,10 +145,10 @@ TEST_F(BootsTest, RecoversLostAggregateWithoutNewRecord) {
 // A snapshot that was pinned to recover the aggregate commit is obsolete after the reboot.
 TEST_F(BootsTest, RebootWithLostAggregateLeavesNoTreePinned) {
   boot("one", "/a");
-  run_history_thread();
+  run_history();
   lose_aggregate();
   boot("two", "/b");
-  run_history_thread();
+  run_history();
   EXPECT_EQ(git_ok(repository_, "ls-tree --name-only main"), ".meta\n.special\nb\n");
 }
 

@@ -41,6 +41,8 @@ class SupervisorReexec : public testing::Test {
     fs::copy_file(std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored",
                   program_ + ".new");
     fs::rename(program_ + ".new", program_);
+    fs::copy_file(std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored-history",
+                  program_ + "-history", fs::copy_options::skip_existing);
   }
   [[nodiscard]] pid_t pid() const {
     pid_t supervisor = 0;

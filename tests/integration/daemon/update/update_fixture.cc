@@ -107,6 +107,11 @@ std::string LiveUpdate::copy_vxenstored(const std::string& name) const {
   const char* const override_path = std::getenv("VXS_UPDATE_TO");
   std::filesystem::copy_file(override_path ? override_path : build_dir() + "/daemon/vxenstored",
                              copy);
+  if (override_path != nullptr) {
+    std::filesystem::copy_file(std::string(override_path) + "-history",
+                               supervisor.dir() + "/vxenstored-history",
+                               std::filesystem::copy_options::skip_existing);
+  }
   return copy;
 }
 

@@ -35,6 +35,8 @@ def vxenstored_files(build, vxenstored, vxs):
         "/usr/sbin/vxenstored": Path(vxenstored or build / "daemon/vxenstored"),
         "/usr/bin/vxs": Path(vxs or build / "tools/vxs"),
     }
+    daemon = files["/usr/sbin/vxenstored"]
+    files["/usr/sbin/vxenstored-history"] = daemon.with_name("vxenstored-history")
     for path in files.values():
         if not path.is_file():
             raise SetupError(
