@@ -13,7 +13,7 @@ build_packages=(
   g++ cmake ninja-build ccache pkg-config git
   libgit2-dev libprotobuf-dev protobuf-compiler libevent-dev libcli11-dev libtomlplusplus-dev
   libpcre2-dev libmbedtls-dev libspdlog-dev libfmt-dev libexpected-dev nlohmann-json3-dev libssl-dev zlib1g-dev
-  libxen-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev
+  libseccomp-dev libxen-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev
   xenstore-utils python3 python3-pyxs)
 
 # For tools/check: the stock daemons for comparison, manual page checks, packet traces and shell

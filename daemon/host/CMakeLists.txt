@@ -1,4 +1,5 @@
 add_subdirectory(config)
+add_subdirectory(confinement)
 add_subdirectory(logging)
 add_subdirectory(process)
 

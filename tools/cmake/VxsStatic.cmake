@@ -12,6 +12,7 @@ function(vxs_or_static name package)
   set_target_properties(PkgConfig::${name} PROPERTIES INTERFACE_LINK_LIBRARIES
     "$<IF:$<BOOL:$<TARGET_PROPERTY:VXS_IS_STATIC>>,${archives},${shared}>")
 endfunction()
+vxs_or_static(libseccomp libseccomp-dev seccomp)
 vxs_or_static(zlib zlib1g-dev z)
 foreach(name xencall xenevtchn xengnttab xenstore)
   vxs_or_static(${name} libxen-dev ${name} xentoollog xentoolcore)

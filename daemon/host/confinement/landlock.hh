@@ -1,0 +1,37 @@
+// Restricts file access and signals with Landlock. See landlock(7).
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace vxs::confinement {
+
+/// Each value includes reading files.
+enum class Access : std::uint8_t {
+  kRead,
+  kList,            ///< List directories.
+  kExecute,         ///< Execute files.
+  kDevice,          ///< Write to files, and use ioctl() on devices.
+  kWrite,           ///< Write, create and remove regular files.
+  kOwn,             ///< kList and kWrite, and create, remove and move files and directories.
+  kOwnWithSockets,  ///< kOwn, and create sockets and symbolic links.
+};
+
+/// Access to one file, or to everything below a directory.
+struct Grant {
+  std::string path;
+  Access access;
+};
+
+struct LandlockResult {
+  bool files = false;
+  bool signals = false;
+};
+
+/// Denies the calling thread all file access except `grants`, and all signals to processes other
+/// than its own and its future children. Ignores paths that cannot be opened. Descriptors that are
+/// already open are unaffected. Requires no_new_privs. Returns what the kernel enforces.
+[[nodiscard]] LandlockResult restrict_files(const std::vector<Grant>& grants);
+
+}  // namespace vxs::confinement
