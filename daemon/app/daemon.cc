@@ -14,10 +14,12 @@
 #include "daemon/app/maintenance/status_command.hh"
 #include "daemon/app/startup/connections.hh"
 #include "daemon/app/startup/initial_tree.hh"
+#include "daemon/app/startup/self_confinement.hh"
 #include "daemon/app/startup/shutdown_marker.hh"
 #include "daemon/app/startup/xen_setup.hh"
 #include "daemon/client/status.hh"
 #include "daemon/host/host_info.hh"
+#include "daemon/host/logging/log.hh"
 #include "daemon/transport/quorum.hh"
 #include "daemon/update/stock_update.hh"
 #include "store/base/crash_point.hh"
@@ -31,6 +33,8 @@ constexpr std::int64_t kHousekeepingIntervalUs = 250'000;
 constexpr std::int64_t kFileCheckIntervalUs = 2'000'000;
 /// Interval between rebase steps while open transactions hold too much snapshot memory.
 constexpr std::int64_t kRebaseIntervalUs = 10'000;
+/// EX_TEMPFAIL. The supervisor restarts the daemon after any status other than 0.
+constexpr int kRestartStatus = 75;
 constexpr std::int64_t kHistoryStopTimeoutMs = 5000;
 
 }  // namespace
@@ -61,17 +65,28 @@ Result<std::unique_ptr<Daemon>> Daemon::create(const config::Config& config,
                                                supervisor::Client* supervisor,
                                                supervisor::InheritedState inherited) {
   std::unique_ptr<Daemon> daemon(new Daemon(config, listener, std::move(exit_process), supervisor));
+  VXS_TRY(daemon->confine(xen.present));
+  times.mark("confinement");
   VXS_TRY(daemon->recover(xen, inherited, times));
   VXS_TRY(daemon->start_services(times));
   return daemon;
 }
 
-Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::InheritedState& inherited,
-                             StartTimes& times) {
-  VXS_TRY(update_.load_marker(inherited));
+/// Runs before any ring, session or journal record is read.
+Result<void> Daemon::confine(bool xen) {
+  // A confined process cannot connect to a socket.
   if (config_.durability == store::Durability::kQuorum) {
     lease_ = VXS_TRY(Lease::connect(config_.run_dir));
   }
+  confinement_ = confine_self(config_, xen, {});
+  logging::release();
+  if (confinement_.landlock) access_ = AccessMonitor(config_, xen);
+  return {};
+}
+
+Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::InheritedState& inherited,
+                             StartTimes& times) {
+  VXS_TRY(update_.load_marker(inherited));
   journal_loss_.load_previous(inherited);
   if (xen.present) {
     hypervisor_ = VXS_TRY(open_xen(config_, domains_, supervisor_, inherited, xen.required));
@@ -83,6 +98,7 @@ Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::Inheri
   report_poison_requests(describe_previous_exit(inherited));
   times.mark("sessions");
 
+  VXS_TRY(restore_rescued_state(directories_.env(), config_));
   Recovery recovery(
       {.config = config_,
        .env = directories_.env(),
@@ -315,6 +331,7 @@ void Daemon::add_control_commands() {
                                   .session_area = sessions_->area(),
                                   .trace = trace_,
                                   .poison_reports = poison_reports_,
+                                  .confinement = confinement_,
                                   .start_number = start_number(),
                                   .supervisor = supervisor_,
                                   .rings = rings_.get(),
@@ -365,11 +382,24 @@ void Daemon::start_supervisor_client() {
     if (!sessions_->are_preserved() || !client_id) supervisor_->release(name);
     if (client_id) sockets_->on_accepted(*client_id, std::move(fd));
   };
+  const auto on_exited = [this] {
+    if (supervisor_->managed()) return;    // The service manager restarts both processes.
+    listener_.register_with_supervisor();  // shows this process's pid to new clients
+    sockets_->accept_directly();
+    publish_pid();
+  };
   const auto on_replaced = [this] {
     spdlog::info("connected to a new supervisor (pid {})", supervisor_->supervisor_pid());
-    hooks_.write_pid_file(supervisor_->supervisor_pid());
+    publish_pid();
   };
-  supervisor_->start(loop_, {.accepted = on_accepted, .exited = {}, .replaced = on_replaced});
+  supervisor_->start(loop_,
+                     {.accepted = on_accepted, .exited = on_exited, .replaced = on_replaced});
+}
+
+void Daemon::publish_pid() {
+  const bool supervised =
+      supervisor_ != nullptr && (supervisor_->connected() || supervisor_->managed());
+  hooks_.write_pid_file(supervised ? supervisor_->supervisor_pid() : ::getpid());
 }
 
 /// Runs one iteration of the main loop: reads requests, executes them and sends the replies.
@@ -396,6 +426,7 @@ void Daemon::run_iteration() {
 void Daemon::run_deferred_work() {
   checkpoints_->set_published_seq(sessions_->published_seq());
   if (!checkpoints_->busy() && directories_.take_recreate_request()) recreate_journal();
+  if (!checkpoints_->busy() && lost_path_) restart_to_regain_access(*std::exchange(lost_path_, {}));
   deferred_work_due_ = updater_->step() || checkpoints_->busy();
   transports_->flush();  // the updater may have queued its reply
 }
@@ -432,6 +463,7 @@ void Daemon::handle_sighup() {
   }
   observer_.trace_changed();
   check_files();
+  if (!lost_path_) lost_path_ = access_.find_lost_configuration();
 }
 
 ReloadTargets Daemon::reload_targets() {
@@ -451,9 +483,10 @@ void Daemon::check_files() {
   // oxenstored ignores the lock on the pid file. If the socket was replaced, oxenstored may have
   // been started and overwritten the pid file too.
   if (!config_.pid_file.empty() && (old_socket || !directories_.env().exists(config_.pid_file))) {
-    hooks_.write_pid_file(supervisor_ != nullptr ? supervisor_->supervisor_pid() : ::getpid());
+    publish_pid();
   }
   directories_.check(journal());
+  lost_path_ = access_.find_lost_path();
 }
 
 /// Writes a checkpoint and starts a new journal after the journal's files were removed. Otherwise
@@ -463,6 +496,31 @@ void Daemon::recreate_journal() {
   auto written = checkpoints_->write_now();
   if (written) written = journal().reopen();
   directories_.on_journal_recreated(written, journal().last_seq());
+}
+
+/// Exits so that the supervisor starts a daemon that can use `path`. Returns if that would lose
+/// connections or state, in which case the next check_files() causes another attempt.
+void Daemon::restart_to_regain_access(const std::string& path) {
+  const auto prepare = [this]() -> Result<void> {
+    if (!sessions_->are_preserved() || !supervisor_->await_supervisor()) {
+      return rejected("no supervisor preserves the connections");
+    }
+    if (journal().damaged() || !sync_and_flush()) return rejected("the journal is not writable");
+    if (!directories_.is_journal_lost(journal())) return {};
+    return rescue_state(directories_.env(), config_,
+                        checkpoints_->meta(journal().last_seq(), false), server_->head().tree(),
+                        server_->domains().state());
+  };
+  if (const auto prepared = prepare(); !prepared) {
+    if (std::exchange(lost_path_logged_, true)) return;
+    return spdlog::error(
+        "cannot use {} until the daemon is restarted, because it was removed or replaced after "
+        "confinement; not restarting automatically: {}",
+        path, prepared.error().message);
+  }
+  spdlog::error("{} was removed or replaced after confinement; restarting to regain access", path);
+  logging::stop();
+  ::_exit(kRestartStatus);
 }
 
 bool Daemon::sync_and_flush() {

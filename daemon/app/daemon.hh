@@ -7,9 +7,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "daemon/app/maintenance/access_monitor.hh"
 #include "daemon/app/maintenance/checkpoint_scheduler.hh"
 #include "daemon/app/maintenance/directory_monitor.hh"
 #include "daemon/app/maintenance/incident_file.hh"
@@ -23,6 +25,7 @@
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/config/settings.hh"
+#include "daemon/host/confinement/confinement.hh"
 #include "daemon/host/event_loop.hh"
 #include "daemon/host/logging/trace_file.hh"
 #include "daemon/host/process/xen_probe.hh"
@@ -46,8 +49,9 @@ namespace vxs::daemon {
 /// Main thread only.
 class Daemon {
  public:
-  /// Performs all start-up work up to the point where requests can be served: recovers the state,
-  /// restores preserved connections and opens the trace file.
+  /// Performs all start-up work up to the point where requests can be served: confines the
+  /// process, recovers the state, restores preserved connections and opens the trace file. No other
+  /// thread may exist yet, so the log must be held (logging::hold()).
   ///
   /// `xen` determines whether guests are served. `times` records the duration of each step.
   /// `exit_process` is called if the journal loses records. `inherited` is the state received from
@@ -67,8 +71,8 @@ class Daemon {
 
   /// Callbacks into main() that the daemon uses while it is running.
   struct Hooks {
-    /// Called if the pid file was lost, or if a new supervisor has replaced the old one. The file
-    /// contains the supervisor's pid, because signals must be sent there.
+    /// Called if the pid file was lost, or if the supervisor has exited. The file contains the
+    /// pid of the process to which signals must be sent, which is normally the supervisor.
     std::function<void(pid_t)> write_pid_file;
     std::function<void()> reload_configuration;  ///< called on SIGHUP
   };
@@ -81,6 +85,7 @@ class Daemon {
          JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor);
 
   // Start-up, in order of execution.
+  Result<void> confine(bool xen);
   /// Takes over the previous daemon's descriptors and recovers the store.
   Result<void> recover(const process::XenPresence& xen, supervisor::InheritedState& inherited,
                        StartTimes& times);
@@ -107,6 +112,8 @@ class Daemon {
   /// Recreates the socket, the pid file and the directories if they were removed.
   void check_files();
   void recreate_journal();
+  void restart_to_regain_access(const std::string& path);
+  void publish_pid();
   /// Calls Transports::sync_and_flush() and saves the incident file.
   [[nodiscard]] bool sync_and_flush();
   void exit_after_journal_loss(const Error& cause);
@@ -140,6 +147,10 @@ class Daemon {
   JournalLossHandler journal_loss_;
   UpdateStart update_;
   Hooks hooks_;
+  confinement::Status confinement_;
+  AccessMonitor access_;
+  std::optional<std::string> lost_path_;  ///< found by access_, and not handled yet
+  bool lost_path_logged_ = false;
   std::unique_ptr<Sessions> sessions_;
   RecoveredState recovered_;
   std::unique_ptr<Lease> lease_;            ///< null unless durability is quorum

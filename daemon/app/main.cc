@@ -138,7 +138,7 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   supervisor::InheritedState inherited;
   auto adopted = supervisor::Client::adopt(inherited);
   daemon::adopt_reexec_marker(inherited);
-  logging::start(detached ? logging::Target::kSyslog : logging::Target::kStandardError);
+  logging::hold(detached ? logging::Target::kSyslog : logging::Target::kStandardError);
   if (!adopted) return fail(adopted.error().message);
   supervisor::Client* const supervisor = adopted->get();
   update_marker = dup_update_marker(inherited);
@@ -205,6 +205,7 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
     if (!marker_saved && marker_fd >= 0) daemon::reexec_self(marker_fd);
     ::_exit(supervisor::kJournalFailureExitCode);
   };
+  if (manager.active()) (void)manager.connect();  // not possible after confinement
   auto daemon = daemon::Daemon::create(config, xen, listener, times, exit_process, supervisor,
                                        std::move(inherited));
   if (!daemon) {
@@ -245,10 +246,10 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   spdlog::debug("{}", times.summary());
   (*daemon)->run({.write_pid_file = write_pid_file, .reload_configuration = reload});
   (void)manager.notify_sync("STOPPING=1");
+  instance->remove_pid_file();
   if (supervisor != nullptr) {
     for (const auto& lock : instance->locks()) supervisor->release(lock.first);
   }
-  instance->remove_pid_file();
   return 0;
 }
 
@@ -274,7 +275,7 @@ int main(int argc, char** argv) {
   // Record the working directory for processes that are started later with the same arguments,
   // after this process has changed directory.
   ::setenv(config::kWorkingDirectoryVariable, loader.working_directory().c_str(), 1);
-  // If the supervisor crashes, the daemon starts a replacement, which is already in the background.
+  // A supervisor that has re-executed itself is already in the background.
   const bool replaces_supervisor = std::getenv(supervisor::kAdoptVariable) != nullptr;
   const bool supervised = std::getenv(supervisor::kChannelVariable) != nullptr;
   const bool reexecuted = std::getenv(daemon::kJournalLossVariable) != nullptr;

@@ -65,6 +65,7 @@ void visit_daemon_fields(auto& status, const auto& field) {
   field("durability", status.durability);
   field("supervisor", status.supervisor);
   field("supervisor-pid", status.supervisor_pid);
+  field("confinement", status.confinement, "off");
   field("quota-exceeded-domains", status.quota_exceeded_domains);
   field("host-ring", status.host_ring.state);
   field("host-ring-domid", status.host_ring.domid);
@@ -84,6 +85,7 @@ void visit_daemon_fields(auto& status, const auto& field) {
   field("poison-request-file", status.poison_request_file);
   field("history", status.history.state);
   field("history-repository", status.history.repository);
+  field("history-confinement", status.history.confinement, "off");
   field("history-seq", status.history.seq);
   field("history-lag", status.history.lag);
   field("history-commits", status.history.commits);

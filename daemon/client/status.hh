@@ -92,8 +92,9 @@ struct Status {
   struct History {
     std::optional<HistoryState> state;
     std::optional<std::string> repository;
-    std::optional<Seq> seq;            ///< The newest record that is durable in the history.
-    std::optional<std::uint64_t> lag;  ///< Journal records that are not yet in the history.
+    std::optional<std::string> confinement;  ///< Like Status::confinement, for the history process.
+    std::optional<Seq> seq;                  ///< The newest record that is durable in the history.
+    std::optional<std::uint64_t> lag;        ///< Journal records that are not yet in the history.
     std::optional<std::uint64_t> commits, packs;
     std::optional<DomainList> over_quota_domains;
     std::optional<std::uint64_t> min_free_bytes;  ///< keep-free
@@ -109,6 +110,8 @@ struct Status {
   std::optional<std::uint64_t> restarts;  ///< Including live updates.
   std::optional<SupervisorState> supervisor;
   std::optional<std::uint64_t> supervisor_pid;
+  /// The mechanisms in effect (confinement::Status::to_text()). Empty if there are none.
+  std::optional<std::string> confinement;
   std::optional<std::string> state_dir;
   std::optional<std::string> trace_file;  ///< Empty if tracing is off.
   std::optional<std::uint64_t> trace_lines_lost;

@@ -95,9 +95,9 @@ void KeptDescriptors::cancel_exec() const {
   for (const auto& [name, fd] : kept_) (void)::fcntl(fd.get(), F_SETFD, FD_CLOEXEC);
 }
 
-bool KeptDescriptors::restore_after_exec() {
+void KeptDescriptors::restore_after_exec() {
   const char* const variable = std::getenv(kKeptVariable);
-  if (variable == nullptr) return false;
+  if (variable == nullptr) return;
   const std::string list = variable;
   ::unsetenv(kKeptVariable);
   for (std::string_view entry : split_nonempty(list, ':')) {
@@ -108,7 +108,6 @@ bool KeptDescriptors::restore_after_exec() {
     manager_.mark_stored(name);
     unclaimed_.insert(name);
   }
-  return true;
 }
 
 void KeptDescriptors::release_unclaimed() {

@@ -37,8 +37,8 @@ class KeptDescriptors {
   /// Undoes prepare_exec() after a failed exec.
   void cancel_exec() const;
   /// Takes ownership of the descriptors listed in kKeptVariable and removes the variable from the
-  /// environment. Returns false if it was not set, which means that this is not a re-exec.
-  bool restore_after_exec();
+  /// environment.
+  void restore_after_exec();
   /// Releases the restored descriptors that the daemon has not resent with KEEP. The daemon closed
   /// these during the re-exec.
   void release_unclaimed();

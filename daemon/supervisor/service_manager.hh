@@ -68,6 +68,8 @@ class ServiceManager {
     if (is_managed()) stored_.insert(name);
   }
 
+  /// Connects now instead of when the first message is sent. REQUIRES: active().
+  bool connect();
   /// Returns the socket to poll for writability while has_pending(). Returns -1 if it is not
   /// connected, in which case send_pending() should be retried later.
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }
@@ -84,7 +86,6 @@ class ServiceManager {
     std::string text;  ///< The state string or the descriptor name.
   };
   void receive_stored(std::vector<KeptDescriptor>& passed);
-  bool connect();
 
   std::string address_;  ///< A path, or '@' followed by a name in the abstract namespace.
   bool managed_ = false;

@@ -1,5 +1,6 @@
 #include "daemon/supervisor/supervisor.hh"
 
+#include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -7,6 +8,7 @@
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -19,6 +21,8 @@
 #include <utility>
 
 #include "daemon/host/process/crash_record.hh"
+#include "daemon/host/process/instance.hh"
+#include "daemon/host/process/pid_file.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/numbers.hh"
@@ -50,13 +54,6 @@ Result<Descriptor> open_signals() {
   Descriptor fd(::signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC));
   if (!fd) return os_error("cannot create a signalfd", errno);
   return fd;
-}
-
-/// Returns true if `pid` is a child of this process. An adopted daemon is a child only after a
-/// re-exec.
-bool is_child(pid_t pid) {
-  siginfo_t unused{};
-  return ::waitid(P_PID, static_cast<id_t>(pid), &unused, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
 int to_exit_code(int wait_status) {
@@ -97,13 +94,29 @@ bool is_runnable(const std::string& file) {
   return child->reap() == 0;
 }
 
+/// Answers OPEN_PROGRAM. Only executable files are opened, so that the confined daemon cannot use
+/// the request to read secrets.
+void open_program_for_daemon(Channel reply) {
+  Message request;
+  if (reply.receive(request) != Channel::ReceiveResult::kMessage) return;
+  const Descriptor found(::open(request.name.c_str(), O_PATH | O_CLOEXEC));
+  struct stat status {};
+  if (::fstat(found.get(), &status) != 0 || !S_ISREG(status.st_mode) ||
+      (status.st_mode & (S_IXUSR | S_IXGRP | S_IXOTH)) == 0) {
+    return;
+  }
+  const std::string link = "/proc/self/fd/" + std::to_string(found.get());
+  const Descriptor program(::open(link.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  reply.queue(Message{.type = MessageType::kKept, .name = std::string(kProgramName)});
+  reply.send_pending([&program](const std::string&) { return program.get(); });
+}
+
 }  // namespace
 
 // --- Start-up ----------------------------------------------------------------
 
 Result<int> run(const Options& options) {
-  // The process name would otherwise be "oxenstored" if Debian's launcher started this process, or
-  // a number if the daemon started it through /proc/self/fd.
+  // The process name would otherwise be "oxenstored" if Debian's launcher started this process.
   (void)::prctl(PR_SET_NAME, "vxenstored-supervise");
   const char* adopt_variable = std::getenv(kAdoptVariable);
   const int channel = adopt_variable ? parse_integer<int>(adopt_variable).value_or(-1) : -1;
@@ -153,12 +166,13 @@ Result<void> Supervisor::adopt(int channel) {
   }
   child_ = VXS_TRY(Child::adopt(peer.pid));
   channel_ = Channel(Descriptor(channel));
-  const bool is_reexec = kept_.restore_after_exec() || is_child(peer.pid);
+  kept_.restore_after_exec();
   starts_ = 1;
   ever_ready_ = true;
   options_.on_ready = nullptr;
-  spdlog::warn("supervisor: resuming after a supervisor {}; adopted the running daemon (pid {})",
-               is_reexec ? "re-exec" : "crash", child_.pid());
+  spdlog::warn(
+      "supervisor: resuming after a supervisor re-exec; adopted the running daemon (pid {})",
+      child_.pid());
   send_hello();
   return {};
 }
@@ -178,6 +192,7 @@ Result<void> Supervisor::request_transfer() {
 int Supervisor::run() {
   if (!child_) start_child();
   while (!exit_code_) run_once();
+  process::remove_emptied_pid_file(kept_.find(process::kPidFileLock));  // after a failed start
   // Make a final attempt to send the queued notifications. Descriptors that are already in the
   // service manager's store remain there.
   manager_.send_pending([this](const std::string& name) { return kept_.find(name); });
@@ -283,6 +298,8 @@ void Supervisor::handle(Message& message) {
     case MessageType::kReexec:
       reexec_channel_ = std::move(message.fd);
       return;
+    case MessageType::kOpenProgram:
+      return open_program_for_daemon(Channel(std::move(message.fd)));
     case MessageType::kArgument:
       return selector_.add_argument(std::move(message.name));
     case MessageType::kExec:
@@ -407,6 +424,7 @@ void Supervisor::schedule_restart() {
 }
 
 void Supervisor::release(const std::string& name) {
+  if (name == process::kPidFileLock) process::remove_emptied_pid_file(kept_.find(name));
   if (kept_.release(name)) acceptor_.cancel_backoff();
 }
 
@@ -651,8 +669,9 @@ void Supervisor::reexec() {
   const std::string file = upgraded_binary_path();
   if (file.empty() || stopping_) return;
   // Check that the new binary runs. If it crashed after the exec, the service manager would
-  // terminate the daemon and then restart the broken binary in a loop.
-  if (manager_.active() && !is_runnable(file)) {
+  // terminate the daemon and then restart the broken binary in a loop. Without a service manager,
+  // the daemon would be left unsupervised.
+  if (!is_runnable(file)) {
     return spdlog::error(
         "supervisor: cannot re-execute {}: its --version check failed; continuing with the current "
         "version",

@@ -84,7 +84,7 @@ class Supervisor {
   /// `max_descriptors` limits the number of kept descriptors.
   Supervisor(const Options& options, Binary binary, Descriptor signals,
              std::size_t max_descriptors);
-  /// Replaces a previous supervisor. The running daemon is at the other end of `channel` and
+  /// Continues after a re-exec. The running daemon is at the other end of `channel` and
   /// resends the descriptors to keep. Fails if a system call fails.
   Result<void> adopt(int channel);
   /// Replaces the supervisor of Options::transfer_from, if there is one.

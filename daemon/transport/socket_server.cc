@@ -60,14 +60,19 @@ SocketServer::~SocketServer() {
 
 void SocketServer::start() {
   for (auto& [number, fd] : sessions_.take_new_clients()) add_client(std::move(fd), number);
-  if (!sessions_.are_preserved()) accepting_.enable();
+  if (!sessions_.are_preserved()) accept_directly();
+}
+
+void SocketServer::accept_directly() {
+  accepts_directly_ = true;
+  if (!stopping_) accepting_.enable();
 }
 
 void SocketServer::listen_on(int fd) {
   listen_fd_ = fd;
   set_pass_credentials(listen_fd_, true);
   accepting_ = loop_.readable(listen_fd_, [this] { accept_clients(); });
-  if (!sessions_.are_preserved()) accepting_.enable();
+  if (accepts_directly_) accepting_.enable();
 }
 
 void SocketServer::on_accepted(std::uint64_t number, Descriptor fd) {

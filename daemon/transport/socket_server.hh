@@ -42,6 +42,8 @@ class SocketServer {
   void resume(const store::RecoveryReport& report);
   /// Starts accepting clients.
   void start();
+  /// Accepts clients in this process from now on, because no supervisor does.
+  void accept_directly();
   /// Switches to a different listening socket. Call it only after start().
   void listen_on(int fd);
   /// Adds a client that the supervisor has accepted.
@@ -137,6 +139,7 @@ class SocketServer {
   /// Clients closed in this loop iteration. One of their callbacks may still be running.
   std::vector<std::unique_ptr<Client>> closed_;
   std::size_t remaining_budget_;  ///< requests left in this loop iteration
+  bool accepts_directly_ = false;
   bool stopping_ = false;
   bool draining_ = false;
   bool output_withheld_ = false;  ///< some output was withheld because the lease expired

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <utility>
 
 #include "daemon/host/logging/log.hh"
@@ -45,6 +46,9 @@ UpdateHost::FileStatus LiveUpdater::check_file(const std::string& file) {
 Result<void> LiveUpdater::begin(const UpdateRequest& request) {
   // O_NONBLOCK prevents a hang if the file has been replaced by a FIFO since `live-update -f`.
   Descriptor program(::open(request.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  if (!program && errno == EACCES && supervisor_ != nullptr) {
+    program = supervisor_->open_program(request.file);
+  }
   if (!program) return rejected("File not accessible.");
   struct stat status {};
   if (::fstat(program.get(), &status) != 0 || !S_ISREG(status.st_mode)) {

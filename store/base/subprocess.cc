@@ -93,7 +93,7 @@ void exec_program(const ExecPlan& plan) noexcept {
   }
   ::fexecve(plan.program_fd, plan.argv.data(), plan.envp.data());
   // fexecve() fails for scripts, because the interpreter cannot reopen a close-on-exec descriptor.
-  ::execve(plan.program, plan.argv.data(), plan.envp.data());
+  if (errno == ENOENT) ::execve(plan.program, plan.argv.data(), plan.envp.data());
 }
 
 [[noreturn, gnu::noinline]] void run_child(const ExecPlan& plan) noexcept {

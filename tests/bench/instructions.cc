@@ -111,6 +111,8 @@ class ProfiledDaemon {
     ServerPaths paths;
     paths.vxenstored = daemon;
     paths.extra_options = options;
+    // The seccomp filter would also apply to valgrind. It adds no instructions in user space.
+    paths.extra_options.insert(paths.extra_options.end(), {"--confinement", "off"});
     Command command = vxenstored_command(directory_.path(), paths);
     const std::vector<std::string> callgrind{"/usr/bin/valgrind", "--tool=callgrind",
                                              "--separate-threads=yes", "--collect-systime=yes",

@@ -67,7 +67,7 @@ class Server {
 
 // Wraps `daemon` in vxenstored-supervise. The parent-death signal is SIGTERM, so that both
 // processes stop when the benchmark exits. If the supervisor received SIGKILL instead, the daemon
-// would survive and start a new supervisor.
+// would survive.
 [[nodiscard]] Command supervised_command(Command daemon, const ServerPaths& paths);
 // Returns the PID of the supervisor's daemon, or -1 if no daemon is running.
 [[nodiscard]] pid_t find_daemon_pid(pid_t supervisor);

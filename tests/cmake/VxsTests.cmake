@@ -62,7 +62,7 @@ endfunction()
 # Adds VXS_TEST_BIN/libNAME.so for LD_PRELOAD. Uninstrumented programs such as git inherit that
 # variable, so the library is built without sanitizers.
 function(vxs_preload_library name)
-  add_library(${name} SHARED ${ARGN})
+  add_library(${name} SHARED ${ARGN} ${PROJECT_SOURCE_DIR}/tests/support/allow_test_files.cc)
   target_link_libraries(${name} PRIVATE vxs_flags)
   target_compile_options(${name} PRIVATE -fno-sanitize=all)
   target_link_options(${name} PRIVATE -fno-sanitize=all)

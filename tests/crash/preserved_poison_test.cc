@@ -4,6 +4,7 @@
 
 #include <csignal>
 #include <filesystem>
+#include <fstream>
 #include <thread>
 
 #include "tests/support/contents.hh"
@@ -89,6 +90,7 @@ TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
 TEST(PoisonRequest, Bug_ExternalKillsAreNotBlamedOnRequest) {
   VxenstoredOptions options = with_planted_bug();
   const support::TempDir directory;
+  std::ofstream(directory.path() + "/kills").flush();  // The confined daemon cannot create it.
   options.env["PLANTED_BUG_KILL_FILE"] = directory.path() + "/kills";
   SupervisedDaemon supervisor(options);
   WireClient client(supervisor.socket_path());

@@ -11,7 +11,8 @@ add_library(fakexen SHARED
   machine_ports.cc
   paths.cc
   xencall.cc
-  xenctrl.cc)
+  xenctrl.cc
+  ../support/allow_test_files.cc)
 target_link_libraries(fakexen PRIVATE vxs_flags)
 target_compile_options(fakexen PRIVATE -fno-sanitize=all)
 # Link the C++ runtime statically and hide its symbols, so that they cannot clash with those of the

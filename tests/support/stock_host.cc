@@ -26,7 +26,7 @@ StockHost::StockHost(Kind kind)
                  ? support::StockDaemon::start_c(dir_.path(), "", machine_.dir())
                  : support::StockDaemon::start_oxenstored(dir_.path(), "", machine_.dir())) {}
 
-// A daemon respawns its supervisor if that is killed, so repeat until no process is left that uses
+// A supervisor restarts its daemon if that is killed, so repeat until no process is left that uses
 // this host's directory.
 StockHost::~StockHost() {
   stock_.process().signal(SIGTERM);

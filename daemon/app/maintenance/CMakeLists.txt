@@ -1,5 +1,6 @@
 vxs_library(vxs_app_maintenance
   SOURCES
+    access_monitor.cc
     checkpoint_scheduler.cc
     checkpointer.cc
     directory_monitor.cc
@@ -16,4 +17,5 @@ vxs_library(vxs_app_maintenance
   LINK vxs_base vxs_client vxs_history_thread vxs_host vxs_host_config vxs_host_logging
     vxs_host_process vxs_journal vxs_journal_checkpoint vxs_protocol vxs_server vxs_server_control
     vxs_server_delivery vxs_server_domains vxs_session vxs_state vxs_supervisor_client
-    vxs_supervisor_protocol vxs_transport vxs_tree vxs_update)
+    vxs_supervisor_protocol vxs_transport vxs_tree vxs_update
+    vxs_host_confinement vxs_journal_format)

@@ -54,7 +54,9 @@ void reexec_self(int marker_fd) {
   environment.push_back(variable.data());
   environment.push_back(nullptr);
   (void)::fcntl(marker_fd, F_SETFD, 0);
-  ::execve("/proc/self/exe", arguments.data(), environment.data());
+  // A confined process cannot execute a path.
+  const Descriptor program(::open("/proc/self/exe", O_PATH | O_CLOEXEC));
+  ::fexecve(program.get(), arguments.data(), environment.data());
 }
 
 void adopt_reexec_marker(supervisor::InheritedState& inherited) {

@@ -181,6 +181,7 @@ std::vector<Setting> settings() {
               &Config::journal_max_bytes),
       needs_restart("on-reboot", &Config::on_reboot),
       needs_restart("preserve-connections", &Config::preserve_connections),
+      needs_restart("confinement", &Config::confinement),
       needs_restart("xen", &Config::xen),
       needs_restart("replication.journal", &Config::replicate_journal),
       reloadable_with_setter(

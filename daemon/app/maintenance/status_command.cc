@@ -24,6 +24,7 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
   status.pid = process_id();
   status.boot_id = boot_id();
   status.restarts = sources.start_number - 1;
+  status.confinement = sources.confinement.to_text();
   status.state_dir = config.state_dir;
   status.journal_dir = config.journal_dir;
   status.journal_limit_bytes = config.journal_max_bytes;

@@ -6,6 +6,7 @@
 #include "daemon/app/maintenance/poison_reports.hh"
 #include "daemon/history/history_thread.hh"
 #include "daemon/host/config/config.hh"
+#include "daemon/host/confinement/confinement.hh"
 #include "daemon/host/logging/trace_file.hh"
 #include "daemon/server/control/control.hh"
 #include "daemon/server/domains/domains.hh"
@@ -27,6 +28,7 @@ struct StatusSources {
   const SessionArea& session_area;
   const logging::TraceFile& trace;
   PoisonReports& poison_reports;
+  confinement::Status confinement;
   std::uint64_t start_number;            ///< counted from 1
   const supervisor::Client* supervisor;  ///< null without a supervisor
   const RingServer* rings;               ///< null without Xen

@@ -6,6 +6,7 @@ vxs_library(vxs_app_startup
     initial_tree.cc
     recovery.cc
     saved_configuration.cc
+    self_confinement.cc
     shutdown_marker.cc
     start_times.cc
     supervisor_role.cc
@@ -14,4 +15,4 @@ vxs_library(vxs_app_startup
     vxs_host vxs_host_config vxs_host_logging vxs_host_process vxs_journal vxs_journal_writer
     vxs_protocol vxs_server vxs_server_common vxs_server_domains vxs_server_watches vxs_state
     vxs_supervisor vxs_supervisor_client vxs_supervisor_protocol vxs_transactions vxs_transport
-    vxs_tree vxs_update vxs_xen)
+    vxs_tree vxs_update vxs_xen vxs_host_confinement)

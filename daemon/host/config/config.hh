@@ -80,6 +80,8 @@ struct Config {
   bool daemonize = true;
   /// -U: C xenstored executed this binary and left its state and descriptors for it (hot swap).
   bool live_update = false;
+  /// Drop privileges at start-up (daemon/host/confinement).
+  bool confinement = true;
   /// -K: keep the nodes of destroyed domains.
   bool keep_orphans = false;
   /// Record changes in the Git history.

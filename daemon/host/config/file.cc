@@ -165,6 +165,7 @@ class ConfigReader {
     if (key_is("log-dir")) return read_path(node, config_.log_dir);
     if (key_is("log-level"))
       return read_parsed(node, parse_log_level, kLogLevelNames, config_.log_level);
+    if (key_is("confinement")) return read_bool(node, config_.confinement);
     if (key_is("keep-orphans")) return read_bool(node, config_.keep_orphans);
     if (key_is("large-directory-replies")) return read_bool(node, config_.large_directory_replies);
     if (key_is("durability")) {

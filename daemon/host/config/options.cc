@@ -165,6 +165,9 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
       "Allow DIRECTORY replies larger than 4,096 bytes on the socket, as xapi clients require "
       "(default off)",
       &parse_on_off, kOnOffNames, config.large_directory_replies);
+  add_enum_option(app, "--confinement", "on|off",
+                  "Drop capabilities, and restrict system calls and file access (default on)",
+                  &parse_on_off, kOnOffNames, config.confinement);
   add_enum_option(app, "--xen", "auto|on|off",
                   "Serve the Xen guests on this host (default auto: if Xen is detected)",
                   &parse_xen_mode, kXenModeNames, config.xen);

@@ -99,6 +99,7 @@ Config merge_after_crash(Config current, const Config& startup) {
   current.on_reboot = startup.on_reboot;
   current.preserve_connections = startup.preserve_connections;
   current.xen = startup.xen;
+  current.confinement = startup.confinement;
   current.replicate_journal = startup.replicate_journal;
   current.history_enabled = startup.history_enabled;
   current.history_max_size = startup.history_max_size;

@@ -84,8 +84,8 @@ void allow_runtime(AllowList& list) {
   list.allow({"futex", "set_robust_list", "rseq", "sched_yield", "sched_getaffinity", "getcpu"});
   list.allow({"clock_gettime", "clock_getres", "gettimeofday", "time", "nanosleep",
               "clock_nanosleep", "pause", "restart_syscall"});
-  list.allow({"rt_sigaction", "rt_sigprocmask", "rt_sigreturn", "sigaltstack", "exit",
-              "exit_group"});
+  list.allow(
+      {"rt_sigaction", "rt_sigprocmask", "rt_sigreturn", "sigaltstack", "exit", "exit_group"});
   list.allow({"getpid", "getppid", "gettid", "getuid", "geteuid", "getgid", "getegid", "getrusage",
               "getrlimit", "getrandom", "getcwd", "sysinfo", "uname", "umask"});
   list.allow_values("prlimit64", 0, {0});
@@ -130,8 +130,9 @@ void allow_serving(AllowList& list) {
   list.allow_values("socket", 0, {AF_UNIX});
   list.allow_values("socketpair", 0, {AF_UNIX});
   list.allow({"bind", "listen", "accept4", "getsockname", "getsockopt", "setsockopt", "sendmmsg"});
-  list.allow({"epoll_create1", "epoll_ctl", "epoll_wait", "epoll_pwait", "epoll_pwait2", "signalfd4",
-              "timerfd_create", "timerfd_settime", "memfd_create", "symlink", "symlinkat"});
+  list.allow({"epoll_create1", "epoll_ctl", "epoll_wait", "epoll_pwait", "epoll_pwait2",
+              "signalfd4", "timerfd_create", "timerfd_settime", "memfd_create", "symlink",
+              "symlinkat"});
 }
 
 /// The ioctls of libxenevtchn ('E') and libxengnttab ('G'), and the hypercall of libxencall. The

@@ -2,18 +2,27 @@
 
 #include <signal.h>
 #include <spdlog/async.h>
+#include <spdlog/details/log_msg_buffer.h>
+#include <spdlog/details/null_mutex.h>
 #include <spdlog/pattern_formatter.h>
+#include <spdlog/sinks/base_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
-#include <spdlog/sinks/syslog_sink.h>
 #include <spdlog/spdlog.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <syslog.h>
 #include <unistd.h>
 
 #include <array>
+#include <cerrno>
 #include <cstdlib>
+#include <ctime>
 #include <memory>
 #include <string>
+#include <vector>
+
+#include "store/base/descriptor.hh"
 
 namespace vxs::logging {
 namespace {
@@ -36,27 +45,70 @@ bool is_stderr_the_journal() {
          stream == std::to_string(status.st_dev) + ':' + std::to_string(status.st_ino);
 }
 
+int syslog_priority(const spdlog::details::log_msg& message) {
+  constexpr std::array<int, spdlog::level::n_levels> kPriorities{
+      LOG_DEBUG, LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERR, LOG_CRIT, LOG_INFO};
+  return kPriorities.at(static_cast<std::size_t>(message.level));
+}
+
 /// Formats a message's syslog priority, which journald reads from a prefix such as "<6>".
 class PriorityFlag : public spdlog::custom_flag_formatter {
  public:
   void format(const spdlog::details::log_msg& message, const std::tm& /*time*/,
               spdlog::memory_buf_t& output) override {
-    constexpr std::array<int, spdlog::level::n_levels> kPriorities{
-        LOG_DEBUG, LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERR, LOG_CRIT, LOG_INFO};
-    const int priority = kPriorities.at(static_cast<std::size_t>(message.level));
-    output.push_back(static_cast<char>('0' + priority));
+    output.push_back(static_cast<char>('0' + syslog_priority(message)));
   }
   [[nodiscard]] std::unique_ptr<custom_flag_formatter> clone() const override {
     return std::make_unique<PriorityFlag>();
   }
 };
 
-spdlog::sink_ptr make_sink(Target target) {
-  if (target == Target::kSyslog) {
-    auto sink = std::make_shared<spdlog::sinks::syslog_sink_mt>(kIdent, LOG_PID, LOG_DAEMON, true);
-    sink->set_pattern("%v");
-    return sink;
+using SingleThreadSink = spdlog::sinks::base_sink<spdlog::details::null_mutex>;
+
+/// Addresses each message to /dev/log, because syslog() calls connect(), which a confined process
+/// cannot do.
+class SyslogSink final : public SingleThreadSink {
+  void sink_it_(const spdlog::details::log_msg& message) override {
+    const std::tm time = spdlog::details::os::localtime(spdlog::log_clock::to_time_t(message.time));
+    std::array<char, 32> stamp{};
+    (void)std::strftime(stamp.data(), stamp.size(), "%b %e %T", &time);
+    const int priority = LOG_DAEMON | syslog_priority(message);
+    const std::string text(message.payload.data(), message.payload.size());
+    const std::string line =
+        fmt::format("<{}>{} {}[{}]: {}", priority, stamp.data(), kIdent, ::getpid(), text);
+    const sockaddr_un address{AF_UNIX, "/dev/log"};
+    while (::sendto(socket_.get(), line.data(), line.size(), MSG_NOSIGNAL,
+                    reinterpret_cast<const sockaddr*>(&address), sizeof address) < 0) {
+      if (errno == EINTR) continue;
+      if (errno != EPROTOTYPE) return;
+      ::openlog(kIdent, LOG_PID, LOG_DAEMON);  // /dev/log is a stream socket
+      return ::syslog(priority, "%s", text.c_str());
+    }
   }
+  void flush_() override {}
+
+  Descriptor socket_{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+};
+
+/// Collects the messages between hold() and release().
+class HoldingSink final : public SingleThreadSink {
+ public:
+  explicit HoldingSink(Target target) : target_(target) {}
+  [[nodiscard]] Target target() const noexcept { return target_; }
+  [[nodiscard]] const auto& messages() const noexcept { return messages_; }
+
+ private:
+  void sink_it_(const spdlog::details::log_msg& message) override {
+    messages_.emplace_back(message);
+  }
+  void flush_() override {}
+
+  Target target_;
+  std::vector<spdlog::details::log_msg_buffer> messages_;
+};
+
+spdlog::sink_ptr make_sink(Target target) {
+  if (target == Target::kSyslog) return std::make_shared<SyslogSink>();
   auto sink = std::make_shared<spdlog::sinks::stderr_sink_mt>();
   auto formatter = std::make_unique<spdlog::pattern_formatter>();
   // The journal adds its own timestamp.
@@ -77,6 +129,26 @@ void start(Target target) {
   spdlog::set_default_logger(std::move(logger));
 }
 
-void stop() { spdlog::shutdown(); }
+void hold(Target target) {
+  spdlog::set_default_logger(
+      std::make_shared<spdlog::logger>("vxenstored", std::make_shared<HoldingSink>(target)));
+}
+
+void release() {
+  const auto logger = spdlog::default_logger();
+  if (!logger || logger->sinks().empty()) return;
+  const auto held = std::dynamic_pointer_cast<HoldingSink>(logger->sinks().front());
+  if (!held) return;
+  start(held->target());
+  spdlog::set_level(logger->level());
+  for (const auto& message : held->messages()) {
+    spdlog::default_logger()->log(message.time, message.source, message.level, message.payload);
+  }
+}
+
+void stop() {
+  release();
+  spdlog::shutdown();
+}
 
 }  // namespace vxs::logging

@@ -17,6 +17,12 @@ enum class Target : std::uint8_t {
 /// threads do not survive fork().
 void start(Target target);
 
+/// Replaces start() in a process that must not have a second thread yet. Messages are kept in
+/// memory until release() or stop().
+void hold(Target target);
+/// Calls start() and logs the held messages. Does nothing unless the log is held.
+void release();
+
 /// Flushes the queue and stops the background thread. Call this before exiting.
 void stop();
 

@@ -41,8 +41,9 @@ Result<void> make_directory(const std::string& path, mode_t mode) {
     const std::string name = prefix.string();
     if (is_directory(name)) continue;
     if (::mkdir(name.c_str(), mode) == 0) {
-      // mkdir() applies the umask, but the run directory must be accessible to all users.
-      if (::chmod(name.c_str(), mode) != 0)
+      // mkdir() applies the umask, but the run directory must be accessible to all users. A
+      // confined process gets ENOSYS and keeps the stricter mode.
+      if (::chmod(name.c_str(), mode) != 0 && errno != ENOSYS)
         return os_error("cannot set the permissions of " + name, errno);
       sync_parent(name);
     } else if (const int error = errno; error != EEXIST || !is_directory(name)) {

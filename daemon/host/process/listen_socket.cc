@@ -54,6 +54,16 @@ bool hung_up(int fd) {
   return ::poll(&poll_fd, 1, 0) > 0 && (poll_fd.revents & POLLHUP) != 0;
 }
 
+/// Replaces connect_until_refused() in a confined process, which cannot call connect(). A datagram
+/// is rejected with EPROTOTYPE if a stream socket is bound to the path.
+Result<int> probe_with_datagram(const std::string& path, const Address& address) {
+  const Descriptor probe(::socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  if (!probe) return os_error("cannot create a socket", errno);
+  if (::sendto(probe.get(), "", 0, 0, address.get(), sizeof(address.un)) == 0) return EPROTOTYPE;
+  if (errno != EPROTOTYPE) return errno;
+  return rejected("socket " + path + " is in use by another process");
+}
+
 /// Connects repeatedly until connect() fails, and returns its errno. Returns an error if a process
 /// is listening and does not exit in time. If `waiter` is null, does not wait for the process to
 /// exit.
@@ -62,7 +72,9 @@ Result<int> connect_until_refused(const std::string& path, const Address& addres
   for (;;) {
     const Descriptor probe = stream_socket();
     if (!probe) return os_error("cannot create a socket", errno);
-    if (::connect(probe.get(), address.get(), sizeof(address.un)) != 0) return errno;
+    if (::connect(probe.get(), address.get(), sizeof(address.un)) != 0) {
+      return errno == ENOSYS ? probe_with_datagram(path, address) : errno;
+    }
     const pid_t peer = peer_pid(probe.get());
     do {
       if (waiter == nullptr || !waiter->wait_for(peer)) {
@@ -107,7 +119,7 @@ int bind_private(int fd, const std::string& path, const Address& address) {
   const int error = errno;
   ::umask(old_umask);
   if (bound != 0) return error;
-  return ::chmod(path.c_str(), 0600) == 0 ? 0 : errno;
+  return ::chmod(path.c_str(), 0600) == 0 || errno == ENOSYS ? 0 : errno;  // ENOSYS if confined
 }
 
 /// Creates a socket that listens at `path`, provided that no other process does. If a concurrently

@@ -4,7 +4,9 @@
 
 #include <array>
 #include <cerrno>
+#include <filesystem>
 #include <string_view>
+#include <system_error>
 
 #include "store/base/result.hh"
 
@@ -50,7 +52,15 @@ void PidFile::remove_if_empty() noexcept {
 }
 
 void PidFile::remove() noexcept {
-  if (lock_.is_at(path_)) ::unlink(path_.c_str());
+  // A confined daemon may not modify a shared directory such as /run.
+  if (lock_.is_at(path_) && ::unlink(path_.c_str()) != 0) (void)!::ftruncate(lock_.fd(), 0);
+}
+
+void remove_emptied_pid_file(int fd) {
+  std::error_code error;
+  const auto path = std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd), error);
+  // The link of a file that has been removed ends in " (deleted)", so it matches no other file.
+  if (!error && content_equals(fd, "")) ::unlink(path.c_str());
 }
 
 }  // namespace vxs::process

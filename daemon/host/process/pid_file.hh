@@ -42,4 +42,8 @@ class PidFile {
   FileLock lock_;
 };
 
+/// Removes the pid file that is open as `fd`, if it is empty. The supervisor calls this, because
+/// PidFile::remove() only empties a file that the confined daemon may not remove.
+void remove_emptied_pid_file(int fd);
+
 }  // namespace vxs::process

@@ -1,5 +1,4 @@
 vxs_library(vxs_supervisor_client
   SOURCES
     client.cc
-    respawner.cc
   LINK vxs_base vxs_host vxs_host_logging vxs_supervisor_protocol)

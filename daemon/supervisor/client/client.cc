@@ -89,7 +89,6 @@ Result<std::unique_ptr<Client>> Client::adopt(InheritedState& inherited) {
   (void)::prctl(PR_SET_NAME, program_invocation_short_name);
   std::unique_ptr<Client> supervisor(new Client(Descriptor(fd)));
   VXS_TRY(supervisor->receive_inherited_state(inherited));
-  supervisor->respawner_.capture(supervisor->supervisor_pid_);
   supervisor->reexec_when_ready_ = inherited.update == UpdateRole::kTrial;
   return supervisor;
 }
@@ -208,6 +207,7 @@ void Client::send_pending() {
       VXS_CRASH_POINT("exec-args-sent");
       return program_.get();
     }
+    if (name == kReplyName) return reply_peer_.get();
     if (name == kReexecName) return reexec_peer_.get();
     return find_kept(name);
   });
@@ -224,7 +224,7 @@ Result<std::map<std::string, int>> Client::hold() {
   held_ = false;
   send(Message{.type = MessageType::kHold, .value = 1});
   VXS_CRASH_POINT("swap-hold-sent");
-  // Stop waiting if the supervisor exits, because its replacement will never reply to this HOLD.
+  // Stop waiting if the supervisor exits, or re-executes, because it will never reply to this HOLD.
   const auto initial_disconnects = disconnects_;
   while (channel_ && !held_ && disconnects_ == initial_disconnects &&
          wait_for(channel_.fd(), POLLIN, deadline)) {
@@ -284,6 +284,22 @@ void Client::queue_args(const std::vector<std::string>& args) {
   for (const auto& arg : args) {
     channel_.queue(Message{.type = MessageType::kArgument, .name = arg});
   }
+}
+
+Descriptor Client::open_program(const std::string& path) {
+  // A separate channel carries the reply, so that no other message is handled during the wait.
+  auto pair = Channel::make_pair();
+  if (!pair || path.size() > kMaxArgumentSize) return {};
+  Channel replies(std::move(pair->first));
+  if (!replies.send_now(Message{.type = MessageType::kArgument, .name = path})) return {};
+  reply_peer_ = std::move(pair->second);
+  send(Message{.type = MessageType::kOpenProgram, .name = std::string(kReplyName)});
+  reply_peer_.reset();  // cancels the request if it is still queued
+  Message reply;
+  if (wait_for(replies.fd(), POLLIN, std::chrono::steady_clock::now() + kHoldTimeout)) {
+    (void)replies.receive(reply);
+  }
+  return std::move(reply.fd);
 }
 
 bool Client::exec(Descriptor program, const std::vector<std::string>& args,
@@ -349,7 +365,6 @@ void Client::handle(Message& message) {
   if (message.type == MessageType::kHeld) held_ = true;
   if (message.type == MessageType::kHello) {
     handle_hello(message);
-    if (std::exchange(reexec_in_progress_, false)) respawner_.capture(supervisor_pid_);
     if (callbacks_.replaced) callbacks_.replaced();
   }
 }
@@ -378,26 +393,17 @@ void Client::request_reexec() {
 }
 
 /// Called when the channel has been closed and all messages have been read, either because the
-/// supervisor exited or because it re-executed. Sends all kept descriptors to the new supervisor,
-/// which sends HELLO once it is running.
+/// supervisor exited or because it re-executed. In the latter case, sends all kept descriptors to
+/// the new supervisor, which sends HELLO once it is running.
 void Client::handle_disconnect() {
   readable_ = daemon::EventHandle();
   writable_ = daemon::EventHandle();
   channel_ = Channel();
   held_ = false;
   ++disconnects_;
-  // Do not respawn a supervisor that exited before sending HELLO, because the next one would fail
-  // in the same way. The exception is a failed re-exec, where respawning starts the previous
-  // supervisor binary.
-  const bool should_respawn =
-      (std::exchange(hello_received_, false) || reexec_in_progress_) && !managed_;
-  reexec_in_progress_ = reexec_channel_ && !is_closed(reexec_channel_.get());
-  auto socket = reexec_in_progress_ ? std::move(reexec_channel_)
-                : should_respawn    ? respawner_.spawn()
-                                    : Descriptor();
-  reexec_channel_.reset();
-  const bool spawned = static_cast<bool>(socket);
-  if (spawned) {
+  hello_received_ = false;
+  Descriptor socket = std::move(reexec_channel_);
+  if (socket && !is_closed(socket.get())) {
     channel_ = Channel(std::move(socket));
     for (const auto& [name, fd] : kept_) {
       channel_.queue(Message{.type = MessageType::kKeep, .name = name});
@@ -405,15 +411,13 @@ void Client::handle_disconnect() {
     // The new supervisor only has the original command line, which may predate a live update.
     send_current_program();
     if (ready_) channel_.queue(Message{.type = MessageType::kReady, .value = capacity_});
-    register_events();
+    return register_events();
   }
-  if (reexec_in_progress_) return;
-  const char* const consequence =
-      spawned    ? "starting a new supervisor; clients stay connected"
-      : managed_ ? "the service manager will restart both processes; clients stay connected"
-                 : "new clients cannot connect until the daemon is restarted";
-  spdlog::error("supervisor (pid {}) exited unexpectedly: {}", supervisor_pid_, consequence);
-  if (callbacks_.exited) callbacks_.exited(spawned);
+  spdlog::error("supervisor (pid {}) exited unexpectedly: {}", supervisor_pid_,
+                managed_ ? "the service manager will restart both processes; clients stay connected"
+                         : "the daemon continues, but it cannot be updated and will not be "
+                           "restarted after a crash");
+  if (callbacks_.exited) callbacks_.exited();
 }
 
 }  // namespace vxs::supervisor

@@ -15,7 +15,6 @@
 
 #include "daemon/host/event_loop.hh"
 #include "daemon/host/logging/rate_limiter.hh"
-#include "daemon/supervisor/client/respawner.hh"
 #include "daemon/supervisor/protocol/channel.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "store/base/descriptor.hh"
@@ -57,12 +56,11 @@ class Client {
     /// Called for each new client. The supervisor already keeps the connection under `name`. `fd`
     /// is non-blocking and close-on-exec.
     std::function<void(std::string name, Descriptor fd)> accepted;
-    /// Called when the supervisor has exited while the daemon is still running. If `respawned` is
-    /// true, a replacement has been started and will receive all kept descriptors. Otherwise no new
-    /// clients are accepted and the daemon will not be restarted after a crash, unless a service
+    /// Called when the supervisor has exited while the daemon is still running. `accepted` is not
+    /// called again, and the daemon will not be restarted after a crash. If managed(), the service
     /// manager terminates the daemon and restarts both processes.
-    std::function<void(bool respawned)> exited;
-    /// Called when a new supervisor has taken over. Update the pid file from supervisor_pid().
+    std::function<void()> exited;
+    /// Called when the supervisor has re-executed itself.
     std::function<void()> replaced;
   };
 
@@ -106,6 +104,10 @@ class Client {
   void heartbeat();
 
   // --- Live update -------------------------------------------------------------
+  /// Asks the supervisor to open the executable file at `path` for reading, which the confined
+  /// daemon may be unable to do. Blocks for up to two seconds. Returns an empty descriptor on
+  /// failure.
+  [[nodiscard]] Descriptor open_program(const std::string& path);
   /// Asks the supervisor to start `program` with `args` (including argv[0]) after this process
   /// exits. If the new binary exits early or does not call ready() within `timeout`, the supervisor
   /// restarts the current binary. Unless `same_formats` is set, this rollback is possible only
@@ -124,8 +126,7 @@ class Client {
   /// Makes the supervisor stop accepting clients. Clients that it has already accepted are first
   /// reported through the `accepted` callback. Returns the descriptor number, in the supervisor's
   /// process, of every kept descriptor. Blocks for up to two seconds and must not be called from a
-  /// callback. Fails if there is no supervisor, if it does not reply, or if it exits (a replacement
-  /// does not inherit the hold).
+  /// callback. Fails if there is no supervisor, if it does not reply, or if it exits.
   [[nodiscard]] Result<std::map<std::string, int>> hold();
   /// Undoes hold().
   void resume();
@@ -134,16 +135,15 @@ class Client {
   /// immediately. Fails for the same reasons as hold(), if the supervisor has been replaced since
   /// hold(), or if the plan cannot be serialised.
   [[nodiscard]] Result<void> hand_over(const HandoverPlan& plan);
-  /// Call this before exiting in order to be restarted. If the supervisor has exited, waits up to
-  /// five seconds for its replacement to receive all descriptors. Returns false if no supervisor
+  /// Call this before exiting in order to be restarted. If the supervisor is re-executing, waits up
+  /// to five seconds for it to receive all descriptors. Returns false if no supervisor
   /// will restart the daemon, although a service manager still may.
   [[nodiscard]] bool await_supervisor();
 
   /// Returns true if a service manager holds copies of all kept descriptors and restarts both
   /// processes when the supervisor exits.
   [[nodiscard]] bool managed() const noexcept { return managed_; }
-  /// Returns the pid to write to the pid file. After the supervisor exits, the value is stale until
-  /// the `replaced` callback runs.
+  /// Returns the pid to write to the pid file. The value is stale after the supervisor exits.
   [[nodiscard]] pid_t supervisor_pid() const noexcept { return supervisor_pid_; }
   /// Returns false while there is no channel to a supervisor.
   [[nodiscard]] bool connected() const noexcept { return static_cast<bool>(channel_); }
@@ -177,6 +177,7 @@ class Client {
   bool held_ = false;                      ///< The current supervisor has sent HELD.
   std::uint64_t disconnects_ = 0;          ///< Number of times that the channel has been closed.
   Descriptor plan_fd_;                     ///< Attached to the queued HANDOVER.
+  Descriptor reply_peer_;                  ///< Attached to the queued OPEN_PROGRAM.
   Descriptor program_;                     ///< Attached to the queued EXEC.
   pid_t supervisor_pid_ = 0;
   std::chrono::microseconds watchdog_timeout_{0};  ///< Zero if the watchdog is disabled.
@@ -184,13 +185,11 @@ class Client {
   bool managed_ = false;
   bool hello_received_ = false;  ///< The current supervisor has sent HELLO.
   bool ready_ = false;
-  Respawner respawner_;
   bool reexec_when_ready_ =
       false;                   ///< True in the new binary of a live update until ready() is called.
   Descriptor reexec_channel_;  ///< Our end of the channel to use after REEXEC.
   Descriptor reexec_peer_;     ///< The supervisor's end, until it has been sent.
-  bool reexec_in_progress_ = false;  ///< The supervisor has re-executed and has not yet sent HELLO.
-  std::uint64_t capacity_ = 0;       ///< The value passed to ready().
+  std::uint64_t capacity_ = 0;             ///< The value passed to ready().
   logging::RateLimiter drop_log_limiter_;  ///< Limits log messages about dropped clients.
 };
 

@@ -33,6 +33,7 @@
 // In a live update, the supervisor starts a new daemon binary:
 //
 //   Daemon                                        Supervisor
+//   OPEN_PROGRAM  if it cannot read the file -->
 //   KEEP     "update", fd of the marker     -->
 //   ARGUMENT text (one per argument)        -->
 //   EXEC     fd of the binary, timeout      -->   Holds both binaries open.
@@ -54,10 +55,9 @@
 //   REEXEC   fd of a new channel            -->   Executes the new binary with the same pid and
 //                                                 descriptors, and sends HELLO on the new channel.
 //
-// A supervisor that adopts a running daemon, after a supervisor crash or a re-exec, finds its end
-// of the channel in VXENSTORED_SUPERVISOR_ADOPT and sends only HELLO. The daemon sends KEEP for
-// each of its descriptors, ARGUMENT and EXEC with kAlreadyRunningFlag to identify its binary, and
-// READY.
+// The new supervisor finds its end of the channel in VXENSTORED_SUPERVISOR_ADOPT and sends only
+// HELLO. The daemon sends KEEP for each of its descriptors, ARGUMENT and EXEC with
+// kAlreadyRunningFlag to identify its binary, and READY.
 //
 // In a transfer (transfer.hh), a new supervisor connects to the old one and replaces it:
 //
@@ -84,7 +84,7 @@ inline constexpr const char* kChannelVariable = "VXENSTORED_SUPERVISOR_FD";
 /// client. The supervisor treats it as a crash and restarts the daemon, even if no daemon has been
 /// ready yet.
 inline constexpr int kJournalFailureExitCode = 74;
-/// Holds a replacement supervisor's end of the channel to the daemon that it adopts.
+/// Holds a re-executed supervisor's end of the channel to the daemon that it adopts.
 inline constexpr const char* kAdoptVariable = "VXENSTORED_SUPERVISOR_ADOPT";
 
 /// Maximum length of a descriptor name in bytes. systemd allows 255.
@@ -128,7 +128,11 @@ enum class MessageType : std::uint16_t {
   /// kAlreadyRunningFlag or kSameFormats.
   kExec = 32,
   kTakenOver = 33,  ///< The new binary is about to modify the state.
-  kArgument = 34,   ///< `name` is one argument of up to kMaxArgumentSize bytes, without NULs.
+  /// Carries one end of a new channel that already holds an ARGUMENT with a path. If that is an
+  /// executable file, the supervisor replies on the new channel with KEPT and a read-only
+  /// descriptor. It then closes the channel.
+  kOpenProgram = 35,
+  kArgument = 34,  ///< `name` is one argument of up to kMaxArgumentSize bytes, without NULs.
 
   // Daemon to supervisor, for a hot swap or a supervisor re-exec.
   kHold = 40,      ///< Stops accepting clients, or resumes if `value` is 0.
@@ -151,9 +155,11 @@ inline constexpr std::uint16_t kUpdateTimedOut = 4;
 inline constexpr std::uint16_t kAlreadyRunningFlag = 1;
 /// EXEC flag: the old binary can read the state that the new one writes.
 inline constexpr std::uint16_t kSameFormats = 4;
-/// Name of the descriptor attached to EXEC. This name and the next two are used only in transit;
+/// Name of the descriptor attached to EXEC. This name and the next three are used only in transit;
 /// the supervisor does not keep descriptors under them.
 inline constexpr std::string_view kProgramName = "program";
+/// Name of the descriptor attached to OPEN_PROGRAM.
+inline constexpr std::string_view kReplyName = "reply";
 /// Name of the descriptor attached to HANDOVER.
 inline constexpr std::string_view kHandoverName = "hand-over";
 /// Name of the descriptor attached to REEXEC.

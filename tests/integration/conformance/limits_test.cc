@@ -392,7 +392,7 @@ class ResourceExhaustion : public testing::TestWithParam<ResourceLimit> {
  protected:
   ~ResourceExhaustion() override {
     if (HasFailure()) std::printf("daemon log:\n%s\n", daemon.output().c_str());
-    (void)daemon.terminate();  // Killing the supervisor would make the daemon start a new one.
+    (void)daemon.terminate();  // Killing the supervisor would leave the daemon running.
   }
 
   static std::vector<std::string> supervisor_command() {

@@ -1,5 +1,8 @@
 // End-to-end tests for each kind of line in the trace file. The line format is unit-tested in
 // tests/unit/daemon/host/trace_test.cc. IDs in test names refer to docs/internals/conformance.md.
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
 #include <csignal>
 #include <regex>
 #include <set>
@@ -195,9 +198,14 @@ TEST_F(TraceLines, I10_OutLinesReportPartialSends) {
 TEST_F(TraceLines, CountsLinesLostToWriteErrors) {
   start({"io"});
   EXPECT_THAT(dom0().control({"vxs-status"}), HasSubstr("/trace\ntrace-lines-lost: 0\n"));
-  ASSERT_EQ(dom0().control({"logfile", "/dev/full"}), "OK");
+  // Writes to a FIFO fail once its reader has gone.
+  const std::string fifo = daemon().dir() + "/fifo";
+  ASSERT_EQ(::mkfifo(fifo.c_str(), 0600), 0);
+  const int reader = ::open(fifo.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+  ASSERT_EQ(dom0().control({"logfile", fifo}), "OK");
+  ::close(reader);
   EXPECT_THAT(dom0().control({"vxs-status"}),
-              testing::ContainsRegex("trace: /dev/full\ntrace-lines-lost: [1-9]"));
+              testing::ContainsRegex("/fifo\ntrace-lines-lost: [1-9]"));
   ASSERT_EQ(dom0().control({"log", "off"}), "OK");
   EXPECT_THAT(dom0().control({"vxs-status"}), HasSubstr("trace: off\n"));
 }

@@ -104,7 +104,7 @@ class FakeDaemon {
     supervisor_->start(
         loop_,
         {.accepted = [this](std::string name, Descriptor fd) { add_client(name, std::move(fd)); },
-         .exited = [this](bool) { ++supervisor_exits_; },
+         .exited = [this] { ++supervisor_exits_; },
          .replaced = {}});
     supervisor_->ready();
     EventHandle timer;

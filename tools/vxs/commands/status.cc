@@ -122,7 +122,7 @@ void write_section(Output& out, std::string_view name, const Lines& lines) {
 
 /// Rows available for problems on a 24-row terminal. The rest are left for the summary and the
 /// shell prompt.
-constexpr std::size_t kMaxProblemRows = 14;
+constexpr std::size_t kMaxProblemRows = 12;
 constexpr std::size_t kColumns = 79;
 
 /// Wraps `text` into lines of at most kColumns bytes. The first line starts with `prefix`, and the
@@ -179,6 +179,7 @@ class SummaryWriter {
   void write(const Result<HistoryFiles>& history) {
     if (health_.daemon) {
       write_daemon(*health_.daemon);
+      write_confinement(*health_.daemon);
     } else {
       const FileTotals segments = count_files(health_.journal_dir, "segment-", "");
       row("journal", fmt::format("{}, {} in {}", plural(segments.count, "segment"),
@@ -201,6 +202,13 @@ class SummaryWriter {
     if (history.commit.empty()) return fmt::format("no commits in {}", history.repository);
     return fmt::format("last change #{} at {} in {}", history.seq,
                        reader::format_local_time(history.time_us), history.repository);
+  }
+
+  void write_confinement(const client::Status& daemon) {
+    if (!daemon.confinement) return;
+    const auto describe = [](const std::string& text) { return text.empty() ? "off" : text; };
+    row("confinement", "daemon: " + describe(*daemon.confinement));
+    if (daemon.history.confinement) row("", "history: " + describe(*daemon.history.confinement));
   }
 
   void write_daemon(const client::Status& daemon) {

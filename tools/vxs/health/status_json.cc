@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 
+#include "store/base/text.hh"
 #include "store/history/reader/revision.hh"
 #include "tools/vxs/context/daemon_state.hh"
 
@@ -25,6 +26,13 @@ Json domains_json(const std::optional<client::DomainList>& list) {
   return list ? Json(list->domids) : Json();
 }
 
+Json words_json(const std::optional<std::string>& text) {
+  if (!text) return {};
+  Json words = Json::array();
+  for (const std::string_view word : split_nonempty(*text, ' ')) words.push_back(word);
+  return words;
+}
+
 /// Returns null if the lease has expired.
 Json lease_json(std::optional<std::int64_t> remaining_ms) {
   return remaining_ms >= 0 ? Json(*remaining_ms) : Json();
@@ -40,6 +48,7 @@ Json daemon_status_json(const client::Status& status) {
   json["restarts"] = or_null(status.restarts);
   json["supervisor"] = state_json(status.supervisor);
   json["supervisor_pid"] = or_null(status.supervisor_pid);
+  json["confinement"] = words_json(status.confinement);
   json["state_dir"] = text_json(status.state_dir);
   json["durability"] = text_json(status.durability);
   json["seq"] = or_null(status.seq);
@@ -97,6 +106,7 @@ Json daemon_status_json(const client::Status& status) {
   json["poison_request_file"] = text_json(status.poison_request_file);
   json["history_state"] = state_json(status.history.state);
   json["history_repository"] = text_json(status.history.repository);
+  json["history_confinement"] = words_json(status.history.confinement);
   json["history_seq"] = or_null(status.history.seq);
   json["history_lag_records"] = or_null(status.history.lag);
   json["history_commits"] = or_null(status.history.commits);

@@ -20,6 +20,15 @@ vxs_test(app_integration_test
   SHARDS 4
   LABELS sanitize_long)
 
+vxs_preload_library(confinement_probe confinement_probe.cc)
+vxs_test(confinement_test
+  SOURCES confinement_test.cc
+  LINK vxs_client vxs_host_confinement vxs_test_support
+  RUNS confinement_probe vxenstored vxenstored-supervise vxs)
+vxs_add_test(confinement_old_kernel
+  COMMAND old_kernel $<TARGET_FILE:confinement_test>
+  RUNS confinement_test)
+
 # Checks which shared libraries the daemon requires. The sanitizers add their own.
 if(NOT VXS_SANITIZE AND NOT VXS_LINK_SHARED)
   vxs_add_test(needed_libraries

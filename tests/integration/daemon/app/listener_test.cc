@@ -156,7 +156,9 @@ TEST_P(SocketPathInEachMode, A1_RebindsOnlyAfterStockDaemonExits) {
     ASSERT_TRUE(
         eventually([&] { return count(daemon_->output(), kUnreachableMessage) == events; }));
     EXPECT_THAT(daemon_->output(),
-                HasSubstr("in use by pid " + std::to_string(stock.process().pid()) + " ("));
+                testing::AnyOf(  // A confined daemon cannot connect to identify the process.
+                    HasSubstr("in use by another process"),
+                    HasSubstr("in use by pid " + std::to_string(stock.process().pid()) + " (")));
     EXPECT_EQ(read(*existing_client_, "/a"), "ours");
     std::this_thread::sleep_for(4500ms);  // two more periodic checks
     EXPECT_EQ(read_as_new_client(), "ENOENT") << "must not steal a running daemon's socket";
@@ -189,7 +191,7 @@ TEST_F(SocketPath, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
   ASSERT_EQ(::kill(supervised_->pid(), SIGKILL), 0);
   EXPECT_TRUE(wait_until_rebound());
   EXPECT_EQ(read(*existing_client_, "/a"), "ours");
-  // The replacement supervisor is not a child of this test, so terminate it through the pid file.
+  // The daemon is not a child of this test, so terminate it through the pid file.
   pid_t next = 0;
   ASSERT_TRUE(eventually([&] {
     std::ifstream(daemon_->dir() + "/pid") >> next;

@@ -2,7 +2,6 @@ vxs_test(supervisor_integration_test
   SOURCES
     manager_test.cc
     real_daemon_test.cc
-    respawner_test.cc
     supervisor_limits_test.cc
     supervisor_test.cc
     systemd_unit_test.cc
@@ -16,7 +15,7 @@ string(JOIN : filter
   Supervisor.KeepsConnections*
   Supervisor.ForwardsSignals
   Supervisor.KillsDaemon*
-  SupervisorCrash.DaemonRespawns*
+  ReexecUnderSystemd.H7_StoreTracks*
   GuestsUnderSystemd.ServiceRestart*
   RealDaemonUnderSystemd.Clients*)
 vxs_add_test(supervisor_old_kernel

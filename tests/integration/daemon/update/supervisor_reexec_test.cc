@@ -84,5 +84,28 @@ TEST_F(SupervisorReexec, H7_SupervisorSwitchesToInstalledBinary) {
   EXPECT_EQ(old_client.drain().size(), 1U);
 }
 
+// Regression test: the new supervisor ran the binary on its command line instead of the updated
+// one.
+TEST_F(SupervisorReexec, Bug_NewSupervisorRestartsUpdatedBinary) {
+  const std::string next = dir_.path() + "/next";
+  fs::copy_file(program_, next);
+  install();
+  UpdateCommand update(dir_.path(), {next});
+  ASSERT_EQ(update.wait(), 0) << update.output();
+  ASSERT_TRUE(eventually([&] { return runs_installed_binary(pid()); }));
+  WireClient writer = client();
+  ASSERT_EQ(write(writer, "1"), "");
+  const auto daemon = [process = std::to_string(pid())] {
+    pid_t child = 0;
+    std::ifstream("/proc/" + process + "/task/" + process + "/children") >> child;
+    return child;
+  };
+  const pid_t first = daemon();
+  ASSERT_GT(first, 0);
+  ASSERT_EQ(::kill(first, SIGKILL), 0);
+  EXPECT_EQ(write(writer, "2"), "");
+  EXPECT_EQ(fs::read_symlink("/proc/" + std::to_string(daemon()) + "/exe"), next);
+}
+
 }  // namespace
 }  // namespace vxs::test

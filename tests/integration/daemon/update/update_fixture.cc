@@ -60,7 +60,7 @@ LiveUpdate::LiveUpdate(std::vector<std::string> extra_args, const std::string& p
 
 LiveUpdate::~LiveUpdate() {
   if (supervisor.terminate(kDefaultTimeout)) return;
-  // A daemon whose supervisor is killed starts a new one, so kill every process of this test.
+  // A daemon survives its supervisor, so kill every process of this test.
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
     const std::string pid = entry.path().filename().string();
     if (pid.find_first_not_of("0123456789") != std::string::npos) continue;

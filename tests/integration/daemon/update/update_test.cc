@@ -72,35 +72,6 @@ TEST_F(LiveUpdate, H5_RestartUsesNewBinary) {
   EXPECT_THAT(daemon_binary(), HasSubstr("/daemon/vxenstored"));
 }
 
-// Regression test: a supervisor that was started after a supervisor crash ran the original binary
-// instead of the updated one.
-TEST_F(LiveUpdate, Bug_ReplacementSupervisorUsesNewBinary) {
-  const std::string next = copy_vxenstored("next");
-  WireClient writer = client();
-  ASSERT_EQ(write(writer, "/a", "1"), "");
-  ASSERT_EQ(update({next}).code, 0);
-  const pid_t daemon_pid = daemon();
-  ASSERT_EQ(::kill(supervisor.pid(), SIGKILL), 0);
-  ASSERT_TRUE(eventually([&] {
-    return supervisor.output().find("resuming after a supervisor crash") != std::string::npos;
-  }));
-  EXPECT_EQ(read(writer, "/a"), "1");
-  std::this_thread::sleep_for(200ms);  // let the daemon send its state to the new supervisor
-  ASSERT_EQ(::kill(daemon_pid, SIGKILL), 0);
-  EXPECT_EQ(read(writer, "/a"), "1");
-  // Check that the restarted daemon runs the new binary, then stop it through its supervisor.
-  std::ifstream file(supervisor.dir() + "/pid");
-  pid_t new_supervisor = 0;
-  ASSERT_TRUE(file >> new_supervisor);
-  const std::string pid = std::to_string(new_supervisor);
-  pid_t child = 0;
-  std::ifstream("/proc/" + pid + "/task/" + pid + "/children") >> child;
-  ASSERT_GT(child, 0);
-  EXPECT_EQ(std::filesystem::read_symlink("/proc/" + std::to_string(child) + "/exe"), next);
-  ::kill(new_supervisor, SIGTERM);
-  EXPECT_TRUE(eventually([&] { return ::kill(child, 0) != 0; }));
-}
-
 TEST_F(LiveUpdate, H4_AppliesNewCommandLine) {
   const std::string next = copy_vxenstored("next");
   WireClient writer = client();

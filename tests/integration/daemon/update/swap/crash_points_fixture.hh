@@ -35,14 +35,6 @@ inline std::vector<pid_t> children_of(pid_t pid) {
   return {std::istream_iterator<pid_t>(file), {}};
 }
 
-inline pid_t parent_of(pid_t pid) {
-  std::ifstream file("/proc/" + std::to_string(pid) + "/status");
-  for (std::string word; file >> word;) {
-    if (word == "PPid:") return file >> word ? std::stoi(word) : 0;
-  }
-  return 0;
-}
-
 // Sends `signal` and waits until the process has exited and its descriptors are closed. The process
 // need not be a child of the test. Signal 0 only waits.
 inline void kill_and_wait(pid_t pid, int signal = SIGKILL) {
@@ -92,18 +84,6 @@ class SwapCrashPoints : public SwapFixture {
     socklen_t size = sizeof peer;
     EXPECT_EQ(::getsockopt(conn.fd(), SOL_SOCKET, SO_PEERCRED, &peer, &size), 0);
     return peer.pid;
-  }
-  // Returns the daemon's pid. The daemon is the supervisor's child, or its parent if the daemon
-  // respawned the supervisor.
-  [[nodiscard]] static pid_t daemon_of(pid_t supervisor) {
-    const auto child_pids = children_of(supervisor);
-    return child_pids.empty() ? parent_of(supervisor) : child_pids.front();
-  }
-  [[nodiscard]] bool wait_for_new_supervisor(pid_t old_pid) const {
-    return support::eventually([&] {
-      const pid_t current_pid = published_pid();
-      return current_pid != old_pid && ::kill(current_pid, 0) == 0;
-    });
   }
 
   // Starts a new round, which leaves a watch event unread, a socket request half sent and a guest
@@ -166,8 +146,7 @@ class SwapCrashPoints : public SwapFixture {
     while (text.ends_with('\0') || text.ends_with('\n')) text.pop_back();
     return text;
   }
-  // Like swap_to_vxenstored() and swap_to_stock(), but also works after the supervisor has been
-  // replaced.
+  // Like swap_to_vxenstored() and swap_to_stock(), but also checks the current round's data.
   void swap_to(const std::string& file) {
     support::WireClient requester = client();
     ASSERT_EQ(live_update(requester, file), "OK");

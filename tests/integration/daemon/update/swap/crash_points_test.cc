@@ -89,57 +89,41 @@ TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
   }
 }
 
-// The descriptor numbers in the stream are only valid for the supervisor that supplied them, not
-// for its replacement. Also, the daemon must not exit while there is no supervisor to restart it.
-TEST_F(SwapCrashPoints, Bug_SupervisorIsKilledAtEachDaemonHandoverStep) {
+class SupervisorKilledDuringHandover : public SwapCrashPoints,
+                                       public testing::WithParamInterface<std::string> {};
+
+// Without a service manager, the daemon can continue only if it has not yet stopped serving.
+TEST_P(SupervisorKilledDuringHandover, H5_StateSurvives) {
+  const std::string& point = GetParam();
   swap_to_vxenstored();
-  for (const auto& point : crash_points_for(DocumentedCrashPoint::Phase::kHandover)) {
-    if (point == "swap-handover-sent") continue;  // Both processes are exiting.
-    SCOPED_TRACE(point);
-    start_requests();
-    const pid_t supervisor = published_pid();
-    const pid_t daemon = daemon_of(supervisor);
-    WireClient requester = client();
-    {
-      CrashPointTracer suspension(daemon, vxenstored_exe(), addresses(point),
-                                  CrashPointTracer::Mode::kStopProcess);
-      request_update(requester, stock_binary());
-      ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
-      kill_and_wait(supervisor);
-    }
-    const bool daemon_survives = point == "swap-begun" || point == "swap-hold-sent";
-    EXPECT_EQ(update_reply(requester), daemon_survives ? kSupervisorExited : kNotActivated);
-    expect_clients_unaffected();
-    ASSERT_TRUE(wait_for_new_supervisor(supervisor));
-    const pid_t current_pid = published_pid();
-    EXPECT_EQ(executable_path(current_pid), vxenstored_exe());
-    EXPECT_EQ(daemon_of(current_pid) == daemon, daemon_survives);
-    if (HasFailure()) return;
+  start_requests();
+  const pid_t daemon = children().front();
+  WireClient requester = client();
+  {
+    CrashPointTracer suspension(daemon, vxenstored_exe(), addresses(point),
+                                CrashPointTracer::Mode::kStopProcess);
+    request_update(requester, stock_binary());
+    ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
+    kill_and_wait(pid());
   }
-  EXPECT_THAT(output(), Not(HasSubstr("crashed while writing a checkpoint")));
-  swap_to(stock_binary());
+  if (point == "swap-begun" || point == "swap-hold-sent") {
+    EXPECT_EQ(update_reply(requester), kSupervisorExited);
+    expect_clients_unaffected();
+    EXPECT_EQ(published_pid(), daemon);
+  } else {
+    expect_clients_disconnected();
+    EXPECT_EQ(read_after_restart(dir()), value_);
+  }
 }
 
-// Only a parent can obtain the daemon's exit status, and a respawned supervisor is not the daemon's
-// parent.
-TEST_F(SwapCrashPoints, Bug_RespawnedSupervisorCanSwapToCXenstored) {
-  swap_to_vxenstored();
-  start_requests();
-  const pid_t first = published_pid();
-  kill_and_wait(first);
-  ASSERT_TRUE(wait_for_new_supervisor(first));
-  const pid_t second = published_pid();
-  // The second supervisor writes to the same log as the first one.
-  EXPECT_TRUE(wait_for_log("supervisor: resuming after a supervisor crash"));
-  expect_clients_unaffected();
-  start_requests();
-  WireClient requester = client();
-  request_update(requester, stock_binary());
-  EXPECT_EQ(update_reply(requester), "OK");
-  EXPECT_EQ(published_pid(), second);
-  EXPECT_EQ(executable_path(second), stock_binary());
-  expect_clients_unaffected();
-}
+INSTANTIATE_TEST_SUITE_P(
+    Points, SupervisorKilledDuringHandover,
+    testing::ValuesIn(crash_points_for(DocumentedCrashPoint::Phase::kHandover)),
+    [](const auto& info) {
+      std::string name = info.param;
+      std::replace(name.begin(), name.end(), '-', '_');
+      return name;
+    });
 
 // Regression test: SIGTERM killed the supervisor after the old daemon had exited and before the new
 // one had started.
@@ -165,7 +149,7 @@ TEST_F(SwapCrashPoints, Bug_SigtermJustBeforeExecShutsDownCleanly) {
 
 // Tests of the state that survives a supervisor crash.
 enum class Preserved : std::uint8_t {
-  kAll,      // A new supervisor takes over, and clients are unaffected.
+  kAll,      // The daemon continues alone, and clients are unaffected.
   kJournal,  // Connections are closed. The next start recovers the state.
   kStream,   // Connections are closed. The state is in state_dump.
 };
@@ -193,9 +177,7 @@ class SupervisorCrashInSwap : public SwapCrashPoints,
     EXPECT_EQ(WTERMSIG(*status), signal);
     if (GetParam().preserved == Preserved::kAll) {
       EXPECT_EQ(update_reply(requester), reply_text);
-      expect_clients_unaffected();
-      ASSERT_TRUE(wait_for_new_supervisor(pid()));
-      return swap_to(stock_binary());
+      return expect_clients_unaffected();
     }
     expect_clients_disconnected();
     EXPECT_TRUE(std::filesystem::exists(dir() + "/state_dump"));
@@ -222,7 +204,7 @@ TEST_P(SupervisorDuringHandover, H5_CrashHasDocumentedOutcome) {
   }
   WireClient requester = client();
   if (point == "supervisor-handover-read") {
-    // Kill the supervisor only after the daemon has exited. Otherwise the daemon would respawn it.
+    // Kill the supervisor only after the daemon has exited.
     const pid_t daemon = children().front();
     CrashPointTracer suspension(pid(), vxenstored_exe(), addresses(point),
                                 CrashPointTracer::Mode::kStopProcess);
