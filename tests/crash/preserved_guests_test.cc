@@ -47,8 +47,7 @@ class WhileDown : public testing::Test {
 
   void TearDown() override {
     resume_supervisor();
-    // Shut down cleanly. If the supervisor were killed, the daemon would start a new supervisor and
-    // both would outlive the test.
+    // Shut down cleanly. If the supervisor were killed, the daemon would outlive the test.
     if (!HasFatalFailure()) {
       EXPECT_TRUE(dom0_.call(support::kControl, zstrings({"check"})).payload.starts_with("OK"));
     }

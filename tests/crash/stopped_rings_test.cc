@@ -51,8 +51,7 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     connect();
   }
   void TearDown() override {
-    // Shut down cleanly. If the supervisor were killed, the daemon would start a new one and both
-    // would outlive the test.
+    // Shut down cleanly. If the supervisor were killed, the daemon would outlive the test.
     (void)process_.terminate();
     if (HasFailure()) std::printf("daemon output:\n%s\n", process_.output().c_str());
   }

@@ -40,8 +40,7 @@ class SupervisedDaemon : public VxenstoredProcess {
   void resume_supervisor();
 
   // Shuts down the supervisor and the daemon cleanly. After `timeout`, kills all of their
-  // processes. Killing only the supervisor would not be enough, because the daemon would start a
-  // new supervisor.
+  // processes. Killing only the supervisor would not be enough, because the daemon would continue.
   void shut_down(std::chrono::milliseconds timeout = kDefaultTimeout);
 };
 

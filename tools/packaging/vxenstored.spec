@@ -30,6 +30,7 @@ BuildRequires: pkgconfig(libcrypto)
 BuildRequires: pkgconfig(libevent_core)
 BuildRequires: pkgconfig(libevent_extra)
 BuildRequires: pkgconfig(libgit2)
+BuildRequires: pkgconfig(libseccomp) >= 2.5.2
 BuildRequires: pkgconfig(protobuf)
 BuildRequires: pkgconfig(protobuf-lite)
 BuildRequires: pkgconfig(xencall)

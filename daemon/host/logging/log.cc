@@ -3,7 +3,6 @@
 #include <signal.h>
 #include <spdlog/async.h>
 #include <spdlog/details/log_msg_buffer.h>
-#include <spdlog/details/null_mutex.h>
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/base_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
@@ -19,6 +18,7 @@
 #include <cstdlib>
 #include <ctime>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <vector>
 
@@ -63,11 +63,11 @@ class PriorityFlag : public spdlog::custom_flag_formatter {
   }
 };
 
-using SingleThreadSink = spdlog::sinks::base_sink<spdlog::details::null_mutex>;
+using BaseSink = spdlog::sinks::base_sink<std::mutex>;
 
 /// Addresses each message to /dev/log, because syslog() calls connect(), which a confined process
 /// cannot do.
-class SyslogSink final : public SingleThreadSink {
+class SyslogSink final : public BaseSink {
   void sink_it_(const spdlog::details::log_msg& message) override {
     const std::tm time = spdlog::details::os::localtime(spdlog::log_clock::to_time_t(message.time));
     std::array<char, 32> stamp{};
@@ -91,7 +91,7 @@ class SyslogSink final : public SingleThreadSink {
 };
 
 /// Collects the messages between hold() and release().
-class HoldingSink final : public SingleThreadSink {
+class HoldingSink final : public BaseSink {
  public:
   explicit HoldingSink(Target target) : target_(target) {}
   [[nodiscard]] Target target() const noexcept { return target_; }

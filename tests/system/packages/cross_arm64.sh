@@ -24,12 +24,12 @@ unpack_arm64() {
 build_arm64() {
   local libraries=${XDG_CACHE_HOME:-$HOME/.cache}/vxenstored-debian/$release-arm64 packages
   install_missing "${build_packages[@]}" "${arm64_packages[@]}"
-  if [ ! -e "$libraries/complete" ]; then
+  mapfile -t packages < <(printf '%s\n' "${build_packages[@]}" | grep -e '-dev$')
+  if [ "$(cat "$libraries/complete" 2>/dev/null)" != "${packages[*]}" ]; then
     rm -rf "$libraries"
     mkdir -p "$libraries"
-    mapfile -t packages < <(printf '%s\n' "${build_packages[@]}" | grep -e '-dev$')
     unpack_arm64 "$libraries" "${packages[@]}"
-    touch "$libraries/complete"
+    echo "${packages[*]}" >"$libraries/complete"
   fi
 
   export QEMU_LD_PREFIX=$libraries PKG_CONFIG_SYSROOT_DIR=$libraries

@@ -33,7 +33,8 @@ void record(const char* name, long result) {
 
 struct Path {
   Path(const char* directory, const char* name) {
-    (void)std::snprintf(text, sizeof text, "%s/%s", directory, name);
+    if (std::snprintf(text, sizeof text, "%s/%s", directory, name) >= int{sizeof text})
+      std::abort();
   }
   char text[108];
 };

@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[4]
 # The host cannot supply arm64 programs, libraries or headers, so the tree has all of them.
 PACKAGES = ["bash", "busybox-static", "libc6-dev", "libxen-dev", "mount", "util-linux"]
 PACKAGES += [f"xen-hypervisor-{XEN}-arm64", f"xen-utils-{XEN}", "xenstore-utils"]
-PACKAGES += ["linux-image-arm64", "linux-image-cloud-arm64", "libstdc++6", "zlib1g"]
+PACKAGES += ["linux-image-arm64", "linux-image-cloud-arm64", "libseccomp2", "libstdc++6", "zlib1g"]
 
 # The Cortex-A57 has neither pointer authentication nor SVE, which are slow to emulate.
 MACHINE = [
