@@ -176,10 +176,10 @@ TEST_F(ConfinementAttack, SameActionsSucceedWithConfinementOff) {
 
 TEST_F(Confinement, VxsStatusShowsMechanisms) {
   start();
-  const std::string socket = daemon_->socket_path();
-  EXPECT_THAT(run_vxs({"--socket", socket, "status"}).out,
+  const std::map<std::string, std::string> environment{{"XENSTORED_RUNDIR", daemon_->dir()}};
+  EXPECT_THAT(run_vxs({"status"}, environment).out,
               HasSubstr("confinement  daemon: " + expected_mechanisms() + "\n"));
-  EXPECT_THAT(run_vxs({"--socket", socket, "status", "--json"}).out,
+  EXPECT_THAT(run_vxs({"status", "--json"}, environment).out,
               HasSubstr(R"("confinement":["no-capabilities","no-new-privs","seccomp")"));
 }
 
@@ -246,10 +246,13 @@ TEST_F(Confinement, StateAndConnectionsSurviveRemovalOfRunDirectory) {
   ASSERT_TRUE(eventually([&] {
     std::error_code ignored;
     for (const auto& entry : fs::directory_iterator(daemon_->journal_dir(), ignored)) {
-      if (entry.path().filename().string().starts_with("segment-")) return true;
+      if (entry.path().filename().string().starts_with("segment-")) {
+        return fs::exists(daemon_->socket_path());
+      }
     }
     return false;
   }));
+  ASSERT_EQ(read(*client_, "/during"), "2");  // waits until the daemon is serving again
   const std::shared_ptr<VxenstoredProcess> daemon = std::move(daemon_);  // Its log is gone.
   static_cast<SupervisedDaemon&>(*daemon).kill_daemon();
   WireClient late(daemon->socket_path());
