@@ -69,7 +69,9 @@ Result<pb::Answer> await_answer(Channel& channel, std::chrono::seconds timeout) 
 
 HistoryProgram::HistoryProgram(const config::Config& config, Descriptor inherited,
                                const std::string& directory)
-    : repository_(config.history_dir()), binary_(find_binary(std::move(inherited), directory)) {}
+    : repository_(config.history_dir()),
+      confine_(config.confinement),
+      binary_(find_binary(std::move(inherited), directory)) {}
 
 std::string HistoryProgram::own_directory() {
   std::error_code ignored;
@@ -85,6 +87,7 @@ Result<HistoryProgram::Child> HistoryProgram::start(pb::Task task, int file) con
   Channel channel{Descriptor(fds[0])};
   const Descriptor child_end(fds[1]);
   task.set_repository(repository_);
+  task.set_confine(confine_);
   if (const auto sent = channel.send(task, file); !sent) {
     return os_error("cannot send a message to", kFileName, sent.error());
   }

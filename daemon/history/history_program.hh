@@ -61,6 +61,7 @@ class HistoryProgram {
   [[nodiscard]] Result<pb::Answer> query(const pb::Task& task, int file = -1) const;
 
   std::string repository_;
+  bool confine_;
   Result<Descriptor> binary_;
 };
 

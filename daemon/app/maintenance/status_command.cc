@@ -24,6 +24,7 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
   status.pid = process_id();
   status.boot_id = boot_id();
   status.restarts = sources.start_number - 1;
+  status.confinement = sources.confinement.to_text();
   status.state_dir = config.state_dir;
   status.journal_dir = config.journal_dir;
   status.journal_limit_bytes = config.journal_max_bytes;
@@ -111,6 +112,7 @@ client::Status::History history_status(const StatusSources& sources, Seq last_se
   status.state = history_state(stats.state);
   if (const pid_t pid = sources.history->pid(); pid != 0)
     status.pid = static_cast<std::uint64_t>(pid);
+  status.confinement = confinement::Status::from_bits(stats.confinement).to_text();
   status.repository = config.history_dir();
   status.seq = history_seq;
   status.lag = last_seq - std::min(last_seq, history_seq);

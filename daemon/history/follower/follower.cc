@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "daemon/history/follower/publish_scheduler.hh"
+#include "daemon/host/confinement/confinement.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/version.hh"
 #include "store/history/format/domain_file.hh"
@@ -115,6 +116,9 @@ Result<void> Follower::acquire_directory() {
   // A killed predecessor may still be in a system call. NFS cannot lock directories.
   (void)::flock(directory.get(), LOCK_EX);
   directory_ = std::move(directory);
+  if (task_.confine()) {
+    progress_.set_confinement(confinement::confine_history(options_.repository, true).to_bits());
+  }
   return {};
 }
 

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "daemon/host/confinement/confinement.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/history/reader/load_tree.hh"
 
@@ -41,6 +42,7 @@ Result<void> restore(DaemonLink& daemon, const std::string& repository, const De
 }  // namespace
 
 void answer_query(DaemonLink& daemon, const pb::Task& task, const Descriptor& file) {
+  if (task.confine()) (void)confinement::confine_history(task.repository(), false);
   pb::Report report;
   pb::Answer& answer = *report.mutable_answer();
   const auto result =
