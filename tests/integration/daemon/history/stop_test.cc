@@ -119,7 +119,9 @@ TEST(Rotation, DoesNotDelayRequests) {
     max_latency = std::max(max_latency, duration_cast<milliseconds>(steady_clock::now() - sent));
     std::error_code ignored;
     // Once the second epoch has ended, `main` has moved past the first epoch.
-    return std::distance(std::filesystem::directory_iterator(epochs, ignored), {}) > 1;
+    return std::ranges::count_if(
+               std::filesystem::directory_iterator(epochs, ignored),
+               [](const auto& ref) { return ref.path().extension() != ".lock"; }) > 1;
   })) << daemon.output();
   const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);
   std::printf("%ld requests in %ld ms, maximum latency %ld ms\n", requests,
