@@ -16,7 +16,7 @@ struct MeasureOptions {
   std::chrono::milliseconds warm_up{100};
   std::chrono::milliseconds duration{500};
   std::chrono::seconds timeout{600};  // Applies to the vm-* and parallel-start workloads.
-  // How long vxenstored must be idle before its CPU time is read. Its history thread may buffer
+  // How long vxenstored must be idle before its CPU time is read. Its history process may buffer
   // changes for up to a second before it writes a pack.
   std::chrono::milliseconds settle{1100};
 };

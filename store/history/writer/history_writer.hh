@@ -2,7 +2,7 @@
 // git can read the repository at any time (docs/reference/git-format.md;
 // docs/explanation/architecture.md, "History").
 //
-// HistoryWriter is not thread-safe. It is used only by the history thread and must be the only
+// HistoryWriter is not thread-safe. It is used only by the history process and must be the only
 // writer of the repository.
 //
 // This class only opens the parts and orders their work. CommitWriter turns records into commits,

@@ -239,10 +239,9 @@ class ProblemFinder {
       add("history-not-written", fmt::format("The history in {} cannot be written.", directory),
           "Xenstore is unaffected. See 'journalctl -t xenstored' for the error.");
     } else if (state == HistoryState::kCrashed) {
-      add("history-not-written",
-          "The history is disabled because it repeatedly crashed the daemon.",
+      add("history-not-written", "The history process keeps terminating.",
           fmt::format("Xenstore is unaffected. Please report this with the daemon's log and {}. "
-                      "The history is enabled again after a graceful restart or an upgrade.",
+                      "The daemon restarts the process at least once a minute.",
                       directory));
     } else if (state == HistoryState::kOk && space.total != 0 && space.free < 2 * min_free) {
       add("history-disk-low",
