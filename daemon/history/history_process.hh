@@ -23,7 +23,6 @@
 namespace vxs::daemon::history {
 
 namespace pb {
-class Reply;
 class Report;
 class Update;
 }  // namespace pb
