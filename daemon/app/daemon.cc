@@ -13,6 +13,7 @@
 #include "daemon/app/maintenance/log_commands.hh"
 #include "daemon/app/maintenance/status_command.hh"
 #include "daemon/app/startup/connections.hh"
+#include "daemon/app/startup/history_storage.hh"
 #include "daemon/app/startup/initial_tree.hh"
 #include "daemon/app/startup/shutdown_marker.hh"
 #include "daemon/app/startup/xen_setup.hh"
@@ -45,7 +46,7 @@ Daemon::Daemon(const config::Config& config, Listener& listener,
       directories_(config, supervisor),
       trace_(config.log_dir),
       observer_(trace_, clock_),
-      poison_reports_(directories_.env(), config.state_dir + "/poison"),
+      poison_reports_(directories_.env(), config.guest_data_dir() + "/poison"),
       incidents_(config.socket_path),
       domains_(config.store_domid, config.quotas, config.control_domid),
       throttle_alarm_(loop_, [this] { server_->wake(); }),
@@ -139,6 +140,7 @@ Result<void> Daemon::start_services(StartTimes& times) {
   transports_->flush();
   times.mark("clients");
 
+  prepare_history_storage(config_, directories_.env(), clock_.wall_us() / 1'000'000);
   if (recovered_.writes_history) {
     history_ = make_history_thread(config_, directories_.env(), loop_, *server_, journal(),
                                    std::move(imported));

@@ -287,6 +287,7 @@ void HistoryThread::clear_failure() {
 void HistoryThread::report_progress(store::HistoryWriter& writer) {
   durable_seq_.store(writer.durable_seq(), std::memory_order_relaxed);
   set_crash_position(writer.durable_seq() + 1);
+  for (const std::string& warning : writer.take_warnings()) hooks_.log(true, warning);
   for (const DomId domid : writer.take_newly_over_quota()) {
     hooks_.log(true, fmt::format(
                          "history: dom{0} exceeded its history quota (burst {1}, then {2} per "
@@ -306,6 +307,7 @@ void HistoryThread::report_progress(store::HistoryWriter& writer) {
 
 Result<bool> HistoryThread::maintain(store::HistoryWriter& writer) {
   auto more = writer.maintain();
+  for (const std::string& warning : writer.take_warnings()) hooks_.log(true, warning);
   commands_.update_progress(writer.stats());
   if (!more && more.error().kind == Error::Kind::kDamaged) {
     // Logged once per damaged pack, because the writer skips that pack afterwards.

@@ -26,7 +26,9 @@ constexpr std::size_t kTriggerSegments = 32;
 
 store::CheckpointLocation checkpoint_location(const config::Config& config) {
   store::CheckpointLocation location(config.journal_dir);
-  if (!on_same_file_system(config.journal_dir, config.state_dir)) {
+  // A host that keeps its history in memory must not write guest data to the state directory.
+  if (config.history_storage == config::HistoryStorage::kDisk &&
+      !on_same_file_system(config.journal_dir, config.state_dir)) {
     location.overflow_directory = config.state_dir + "/checkpoints";
   }
   return location;

@@ -16,7 +16,7 @@ namespace {
 
 /// Returns a directory on the history's file system. The repository may be a separate mount point.
 std::string history_location(const config::Config& config, Env& env) {
-  return env.exists(config.history_dir()) ? config.history_dir() : config.state_dir;
+  return env.exists(config.history_dir()) ? config.history_dir() : config.guest_data_dir();
 }
 
 store::HistoryOptions history_options(const config::Config& config, Env& env) {
@@ -28,6 +28,7 @@ store::HistoryOptions history_options(const config::Config& config, Env& env) {
   options.socket = config.socket_path;
   options.redact = config.redaction_rules();
   options.max_size = config.history_max_bytes(env.space(history_location(config, env)));
+  options.max_age_seconds = config.history_max_age.count();
   options.guest_burst_bytes = config.guest_burst_bytes;
   options.guest_bytes_per_day = config.guest_bytes_per_day;
   options.exempt_domains = {config.control_domid, config.store_domid};

@@ -34,6 +34,9 @@ std::string format_value(config::OnReboot value) {
 std::string format_value(config::XenMode value) {
   return std::string(config::xen_mode_name(value));
 }
+std::string format_value(config::HistoryStorage value) {
+  return std::string(config::history_storage_name(value));
+}
 std::string format_value(config::LogLevel value) { return std::string(config::to_string(value)); }
 std::string format_value(KeepFree value) { return format_value(config::format_space_limit(value)); }
 std::string format_value(const std::vector<std::string>& values) {
@@ -196,6 +199,11 @@ std::vector<Setting> settings() {
       reloadable_with_setter("log-level", &Config::log_level,
                              [](Targets, config::LogLevel level) { set_log_level(level); }),
       needs_restart("history.enabled", &Config::history_enabled),
+      needs_restart("history.storage", &Config::history_storage),
+      {.name = "history.max-age",
+       .format =
+           [](const Config& config) { return config::format_max_age(config.history_max_age); },
+       .apply = {}},
       needs_restart("history.max-size", &Config::history_max_size),
       as_size(needs_restart("history.guest-burst", &Config::guest_burst_bytes),
               &Config::guest_burst_bytes),

@@ -3,6 +3,7 @@ vxs_library(vxs_app_startup
     config_loader.cc
     connections.cc
     history_continuity.cc
+    history_storage.cc
     initial_tree.cc
     recovery.cc
     saved_configuration.cc

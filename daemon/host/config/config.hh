@@ -23,6 +23,12 @@ enum class OnReboot : std::uint8_t {
   kRestore,  ///< continue with the old state
 };
 
+/// Where the history is stored (`storage` in [history]).
+enum class HistoryStorage : std::uint8_t {
+  kDisk,    ///< in the state directory (default)
+  kMemory,  ///< in the run directory, until the host reboots
+};
+
 /// Maximum number of patterns in Config::redact. Every change is matched against each pattern.
 inline constexpr std::size_t kMaxRedactPatterns = 100;
 
@@ -84,6 +90,10 @@ struct Config {
   bool keep_orphans = false;
   /// Record changes in the Git history.
   bool history_enabled = true;
+  /// kMemory also lowers the defaults of `history_max_size` and of the per-guest history quota.
+  HistoryStorage history_storage = HistoryStorage::kDisk;
+  /// Maximum age of the changes in the history: 0 for unlimited, otherwise at least one hour.
+  std::chrono::seconds history_max_age{0};
   /// Space that the history must leave free on its file system.
   KeepFree keep_free;
   /// Maximum size of the history: the smaller of a percentage of its file system and an absolute
@@ -132,14 +142,16 @@ struct Config {
 
   /// Returns all redaction rules: `redact`, plus the built-in ones if `redact_secrets` is set.
   [[nodiscard]] std::vector<std::string> redaction_rules() const;
-  /// Returns the path of the bare Git repository.
-  [[nodiscard]] std::string history_dir() const { return state_dir + "/history.git"; }
-  /// Returns `history_max_size` in bytes for a file system of the given size, or 0 if unlimited.
-  /// The minimum is 64 MiB, which is about one day of history on a quiet host.
-  [[nodiscard]] std::uint64_t history_max_bytes(const DiskSpace& space) const noexcept {
-    const std::uint64_t bytes = history_max_size.bytes(space);
-    return bytes == 0 ? 0 : std::max(bytes, std::uint64_t{64} << 20U);
+  /// Returns the directory for the history and the poison reports, both of which hold guest data.
+  [[nodiscard]] const std::string& guest_data_dir() const noexcept {
+    return history_storage == HistoryStorage::kMemory ? run_dir : state_dir;
   }
+  /// Returns the path of the bare Git repository.
+  [[nodiscard]] std::string history_dir() const { return guest_data_dir() + "/history.git"; }
+  /// Returns `history_max_size` in bytes for a file system of the given size, or 0 if unlimited.
+  /// The minimum is 64 MiB, which is about one day of history on a quiet host. A history in memory
+  /// is never unlimited: it gets at most a quarter of the file system.
+  [[nodiscard]] std::uint64_t history_max_bytes(const DiskSpace& space) const noexcept;
   /// Returns whether to restore the state of a previous boot. `xen_present`, the result of probing
   /// for the event channel device, resolves OnReboot::kAuto.
   [[nodiscard]] bool restore_on_reboot(bool xen_present) const noexcept;

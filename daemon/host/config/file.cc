@@ -178,6 +178,7 @@ class ConfigReader {
     if (key_is("journal-max-size"))
       return read_size(node, kMinJournalSize, config_.journal_max_bytes);
     if (key_is("history")) {
+      if (node.at_path("storage").value_exact<std::string>() == "memory") use_memory_defaults();
       return node.is_table() ? read_table(node, &ConfigReader::history_key)
                              : read_bool(node, config_.history_enabled);
     }
@@ -222,8 +223,24 @@ class ConfigReader {
     report_unknown_key(node);
   }
 
+  /// A history in memory is small, and one guest must not be able to fill it.
+  void use_memory_defaults() {
+    config_.history_max_size.mib = 256;
+    config_.guest_burst_bytes = std::uint64_t{4} << 20U;
+    config_.guest_bytes_per_day = std::uint64_t{8} << 20U;
+  }
+
   void history_key(const toml::node& node) {
     if (key_is("enabled")) return read_bool(node, config_.history_enabled);
+    if (key_is("storage")) {
+      return read_parsed(node, parse_history_storage, "disk or memory", config_.history_storage);
+    }
+    if (key_is("max-age")) {
+      return read_parsed(
+          node, parse_max_age,
+          "whole hours, days or weeks (\"36h\", \"30d\", \"2w\"), or \"0\" for no limit",
+          config_.history_max_age);
+    }
     if (key_is("keep-free")) {
       return read_parsed(node, parse_space_limit, kSpaceLimitSyntax, config_.keep_free);
     }

@@ -82,6 +82,7 @@ Result<void> apply_quorum_constraints(Config& config) {
   }
   config.xen = XenMode::kOff;
   config.on_reboot = OnReboot::kRestore;
+  config.history_storage = HistoryStorage::kDisk;
   config.replicate_journal = true;
   return {};
 }
@@ -101,6 +102,8 @@ Config merge_after_crash(Config current, const Config& startup) {
   current.xen = startup.xen;
   current.replicate_journal = startup.replicate_journal;
   current.history_enabled = startup.history_enabled;
+  current.history_storage = startup.history_storage;
+  current.history_max_age = startup.history_max_age;
   current.history_max_size = startup.history_max_size;
   current.guest_burst_bytes = startup.guest_burst_bytes;
   current.guest_bytes_per_day = startup.guest_bytes_per_day;

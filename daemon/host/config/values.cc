@@ -27,6 +27,9 @@ constexpr NameTable<OnReboot, 2> kOnRebootModes{
     {{"reset", OnReboot::kReset}, {"restore", OnReboot::kRestore}}};
 constexpr NameTable<XenMode, 3> kXenModes{
     {{"auto", XenMode::kAuto}, {"on", XenMode::kOn}, {"off", XenMode::kOff}}};
+constexpr NameTable<HistoryStorage, 2> kHistoryStorages{
+    {{"disk", HistoryStorage::kDisk}, {"memory", HistoryStorage::kMemory}}};
+constexpr NameTable<std::uint32_t, 3> kHoursPerUnit{{{"h", 1}, {"d", 24}, {"w", 7 * 24}}};
 constexpr NameTable<LogLevel, 4> kLogLevels{{{"error", LogLevel::kError},
                                              {"warning", LogLevel::kWarning},
                                              {"info", LogLevel::kInfo},
@@ -57,6 +60,30 @@ std::optional<store::Durability> parse_durability(std::string_view text) noexcep
 std::optional<OnReboot> parse_on_reboot(std::string_view text) noexcept {
   return find_value(kOnRebootModes, text);
 }
+std::optional<HistoryStorage> parse_history_storage(std::string_view text) noexcept {
+  return find_value(kHistoryStorages, text);
+}
+std::string_view history_storage_name(HistoryStorage storage) noexcept {
+  return find_name(kHistoryStorages, storage);
+}
+
+std::optional<std::chrono::seconds> parse_max_age(std::string_view text) noexcept {
+  constexpr std::uint32_t kMaxHours = 100 * 366 * 24;
+  if (text == "0") return std::chrono::seconds(0);
+  if (text.empty()) return std::nullopt;
+  const auto hours = find_value(kHoursPerUnit, text.substr(text.size() - 1));
+  if (!hours) return std::nullopt;
+  const auto count = parse_number(text.substr(0, text.size() - 1), kMaxHours / *hours);
+  if (!count) return std::nullopt;
+  return std::chrono::hours(*count * *hours);
+}
+
+std::string format_max_age(std::chrono::seconds age) {
+  const auto hours = std::chrono::duration_cast<std::chrono::hours>(age).count();
+  if (hours == 0) return "0";
+  return hours % 24 == 0 ? std::to_string(hours / 24) + 'd' : std::to_string(hours) + 'h';
+}
+
 std::optional<XenMode> parse_xen_mode(std::string_view text) noexcept {
   return find_value(kXenModes, text);
 }

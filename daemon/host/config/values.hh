@@ -2,6 +2,7 @@
 // file.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -18,6 +19,7 @@ inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 [[nodiscard]] std::optional<store::Durability> parse_durability(std::string_view text) noexcept;
 [[nodiscard]] std::optional<OnReboot> parse_on_reboot(std::string_view text) noexcept;
 [[nodiscard]] std::optional<XenMode> parse_xen_mode(std::string_view text) noexcept;
+[[nodiscard]] std::optional<HistoryStorage> parse_history_storage(std::string_view text) noexcept;
 [[nodiscard]] std::optional<LogLevel> parse_log_level(std::string_view text) noexcept;
 [[nodiscard]] std::optional<bool> parse_on_off(std::string_view text) noexcept;
 
@@ -29,6 +31,10 @@ inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 [[nodiscard]] std::optional<std::uint32_t> round_up_to_mib(std::uint64_t bytes) noexcept;
 /// Parses "SIZE/day", "SIZE/hour" or "0". Returns bytes per day, at most kMaxConfiguredSize.
 [[nodiscard]] std::optional<std::uint64_t> parse_daily_rate(std::string_view text);
+/// Parses "0", or a whole number of hours, days or weeks ("36h", "30d", "2w") up to 100 years.
+[[nodiscard]] std::optional<std::chrono::seconds> parse_max_age(std::string_view text) noexcept;
+/// The inverse of parse_max_age().
+[[nodiscard]] std::string format_max_age(std::chrono::seconds age);
 /// Like format_size(), but adds the byte count if rounding would hide a difference.
 [[nodiscard]] std::string format_exact_size(std::uint64_t bytes);
 [[nodiscard]] std::string_view to_string(LogLevel level) noexcept;
@@ -37,6 +43,7 @@ inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 [[nodiscard]] std::string_view durability_name(store::Durability durability) noexcept;
 [[nodiscard]] std::string_view on_reboot_name(OnReboot on_reboot) noexcept;
 [[nodiscard]] std::string_view xen_mode_name(XenMode xen) noexcept;
+[[nodiscard]] std::string_view history_storage_name(HistoryStorage storage) noexcept;
 [[nodiscard]] std::string format_space_limit(KeepFree limit);
 
 /// Descriptions of the valid values, for error messages.

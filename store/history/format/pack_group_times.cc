@@ -1,5 +1,8 @@
 #include "store/history/format/pack_group_times.hh"
 
+#include <algorithm>
+#include <utility>
+
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
@@ -39,6 +42,19 @@ Result<void> PackGroupTimes::remove(std::string_view pack_group) {
   const auto it = start_times_.find(pack_group);
   if (it == start_times_.end()) return {};
   start_times_.erase(it);
+  return write();
+}
+
+Result<void> PackGroupTimes::forget_before(std::int64_t time,
+                                           const std::vector<std::string>& named_groups) {
+  decltype(start_times_) retained;
+  for (const auto& [group, start_time] : start_times_) {
+    if (group.empty() || std::ranges::find(named_groups, group) != named_groups.end()) {
+      retained.emplace(group, std::max(start_time, time));
+    }
+  }
+  if (retained == start_times_) return {};
+  start_times_ = std::move(retained);
   return write();
 }
 

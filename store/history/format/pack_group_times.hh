@@ -5,6 +5,7 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "store/base/result.hh"
 #include "store/history/git/repository_files.hh"
@@ -24,6 +25,10 @@ class PackGroupTimes {
   [[nodiscard]] Result<void> set_start_time(std::string_view pack_group, std::int64_t start_time);
   [[nodiscard]] Result<void> rename(std::string_view pack_group, std::string_view new_name);
   [[nodiscard]] Result<void> remove(std::string_view pack_group);
+  /// Removes the groups that are not in `named_groups`, apart from the current group of `main`, and
+  /// raises all start times to at least `time`.
+  [[nodiscard]] Result<void> forget_before(std::int64_t time,
+                                           const std::vector<std::string>& named_groups);
 
  private:
   Result<void> write();

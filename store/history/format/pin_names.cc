@@ -1,8 +1,8 @@
 #include "store/history/format/pin_names.hh"
 
 #include <algorithm>
+#include <functional>
 #include <map>
-#include <ranges>
 
 #include "store/base/numbers.hh"
 #include "store/history/format/epochs.hh"
@@ -25,6 +25,11 @@ Seq crash_pin_seq(std::string_view name) noexcept {
   return consume_integer<Seq>(name).value_or(0);
 }
 
+/// Returns the part of a crash pin's name that identifies the VM.
+std::string_view crash_pin_vm(std::string_view name) noexcept {
+  return name.substr(0, name.rfind('-'));
+}
+
 }  // namespace
 
 bool is_pin_name(std::string_view name) noexcept {
@@ -42,30 +47,39 @@ std::string crash_pin_name(std::string_view vm, DomId domid, Seq seq) {
   return name + '-' + std::to_string(seq);
 }
 
-std::vector<std::string> crash_pins_by_age(const std::vector<std::string>& names) {
-  std::vector<std::string> crashes;
-  std::ranges::copy_if(names, std::back_inserter(crashes),
-                       [](const std::string& name) { return name.starts_with(kCrashPinPrefix); });
-  std::ranges::sort(crashes, {}, crash_pin_seq);
-  return crashes;
-}
-
 std::vector<std::string> excess_crash_pins(const std::vector<std::string>& names) {
+  std::vector<std::string_view> crashes;
+  for (const std::string& name : names) {
+    if (name.starts_with(kCrashPinPrefix)) crashes.emplace_back(name);
+  }
+  std::ranges::sort(crashes, std::greater(), crash_pin_seq);
   std::vector<std::string> excess;
-  std::map<std::string, std::size_t, std::less<>>
-      pins_per_vm;  // number of retained pins for each VM name
-  std::ptrdiff_t total = 0;
-  const std::vector<std::string> crashes = crash_pins_by_age(names);
-  for (const std::string& name : crashes | std::views::reverse) {
-    std::size_t& vm_count = pins_per_vm[name.substr(0, name.rfind('-'))];
-    if (vm_count == kMaxCrashPinsPerVm || total == kMaxPins) {
-      excess.push_back(name);
-    } else {
-      ++vm_count;
-      ++total;
-    }
+  std::map<std::string_view, std::size_t> pins_per_vm;
+  for (const std::string_view name : crashes) {
+    if (++pins_per_vm[crash_pin_vm(name)] > kMaxCrashPinsPerVm) excess.emplace_back(name);
   }
   return excess;
+}
+
+std::string crash_pin_to_evict(std::vector<CrashPinUsage> pins) {
+  std::ranges::sort(pins, {}, [](const CrashPinUsage& pin) { return crash_pin_seq(pin.name); });
+  struct VmUsage {
+    std::size_t pins = 0;
+    std::uint64_t amount = 0;
+  };
+  std::map<std::string_view, VmUsage> vms;
+  for (const CrashPinUsage& pin : pins) {
+    VmUsage& vm = vms[crash_pin_vm(pin.name)];
+    ++vm.pins;
+    vm.amount += pin.amount;
+  }
+  // max_element() returns the first, and thus the oldest, of equal pins.
+  return std::ranges::max_element(pins, {},
+                                  [&vms](const CrashPinUsage& pin) {
+                                    const VmUsage& vm = vms.at(crash_pin_vm(pin.name));
+                                    return vm.pins > 1 ? vm.amount : 0;
+                                  })
+      ->name;
 }
 
 }  // namespace vxs::store

@@ -1,6 +1,7 @@
 // Naming rules for pins, and the retention policy for automatic crash pins. No I/O.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,9 +24,15 @@ inline constexpr std::size_t kMaxCrashPinsPerVm = 3;
 /// empty if it is unnamed.
 [[nodiscard]] std::string crash_pin_name(std::string_view vm, DomId domid, Seq seq);
 
-/// Returns the crash pins among `names`, oldest first.
-[[nodiscard]] std::vector<std::string> crash_pins_by_age(const std::vector<std::string>& names);
-/// Returns the crash pins among `names` that exceed the limits above. The newest pins are kept.
+/// Returns the crash pins among `names` that exceed kMaxCrashPinsPerVm. The newest pins are kept.
 [[nodiscard]] std::vector<std::string> excess_crash_pins(const std::vector<std::string>& names);
+
+struct CrashPinUsage {
+  std::string name;
+  std::uint64_t amount = 0;  ///< The pin's use of the resource that has run out. Not 0.
+};
+/// Returns the crash pin to evict: the oldest pin of the VM that uses the most. A VM's only pin is
+/// chosen only if no VM has several, and then the oldest is. REQUIRES: `pins` is not empty.
+[[nodiscard]] std::string crash_pin_to_evict(std::vector<CrashPinUsage> pins);
 
 }  // namespace vxs::store

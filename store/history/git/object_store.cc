@@ -11,6 +11,8 @@ namespace {
 constexpr std::uint64_t kReadsBeforeReopen = 4096;
 constexpr std::size_t kMapWindow = 1U << 20U;
 constexpr std::size_t kMappedLimit = 32U << 20U;
+/// Without a limit, libgit2 keeps a descriptor for every pack that it has read.
+constexpr std::size_t kMaxOpenPacks = 128;
 
 }  // namespace
 
@@ -20,6 +22,7 @@ Result<ObjectStore> ObjectStore::open(const std::string& path) {
   git_libgit2_opts(GIT_OPT_ENABLE_CACHING, 0);
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_SIZE, kMapWindow);
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_MAPPED_LIMIT, kMappedLimit);
+  git_libgit2_opts(GIT_OPT_SET_MWINDOW_FILE_LIMIT, kMaxOpenPacks);
   VXS_TRY(store.reopen());
   return store;
 }

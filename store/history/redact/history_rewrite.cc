@@ -6,8 +6,10 @@
 
 #include "store/base/result.hh"
 #include "store/base/text.hh"
+#include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/epochs.hh"
+#include "store/history/format/message_builder.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/index/index_part.hh"
 #include "store/history/redact/redacted_message.hh"
@@ -76,7 +78,9 @@ Result<bool> HistoryRewrite::scan_refs() {
   for (const std::string& name : names) {
     const auto commit = files_.read_ref("refs/" + name);
     // A ref that was created manually may not point to a readable commit. Such refs are dropped.
-    if (!commit || !read_commit(objects_, *commit, scratch_)) continue;
+    if (!commit) continue;
+    const auto tip = read_commit(objects_, *commit, scratch_);
+    if (!tip || is_expired_ref(name, *tip)) continue;
     refs_.push_back({"refs/" + name, *commit});
     referenced_commits_.insert(*commit);
     if (!rewritten_.contains(*commit)) tips_.push_back(*commit);
@@ -85,6 +89,17 @@ Result<bool> HistoryRewrite::scan_refs() {
     referenced_commits_.insert(conflict->parents.begin(), conflict->parents.end());
   }
   return !tips_.empty();
+}
+
+bool HistoryRewrite::is_expired_ref(const std::string& name, const ParsedCommit& commit) {
+  if (cutoff_.has_expired(commit)) return "refs/" + name != RepositoryFiles::kMain;
+  if (!name.starts_with("conflicts/") || commit.parents.empty()) return false;
+  // A failed transaction has the tree of its base. Keep it only if that base is retained, or has
+  // become a snapshot. The latter is known at the next scan.
+  const ObjectId& base = commit.parents.front();
+  referenced_commits_.insert(base);
+  const auto parsed = read_commit(objects_, base, branch_);
+  return parsed && cutoff_.has_expired(*parsed) && !rewritten_.contains(base);
 }
 
 Result<bool> HistoryRewrite::step(std::size_t max_commits) {
@@ -107,12 +122,16 @@ Result<CommitCopier::Selection> HistoryRewrite::select(const ObjectId& id,
                                                        const Result<ParsedCommit>& commit) {
   if (rewritten_.contains(id)) return CommitCopier::Selection{};
   if (!commit) return tl::unexpected(commit.error());
+  if (cutoff_.has_expired(*commit)) return CommitCopier::Selection{.is_selected = true};
+  const std::int64_t time = cutoff_.time_of(*commit);
+  oldest_time_ = std::min(time, oldest_time_.value_or(time));
   return CommitCopier::Selection{.is_selected = true, .next = first_parent_of(*commit)};
 }
 
 Result<void> HistoryRewrite::copy(const ObjectId& id) {
   std::string text;
   const auto commit = VXS_TRY(read_commit(objects_, id, text));
+  if (cutoff_.has_expired(commit)) return write_snapshot(id, commit);
   if (commit.parents.size() < 2) return write_commit(id, text, commit, {});
   const ObjectId second_parent = commit.parents[1];
   const auto branch = VXS_TRY(read_commit(objects_, second_parent, branch_));
@@ -121,6 +140,30 @@ Result<void> HistoryRewrite::copy(const ObjectId& id) {
     VXS_TRY(write_commit(second_parent, branch_, branch, {}));
   }
   return write_commit(id, text, commit, branch.message);
+}
+
+Result<void> HistoryRewrite::write_snapshot(const ObjectId& id, const ParsedCommit& commit) {
+  // As in EpochCopy, the name of a pin keeps its copy independent of the other pins.
+  const auto found = VXS_TRY(finder_.find(id));
+  const std::string group = found.value_or("");
+  const std::string reason = (group.starts_with(kPinGroupPrefix) ? group + ": " : "") +
+                             "earlier history expired (max-age)";
+  const std::string message = make_snapshot_message(
+      {.seq = newest_seq_trailer(commit.message),
+       .has_commit = true,
+       .time_us = time_trailer(commit.message).value_or(commit.author_time * kSecondUs),
+       .reason = reason,
+       .boot_id = boot_id_trailer(commit.message)});
+  const std::string daemon = format_daemon_identity(commit.host);
+  std::string text;
+  append_commit(text, {.tree = commit.tree,
+                       .parents = {},
+                       .author = daemon,
+                       .author_time = commit.author_time,
+                       .committer = daemon,
+                       .committer_time = commit.committer_time,
+                       .message = message});
+  return write_commit(id, text, *parse_commit(text), {});
 }
 
 Result<void> HistoryRewrite::write_commit(const ObjectId& id, const std::string& text,

@@ -1,5 +1,6 @@
-// Rewrites the entire history with selected values redacted. The new history is built next to the
-// existing one and then replaces it (docs/reference/git-format.md, "Redaction").
+// Rewrites the entire history with selected values redacted, or without the expired commits. The
+// new history is built next to the existing one and then replaces it (docs/reference/git-format.md,
+// "Redaction").
 #pragma once
 
 #include <deque>
@@ -14,6 +15,7 @@
 #include "store/history/format/redaction.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/redact/tree_redactor.hh"
+#include "store/history/retention/age_limit.hh"
 #include "store/history/retention/commit_copier.hh"
 #include "store/history/retention/pack_group_finder.hh"
 
@@ -28,6 +30,12 @@ class HistoryRewrite final : private CommitCopier::Handler {
   /// `files`, `objects` and `compactor` must outlive this object.
   HistoryRewrite(RepositoryFiles& files, ObjectStore& objects, const PackCompactor& compactor,
                  Redaction redaction);
+
+  /// Leaves out the commits that have expired, and the refs that point to them. In each chain, the
+  /// newest expired commit becomes a snapshot without a parent. Call it before the first step().
+  void set_cutoff(const AgeCutoff& cutoff) noexcept { cutoff_ = cutoff; }
+  /// The time of the oldest commit so far that has not expired, in seconds since the Unix epoch.
+  [[nodiscard]] std::optional<std::int64_t> oldest_time() const noexcept { return oldest_time_; }
 
   /// Creates the staging directory for the new packs. Errors: kIo.
   [[nodiscard]] Result<void> open();
@@ -53,6 +61,9 @@ class HistoryRewrite final : private CommitCopier::Handler {
   Result<void> copy(const ObjectId& id) override;
   Result<void> write_commit(const ObjectId& id, const std::string& text, const ParsedCommit& commit,
                             std::string_view branch_message);
+  /// Returns true if the ref "refs/`name`", which points to `commit`, must be left out.
+  bool is_expired_ref(const std::string& name, const ParsedCommit& commit);
+  Result<void> write_snapshot(const ObjectId& id, const ParsedCommit& commit);
   Result<void> choose_pack(const ObjectId& id);
   void record_rewritten(const ObjectId& id, const RewrittenCommit& rewritten);
   Result<void> flush();
@@ -64,6 +75,8 @@ class HistoryRewrite final : private CommitCopier::Handler {
   PackGroupFinder finder_;
   Redaction redaction_;
   TreeRedactor tree_redactor_;
+  AgeCutoff cutoff_;
+  std::optional<std::int64_t> oldest_time_;
   PackBuilder pack_;
   std::string pack_group_;  // Pack group of pack_.
   std::vector<std::string> packs_;

@@ -82,6 +82,11 @@ Result<void> Redactor::add_rule(const std::string& glob, std::uint64_t history_b
   return write_rules();
 }
 
+void Redactor::expire(const AgeCutoff& cutoff) {
+  cutoff_ = cutoff;
+  halt_reason_.clear();
+}
+
 bool Redactor::has_pending_rules() const noexcept {
   return std::ranges::any_of(rules_, &Rule::pending);
 }
@@ -90,11 +95,14 @@ Result<bool> Redactor::step(ObjectStore& objects, const PackCompactor& compactor
                             std::uint64_t total_commits) {
   const auto is_complete = continue_rewrite(objects, compactor, total_commits);
   if (is_complete && !*is_complete) return false;
+  if (is_complete && cutoff_) oldest_time_ = rewrite_->oldest_time().value_or(cutoff_->time);
   rewrite_.reset();
   if (is_complete) return true;
   // Abandon the rewrite so that it does not block new records. The next writer retries it.
   halt_reason_ = is_complete.error().message;
-  deferred_error_.report_damage("cannot redact existing commits: " + halt_reason_);
+  const std::string task =
+      has_pending_rules() ? "redact existing commits" : "delete the commits that exceed max-age";
+  deferred_error_.report_damage("cannot " + task + ": " + halt_reason_);
   // The last step may have failed after the rewrite was marked complete.
   return finish_rewrite(files_);
 }
@@ -108,6 +116,7 @@ Result<bool> Redactor::continue_rewrite(ObjectStore& objects, const PackCompacto
     }
     rewrite_ =
         std::make_unique<HistoryRewrite>(files_, objects, compactor, Redaction(std::move(globs)));
+    if (cutoff_) rewrite_->set_cutoff(*cutoff_);
     VXS_TRY(rewrite_->open());
     commits_at_last_step_ = total_commits;
   }

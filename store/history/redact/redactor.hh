@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -36,10 +37,16 @@ class Redactor {
   /// (nothing has changed), kIo.
   [[nodiscard]] Result<void> add_rule(const std::string& glob, std::uint64_t history_bytes);
 
+  /// Starts a rewrite that deletes the expired commits, and also applies any pending rules.
+  /// REQUIRES: !has_work().
+  void expire(const AgeCutoff& cutoff);
+  /// After a complete rewrite with a cutoff, returns a time that no change precedes.
+  [[nodiscard]] std::optional<std::int64_t> oldest_time() const noexcept { return oldest_time_; }
+
   [[nodiscard]] bool has_pending_rules() const noexcept;
-  /// Returns true if a rule is pending and the rewrite is not halted.
+  /// Returns true if a rule or a cutoff is pending and the rewrite is not halted.
   [[nodiscard]] bool has_work() const noexcept {
-    return halt_reason_.empty() && has_pending_rules();
+    return halt_reason_.empty() && (cutoff_ || has_pending_rules());
   }
   /// Runs one step of the rewrite. `total_commits` counts the commits that the writer has added.
   /// Returns true once the new history is complete. The repository must then not be changed until
@@ -73,6 +80,8 @@ class Redactor {
   std::unique_ptr<HistoryRewrite> rewrite_;
   std::uint64_t commits_at_last_step_ = 0;
   std::string halt_reason_;
+  std::optional<AgeCutoff> cutoff_;
+  std::optional<std::int64_t> oldest_time_;
 };
 
 }  // namespace vxs::store

@@ -54,17 +54,17 @@ Result<void> ConflictRing::load() {
   return {};
 }
 
-void ConflictRing::add(Seq seq, DomId domid, const ObjectId& commit) {
+void ConflictRing::add(Seq seq, std::uint64_t owner, const ObjectId& commit) {
   has_changed_ = true;
   // The conflict may already be in the list: after a crash between updating packed-refs and
   // updating `main`, its record is replayed.
   const auto it = std::ranges::lower_bound(conflicts_, seq, {}, &Conflict::seq);
   if (it != conflicts_.end() && it->seq == seq) {
-    *it = {seq, domid, commit};
+    *it = {seq, owner, commit};
     return;
   }
-  conflicts_.insert(it, {seq, domid, commit});
-  const auto is_same_domain = [domid](const Conflict& conflict) { return conflict.domid == domid; };
+  conflicts_.insert(it, {seq, owner, commit});
+  const auto is_same_domain = [owner](const Conflict& conflict) { return conflict.owner == owner; };
   if (std::ranges::count_if(conflicts_, is_same_domain) >
       static_cast<std::ptrdiff_t>(kMaxPerDomain)) {
     conflicts_.erase(std::ranges::find_if(conflicts_, is_same_domain));

@@ -2,6 +2,7 @@
 // the packed-refs file.
 #pragma once
 
+#include <cstdint>
 #include <deque>
 #include <string>
 #include <string_view>
@@ -25,8 +26,9 @@ class ConflictRing {
   /// Loads the conflicts on the first call, skipping any whose commit is unreadable.
   [[nodiscard]] Result<void> load();
   /// Adds a conflict, or replaces the one with the same sequence number. Evicts the oldest conflict
-  /// if a limit is exceeded. REQUIRES: load() has succeeded.
-  void add(Seq seq, DomId domid, const ObjectId& commit);
+  /// if a limit is exceeded. kMaxPerDomain applies to each value of `owner`, which is a domid or
+  /// another identifier of a VM. REQUIRES: load() has succeeded.
+  void add(Seq seq, std::uint64_t owner, const ObjectId& commit);
   /// Updates packed-refs if the list has changed. REQUIRES: the commits have been published.
   [[nodiscard]] Result<void> publish();
   /// Removes all conflicts with a sequence number of at most `up_to`, and calls publish().
@@ -35,7 +37,7 @@ class ConflictRing {
  private:
   struct Conflict {
     Seq seq = 0;
-    DomId domid = 0;
+    std::uint64_t owner = 0;  // The author's domid, if the conflict was loaded.
     ObjectId commit;
   };
 

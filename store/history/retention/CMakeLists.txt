@@ -1,5 +1,6 @@
 vxs_library(vxs_history_retention
   SOURCES
+    age_limit.cc
     chain_writer.cc
     commit_copier.cc
     epoch_copy.cc

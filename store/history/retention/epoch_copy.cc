@@ -93,6 +93,7 @@ Result<void> EpochCopy::copy(const ObjectId& id) {
   }
   VXS_TRY(writer_->write(commit, std::string(message), second_parent));
   copies_[id] = {writer_->tip().commit, commit.tree};
+  ++copied_commits_;
   eviction_order_.push_back(id);
   if (eviction_order_.size() > kMaxBaseDistance) {
     copies_.erase(eviction_order_.front());

@@ -48,6 +48,9 @@ class EpochCopy final : private CommitCopier::Handler {
   [[nodiscard]] Result<bool> step(std::size_t max_commits);
   /// Returns true if there was nothing to copy.
   [[nodiscard]] bool is_empty() const noexcept { return copies_.empty(); }
+  /// Returns the number of commits copied after the first one, without branch commits.
+  [[nodiscard]] std::size_t copied_commits() const noexcept { return copied_commits_; }
+  [[nodiscard]] const CopyRange& range() const noexcept { return range_; }
   /// Returns the last commit of the finished copy.
   [[nodiscard]] const ObjectId& end() const noexcept { return writer_->tip().commit; }
   [[nodiscard]] const std::string& pack_group() const noexcept { return writer_->pack_group(); }
@@ -68,6 +71,7 @@ class EpochCopy final : private CommitCopier::Handler {
   std::unique_ptr<ChainWriter> writer_;
   CopyRange range_;
   CommitCopier copier_;
+  std::size_t copied_commits_ = 0;
   Seq base_seq_ = 0;  // The last record that the base rollup commit covers.
   // The copies of the last kMaxBaseDistance commits, by original ID.
   std::unordered_map<ObjectId, CopiedCommit, ObjectIdHash> copies_;

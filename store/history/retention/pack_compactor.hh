@@ -57,6 +57,10 @@ class PackCompactor {
   /// Marks all packs of a group as superseded. Error: kIo.
   [[nodiscard]] Result<void> drop_group(std::string_view name,
                                         Clock::time_point now = Clock::now());
+  /// Updates the groups' start times after the commits before `time` have expired. Error: kIo.
+  [[nodiscard]] Result<void> forget_before(std::int64_t time) {
+    return times_.forget_before(time, pack_groups());
+  }
   /// Returns the name and pack group of each live (not superseded) pack.
   [[nodiscard]] std::vector<std::pair<std::string, std::string>> packs() const;
   /// Returns the sorted names of all named pack groups that have packs.

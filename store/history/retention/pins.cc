@@ -18,17 +18,22 @@ namespace {
 constexpr std::int64_t kPinWindowSeconds = 600;
 /// All pins together may use the size limit divided by this.
 constexpr std::uint64_t kPinSizeDivisor = 20;
+/// One crash pin may use the space of all pins divided by this. A pin includes the commits of all
+/// domains, so without this limit a busy guest could make another VM's pin too large to keep.
+constexpr std::uint64_t kCrashPinDivisor = 8;
 /// Estimated size of an individual commit (measured: 1,750 to 2,370 bytes).
 constexpr std::uint64_t kBytesPerCommit = 2048;
 
 }  // namespace
 
 Pins::Pins(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor,
-           DeferredError& deferred_error, std::uint64_t max_size)
+           DeferredError& deferred_error, std::vector<std::string>& warnings,
+           std::uint64_t max_size)
     : files_(files),
       objects_(objects),
       compactor_(compactor),
       deferred_error_(deferred_error),
+      warnings_(warnings),
       max_bytes_(max_size / kPinSizeDivisor) {}
 
 Result<void> Pins::drop_incomplete_copies() {
@@ -100,10 +105,27 @@ Result<void> Pins::publish_crash_pins() {
     VXS_TRY(files_.write_ref(pin_ref(name), commit));
   }
   const auto names = VXS_TRY(files_.ref_names(std::string(kPinRefPrefix)));
-  for (const std::string& name : excess_crash_pins(names)) {
-    VXS_TRY(drop(name));
+  const auto excess = excess_crash_pins(names);
+  std::vector<CrashPinUsage> crashes;
+  for (const std::string& name : names) {
+    if (std::ranges::find(excess, name) != excess.end()) {
+      VXS_TRY(evict(name, "its VM has " + std::to_string(kMaxCrashPinsPerVm) + " newer ones"));
+    } else if (name.starts_with(kCrashPinPrefix)) {
+      crashes.push_back({name, 1});
+    }
+  }
+  while (std::ssize(crashes) > kMaxPins) {
+    const std::string name = crash_pin_to_evict(crashes);
+    VXS_TRY(evict(name, "there are more than " + std::to_string(kMaxPins) + " crash pins"));
+    crashes.erase(std::ranges::find(crashes, name, &CrashPinUsage::name));
   }
   pending_crash_pins_.clear();
+  return {};
+}
+
+Result<void> Pins::evict(const std::string& name, std::string_view limit) {
+  VXS_TRY(drop(name));
+  warnings_.push_back("history: removed pin '" + name + "', because " + std::string(limit));
   return {};
 }
 
@@ -116,8 +138,8 @@ Result<void> Pins::start_copy(Seq epoch, std::string default_committer) {
   const std::int64_t epoch_end_time =
       last ? last->committer_time : std::numeric_limits<std::int64_t>::max();
   PackGroupFinder finder(files_, compactor_);
-  // Copy manual pins first, then crash pins from newest to oldest, because the oldest crash pins
-  // are evicted when space runs out.
+  // Copy manual pins first, then crash pins from newest to oldest, because older crash pins are
+  // more likely to be evicted.
   struct Candidate {
     std::string name;
     ObjectId commit;
@@ -138,22 +160,26 @@ Result<void> Pins::start_copy(Seq epoch, std::string default_committer) {
     if (next.name.empty() || rank > next.rank) next = {name, commit, rank};
   }
   if (next.name.empty()) return {};
-  auto writer =
-      std::make_unique<ChainWriter>(files_, objects_, compactor_, std::move(default_committer),
-                                    pin_pack_group(next.name), ChainWriter::Tip{});
-  const std::uint64_t used = next.rank.first ? pinned_bytes(false) : 0;
-  const std::uint64_t available =
-      std::max(max_bytes_ - std::min(max_bytes_, used), max_bytes_ / std::uint64_t{kMaxPins});
-  copy_ = std::make_unique<EpochCopy>(
-      objects_, std::move(writer),
-      CopyRange{.end = next.commit,
-                .max_commits = std::max<std::size_t>(1, available / kBytesPerCommit),
-                .since = next.rank.second - kPinWindowSeconds,
-                .find_epoch_end = [this](Seq previous_epoch) {
-                  return files_.read_ref(epoch_ref(previous_epoch));
-                }});
-  copying_pin_ = next.name;
+  default_committer_ = std::move(default_committer);
+  const std::uint64_t unused = max_bytes_ - std::min(max_bytes_, pinned_bytes(false));
+  const std::uint64_t available = next.rank.first
+                                      ? std::max(unused, max_bytes_ / std::uint64_t{kMaxPins})
+                                      : max_bytes_ / kCrashPinDivisor;
+  begin_copy(next.name,
+             CopyRange{.end = next.commit,
+                       .max_commits = std::max<std::size_t>(1, available / kBytesPerCommit),
+                       .since = next.rank.second - kPinWindowSeconds,
+                       .find_epoch_end = [this](Seq previous_epoch) {
+                         return files_.read_ref(epoch_ref(previous_epoch));
+                       }});
   return {};
+}
+
+void Pins::begin_copy(const std::string& name, CopyRange range) {
+  auto writer = std::make_unique<ChainWriter>(files_, objects_, compactor_, default_committer_,
+                                              pin_pack_group(name), ChainWriter::Tip{});
+  copy_ = std::make_unique<EpochCopy>(objects_, std::move(writer), std::move(range));
+  copying_pin_ = name;
 }
 
 Result<void> Pins::continue_copy(std::size_t max_commits) {
@@ -171,13 +197,29 @@ Result<void> Pins::abandon_copy(const Error& error) {
 
 Result<void> Pins::finish_copy() {
   const ObjectId end = copy_->end();
+  const std::size_t commits = copy_->copied_commits();
+  CopyRange range = copy_->range();
   copy_.reset();
   const std::string name = std::exchange(copying_pin_, {});
+  const std::uint64_t bytes = compactor_.group_bytes(pin_pack_group(name));
+  const std::uint64_t allowed = max_bytes_ / kCrashPinDivisor;
+  if (name.starts_with(kCrashPinPrefix) && bytes > allowed && commits > 1) {
+    // The commits are larger than estimated. Copy at most half as many.
+    VXS_TRY(compactor_.drop_group(pin_pack_group(name)));
+    range.max_commits = std::clamp<std::size_t>(commits * allowed / bytes, 1, commits / 2);
+    begin_copy(name, std::move(range));
+    return {};
+  }
   VXS_TRY(files_.write_ref(pin_ref(name), end));
-  const auto names = VXS_TRY(files_.ref_names(std::string(kPinRefPrefix)));
-  for (const std::string& crash : crash_pins_by_age(names)) {
-    if (pinned_bytes(true) <= max_bytes_) break;
-    VXS_TRY(drop(crash));
+  while (pinned_bytes(true) > max_bytes_) {
+    std::vector<CrashPinUsage> crashes;
+    for (const std::string& group : compactor_.pack_groups()) {
+      if (!group.starts_with(pin_pack_group(kCrashPinPrefix))) continue;
+      crashes.push_back({group.substr(kPinGroupPrefix.size()), compactor_.group_bytes(group)});
+    }
+    if (crashes.empty()) break;
+    VXS_TRY(evict(crash_pin_to_evict(std::move(crashes)),
+                  "the pins need more than 5% of max-size in [history]"));
   }
   return {};
 }

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -24,9 +25,10 @@ namespace vxs::store {
 /// with kIo or kDamaged.
 class Pins {
  public:
-  /// `max_size` is the size limit of the repository. The references must outlive this object.
+  /// `max_size` is the size limit of the repository. Each eviction appends a message to `warnings`.
+  /// The references must outlive this object.
   Pins(RepositoryFiles& files, ObjectStore& objects, PackCompactor& compactor,
-       DeferredError& deferred_error, std::uint64_t max_size);
+       DeferredError& deferred_error, std::vector<std::string>& warnings, std::uint64_t max_size);
 
   /// Deletes the pack groups of copies that the previous writer did not complete.
   [[nodiscard]] Result<void> drop_incomplete_copies();
@@ -59,16 +61,21 @@ class Pins {
   Result<void> drop(const std::string& name);
   /// Removes a pin whose commits are damaged, so that it cannot keep the epoch from expiring.
   Result<void> abandon_copy(const Error& error);
+  void begin_copy(const std::string& name, CopyRange range);
   Result<void> finish_copy();
+  /// Drops a crash pin, and reports the limit that made it necessary.
+  Result<void> evict(const std::string& name, std::string_view limit);
   [[nodiscard]] std::uint64_t pinned_bytes(bool include_crash_pins) const;
 
   RepositoryFiles& files_;
   ObjectStore& objects_;
   PackCompactor& compactor_;
   DeferredError& deferred_error_;
+  std::vector<std::string>& warnings_;
   const std::uint64_t max_bytes_;  // The space allotted to all pins together.
   std::vector<std::pair<std::string, ObjectId>> pending_crash_pins_;
   std::unique_ptr<EpochCopy> copy_;
+  std::string default_committer_;
   std::string copying_pin_;  // Empty if no pin is being copied.
 };
 

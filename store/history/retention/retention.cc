@@ -9,6 +9,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
+#include "store/history/format/commit_message.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/retention/chain_writer.hh"
 
@@ -31,8 +32,8 @@ constexpr std::size_t kMaxCatchUpCommits = 200'000;
 constexpr std::string_view kTruncateStateFile = "truncate-state";
 constexpr std::size_t kCommitsCopiedPerStep = 1000;
 
-/// An epoch ends before each record whose sequence number is a multiple of the result. Every host
-/// therefore produces the same commit for a record, regardless of when it writes it.
+/// An epoch can end before each record whose sequence number is a multiple of the result. Every
+/// host therefore produces the same commit for a record, regardless of when it writes it.
 Seq records_per_epoch(std::uint64_t size) {
   return std::bit_floor(std::max<std::uint64_t>(size / kLimitBytesPerRecord, 1));
 }
@@ -67,6 +68,7 @@ Retention::Retention(RepositoryFiles& files, ObjectStore& objects, PackCompactor
 
 Result<void> Retention::open() {
   compactor_.set_size_limit(max_size_);
+  uncounted_ = main_.head().commit;
   VXS_TRY(minute_rollup_.open(main_.head().commit));
   VXS_TRY(finish_truncation());
   VXS_TRY(pins_.drop_incomplete_copies());
@@ -89,6 +91,7 @@ Result<void> Retention::open() {
 }
 
 void Retention::enqueue(const ObjectId& commit) {
+  ++epoch_commits_;
   if (max_size_ != 0) minute_rollup_.enqueue(commit);
 }
 
@@ -128,9 +131,23 @@ Result<void> Retention::free_space() {
   return truncation_ ? continue_truncation() : expire_epochs();
 }
 
-bool Retention::starts_epoch(Seq seq) const noexcept {
+bool Retention::starts_epoch(Seq seq) {
   const Seq records = records_per_epoch(max_size_);
-  return max_size_ != 0 && seq / records != main_.last_seq() / records;
+  // A guest can use up any number of sequence numbers for records that need no commit, such as
+  // watches. Each epoch has files of its own, so only commits, which the guest's quota limits, may
+  // fill one.
+  return max_size_ != 0 && seq / records != main_.last_seq() / records && has_commits(records / 2);
+}
+
+bool Retention::has_commits(std::uint64_t count) {
+  std::string text;
+  while (epoch_commits_ < count && !uncounted_.is_null()) {
+    const auto commit = read_commit(objects_, std::exchange(uncounted_, {}), text);
+    if (!commit || previous_epoch_trailer(commit->message) != 0) break;
+    uncounted_ = first_parent_of(*commit);
+    ++epoch_commits_;
+  }
+  return epoch_commits_ >= count;
 }
 
 Result<void> Retention::catch_up_and_end_epoch() {
@@ -158,6 +175,8 @@ Result<void> Retention::start_epoch(Seq epoch) {
   VXS_TRY(compactor_.seal_group(epoch_pack_group(epoch)));
   const ObjectId tip = minute_rollup_.tip().commit;
   VXS_TRY(main_.restart_at(tip));
+  epoch_commits_ = 0;
+  uncounted_ = {};
   deferred_error_.check(indexer_.start_at(tip));
   return main_.save_last_seq();
 }

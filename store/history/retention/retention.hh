@@ -51,8 +51,9 @@ class Retention {
   /// more may remain.
   [[nodiscard]] Result<bool> step();
 
-  /// Returns true if record `seq` belongs to a later epoch than the last record of `main`.
-  [[nodiscard]] bool starts_epoch(Seq seq) const noexcept;
+  /// Returns true if the current epoch must end before record `seq`, which follows the last record
+  /// of `main`.
+  [[nodiscard]] bool starts_epoch(Seq seq);
   /// Ends the current epoch, unless the rollup is too far behind. REQUIRES: `main` is published.
   [[nodiscard]] Result<void> catch_up_and_end_epoch();
 
@@ -64,6 +65,8 @@ class Retention {
   void release_memory() noexcept { minute_rollup_.release_memory(); }
 
  private:
+  /// Returns true if the current epoch has at least `count` commits on `main`.
+  bool has_commits(std::uint64_t count);
   Result<void> free_space();
   Result<void> end_epoch();
   Result<void> start_epoch(Seq epoch);
@@ -91,6 +94,8 @@ class Retention {
   RollupBranch minute_rollup_;
   std::unique_ptr<EpochCopy> truncation_;  // Copies the newest part of truncating_epoch_.
   Seq truncating_epoch_ = 0;
+  std::uint64_t epoch_commits_ = 0;
+  ObjectId uncounted_;  // The newest commit from before open() that epoch_commits_ lacks, or null.
 };
 
 }  // namespace vxs::store

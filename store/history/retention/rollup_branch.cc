@@ -64,6 +64,8 @@ Result<void> RollupBranch::open(const ObjectId& source_head) {
     ended_epoch_ = previous_epoch_trailer(commit.message);
     writer_ = make_writer(group_.number, {ref, commit.tree, newest_seq_trailer(commit.message),
                                           commit.committer_time});
+  } else {  // The branch may have expired. It then continues in the same pack group.
+    writer_ = make_writer(group_.number, {});
   }
   return coarser_ ? coarser_->open(ref) : Result<void>{};
 }

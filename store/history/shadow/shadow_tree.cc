@@ -399,6 +399,12 @@ Result<bool> ShadowTree::is_already_omitted(std::string_view path, std::string_v
   return entry->mode == mode && entry->id == objects_.hasher().hash(ObjectType::kBlob, text);
 }
 
+Result<bool> ShadowTree::has_recorded_value(std::string_view path) {
+  const auto found = VXS_TRY(locate(path));
+  return found.entry && found.entry->mode == EntryMode::kFile &&
+         found.entry->id != objects_.hasher().hash(ObjectType::kBlob, "\n");
+}
+
 StoredValue ShadowTree::put_value(std::string_view path, std::string_view value,
                                   const ObjectId& existing_blob) {
   PackBuilder& pack = objects_.pack();

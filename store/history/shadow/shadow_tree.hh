@@ -101,6 +101,8 @@ class ShadowTree {
 
   /// Returns true if the node exists and storing `value` as `<omitted>` would not change the tree.
   [[nodiscard]] Result<bool> is_already_omitted(std::string_view path, std::string_view value);
+  /// Returns true if the node is a leaf whose value is neither empty nor a placeholder.
+  [[nodiscard]] Result<bool> has_recorded_value(std::string_view path);
 
   /// The position of a node's tree entry, whether or not it exists. Valid until the next change.
   struct Lookup {

@@ -2,6 +2,7 @@ vxs_library(vxs_history_writer
   SOURCES
     change_formatter.cc
     commit_writer.cc
+    device_changes.cc
     history_quota.cc
     history_writer.cc
     pending_aggregate.cc

@@ -11,6 +11,7 @@
 #include "store/history/format/seq_jump.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/shadow/snapshot_builder.hh"
+#include "store/history/writer/device_changes.hh"
 
 namespace vxs::store {
 namespace {
@@ -97,19 +98,19 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
   parts.lookup_vm_name = &lookup_vm_name_;
 
   const bool by_guest = !parts.by_daemon && !main_.head().commit.is_null();
-  if (by_guest &&
-      quota_.is_over_quota(record.origin.domid, record.origin.incarnation, record.time_us)) {
-    squash_policy_.charge_omitted(record.origin.domid, record.time_us);
-    return add_to_aggregate(record);
+  const Payer payer = by_guest ? quota_.find_payer(record.origin, record.changes, record.time_us)
+                               : Payer{.domid = record.origin.domid, .author = record.origin.domid};
+  if (payer.is_over_quota &&
+      !(quota_.has_reserve(payer.domid) && fits_reserve(record.changes, payer.domid))) {
+    squash_policy_.charge_omitted(payer.domid, record.time_us);
+    return add_to_aggregate(record, payer);
   }
   const bool best_effort =
       aggregate_.extract_overlapping(record.changes, partial_aggregate_) || has_lost_aggregate_;
-  if (!partial_aggregate_.empty()) {
-    VXS_TRY(write_aggregate(partial_aggregate_, record.time_us));
-  }
+  VXS_TRY(write_partial_aggregate(payer, record.time_us));
   if (by_guest) {
-    const unsigned max_records = squash_policy_.admit(record.origin.domid, record.time_us, lag_us_);
-    if (max_records > 1) return add_to_squash(record, parts, max_records, best_effort);
+    const unsigned max_records = squash_policy_.admit(payer.domid, record.time_us, lag_us_);
+    if (max_records > 1) return add_to_squash(record, parts, payer, max_records, best_effort);
   }
   VXS_TRY(flush_squash());
   // This must follow flush_squash(), whose commit message may look up VM names.
@@ -137,7 +138,7 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
   vm_names_.end_record();
   main_.advance(commit, root, record.seq, record.time_us);
   auto result = add_splits(record.seq, record.time_us);
-  if (!parts.by_daemon) charge(record.origin.domid);
+  if (!parts.by_daemon) charge(payer);
   return result;
 }
 
@@ -160,11 +161,14 @@ Result<CommitWriter::Branch> CommitWriter::write_branch(const CommitWindow::Matc
 
 Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
   if (main_.head().commit.is_null()) return {};  // There is no commit to use as the base.
-  if (quota_.is_over_quota(record.origin.domid, record.origin.incarnation, record.time_us))
+  const Payer payer = quota_.find_payer(record.origin, record.changes, record.time_us);
+  if (payer.is_over_quota) {
+    squash_policy_.charge_omitted(payer.domid, record.time_us);
     return {};
+  }
   // Skip the conflicts of a domain that exceeds its commit rate, because each one would end the
   // current squashed commit.
-  if (squash_policy_.admit(record.origin.domid, record.time_us, 0) > 1) return {};
+  if (squash_policy_.admit(payer.domid, record.time_us, 0) > 1) return {};
   VXS_TRY(flush_squash());
   VXS_TRY(conflicts_.load());
   const auto base = VXS_TRY(main_.find_base(record.base_seq));
@@ -180,8 +184,8 @@ Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
   parts.boot_id = main_.boot_id();
   parts.lookup_vm_name = &lookup_vm_name_;
   const auto branch = VXS_TRY(write_branch(base, record.changes, parts));
-  conflicts_.add(record.seq, record.origin.domid, branch.commit);
-  charge(record.origin.domid);
+  conflicts_.add(record.seq, quota_.vm_key(payer.domid), branch.commit);
+  charge(payer);
   ++stats_.conflicts;
   return {};
 }
@@ -228,7 +232,14 @@ Result<void> CommitWriter::add_state(const StateRecord& record) {
 
 Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestRefused& refused) {
   if (main_.head().commit.is_null()) return {};  // There is no tree to repeat.
-  if (quota_.is_over_quota(refused.domid, refused.incarnation, record.time_us)) return {};
+  const Payer payer{
+      .domid = refused.domid,
+      .author = refused.domid,
+      .is_over_quota = quota_.is_over_quota(refused.domid, refused.incarnation, record.time_us)};
+  if (payer.is_over_quota &&
+      !(quota_.has_reserve(payer.domid) && is_reserved_path(refused.path, payer.domid))) {
+    return {};
+  }
   VXS_TRY(prepare_shadow());
   VXS_TRY(flush_squash());
   const std::string name = refused.domid == 0 ? std::string() : vm_names_.lookup(refused.domid);
@@ -248,12 +259,13 @@ Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestR
                                                .incarnation = incarnation,
                                                .event = event,
                                                .boot_id = main_.boot_id()}));
-  charge(refused.domid);
+  charge(payer);
   return {};
 }
 
 Result<void> CommitWriter::add_to_squash(const CommitRecord& record, const MessageParts& parts,
-                                         unsigned max_records, bool best_effort) {
+                                         const Payer& payer, unsigned max_records,
+                                         bool best_effort) {
   const std::size_t directories = shadow_.changed_directories();
   const std::uint64_t bytes = objects_.pack().bytes();
   vm_names_.begin_record(record.changes);
@@ -262,7 +274,7 @@ Result<void> CommitWriter::add_to_squash(const CommitRecord& record, const Messa
   // The changed directories are not written until the flush, so estimate their size.
   const std::uint64_t cost = objects_.pack().bytes() - bytes +
                              kBytesPerDirectory * (1 + shadow_.changed_directories() - directories);
-  squash_.add(parts, formatted, cost);
+  squash_.add(parts, formatted, payer, cost);
   vm_names_.end_record();
   return squash_.count() >= max_records || squash_.is_full() ? flush_squash() : Result<void>{};
 }
@@ -285,22 +297,52 @@ Result<void> CommitWriter::flush_squash() {
   if (squash_.count() > 1) stats_.squashed += squash_.count();
   main_.advance(commit, *root, seq, time_us, first_seq);
   auto result = add_splits(seq, time_us);
-  charge(squash_.domains(), squash_.costs());
+  charge(squash_.payers(), squash_.costs());
   squash_.clear();
   return result;
 }
 
-Result<void> CommitWriter::add_to_aggregate(const CommitRecord& record) {
+Result<void> CommitWriter::add_to_aggregate(const CommitRecord& record, const Payer& payer) {
   aggregate_.count_record(record);
+  std::vector<Change> urgent;
   for (const Change& change : record.changes) {
     const bool has_value = change.kind == ChangeKind::kCreate || change.kind == ChangeKind::kWrite;
     if (change.kind == ChangeKind::kWrite && !aggregate_.contains(change.path)) {
       const auto unchanged = VXS_TRY(shadow_.is_already_omitted(change.path, change.value));
       if (unchanged) continue;
     }
+    const bool is_urgent = VXS_TRY(outdates_device_state(change, payer));
+    if (is_urgent) urgent.push_back(change);
     aggregate_.add(
-        record, change,
+        record, payer.domid, change,
         has_value ? formatter_.format_omitted_value(change.path, change.value) : std::string());
+  }
+  (void)aggregate_.extract_overlapping(urgent, partial_aggregate_);
+  return write_partial_aggregate(payer, record.time_us);
+}
+
+// `vxs why` would blame the side that seems not to have responded, so such a value is replaced by
+// `<omitted>` at once. That happens once for each value that a commit has recorded. A backend's
+// `hotplug-status` can also be created once for each aggregate commit that removes it.
+Result<bool> CommitWriter::outdates_device_state(const Change& change, const Payer& payer) {
+  const bool is_status = payer.author != payer.domid && change.path.ends_with("/hotplug-status");
+  const bool is_state =
+      change.path.ends_with("/state") || change.path.ends_with("/control/shutdown");
+  if (!(is_status || is_state) || !is_reserved_path(change.path, payer.domid)) return false;
+  // Never force out other pending changes, which the guest could then repeat without limit.
+  if (aggregate_.covers(change.path)) return false;
+  if (change.kind == ChangeKind::kWrite) return shadow_.has_recorded_value(change.path);
+  return is_status && change.kind == ChangeKind::kCreate;
+}
+
+Result<void> CommitWriter::write_partial_aggregate(const Payer& payer, std::int64_t time_us) {
+  if (partial_aggregate_.empty()) return {};
+  VXS_TRY(flush_squash());
+  const std::uint64_t bytes_before = objects_.pack().bytes();
+  VXS_TRY(write_aggregate(partial_aggregate_, time_us));
+  // Otherwise a guest could use its reserve to force any number of aggregate commits.
+  if (payer.is_over_quota) {
+    quota_.charge(payer, static_cast<double>(objects_.pack().bytes() - bytes_before));
   }
   return {};
 }
@@ -349,15 +391,10 @@ Result<void> CommitWriter::write_aggregate(PendingAggregate& aggregate, std::int
 }
 
 void CommitWriter::commit_aggregate(const PendingAggregate& aggregate, const ObjectId& tree) {
-  DomId domid = 0;
-  std::size_t guests = 0;
-  aggregate.for_each_guest([&](DomId guest, std::size_t) {
-    domid = guest;
-    ++guests;
-  });
+  const std::optional<DomId> guest = aggregate.sole_author();
   MessageParts author;
-  author.origin.domid = domid;
-  author.by_daemon = guests > 1;
+  author.origin.domid = guest.value_or(0);
+  author.by_daemon = !guest;
   const ObjectId parent = main_.head().commit;
   const std::int64_t time_us = aggregate.last_us();
   const ObjectId commit = main_.write_commit(tree, {&parent, 1}, format_author(author), time_us,
@@ -501,24 +538,27 @@ std::string CommitWriter::format_author(const MessageParts& parts) const {
   return name + " <" + name + '@' + main_.host() + '>';
 }
 
-void CommitWriter::charge(std::span<const DomId> domains, std::span<const std::uint64_t> costs) {
+void CommitWriter::charge(std::span<const Payer> payers, std::span<const std::uint64_t> costs) {
   const std::uint64_t pack_size = objects_.pack().bytes();
   const std::uint64_t bytes = pack_size - std::exchange(charged_pack_bytes_, pack_size);
+  std::vector<DomId> domains;
+  domains.reserve(payers.size());
+  for (const Payer& payer : payers) domains.push_back(payer.domid);
   squash_policy_.charge(domains, bytes);
   const double total_cost = std::accumulate(costs.begin(), costs.end(), 0.0);
-  for (std::size_t i = 0; i < domains.size(); ++i) {
-    quota_.charge(domains[i],
+  for (std::size_t i = 0; i < payers.size(); ++i) {
+    quota_.charge(payers[i],
                   static_cast<double>(bytes) * static_cast<double>(costs[i]) / total_cost);
   }
 }
 
-void CommitWriter::charge(DomId domid) {
+void CommitWriter::charge(const Payer& payer) {
   constexpr std::uint64_t kFullCost = 1;
-  charge({&domid, 1}, {&kFullCost, 1});
+  charge({&payer, 1}, {&kFullCost, 1});
 }
 
 Result<void> CommitWriter::save_quota_state() {
-  return quota_file_.save({has_pending_aggregate(), quota_.over_quota_guests()});
+  return quota_file_.save({has_pending_aggregate(), quota_.guests_to_save()});
 }
 
 void CommitWriter::trim_cache() {

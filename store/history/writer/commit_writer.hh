@@ -103,11 +103,15 @@ class CommitWriter {
   /// Updates the domain's file and writes a commit if the record is a domain event.
   Result<void> add_state(const StateRecord& record);
   /// Writes a domain event that leaves the tree unchanged. It counts towards the guest's history
-  /// quota, and is omitted while the guest is over that quota.
+  /// quota. While the guest is over that quota, it is omitted unless the reserve covers it.
   Result<void> add_refusal(const StateRecord& record, const RequestRefused& refused);
   Result<void> add_to_squash(const CommitRecord& record, const MessageParts& parts,
-                             unsigned max_records, bool best_effort);
-  Result<void> add_to_aggregate(const CommitRecord& record);
+                             const Payer& payer, unsigned max_records, bool best_effort);
+  Result<void> add_to_aggregate(const CommitRecord& record, const Payer& payer);
+  /// Returns true if deferring `change` would leave a device with an outdated state in the history.
+  Result<bool> outdates_device_state(const Change& change, const Payer& payer);
+  /// Commits partial_aggregate_, if it is not empty, because of a record that `payer` pays for.
+  Result<void> write_partial_aggregate(const Payer& payer, std::int64_t time_us);
   /// Commits `aggregate`, which holds either all pending changes or a subset of them.
   Result<void> write_aggregate(PendingAggregate& aggregate, std::int64_t time_us);
   void commit_aggregate(const PendingAggregate& aggregate, const ObjectId& tree);
@@ -121,10 +125,10 @@ class CommitWriter {
                          const std::string& message);
   Result<Branch> write_branch(const CommitWindow::Match& base, std::span<const Change> changes,
                               MessageParts parts);
-  /// Charges the bytes written since the last call to `domains`, which has one entry per record.
+  /// Charges the bytes written since the last call to `payers`, which has one entry per record.
   /// The history quota is charged in proportion to `costs`.
-  void charge(std::span<const DomId> domains, std::span<const std::uint64_t> costs);
-  void charge(DomId domid);
+  void charge(std::span<const Payer> payers, std::span<const std::uint64_t> costs);
+  void charge(const Payer& payer);
   [[nodiscard]] std::string format_author(const MessageParts& parts) const;
 
   ObjectStore& objects_;

@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -29,12 +30,19 @@ struct HistoryOptions {
   /// The history quota: the bytes that one guest's commits may add to the packs in a burst (0 for
   /// unlimited) and per day, measured by record timestamps. An over-quota guest's values are stored
   /// as `<omitted>`. The nodes that it creates and removes are aggregated into one commit per
-  /// minute, or less often if its quota does not cover that.
+  /// minute, or less often if its quota does not cover that. See history_quota.hh for backends and
+  /// for the reserve.
   std::uint64_t guest_burst_bytes = 64U << 20U;
   std::uint64_t guest_bytes_per_day = 100U << 20U;
   /// Size limit of the repository in bytes; 0 for unlimited. At the limit, the oldest individual
   /// commits expire and only their per-minute rollup remains.
   std::uint64_t max_size = 0;
+  /// Maximum age of a change in seconds, at least one hour; 0 for unlimited. publish() and
+  /// maintain() delete older commits by rewriting the history, as for
+  /// HistoryWriter::redact_history(). Call maintain() regularly, even while no records arrive.
+  std::int64_t max_age_seconds = 0;
+  /// Returns the seconds since the Unix epoch, for `max_age_seconds`. Empty for the system clock.
+  std::function<std::int64_t()> clock{};
   /// Memory limit of the directory cache. Cold directories are evicted and reloaded from the packs.
   /// The cache may exceed the limit by a quarter while a record is processed. If it is smaller than
   /// the working set, every commit has to read from the packs.

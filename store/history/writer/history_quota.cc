@@ -1,21 +1,39 @@
 #include "store/history/writer/history_quota.hh"
 
 #include <algorithm>
+#include <bit>
+#include <cmath>
+
+#include "store/history/writer/device_changes.hh"
 
 namespace vxs::store {
+namespace {
+
+/// The bytes that a driver domain may pass on to a guest for each record in which the guest, or the
+/// toolstack, changes one of the guest's frontends. A backend's commit takes 1 to 3 KB.
+constexpr double kAllowancePerGuestRecord = 32 << 10U;
+constexpr double kAllowancePerToolstackRecord = 128 << 10U;
+/// Each record uses this much of the allowance in addition to its commit, which it may not get.
+constexpr double kAllowanceUsedPerRecord = 1 << 10U;
+
+}  // namespace
 
 void HistoryQuota::refill(Budget& budget, std::int64_t time_us) const noexcept {
   if (budget.time_us == 0) budget.time_us = time_us;
   // A backward clock step adds nothing, and a forward step adds at most one day's allowance.
   const std::int64_t elapsed_us = std::clamp<std::int64_t>(time_us - budget.time_us, 0, kDayUs);
   budget.time_us = time_us;
-  budget.balance = std::min(
-      burst_bytes_, budget.balance + static_cast<double>(elapsed_us) / kDayUs * bytes_per_day_);
+  const double bytes = static_cast<double>(elapsed_us) / kDayUs * bytes_per_day_;
+  budget.balance = std::min(burst_bytes_, budget.balance + bytes);
+  budget.reserve_used = std::max(0.0, budget.reserve_used - bytes / kReserveDivisor);
+}
+
+bool HistoryQuota::is_exempt(DomId domid) const noexcept {
+  return burst_bytes_ == 0 || std::ranges::find(exempt_domains_, domid) != exempt_domains_.end();
 }
 
 bool HistoryQuota::is_over_quota(DomId domid, Incarnation incarnation, std::int64_t time_us) {
-  if (burst_bytes_ == 0 || std::ranges::find(exempt_domains_, domid) != exempt_domains_.end())
-    return false;
+  if (is_exempt(domid)) return false;
   const Budget initial{.incarnation = incarnation, .balance = burst_bytes_, .time_us = time_us};
   Budget& budget = budgets_.try_emplace(domid, initial).first->second;
   if (budget.incarnation != incarnation) budget = initial;
@@ -32,6 +50,74 @@ bool HistoryQuota::is_over_quota(DomId domid, Incarnation incarnation, std::int6
 void HistoryQuota::charge(DomId domid, double bytes) noexcept {
   const auto it = budgets_.find(domid);
   if (it != budgets_.end()) it->second.balance -= bytes;
+}
+
+Payer HistoryQuota::find_payer(const Origin& origin, std::span<const Change> changes,
+                               std::int64_t time_us) {
+  Payer payer{.domid = origin.domid, .author = origin.domid};
+  Incarnation incarnation = origin.incarnation;
+  if (const auto guest = find_backend_payer(origin.domid, changes)) {
+    payer.domid = *guest;
+    incarnation = budgets_.at(*guest).incarnation;
+  }
+  payer.is_over_quota = is_over_quota(payer.domid, incarnation, time_us);
+  grant_backend_allowance(origin.domid, changes);
+  return payer;
+}
+
+std::optional<DomId> HistoryQuota::find_backend_payer(DomId author,
+                                                      std::span<const Change> changes) {
+  const auto backend = backend_changes(changes);
+  if (!backend || backend->guest == author || is_exempt(backend->guest)) return std::nullopt;
+  const auto it = budgets_.find(backend->guest);
+  if (it == budgets_.end()) return std::nullopt;
+  if (is_exempt(author)) {
+    // A guest cannot make the toolstack attach or detach a device repeatedly.
+    return backend->affects_directory ? std::nullopt : std::optional(backend->guest);
+  }
+  double& usage = it->second.backend_usage[author];
+  if (usage >= it->second.backend_allowance || !are_short(changes)) return std::nullopt;
+  usage += kAllowanceUsedPerRecord;
+  return backend->guest;
+}
+
+void HistoryQuota::grant_backend_allowance(DomId author, std::span<const Change> changes) {
+  for (const Change& change : changes) {
+    const auto guest = frontend_owner(change.path);
+    if (!guest || (*guest != author && !is_exempt(author))) continue;
+    if (const auto it = budgets_.find(*guest); it != budgets_.end()) {
+      it->second.backend_allowance +=
+          *guest == author ? kAllowancePerGuestRecord : kAllowancePerToolstackRecord;
+    }
+    return;
+  }
+}
+
+void HistoryQuota::charge(const Payer& payer, double bytes) noexcept {
+  const auto it = budgets_.find(payer.domid);
+  if (it == budgets_.end()) return;
+  Budget& budget = it->second;
+  if (payer.is_over_quota) {
+    budget.reserve_used += bytes;
+  } else {
+    budget.balance -= bytes;
+  }
+  const auto usage = budget.backend_usage.find(payer.author);
+  if (usage != budget.backend_usage.end()) usage->second += bytes;
+}
+
+bool HistoryQuota::has_reserve(DomId domid) const noexcept {
+  const auto it = budgets_.find(domid);
+  return it != budgets_.end() &&
+         it->second.reserve_used < std::max(burst_bytes_ / kReserveDivisor, kMinReserveBytes);
+}
+
+std::uint64_t HistoryQuota::vm_key(DomId domid) const noexcept {
+  const auto it = budgets_.find(domid);
+  if (it == budgets_.end() || it->second.handle == Handle{}) return domid;
+  const auto [first, second] = std::bit_cast<std::array<std::uint64_t, 2>>(it->second.handle);
+  constexpr std::uint64_t kNotADomid = std::uint64_t{1} << 63U;
+  return (first ^ std::rotl(second, 1)) | kNotADomid;
 }
 
 std::int64_t HistoryQuota::refill_time_us(double bytes, std::size_t guests) const noexcept {
@@ -75,6 +161,8 @@ void HistoryQuota::track_lifecycle(const StateRecord& record) {
 void HistoryQuota::retire_domain(DomId domid, std::int64_t time_us) {
   const auto it = budgets_.find(domid);
   if (it == budgets_.end()) return;
+  it->second.backend_allowance = 0;
+  it->second.backend_usage.clear();
   if (it->second.handle != Handle{}) retired_.insert_or_assign(it->second.handle, it->second);
   budgets_.erase(it);
   for (auto entry = retired_.begin(); entry != retired_.end();) {
@@ -89,6 +177,22 @@ std::vector<HistoryQuota::Guest> HistoryQuota::over_quota_guests() const {
     if (!budget.over_quota) continue;
     guests.push_back(
         {domid, budget.incarnation, static_cast<std::uint64_t>(burst_bytes_), budget.handle});
+  }
+  std::ranges::sort(guests, {}, &Guest::domid);
+  return guests;
+}
+
+std::vector<HistoryQuota::Guest> HistoryQuota::guests_to_save() const {
+  constexpr double kSteps = 8;
+  std::vector<Guest> guests = over_quota_guests();
+  for (const auto& [domid, budget] : budgets_) {
+    // Stay within the usage at which restore() would put the guest over quota.
+    const double used = std::min(1 - budget.balance / burst_bytes_, 1 - kRecoveryFraction);
+    const auto bytes =
+        static_cast<std::uint64_t>(std::floor(used * kSteps) / kSteps * burst_bytes_);
+    if (!budget.over_quota && bytes != 0) {
+      guests.push_back({domid, budget.incarnation, bytes, budget.handle});
+    }
   }
   std::ranges::sort(guests, {}, &Guest::domid);
   return guests;

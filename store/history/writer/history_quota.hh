@@ -5,6 +5,8 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <span>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -13,11 +15,24 @@
 
 namespace vxs::store {
 
+/// The quota to which a record is charged.
+struct Payer {
+  DomId domid = 0;             ///< The author, or the guest on whose behalf a backend writes.
+  DomId author = 0;            ///< The domain that made the request.
+  bool is_over_quota = false;  ///< If so, the record needs the reserve to get a commit.
+};
+
+/// Each guest has two buckets. The second, its reserve, keeps the evidence about its devices in the
+/// history while it is over quota.
 class HistoryQuota {
  public:
   static constexpr std::int64_t kDayUs = 86'400'000'000;
   /// An over-quota guest returns to normal once this fraction of the burst size is available again.
   static constexpr double kRecoveryFraction = 0.25;
+  /// The size and the refill rate of the reserve are those of the quota divided by this.
+  static constexpr double kReserveDivisor = 16;
+  /// The minimum size of the reserve, which covers a start and a shutdown with several devices.
+  static constexpr double kMinReserveBytes = 256 << 10U;
 
   /// `burst_bytes` is the bucket size; 0 disables the quota. `exempt_domains` are never limited
   /// (conformance item G1).
@@ -32,6 +47,21 @@ class HistoryQuota {
   [[nodiscard]] bool is_over_quota(DomId domid, Incarnation incarnation, std::int64_t time_us);
   /// Charges the guest for adding `bytes` to the repository.
   void charge(DomId domid, double bytes) noexcept;
+  /// Returns the payer of a commit or a failed transaction, with its buckets refilled. Call it once
+  /// for each such record.
+  ///
+  /// A backend follows its frontend, so the guest pays for changes in its backend directories. A
+  /// driver domain is not trusted, and may pass on only as much as the changes to the guest's
+  /// frontends explain.
+  [[nodiscard]] Payer find_payer(const Origin& origin, std::span<const Change> changes,
+                                 std::int64_t time_us);
+  /// Like charge(), but takes the bytes from the reserve if the payer is over quota.
+  void charge(const Payer& payer, double bytes) noexcept;
+  /// Returns true if the guest's reserve was not empty at its last refill.
+  [[nodiscard]] bool has_reserve(DomId domid) const noexcept;
+  /// Returns a number that identifies the VM across reboots if its handle is known, and otherwise
+  /// `domid`.
+  [[nodiscard]] std::uint64_t vm_key(DomId domid) const noexcept;
   /// Returns the time in microseconds that `guests` guests need to accumulate `bytes` between them,
   /// capped at one day.
   [[nodiscard]] std::int64_t refill_time_us(double bytes, std::size_t guests) const noexcept;
@@ -48,14 +78,18 @@ class HistoryQuota {
   struct Guest {
     DomId domid = 0;
     Incarnation incarnation = 0;
-    std::uint64_t burst_bytes = 0;  ///< The bucket size at the time when the guest was over quota.
-    Handle handle{};                ///< All zeros if unknown.
+    /// The bytes that the guest has used: the bucket size at that time, if it is over quota.
+    std::uint64_t burst_bytes = 0;
+    Handle handle{};  ///< All zeros if unknown.
   };
   /// Returns the over-quota guests, sorted by domid.
   [[nodiscard]] std::vector<Guest> over_quota_guests() const;
+  /// Also returns the guests that have used a substantial part of their quota. The usage is rounded
+  /// down to eighths, so the result seldom changes.
+  [[nodiscard]] std::vector<Guest> guests_to_save() const;
   [[nodiscard]] bool is_over_quota(DomId domid) const noexcept;
-  /// Restores an over-quota guest after a restart. Its balance is the amount by which the burst
-  /// size has been raised since it was saved.
+  /// Restores a guest after a restart, with a full reserve. The balance of an over-quota guest is
+  /// the amount by which the burst size has been raised since it was saved.
   void restore(const Guest& guest);
 
  private:
@@ -66,7 +100,15 @@ class HistoryQuota {
     bool over_quota = false;
     bool reported = false;
     Handle handle{};  // All zeros if unknown.
+    double reserve_used = 0;
+    // The bytes that each driver domain may pass on to this guest, and those that it has passed on.
+    double backend_allowance = 0;
+    std::map<DomId, double> backend_usage{};
   };
+  [[nodiscard]] bool is_exempt(DomId domid) const noexcept;
+  [[nodiscard]] std::optional<DomId> find_backend_payer(DomId author,
+                                                        std::span<const Change> changes);
+  void grant_backend_allowance(DomId author, std::span<const Change> changes);
   void refill(Budget& budget, std::int64_t time_us) const noexcept;
   void retire_domain(DomId domid, std::int64_t time_us);
 

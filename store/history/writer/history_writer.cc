@@ -1,6 +1,7 @@
 #include "store/history/writer/history_writer.hh"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 #include <variant>
 
@@ -47,7 +48,8 @@ Result<void> HistoryWriter::open() {
   main_.emplace(files_, *objects_, options_.host, options_.boot_id,
                 [this](const MainBranch::Head& head) { on_commit(head); });
   conflicts_.emplace(files_, *objects_);
-  pins_.emplace(files_, *objects_, *compactor_, deferred_error_, options_.max_size);
+  pins_.emplace(files_, *objects_, *compactor_, deferred_error_, warnings_, options_.max_size);
+  age_limit_.emplace(files_, *objects_, *main_, options_.max_age_seconds);
   retention_.emplace(files_, *objects_, *compactor_, *indexer_, *main_, *conflicts_, *pins_,
                      deferred_error_, options_.max_size);
   commits_.emplace(files_, *objects_, *main_, *conflicts_, *pins_, redactor_->redaction(),
@@ -57,6 +59,9 @@ Result<void> HistoryWriter::open() {
   durable_seq_ = main_->last_seq();
   VXS_TRY(commits_->open());
   VXS_TRY(compactor_->open());
+  VXS_TRY(age_limit_->open());
+  if (age_limit_->oldest() != 0)
+    deferred_error_.check(compactor_->forget_before(age_limit_->oldest()));
   // Delete superseded packs now. When the disk is full, the writer is reopened repeatedly and never
   // reaches maintain().
   deferred_error_.check(compactor_->remove_expired());
@@ -105,6 +110,7 @@ Result<void> HistoryWriter::end_epoch_before(Seq seq) {
   VXS_TRY(publish());
   // publish() may have completed a rewrite. Further changes here would not match the new history.
   VXS_TRY(check_usable());
+  if (is_redacting()) return {};  // It may also have started one.
   return fatal_on_error(retention_->catch_up_and_end_epoch());
 }
 
@@ -112,6 +118,7 @@ void HistoryWriter::on_commit(const MainBranch::Head& head) {
   indexer_->enqueue(head.commit);
   retention_->enqueue(head.commit);
   if (open_pack_commits_++ == 0) open_pack_start_time_ = head.time;
+  deferred_error_.check(age_limit_->on_commit(head.time));
   ++total_commits_;
 }
 
@@ -182,6 +189,7 @@ Result<void> HistoryWriter::publish_pack() {
 Result<void> HistoryWriter::maintain_after_publish() {
   commits_->trim_cache();
   deferred_error_.check(indexer_->publish());
+  check_age();
   VXS_TRY(is_redacting() ? run_redaction_step() : fatal_on_error(retention_->enforce_size_limit()));
   if (fatal_error_) return {};  // A rewrite has completed and includes all published commits.
   // Everything is published at this point, so compaction errors can be deferred.
@@ -197,6 +205,7 @@ Result<void> HistoryWriter::maintain_after_publish() {
 Result<bool> HistoryWriter::maintain() {
   VXS_TRY(check_usable());
   VXS_TRY(deferred_error_.take());
+  check_age();
   if (is_redacting()) {
     VXS_TRY(run_redaction_step());
     VXS_TRY(check_usable());
@@ -232,9 +241,21 @@ bool HistoryWriter::is_redacting() const noexcept {
          redactor_->has_work();
 }
 
+void HistoryWriter::check_age() {
+  if (options_.max_age_seconds == 0 || redactor_->has_work()) return;
+  const std::int64_t now =
+      options_.clock ? options_.clock()
+                     : std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
+  const auto cutoff = age_limit_->poll(now);
+  deferred_error_.check(cutoff);
+  if (cutoff && *cutoff) redactor_->expire(**cutoff);
+}
+
 Result<void> HistoryWriter::run_redaction_step() {
   const bool is_complete = VXS_TRY(redactor_->step(*objects_, *compactor_, total_commits_));
   if (is_complete) {
+    // If this fails, the next writer merely repeats the rewrite.
+    if (const auto oldest = redactor_->oldest_time()) (void)age_limit_->set_oldest(*oldest);
     // Records added since the last publish() are replayed from the journal.
     fatal_error_ =
         Error{.code = kRewritten, .message = "the history was rewritten and must be reopened"};

@@ -15,6 +15,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "store/base/env.hh"
@@ -27,6 +28,7 @@
 #include "store/history/redact/redactor.hh"
 #include "store/history/refs/conflict_ring.hh"
 #include "store/history/refs/main_branch.hh"
+#include "store/history/retention/age_limit.hh"
 #include "store/history/retention/deferred_error.hh"
 #include "store/history/retention/pack_compactor.hh"
 #include "store/history/retention/pins.hh"
@@ -80,6 +82,8 @@ class HistoryWriter {
   [[nodiscard]] std::vector<DomId> take_newly_over_quota() {
     return commits_->take_newly_over_quota();
   }
+  /// Returns the messages to log since the last call.
+  [[nodiscard]] std::vector<std::string> take_warnings() { return std::exchange(warnings_, {}); }
   /// The time to pass to flush_aggregate() before a clean shutdown, to force the commit.
   static constexpr std::int64_t kShutdownTime = CommitWriter::kShutdownTime;
   /// Writes the aggregate commit for over-quota guests if it is due at `time_us`. add() does this
@@ -121,8 +125,8 @@ class HistoryWriter {
   /// (nothing has changed), kIo, kDamaged.
   [[nodiscard]] Result<void> pin(const std::string& name, const ObjectId& commit);
   [[nodiscard]] Result<void> unpin(const std::string& name);
-  /// Runs one bounded step of background work: redaction, size enforcement, indexing or compaction.
-  /// Returns false if there is nothing to do.
+  /// Runs one bounded step of background work: redaction, expiry, size enforcement, indexing or
+  /// compaction. Returns false if there is nothing to do.
   [[nodiscard]] Result<bool> maintain();
   /// Deletes the superseded packs without waiting for the end of their grace period. Call it before
   /// closing a repository that no writer will open again. Error: kIo.
@@ -155,11 +159,14 @@ class HistoryWriter {
   /// Does a share of the background work after publishing, because a busy writer may never get to
   /// maintain().
   Result<void> maintain_after_publish();
+  /// Starts a rewrite if commits have exceeded the maximum age.
+  void check_age();
   Result<void> run_redaction_step();
 
   HistoryOptions options_;
   RepositoryFiles files_;
   DeferredError deferred_error_;
+  std::vector<std::string> warnings_;
   // open() creates the parts. Each one may refer to those above it.
   std::optional<ObjectStore> objects_;
   std::optional<PackCompactor> compactor_;
@@ -168,6 +175,7 @@ class HistoryWriter {
   std::optional<ConflictRing> conflicts_;
   std::optional<Pins> pins_;
   std::optional<Retention> retention_;
+  std::optional<AgeLimit> age_limit_;
   std::optional<Redactor> redactor_;
   std::optional<CommitWriter> commits_;
 

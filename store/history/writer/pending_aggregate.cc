@@ -65,7 +65,8 @@ void PendingAggregate::count_record(const CommitRecord& record) {
   last_us_ = record.time_us;
 }
 
-void PendingAggregate::add(const CommitRecord& record, const Change& change, std::string value) {
+void PendingAggregate::add(const CommitRecord& record, DomId payer, const Change& change,
+                           std::string value) {
   if (nodes_.empty()) first_us_ = record.time_us;
   const auto [it, is_new] = nodes_.try_emplace(std::string(change.path));
   Node& node = it->second;
@@ -73,6 +74,7 @@ void PendingAggregate::add(const CommitRecord& record, const Change& change, std
   node.last_us = record.time_us;
   node.seq = record.seq;
   node.origin = record.origin;
+  node.payer = payer;
   node.origin.command = node.origin.started_by = {};
   if (change.perms) node.perms = perms_.intern(change.perms->entries());
   switch (change.kind) {
@@ -156,8 +158,19 @@ std::vector<PendingAggregate::NetChange> PendingAggregate::net_changes() const {
 void PendingAggregate::for_each_guest(
     const std::function<void(DomId domid, std::size_t nodes)>& visit) const {
   std::map<DomId, std::size_t> guests;
-  for (const auto& [path, node] : nodes_) ++guests[node.origin.domid];
+  for (const auto& [path, node] : nodes_) ++guests[node.payer];
   for (const auto& [domid, nodes] : guests) visit(domid, nodes);
+}
+
+std::optional<DomId> PendingAggregate::sole_author() const noexcept {
+  std::optional<DomId> author;
+  for (const auto& [path, node] : nodes_) {
+    if (node.origin.domid != node.payer || node.payer != author.value_or(node.payer)) {
+      return std::nullopt;
+    }
+    author = node.payer;
+  }
+  return author;
 }
 
 std::string PendingAggregate::message(Seq after_seq, std::string_view boot_id) const {
@@ -199,7 +212,7 @@ std::string PendingAggregate::message(Seq after_seq, std::string_view boot_id) c
                                  .last_seq = last_seq_,
                                  .last_us = last_us_,
                                  .count = records_,
-                                 .single_domain = guests.size() == 1,
+                                 .single_domain = sole_author().has_value(),
                                  .lines = lines});
 }
 

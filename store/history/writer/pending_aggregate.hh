@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -28,6 +29,8 @@ class PendingAggregate {
   [[nodiscard]] std::size_t size() const noexcept { return nodes_.size(); }
   /// Returns true if there is a pending change to the node at `path` itself.
   [[nodiscard]] bool contains(std::string_view path) const { return nodes_.contains(path); }
+  /// Returns true if there is a pending change to the node at `path` or to an ancestor.
+  [[nodiscard]] bool covers(std::string_view path) { return nearest(path) != nodes_.end(); }
   /// Call this before applying changes that are not part of the aggregate. Entries for nodes that
   /// they remove are discarded. For all other changes, the entries for the node and its ancestors
   /// are moved to `overlapping`, which must be applied to the tree first and must not outlive this
@@ -41,8 +44,8 @@ class PendingAggregate {
   /// The time of the last record counted.
   [[nodiscard]] std::int64_t last_us() const noexcept { return last_us_; }
   /// Adds one change of that record. For kCreate and kWrite, `value` is the text that the commit
-  /// message shows for the value.
-  void add(const CommitRecord& record, const Change& change, std::string value);
+  /// message shows for the value. `payer` is the over-quota guest, which need not be the author.
+  void add(const CommitRecord& record, DomId payer, const Change& change, std::string value);
   /// Delays the next aggregate by `duration_us`, the time that the history quota needs to recover
   /// the cost of the last one.
   void postpone(std::int64_t from_us, std::int64_t duration_us) noexcept;
@@ -58,8 +61,10 @@ class PendingAggregate {
   /// Returns the net changes: removals, then new nodes in creation order, then the remaining
   /// changes. They are valid until the next add() or clear().
   [[nodiscard]] std::vector<NetChange> net_changes() const;
-  /// Calls `visit` with each guest and its number of pending nodes.
+  /// Calls `visit` with each paying guest and its number of pending nodes.
   void for_each_guest(const std::function<void(DomId domid, std::size_t nodes)>& visit) const;
+  /// Returns the guest that both made and pays for all pending changes, if there is one.
+  [[nodiscard]] std::optional<DomId> sole_author() const noexcept;
   /// Returns the message of the aggregate commit that follows record `after_seq`.
   [[nodiscard]] std::string message(Seq after_seq, std::string_view boot_id) const;
   void clear();
@@ -67,7 +72,8 @@ class PendingAggregate {
  private:
   struct Node {
     Origin origin;  // origin of the last change, with the strings cleared
-    Seq seq = 0;    // record of the last change
+    DomId payer = 0;
+    Seq seq = 0;  // record of the last change
     std::int64_t first_us = 0, last_us = 0;
     std::uint64_t writes = 0;
     std::string value;     // the last value, formatted for the commit message

@@ -5,7 +5,7 @@
 namespace vxs::store {
 
 void PendingSquash::add(const MessageParts& parts, std::span<const FormattedChange> changes,
-                        std::uint64_t cost) {
+                        const Payer& payer, std::uint64_t cost) {
   assert(parts.kind == MessageKind::kOrdinary);
   if (empty()) {
     parts_ = parts;
@@ -30,7 +30,7 @@ void PendingSquash::add(const MessageParts& parts, std::span<const FormattedChan
   parts_.changes = changes_;
   last_seq_ = parts.seq;
   time_us_ = parts.time_us;
-  domains_.push_back(parts.origin.domid);
+  payers_.push_back(payer);
   costs_.push_back(cost);
   ++count_;
 }
@@ -49,7 +49,7 @@ void PendingSquash::clear() {
   parts_ = {};
   paths_.clear();
   changes_.clear();
-  domains_.clear();
+  payers_.clear();
   costs_.clear();
   lines_.clear();
   count_ = 0;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "store/history/format/message_builder.hh"
+#include "store/history/writer/history_quota.hh"
 
 namespace vxs::store {
 
@@ -19,8 +20,8 @@ class PendingSquash {
   [[nodiscard]] std::size_t count() const noexcept { return count_; }
   [[nodiscard]] bool is_full() const noexcept { return lines_.size() >= kMaxBytes; }
   [[nodiscard]] bool single_domain() const noexcept { return single_domain_; }
-  /// The domain and the relative cost of each record, used to charge the history quotas.
-  [[nodiscard]] std::span<const DomId> domains() const noexcept { return domains_; }
+  /// The payer and the relative cost of each record, used to charge the history quotas.
+  [[nodiscard]] std::span<const Payer> payers() const noexcept { return payers_; }
   [[nodiscard]] std::span<const std::uint64_t> costs() const noexcept { return costs_; }
   /// The sequence number and time of the last record.
   [[nodiscard]] Seq seq() const noexcept { return last_seq_; }
@@ -28,7 +29,8 @@ class PendingSquash {
 
   /// Adds a record whose changes have already been applied to the tree. The arguments are copied.
   /// REQUIRES: parts.kind == kOrdinary.
-  void add(const MessageParts& parts, std::span<const FormattedChange> changes, std::uint64_t cost);
+  void add(const MessageParts& parts, std::span<const FormattedChange> changes, const Payer& payer,
+           std::uint64_t cost);
   /// The message fields of the first record, with the changes of all records. The result, including
   /// its `changes`, is valid until the next add() or clear().
   [[nodiscard]] const MessageParts& parts() const noexcept { return parts_; }
@@ -41,7 +43,7 @@ class PendingSquash {
   std::string command_, started_by_, note_, boot_id_;
   std::deque<std::string> paths_;
   std::vector<FormattedChange> changes_;
-  std::vector<DomId> domains_;
+  std::vector<Payer> payers_;
   std::vector<std::uint64_t> costs_;
   std::string lines_;  // the Record and Request lines
   std::size_t count_ = 0;

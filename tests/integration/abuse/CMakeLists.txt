@@ -18,3 +18,11 @@ vxs_test(abuse_test
   SANITIZERS_SKIP */Flood.* HistoryQuota.* MinimalJournal.* SmallJournal.* SmallRun.*
     # The flood must end before the driver domain's unread events expire, after 20 s.
     */Backend.*/7)
+
+vxs_test(history_limits_test
+  SOURCES
+    history_limits_test.cc
+    requests.cc
+  LINK vxs_test_history
+  RUNS fakexen vxenstored vxs
+  LABELS sanitize)

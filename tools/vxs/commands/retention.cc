@@ -4,6 +4,7 @@
 #include <array>
 #include <chrono>
 
+#include "daemon/host/config/values.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/epochs.hh"
@@ -92,11 +93,19 @@ int show_retention(Context& context) {
     return kExitOk;
   }
   write_rows(context.out, rows, max_size);
-  context.out.write(max_size == 0
-                        ? std::string("The history has no size limit and grows indefinitely.\n")
-                        : fmt::format("The history is limited to {} (max-size in "
-                                      "[history]).\n",
-                                      format_size(max_size)));
+  const std::chrono::seconds max_age = location->history_max_age;
+  context.out.write(
+      max_size == 0 ? std::string(max_age.count() == 0
+                                      ? "The history has no size limit and grows indefinitely.\n"
+                                      : "The history has no size limit.\n")
+                    : fmt::format("The history is limited to {} (max-size in "
+                                  "[history]).\n",
+                                  format_size(max_size)));
+  if (max_age.count() != 0) {
+    context.out.write(fmt::format(
+        "Changes are deleted after at most {} (max-age in [history]), whatever their size.\n",
+        config::format_max_age(max_age)));
+  }
   return kExitOk;
 }
 

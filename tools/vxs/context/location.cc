@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <optional>
 #include <string_view>
+#include <utility>
 
 #include "daemon/host/config/options.hh"
 #include "daemon/host/config/settings.hh"
@@ -39,7 +40,12 @@ Result<void> check_daemon_is_local(const std::string& socket) {
 
 Result<Location> resolve_location(const CommonOptions& common) {
   const auto apply_overrides = [&](config::Config& config) {
-    if (!common.state_dir.empty()) config.state_dir = common.state_dir;
+    if (common.state_dir.empty()) return;
+    config.state_dir = common.state_dir;
+    // Prefer a history in that directory, which may be a copy, to this host's history in memory.
+    const auto storage = std::exchange(config.history_storage, config::HistoryStorage::kDisk);
+    std::error_code ignored;
+    if (!std::filesystem::exists(config.history_dir(), ignored)) config.history_storage = storage;
   };
   std::optional<std::string> file;
   if (!common.config.empty()) file = common.config;
@@ -56,6 +62,7 @@ Result<Location> resolve_location(const CommonOptions& common) {
   location.history_dir = common.repository.empty() ? config->history_dir() : common.repository;
   location.history_max_bytes =
       config->history_max_bytes(make_posix_env()->space(location.history_dir));
+  location.history_max_age = config->history_max_age;
   location.journal_dir = config->journal_dir;
   location.run_dir = config->run_dir;
   location.socket = config->socket_path;

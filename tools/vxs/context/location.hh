@@ -1,6 +1,7 @@
 // The global options of vxs, and the paths of the daemon that they select.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <string>
 
@@ -23,7 +24,8 @@ struct CommonOptions {
 /// The daemon's paths and the settings that vxs needs from its configuration.
 struct Location {
   std::string state_dir, history_dir, journal_dir, run_dir, socket;
-  std::uint64_t history_max_bytes = 0;  ///< Size limit of the history; 0 means unlimited.
+  std::uint64_t history_max_bytes = 0;      ///< Size limit of the history; 0 means unlimited.
+  std::chrono::seconds history_max_age{0};  ///< 0 means unlimited.
   DomId store_domid = 0, control_domid = 0;
 };
 /// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kInvalid

@@ -2,9 +2,11 @@ vxs_test(history_integration_test
   SOURCES
     commit_window_test.cc
     git_readers.cc
+    history_age_test.cc
     history_compaction_test.cc
     history_depth_test.cc
     history_domain_events_test.cc
+    history_fairness_test.cc
     history_fault_test.cc
     history_index_test.cc
     history_memory_test.cc

@@ -78,6 +78,8 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"history.redact", "['/a']"},
                                                           {"history.keep-free", "'7%'"},
                                                           {"history.max-size", "'7%'"},
+                                                          {"history.max-age", "'7d'"},
+                                                          {"history.storage", "'memory'"},
                                                           {"history.redact-secrets", "false"},
                                                           {"trace.file", "'/x'"},
                                                           {"trace.control", "['+acc']"}};

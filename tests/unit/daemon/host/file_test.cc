@@ -170,6 +170,37 @@ TEST_F(File, SizesAcceptUnits) {
   EXPECT_THAT(file_error("journal-max-size = 256\n"), HasSubstr("from 4 MiB to 1 TiB with a unit"));
 }
 
+TEST_F(File, MaxAgeNeedsWholeHours) {
+  for (const auto& [text, hours] : {std::pair("36h", 36), {"30d", 720}, {"2w", 336}, {"0", 0}}) {
+    const std::string file = write_file("[history]\nmax-age = '" + std::string(text) + "'\n");
+    EXPECT_EQ(parse_valid({"--config", file}).history_max_age, std::chrono::hours(hours)) << text;
+  }
+  for (const std::string text : {"", "30", "d", "30m", "1.5h", "-1d", "99999w"}) {
+    EXPECT_THAT(file_error("[history]\nmax-age = '" + text + "'\n"), HasSubstr("whole hours"));
+  }
+}
+
+TEST_F(File, HistoryInMemoryIsAlwaysLimited) {
+  constexpr std::uint64_t kMib = 1U << 20U;
+  const auto parse = [this](const std::string& line) {
+    return parse_valid({"--config", write_file("[history]\nstorage = 'memory'\n" + line + "\n")});
+  };
+  const auto limit_mib = [&](const std::string& line, std::uint64_t total_mib) {
+    DiskSpace space;
+    space.total = total_mib * kMib;
+    return parse(line).history_max_bytes(space) / kMib;
+  };
+  EXPECT_EQ(parse("").history_dir(), parse("").run_dir + "/history.git");
+  EXPECT_EQ(limit_mib("", 50'000), 256U);
+  EXPECT_EQ(limit_mib("", 1000), 100U);
+  EXPECT_EQ(limit_mib("", 100), 25U);
+  EXPECT_EQ(limit_mib("", 0), 64U);
+  EXPECT_EQ(limit_mib("max-size = '1G'", 50'000), 1024U);
+  EXPECT_EQ(limit_mib("max-size = 0", 1000), 250U);
+  EXPECT_EQ(parse("").guest_burst_bytes, 4 * kMib);
+  EXPECT_EQ(parse("guest-burst = '9M'").guest_burst_bytes, 9 * kMib);
+}
+
 TEST_F(File, UnknownKeySuggestsClosestMatch) {
   EXPECT_THAT(file_error("[history]\nsize = '1G'\n"),
               HasSubstr("did you mean 'history.max-size'?"));

@@ -79,6 +79,11 @@ DeviceStep* current_script_error(DeviceRecord& device) {
 void apply_script_report(DeviceRecord& device, std::string_view key, std::string value,
                          const Stamp& stamp) {
   if (value.empty() || device.state.is_detaching) return;
+  if (value.starts_with(store::kOmitted)) {  // The script may have succeeded.
+    if (key == "hotplug-status" && device.state.backend != Xenbus::kConnected)
+      set_state(device, Component::kBackend, value, stamp);
+    return;
+  }
   std::ranges::replace(value, '\n', ' ');  // The block script wraps its messages.
   DeviceStep* const error = current_script_error(device);
   if (key == "hotplug-status" && value == "connected") {

@@ -1,0 +1,75 @@
+#include "store/history/writer/device_changes.hh"
+
+#include <algorithm>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+
+namespace vxs::store {
+namespace {
+
+constexpr std::size_t kMaxShortPath = 160;
+/// Large enough for the error messages of hotplug scripts.
+constexpr std::size_t kMaxShortValue = 512;
+/// Large enough for a frontend that publishes the rings of many queues in one transaction.
+constexpr std::size_t kMaxShortRecord = 16U << 10U;
+
+/// Removes "/local/domain/N/" from `path` and returns N.
+std::optional<DomId> consume_domain_path(std::string_view& path) noexcept {
+  if (!consume_prefix(path, "/local/domain/")) return std::nullopt;
+  return parse_integer<DomId>(consume_until(path, '/'));
+}
+
+/// Parses "/local/domain/N/[error/]backend/TYPE/GUEST[/DEVICE[/KEY]]".
+std::optional<BackendChanges> parse_backend_path(std::string_view path) noexcept {
+  if (!consume_domain_path(path)) return std::nullopt;
+  consume_prefix(path, "error/");
+  if (!consume_prefix(path, "backend/")) return std::nullopt;
+  consume_until(path, '/');
+  const auto guest = parse_integer<DomId>(consume_until(path, '/'));
+  if (!guest) return std::nullopt;
+  consume_until(path, '/');
+  return BackendChanges{.guest = *guest, .affects_directory = path.empty()};
+}
+
+}  // namespace
+
+std::optional<DomId> frontend_owner(std::string_view path) noexcept {
+  const auto domid = consume_domain_path(path);
+  return consume_until(path, '/') == "device" ? domid : std::nullopt;
+}
+
+std::optional<BackendChanges> backend_changes(std::span<const Change> changes) noexcept {
+  std::optional<BackendChanges> all;
+  for (const Change& change : changes) {
+    if (change.implicit) continue;
+    const auto one = parse_backend_path(change.path);
+    if (!one || (all && all->guest != one->guest)) return std::nullopt;
+    if (!all || one->affects_directory) all = one;
+  }
+  return all;
+}
+
+bool are_short(std::span<const Change> changes) noexcept {
+  std::size_t bytes = 0;
+  for (const Change& change : changes) {
+    if (change.path.size() > kMaxShortPath || change.value.size() > kMaxShortValue) return false;
+    bytes += change.path.size() + change.value.size();
+  }
+  return bytes <= kMaxShortRecord;
+}
+
+bool is_reserved_path(std::string_view path, DomId guest) noexcept {
+  if (parse_backend_path(path)) return true;
+  if (consume_domain_path(path) != guest) return false;
+  const std::string_view directory = consume_until(path, '/');
+  return directory == "device" || directory == "control" || directory == "error";
+}
+
+bool fits_reserve(std::span<const Change> changes, DomId guest) noexcept {
+  return are_short(changes) && std::ranges::all_of(changes, [guest](const Change& change) {
+           return change.implicit || is_reserved_path(change.path, guest);
+         });
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,212 @@
+// End-to-end tests of the history's limits: the quota and its reserve, epochs, pins, the maximum
+// age and the history in memory. They use a real daemon, fake guests, vxs and stock git.
+#include <gmock/gmock.h>
+
+#include <filesystem>
+#include <fstream>
+#include <random>
+
+#include "tests/integration/abuse/requests.hh"
+#include "tests/support/fake_guest.hh"
+#include "tests/support/fake_machine.hh"
+#include "tests/support/history/history_fixture.hh"
+#include "tests/support/requests.hh"
+#include "tests/support/run_vxs.hh"
+#include "tests/support/vxenstored_process.hh"
+#include "tests/support/wire_client.hh"
+
+namespace vxs::abuse {
+namespace {
+
+using support::eventually;
+using testing::HasSubstr;
+
+class HistoryLimits : public testing::Test {
+ protected:
+  /// Starts or restarts the daemon. `settings` are the lines of the [history] table.
+  void start(const std::string& settings) {
+    std::ofstream(config_file_) << "[history]\n" << settings << '\n';
+    if (daemon) {
+      (void)daemon->terminate();
+      daemon->restart();
+    } else {
+      daemon.emplace(support::VxenstoredOptions{
+          .args = {"--config", config_file_}, .parent_dir = "/dev/shm", .machine = machine.dir()});
+    }
+    dom0.emplace(daemon->socket_path());
+  }
+  static std::string home(std::uint32_t domid) { return "/local/domain/" + std::to_string(domid); }
+  static std::string backend(std::uint32_t domid) {
+    return "/local/domain/0/backend/vif/" + std::to_string(domid) + "/0";
+  }
+  /// Creates a domain with one vif. All domains of the fake machine have the same UUID.
+  void boot(std::uint32_t domid, const std::string& name) {
+    machine.create_domain(domid);
+    ASSERT_EQ(support::create_domain_path(*dom0, domid), "");
+    const std::uint32_t tx = start_tx(*dom0);
+    for (const auto& [path, value] : {std::pair(home(domid) + "/name", name),
+                                      {home(domid) + "/domid", std::to_string(domid)},
+                                      {home(domid) + "/device/vif/0/backend", backend(domid)},
+                                      {home(domid) + "/device/vif/0/state", "1"},
+                                      {backend(domid) + "/state", "1"}}) {
+      ASSERT_EQ(write(*dom0, path, value, tx), kOk);
+    }
+    ASSERT_EQ(commit(*dom0, tx), kOk);
+    guest.emplace(machine.machine(), domid);
+    ASSERT_EQ(dom0->call(support::kIntroduce, guest->introduce_payload()).error(), "");
+  }
+  void connect(std::uint32_t domid) {
+    ASSERT_EQ(write(*dom0, backend(domid) + "/state", "2"), kOk);
+    ASSERT_EQ(write(*guest, "device/vif/0/state", "4"), kOk);
+    ASSERT_EQ(write(*dom0, backend(domid) + "/state", "4"), kOk);
+  }
+  void stop(std::uint32_t domid, bool has_crashed) {
+    machine.shutdown(domid, has_crashed ? support::kCrash : support::kReboot);
+    const std::string event = "(dom" + std::to_string(domid) + "): ";
+    ASSERT_TRUE(eventually([&] { return log().find(event + "shutdown") != std::string::npos; }));
+    ASSERT_EQ(rm(*dom0, "/local/domain/0/backend/vif/" + std::to_string(domid)), kOk);
+    ASSERT_EQ(rm(*dom0, home(domid)), kOk);
+    guest.reset();
+    machine.destroy(domid);
+    const std::string released = "dom" + std::to_string(domid) + ": released";
+    ASSERT_TRUE(eventually([&] { return log().find(released) != std::string::npos; }));
+  }
+  void catch_up() {
+    ASSERT_TRUE(eventually([&] { return status(*dom0, "history-lag") == 0; }));
+  }
+  std::string git(const std::string& arguments) {
+    catch_up();
+    return history_test::git(daemon->history_dir(), arguments).text;
+  }
+  std::string log() { return git("log --format=%s -n 20"); }
+  test::VxsResult vxs(std::vector<std::string> arguments) {
+    arguments.insert(arguments.begin(), {"--config", config_file_});
+    return test::run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon->dir()}});
+  }
+  bool is_logged(const std::string& text) {
+    return eventually([&] { return daemon->output().find(text) != std::string::npos; });
+  }
+
+ private:
+  support::TempDir scratch_{"/dev/shm"};
+  std::string config_file_ = scratch_.path() + "/vxenstored.toml";
+
+ protected:
+  support::FakeMachine machine;
+  std::optional<support::VxenstoredProcess> daemon;
+  std::optional<support::WireClient> dom0;
+  std::optional<support::FakeGuest> guest;
+};
+
+TEST_F(HistoryLimits, FloodOfResetsEndsNoEpoch) {
+  start("max-size = '64M'");  // 512 records per epoch.
+  boot(5, "evil");
+  for (int i = 0; i < 3000; ++i) {
+    ASSERT_EQ(call(*guest, support::kResetWatches, {""}), kOk);
+    if (i % 100 == 0) {
+      ASSERT_EQ(write(*guest, "data/x", std::to_string(i)), kOk);
+    }
+  }
+  EXPECT_EQ(git("for-each-ref refs/epochs"), "");
+  EXPECT_GT(status(*dom0, "history-seq"), 3000);
+}
+
+TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
+  start("guest-burst = '64K'\nguest-rate = '64K/day'");
+  boot(5, "web1");
+  connect(5);
+  std::mt19937_64 random{1};
+  std::string value(2000, ' ');
+  for (int i = 0; i < 200; ++i) {
+    for (char& c : value) c = static_cast<char>('a' + random() % 26);
+    ASSERT_EQ(write(*guest, "data/stats", value), kOk);
+  }
+  stop(5, false);
+  boot(6, "web1");
+  connect(6);
+  catch_up();
+  EXPECT_THAT(control(*dom0, {"vxs-status"}), HasSubstr("history-over-quota-domains: dom6"));
+  const auto connected = vxs({"why", "web1"});
+  EXPECT_EQ(connected.exit_code, 0) << connected.out << connected.err;
+
+  // The guest uses up its reserve, with the help of its backend.
+  const auto toggle = [&](int rounds) {
+    for (int i = 0; i < rounds; ++i) {
+      ASSERT_EQ(write(*guest, "device/vif/0/state", i % 2 == 0 ? "5" : "4"), kOk);
+      ASSERT_EQ(write(*dom0, backend(6) + "/state", i % 2 == 0 ? "5" : "4"), kOk);
+    }
+    catch_up();
+  };
+  toggle(1500);
+  const long commits = status(*dom0, "history-commits");
+  toggle(500);
+  EXPECT_LE(status(*dom0, "history-commits"), commits + 5);
+  stop(6, false);
+  boot(7, "web1");
+  connect(7);
+  const auto unknown = vxs({"why", "web1"});
+  EXPECT_EQ(unknown.exit_code, 5) << unknown.out << unknown.err;
+  EXPECT_THAT(unknown.out, HasSubstr("quota"));
+}
+
+TEST_F(HistoryLimits, EvictionOfCrashPinIsLogged) {
+  start("");
+  for (std::uint32_t domid = 4; domid <= 8; ++domid) {
+    boot(domid, domid == 4 ? "web1" : "evil");
+    stop(domid, true);
+  }
+  EXPECT_TRUE(is_logged("history: removed pin 'crash-evil-"));
+  EXPECT_THAT(git("for-each-ref refs/pinned"), HasSubstr("crash-web1-"));
+}
+
+TEST_F(HistoryLimits, IdleDaemonDeletesExpiredChanges) {
+  start("enabled = true");
+  (void)daemon->terminate();
+  std::filesystem::remove_all(daemon->history_dir());
+  std::filesystem::remove_all(daemon->journal_dir());
+  {
+    history_test::Scenario scenario;  // Its records are from 2023.
+    scenario.write("/local/domain/7/name", "disp4711");
+    scenario.remove("/local/domain/7");
+    const auto env = make_posix_env();
+    store::HistoryOptions options;
+    options.repository = daemon->history_dir();
+    const auto writer = store::open_history_writer(*env, options).value();
+    std::vector<store::Change> changes;
+    for (const auto& record : scenario.records()) ASSERT_TRUE(writer->add(record.view(changes)));
+    ASSERT_TRUE(writer->publish());
+  }
+  const auto has_trace = [&] {
+    return git("cat-file --batch-all-objects --batch").find("disp4711") != std::string::npos;
+  };
+  start("max-age = '0'");
+  ASSERT_TRUE(has_trace());
+  start("max-age = '30d'");
+  EXPECT_TRUE(eventually([&] { return !has_trace(); }));
+  ASSERT_EQ(write(*dom0, "/tool/new", "1"), kOk);
+  EXPECT_THAT(log(), HasSubstr("/tool/new"));
+  EXPECT_THAT(vxs({"retention"}).out, HasSubstr("after at most 30d"));
+  EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
+}
+
+TEST_F(HistoryLimits, HistoryInMemoryLeavesNothingInTheStateDirectory) {
+  start("");
+  for (int i = 0; i < 100; ++i) ASSERT_EQ(write(*dom0, "/tool/earlier", std::to_string(i)), kOk);
+  catch_up();
+  start("storage = 'memory'");
+  EXPECT_TRUE(is_logged("The earlier history remains on disk in " + daemon->history_dir() + '.'));
+  ASSERT_EQ(history_test::shell("rm -r " + daemon->history_dir() + ".before-*").status, 0);
+  boot(5, "disp4711");
+  EXPECT_THAT(vxs({"log"}).out, HasSubstr("disp4711"));
+  EXPECT_THAT(vxs({"--state-dir", daemon->state_dir(), "log"}).out, HasSubstr("disp4711"));
+  EXPECT_TRUE(std::filesystem::exists(daemon->dir() + "/history.git/HEAD"));
+  EXPECT_FALSE(std::filesystem::exists(daemon->history_dir()));
+  EXPECT_EQ(history_test::shell("grep -rl disp4711 " + daemon->state_dir()).text, "");
+
+  start("storage = 'disk'");
+  EXPECT_EQ(read(*dom0, home(5) + "/name"), "disp4711");
+  EXPECT_EQ(git("show main:local/domain/~0xx/5/name"), "disp4711\n");
+}
+
+}  // namespace
+}  // namespace vxs::abuse
