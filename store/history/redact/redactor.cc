@@ -95,7 +95,10 @@ Result<bool> Redactor::step(ObjectStore& objects, const PackCompactor& compactor
                             std::uint64_t total_commits) {
   const auto is_complete = continue_rewrite(objects, compactor, total_commits);
   if (is_complete && !*is_complete) return false;
-  if (is_complete && cutoff_) oldest_time_ = rewrite_->oldest_time().value_or(cutoff_->time);
+  if (is_complete && cutoff_) {
+    // If the clock was set back, a time in the future would cause one rewrite after another.
+    oldest_time_ = std::min(rewrite_->oldest_time().value_or(cutoff_->time), cutoff_->now);
+  }
   rewrite_.reset();
   if (is_complete) return true;
   // Abandon the rewrite so that it does not block new records. The next writer retries it.

@@ -42,7 +42,7 @@ Result<std::optional<AgeCutoff>> AgeLimit::poll(std::int64_t now) {
       std::max<std::int64_t>(1, max_age_ / kStepsPerMaxAge / kSecondsPerHour) * kSecondsPerHour;
   const AgeCutoff cutoff{.time = ((now - max_age_) / step + 1) * step, .now = now};
   // A time in the future is the result of damage or of a wrong clock.
-  if (oldest_ >= cutoff.time && oldest_ <= now) return none;
+  if (oldest_ >= cutoff.time && oldest_ <= now + kSecondsPerHour) return none;
   const bool is_current = VXS_TRY(holds_only_current_tree());
   return is_current ? none : cutoff;
 }

@@ -31,7 +31,7 @@ class HistoryAgeTest : public HistoryFixture {
   void settle() {
     Result<bool> more = true;
     for (int steps = 0; more.value_or(true); ++steps) {
-      ASSERT_LT(steps, 10'000);
+      ASSERT_LT(steps, 1000);
       if (!more) {
         ASSERT_EQ(more.error().code, store::HistoryWriter::kRewritten) << more.error().message;
         ++rewrites;
@@ -182,6 +182,17 @@ TEST_F(HistoryAgeTest, ClockThatWasOnceAheadDoesNotPreventExpiry) {
   write_after(17 * kHour, "later");
   settle();
   EXPECT_FALSE(has_trace("disp4711"));
+}
+
+TEST_F(HistoryAgeTest, ClockThatIsSetBackCausesOneRewriteAndNoLoss) {
+  run_disposable("disp4711");
+  settle();
+  now -= 1000 * kHour;
+  settle();
+  now += 2 * kHour;
+  settle();
+  EXPECT_EQ(rewrites, 1);
+  EXPECT_TRUE(has_trace("crash-disp4711"));
 }
 
 TEST_F(HistoryAgeTest, FailureAtAnyStepOnlyDelaysExpiry) {

@@ -109,8 +109,8 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
       EXPECT_EQ(setting.format(after), setting.format(setting.apply ? next : config_))
           << setting.name;
     }
-    // These two keys also change the defaults of other paths.
-    if (name != "run-dir" && name != "durability") {
+    // These keys also change the defaults of other keys.
+    if (name != "run-dir" && name != "durability" && name != "history.storage") {
       EXPECT_EQ(found.size(), 1U) << name;
     }
   }
