@@ -39,9 +39,9 @@ class HistoryLimits : public testing::Test {
   static std::string backend(std::uint32_t domid) {
     return "/local/domain/0/backend/vif/" + std::to_string(domid) + "/0";
   }
-  /// Creates a domain with one vif. All domains of the fake machine have the same UUID.
+  /// Creates a domain with one vif. Its UUID is derived from the first letter of its name.
   void boot(std::uint32_t domid, const std::string& name) {
-    machine.create_domain(domid);
+    machine.create_domain(domid, {static_cast<std::uint8_t>(name.front())});
     ASSERT_EQ(support::create_domain_path(*dom0, domid), "");
     const std::uint32_t tx = start_tx(*dom0);
     for (const auto& [path, value] : {std::pair(home(domid) + "/name", name),
@@ -49,16 +49,16 @@ class HistoryLimits : public testing::Test {
                                       {home(domid) + "/device/vif/0/backend", backend(domid)},
                                       {home(domid) + "/device/vif/0/state", "1"},
                                       {backend(domid) + "/state", "1"}}) {
-      ASSERT_EQ(write(*dom0, path, value, tx), kOk);
+      ASSERT_EQ(abuse::write(*dom0, path, value, tx), kOk);
     }
     ASSERT_EQ(commit(*dom0, tx), kOk);
     guest.emplace(machine.machine(), domid);
     ASSERT_EQ(dom0->call(support::kIntroduce, guest->introduce_payload()).error(), "");
   }
   void connect(std::uint32_t domid) {
-    ASSERT_EQ(write(*dom0, backend(domid) + "/state", "2"), kOk);
-    ASSERT_EQ(write(*guest, "device/vif/0/state", "4"), kOk);
-    ASSERT_EQ(write(*dom0, backend(domid) + "/state", "4"), kOk);
+    ASSERT_EQ(abuse::write(*dom0, backend(domid) + "/state", "2"), kOk);
+    ASSERT_EQ(abuse::write(*guest, "device/vif/0/state", "4"), kOk);
+    ASSERT_EQ(abuse::write(*dom0, backend(domid) + "/state", "4"), kOk);
   }
   void stop(std::uint32_t domid, bool has_crashed) {
     machine.shutdown(domid, has_crashed ? support::kCrash : support::kReboot);
@@ -104,7 +104,7 @@ TEST_F(HistoryLimits, FloodOfResetsEndsNoEpoch) {
   for (int i = 0; i < 3000; ++i) {
     ASSERT_EQ(call(*guest, support::kResetWatches, {""}), kOk);
     if (i % 100 == 0) {
-      ASSERT_EQ(write(*guest, "data/x", std::to_string(i)), kOk);
+      ASSERT_EQ(abuse::write(*guest, "data/x", std::to_string(i)), kOk);
     }
   }
   EXPECT_EQ(git("for-each-ref refs/epochs"), "");
@@ -119,7 +119,7 @@ TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
   std::string value(2000, ' ');
   for (int i = 0; i < 200; ++i) {
     for (char& c : value) c = static_cast<char>('a' + random() % 26);
-    ASSERT_EQ(write(*guest, "data/stats", value), kOk);
+    ASSERT_EQ(abuse::write(*guest, "data/stats", value), kOk);
   }
   stop(5, false);
   boot(6, "web1");
@@ -132,8 +132,8 @@ TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
   // The guest uses up its reserve, with the help of its backend.
   const auto toggle = [&](int rounds) {
     for (int i = 0; i < rounds; ++i) {
-      ASSERT_EQ(write(*guest, "device/vif/0/state", i % 2 == 0 ? "5" : "4"), kOk);
-      ASSERT_EQ(write(*dom0, backend(6) + "/state", i % 2 == 0 ? "5" : "4"), kOk);
+      ASSERT_EQ(abuse::write(*guest, "device/vif/0/state", i % 2 == 0 ? "5" : "4"), kOk);
+      ASSERT_EQ(abuse::write(*dom0, backend(6) + "/state", i % 2 == 0 ? "5" : "4"), kOk);
     }
     catch_up();
   };
@@ -183,7 +183,7 @@ TEST_F(HistoryLimits, IdleDaemonDeletesExpiredChanges) {
   ASSERT_TRUE(has_trace());
   start("max-age = '30d'");
   EXPECT_TRUE(eventually([&] { return !has_trace(); }));
-  ASSERT_EQ(write(*dom0, "/tool/new", "1"), kOk);
+  ASSERT_EQ(abuse::write(*dom0, "/tool/new", "1"), kOk);
   EXPECT_THAT(log(), HasSubstr("/tool/new"));
   EXPECT_THAT(vxs({"retention"}).out, HasSubstr("after at most 30d"));
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
@@ -191,7 +191,8 @@ TEST_F(HistoryLimits, IdleDaemonDeletesExpiredChanges) {
 
 TEST_F(HistoryLimits, HistoryInMemoryLeavesNothingInTheStateDirectory) {
   start("");
-  for (int i = 0; i < 100; ++i) ASSERT_EQ(write(*dom0, "/tool/earlier", std::to_string(i)), kOk);
+  for (int i = 0; i < 100; ++i)
+    ASSERT_EQ(abuse::write(*dom0, "/tool/earlier", std::to_string(i)), kOk);
   catch_up();
   start("storage = 'memory'");
   EXPECT_TRUE(is_logged("The earlier history remains on disk in " + daemon->history_dir() + '.'));
@@ -204,7 +205,7 @@ TEST_F(HistoryLimits, HistoryInMemoryLeavesNothingInTheStateDirectory) {
   EXPECT_EQ(history_test::shell("grep -rl disp4711 " + daemon->state_dir()).text, "");
 
   start("storage = 'disk'");
-  EXPECT_EQ(read(*dom0, home(5) + "/name"), "disp4711");
+  EXPECT_EQ(abuse::read(*dom0, home(5) + "/name"), "disp4711");
   EXPECT_EQ(git("show main:local/domain/~0xx/5/name"), "disp4711\n");
 }
 
