@@ -80,6 +80,7 @@ class HistoryLimits : public testing::Test {
   }
   std::string log() { return git("log --format=%s -n 20"); }
   test::VxsResult vxs(std::vector<std::string> arguments) {
+    catch_up();
     arguments.insert(arguments.begin(), {"--config", config_file_});
     return test::run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon->dir()}});
   }
