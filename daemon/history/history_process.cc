@@ -42,7 +42,7 @@ constexpr std::chrono::seconds kStableAfter = 10s;
 
 /// Returns a directory on the history's file system. The repository may be a separate mount point.
 std::string history_location(const config::Config& config, Env& env) {
-  return env.exists(config.history_dir()) ? config.history_dir() : config.state_dir;
+  return env.exists(config.history_dir()) ? config.history_dir() : config.guest_data_dir();
 }
 
 Descriptor open_read_only(const store::LocatedSegment& segment) {
@@ -146,13 +146,14 @@ void HistoryProcess::start() {
   follow.set_guest_burst_bytes(config.guest_burst_bytes);
   follow.set_guest_bytes_per_day(config.guest_bytes_per_day);
   follow.set_max_size(max_size_);
+  follow.set_max_age_seconds(config.history_max_age.count());
   follow.set_restored_seq(start_info_.restored_seq);
   follow.set_resync_from(start_info_.resync_from);
   follow.set_missing_records(start_info_.missing_records);
   follow.set_imported_seq(start_info_.imported_seq);
   follow.set_skip_pending(skip_pending_);
 
-  auto child = deps_.env.make_directories(config.state_dir).and_then([&] {
+  auto child = deps_.env.make_directories(config.guest_data_dir()).and_then([&] {
     return deps_.program.start(std::move(task));
   });
   if (!child) {

@@ -51,6 +51,7 @@ store::HistoryOptions writer_options(const pb::Task& task) {
   options.guest_burst_bytes = follow.guest_burst_bytes();
   options.guest_bytes_per_day = follow.guest_bytes_per_day();
   options.max_size = follow.max_size();
+  options.max_age_seconds = follow.max_age_seconds();
   return options;
 }
 
@@ -191,6 +192,7 @@ void Follower::report_progress(store::HistoryWriter& writer) {
                     domid, format_size(options_.guest_burst_bytes),
                     format_size(options_.guest_bytes_per_day)));
   }
+  for (const std::string& warning : writer.take_warnings()) daemon_.log(kError, warning);
   const store::HistoryStats stats = writer.stats();
   progress_.set_durable_seq(writer.durable_seq());
   progress_.set_is_resynchronised(resync_from_ == 0);
