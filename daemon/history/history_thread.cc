@@ -287,6 +287,7 @@ void HistoryThread::clear_failure() {
 void HistoryThread::report_progress(store::HistoryWriter& writer) {
   durable_seq_.store(writer.durable_seq(), std::memory_order_relaxed);
   set_crash_position(writer.durable_seq() + 1);
+  for (const std::string& warning : writer.take_warnings()) hooks_.log(true, warning);
   for (const DomId domid : writer.take_newly_over_quota()) {
     hooks_.log(true, fmt::format(
                          "history: dom{0} exceeded its history quota (burst {1}, then {2} per "
@@ -306,6 +307,7 @@ void HistoryThread::report_progress(store::HistoryWriter& writer) {
 
 Result<bool> HistoryThread::maintain(store::HistoryWriter& writer) {
   auto more = writer.maintain();
+  for (const std::string& warning : writer.take_warnings()) hooks_.log(true, warning);
   commands_.update_progress(writer.stats());
   if (!more && more.error().kind == Error::Kind::kDamaged) {
     // Logged once per damaged pack, because the writer skips that pack afterwards.
@@ -321,6 +323,7 @@ Result<bool> HistoryThread::maintain(store::HistoryWriter& writer) {
 
 bool HistoryThread::handle_gap(store::HistoryWriter& writer, const store::JournalTail& tail) {
   const Seq from = tail.position();
+  if (writer.needs_snapshot()) return write_gap_commit(writer, from);
   const Seq reset_seq = from == start_info_.resync_from ? 0 : tail.next_reset();
   return reset_seq == 0 ? write_gap_commit(writer, from)
                         : write_reset_commit(writer, from, reset_seq);
@@ -404,7 +407,8 @@ HistoryThread::Gap HistoryThread::explain_gap(Seq from, std::uint64_t missing) c
 bool HistoryThread::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   if (!pin_tree()) return true;  // The next start handles the gap.
   const HistorySnapshot snapshot = *pinned_snapshot_;
-  if (!skip_reason_.empty() && snapshot.seq < from) {  // There are no records to skip.
+  const bool is_repair = writer.needs_snapshot();
+  if (!is_repair && !skip_reason_.empty() && snapshot.seq < from) {  // No records to skip.
     unpin_tree();
     return true;
   }
@@ -413,9 +417,9 @@ bool HistoryThread::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   const Seq gap_from = is_first_commit ? 1 : from;
   const std::uint64_t missing =
       snapshot.seq >= gap_from ? (snapshot.seq - gap_from + 1) % store::kSeqJump : 0;
-  const bool is_import = snapshot.seq == start_info_.imported_seq;
+  const bool is_import = !is_repair && snapshot.seq == start_info_.imported_seq;
   const Gap gap = is_import ? Gap{"state imported from another Xenstore daemon", 0}
-                            : explain_gap(from, missing);
+                  : is_repair ? Gap{"the repository was damaged", 0} : explain_gap(from, missing);
   // A history that begins with an import has no gap.
   const bool has_gap = !is_import || !is_first_commit;
   const auto added =
@@ -424,8 +428,8 @@ bool HistoryThread::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   unpin_tree();
   if (!added) return fail(added.error());
   if (!publish(writer)) return false;
-  hooks_.log(false, is_import
-                        ? fmt::format("history: recorded the imported state at #{}", snapshot.seq)
+  hooks_.log(false, is_import || is_repair
+                        ? fmt::format("history: recorded the {} state at #{}", is_import ? "imported" : "current", snapshot.seq)
                         : fmt::format("history: recorded #{}..#{} as a single gap commit ({})",
                                       gap_from, snapshot.seq, gap.reason));
   start_info_.resync_from = 0;
@@ -483,7 +487,7 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
     // request.
     const bool stopping = is_stopping();
     const auto batch_result =
-        !skip_reason_.empty() ? BatchResult::kGap : read_records(writer, *tail, scheduler);
+        !skip_reason_.empty() || writer.needs_snapshot() ? BatchResult::kGap : read_records(writer, *tail, scheduler);
     if (!batch_result) return fail(batch_result.error());
     if (aborted_.load(std::memory_order_relaxed)) return true;
     const bool is_final = (stopping && *batch_result == BatchResult::kEnd) ||

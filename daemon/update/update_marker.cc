@@ -6,8 +6,11 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstddef>
+#include <cstring>
 #include <string_view>
 #include <type_traits>
+
+#include "store/base/checksum_line.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -27,7 +30,9 @@ struct MarkerData {
   std::uint64_t system_hash;
   std::int64_t stopped_us;
   char version[64];
-  char text[896];
+  char text[896 - kChecksumLineBytes];
+  /// Part of `text` in versions without a checksum, so they erase it when they rewrite the marker.
+  char checksum_line[kChecksumLineBytes];
 };
 constexpr std::uint32_t kLayout = 1;
 static_assert(sizeof(MarkerData) == 1024 && std::is_trivially_copyable_v<MarkerData>);
@@ -63,9 +68,11 @@ bool UpdateMarker::write_to(int fd) const {
   data.stopped_us = stopped_us;
   store_string(data.version, version);
   store_string(data.text, text);
+  const std::string bytes =
+      with_checksum({reinterpret_cast<const char*>(&data), offsetof(MarkerData, checksum_line)});
   ssize_t count = -1;
   do {
-    count = ::pwrite(fd, &data, sizeof data, 0);
+    count = ::pwrite(fd, bytes.data(), bytes.size(), 0);
   } while (count < 0 && errno == EINTR);
   return count == static_cast<ssize_t>(sizeof data);
 }
@@ -76,7 +83,9 @@ std::optional<UpdateMarker> UpdateMarker::read(int fd) {
   do {
     count = ::pread(fd, &data, sizeof data, 0);
   } while (count < 0 && errno == EINTR);
-  if (count != static_cast<ssize_t>(sizeof data) || data.magic != kMagic ||
+  const CheckedContents file = verify_checksum({reinterpret_cast<const char*>(&data), sizeof data});
+  std::memcpy(&data, file.contents.data(), file.contents.size());
+  if (count != static_cast<ssize_t>(sizeof data) || file.is_corrupt() || data.magic != kMagic ||
       data.layout != kLayout || data.stage < static_cast<std::uint32_t>(Stage::kPrepared) ||
       data.stage > static_cast<std::uint32_t>(Stage::kFailed)) {
     return std::nullopt;

@@ -43,7 +43,7 @@ struct UpdateMarker {
   [[nodiscard]] Descriptor write() const;
   /// Overwrites the marker in `fd`. Long strings are truncated.
   [[nodiscard]] bool write_to(int fd) const;
-  /// Returns nullopt if `fd` does not contain a marker with a supported layout.
+  /// Returns nullopt if `fd` does not contain an intact marker with a supported layout.
   [[nodiscard]] static std::optional<UpdateMarker> read(int fd);
   /// Records why the new binary is giving up, so that the old one can report it. Does nothing once
   /// the new binary has taken over.

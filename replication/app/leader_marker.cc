@@ -4,6 +4,7 @@
 #include <fstream>
 
 #include "replication/app/os.hh"
+#include "store/base/checksum_line.hh"
 #include "store/base/read_text.hh"
 
 namespace vxs::replication {
@@ -14,14 +15,15 @@ constexpr Time kMinSaveInterval = std::chrono::milliseconds(200);
 }  // namespace
 
 std::optional<LeaderKey> read_leader_key(const std::string& path) {
-  const std::string text = read_text(path).value_or("");
-  return parse_leader_key(std::string_view(text).substr(0, text.find('\n')));
+  const CheckedContents file = verify_checksum(read_text(path).value_or(""));
+  if (file.is_corrupt()) return std::nullopt;
+  return parse_leader_key(std::string_view(file.contents).substr(0, file.contents.find('\n')));
 }
 
 bool write_leader_key(const std::string& path, const LeaderKey& key) {
   const std::string temp_path = path + ".tmp";
   std::ofstream file(temp_path, std::ios::trunc);
-  file << format_leader_key(key) << '\n';
+  file << with_checksum(format_leader_key(key) + '\n');
   file.close();
   return file && std::rename(temp_path.c_str(), path.c_str()) == 0;
 }

@@ -2,6 +2,7 @@ add_subdirectory(json)
 
 vxs_library(vxs_base
   SOURCES
+    checksum_line.cc
     crc32c.cc
     env.cc
     keep_free.cc

@@ -7,11 +7,13 @@
 
 #include <cerrno>
 #include <cstdlib>
+#include <cstring>
 #include <string>
 #include <type_traits>
 #include <utility>
 #include <vector>
 
+#include "store/base/checksum_line.hh"
 #include "store/base/numbers.hh"
 
 namespace vxs::daemon {
@@ -21,7 +23,15 @@ static_assert(std::is_trivially_copyable_v<JournalLossMarker>);
 void JournalLossHandler::load_previous(supervisor::InheritedState& inherited) {
   file_ = inherited.take(kJournalLossName);
   JournalLossMarker marker;
-  if (file_ && ::pread(file_.get(), &marker, sizeof marker, 0) == sizeof marker) previous_ = marker;
+  std::string bytes(sizeof marker + kChecksumLineBytes, '\0');
+  const ssize_t size = file_ ? ::pread(file_.get(), bytes.data(), bytes.size(), 0) : -1;
+  if (size < 0) return;
+  bytes.resize(static_cast<std::size_t>(size));
+  // A corrupt marker could discard acknowledged records, so it is ignored.
+  const CheckedContents file = verify_checksum(bytes);
+  if (file.is_corrupt() || file.contents.size() != sizeof marker) return;
+  std::memcpy(&marker, file.contents.data(), sizeof marker);
+  previous_ = marker;
 }
 
 void JournalLossHandler::release_previous() {
@@ -35,7 +45,8 @@ void JournalLossHandler::exit_process(const store::LostRecords& lost, std::int64
   const JournalLossMarker marker{
       .lost = lost, .exit_time_us = now_us, .repeated = previous_ && previous_->is_recent(now_us)};
   Descriptor file(::memfd_create(kJournalLossName, MFD_CLOEXEC));
-  if (file && ::write(file.get(), &marker, sizeof marker) != sizeof marker) file.reset();
+  const std::string bytes = with_checksum({reinterpret_cast<const char*>(&marker), sizeof marker});
+  if (file && ::write(file.get(), bytes.data(), bytes.size()) != std::ssize(bytes)) file.reset();
   exit_function_(is_final ? -1 : file.get());
 }
 

@@ -17,7 +17,7 @@ namespace vxs::daemon {
 /// The name under which the supervisor holds the marker's descriptor.
 inline constexpr const char* kJournalLossName = "journal-end";
 
-/// Passed to the next daemon as raw bytes in a memfd.
+/// Passed to the next daemon in a memfd, as raw bytes followed by a checksum line.
 struct JournalLossMarker {
   store::LostRecords lost;
   std::int64_t exit_time_us = 0;  ///< monotonic time at which the daemon exited

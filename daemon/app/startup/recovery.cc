@@ -179,7 +179,7 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
     state_.writes_history = false;
     spdlog::error(
         "cannot read the history in {} ({}), which may be ahead of the journal; history is "
-        "disabled until the next start. Repair it (git fsck) or move it away, then restart",
+        "disabled until the next start. Fix the error or move it away, then restart",
         deps_.config.history_dir(), history_seq.error().message);
     return std::nullopt;
   }
@@ -245,7 +245,7 @@ Result<void> Recovery::recover_from_history() {
   }
   if (state_.journal) return {};
   VXS_TRY(open_journal());
-  state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_;
+  state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_ && !is_renumbered_;
   return {};
 }
 
@@ -263,12 +263,7 @@ void Recovery::restore_tree_from_history(const store::OlderState& older) {
   store::Tree tree = initial_tree(deps_.stats, deps_.perms, deps_.config.control_domid);
   std::vector<std::string> missing;
   const auto seq = store::load_tree_from_history(repository, deps_.perms, tree, missing, &older);
-  if (!seq) {
-    continue_without_history(state_.report.is_fresh ? "starting with an empty store"
-                                                    : "using the older state from the journal",
-                             seq.error().message);
-    return;
-  }
+  if (!seq) return continue_above_history(older, seq.error().message);
   spdlog::warn(
       "{}: restored nodes and permissions from the latest commit in {}; generations start at {}",
       describe_loss(), repository, *seq);
@@ -282,6 +277,22 @@ void Recovery::restore_tree_from_history(const store::OlderState& older) {
   state_.history.restored_seq = *seq;
   const auto written = write_checkpoint(*seq, tree, {});
   if (!written) enter_read_only_mode(*seq, std::move(tree), written.error());
+}
+
+void Recovery::continue_above_history(const store::OlderState& older, std::string_view error) {
+  const bool is_fresh = state_.report.is_fresh;
+  const std::string_view fallback =
+      is_fresh ? "starting with an empty store" : "using the older state from the journal";
+  const Seq history_seq = last_history_seq().value_or(0);
+  if (history_seq == 0) return continue_without_history(fallback, error);
+  if (is_fresh) {
+    options_.reset_above = history_seq + store::kSeqJump;
+  } else {
+    is_renumbered_ = write_checkpoint(history_seq + store::kSeqJump, older.tree, {}).has_value();
+    if (!is_renumbered_) return continue_without_history(fallback, error);
+  }
+  spdlog::error("{}, and the tree cannot be restored from the history in {} ({}): {}",
+                describe_loss(), deps_.config.history_dir(), error, fallback);
 }
 
 bool Recovery::history_is_from_current_boot() const {
@@ -320,7 +331,7 @@ void Recovery::continue_without_history(std::string_view fallback, std::string_v
   state_.writes_history = false;
   spdlog::error(
       "{}, and the history in {} is unreadable ({}): {}; history is disabled until the next start. "
-      "Repair it (git fsck) or move it away, then restart",
+      "Fix the error or move it away, then restart",
       describe_loss(), deps_.config.history_dir(), error, fallback);
 }
 

@@ -87,6 +87,9 @@ class Recovery {
   /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
   /// write fails, installs a read-only journal instead.
   void restore_tree_from_history(const store::OlderState& older);
+  /// Keeps `older` because the tree in the history is unreadable, and numbers it above the history,
+  /// which can then continue from it.
+  void continue_above_history(const store::OlderState& older, std::string_view error);
   /// For --on-reboot reset: starts with an empty store, whose sequence numbers continue above the
   /// last sequence number in the history.
   void start_empty_after_history();

@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "daemon/supervisor/protocol/message.hh"
+#include "store/base/checksum_line.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 
@@ -51,6 +52,7 @@ Descriptor save_configuration(supervisor::Client& supervisor, const config::Conf
                             &config.config_file, &config.config_text}) {
     append_field(content, *field);
   }
+  content = with_checksum(content);
   Descriptor file(::memfd_create(name.c_str(), MFD_CLOEXEC));
   if (!file ||
       ::write(file.get(), content.data(), content.size()) != static_cast<ssize_t>(content.size())) {
@@ -67,8 +69,9 @@ std::optional<SavedConfiguration> load_saved_configuration(
   const auto entry = std::ranges::find(inherited.descriptors, supervisor::kConfigurationName,
                                        &supervisor::KeptDescriptor::name);
   if (entry == inherited.descriptors.end()) return std::nullopt;
-  const std::string content = read_all(entry->fd.get());
-  std::string_view remaining = content;
+  const CheckedContents file = verify_checksum(read_all(entry->fd.get()));
+  if (file.is_corrupt()) return std::nullopt;
+  std::string_view remaining = file.contents;
   SavedConfiguration saved;
   for (auto* field :
        {&saved.startup.name, &saved.startup.text, &saved.latest.name, &saved.latest.text}) {

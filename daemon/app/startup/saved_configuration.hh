@@ -30,8 +30,8 @@ struct SavedConfiguration {
                                             const config::Config& config);
 
 /// Returns the configuration saved by the previous daemon, or nullopt if there was no previous
-/// daemon or it shut down cleanly. Also returns nullopt in the new daemon of a live update, which
-/// must use the current file.
+/// daemon, it shut down cleanly or the copy is corrupt. Also returns nullopt in the new daemon of a
+/// live update, which must use the current file.
 [[nodiscard]] std::optional<SavedConfiguration> load_saved_configuration(
     const supervisor::InheritedState& inherited);
 

@@ -20,7 +20,7 @@ struct ShutdownMarker {
   [[nodiscard]] Result<void> write(Env& env, const std::string& state_dir) const;
 
   /// Durably removes the marker and returns it. Call this before appending any record. Returns
-  /// nullopt if the marker is missing or invalid, or cannot be removed.
+  /// nullopt if the marker is missing, has no valid checksum or cannot be removed.
   [[nodiscard]] static std::optional<ShutdownMarker> take(Env& env, const std::string& state_dir);
 };
 

@@ -2,6 +2,7 @@ vxs_library(vxs_history_format
   SOURCES
     change_description.cc
     commit_message.cc
+    damaged_directory.cc
     device_name.cc
     domain_file.cc
     git_path.cc
@@ -16,6 +17,7 @@ vxs_library(vxs_history_format
     placeholders.cc
     redaction.cc
     refusal.cc
+    repair_state.cc
     repository_setup.cc
     rollup_message.cc
     subject.cc

@@ -1,44 +1,93 @@
 #include "store/history/format/newest_seq.hh"
 
+#include <algorithm>
+
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/epochs.hh"
 #include "store/history/format/layout_version.hh"
+#include "store/history/format/repair_state.hh"
 #include "store/history/format/trailer.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/object_store.hh"
+#include "store/history/git/pack_file.hh"
 #include "store/history/git/repository_files.hh"
 
 namespace vxs::store {
+namespace {
+
+/// Returns the highest sequence number of the readable commits in the current epoch and at the tip
+/// of `rollup/1m`, from which that epoch continues. This is slow, because it reads every object of
+/// the epoch.
+Result<Seq> newest_readable_seq(RepositoryFiles& files, ObjectStore& objects) {
+  Seq seq = 0;
+  std::string text;
+  const auto visit = [&](const ObjectId& id) {
+    if (objects.read(id, ObjectType::kCommit, text)) seq = std::max(seq, newest_seq_trailer(text));
+  };
+  visit(files.read_ref("refs/heads/" + std::string(kMinuteRollup)).value_or(ObjectId{}));
+  const auto names = VXS_TRY(files.pack_names());
+  for (const std::string& name : names) {
+    if (!name.ends_with(".idx")) continue;
+    if (!VXS_TRY(files.read_pack_group(name.substr(0, name.rfind('.')))).empty()) continue;
+    const auto index = files.env().read_file(files.path() + "/objects/pack/" + name);
+    const auto entries = index ? parse_pack_index(*index) : std::nullopt;
+    if (!entries) continue;
+    for (const PackEntry& entry : *entries) visit(entry.id);
+  }
+  return seq;
+}
+
+Result<Seq> newest_seq_of_main(RepositoryFiles& files) {
+  const auto main = files.read_ref(RepositoryFiles::kMain);
+  if (!main && main.error().kind != Error::Kind::kDamaged) return tl::unexpected(main.error());
+  // Try the last-seq file first. Clients are waiting for the daemon to start, and opening the
+  // object database gets slower as the repository grows.
+  const auto recorded = VXS_TRY(read_recorded_heads(files));
+  if (main && main->is_null() && !had_main_branch(recorded)) return Seq{0};
+  for (const RecordedHead& head : recorded) {
+    if (main && head.commit == *main) return head.seq;
+  }
+  VXS_TRY(files.pack_names());  // An inaccessible directory is not evidence of damage.
+  auto objects = VXS_TRY(ObjectStore::open(files.path()));
+  if (main && !main->is_null()) {
+    // Layout version 1 has no last-seq file, so a repository of that version always reaches this
+    // check.
+    VXS_TRY(check_layout_version(files.env(), files.path()));
+    // The writer may have crashed after updating `main` but before updating last-seq.
+    std::string text;
+    const auto read = objects.read(*main, ObjectType::kCommit, text);
+    if (read && newest_seq_trailer(text) != 0) return newest_seq_trailer(text);
+    if (read) {
+      return rejected("invalid commit " + main->hex() +
+                      " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
+    }
+    if (read.error().kind != Error::Kind::kDamaged) return tl::unexpected(read.error());
+  }
+  return recorded.empty() ? newest_readable_seq(files, objects) : recorded.front().seq;
+}
+
+}  // namespace
+
+Result<std::vector<RecordedHead>> read_recorded_heads(RepositoryFiles& files) {
+  const auto text = VXS_TRY(files.read_verified_state("last-seq"));
+  std::vector<RecordedHead> heads;
+  for (std::string_view line : split_lines(text)) {  // "COMMIT SEQ BOOT"
+    const auto commit = ObjectId::from_hex(consume_until(line, ' '));
+    const auto seq = consume_integer<Seq>(line);
+    if (commit && seq) heads.push_back({*commit, *seq});
+  }
+  return heads;
+}
 
 Result<Seq> newest_history_seq(Env& env, const std::string& repository) {
   if (!env.exists(repository + "/HEAD")) return Seq{0};
   RepositoryFiles files(env, repository, false);
-  const auto main = VXS_TRY(files.read_ref(RepositoryFiles::kMain));
-  if (main.is_null()) return Seq{0};
-  const auto last_seq_file = VXS_TRY(files.read_state("last-seq"));
-  // Try the last-seq file first. Clients are waiting for the daemon to start, and opening the
-  // object database gets slower as the repository grows.
-  const std::string prefix = main.hex() + ' ';
-  Seq seq = 0;
-  if (const std::size_t pos = last_seq_file.find(prefix); pos != std::string::npos) {
-    std::string_view rest = std::string_view(last_seq_file).substr(pos + prefix.size());
-    seq = consume_integer<Seq>(rest).value_or(0);
-  }
-  if (seq != 0) return seq;
-  // Layout version 1 has no last-seq file, so a repository of that version always reaches this
-  // check.
-  VXS_TRY(check_layout_version(env, repository));
-  // The writer crashed after updating `main` but before updating last-seq, so read the commit.
-  auto objects = VXS_TRY(ObjectStore::open(repository));
-  std::string text;
-  VXS_TRY(objects.read(main, ObjectType::kCommit, text));
-  const auto commit = parse_commit(text);
-  if (commit) seq = newest_seq_trailer(commit->message);
-  if (seq == 0)
-    return damaged("invalid commit " + main.hex() +
-                   " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
-  return seq;
+  const auto repair = VXS_TRY(RepairState::read(files));
+  const Seq seq = VXS_TRY(newest_seq_of_main(files));
+  return std::max(seq, repair ? repair->seq : 0);
 }
 
 Result<std::string> newest_history_boot_id(Env& env, const std::string& repository) {

@@ -1,7 +1,6 @@
 vxs_library(vxs_history_git
   SOURCES
     commit_object.cc
-    git_processes.cc
     object_id.cc
     object_store.cc
     pack_builder.cc

@@ -1,5 +1,7 @@
 #include "store/history/git/object_store.hh"
 
+#include <cerrno>
+
 #include "store/base/result.hh"
 
 namespace vxs::store {
@@ -11,6 +13,16 @@ namespace {
 constexpr std::uint64_t kReadsBeforeReopen = 4096;
 constexpr std::size_t kMapWindow = 1U << 20U;
 constexpr std::size_t kMappedLimit = 32U << 20U;
+
+/// Returns the error of the libgit2 call that has just failed and left `code` in errno. libgit2
+/// reports a lack of resources like a missing object, but that must not be mistaken for damage.
+tl::unexpected<Error> object_database_error(int code, const std::string& action) {
+  std::string message = action + ": " + git_last_message();
+  if (code == ENOMEM || code == EMFILE || code == ENFILE || code == EACCES) {
+    return io_error(std::move(message), code);
+  }
+  return damaged(std::move(message));
+}
 
 }  // namespace
 
@@ -28,8 +40,10 @@ Result<void> ObjectStore::reopen() {
   git_odb* handle = nullptr;
   reads_ = 0;
   database_.reset();
+  errno = 0;
   if (git_odb_open(&handle, (path_ + "/objects").c_str()) != 0) {
-    return damaged("cannot open " + path_ + "/objects: " + git_last_message());
+    const int code = errno;
+    return object_database_error(code, "cannot open " + path_ + "/objects");
   }
   database_.reset(handle);
   return {};
@@ -54,8 +68,10 @@ Result<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
   }
   const git_oid oid = to_git(id);
   git_odb_object* raw = nullptr;
+  errno = 0;
   if (git_odb_read(&raw, database_.get(), &oid) != 0) {
-    return damaged("cannot read object " + id.hex() + " in " + path_ + ": " + git_last_message());
+    const int code = errno;
+    return object_database_error(code, "cannot read object " + id.hex() + " in " + path_);
   }
   const GitOdbObject object(raw);
   out.assign(static_cast<const char*>(git_odb_object_data(raw)), git_odb_object_size(raw));

@@ -1,5 +1,7 @@
 // The history writer's access to Git objects: those in the open (unpublished) pack and, through
 // libgit2, those in the repository. Not thread-safe.
+//
+// A lack of memory, descriptors or permission is reported as kIo instead of kDamaged.
 #pragma once
 
 #include <string>

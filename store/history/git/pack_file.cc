@@ -5,6 +5,38 @@
 #include "store/base/bytes.hh"
 
 namespace vxs::store {
+namespace {
+
+/// Verifies a file that ends with the SHA-1 of the preceding bytes. Returns the last two IDs in the
+/// file, as raw bytes.
+Result<std::string> verify_trailing_digest(Env& env, const std::string& path,
+                                           ObjectHasher& hasher) {
+  constexpr std::uint64_t kChunkBytes = 256U << 10U;
+  const auto file = VXS_TRY(env.open_file(path, false));
+  const std::uint64_t size = VXS_TRY(file->size());
+  if (size < 2 * ObjectId::kSize) return damaged("corrupt file " + path + ": it is truncated");
+  const std::uint64_t end = size - ObjectId::kSize;
+  std::string chunk;
+  hasher.begin_digest();
+  for (std::uint64_t offset = 0; offset < end; offset += kChunkBytes) {
+    VXS_TRY(file->read_at(offset, std::min(kChunkBytes, end - offset), chunk));
+    hasher.add_to_digest(chunk);
+  }
+  const ObjectId digest = hasher.end_digest();
+  VXS_TRY(file->read_at(end - ObjectId::kSize, 2 * ObjectId::kSize, chunk));
+  if (!chunk.ends_with(digest.raw())) return damaged("corrupt file " + path + ": wrong checksum");
+  return chunk;
+}
+
+}  // namespace
+
+Result<void> verify_pack(Env& env, const std::string& stem, ObjectHasher& hasher) {
+  const auto pack = VXS_TRY(verify_trailing_digest(env, stem + ".pack", hasher));
+  const auto index = VXS_TRY(verify_trailing_digest(env, stem + ".idx", hasher));
+  if (pack.ends_with(index.substr(0, ObjectId::kSize))) return {};
+  return damaged("corrupt file " + stem + ".idx: it belongs to another pack");
+}
+
 std::optional<std::vector<PackEntry>> parse_pack_index(std::string_view index) {
   using namespace std::string_view_literals;
   constexpr std::size_t kFanoutOffset = 8;

@@ -1,5 +1,5 @@
 // Parses the index and entry headers of a pack written by vxenstored, so that its entries can be
-// copied during compaction.
+// copied during compaction, and verifies packs.
 #pragma once
 
 #include <cstdint>
@@ -8,6 +8,8 @@
 #include <string_view>
 #include <vector>
 
+#include "store/base/env.hh"
+#include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
 #include "store/history/git/pack_builder.hh"
 
@@ -16,6 +18,10 @@ namespace vxs::store {
 /// Parses a version 2 pack index and returns its entries sorted by offset. Returns nullopt if the
 /// index is malformed.
 [[nodiscard]] std::optional<std::vector<PackEntry>> parse_pack_index(std::string_view index);
+
+/// Verifies the checksums of `<stem>.pack` and `<stem>.idx`, which cover every byte of both files,
+/// and that the files belong together. Uses a fixed amount of memory. Errors: kDamaged, kIo.
+[[nodiscard]] Result<void> verify_pack(Env& env, const std::string& stem, ObjectHasher& hasher);
 
 /// The header of a pack entry.
 struct EntryHeader {

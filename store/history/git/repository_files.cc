@@ -100,7 +100,7 @@ Result<void> RepositoryFiles::create_repository(const RepositorySetup& setup) {
       {"description", setup.description},
       {"README", setup.readme},
       {"info/exclude", ""},
-      {"HEAD", "ref: refs/heads/main\n"},
+      {"HEAD", kHeadContents},
   }};
   for (const auto& [name, text] : files) {
     // Remove any temporary file left by an earlier attempt.
@@ -137,10 +137,11 @@ Result<void> RepositoryFiles::clean_up(const RepositorySetup& setup) {
   };
   const auto any = [](const std::string&) { return true; };
   VXS_TRY(remove_in("/vxenstored/tmp/", any));
-  // While a rewritten history is being installed, a pack may be only partly moved. Leave it for
-  // finish_rewrite().
-  const bool rewrite_in_progress = env_.exists(path_ + "/vxenstored/rewrite-state");
-  VXS_TRY(rewrite_in_progress ? Result<void>{} : remove_in("/objects/pack/", is_leftover));
+  // A pack may be only partly moved while a rewritten history is being installed or damage is being
+  // set aside. Leave it for the code that resumes that work.
+  const bool is_moving_packs = env_.exists(path_ + "/vxenstored/rewrite-state") ||
+                               env_.exists(path_ + "/vxenstored/repair-state");
+  VXS_TRY(is_moving_packs ? Result<void>{} : remove_in("/objects/pack/", is_leftover));
   VXS_TRY(remove_in("/refs/heads/", is_lock));
   const auto is_any_lock = [](const std::string& name) { return name.ends_with(".lock"); };
   for (const std::string& prefix : setup.ref_prefixes) {
@@ -179,14 +180,13 @@ Result<void> RepositoryFiles::write_keep_file(const std::string& name,
 }
 
 Result<void> RepositoryFiles::set_pack_group(const std::string& name, std::string_view pack_group) {
-  return replace_file("objects/pack/" + name + ".keep", std::string(pack_group) + '\n');
+  return replace_file("objects/pack/" + name + ".keep", with_checksum(std::string(pack_group) + '\n'));
 }
 
 Result<std::string> RepositoryFiles::read_pack_group(const std::string& name) {
-  const std::string path = path_ + "/objects/pack/" + name + ".keep";
-  if (!env_.exists(path)) return std::string();
-  const auto text = VXS_TRY(env_.read_file(path));
-  return text.substr(0, text.find('\n'));
+  const auto file = VXS_TRY(read_checked("objects/pack/" + name + ".keep"));
+  if (file.is_corrupt()) return std::string(kUnknownPackGroup);
+  return file.contents.substr(0, file.contents.find('\n'));
 }
 
 // Allocates the index's disk blocks before syncing the pack. The file system then journals both
@@ -355,17 +355,35 @@ Result<void> RepositoryFiles::remove_commit_graph() {
   return remove("objects/info/commit-graph");
 }
 
+Result<CheckedContents> RepositoryFiles::read_checked(const std::string& name) {
+  const std::string path = path_ + '/' + name;
+  if (!env_.exists(path)) return CheckedContents{};
+  const auto bytes = env_.read_file(path);
+  if (!bytes && bytes.error().code == ENOENT) return CheckedContents{};
+  if (!bytes && bytes.error().code == EIO) {  // a bad sector
+    return CheckedContents{CheckedContents::State::kCorrupt, {}};
+  }
+  if (!bytes) return tl::unexpected(bytes.error());
+  CheckedContents file = verify_checksum(*bytes);
+  const std::string& text = file.contents;
+  const bool is_text = text.empty() || (text.ends_with('\n') && text.find('\0') == text.npos);
+  if (!file.is_verified() && !is_text) file.state = CheckedContents::State::kCorrupt;
+  return file;
+}
+
 Result<std::string> RepositoryFiles::read_state(std::string_view name) {
-  const std::string path = path_ + "/vxenstored/" + std::string(name);
-  if (!env_.exists(path)) return std::string();
-  auto text = VXS_TRY(env_.read_file(path));
-  if (!text.ends_with('\n')) text.clear();
-  return text;
+  auto file = VXS_TRY(read_checked("vxenstored/" + std::string(name)));
+  return file.is_corrupt() ? std::string() : std::move(file.contents);
+}
+
+Result<std::string> RepositoryFiles::read_verified_state(std::string_view name) {
+  auto file = VXS_TRY(read_checked("vxenstored/" + std::string(name)));
+  return file.is_verified() ? std::move(file.contents) : std::string();
 }
 
 Result<void> RepositoryFiles::write_state(std::string_view name, std::string_view text,
                                           bool durable) {
-  return replace_file("vxenstored/" + std::string(name), text, durable);
+  return replace_file("vxenstored/" + std::string(name), with_checksum(text), durable);
 }
 
 Result<void> RepositoryFiles::remove(const std::string& name) {

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/base/checksum_line.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
@@ -31,6 +32,9 @@ struct RepositorySetup {
 class RepositoryFiles {
  public:
   static constexpr const char* kMain = "refs/heads/main";
+  static constexpr const char* kHeadContents = "ref: refs/heads/main\n";
+  /// The result of read_pack_group() if the .keep file is corrupt.
+  static constexpr const char* kUnknownPackGroup = "unknown";
 
   /// `env` must outlive this object. If `sync` is false, nothing is fsynced.
   RepositoryFiles(Env& env, std::string path, bool sync)
@@ -77,10 +81,18 @@ class RepositoryFiles {
   /// Removes the files written by `git commit-graph`.
   [[nodiscard]] Result<void> remove_commit_graph();
 
-  /// Reads a state file in vxenstored/. Returns "" if it is missing or truncated.
+  /// Reads a text file that should end with a checksum line. A missing file is empty and
+  /// unchecked. An unchecked file counts as corrupt unless it consists of complete lines of text.
+  [[nodiscard]] Result<CheckedContents> read_checked(const std::string& name);
+  /// Reads a state file in vxenstored/. Returns "" if it is missing or corrupt. Accepts a file
+  /// without a checksum, as earlier versions wrote it.
   [[nodiscard]] Result<std::string> read_state(std::string_view name);
-  /// Replaces a state file in vxenstored/. `text` must be empty or end with a newline. Setting
-  /// `durable` to false saves two syncs, but a power failure may then revert or lose the file.
+  /// Like read_state(), but also returns "" if the file has no checksum. Use it if the absence of
+  /// the file does less harm than wrong contents.
+  [[nodiscard]] Result<std::string> read_verified_state(std::string_view name);
+  /// Replaces a state file in vxenstored/, adding a checksum. `text` must be empty or end with a
+  /// newline. Setting `durable` to false saves two syncs, but a power failure may then revert or
+  /// lose the file.
   [[nodiscard]] Result<void> write_state(std::string_view name, std::string_view text,
                                          bool durable = true);
 

@@ -2,12 +2,20 @@
 
 #include <fmt/format.h>
 
+#include <cerrno>
+#include <memory>
+#include <optional>
 #include <unordered_set>
+#include <utility>
 #include <vector>
 
 #include "protocol/escape.hh"
+#include "store/base/text.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/format/meta_file.hh"
+#include "store/history/format/state_files.hh"
+#include "store/history/git/pack_file.hh"
+#include "store/history/git/repository_files.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
 
@@ -15,9 +23,12 @@ namespace vxs::store::reader {
 namespace {
 
 constexpr const char* kCorruptAdvice =
-    "fetch the object from a mirror of this repository, or stop the daemon, move the repository "
-    "aside and start the daemon again; it creates a new history from the current tree, and no "
-    "Xenstore data is lost";
+    "fetch the object from a mirror of this repository, or wait for it to expire; the daemon sets "
+    "damage aside if it prevents new commits, and no Xenstore data is lost";
+constexpr const char* kIndexAdvice =
+    "delete the file, and do not use --trust-index until then; the daemon rebuilds its own index";
+constexpr const char* kStateAdvice =
+    "restart the daemon, which corrects or replaces the file; a copy does not need it";
 constexpr const char* kModifiedAdvice =
     "a program other than vxenstored modified the repository; stop the daemon, move the repository "
     "aside (keep it as evidence) and start the daemon again; it creates a new history from the "
@@ -31,11 +42,14 @@ class Checker {
   CheckCounts run() {
     const auto head = repository_.main_head();
     if (head) {
-      check_main(*head);
+      check_chain(*head);
     } else if (head.error().kind != Error::Kind::kNotFound) {
       add_finding(head.error().message, kCorruptAdvice);
     }
-    check_conflicts();
+    check_other_refs();
+    check_packs();
+    check_state_files();
+    check_index();
     return counts_;
   }
 
@@ -47,17 +61,26 @@ class Checker {
   };
 
   void add_finding(std::string message, const char* advice) {
+    if (current_ref_) {
+      // The daemon may have deleted the commits of this ref since the check began.
+      const auto target = repository_.ref(current_ref_->name);
+      if (target.value_or(ObjectId{}) != current_ref_->target) return;
+      message.insert(0, current_ref_->name + ": ");
+    }
     report_({std::move(message), advice});
   }
 
-  void check_main(ObjectId id) {
+  /// Follows first parents until a commit that has already been checked.
+  void check_chain(ObjectId id) {
     HistoryCommit child;
     while (!id.is_null()) {
       const auto commit = read_commit(repository_, id);
       if (!commit) return add_finding(commit.error().message, kCorruptAdvice);
-      ++counts_.commits;
-      check_commit(*commit);
+      const bool is_new = chain_commits_.insert(id).second;
+      if (is_new) check_commit(*commit);
       if (!child.id.is_null()) check_order(*commit, child);
+      if (!is_new) return;
+      ++counts_.commits;
       if (commit->is_merge()) check_branch(*commit);
       check_tree(commit->tree);
       child = *commit;
@@ -104,23 +127,106 @@ class Checker {
     check_tree(branch->tree);
   }
 
-  void check_conflicts() {
-    const auto refs = repository_.refs("refs/conflicts/");
-    if (!refs) return add_finding(refs.error().message, kCorruptAdvice);
-    for (const GitRefName& ref : *refs) {
-      const auto commit = read_commit(repository_, ref.target);
-      if (!commit) {
-        add_finding(fmt::format("{}: {}", ref.name, commit.error().message), kCorruptAdvice);
-        continue;
+  void check_other_refs() {
+    const auto names = files_.ref_names("refs/");
+    if (!names) return add_finding(names.error().message, kCorruptAdvice);
+    for (const std::string& suffix : *names) {
+      const std::string name = "refs/" + suffix;
+      // A clone has the symbolic ref refs/remotes/origin/HEAD.
+      const bool is_symbolic = name.starts_with("refs/remotes/") && name.ends_with("/HEAD");
+      if (name == RepositoryFiles::kMain || is_symbolic) continue;
+      const auto target = files_.read_ref(name);
+      if (!target) add_finding(target.error().message, kCorruptAdvice);
+      if (!target || target->is_null()) continue;
+      current_ref_ = {name, *target};
+      if (name.starts_with("refs/conflicts/")) {
+        check_conflict(*current_ref_);
+      } else if (!name.starts_with("refs/tags/") || !repository_.object(*target, GIT_OBJECT_TAG)) {
+        check_chain(*target);
       }
-      ++counts_.conflicts;
-      if (ref.name != fmt::format("refs/conflicts/{}", commit->seq())) {
-        add_finding(fmt::format("{} points to commit {}, which is #{}", ref.name, commit->id.hex(),
-                                commit->seq()),
-                    kModifiedAdvice);
-      }
-      check_tree(commit->tree);
+      current_ref_.reset();
     }
+    const std::string packed = files_.read_packed_refs().value_or("");
+    for (std::string_view line : split_lines(packed)) {
+      if (line.starts_with("# pack-refs with: ") || line.starts_with('^')) continue;
+      if (ObjectId::from_hex(consume_until(line, ' ')) && line.starts_with("refs/")) continue;
+      add_finding("packed-refs has an invalid line", kStateAdvice);
+    }
+  }
+
+  void check_conflict(const GitRefName& ref) {
+    const auto commit = read_commit(repository_, ref.target);
+    if (!commit) return add_finding(commit.error().message, kCorruptAdvice);
+    ++counts_.conflicts;
+    if (ref.name != fmt::format("refs/conflicts/{}", commit->seq())) {
+      report_({fmt::format("{} points to commit {}, which is #{}", ref.name, commit->id.hex(),
+                           commit->seq()),
+               kModifiedAdvice});
+    }
+    check_tree(commit->tree);
+    if (!commit->parents.empty()) check_chain(commit->parents.front());
+  }
+
+  void check_packs() {
+    ObjectHasher hasher;
+    for (const std::string& name : files_.pack_names().value_or(std::vector<std::string>())) {
+      if (name.ends_with(".keep")) check_checksum("objects/pack/" + name);
+      if (!name.ends_with(".idx")) continue;
+      const std::string stem = files_.path() + "/objects/pack/" + name.substr(0, name.rfind('.'));
+      const auto result = verify_pack(*env_, stem, hasher);
+      // The daemon may have just deleted the pack.
+      if (!result && result.error().code != ENOENT) {
+        add_finding(result.error().message, kCorruptAdvice);
+      }
+    }
+  }
+
+  void check_state_files() {
+    for (const std::string_view name : kStateFiles) {
+      check_checksum("vxenstored/" + std::string(name));
+    }
+  }
+
+  void check_checksum(const std::string& name) {
+    const auto file = files_.read_checked(name);
+    if (!file) return add_finding(file.error().message, kStateAdvice);
+    if (file->is_corrupt() || file->state == CheckedContents::State::kCorrected) {
+      add_finding(fmt::format("corrupt file {}: wrong checksum", name), kStateAdvice);
+    }
+  }
+
+  /// Checks the index files that a query can use, which are those named after a reachable commit.
+  void check_index() {
+    const std::string directory = files_.path() + '/' + std::string(kIndexDirectory);
+    for (const std::string& name :
+         env_->list_directory(directory).value_or(std::vector<std::string>())) {
+      const auto newest = ObjectId::from_hex(name);
+      if (!newest || !chain_commits_.contains(*newest)) continue;
+      const auto bytes = env_->read_file(fmt::format("{}/{}", directory, name));
+      if (!bytes || matches_commits(*bytes, *newest).value_or(true)) continue;
+      add_finding(fmt::format("index file {}/{} does not match the commits", kIndexDirectory, name),
+                  kIndexAdvice);
+    }
+  }
+
+  /// Builds the index part again and compares it. Fails if an object is unreadable, which the other
+  /// checks report.
+  Result<bool> matches_commits(const std::string& bytes, ObjectId id) {
+    const auto part = IndexPart::parse(bytes);
+    if (!part) return false;
+    IndexBuilder builder(
+        [this](const ObjectId& object, ObjectType type, std::string& out) -> Result<void> {
+          out = VXS_TRY(repository_.object(object, static_cast<git_object_t>(type)));
+          return {};
+        });
+    while (builder.size() < part->size() && !id.is_null()) {
+      const auto text = VXS_TRY(repository_.object(id, GIT_OBJECT_COMMIT));
+      const ChainCommit commit = VXS_TRY(builder.add(id, text));
+      // A part that spans the end of an epoch would hide that epoch from queries.
+      if (builder.size() > 1 && commit.epoch != 0) return false;
+      id = commit.parent;
+    }
+    return builder.encode() == bytes;
   }
 
   void check_tree(const ObjectId& root) {
@@ -214,6 +320,10 @@ class Checker {
   CheckCounts counts_;
   std::unordered_set<ObjectId, ObjectIdHash> seen_;
   std::vector<PendingTree> pending_;
+  std::unordered_set<ObjectId, ObjectIdHash> chain_commits_;
+  std::optional<GitRefName> current_ref_;  // The ref being checked, unless it is `main`.
+  std::unique_ptr<Env> env_ = make_posix_env();
+  RepositoryFiles files_{*env_, repository_.path(), false};
 };
 
 }  // namespace

@@ -19,7 +19,7 @@ struct CheckCounts {
   std::uint64_t commits = 0, trees = 0, blobs = 0, conflicts = 0;
 };
 
-/// Reads every object reachable from refs/heads/main and refs/conflicts once (libgit2 verifies the
+/// Reads every object reachable from any ref once (libgit2 verifies the
 /// hashes unless that is disabled) and checks that:
 /// - refs point to commits;
 /// - sequence numbers strictly decrease along first parents, except that a commit with
@@ -27,7 +27,9 @@ struct CheckCounts {
 /// - a merge and its second parent have the same sequence number;
 /// - committer times never go backwards;
 /// - trees follow docs/reference/git-format.md: every leaf and directory has a `.meta` line, and
-///   every value ends with a newline.
+///   every value ends with a newline;
+/// - the checksums of the packs, their indexes and the state files are valid;
+/// - each file of the commit index is identical to one that is built from the commits.
 ///
 /// All problems, including read errors, are passed to `report`. A repository without commits is
 /// valid. Safe to call while the daemon is writing.

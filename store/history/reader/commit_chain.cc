@@ -56,6 +56,7 @@ std::shared_ptr<const std::string_view> map_file(const std::string& path) {
 Part find_part(const Repository& repository, const ObjectId& newest) {
   const auto cached = repository.parts().find(newest);
   if (cached != repository.parts().end()) return cached->second;
+  if (!repository.trusts_index()) return nullptr;
   const auto bytes = map_file(index_directory(repository) + '/' + newest.hex());
   auto part = bytes ? IndexPart::parse(*bytes, bytes) : std::nullopt;
   if (!part) return nullptr;
@@ -131,7 +132,7 @@ struct ChainPosition {
 Result<ChainPosition> find_position(const Repository& repository, const ObjectId& id) {
   ChainPosition position;
   const auto main = repository.main_head();
-  if (!main || *main == id || ::access(index_directory(repository).c_str(), F_OK) != 0)
+  if (!main || *main == id || !repository.trusts_index() || ::access(index_directory(repository).c_str(), F_OK) != 0)
     return position;
   const auto commit = VXS_TRY(read_commit_head(repository, id));
   const auto visit_part = [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {

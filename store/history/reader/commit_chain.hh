@@ -3,7 +3,7 @@
 //
 // The index (store/history/index/index_part.hh) lets the walk skip commits that cannot match a
 // query. Missing index parts are built in memory on demand, so results are the same with or without
-// an index on disk.
+// an index on disk. The files are used only if Repository::trusts_index().
 #pragma once
 
 #include <cstddef>

@@ -8,7 +8,9 @@
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/redaction.hh"
+#include "store/history/format/repair_state.hh"
 #include "store/history/format/seq_jump.hh"
+#include "store/history/git/repository_files.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
 
@@ -103,8 +105,20 @@ class TreeLoader {
 Result<Seq> load_tree_from_history(const std::string& repository, PermTable& perms, Tree& tree,
                                    std::vector<std::string>& missing, const OlderState* older) {
   const auto opened = VXS_TRY(reader::Repository::open(repository));
-  const auto main = VXS_TRY(opened.main_head());
-  const auto head = VXS_TRY(reader::read_commit_head(opened, main));
+  const auto env = make_posix_env();
+  RepositoryFiles files(*env, repository, false);
+  const auto read_head = [&](const ObjectId& id) { return reader::read_commit_head(opened, id); };
+  auto newest = opened.main_head().and_then(read_head);
+  if (!newest) {  // If only the ref is damaged, the recorded head takes its place.
+    const auto recorded = VXS_TRY(read_recorded_heads(files));
+    if (!recorded.empty()) newest = read_head(recorded.front().commit);
+  }
+  const auto head = VXS_TRY(newest);
+  // A repair may have moved `main` back. Its tree is then not the latest state.
+  const auto repair = VXS_TRY(RepairState::read(files));
+  if (repair && repair->seq > head.seq && repair->has_set_aside) {
+    return damaged("cannot load the tree from the history: its newest commits were set aside");
+  }
   if (head.seq == 0)
     return io_error(
         "cannot load the tree from the history: the head of main has no sequence number");

@@ -16,9 +16,10 @@ const char* type_name(git_object_t type) { return git_object_type2string(type); 
 
 }  // namespace
 
-Result<Repository> Repository::open(const std::string& path) {
+Result<Repository> Repository::open(const std::string& path, Index index) {
   Repository result;
   result.path_ = path;
+  result.index_ = index;
   result.library_ = std::make_unique<GitLibrary>();
   for (const char* const part : {"/HEAD", "/objects", "/refs"}) {
     if (::access((path + part).c_str(), R_OK) == 0) continue;

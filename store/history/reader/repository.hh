@@ -25,12 +25,16 @@ struct GitRefName {
 
 class Repository {
  public:
+  /// Object IDs do not cover the index, so the author of a copy can make it hide commits.
+  enum class Index : std::uint8_t { kIgnored, kTrusted };
+
   /// Opens the bare repository at `path`. Its `config` file is never read, because the repository
   /// may be an untrusted copy and a Git configuration can name programs to run. Errors: kIo
   /// (missing, not a repository, permission denied, or an unsupported layout version).
-  [[nodiscard]] static Result<Repository> open(const std::string& path);
+  [[nodiscard]] static Result<Repository> open(const std::string& path, Index index = Index::kIgnored);
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
+  [[nodiscard]] bool trusts_index() const noexcept { return index_ == Index::kTrusted; }
   /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
   /// kIo.
   [[nodiscard]] Result<ObjectId> main_head() const;
@@ -60,6 +64,7 @@ class Repository {
   Repository() = default;
 
   std::string path_;
+  Index index_ = Index::kIgnored;
   std::unique_ptr<Env> env_ = make_posix_env();
   std::unique_ptr<GitLibrary> library_;  // Must outlive odb_.
   GitOdb odb_;

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "store/base/checksum_line.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/result.hh"
@@ -25,7 +26,9 @@ namespace {
 Seq read_last_seq(const Repository& repository, const ObjectId& head) {
   const auto contents = read_text(repository.path() + "/vxenstored/last-seq");
   if (!contents) return 0;
-  std::string_view text = *contents;  // "COMMIT SEQ"
+  const CheckedContents file = verify_checksum(*contents);
+  if (!file.is_verified()) return 0;
+  std::string_view text = file.contents;  // "COMMIT SEQ"
   if (consume_until(text, ' ') != head.hex()) return 0;
   return consume_integer<Seq>(text).value_or(0);
 }

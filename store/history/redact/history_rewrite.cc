@@ -7,7 +7,10 @@
 #include "store/base/result.hh"
 #include "store/base/text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/damaged_directory.hh"
 #include "store/history/format/epochs.hh"
+#include "store/history/format/pack_group_times.hh"
+#include "store/history/format/pin_names.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/index/index_part.hh"
 #include "store/history/redact/redacted_message.hh"
@@ -76,15 +79,30 @@ Result<bool> HistoryRewrite::scan_refs() {
   for (const std::string& name : names) {
     const auto commit = files_.read_ref("refs/" + name);
     // A ref that was created manually may not point to a readable commit. Such refs are dropped.
-    if (!commit || !read_commit(objects_, *commit, scratch_)) continue;
-    refs_.push_back({"refs/" + name, *commit});
+    if (!commit) continue;
+    const auto parsed = read_commit(objects_, *commit, scratch_);
+    if (!parsed) {
+      // Dropping a branch or an epoch would delete its history, so damage halts the rewrite.
+      const bool is_own = name == "heads/main" || name.starts_with("heads/rollup/") ||
+                          ("refs/" + name).starts_with(kEpochRefPrefix);
+      if (is_own && !commit->is_null()) return tl::unexpected(parsed.error());
+      continue;
+    }
+    refs_.push_back({new_ref_name("refs/" + name, parsed->message), *commit});
     referenced_commits_.insert(*commit);
     if (!rewritten_.contains(*commit)) tips_.push_back(*commit);
     if (!name.starts_with("conflicts/")) continue;
-    const auto conflict = read_commit(objects_, *commit, scratch_);
-    referenced_commits_.insert(conflict->parents.begin(), conflict->parents.end());
+    referenced_commits_.insert(parsed->parents.begin(), parsed->parents.end());
   }
   return !tips_.empty();
+}
+
+std::string HistoryRewrite::new_ref_name(const std::string& name, std::string_view message) {
+  const DomId domid = domid_trailer(message);
+  if (!name.starts_with(pin_ref(kCrashPinPrefix)) || !hides_vm_name(redaction_, domid)) return name;
+  const std::string pin = crash_pin_name({}, domid, newest_seq_trailer(message));
+  renamed_groups_[pin_pack_group(name.substr(kPinRefPrefix.size()))] = pin_pack_group(pin);
+  return pin_ref(pin);
 }
 
 Result<bool> HistoryRewrite::step(std::size_t max_commits) {
@@ -117,7 +135,14 @@ Result<void> HistoryRewrite::copy(const ObjectId& id) {
   const ObjectId second_parent = commit.parents[1];
   const auto branch = VXS_TRY(read_commit(objects_, second_parent, branch_));
   const bool has_base = branch.parents.empty() || rewritten_.contains(branch.parents.front());
-  if (has_base && !rewritten_.contains(second_parent)) {
+  if (!has_base) {
+    // The transaction's commit is dropped, so the merge takes its message, which lists the changes.
+    // Otherwise a later redaction could not tell which value the subject shows.
+    ParsedCommit merge = commit;
+    merge.message = branch.message;
+    return write_commit(id, text, merge, {});
+  }
+  if (!rewritten_.contains(second_parent)) {
     VXS_TRY(write_commit(second_parent, branch_, branch, {}));
   }
   return write_commit(id, text, commit, branch.message);
@@ -149,6 +174,12 @@ Result<void> HistoryRewrite::write_commit(const ObjectId& id, const std::string&
   const std::size_t message_offset = text.find("\n\n") + 2;
   out += text.substr(author_offset, message_offset - author_offset);
   out += redacted_message(commit.message, redaction_, branch_message);
+  if (commit.parents.empty()) {  // The first commit of a pin's copy names the pack group.
+    for (const auto& [old_name, new_name] : renamed_groups_) {
+      const std::size_t position = out.find(old_name + ':');
+      if (position != std::string::npos) out.replace(position, old_name.size(), new_name);
+    }
+  }
   const ObjectId rewritten = objects_.hasher().hash(ObjectType::kCommit, out);
   pack_.add(rewritten, ObjectType::kCommit, out);
   if (pack_.failure()) return tl::unexpected(*pack_.failure());
@@ -159,6 +190,9 @@ Result<void> HistoryRewrite::write_commit(const ObjectId& id, const std::string&
 Result<void> HistoryRewrite::choose_pack(const ObjectId& id) {
   auto group = VXS_TRY(finder_.find(id));
   std::string name = group.value_or("");
+  if (const auto renamed = renamed_groups_.find(name); renamed != renamed_groups_.end()) {
+    name = renamed->second;
+  }
   const bool is_full =
       pack_.bytes() >= kMaxNewPackBytes || pack_.object_count() >= kMaxNewPackObjects;
   if (name == pack_group_ && !is_full) return {};
@@ -196,7 +230,7 @@ Result<void> HistoryRewrite::finish() {
     text += "ref " + rewritten_.at(ref.commit).commit.hex() + ' ' + ref.name + '\n';
   }
   // The first line describes the head of `main`: "<head> <seq> <boot>".
-  const auto last_seq_text = VXS_TRY(files_.read_state("last-seq"));
+  const auto last_seq_text = VXS_TRY(files_.read_verified_state("last-seq"));
   const auto head = ObjectId::from_hex(last_seq_text.substr(0, last_seq_text.find(' ')));
   if (const auto rewritten = head ? rewritten_.find(*head) : rewritten_.end();
       rewritten != rewritten_.end()) {
@@ -306,7 +340,22 @@ Result<void> remove_old_objects(RepositoryFiles& files, const std::vector<std::s
     if (directory.size() != 2) continue;
     VXS_TRY(clear_directory(files, "objects/" + directory));
   }
+  // Damaged packs cannot be rewritten.
+  VXS_TRY(DamagedDirectory(files).discard_history());
   return files.sync_directory(files.path() + "/objects/pack");
+}
+
+/// Removes the start times of the pins that were renamed, because they include the old names.
+Result<void> remove_times_of_missing_pins(RepositoryFiles& files) {
+  PackGroupTimes times(files);
+  VXS_TRY(times.open());
+  const auto text = VXS_TRY(files.read_state(PackGroupTimes::kFile));
+  for (const auto& [group, time] : parse_pack_group_times(text)) {
+    if (!group.starts_with(kPinGroupPrefix)) continue;
+    const auto commit = VXS_TRY(files.read_ref(pin_ref(group.substr(kPinGroupPrefix.size()))));
+    if (commit.is_null()) VXS_TRY(times.remove(group));
+  }
+  return {};
 }
 
 }  // namespace
@@ -327,6 +376,7 @@ Result<bool> finish_rewrite(RepositoryFiles& files) {
   VXS_TRY(move_refs(files, history.refs));
   VXS_TRY(files.write_state("last-seq", history.last_seq_text));
   VXS_TRY(remove_old_objects(files, history.packs));
+  VXS_TRY(remove_times_of_missing_pins(files));
   for (const char* name : {"vxenstored/obsolete", "vxenstored/repack-state"}) {
     VXS_TRY(files.remove(name));
   }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <deque>
+#include <map>
 #include <optional>
 #include <string>
 #include <unordered_map>
@@ -48,6 +49,8 @@ class HistoryRewrite final : private CommitCopier::Handler {
 
   /// Rescans the refs and queues those that have not been rewritten. Returns true if there are any.
   Result<bool> scan_refs();
+  /// Returns the name that a ref has in the new history, and records it in renamed_groups_.
+  std::string new_ref_name(const std::string& name, std::string_view message);
   Result<CommitCopier::Selection> select(const ObjectId& id,
                                          const Result<ParsedCommit>& commit) override;
   Result<void> copy(const ObjectId& id) override;
@@ -69,6 +72,8 @@ class HistoryRewrite final : private CommitCopier::Handler {
   std::vector<std::string> packs_;
   std::uint64_t bytes_ = 0;  // Total size of packs_.
   std::vector<Ref> refs_;
+  // The new pack groups of the crash pins that were named after a VM whose name is now hidden.
+  std::map<std::string, std::string> renamed_groups_;
   std::vector<ObjectId> tips_;  // Stack of ref tips that have not been walked yet.
   CommitCopier copier_;
   // Rewritten commits by original ID. An individual commit is evicted once it is too old to be the

@@ -33,7 +33,7 @@ MainBranch::MainBranch(RepositoryFiles& files, ObjectStore& objects, std::string
 
 Result<void> MainBranch::open() {
   const auto main = VXS_TRY(files_.read_ref(RepositoryFiles::kMain));
-  const auto saved = VXS_TRY(files_.read_state("last-seq"));
+  const auto saved = VXS_TRY(files_.read_verified_state("last-seq"));
   if (!main.is_null()) {
     const auto boot = VXS_TRY(load_head(main));
     host_ = parse_commit(scratch_)->host;
@@ -59,7 +59,7 @@ Result<std::string> MainBranch::load_head(const ObjectId& id) {
   const auto commit = parse_commit(scratch_);
   const Seq seq = commit ? newest_seq_trailer(commit->message) : 0;
   if (seq == 0)
-    return damaged("invalid commit " + id.hex() +
+    return rejected("invalid commit " + id.hex() +
                    " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   head_ = {id, commit->tree, seq, commit->committer_time};
   window_->push({seq, head_.commit, head_.tree, first_seq_trailer(commit->message, seq)});

@@ -32,7 +32,8 @@ class MainBranch {
   MainBranch(RepositoryFiles& files, ObjectStore& objects, std::string host, std::string boot_id,
              Observer observer);
 
-  /// Finds the position that the previous writer reached. Errors: kIo, kDamaged.
+  /// Finds the position that the previous writer reached. Errors: kIo, kDamaged, kRejected (another
+  /// program wrote the head).
   [[nodiscard]] Result<void> open();
 
   [[nodiscard]] const Head& head() const noexcept { return head_; }

@@ -15,7 +15,6 @@
 #include "store/base/result.hh"
 #include "store/base/text.hh"
 #include "store/history/format/epochs.hh"
-#include "store/history/git/git_processes.hh"
 #include "store/history/git/pack_merger.hh"
 
 namespace vxs::store {
@@ -44,7 +43,6 @@ constexpr std::uint64_t kIndexOverhead = 1072;
 // The number of bytes copied per step. It is limited because new records wait for the step to
 // finish.
 constexpr std::uint64_t kBytesPerStep = 8U << 20U;
-constexpr std::chrono::seconds kReaderCheckInterval{1};
 
 /// Returns true if no more packs will be added to the group.
 bool is_sealed(std::string_view pack_group) noexcept {
@@ -57,8 +55,6 @@ std::size_t size_tier(std::uint64_t bytes) noexcept {
 }
 
 constexpr std::int64_t kGraceSeconds = std::chrono::seconds(PackCompactor::kGracePeriod).count();
-constexpr std::int64_t kMaxReaderWaitSeconds =
-    std::chrono::seconds(PackCompactor::kMaxReaderWait).count();
 
 std::int64_t unix_seconds() {
   return std::chrono::duration_cast<std::chrono::seconds>(
@@ -121,10 +117,8 @@ Result<void> PackCompactor::open() {
     if (!deadline && is_published && name != merged_name)
       deadline = find_deadline(repack_state, name);
     if (deadline) {
-      // Restore the remaining grace period or, if negative, the time already spent waiting for
-      // readers. Clamp it in case the system clock was changed.
-      const auto remaining =
-          std::clamp(*deadline - unix_seconds(), -kMaxReaderWaitSeconds, kGraceSeconds);
+      // Restore the remaining grace period. Clamp it in case the system clock was changed.
+      const auto remaining = std::clamp(*deadline - unix_seconds(), std::int64_t{0}, kGraceSeconds);
       obsolete_.push_back({std::move(name), Clock::now() + std::chrono::seconds(remaining),
                            *deadline, bytes.value_or(0)});
       continue;
@@ -189,6 +183,18 @@ std::vector<std::pair<std::string, std::string>> PackCompactor::packs() const {
   return found;
 }
 
+std::set<std::string> PackCompactor::smallest_packs(std::uint64_t max_bytes) const {
+  std::vector<Pack> sorted = packs_;
+  std::ranges::sort(sorted, {}, &Pack::bytes);
+  std::set<std::string> names;
+  for (Pack& pack : sorted) {
+    if (pack.bytes > max_bytes) break;
+    max_bytes -= pack.bytes;
+    names.insert(std::move(pack.name));
+  }
+  return names;
+}
+
 std::vector<std::string> PackCompactor::pack_groups() const {
   std::set<std::string> names;
   for (const Pack& pack : packs_) {
@@ -249,18 +255,13 @@ void PackCompactor::shorten_grace(Clock::time_point now) noexcept {
 
 Result<bool> PackCompactor::remove_expired(Clock::time_point now) {
   shorten_grace(now);
-  const auto any_expired = [this](Clock::time_point time) {
-    return std::ranges::any_of(obsolete_,
-                               [time](const ObsoletePack& o) { return o.expiry <= time; });
-  };
-  if (!any_expired(now)) return false;
-  const Clock::time_point cutoff = is_being_read(now) ? now - kMaxReaderWait : now;
-  if (!any_expired(cutoff)) return false;
+  const auto is_expired = [now](const ObsoletePack& old) { return old.expiry <= now; };
+  if (std::ranges::none_of(obsolete_, is_expired)) return false;
   // Remove any multi-pack-index that an administrator has created, because it would refer to the
   // deleted packs.
   VXS_TRY(files_.remove("objects/pack/multi-pack-index"));
   for (std::size_t i = 0; i < obsolete_.size();) {
-    if (obsolete_[i].expiry > cutoff) {
+    if (!is_expired(obsolete_[i])) {
       ++i;
       continue;
     }
@@ -273,13 +274,6 @@ Result<bool> PackCompactor::remove_expired(Clock::time_point now) {
   }
   VXS_TRY(objects_.reopen());
   VXS_TRY(write_obsolete());
-  return true;
-}
-
-bool PackCompactor::is_being_read(Clock::time_point now) {
-  if (now < next_reader_check_) return true;
-  if (!is_in_use_by_git(files_.path())) return false;
-  next_reader_check_ = now + kReaderCheckInterval;
   return true;
 }
 

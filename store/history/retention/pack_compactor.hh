@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -23,14 +24,11 @@ namespace vxs::store {
 class PackCompactor {
  public:
   using Clock = std::chrono::steady_clock;
-  /// A superseded pack is kept for kGracePeriod, and after that for as long as a git process is
-  /// reading the repository, up to kMaxReaderWait. This is needed because git fsck fails if a pack
-  /// that existed when it started is deleted before it is read.
+  /// A superseded pack is kept for this long, because git fsck fails if a pack that existed when it
+  /// started is deleted before it is read. No reader can extend the period.
   static constexpr std::chrono::minutes kGracePeriod{5};
-  static constexpr std::chrono::minutes kMaxReaderWait{60};
   /// If superseded packs exceed this size, the oldest ones lose their grace period. Each byte is
-  /// copied up to four times, possibly all within one grace period. Deletion still waits for
-  /// readers.
+  /// copied up to four times, possibly all within one grace period.
   static constexpr std::uint64_t kMaxSupersededBytes = 48U << 20U;
   /// Maximum number of packs awaiting compaction. Exceeded only if there is no space to merge them.
   static constexpr std::size_t kMaxPacks = 64;
@@ -59,6 +57,8 @@ class PackCompactor {
                                         Clock::time_point now = Clock::now());
   /// Returns the name and pack group of each live (not superseded) pack.
   [[nodiscard]] std::vector<std::pair<std::string, std::string>> packs() const;
+  /// Returns the names of as many live packs as fit into `max_bytes`, preferring small ones.
+  [[nodiscard]] std::set<std::string> smallest_packs(std::uint64_t max_bytes) const;
   /// Returns the sorted names of all named pack groups that have packs.
   [[nodiscard]] std::vector<std::string> pack_groups() const;
   /// The size of a group's packs, including their indexes.
@@ -130,8 +130,6 @@ class PackCompactor {
   tl::unexpected<Error> read_error(const std::string& name, const Error& error);
   /// Ends the grace period of the oldest packs if the total exceeds kMaxSupersededBytes.
   void shorten_grace(Clock::time_point now) noexcept;
-  /// Returns true if a git process is reading the repository, or was within the last second.
-  bool is_being_read(Clock::time_point now);
   Result<void> write_obsolete();
 
   RepositoryFiles& files_;
@@ -142,8 +140,7 @@ class PackCompactor {
   std::unique_ptr<Compaction> compaction_;  // the merge in progress; its inputs are still in packs_
   std::size_t pack_memory_;
   std::size_t max_objects_;
-  std::uint64_t size_limit_ = 0;           // 0: unlimited
-  Clock::time_point next_reader_check_{};  // when to check for git readers again
+  std::uint64_t size_limit_ = 0;  // 0: unlimited
 };
 
 }  // namespace vxs::store

@@ -9,6 +9,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
+#include "store/history/format/damaged_directory.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/retention/chain_writer.hh"
 
@@ -30,6 +31,8 @@ constexpr std::size_t kMaxCatchUpCommits = 200'000;
 /// COMMIT".
 constexpr std::string_view kTruncateStateFile = "truncate-state";
 constexpr std::size_t kCommitsCopiedPerStep = 1000;
+/// Packs that were set aside may displace intact history up to the size limit divided by this.
+constexpr std::uint64_t kDamagedDivisor = 4;
 
 /// An epoch ends before each record whose sequence number is a multiple of the result. Every host
 /// therefore produces the same commit for a record, regardless of when it writes it.
@@ -94,14 +97,7 @@ void Retention::enqueue(const ObjectId& commit) {
 
 Result<void> Retention::update_rollups(std::size_t max_commits) {
   if (max_size_ == 0) return {};
-  auto result = minute_rollup_.process_queue(max_commits);
-  if (result || result.error().kind != Error::Kind::kDamaged) return result;
-  // Existing damage must not prevent new records from being written. Disable the size limit until
-  // the next writer is opened.
-  max_size_ = 0;
-  compactor_.set_size_limit(0);
-  deferred_error_.report_damage("cannot enforce the size limit: " + result.error().message);
-  return {};
+  return minute_rollup_.process_queue(max_commits);
 }
 
 Result<bool> Retention::step() {
@@ -113,12 +109,23 @@ Result<bool> Retention::step() {
 
 Result<void> Retention::enforce_size_limit() {
   if (max_size_ == 0 || minute_rollup_.is_behind() || main_.has_unpublished_commits()) return {};
-  compactor_.set_size_limit(max_size_ - std::min(max_size_, indexer_.bytes()));
+  VXS_TRY(limit_damaged_packs());
+  compactor_.set_size_limit(max_size_ - std::min(max_size_, indexer_.bytes() + damaged_bytes_));
   auto result = free_space();
   if (auto damage = minute_rollup_.take_corruption_error()) {
     deferred_error_.report_damage(std::move(damage->message));
   }
   return result;
+}
+
+Result<void> Retention::limit_damaged_packs() {
+  const std::uint64_t target_bytes = max_size_ - max_size_ / kReserveDivisor;
+  const std::uint64_t unused = target_bytes - std::min(target_bytes, compactor_.bytes_in_use());
+  // The packs are measured only once, and again when their size matters.
+  if (damaged_bytes_ <= unused) return {};
+  damaged_bytes_ =
+      VXS_TRY(DamagedDirectory(files_).shrink_to(std::max(unused, max_size_ / kDamagedDivisor)));
+  return {};
 }
 
 Result<void> Retention::free_space() {
@@ -148,6 +155,9 @@ Result<void> Retention::end_epoch() {
   const auto existing = VXS_TRY(files_.read_ref(epoch_ref(last)));
   if (!existing.is_null()) return {};  // No records since the last epoch ended.
   VXS_TRY(minute_rollup_.end_epoch(last, main_.boot_id()));
+  if (minute_rollup_.tip().tree != main_.head().tree) {
+    return damaged("cannot end the epoch: rollup/1m has skipped the newest commit of main");
+  }
   // Once this ref exists, a new writer completes the remaining steps after a crash.
   VXS_TRY(files_.write_ref(epoch_ref(last), main_.head().commit));
   VXS_TRY(minute_rollup_.switch_to_trimmed(last));
@@ -163,7 +173,7 @@ Result<void> Retention::start_epoch(Seq epoch) {
 }
 
 Result<void> Retention::expire_epochs() {
-  const std::uint64_t target_bytes = max_size_ - max_size_ / kReserveDivisor;
+  const std::uint64_t target_bytes = max_size_ - max_size_ / kReserveDivisor - damaged_bytes_;
   const std::uint64_t max_epoch_bytes = max_size_ / kMaxEpochDivisor;
   if (compactor_.bytes() > target_bytes) {
     VXS_TRY(compactor_.remove_expired());

@@ -25,9 +25,8 @@ namespace vxs::store {
 /// Maintains the rollups, and ends, truncates and expires epochs. Without a size limit, it only
 /// completes the operations of the previous writer. Not thread-safe.
 ///
-/// Damage to existing commits is reported as a deferred error, because it must not block new
-/// records. After any other error, an operation may be incomplete. Discard the object; open()
-/// repairs the repository.
+/// Damage that can be skipped is reported as a deferred error. After any other error, an operation
+/// may be incomplete. Discard the object; open() completes or discards the operation.
 class Retention {
  public:
   /// `max_size` is the size limit in bytes, or 0. The references must outlive this object.
@@ -64,6 +63,7 @@ class Retention {
   void release_memory() noexcept { minute_rollup_.release_memory(); }
 
  private:
+  Result<void> limit_damaged_packs();
   Result<void> free_space();
   Result<void> end_epoch();
   Result<void> start_epoch(Seq epoch);
@@ -87,7 +87,9 @@ class Retention {
   ConflictRing& conflicts_;
   Pins& pins_;
   DeferredError& deferred_error_;
-  std::uint64_t max_size_;  // 0 if there is no limit, or if damage has disabled it.
+  const std::uint64_t max_size_;  // 0 if there is no limit.
+  // The size of the packs that were set aside, or the maximum until they have been measured.
+  std::uint64_t damaged_bytes_ = ~std::uint64_t{0};
   RollupBranch minute_rollup_;
   std::unique_ptr<EpochCopy> truncation_;  // Copies the newest part of truncating_epoch_.
   Seq truncating_epoch_ = 0;

@@ -121,7 +121,8 @@ Result<void> RollupBranch::copy(const ObjectId& id) {
   const bool is_rollup = queued_rollups_ != 0;
   if (is_rollup) --queued_rollups_;
   const auto result = process_commit(id, is_rollup);
-  return result ? result : skip_if_corrupt(result.error());
+  // `main` continues from `rollup/1m`, so that rollup cannot do without a tree.
+  return result || coarser_ ? result : skip_if_corrupt(result.error());
 }
 
 Result<void> RollupBranch::process_queue(std::size_t budget) {
@@ -130,7 +131,9 @@ Result<void> RollupBranch::process_queue(std::size_t budget) {
 }
 
 Result<void> RollupBranch::process_commit(const ObjectId& id, bool is_rollup) {
-  auto commit = VXS_TRY(read_commit(objects_, id, scratch_));
+  auto read = read_commit(objects_, id, scratch_);
+  if (!read) return skip_if_corrupt(read.error());
+  ParsedCommit& commit = *read;
   std::string_view message = commit.message;
   if (is_rollup) {
     host_ = commit.host;
@@ -150,8 +153,9 @@ Result<void> RollupBranch::process_commit(const ObjectId& id, bool is_rollup) {
     return writer_->write(commit, std::string(message));
   }
   if (commit.parents.size() > 1) {  // a merge: the transaction's commit lists the changes
-    const auto branch = VXS_TRY(read_commit(objects_, commit.parents[1], branch_scratch_));
-    message = branch.message;
+    const auto branch = read_commit(objects_, commit.parents[1], branch_scratch_);
+    if (!branch) return skip_if_corrupt(branch.error());
+    message = branch->message;
   }
   if (!message_.empty() && !message_.accepts(message, time_us)) {
     VXS_TRY(close_interval());

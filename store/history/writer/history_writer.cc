@@ -32,15 +32,20 @@ HistoryWriter::HistoryWriter(Env& env, const HistoryOptions& options)
 
 HistoryWriter::~HistoryWriter() = default;
 
-Result<void> HistoryWriter::open() {
+Result<void> HistoryWriter::open() { return repair_on_damage(open_parts()); }
+
+Result<void> HistoryWriter::open_parts() {
   // Check the version first, because prepare() deletes files.
-  VXS_TRY(check_layout_version(files_.env(), options_.repository));
+  auto supported = check_layout_version(files_.env(), options_.repository);
+  if (!supported && supported.error().kind != Error::Kind::kDamaged) return supported;
   VXS_TRY(files_.prepare(history_repository_setup(options_.host, options_.version)));
+  VXS_TRY(repair_.check_files());
   redactor_.emplace(files_, deferred_error_, options_.redact);
   VXS_TRY(redactor_->open());
   write_socket_file();
 
   objects_ = VXS_TRY(ObjectStore::open(options_.repository));
+  VXS_TRY(repair_.run(*objects_));
   objects_->pack().spool_to(files_.spool("open", options_.pack_bytes));
   compactor_.emplace(files_, *objects_);
   indexer_.emplace(files_, *objects_);
@@ -54,7 +59,8 @@ Result<void> HistoryWriter::open() {
                    options_);
 
   VXS_TRY(main_->open());
-  durable_seq_ = main_->last_seq();
+  needs_snapshot_ = repair_.state().has_value();
+  durable_seq_ = std::max(main_->last_seq(), needs_snapshot_ ? repair_.state()->seq : 0);
   VXS_TRY(commits_->open());
   VXS_TRY(compactor_->open());
   // Delete superseded packs now. When the disk is full, the writer is reopened repeatedly and never
@@ -88,12 +94,30 @@ Result<void> HistoryWriter::check_usable() const {
   return {};
 }
 
-Result<void> HistoryWriter::add(const Record& record) {
+Result<void> HistoryWriter::check_accepts_records() const {
   VXS_TRY(check_usable());
+  if (needs_snapshot_) return rejected("cannot add a record: the history needs a snapshot first");
+  return {};
+}
+
+tl::unexpected<Error> HistoryWriter::request_repair(const Error& cause,
+                                                    RepairState::Suspect suspect) {
+  // If even an empty history cannot take the snapshot, the caller must not reopen in a tight loop.
+  const bool is_futile =
+      repair_.state() && repair_.state()->suspect == RepairState::Suspect::kEverything;
+  const auto requested = repair_.request(cause.message, suspect);
+  fatal_error_ = requested ? Error{.code = is_futile ? 0 : kRewritten, .message = cause.message}
+                           : requested.error();
+  return tl::unexpected(*fatal_error_);
+}
+
+Result<void> HistoryWriter::add(const Record& record) {
+  VXS_TRY(check_accepts_records());
   const Seq seq = std::visit([](const auto& typed_record) { return typed_record.seq; }, record);
   if (seq <= main_->last_seq()) return {};
-  VXS_TRY(end_epoch_before(seq));
-  return commits_->add(record);
+  VXS_TRY(repair_on_damage(end_epoch_before(seq)));
+  // If the record does not apply to an intact repository, the snapshot suffices to skip it.
+  return repair_on_damage(commits_->add(record), RepairState::Suspect::kNothing);
 }
 
 Result<void> HistoryWriter::end_epoch_before(Seq seq) {
@@ -120,28 +144,39 @@ Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t
                                          std::string_view reason,
                                          std::span<const DomainSnapshot> domains) {
   VXS_TRY(check_usable());
-  return commits_->add_snapshot(tree, seq, time_us, gap_from, gap_to, changes, reason, domains);
+  if (needs_snapshot_) {
+    if (seq < durable_seq_) {
+      return rejected("cannot continue the history at #" + std::to_string(seq) +
+                      ": it had already reached #" + std::to_string(durable_seq_));
+    }
+    gap_from = main_->last_seq() + 1;
+    gap_to = seq;
+  }
+  VXS_TRY(repair_on_damage(
+      commits_->add_snapshot(tree, seq, time_us, gap_from, gap_to, changes, reason, domains)));
+  needs_snapshot_ = false;
+  return {};
 }
 
 Result<void> HistoryWriter::add_gap(Seq seq, std::int64_t time_us, std::string_view reason) {
-  VXS_TRY(check_usable());
-  return commits_->add_gap(seq, time_us, reason);
+  VXS_TRY(check_accepts_records());
+  return repair_on_damage(commits_->add_gap(seq, time_us, reason));
 }
 
 Result<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {
-  VXS_TRY(check_usable());
-  return commits_->add_reset(start, from);
+  VXS_TRY(check_accepts_records());
+  return repair_on_damage(commits_->add_reset(start, from));
 }
 
 Result<bool> HistoryWriter::flush_aggregate(std::int64_t time_us) {
   VXS_TRY(check_usable());
-  return commits_->flush_aggregate(time_us);
+  return repair_on_damage(commits_->flush_aggregate(time_us), RepairState::Suspect::kNothing);
 }
 
 Result<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
                                               std::span<const DomainSnapshot> domains) {
-  VXS_TRY(check_usable());
-  return commits_->recover_aggregate(tree, seq, time_us, domains);
+  VXS_TRY(check_accepts_records());
+  return repair_on_damage(commits_->recover_aggregate(tree, seq, time_us, domains));
 }
 
 bool HistoryWriter::pack_is_full() const noexcept {
@@ -150,6 +185,11 @@ bool HistoryWriter::pack_is_full() const noexcept {
 
 Result<void> HistoryWriter::publish() {
   VXS_TRY(check_usable());
+  if (needs_snapshot_) return {};
+  return repair_on_damage(publish_all());
+}
+
+Result<void> HistoryWriter::publish_all() {
   VXS_TRY(fatal_on_error(commits_->flush_squash()));
   // Save the pending flag before updating `main`. Otherwise a crash in between would hide the fact
   // that an aggregate commit is missing.
@@ -163,6 +203,7 @@ Result<void> HistoryWriter::publish() {
   VXS_TRY(main_->publish(durable_seq_));
   VXS_TRY(commits_->save_quota_state());
   durable_seq_ = main_->last_seq();
+  if (repair_.state()) VXS_TRY(repair_.finish());
   return is_stopping() ? Result<void>{} : maintain_after_publish();
 }
 
@@ -196,13 +237,24 @@ Result<void> HistoryWriter::maintain_after_publish() {
 
 Result<bool> HistoryWriter::maintain() {
   VXS_TRY(check_usable());
+  if (needs_snapshot_) return false;
+  auto result = run_maintenance_step();
+  if (result || result.error().kind != Error::Kind::kDamaged) return result;
+  VXS_TRY(repair_.check_packs(*compactor_, true));
+  if (repair_.is_due()) return request_repair(result.error(), RepairState::Suspect::kNothing);
+  return result;
+}
+
+Result<bool> HistoryWriter::run_maintenance_step() {
   VXS_TRY(deferred_error_.take());
   if (is_redacting()) {
     VXS_TRY(run_redaction_step());
     VXS_TRY(check_usable());
     return true;
   }
-  if (auto result = fatal_on_error(retention_->step()); !result || *result) return result;
+  if (auto result = repair_on_damage(fatal_on_error(retention_->step())); !result || *result) {
+    return result;
+  }
   if (auto result = indexer_->step(kCommitsIndexedPerStep); !result || *result) return result;
   return compactor_->step();
 }

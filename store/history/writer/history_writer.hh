@@ -6,7 +6,11 @@
 // writer of the repository.
 //
 // This class only opens the parts and orders their work. CommitWriter turns records into commits,
-// Retention enforces the size limit, Pins preserves revisions, and Redactor rewrites old commits.
+// Retention enforces the size limit, Pins preserves revisions, Redactor rewrites old commits,
+// and Repair sets damage aside.
+//
+// If damage to the repository makes a method fail, the error has the code kRewritten. The caller
+// opens a new writer, which sets the damage aside, and then finds that needs_snapshot() is true.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +19,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "store/base/env.hh"
@@ -33,6 +38,7 @@
 #include "store/history/retention/retention.hh"
 #include "store/history/writer/commit_writer.hh"
 #include "store/history/writer/history_options.hh"
+#include "store/history/writer/repair.hh"
 #include "store/state/record.hh"
 #include "store/tree/tree.hh"
 
@@ -51,6 +57,11 @@ class HistoryWriter {
   /// commits. This includes records covered by a gap commit, and conflict and start records after
   /// the head of `main`.
   [[nodiscard]] Seq durable_seq() const noexcept { return durable_seq_; }
+  /// Returns true after a repair. The caller must then call add_snapshot() with a state that is not
+  /// older than durable_seq(), and publish(). Records are rejected until the snapshot is added.
+  [[nodiscard]] bool needs_snapshot() const noexcept { return needs_snapshot_; }
+  /// Returns and clears the messages that the caller should log.
+  [[nodiscard]] std::vector<std::string> take_warnings() { return std::exchange(warnings_, {}); }
   /// Adds a record to the open pack. It becomes visible after publish(). Records must arrive in
   /// order; a record that was already added is ignored, which allows replay after a crash.
   ///
@@ -89,7 +100,7 @@ class HistoryWriter {
   /// Returns true if the previous writer crashed with an unwritten aggregate commit. Until
   /// recover_aggregate() is called, the tree lacks those changes and records are applied on a
   /// best-effort basis.
-  [[nodiscard]] bool has_lost_aggregate() const noexcept { return commits_->has_lost_aggregate(); }
+  [[nodiscard]] bool has_lost_aggregate() const noexcept { return !needs_snapshot_ && commits_->has_lost_aggregate(); }
   /// Replaces the lost aggregate commit with a snapshot. `tree` and `domains` are the state after
   /// record `seq`. Must be called after adding all records up to `seq` and before adding any later
   /// one.
@@ -104,7 +115,8 @@ class HistoryWriter {
   [[nodiscard]] Result<void> publish();
   /// Writes a commit that contains the full tree, either after a gap (records `gap_from` to
   /// `gap_to` are missing because of `reason`) or as the root commit of a new repository. `domains`
-  /// lists the domains that are introduced and not yet released.
+  /// lists the domains that are introduced and not yet released. If needs_snapshot() is true, the
+  /// gap is extended to include the commits that were set aside.
   [[nodiscard]] Result<void> add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
                                           Seq gap_from, Seq gap_to, std::uint64_t changes,
                                           std::string_view reason,
@@ -135,12 +147,27 @@ class HistoryWriter {
   [[nodiscard]] HistoryStats stats() const;
 
  private:
+  Result<void> open_parts();
+  Result<void> publish_all();
+  /// A kDamaged error from this step does not prevent new commits.
+  Result<bool> run_maintenance_step();
   void write_socket_file();
   [[nodiscard]] bool is_stopping() const noexcept {
     return options_.stopping != nullptr && options_.stopping->load(std::memory_order_relaxed);
   }
   /// Returns the fatal error, if there was one. Only a new writer can then continue.
   [[nodiscard]] Result<void> check_usable() const;
+  /// Like check_usable(), but also fails until the snapshot of a repair has been added.
+  [[nodiscard]] Result<void> check_accepts_records() const;
+  /// Returns `result`, unless it is a kDamaged error. Requests a repair in that case.
+  template <typename T>
+  Result<T> repair_on_damage(Result<T> result,
+                             RepairState::Suspect suspect = RepairState::Suspect::kCurrentEpoch) {
+    if (result || result.error().kind != Error::Kind::kDamaged) return result;
+    return request_repair(result.error(), suspect);
+  }
+  /// Returns the error for the caller, which is also made fatal.
+  tl::unexpected<Error> request_repair(const Error& cause, RepairState::Suspect suspect);
   /// Returns `result`, and makes its error fatal.
   template <typename T>
   Result<T> fatal_on_error(Result<T> result) {
@@ -160,6 +187,8 @@ class HistoryWriter {
   HistoryOptions options_;
   RepositoryFiles files_;
   DeferredError deferred_error_;
+  std::vector<std::string> warnings_;
+  Repair repair_{files_, warnings_};
   // open() creates the parts. Each one may refer to those above it.
   std::optional<ObjectStore> objects_;
   std::optional<PackCompactor> compactor_;
@@ -173,13 +202,14 @@ class HistoryWriter {
 
   std::optional<Error> fatal_error_;
   Seq durable_seq_ = 0;
+  bool needs_snapshot_ = false;
   std::uint64_t open_pack_commits_ = 0;
   std::int64_t open_pack_start_time_ = 0;  // Time of the first commit in the open pack, in seconds.
   std::uint64_t total_commits_ = 0, published_objects_ = 0, published_bytes_ = 0;
 };
 
-/// Opens or creates the repository, and removes stale locks and temporary files left by a previous
-/// writer. Fails with kDamaged if the head of `main` cannot be read.
+/// Opens or creates the repository, removes stale locks and temporary files left by a previous
+/// writer, and sets damage aside. That reads every pack, but only if damage was found.
 [[nodiscard]] Result<std::unique_ptr<HistoryWriter>> open_history_writer(
     Env& env, const HistoryOptions& options);
 

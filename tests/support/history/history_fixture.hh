@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "store/history/reader/repository.hh"
 #include "store/history/writer/history_writer.hh"
 #include "tests/support/history/git_tool.hh"
 #include "tests/support/history/scenario.hh"
@@ -16,6 +17,11 @@
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::history_test {
+
+/// Opens a repository as vxs opens the daemon's own.
+[[nodiscard]] inline Result<store::reader::Repository> open_with_index(const std::string& path) {
+  return store::reader::Repository::open(path, store::reader::Repository::Index::kTrusted);
+}
 
 class HistoryFixture : public ::testing::Test {
  protected:

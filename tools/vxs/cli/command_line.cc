@@ -38,6 +38,8 @@ void add_global_options(CLI::App& app, GlobalOptions& globals) {
                  "Read this history repository, such as a clone (default: "
                  "<state-dir>/history.git)")
       ->type_name("DIR");
+  app.add_flag("--trust-index", common.trust_index,
+               "Use the index of a copy, which is faster; check it with vxs fsck first");
   app.add_option("--color", colour,
                  "Use colour: auto (default), always or never; always if WHEN is omitted")
       ->type_name("WHEN")

@@ -141,8 +141,8 @@ Command fsck_command() {
   Command command(
       "fsck",
       "Check the integrity of the journal and the history\n\n"
-      "Reads the journal as the daemon does at start-up and verifies every reachable object in the "
-      "history. Changes nothing. Exits with status 1 if it finds a problem.");
+      "Reads the journal as the daemon does at start-up and verifies every ref, object and index "
+      "file of the history. Changes nothing. Exits with status 1 if it finds a problem.");
   FsckOptions& options = command.runs<FsckOptions>(run);
   command.add("--journal-dir", &options.journal_dir, "Check this journal (default: the daemon's)")
       .takes("DIR");

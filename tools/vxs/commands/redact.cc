@@ -2,16 +2,20 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <iostream>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "daemon/client/query/queries.hh"
 #include "daemon/host/config/config.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/result.hh"
+#include "store/history/format/damaged_directory.hh"
 #include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/history_command.hh"
 
@@ -24,12 +28,19 @@ struct RedactOptions {
 };
 
 constexpr const char* kCompletionMessage =
-    "Removed {0} from the history in {1}. New commits are redacted too.\n"
-    "All commit IDs have changed. Existing clones still contain the old values: clone again.\n"
-    "An archive also keeps them. New commits go to new branches there: delete the other branches\n"
-    "and refs/epochs in the archive, then run 'git gc --prune=now'.\n"
-    "The live store, its journal and its checkpoints still contain the current values:\n"
-    "change any secret that was exposed.\n";
+    "Removed {subject} from every Git object, index file and commit subject in {history}.\n"
+    "New commits are redacted too. All commit IDs have changed.\n"
+    "{damaged}"
+    "\n"
+    "Change any secret that was exposed. These places may still hold it:\n"
+    "  live tree    the current values: overwrite or remove the nodes\n"
+    "  journal      recent writes, until later ones replace them: {journal}\n"
+    "  checkpoints  recent trees, until later ones replace them: {journal}, {state}\n"
+    "  other paths  copies of a value in nodes that do not match: 'vxs log --value' finds them\n"
+    "  clones       and backups of the history: delete them, and clone again\n"
+    "  archives     new commits go to new branches there: delete the other branches and\n"
+    "               refs/epochs, then run 'git gc --prune=now'\n"
+    "  other files  trace files, exports, reports, poison requests and replicas in etcd\n";
 
 /// Converts the argument to a redaction pattern. A glob is passed on unchanged, and the daemon
 /// validates it.
@@ -64,6 +75,9 @@ int run(Context& context, const RedactOptions& options) {
     args = {*pattern};
   }
   args.insert(args.begin(), "redact");
+  const std::string damaged = fmt::format("{}/{}", location->history_dir, store::kDamagedDirectory);
+  std::error_code ignored;
+  const bool has_damaged_history = std::filesystem::exists(damaged + "/packed-refs", ignored);
   std::uint64_t last_tenths = ~std::uint64_t{0};
   const auto result = run_history_command(*location, args,
                                           [&last_tenths](std::uint64_t bytes, std::uint64_t total) {
@@ -74,7 +88,13 @@ int run(Context& context, const RedactOptions& options) {
     return kExitUnavailable;
   }
   if (!context.json()) {
-    context.out.write(fmt::format(kCompletionMessage, subject, location->history_dir));
+    const auto daemon = client::query_daemon_status(location->socket);
+    const std::string journal = journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
+    const std::string deleted = has_damaged_history
+        ? "The commits that were set aside in " + damaged + " have been deleted.\n" : "";
+    context.out.write(fmt::format(kCompletionMessage, fmt::arg("subject", subject),
+                                  fmt::arg("history", location->history_dir), fmt::arg("damaged", deleted),
+                                  fmt::arg("journal", journal), fmt::arg("state", location->state_dir)));
   }
   return kExitOk;
 }
@@ -87,7 +107,8 @@ Command redact_command() {
       "Remove secret values from the history\n\n"
       "Rewrites every commit without the matching values, and redacts them in new commits too. "
       "Node names and permissions remain. Requires a running daemon and enough free space for a "
-      "second copy of the history. This cannot be undone.");
+      "second copy of the history. Also deletes commits that were set aside after damage. This "
+      "cannot be undone.");
   RedactOptions& options = command.runs<RedactOptions>(run);
   command.add("PATH|GLOB", &options.path,
               "Path or pattern to redact (default: known secrets and credentials)");

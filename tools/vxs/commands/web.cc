@@ -38,6 +38,7 @@ std::vector<std::string> subprocess_args(const CommonOptions& common) {
   if (!common.state_dir.empty()) args.push_back("--state-dir=" + common.state_dir);
   if (!common.config.empty()) args.push_back("--config=" + common.config);
   if (!common.repository.empty()) args.push_back("--repository=" + common.repository);
+  if (common.trust_index) args.emplace_back("--trust-index");
   return args;
 }
 

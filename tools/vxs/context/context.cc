@@ -32,7 +32,9 @@ Result<reader::Repository> open_history(const Context& context) {
   git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kMaxCachedObjectBytes);
   git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE, kMaxCachedObjectBytes);
   git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
-  return reader::Repository::open(location.history_dir);
+  using Index = reader::Repository::Index;
+  const bool is_trusted = location.is_own_history || context.common.trust_index;
+  return reader::Repository::open(location.history_dir, is_trusted ? Index::kTrusted : Index::kIgnored);
 }
 
 std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitHead& head) {

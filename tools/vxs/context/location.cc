@@ -54,6 +54,9 @@ Result<Location> resolve_location(const CommonOptions& common) {
   Location location;
   location.state_dir = config->state_dir;
   location.history_dir = common.repository.empty() ? config->history_dir() : common.repository;
+  std::error_code ignored;
+  location.is_own_history =
+      std::filesystem::equivalent(location.history_dir, config->history_dir(), ignored);
   location.history_max_bytes =
       config->history_max_bytes(make_posix_env()->space(location.history_dir));
   location.journal_dir = config->journal_dir;

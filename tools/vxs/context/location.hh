@@ -16,6 +16,7 @@ struct CommonOptions {
   std::string config;      ///< --config
   std::string repository;  ///< --repository
   ColourMode colour = ColourMode::kAuto;
+  bool trust_index = false;  ///< --trust-index
   bool json = false;
   bool no_pager = false;
 };
@@ -24,6 +25,7 @@ struct CommonOptions {
 struct Location {
   std::string state_dir, history_dir, journal_dir, run_dir, socket;
   std::uint64_t history_max_bytes = 0;  ///< Size limit of the history; 0 means unlimited.
+  bool is_own_history = true;  ///< False if `history_dir` is not the configured repository.
   DomId store_domid = 0, control_domid = 0;
 };
 /// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kInvalid

@@ -91,6 +91,10 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
       health.permission_errors.push_back(*std::move(denied));
   }
   const auto env = make_posix_env();
+  store::RepositoryFiles history(*env, location.history_dir, false);
+  if (auto findings = store::DamagedDirectory(history).findings()) {
+    health.history_damage = *std::move(findings);
+  }
   health.history_space = env->space(location.history_dir);
   health.journal_space = env->space(health.journal_dir);
   return health;

@@ -12,6 +12,7 @@
 #include "daemon/host/process/crash_record.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
+#include "store/history/format/damaged_directory.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/health/usage_format.hh"
 
@@ -44,6 +45,7 @@ struct HealthSnapshot {
   std::optional<client::ReplicatorStatus> replicator;  ///< nullopt if no replicator is running
   std::vector<OverQuotaDomain> over_quota_domains;     ///< most recent first, at most 20
   process::CrashRecord crashes;
+  std::vector<store::DamageFinding> history_damage;  ///< oldest first
   std::string journal_dir;
   DiskSpace history_space, journal_space;  ///< `total_crashes` is 0 if unknown
   /// An error message for each file or directory that this user may not read. The snapshot is

@@ -47,6 +47,7 @@ class ProblemFinder {
       check_history(*health_.daemon);
       check_process(*health_.daemon);
     }
+    check_history_damage();
     check_replicator();
     check_guest_quotas();
     std::ranges::stable_sort(problems_, {},
@@ -259,6 +260,20 @@ class ProblemFinder {
           "Values written over the quota are omitted from the history. Run 'vxs top' to see the "
           "writes, or raise guest-rate in the [history] section of the configuration.");
     }
+  }
+
+  void check_history_damage() {
+    if (health_.history_damage.empty()) return;
+    const store::DamageFinding& latest = health_.history_damage.back();
+    // The file may belong to a copy, so the time can have any value.
+    const std::int64_t time_us = std::clamp<std::int64_t>(latest.time, 0, 1LL << 35) * 1'000'000;
+    add("history-damaged",
+        fmt::format("Damage to the history was found at {}: {}.", format_time_to_second(time_us),
+                    latest.text),
+        fmt::format("Xenstore is unaffected. Check the disk and run 'vxs fsck'. {}/{} has the "
+                    "report and any commits that were set aside; delete it to clear this problem.",
+                    health_.location.history_dir, store::kDamagedDirectory),
+        time_us);
   }
 
   void check_process(const client::Status& daemon) {

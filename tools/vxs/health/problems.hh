@@ -43,6 +43,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"journal-disk-low", Severity::kWarning},
     ProblemKind{"journal-nearly-full", Severity::kWarning},
     ProblemKind{"history-disk-low", Severity::kWarning},
+    ProblemKind{"history-damaged", Severity::kWarning},
     ProblemKind{"unsupervised", Severity::kWarning},
     ProblemKind{"poison-requests", Severity::kWarning},
     ProblemKind{"replication-lagging", Severity::kWarning},

@@ -3,6 +3,7 @@ vxs_test(history_integration_test
     commit_window_test.cc
     git_readers.cc
     history_compaction_test.cc
+    history_damage_test.cc
     history_depth_test.cc
     history_domain_events_test.cc
     history_fault_test.cc
@@ -26,6 +27,7 @@ vxs_test(history_integration_test
   SHARDS 10
   LABELS sanitize_long
   SANITIZERS_SKIP HistoryFaults.* HistoryFixture.* HistoryMemory* HistorySize*
+    HistoryDamageTest.RepairResumes*
     HistoryPinsTest.WriterCrash* HistoryRedactTest.Crash* HistoryRedactTest.DoesNotInstall*
     PackCompactionTest.*Packs*)
 

@@ -41,7 +41,7 @@ class HistoryDomainEventsTest : public HistoryFixture {
   }
   void expect_valid_history() {
     EXPECT_EQ(repository_errors(repository), "");
-    const auto opened = *store::reader::Repository::open(repository);
+    const auto opened = *open_with_index(repository);
     (void)store::reader::check_history(
         opened, [](const store::reader::Finding& finding) { ADD_FAILURE() << finding.message; });
     EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));

@@ -79,7 +79,7 @@ class HistoryIndexTest : public HistoryFixture {
   }
   /// Runs every kind of query and returns the results as text.
   [[nodiscard]] std::string query_results() {
-    const auto opened = reader::Repository::open(repository);
+    const auto opened = open_with_index(repository);
     const store::ObjectId head = *opened->main_head();
     std::string text;
     const auto log = [&](const std::string& label, const reader::LogFilter& filter) {
@@ -183,7 +183,7 @@ TEST_F(HistoryIndexTest, FindsChangesNotListedInCommitMessage) {
   for (OwnedChange& change : changes) change.kind = store::ChangeKind::kRemove;
   scenario.commit(changes, store::CommitKind::kTransaction);
   flush();
-  const auto opened = reader::Repository::open(repository);
+  const auto opened = open_with_index(repository);
   std::vector<Seq> seqs;
   const auto result =
       reader::walk_log(*opened, *opened->main_head(), path_filter(path), [&](const auto& entry) {

@@ -121,7 +121,7 @@ class HistoryOverQuotaTest : public HistoryFixture {
   void expect_valid_history() {
     EXPECT_EQ(repository_errors(repository), "");
     std::string found;
-    const auto opened = store::reader::Repository::open(repository);
+    const auto opened = open_with_index(repository);
     ASSERT_TRUE(opened);
     (void)store::reader::check_history(
         *opened, [&](const store::reader::Finding& finding) { found += finding.message; });

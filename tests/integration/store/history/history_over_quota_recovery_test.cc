@@ -94,7 +94,7 @@ TEST_F(HistoryOverQuotaTest, ReadersFindChangesInAggregateCommit) {
   scenario.write("/tool/x", "meanwhile");
   const Seq dom0_seq = scenario.last_seq();
   flush_aggregate();
-  const auto opened = *reader::Repository::open(repository);
+  const auto opened = *open_with_index(repository);
   const auto head = *opened.main_head();
   const auto subjects_for = [&](const std::string& path) {
     std::vector<std::string> subjects;

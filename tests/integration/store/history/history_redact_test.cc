@@ -140,6 +140,45 @@ TEST_F(HistoryRedactTest, CredentialsAreRemovedFromObjectsRollupsAndTheIndex) {
   expect_valid_history();
 }
 
+// Regression test. The name remained in subjects, and in the names and snapshots of crash pins.
+TEST_F(HistoryRedactTest, Bug_VmNameIsRemovedEverywhere) {
+  max_size = 1U << 20U;
+  reopen();
+  scenario.write("/local/domain/5/name", kSecret);
+  scenario.write("/local/domain/6/name", std::string("a\" (dom7) ") + kSecret + " b");
+  scenario.write("/local/domain/8/name", kSecret + std::string(60, 'x'));
+  for (const DomId domid : {DomId{5}, DomId{6}, DomId{8}}) {
+    const std::string home = "/local/domain/" + std::to_string(domid);
+    scenario.state(INTRODUCED);
+    scenario.write(home + "/data/x", "1", domid);
+    scenario.write(home + "/device/vif/0/state", "1");
+    scenario.commit(scenario.write_changes(scenario.tree(), home + "/data/y", "2"),
+                    store::CommitKind::kMerge, domid, scenario.last_seq() - 1);
+    scenario.state(CRASHED);
+  }
+  // Continue until a pin has its own copy of the commits.
+  const auto has_copy = [this] {
+    return shell("grep -qs '^pinned crash-" + std::string(kSecret) + "' " + repository +
+                 "/objects/pack/*.keep")
+               .status == 0;
+  };
+  for (int i = 0; i < 100 && !has_copy(); ++i) {
+    for (int k = 0; k < 20; ++k) scenario.write("/filler", std::to_string(k) + std::string(900, 'f'));
+    flush();
+  }
+  ASSERT_TRUE(has_copy());
+  const std::size_t pins = lines(git_ok(repository, "for-each-ref refs/pinned")).size();
+  ASSERT_TRUE(writer->redact_history("/local/domain/*/name"));
+  rewrite();
+  reopen();
+  while (writer->maintain().value()) continue;  // Rebuilds the index.
+  EXPECT_EQ(objects_with_secret(), "0\n");
+  EXPECT_EQ(shell("cd " + repository + " && grep -ral hunter2 .; find . -name '*hunter2*'").text, "");
+  EXPECT_EQ(lines(git_ok(repository, "for-each-ref 'refs/pinned/crash-dom*'")).size(), pins);
+  EXPECT_NE(log("--all --format=%s").find("dom5: shutdown crash\n"), std::string::npos);
+  expect_valid_history();
+}
+
 // Regression test. If a history starts with a snapshot, `main`, `rollup/1m` and `rollup/1h` share
 // their root commit. After redaction, that commit was deleted together with the first epoch.
 TEST_F(HistoryRedactTest, Bug_RollupRootSurvivesExpiryOfFirstEpoch) {
@@ -303,6 +342,27 @@ TEST(RedactedMessage, RedactsOnlyMatchingValues) {
         "Request: … and 12 more\n", "Request: create /tool/x \"\"\n", "Request:", "Request: \n"}) {
     EXPECT_EQ(redacted("a 3", requests), "a 3" + trailers + requests + "Boot: b\n");
   }
+}
+
+TEST(RedactedMessage, RemovesOnlyHiddenVmNames) {
+  const auto redacted = [](const std::string& subject, const std::string& trailers = "") {
+    const std::string text = store::redacted_message(subject + "\n\nSeq: 7\nDomain: 5\n" + trailers,
+                                                     store::Redaction({"/local/domain/5/name"}));
+    return text.substr(0, text.find('\n'));
+  };
+  EXPECT_EQ(redacted("web1 (dom5): write data/x 1"), "dom5: write data/x 1");
+  EXPECT_EQ(redacted("xl: update 2 nodes of web1 (dom5), 2 of db (dom55)"),
+            "xl: update 2 nodes of dom5, 2 of db (dom55)");
+  EXPECT_EQ(redacted("\"a b\" (dom5): released", "Domain-Event: released\n"), "dom5: released");
+  EXPECT_EQ(redacted("xl: remove \"a b\"… (dom5)", "Request: rm /vm\n"),
+            "dom5: update 1 node under /vm");
+}
+
+TEST(RedactedMessage, HidesValueOfUnlistedRequest) {
+  const std::string message = store::redacted_message(
+      "xl: create /a/b hunter2\n\nSeq: 7\nDomain: 0\nRequest: create+ /a \"\"\nRequest: … and 1 more\n",
+      store::Redaction({"/a/b"}));
+  EXPECT_EQ(message.find("hunter2"), std::string::npos) << message;
 }
 
 TEST(Redaction, AffectsMatchingPathsAndTheirAncestors) {

@@ -70,7 +70,7 @@ class HistorySizeTest : public HistoryFixture {
   }
   // Returns how many times each sequence number appears in the log.
   [[nodiscard]] std::map<Seq, int> logged_seqs() const {
-    const auto opened = reader::Repository::open(repository);
+    const auto opened = open_with_index(repository);
     std::map<Seq, int> seqs;
     const auto result = reader::walk_log(*opened, *opened->main_head(), {}, [&](const auto& entry) {
       if (entry.commit.seq() != 0) ++seqs[entry.commit.seq()];

@@ -46,7 +46,7 @@ class HistorySquashTest : public HistoryFixture {
       }
     }
   }
-  reader::Repository open() { return *reader::Repository::open(repository); }
+  reader::Repository open() { return *open_with_index(repository); }
   std::vector<reader::HistoryCommit> walk(const reader::LogFilter& filter) {
     const auto opened = open();
     std::vector<reader::HistoryCommit> found;

@@ -1,18 +1,12 @@
 // Tests pack compaction directly, including superseded, damaged and missing packs and concurrent
 // readers.
-#include <sys/wait.h>
-#include <unistd.h>
-
-#include <atomic>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
 #include <memory>
 #include <sstream>
-#include <thread>
 
 #include "store/history/format/epochs.hh"
-#include "store/history/git/git_processes.hh"
 #include "store/history/git/pack_merger.hh"
 #include "tests/integration/store/history/packs_fixture.hh"
 #include "tests/support/eventually.hh"
@@ -21,44 +15,25 @@
 namespace vxs::history_test {
 namespace {
 
-// A git process that keeps the repository open until this object is destroyed.
-class LongRunningReader {
- public:
-  explicit LongRunningReader(const std::string& repository)
-      : pipe_(popen(("git -C '" + repository + "' cat-file --batch >/dev/null").c_str(), "w")) {
-    EXPECT_TRUE(support::eventually([&] { return store::is_in_use_by_git(repository); }));
-  }
-  ~LongRunningReader() { pclose(pipe_); }
-  LongRunningReader(const LongRunningReader&) = delete;
-  LongRunningReader& operator=(const LongRunningReader&) = delete;
-
- private:
-  FILE* pipe_;
-};
-
-// Regression test. Continuous compaction caused continuous deletion of packs five minutes later, so
-// any fsck that took longer than the interval between two deletions failed.
-TEST_F(PackCompactionTest, Bug_KeepsSupersededPacksForReadersUntilTimeout) {
-  using std::chrono::seconds;
-  for (const bool reader_exits : {true, false}) {
-    make_packs(8, 200);
-    store::RepositoryFiles files(*env, repository, false);
-    auto objects = store::ObjectStore::open(repository);
-    ASSERT_TRUE(objects);
-    store::PackCompactor compactor(files, *objects);
-    ASSERT_TRUE(compactor.open());
-    while (*compactor.step()) continue;
-    const std::size_t total_packs = packs_on_disk(repository);
-    const auto due = store::PackCompactor::Clock::now() + store::PackCompactor::kGracePeriod;
-    auto reader = std::make_unique<LongRunningReader>(repository);
-    EXPECT_FALSE(*compactor.step(due));
-    EXPECT_EQ(packs_on_disk(repository), total_packs);
-    if (reader_exits) reader.reset();
-    EXPECT_TRUE(
-        *compactor.step(due + (reader_exits ? seconds(1) : store::PackCompactor::kMaxReaderWait)));
-    EXPECT_EQ(packs_on_disk(repository), compactor.pack_count());
-    reopen();
-  }
+// Regression test. Any local user could postpone the deletion of packs, and thus lift the size
+// limit, with a process whose name started with "git" and whose arguments named the repository.
+TEST_F(PackCompactionTest, Bug_NoProcessExtendsGracePeriod) {
+  make_packs(8, 200);
+  StandaloneCompactor packs(*env, repository);
+  while (*packs.compactor.step()) continue;
+  const std::size_t total_packs = packs_on_disk(repository);
+  const std::string impostor = scratch.path() + "/git-x";
+  std::filesystem::create_symlink("/bin/sh", impostor);
+  const std::string started = scratch.path() + "/started";
+  FILE* const process =
+      popen((impostor + " -c ': >" + started + "; read line' " + repository).c_str(), "w");
+  EXPECT_TRUE(support::eventually([&] { return std::filesystem::exists(started); }));
+  const auto now = store::PackCompactor::Clock::now();
+  EXPECT_FALSE(*packs.compactor.step(now));
+  EXPECT_EQ(packs_on_disk(repository), total_packs);
+  EXPECT_TRUE(*packs.compactor.step(now + store::PackCompactor::kGracePeriod));
+  EXPECT_EQ(packs_on_disk(repository), packs.compactor.pack_count());
+  pclose(process);
 }
 
 // Compaction copies each byte once per size tier. A flood of writes can pass through all tiers
@@ -92,9 +67,8 @@ TEST_F(PackCompactionTest, Bug_DoesNotMergeCompactedPackWithLowerTier) {
   EXPECT_EQ(packs_on_disk(repository), 2U * 24U + 2U);
 }
 
-// Regression test. The one-hour wait for readers restarted whenever the repository was opened,
-// which happens every two seconds if the disk is full.
-TEST_F(PackCompactionTest, Bug_ReaderTimeoutSurvivesReopen) {
+// The repository is opened every two seconds if the disk is full.
+TEST_F(PackCompactionTest, RemovesPacksWhoseGracePeriodEndedBeforeOpen) {
   make_packs(8, 200);
   writer.reset();
   StandaloneCompactor packs(*env, repository);
@@ -109,28 +83,9 @@ TEST_F(PackCompactionTest, Bug_ReaderTimeoutSurvivesReopen) {
     updated += name + ' ' + std::to_string(deadline - 7200) + '\n';
   }
   ASSERT_TRUE(packs.files.write_state("obsolete", updated));
-  const LongRunningReader reader(repository);
   ASSERT_TRUE(packs.compactor.open());
   EXPECT_TRUE(*packs.compactor.remove_expired());
   EXPECT_EQ(packs_on_disk(repository), packs.compactor.pack_count());
-}
-
-// A process can exit after its /proc file has been opened and before it is read.
-TEST_F(PackCompactionTest, Bug_ReaderScanToleratesExitingProcesses) {
-  std::atomic<bool> done = false;
-  std::thread forker([&] {
-    while (!done) {
-      const pid_t child = fork();
-      if (child == 0) _exit(0);
-      waitpid(child, nullptr, 0);
-    }
-  });
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(1);
-  while (std::chrono::steady_clock::now() < deadline) {
-    EXPECT_FALSE(store::is_in_use_by_git(repository));
-  }
-  done = true;
-  forker.join();
 }
 
 // Compaction needs space for both the old and the new packs. Without enough free space it must not

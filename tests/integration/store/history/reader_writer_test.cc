@@ -95,7 +95,7 @@ TEST_F(WriterRoundTripTest, Bug_ResolvesTimesAfterClockStepsBack) {
     scenario.write("/a", std::to_string(scenario.last_seq() + 1)).commit.time_us = time * 1'000'000;
   }
   flush();
-  const auto repo = *reader::Repository::open(repository);
+  const auto repo = *open_with_index(repository);
   const auto seq_at = [&](std::int64_t time) {
     const auto id = reader::resolve_revision(
         repo, {reader::Revision::Kind::kTime, 0, time * 1'000'000, time * 1'000'000 + 999'999, ""});
@@ -120,7 +120,7 @@ TEST_F(WriterRoundTripTest, Bug_ResolvesTimesAfterClockStepsBack) {
 TEST_F(WriterRoundTripTest, DistinguishesTimesWithinOneSecond) {
   for (int i = 0; i < 12; ++i) scenario.write("/a", std::to_string(i));
   flush();
-  const auto repo = *reader::Repository::open(repository);
+  const auto repo = *open_with_index(repository);
   const std::int64_t second = scenario.records().front().commit.time_us / 1'000'000;
   const auto revision = [](std::int64_t time_us) {
     return *reader::parse_simple_revision(reader::format_utc_time(time_us));
@@ -160,7 +160,7 @@ TEST_F(WriterRoundTripTest, Bug_RevisionInsideGapIsNotFound) {
   ASSERT_TRUE(writer->add_snapshot(scenario.tree(), after, 1'700'000'100'000'000, before + 1, after,
                                    after - before, "disk full"));
   flush();
-  const auto repo = *reader::Repository::open(repository);
+  const auto repo = *open_with_index(repository);
   const auto resolve_seq = [&](Seq seq) {
     return reader::resolve_revision(repo, {reader::Revision::Kind::kSeq, seq, 0, 0, ""});
   };
@@ -176,7 +176,7 @@ TEST_F(WriterRoundTripTest, Bug_RevisionInsideGapIsNotFound) {
 TEST_F(WriterRoundTripTest, EveryRevisionMatchesModel) {
   record_images = true;
   write_random(300);
-  const auto repo = reader::Repository::open(repository);
+  const auto repo = open_with_index(repository);
   ASSERT_TRUE(repo) << repo.error().message;
   std::size_t compared = 0;
   for (const auto& [seq, image] : images) {
@@ -195,7 +195,7 @@ TEST_F(WriterRoundTripTest, EveryRevisionMatchesModel) {
 
 TEST_F(WriterRoundTripTest, PathLogMatchesGitPlusPermissionChanges) {
   write_random(600);
-  const auto repo = reader::Repository::open(repository);
+  const auto repo = open_with_index(repository);
   ASSERT_TRUE(repo);
   const auto head = repo->main_head();
   const auto tree = reader::read_commit_head(*repo, *head)->tree;
@@ -243,7 +243,7 @@ TEST_F(WriterRoundTripTest, PathLogMatchesGitPlusPermissionChanges) {
 
 TEST_F(WriterRoundTripTest, FsckFindsNoProblems) {
   write_random(500);
-  const auto repo = reader::Repository::open(repository);
+  const auto repo = open_with_index(repository);
   ASSERT_TRUE(repo);
   const auto counts = reader::check_history(
       *repo, [](const reader::Finding& finding) { ADD_FAILURE() << finding.message; });
@@ -255,7 +255,7 @@ TEST_F(WriterRoundTripTest, LogFollowsChildrenAcrossBucketSplit) {
   for (int i = 0; i < 520; ++i) scenario.write("/many/n" + std::to_string(i), "v");
   scenario.write("/many/n3", "again");
   flush();
-  const auto repo = reader::Repository::open(repository);
+  const auto repo = open_with_index(repository);
   ASSERT_TRUE(repo);
   std::vector<Seq> seqs;
   const auto status =

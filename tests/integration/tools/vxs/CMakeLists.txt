@@ -4,6 +4,7 @@ vxs_test(vxs_integration_test
     command_line_test.cc
     commands_test.cc
     daemon_test.cc
+    damage_test.cc
     diagnosis_test.cc
     evidence_test.cc
     fixture.cc

@@ -30,7 +30,7 @@ class QueryLatencyTest : public ::testing::Test {
     std::string command_line = "vxs";
     for (const std::string& argument : arguments) command_line += ' ' + argument;
     SCOPED_TRACE(command_line);
-    arguments.insert(arguments.begin(), {"--repository", repository});
+    arguments.insert(arguments.begin(), {"--repository", repository, "--trust-index"});
     const double before = children_cpu_ms();
     const test::VxsResult outcome = test::run_vxs(arguments);
     const double cpu_ms = children_cpu_ms() - before;

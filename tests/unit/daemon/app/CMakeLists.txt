@@ -3,6 +3,7 @@ vxs_test(app_test
     guest_test.cc
     history_continuity_test.cc
     incident_file_test.cc
+    markers_test.cc
     poison_reports_test.cc
     reconfigure_test.cc
   LINK vxs_app_startup vxs_test_support

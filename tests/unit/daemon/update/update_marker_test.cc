@@ -39,13 +39,27 @@ TEST(UpdateMarker, RecordsFailureReasonOnlyBeforeTakeover) {
   auto marker = sample();
   const auto fd = marker.write();
   UpdateMarker::record_failure(fd.get(), std::string(5000, 'x'));
-  EXPECT_EQ(UpdateMarker::read(fd.get())->text, std::string(895, 'x'))
+  EXPECT_EQ(UpdateMarker::read(fd.get())->text, std::string(878, 'x'))
       << "a long reason should be truncated";
   marker.stage = UpdateMarker::Stage::kTakenOver;
   marker.text = "OK";
   ASSERT_TRUE(marker.write_to(fd.get()));
   UpdateMarker::record_failure(fd.get(), "too late");
   EXPECT_EQ(UpdateMarker::read(fd.get())->text, "OK");
+}
+
+TEST(UpdateMarker, VerifiesChecksumUnlessEarlierVersionWroteMarker) {
+  constexpr off_t kSeqOffset = 32;
+  const auto fd = sample().write();
+  const auto seq_after_writing = [&](Seq seq) {
+    EXPECT_EQ(::pwrite(fd.get(), &seq, sizeof seq, kSeqOffset), 8);
+    return UpdateMarker::read(fd.get()).value_or(UpdateMarker{}).seq;
+  };
+  EXPECT_EQ(seq_after_writing(sample().seq ^ 0x100), sample().seq);
+  EXPECT_EQ(seq_after_writing(sample().seq ^ 0x300), 0U);
+  const std::string padding(17, '\0');
+  ASSERT_EQ(::pwrite(fd.get(), padding.data(), padding.size(), 1024 - 17), 17);
+  EXPECT_EQ(seq_after_writing(77), 77U);
 }
 
 TEST(UpdateMarker, RejectsInvalidFiles) {

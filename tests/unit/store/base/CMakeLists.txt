@@ -2,6 +2,7 @@ vxs_test(base_test
   SOURCES
     byte_size_test.cc
     bytes_test.cc
+    checksum_line_test.cc
     crc32c_test.cc
     keep_free_test.cc
     numbers_test.cc
