@@ -418,8 +418,9 @@ bool HistoryThread::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   const std::uint64_t missing =
       snapshot.seq >= gap_from ? (snapshot.seq - gap_from + 1) % store::kSeqJump : 0;
   const bool is_import = !is_repair && snapshot.seq == start_info_.imported_seq;
-  const Gap gap = is_import ? Gap{"state imported from another Xenstore daemon", 0}
-                  : is_repair ? Gap{"the repository was damaged", 0} : explain_gap(from, missing);
+  const Gap gap = is_import   ? Gap{"state imported from another Xenstore daemon", 0}
+                  : is_repair ? Gap{"the repository was damaged", 0}
+                              : explain_gap(from, missing);
   // A history that begins with an import has no gap.
   const bool has_gap = !is_import || !is_first_commit;
   const auto added =
@@ -429,7 +430,8 @@ bool HistoryThread::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   if (!added) return fail(added.error());
   if (!publish(writer)) return false;
   hooks_.log(false, is_import || is_repair
-                        ? fmt::format("history: recorded the {} state at #{}", is_import ? "imported" : "current", snapshot.seq)
+                        ? fmt::format("history: recorded the {} state at #{}",
+                                      is_import ? "imported" : "current", snapshot.seq)
                         : fmt::format("history: recorded #{}..#{} as a single gap commit ({})",
                                       gap_from, snapshot.seq, gap.reason));
   start_info_.resync_from = 0;
@@ -486,8 +488,9 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
     // Read the flag first, so that the batch includes every record appended before the stop
     // request.
     const bool stopping = is_stopping();
-    const auto batch_result =
-        !skip_reason_.empty() || writer.needs_snapshot() ? BatchResult::kGap : read_records(writer, *tail, scheduler);
+    const auto batch_result = !skip_reason_.empty() || writer.needs_snapshot()
+                                  ? BatchResult::kGap
+                                  : read_records(writer, *tail, scheduler);
     if (!batch_result) return fail(batch_result.error());
     if (aborted_.load(std::memory_order_relaxed)) return true;
     const bool is_final = (stopping && *batch_result == BatchResult::kEnd) ||

@@ -127,6 +127,15 @@ groups:
           summary: Low disk space for the Xenstore history on {{ $labels.instance }}
           description: Free space on that filesystem, or the history will be suspended.
 
+      - alert: XenstoreHistoryDamaged
+        expr: vxenstored_problem{problem="history-damaged"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: The Xenstore history on {{ $labels.instance }} was damaged
+          description: >-
+            New changes are still recorded. Check the disk, then delete the directory that `vxs
+            status` names.
+
       - alert: XenstoreUnsupervised
         expr: vxenstored_problem{problem="unsupervised"} == 1
         for: 1m

@@ -19,8 +19,8 @@ std::string shutdown_marker_path(const std::string& state_dir) {
 }  // namespace
 
 Result<void> ShutdownMarker::write(Env& env, const std::string& state_dir) const {
-  VXS_TRY(
-      write_file(env, shutdown_marker_path(state_dir), with_checksum(fmt::format("{} {}\n", last_seq, boot_id))));
+  VXS_TRY(write_file(env, shutdown_marker_path(state_dir),
+                     with_checksum(fmt::format("{} {}\n", last_seq, boot_id))));
   return env.sync_directory(state_dir);
 }
 

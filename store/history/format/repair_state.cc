@@ -26,10 +26,9 @@ Result<std::optional<RepairState>> RepairState::read(RepositoryFiles& files) {
 }
 
 Result<void> RepairState::write(RepositoryFiles& files) const {
-  return files.write_state(kFile, std::to_string(seq) + (is_due ? " 1" : " 0") +
-                                      (has_set_aside ? " 1 " : " 0 ") +
-                                      std::to_string(static_cast<int>(suspect)) + ' ' + cause +
-                                      '\n');
+  return files.write_state(
+      kFile, std::to_string(seq) + (is_due ? " 1" : " 0") + (has_set_aside ? " 1 " : " 0 ") +
+                 std::to_string(static_cast<int>(suspect)) + ' ' + cause + '\n');
 }
 
 }  // namespace vxs::store

@@ -180,7 +180,8 @@ Result<void> RepositoryFiles::write_keep_file(const std::string& name,
 }
 
 Result<void> RepositoryFiles::set_pack_group(const std::string& name, std::string_view pack_group) {
-  return replace_file("objects/pack/" + name + ".keep", with_checksum(std::string(pack_group) + '\n'));
+  return replace_file("objects/pack/" + name + ".keep",
+                      with_checksum(std::string(pack_group) + '\n'));
 }
 
 Result<std::string> RepositoryFiles::read_pack_group(const std::string& name) {

@@ -132,7 +132,8 @@ struct ChainPosition {
 Result<ChainPosition> find_position(const Repository& repository, const ObjectId& id) {
   ChainPosition position;
   const auto main = repository.main_head();
-  if (!main || *main == id || !repository.trusts_index() || ::access(index_directory(repository).c_str(), F_OK) != 0)
+  if (!main || *main == id || !repository.trusts_index() ||
+      ::access(index_directory(repository).c_str(), F_OK) != 0)
     return position;
   const auto commit = VXS_TRY(read_commit_head(repository, id));
   const auto visit_part = [&](const IndexPart& part, std::size_t, const CommitIdLookup& id_of) {

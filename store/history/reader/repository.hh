@@ -31,7 +31,8 @@ class Repository {
   /// Opens the bare repository at `path`. Its `config` file is never read, because the repository
   /// may be an untrusted copy and a Git configuration can name programs to run. Errors: kIo
   /// (missing, not a repository, permission denied, or an unsupported layout version).
-  [[nodiscard]] static Result<Repository> open(const std::string& path, Index index = Index::kIgnored);
+  [[nodiscard]] static Result<Repository> open(const std::string& path,
+                                               Index index = Index::kIgnored);
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   [[nodiscard]] bool trusts_index() const noexcept { return index_ == Index::kTrusted; }

@@ -15,7 +15,8 @@ namespace vxs::store {
 
 /// Returns `message` with `<redacted>` in place of the values that `redaction` hides or masks. If
 /// the subject could reveal one of them, it is replaced by a count of the changed nodes. A hidden
-/// VM name is removed from the subject. For a merge, `branch` is the original message of the transaction's commit; otherwise it is empty.
+/// VM name is removed from the subject. For a merge, `branch` is the original message of the
+/// transaction's commit; otherwise it is empty.
 [[nodiscard]] std::string redacted_message(std::string_view message, const Redaction& redaction,
                                            std::string_view branch = {});
 

@@ -60,7 +60,7 @@ Result<std::string> MainBranch::load_head(const ObjectId& id) {
   const Seq seq = commit ? newest_seq_trailer(commit->message) : 0;
   if (seq == 0)
     return rejected("invalid commit " + id.hex() +
-                   " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
+                    " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   head_ = {id, commit->tree, seq, commit->committer_time};
   window_->push({seq, head_.commit, head_.tree, first_seq_trailer(commit->message, seq)});
   return std::string(boot_id_trailer(commit->message));

@@ -100,7 +100,9 @@ class HistoryWriter {
   /// Returns true if the previous writer crashed with an unwritten aggregate commit. Until
   /// recover_aggregate() is called, the tree lacks those changes and records are applied on a
   /// best-effort basis.
-  [[nodiscard]] bool has_lost_aggregate() const noexcept { return !needs_snapshot_ && commits_->has_lost_aggregate(); }
+  [[nodiscard]] bool has_lost_aggregate() const noexcept {
+    return !needs_snapshot_ && commits_->has_lost_aggregate();
+  }
   /// Replaces the lost aggregate commit with a snapshot. `tree` and `domains` are the state after
   /// record `seq`. Must be called after adding all records up to `seq` and before adding any later
   /// one.

@@ -61,7 +61,8 @@ auto branch_and_dependents(Tier tier) {
 
 std::string as_one_line(std::string_view text) {
   std::string line(text.substr(0, kMaxFindingBytes));
-  std::ranges::replace_if(line, [](char c) { return c < ' ' || c > '~'; }, '?');
+  std::ranges::replace_if(
+      line, [](char c) { return c < ' ' || c > '~'; }, '?');
   return line;
 }
 
@@ -135,7 +136,8 @@ Result<void> Repair::request(std::string_view cause, Suspect suspect) {
   if (is_due()) return {};
   RepairState next = state_.value_or(RepairState{.suspect = suspect});
   if (state_) {
-    next.suspect = next.suspect == Suspect::kNothing ? Suspect::kCurrentEpoch : Suspect::kEverything;
+    next.suspect =
+        next.suspect == Suspect::kNothing ? Suspect::kCurrentEpoch : Suspect::kEverything;
   }
   next.is_due = true;
   next.cause = as_one_line(cause);

@@ -76,7 +76,8 @@ std::string fsck_errors(const std::string& repository) {
   for (bool was_pack_deleted = true; was_pack_deleted;) {
     std::vector<std::filesystem::path> files;
     std::error_code ignored;
-    for (const auto& file : std::filesystem::directory_iterator(repository + "/objects/pack", ignored)) {
+    for (const auto& file :
+         std::filesystem::directory_iterator(repository + "/objects/pack", ignored)) {
       files.push_back(file.path());
     }
     fsck = git(repository, "fsck --full --strict --no-progress --no-dangling");

@@ -89,12 +89,15 @@ int run(Context& context, const RedactOptions& options) {
   }
   if (!context.json()) {
     const auto daemon = client::query_daemon_status(location->socket);
-    const std::string journal = journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
-    const std::string deleted = has_damaged_history
-        ? "The commits that were set aside in " + damaged + " have been deleted.\n" : "";
+    const std::string journal =
+        journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
+    const std::string deleted = has_damaged_history ? "The commits that were set aside in " +
+                                                          damaged + " have been deleted.\n"
+                                                    : "";
     context.out.write(fmt::format(kCompletionMessage, fmt::arg("subject", subject),
-                                  fmt::arg("history", location->history_dir), fmt::arg("damaged", deleted),
-                                  fmt::arg("journal", journal), fmt::arg("state", location->state_dir)));
+                                  fmt::arg("history", location->history_dir),
+                                  fmt::arg("damaged", deleted), fmt::arg("journal", journal),
+                                  fmt::arg("state", location->state_dir)));
   }
   return kExitOk;
 }

@@ -34,7 +34,8 @@ Result<reader::Repository> open_history(const Context& context) {
   git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
   using Index = reader::Repository::Index;
   const bool is_trusted = location.is_own_history || context.common.trust_index;
-  return reader::Repository::open(location.history_dir, is_trusted ? Index::kTrusted : Index::kIgnored);
+  return reader::Repository::open(location.history_dir,
+                                  is_trusted ? Index::kTrusted : Index::kIgnored);
 }
 
 std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitHead& head) {

@@ -211,9 +211,8 @@ TEST_F(HistoryDamageTest, SetsAsideOnlyCurrentEpochAndKeepsItReadable) {
   EXPECT_FALSE(writer->add(scenario.records().back().view(changes)));
   EXPECT_FALSE(writer->add_snapshot(scenario.tree(), old_seq - 1, 0, 0, 0, 0, "older state"));
   expect_history_continues();
-  EXPECT_THAT(log("--all --format=%s"),
-              testing::HasSubstr("gap: changes may be missing (#96..#" +
-                                 std::to_string(old_seq + 2) + ")"));
+  EXPECT_THAT(log("--all --format=%s"), testing::HasSubstr("gap: changes may be missing (#96..#" +
+                                                           std::to_string(old_seq + 2) + ")"));
   EXPECT_TRUE(has_ref("refs/epochs/31") && has_ref("refs/epochs/95"));
   EXPECT_TRUE(has_ref("refs/pinned/early"));
   EXPECT_FALSE(has_ref("refs/pinned/late"));
@@ -222,23 +221,22 @@ TEST_F(HistoryDamageTest, SetsAsideOnlyCurrentEpochAndKeepsItReadable) {
   EXPECT_EQ(git_ok(aside(), "rev-parse main refs/pinned/late"),
             old_head.hex() + '\n' + old_head.hex() + '\n');
   EXPECT_EQ(git(aside(), "rev-list --objects main").status, 0);
-  EXPECT_TRUE(store::reader::Repository::open(aside())->object(id_of("refs/epochs/31"),
-                                                                GIT_OBJECT_COMMIT));
+  EXPECT_TRUE(
+      store::reader::Repository::open(aside())->object(id_of("refs/epochs/31"), GIT_OBJECT_COMMIT));
 }
 
 TEST_F(HistoryDamageTest, ContinuesAfterFilesAreOverwrittenOrDeleted) {
-  const std::vector<std::vector<std::string>> cases{
-      {"refs/heads/main"},
-      {"refs/heads/main", "vxenstored/last-seq"},
-      {"refs/heads/rollup/1m"},
-      {"refs/heads/rollup/1h"},
-      {"refs/epochs/63"},
-      {"refs/pinned/early"},
-      {"packed-refs"},
-      {"vxenstored/rollup-1m"},
-      {"vxenstored/over-quota"},
-      {"vxenstored/obsolete"},
-      {packs_of("rollup/1m").at(0) + ".keep"}};
+  const std::vector<std::vector<std::string>> cases{{"refs/heads/main"},
+                                                    {"refs/heads/main", "vxenstored/last-seq"},
+                                                    {"refs/heads/rollup/1m"},
+                                                    {"refs/heads/rollup/1h"},
+                                                    {"refs/epochs/63"},
+                                                    {"refs/pinned/early"},
+                                                    {"packed-refs"},
+                                                    {"vxenstored/rollup-1m"},
+                                                    {"vxenstored/over-quota"},
+                                                    {"vxenstored/obsolete"},
+                                                    {packs_of("rollup/1m").at(0) + ".keep"}};
   for (const auto& names : cases) {
     SCOPED_TRACE(names.back());
     restore();
@@ -280,14 +278,15 @@ TEST_F(HistoryDamageTest, DamageWhileWriterIsOpenRequestsRepair) {
 TEST_F(HistoryDamageTest, RecordThatDoesNotApplySetsNothingAside) {
   const store::ObjectId old_head = id_of("main");
   reopen();
-  const std::vector<store::Change> changes{{.kind = store::ChangeKind::kRemove, .path = "/no/such"}};
+  const std::vector<store::Change> changes{
+      {.kind = store::ChangeKind::kRemove, .path = "/no/such"}};
   const auto result = writer->add(store::CommitRecord{.seq = old_seq + 1, .changes = changes});
   ASSERT_FALSE(result);
   EXPECT_EQ(result.error().code, store::HistoryWriter::kRewritten);
   writer.reset();
   expect_history_continues();
-  EXPECT_EQ(git(repository, "merge-base --is-ancestor " + old_head.hex() + " refs/epochs/127").status,
-            0);
+  EXPECT_EQ(
+      git(repository, "merge-base --is-ancestor " + old_head.hex() + " refs/epochs/127").status, 0);
   EXPECT_FALSE(std::filesystem::exists(aside() + "/objects"));
 }
 
@@ -300,7 +299,8 @@ TEST_F(HistoryDamageTest, RepairResumesAfterCrashAtAnyStep) {
     flip(pack, 40);
     FailingEnv failing(*env);
     failing.fail_at(fail_index, 1'000'000);
-    store::HistoryOptions options{.repository = repository, .host = "h", .boot_id = "b", .version = "0"};
+    store::HistoryOptions options{
+        .repository = repository, .host = "h", .boot_id = "b", .version = "0"};
     adjust_options(options);
     (void)store::open_history_writer(failing, options);
     reached_end = failing.operations() <= fail_index;

@@ -149,12 +149,12 @@ TEST_F(HistoryRedactTest, Bug_VmNameIsRemovedEverywhere) {
   scenario.write("/local/domain/8/name", kSecret + std::string(60, 'x'));
   for (const DomId domid : {DomId{5}, DomId{6}, DomId{8}}) {
     const std::string home = "/local/domain/" + std::to_string(domid);
-    scenario.state(INTRODUCED);
+    scenario.state(store::DomainIntroduced{.domid = domid, .incarnation = domid});
     scenario.write(home + "/data/x", "1", domid);
     scenario.write(home + "/device/vif/0/state", "1");
     scenario.commit(scenario.write_changes(scenario.tree(), home + "/data/y", "2"),
                     store::CommitKind::kMerge, domid, scenario.last_seq() - 1);
-    scenario.state(CRASHED);
+    scenario.state(store::DomainShutdown{.domid = domid, .seen = true, .reason = 3});
   }
   // Continue until a pin has its own copy of the commits.
   const auto has_copy = [this] {
@@ -163,7 +163,8 @@ TEST_F(HistoryRedactTest, Bug_VmNameIsRemovedEverywhere) {
                .status == 0;
   };
   for (int i = 0; i < 100 && !has_copy(); ++i) {
-    for (int k = 0; k < 20; ++k) scenario.write("/filler", std::to_string(k) + std::string(900, 'f'));
+    for (int k = 0; k < 20; ++k)
+      scenario.write("/filler", std::to_string(k) + std::string(900, 'f'));
     flush();
   }
   ASSERT_TRUE(has_copy());
@@ -173,7 +174,8 @@ TEST_F(HistoryRedactTest, Bug_VmNameIsRemovedEverywhere) {
   reopen();
   while (writer->maintain().value()) continue;  // Rebuilds the index.
   EXPECT_EQ(objects_with_secret(), "0\n");
-  EXPECT_EQ(shell("cd " + repository + " && grep -ral hunter2 .; find . -name '*hunter2*'").text, "");
+  EXPECT_EQ(shell("cd " + repository + " && grep -ral hunter2 .; find . -name '*hunter2*'").text,
+            "");
   EXPECT_EQ(lines(git_ok(repository, "for-each-ref 'refs/pinned/crash-dom*'")).size(), pins);
   EXPECT_NE(log("--all --format=%s").find("dom5: shutdown crash\n"), std::string::npos);
   expect_valid_history();
@@ -360,7 +362,8 @@ TEST(RedactedMessage, RemovesOnlyHiddenVmNames) {
 
 TEST(RedactedMessage, HidesValueOfUnlistedRequest) {
   const std::string message = store::redacted_message(
-      "xl: create /a/b hunter2\n\nSeq: 7\nDomain: 0\nRequest: create+ /a \"\"\nRequest: … and 1 more\n",
+      "xl: create /a/b hunter2\n\nSeq: 7\nDomain: 0\nRequest: create+ /a \"\"\nRequest: … and 1 "
+      "more\n",
       store::Redaction({"/a/b"}));
   EXPECT_EQ(message.find("hunter2"), std::string::npos) << message;
 }

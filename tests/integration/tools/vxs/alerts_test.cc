@@ -153,7 +153,10 @@ std::vector<Scenario> scenarios() {
       {"history disk at the threshold", host_with({{"history-min-free-bytes", "500"}})},
       {"history disk low", host_with({{"history-min-free-bytes", "501"}}), {"history-disk-low"}},
       {"history damaged",
-       host_with({}, [](HealthSnapshot& health) { health.history_damage = {{1, "corrupt pack"}}; }),
+       host_with({},
+                 [](HealthSnapshot& health) {
+                   health.history_damage = {{1, "corrupt pack"}};
+                 }),
        {"history-damaged"}},
       {"history quota",
        host_with({{"history-over-quota-domains", "dom5"}}),
