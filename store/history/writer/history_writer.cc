@@ -116,7 +116,7 @@ Result<void> HistoryWriter::add(const Record& record) {
   const Seq seq = std::visit([](const auto& typed_record) { return typed_record.seq; }, record);
   if (seq <= main_->last_seq()) return {};
   VXS_TRY(repair_on_damage(end_epoch_before(seq)));
-  // If the record does not apply to an intact repository, the snapshot suffices to skip it.
+  // If every file turns out to be intact, the snapshot suffices, because it skips the record.
   return repair_on_damage(commits_->add(record), RepairState::Suspect::kNothing);
 }
 

@@ -27,9 +27,10 @@ class HistoryDamageTest : public HistoryFixture {
       options.max_size = kLimit;
       options.socket = "/run/socket";
     };
-    scenario.time_step_us = 600'000'000;
     reopen();
     for (int i = 0; i < 110; ++i) {
+      // Several records share a minute, so that the rollups do not have the commits of `main`.
+      scenario.time_step_us = i % 3 == 0 ? 1'800'000'000 : 1000;
       scenario.write("/dir/n" + std::to_string(i % 7), "value " + std::to_string(i));
       if (i % 20 == 5) {
         scenario.conflict({{store::ChangeKind::kWrite, "/dir/n0", "x", {}, false}}, 3,
@@ -121,7 +122,8 @@ class HistoryDamageTest : public HistoryFixture {
   void expect_history_continues() {
     warnings.clear();
     for (int attempt = 0;; ++attempt) {
-      if (!writer) ASSERT_NO_FATAL_FAILURE(reopen());
+      if (!writer) reopen();
+      ASSERT_TRUE(writer);
       for (const std::string& warning : writer->take_warnings()) warnings += warning;
       EXPECT_GE(writer->durable_seq(), old_seq);
       EXPECT_EQ(store::newest_history_seq(*env, repository), writer->durable_seq());
@@ -275,19 +277,28 @@ TEST_F(HistoryDamageTest, DamageWhileWriterIsOpenRequestsRepair) {
   EXPECT_EQ(fsck_errors(repository), "");
 }
 
-TEST_F(HistoryDamageTest, RecordThatDoesNotApplySetsNothingAside) {
+TEST_F(HistoryDamageTest, FailureWithoutDamagedFileSetsMoreAsideOnlyIfItRecurs) {
   const store::ObjectId old_head = id_of("main");
-  reopen();
-  const std::vector<store::Change> changes{
-      {.kind = store::ChangeKind::kRemove, .path = "/no/such"}};
-  const auto result = writer->add(store::CommitRecord{.seq = old_seq + 1, .changes = changes});
-  ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().code, store::HistoryWriter::kRewritten);
-  writer.reset();
+  const auto fail_and_reopen = [this] {
+    writer.reset();
+    auto repository_files = files();
+    std::vector<std::string> ignored;
+    store::Repair repair(repository_files, ignored);
+    ASSERT_TRUE(repair.check_files());
+    ASSERT_TRUE(repair.request("a failure", store::RepairState::Suspect::kNothing));
+    reopen();
+    EXPECT_TRUE(writer->needs_snapshot());
+  };
+  fail_and_reopen();
+  EXPECT_EQ(id_of("main"), old_head);
+  fail_and_reopen();
+  EXPECT_EQ(id_of("main"), id_of("rollup/1m"));
+  EXPECT_TRUE(has_ref("refs/epochs/31"));
+  fail_and_reopen();
+  EXPECT_FALSE(has_ref("refs/heads/main"));
+  EXPECT_EQ(git(aside(), "rev-list --objects " + old_head.hex()).status, 0);
   expect_history_continues();
-  EXPECT_EQ(
-      git(repository, "merge-base --is-ancestor " + old_head.hex() + " refs/epochs/127").status, 0);
-  EXPECT_FALSE(std::filesystem::exists(aside() + "/objects"));
+  EXPECT_EQ(fsck_errors(repository), "");
 }
 
 TEST_F(HistoryDamageTest, RepairResumesAfterCrashAtAnyStep) {
