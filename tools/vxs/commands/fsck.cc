@@ -126,7 +126,7 @@ int run(Context& context, const FsckOptions& options) {
   if (!repository) return report(context, repository.error());
   counts = reader::check_history(
       *repository, [&](const reader::Finding& finding) { reporter.add("history", finding); });
-  if (!has_journal && counts.commits == 0) {
+  if (!has_journal && !repository->main_head()) {
     reporter.add(
         "history",
         {"refs/heads/main does not point to a commit; if this is a copy, its refs may be missing",

@@ -66,10 +66,9 @@ TEST(UpdateMarker, RejectsInvalidFiles) {
   EXPECT_FALSE(UpdateMarker::read(-1).has_value());
   const Descriptor empty(::memfd_create("empty", MFD_CLOEXEC));
   EXPECT_FALSE(UpdateMarker::read(empty.get()).has_value());
-  const auto fd = sample().write();
-  const std::uint32_t stage = 9;
-  ASSERT_EQ(::pwrite(fd.get(), &stage, sizeof stage, 12), 4);
-  EXPECT_FALSE(UpdateMarker::read(fd.get()).has_value());
+  UpdateMarker marker = sample();
+  marker.stage = static_cast<UpdateMarker::Stage>(9);
+  EXPECT_FALSE(UpdateMarker::read(marker.write().get()).has_value());
 }
 
 }  // namespace
