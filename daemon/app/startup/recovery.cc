@@ -179,7 +179,7 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
     state_.writes_history = false;
     spdlog::error(
         "cannot read the history in {} ({}), which may be ahead of the journal; history is "
-        "disabled until the next start. Repair it (git fsck) or move it away, then restart",
+        "disabled until the next start. Fix the error or move it away, then restart",
         deps_.config.history_dir(), history_seq.error().message);
     return std::nullopt;
   }
@@ -244,7 +244,7 @@ Result<void> Recovery::recover_from_history() {
   }
   if (state_.journal) return {};
   VXS_TRY(open_journal());
-  state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_;
+  state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_ && !is_renumbered_;
   return {};
 }
 
@@ -259,12 +259,7 @@ void Recovery::remove_new_journal() {
 
 void Recovery::restore_tree_from_history(const history::Snapshot& older) {
   auto restored = deps_.history_program.restore(older, deps_.stats, deps_.perms);
-  if (!restored) {
-    continue_without_history(state_.report.is_fresh ? "starting with an empty store"
-                                                    : "using the older state from the journal",
-                             restored.error().message);
-    return;
-  }
+  if (!restored) return continue_above_history(older, restored.error().message);
   spdlog::warn(
       "{}: restored nodes and permissions from the latest commit in {}; generations start at {}",
       describe_loss(), deps_.config.history_dir(), restored->seq);
@@ -277,6 +272,22 @@ void Recovery::restore_tree_from_history(const history::Snapshot& older) {
 const Result<Seq>& Recovery::last_history_seq() const {
   if (!last_history_seq_) last_history_seq_ = deps_.history_program.newest_seq();
   return *last_history_seq_;
+}
+
+void Recovery::continue_above_history(const history::Snapshot& older, std::string_view error) {
+  const bool is_fresh = state_.report.is_fresh;
+  const std::string_view fallback =
+      is_fresh ? "starting with an empty store" : "using the older state from the journal";
+  const Seq history_seq = last_history_seq().value_or(0);
+  if (history_seq == 0) return continue_without_history(fallback, error);
+  if (is_fresh) {
+    options_.reset_above = history_seq + store::kSeqJump;
+  } else {
+    is_renumbered_ = write_checkpoint(history_seq + store::kSeqJump, older.tree, {}).has_value();
+    if (!is_renumbered_) return continue_without_history(fallback, error);
+  }
+  spdlog::error("{}, and the tree cannot be restored from the history in {} ({}): {}",
+                describe_loss(), deps_.config.history_dir(), error, fallback);
 }
 
 bool Recovery::history_is_from_current_boot() const {
@@ -314,7 +325,7 @@ void Recovery::continue_without_history(std::string_view fallback, std::string_v
   state_.writes_history = false;
   spdlog::error(
       "{}, and the history in {} is unreadable ({}): {}; history is disabled until the next start. "
-      "Repair it (git fsck) or move it away, then restart",
+      "Fix the error or move it away, then restart",
       describe_loss(), deps_.config.history_dir(), error, fallback);
 }
 

@@ -181,6 +181,10 @@ void Follower::send_progress() {
   daemon_.send(report);
 }
 
+void Follower::log_warnings(store::HistoryWriter& writer) {
+  for (const std::string& warning : writer.take_warnings()) daemon_.log(kError, warning);
+}
+
 void Follower::report_progress(store::HistoryWriter& writer) {
   for (const DomId domid : writer.take_newly_over_quota()) {
     daemon_.log(
@@ -192,7 +196,7 @@ void Follower::report_progress(store::HistoryWriter& writer) {
                     domid, format_size(options_.guest_burst_bytes),
                     format_size(options_.guest_bytes_per_day)));
   }
-  for (const std::string& warning : writer.take_warnings()) daemon_.log(kError, warning);
+  log_warnings(writer);
   const store::HistoryStats stats = writer.stats();
   progress_.set_durable_seq(writer.durable_seq());
   progress_.set_is_resynchronised(resync_from_ == 0);
@@ -271,6 +275,7 @@ void Follower::suspend(std::uint64_t shortfall) {
 
 bool Follower::handle_gap(store::HistoryWriter& writer, const store::JournalTail& tail) {
   const Seq from = tail.position();
+  if (writer.needs_snapshot()) return write_gap_commit(writer, from);
   const Seq reset_seq = from == resync_from_ ? 0 : tail.next_reset();
   return reset_seq == 0 ? write_gap_commit(writer, from)
                         : write_reset_commit(writer, from, reset_seq);
@@ -313,15 +318,17 @@ bool Follower::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   const auto received = daemon_.get_snapshot(tree_stats_, perms_);
   if (!received) return fail(received.error());
   const Snapshot& snapshot = *received;
-  if (!skip_reason_.empty() && snapshot.seq < from) return true;  // There are no records to skip.
+  const bool is_repair = writer.needs_snapshot();
+  if (!is_repair && !skip_reason_.empty() && snapshot.seq < from) return true;  // Nothing to skip.
   update_redaction_rules(writer);
   const bool is_first_commit = writer.durable_seq() == 0;
   const Seq gap_from = is_first_commit ? 1 : from;
   const std::uint64_t missing =
       snapshot.seq >= gap_from ? (snapshot.seq - gap_from + 1) % store::kSeqJump : 0;
-  const bool is_import = snapshot.seq == task_.follow().imported_seq();
-  const Gap gap = is_import ? Gap{"state imported from another Xenstore daemon", 0}
-                            : explain_gap(from, missing);
+  const bool is_import = !is_repair && snapshot.seq == task_.follow().imported_seq();
+  const Gap gap = is_import   ? Gap{"state imported from another Xenstore daemon", 0}
+                  : is_repair ? Gap{"the repository was damaged", 0}
+                              : explain_gap(from, missing);
   // A history that begins with an import has no gap.
   const bool has_gap = !is_import || !is_first_commit;
   const auto added =
@@ -329,8 +336,9 @@ bool Follower::write_gap_commit(store::HistoryWriter& writer, Seq from) {
                           snapshot.seq, gap.records, gap.reason, domain_instances(snapshot.system));
   if (!added) return fail(added.error());
   if (!publish(writer)) return false;
-  daemon_.log(kInfo, is_import
-                         ? fmt::format("history: recorded the imported state at #{}", snapshot.seq)
+  daemon_.log(kInfo, is_import || is_repair
+                         ? fmt::format("history: recorded the {} state at #{}",
+                                       is_import ? "imported" : "current", snapshot.seq)
                          : fmt::format("history: recorded #{}..#{} as a single gap commit ({})",
                                        gap_from, snapshot.seq, gap.reason));
   resync_from_ = 0;
@@ -378,7 +386,9 @@ bool Follower::run_writer() {
     progress_.set_state(pb::Progress::STATE_FAILING);  // Cleared by the first successful write.
     send_progress();
   }
-  return follow(**writer);
+  const bool is_finished = follow(**writer);
+  log_warnings(**writer);
+  return is_finished;
 }
 
 bool Follower::publish(store::HistoryWriter& writer) {
@@ -450,8 +460,9 @@ bool Follower::follow(store::HistoryWriter& writer) {
     if (!recover_lost_aggregate(writer, *tail, scheduler)) return false;
     writer.set_lag(scheduler.lag().count());
     execute_command(writer);
-    const auto batch_result =
-        !skip_reason_.empty() ? BatchResult::kGap : read_records(writer, *tail, scheduler);
+    const auto batch_result = !skip_reason_.empty() || writer.needs_snapshot()
+                                  ? BatchResult::kGap
+                                  : read_records(writer, *tail, scheduler);
     if (!batch_result) return fail(batch_result.error());
     const bool is_final = (stopping_ && *batch_result == BatchResult::kEnd) ||
                           (*batch_result == BatchResult::kMore && is_too_far_behind(*tail));

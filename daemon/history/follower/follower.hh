@@ -85,6 +85,7 @@ class Follower {
 
   /// Logs quota warnings and passes the writer's progress and statistics to the daemon.
   void report_progress(store::HistoryWriter& writer);
+  void log_warnings(store::HistoryWriter& writer);
   void send_progress();
   [[nodiscard]] bool failing() const { return progress_.state() != pb::Progress::STATE_WRITING; }
   [[nodiscard]] bool suspended() const {

@@ -126,7 +126,7 @@ int run(Context& context, const FsckOptions& options) {
   if (!repository) return report(context, repository.error());
   counts = reader::check_history(
       *repository, [&](const reader::Finding& finding) { reporter.add("history", finding); });
-  if (!has_journal && counts.commits == 0) {
+  if (!has_journal && !repository->main_head()) {
     reporter.add(
         "history",
         {"refs/heads/main does not point to a commit; if this is a copy, its refs may be missing",
@@ -141,8 +141,8 @@ Command fsck_command() {
   Command command(
       "fsck",
       "Check the integrity of the journal and the history\n\n"
-      "Reads the journal as the daemon does at start-up and verifies every reachable object in the "
-      "history. Changes nothing. Exits with status 1 if it finds a problem.");
+      "Reads the journal as the daemon does at start-up and verifies every ref, object and index "
+      "file of the history. Changes nothing. Exits with status 1 if it finds a problem.");
   FsckOptions& options = command.runs<FsckOptions>(run);
   command.add("--journal-dir", &options.journal_dir, "Check this journal (default: the daemon's)")
       .takes("DIR");

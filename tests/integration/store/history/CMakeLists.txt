@@ -4,6 +4,7 @@ vxs_test(history_integration_test
     git_readers.cc
     history_age_test.cc
     history_compaction_test.cc
+    history_damage_test.cc
     history_depth_test.cc
     history_domain_events_test.cc
     history_fairness_test.cc
@@ -28,6 +29,7 @@ vxs_test(history_integration_test
   SHARDS 10
   LABELS sanitize_long
   SANITIZERS_SKIP HistoryFaults.* HistoryFixture.* HistoryMemory* HistorySize*
+    HistoryDamageTest.RepairResumes*
     HistoryPinsTest.WriterCrash* HistoryRedactTest.Crash* HistoryRedactTest.DoesNotInstall*
     PackCompactionTest.*Packs*)
 

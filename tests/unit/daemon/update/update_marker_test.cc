@@ -39,7 +39,7 @@ TEST(UpdateMarker, RecordsFailureReasonOnlyBeforeTakeover) {
   auto marker = sample();
   const auto fd = marker.write();
   UpdateMarker::record_failure(fd.get(), std::string(5000, 'x'));
-  EXPECT_EQ(UpdateMarker::read(fd.get())->text, std::string(895, 'x'))
+  EXPECT_EQ(UpdateMarker::read(fd.get())->text, std::string(878, 'x'))
       << "a long reason should be truncated";
   marker.stage = UpdateMarker::Stage::kTakenOver;
   marker.text = "OK";
@@ -48,14 +48,27 @@ TEST(UpdateMarker, RecordsFailureReasonOnlyBeforeTakeover) {
   EXPECT_EQ(UpdateMarker::read(fd.get())->text, "OK");
 }
 
+TEST(UpdateMarker, VerifiesChecksumUnlessEarlierVersionWroteMarker) {
+  constexpr off_t kSeqOffset = 32;
+  const auto fd = sample().write();
+  const auto seq_after_writing = [&](Seq seq) {
+    EXPECT_EQ(::pwrite(fd.get(), &seq, sizeof seq, kSeqOffset), 8);
+    return UpdateMarker::read(fd.get()).value_or(UpdateMarker{}).seq;
+  };
+  EXPECT_EQ(seq_after_writing(sample().seq ^ 0x100), sample().seq);
+  EXPECT_EQ(seq_after_writing(sample().seq ^ 0x300), 0U);
+  const std::string padding(17, '\0');
+  ASSERT_EQ(::pwrite(fd.get(), padding.data(), padding.size(), 1024 - 17), 17);
+  EXPECT_EQ(seq_after_writing(77), 77U);
+}
+
 TEST(UpdateMarker, RejectsInvalidFiles) {
   EXPECT_FALSE(UpdateMarker::read(-1).has_value());
   const Descriptor empty(::memfd_create("empty", MFD_CLOEXEC));
   EXPECT_FALSE(UpdateMarker::read(empty.get()).has_value());
-  const auto fd = sample().write();
-  const std::uint32_t stage = 9;
-  ASSERT_EQ(::pwrite(fd.get(), &stage, sizeof stage, 12), 4);
-  EXPECT_FALSE(UpdateMarker::read(fd.get()).has_value());
+  UpdateMarker marker = sample();
+  marker.stage = static_cast<UpdateMarker::Stage>(9);
+  EXPECT_FALSE(UpdateMarker::read(marker.write().get()).has_value());
 }
 
 }  // namespace
