@@ -36,6 +36,7 @@ constexpr unsigned kCrashingAfterFailures = 3 * kCrashFailures;
 /// The restart delay doubles with each failure, up to 41 s.
 constexpr std::chrono::milliseconds kFirstRestartDelay = 10ms;
 constexpr unsigned kMaxDelayDoublings = 12;
+constexpr unsigned kMaxHangDoublings = 6;
 constexpr std::chrono::seconds kStartRetryDelay = 2s;
 /// An idle process that has run for this long is not part of a series of failures.
 constexpr std::chrono::seconds kStableAfter = 10s;
@@ -109,7 +110,9 @@ void HistoryProcess::tick() {
   if (!is_lagging()) last_progress_at_ = now;
   if (pid() != 0) {
     if (!is_lagging() && commands_.next() == nullptr) running_->last_heard_at = now;
-    if (now - running_->last_heard_at > deps_.hang_timeout) {
+    // Allow more time after each failure, because repairing a large repository can take long.
+    const auto timeout = deps_.hang_timeout * (1U << std::min(failures_, kMaxHangDoublings));
+    if (now - running_->last_heard_at > timeout) {
       spdlog::error("the history process is not responding; killing it");
       disconnect();
     }

@@ -92,8 +92,6 @@ class HistoryWriter {
   [[nodiscard]] std::vector<DomId> take_newly_over_quota() {
     return commits_->take_newly_over_quota();
   }
-  /// Returns the messages to log since the last call.
-  [[nodiscard]] std::vector<std::string> take_warnings() { return std::exchange(warnings_, {}); }
   /// The time to pass to flush_aggregate() before a clean shutdown, to force the commit.
   static constexpr std::int64_t kShutdownTime = CommitWriter::kShutdownTime;
   /// Writes the aggregate commit for over-quota guests if it is due at `time_us`. add() does this
