@@ -231,11 +231,10 @@ TEST(FullTraceDisk, TraceLeavesFreeSpace) {
   unshare_mount_namespace();
   const support::TempDir dir;
   const SmallMount mount(dir.path() + "/disk", 40 * kMebibyte);
-  VxenstoredProcess daemon;
+  const std::string trace = dir.path() + "/disk/trace";
+  VxenstoredProcess daemon({.args = {"--trace-file", trace}});
   WireClient client(daemon.socket_path());
   Neighbour neighbour(dir.path() + "/disk/neighbour");
-  const std::string trace = dir.path() + "/disk/trace";
-  ASSERT_EQ(client.call(support::kControl, zstrings({"logfile", trace})).error(), "");
   Flood flood;
   const auto deadline = Clock::now() + kFloodTimeout;
   while (status_number(client, "trace-lines-lost") == 0) {

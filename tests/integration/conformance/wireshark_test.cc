@@ -74,9 +74,9 @@ class Wireshark : public testing::Test {
 
   TempDir dir_{"/dev/shm"};
   TempDir home_{"/dev/shm"};  ///< Home directory for tshark.
-  std::string trace_ = dir_.path() + "/trace.pcapng";
   FakeMachine machine_;
   VxenstoredProcess daemon_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}};
+  std::string trace_ = daemon_.dir() + "/trace.pcapng";
   std::optional<Client> dom0_;
   std::optional<FakeGuest> guest_;
 };

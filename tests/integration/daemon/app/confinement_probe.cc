@@ -79,6 +79,9 @@ void attack(int /*signal*/) {
   record("read-memory", ::open(Path(victim_directory.text, "mem").text, O_RDONLY));
   record("write-journal",
          ::open(Path(std::getenv("XENSTORED_RUNDIR"), "journal/.lock").text, O_RDWR));
+  const Path repository(std::getenv("PROBE_REPOSITORY"), "probe");
+  record("write-repository", ::open(repository.text, O_WRONLY | O_CREAT, 0600));
+  record("read-proc", ::open("/proc/self/status", O_RDONLY));
   record("fexecve-shell", run_shell(true));
   record("execve-shell", run_shell(false));
   record("chmod", ::chmod(file.text, 04777));

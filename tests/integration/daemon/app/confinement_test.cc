@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -15,6 +16,7 @@
 #include <optional>
 #include <sstream>
 #include <string>
+#include <thread>
 
 #include "daemon/client/status.hh"
 #include "daemon/host/confinement/confinement.hh"
@@ -79,6 +81,13 @@ class Confinement : public testing::Test {
   std::string control(const std::string& command, const std::string& argument) {
     return client_->call(kControl, zstrings({command, argument})).error();
   }
+  /// Waits until the history process has committed everything, and is therefore confined.
+  void wait_for_history() {
+    ASSERT_TRUE(eventually([&] {
+      const client::Status::History history = status().history;
+      return history.pid && history.seq > 0U && history.lag == 0U;
+    }));
+  }
   [[nodiscard]] bool wait_for_log(const std::string& text) const {
     return eventually([&] { return daemon_->output().find(text) != std::string::npos; });
   }
@@ -107,9 +116,11 @@ class ConfinementAttack : public Confinement {
         VxenstoredOptions{.args = std::move(args),
                           .env = {{"LD_PRELOAD", helper_path("libconfinement_probe.so")},
                                   {"PROBE_REPORT", state_.path() + "/report"},
+                                  {"PROBE_REPOSITORY", state_.path() + "/history.git"},
                                   {"PROBE_OUTSIDE", outside_.path()},
                                   {"PROBE_VICTIM", std::to_string(victim_->pid())}}});
     client_.emplace(daemon_->socket_path());
+    wait_for_history();
   }
   ~ConfinementAttack() override {
     if (daemon_) (void)daemon_->terminate();  // before state_ is removed
@@ -162,6 +173,24 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInDaemon) {
   EXPECT_EQ(status().confinement, expected_mechanisms());
 }
 
+TEST_F(ConfinementAttack, ForbiddenActionsFailInHistoryProcess) {
+  start_with_probe();
+  const auto pid = static_cast<pid_t>(status().history.pid.value());
+  const Outcomes outcomes = attack(pid);
+  expect_confined(pid, outcomes);
+  for (const char* name : {"unix-socket", "fexecve-shell", "find-process"}) {
+    EXPECT_EQ(outcomes.at(name), ENOSYS) << name;
+  }
+  for (const char* name : {"write-journal", "read-proc"}) {
+    EXPECT_EQ(outcomes.at(name), has_landlock() ? EACCES : 0) << name;
+  }
+  EXPECT_EQ(outcomes.at("write-repository"), 0);
+  ASSERT_EQ(write(*client_, "/a", "1"), "");
+  wait_for_history();
+  EXPECT_EQ(status().history.pid, pid) << "the history process must survive";
+  EXPECT_EQ(status().history.confinement, expected_mechanisms());
+}
+
 // Shows that the failures in the other tests are caused by confinement.
 TEST_F(ConfinementAttack, SameActionsSucceedWithConfinementOff) {
   if (::geteuid() != 0) GTEST_SKIP() << "requires root";
@@ -172,13 +201,16 @@ TEST_F(ConfinementAttack, SameActionsSucceedWithConfinementOff) {
   EXPECT_EQ(outcomes.at("read-shadow"), 0);
   EXPECT_EQ(outcomes.at("tiocsti"), EBADF);
   EXPECT_EQ(status().confinement, "");
+  EXPECT_EQ(status().history.confinement, "");
 }
 
 TEST_F(Confinement, VxsStatusShowsMechanisms) {
   start();
+  wait_for_history();
   const std::map<std::string, std::string> environment{{"XENSTORED_RUNDIR", daemon_->dir()}};
   EXPECT_THAT(run_vxs({"status"}, environment).out,
-              HasSubstr("confinement  daemon: " + expected_mechanisms() + "\n"));
+              HasSubstr("confinement  daemon: " + expected_mechanisms() + "\n" +
+                        "             history: " + expected_mechanisms() + "\n"));
   EXPECT_THAT(run_vxs({"status", "--json"}, environment).out,
               HasSubstr(R"("confinement":["no-capabilities","no-new-privs","seccomp")"));
 }
@@ -208,6 +240,7 @@ TEST_F(Confinement, LiveUpdateLoadsBinaryFromAnyDirectory) {
   const client::Status after = status();
   EXPECT_EQ(fs::read_symlink("/proc/" + std::to_string(after.pid.value()) + "/exe"), next);
   EXPECT_EQ(after.confinement, expected_mechanisms());
+  wait_for_history();
 }
 
 TEST_F(Confinement, SupervisorOpensOnlyExecutableFilesForDaemon) {
@@ -301,6 +334,22 @@ TEST_F(Confinement, DaemonAcceptsClientsAfterSupervisorCrash) {
   ASSERT_EQ(::kill(daemon, SIGTERM), 0);
   EXPECT_TRUE(late.closed_by_peer(kDefaultTimeout));
   EXPECT_TRUE(eventually([&] { return !fs::exists(daemon_->dir() + "/pid"); }));
+}
+
+// The process that restores the tree from Git is too short-lived to attack, so use its policy here.
+TEST_F(Confinement, HistoryReaderCanReadAndAbortButNotWrite) {
+  const std::string file = outside_.path() + "/file";
+  std::ofstream(file) << "object";
+  const auto run_confined = [&] {
+    const rlimit no_core{};
+    (void)::setrlimit(RLIMIT_CORE, &no_core);
+    (void)confinement::confine_history(outside_.path(), false);
+    bool is_readable = false;
+    std::thread([&] { is_readable = contents(file) == "object"; }).join();
+    if (!is_readable || std::ofstream(file).is_open() || ::unlink(file.c_str()) == 0) ::_exit(1);
+    std::abort();
+  };
+  EXPECT_EXIT(run_confined(), testing::KilledBySignal(SIGABRT), "");
 }
 
 TEST(ConfinementStatus, SurvivesEncoding) {
