@@ -83,9 +83,9 @@ Result<void> restore_rescued_state(Env& env, const config::Config& config) {
     const auto names = env.list_directory(directory);
     if (!names) continue;
     for (const std::string& name : *names) {
-      const std::string source = directory + '/' + name;
+      const std::string source = std::filesystem::path(directory) / name;
       if (store::parse_checkpoint_name(name)) {
-        const std::string target = config.journal_dir + '/' + name;
+        const std::string target = std::filesystem::path(config.journal_dir) / name;
         const std::string bytes = VXS_TRY(env.read_file(source));
         VXS_TRY(write_file(env, target + ".tmp", bytes));
         VXS_TRY(env.rename_file(target + ".tmp", target));
