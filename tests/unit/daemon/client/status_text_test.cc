@@ -53,6 +53,7 @@ journal-limit-bytes: 31
 durability: quorum
 supervisor: running
 supervisor-pid: 32
+confinement: no-new-privs seccomp
 quota-exceeded-domains: dom7 dom5 and 3 more
 host-ring: unattached
 host-ring-domid: 33
@@ -72,6 +73,7 @@ poison-requests: 42
 poison-request-file: /poison
 history: suspended
 history-repository: /history.git
+history-confinement: off
 history-seq: 43
 history-lag: 44
 history-commits: 45

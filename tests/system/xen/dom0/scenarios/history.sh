@@ -1,6 +1,6 @@
 # `vxs log` shows the changes to the nodes of a destroyed guest, newest first, and attributes each
 # change to the right domain.
-# checks: guest-destroyed log-printed created written-by-dom0 written-by-guest removed in-order
+# checks: guest-destroyed log-printed created written-by-dom0 written-by-guest removed in-order confined
 # shellcheck shell=dash
 
 log_contains() { grep -q "^$1\$" /tmp/history; }
@@ -42,3 +42,6 @@ check written-by-guest log_contains "dom$id [+~] $path/data/reply"
 check removed log_contains "dom0 - $path"
 check in-order created_before_removed
 vxs log "$path" | send_text history
+
+both_confined() { [ "$(vxs status | grep -c 'no-capabilities no-new-privs seccomp landlock')" = 2 ]; }
+check confined both_confined
