@@ -17,6 +17,7 @@ set(CMAKE_C_STANDARD 11)
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/tools/cmake)
 include(VxsCompiler)
+include(VxsHardening)
 include(VxsDependencies)
 include(VxsTargets)
 

@@ -1,4 +1,7 @@
 # tests/README.md describes the tiers and labels.
+# The preloaded libraries define functions that _FORTIFY_SOURCE would wrap.
+add_compile_options(-U_FORTIFY_SOURCE)
+
 include(cmake/VxsTests.cmake)
 
 # Use mold if available: it links the test programs ten times faster than ld.

@@ -36,3 +36,10 @@ if(NOT VXS_SANITIZE AND NOT VXS_LINK_SHARED)
       $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxenstored-supervise>
     RUNS vxenstored vxenstored-supervise)
 endif()
+
+if(NOT VXS_SANITIZE)
+  vxs_add_test(hardening
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hardening $<TARGET_FILE:vxenstored>
+      $<TARGET_FILE:vxenstored-history> $<TARGET_FILE:vxenstored-supervise> $<TARGET_FILE:vxs>
+    RUNS vxenstored vxenstored-history vxenstored-supervise vxs)
+endif()
