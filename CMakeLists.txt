@@ -1,10 +1,11 @@
 cmake_minimum_required(VERSION 3.25)
 project(vxenstored VERSION 0.1.0 LANGUAGES C CXX)
 
-# CMakePresets.json has the usual configurations: dev, release, asan, tsan and fuzz.
+# CMakePresets.json has the usual configurations: dev, release, asan, tsan, fuzz and coverage.
 option(BUILD_TESTING "Build the tests" ON)
 option(VXS_LINK_SHARED "Link every library dynamically, as distributions require" OFF)
 option(VXS_FUZZ "Build the libFuzzer targets (requires clang)" OFF)
+option(VXS_COVERAGE "Count the executed lines and branches (requires clang)" OFF)
 set(VXS_SANITIZE "" CACHE STRING "Sanitizers to enable: address (with UBSan), thread, or empty")
 
 if(NOT CMAKE_BUILD_TYPE)

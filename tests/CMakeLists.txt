@@ -15,8 +15,8 @@ add_subdirectory(unit)
 add_subdirectory(fuzz)
 add_subdirectory(integration)
 add_subdirectory(crash)
-# Sanitizer builds are neither benchmarked nor packaged.
-if(NOT VXS_SANITIZE)
+# Instrumented builds are neither benchmarked nor packaged.
+if(NOT VXS_SANITIZE AND NOT VXS_COVERAGE)
   add_subdirectory(bench)
   add_subdirectory(system)
 endif()

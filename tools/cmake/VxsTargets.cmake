@@ -8,6 +8,15 @@ target_compile_options(vxs_flags INTERFACE
   -fno-omit-frame-pointer -fstack-protector-strong)
 target_link_libraries(vxs_flags INTERFACE fmt::fmt spdlog::spdlog Threads::Threads)
 
+if(VXS_COVERAGE)
+  # Counter relocation lets a process keep its counters in a mapped file, so that they survive
+  # SIGKILL and exec. Shared libraries are left out: the tests preload them into other programs.
+  set(counted "$<NOT:$<STREQUAL:$<TARGET_PROPERTY:TYPE>,SHARED_LIBRARY>>")
+  target_compile_options(vxs_flags INTERFACE
+    "$<${counted}:SHELL:-fprofile-instr-generate -fcoverage-mapping -mllvm -runtime-counter-relocation>")
+  target_link_options(vxs_flags INTERFACE "$<${counted}:-fprofile-instr-generate>")
+endif()
+
 # One precompiled header serves all targets. CMAKE_DISABLE_PRECOMPILE_HEADERS turns it off.
 add_library(vxs_precompiled STATIC ${CMAKE_CURRENT_LIST_DIR}/precompiled.cc)
 target_link_libraries(vxs_precompiled PRIVATE vxs_flags)

@@ -1,4 +1,4 @@
-# Toolchain file for the asan, tsan and fuzz presets. The project needs clang 16 or later, and
+# Toolchain file for the presets that use clang. The project needs clang 16 or later, and
 # Debian 12 installs clang 14 under the plain name.
 find_program(CMAKE_C_COMPILER NAMES clang-19 clang-16 clang REQUIRED)
 find_program(CMAKE_CXX_COMPILER NAMES clang++-19 clang++-16 clang++ REQUIRED)

@@ -11,5 +11,5 @@ vxs_test(transport_test
     slots_test.cc
     waiting_ring_test.cc
   LINK vxs_journal_writer vxs_transport vxs_test_session vxs_test_support
-  LABELS sanitize threads
+  LABELS guest_input sanitize threads
   TSAN_ONLY *Hostile*)
