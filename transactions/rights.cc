@@ -20,8 +20,9 @@ Rights rights_of(const Caller& caller, const store::PermSet& perms) noexcept {
   const auto entries = perms.entries();
   if (matches_caller(entries.front(), caller)) return kRightAll;
   for (const auto& entry : entries.subspan(1)) {
-    // DOMID_ANY is not a real domain, so it has no incarnation to match.
-    if (matches_caller(entry, caller) || entry.domid == kDomIdAny) {
+    // DOMID_ANY has no incarnation, but its entry is stale if its writer lacked the feature (B8).
+    if (matches_caller(entry, caller) ||
+        (entry.domid == kDomIdAny && entry.incarnation != kIncarnationStale)) {
       return static_cast<Rights>(entry.access);
     }
   }

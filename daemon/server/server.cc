@@ -38,7 +38,7 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       watches_(connections_, observer),
       delivery_(connections_, watches_, domains, head, log_, clock, observer,
                 options.max_event_bytes, options.watch_event_timeout_us),
-      admission_(accounts_, journal, clock, observer),
+      admission_(head, accounts_, journal, clock, observer),
       committer_(head, domains, log_, accounts_, delivery_,
                  xen.hypervisor != nullptr ? &node_index_ : nullptr, clock, observer),
       recorder_(domains, watches_, connections_, log_, committer_, delivery_, rings_, clock),

@@ -218,7 +218,6 @@ void Delivery::defer_events(Connection& connection, const Header& end_header,
   DeferredEvents& deferred = deferred_.back();
   deferred.branch = std::move(branch);
   deferred.connection = connection.id();
-  deferred.ordinal = connection.ordinal;
   deferred.end_header = end_header;
   deferred.request_ref = request_ref_;
   deferred.is_flood = backpressure_.is_sustained_flood(connection, deferred.fired.size());
@@ -247,8 +246,7 @@ void Delivery::queue_deferred_batch() {
       blocked_events_.push_back({.seq = deferred.seq, .blocking_seq = log_.pending_seq()});
     if (connection != nullptr) connection->has_deferred_events = false;
     // The ring may have been reset in the meantime.
-    if (connection != nullptr && connection->wait_reason() == Connection::Wait::kCompletion &&
-        connection->ordinal == deferred.ordinal) {
+    if (connection != nullptr && connection->wait_reason() == Connection::Wait::kCompletion) {
       Reply reply = reply_data();
       reply.from_head = true;
       complete(*connection, deferred.end_header, reply);

@@ -128,7 +128,6 @@ class Delivery {
     std::size_t processed = 0;                       ///< entries of `fired` already processed
     std::unique_ptr<transactions::Branch> branch{};  ///< owns the paths in `fired`
     ConnectionId connection = 0;                     ///< awaits the TRANSACTION_END reply
-    std::uint64_t ordinal = 0;                       ///< ordinal of the TRANSACTION_END request
     protocol::Header end_header{};                   ///< header of the TRANSACTION_END request
     RequestRef request_ref{};
     bool is_flood = false;  ///< Backpressure::is_sustained_flood()

@@ -33,6 +33,12 @@ std::optional<std::string_view> written_path(const Header& header, std::string_v
   }
 }
 
+/// Returns the topmost node that a write to `path` changes. If the write creates missing ancestors,
+/// that is the first of them. See Tree::Lookup for `ancestor_length`.
+std::string_view topmost_changed(std::string_view path, std::size_t ancestor_length) {
+  return path.substr(0, path.find('/', ancestor_length + 1));
+}
+
 /// Returns an upper bound on the size of the request's journal record, or 0 if it produces no
 /// record.
 std::uint64_t max_record_size(const Connection& connection, const Header& header,
@@ -42,13 +48,17 @@ std::uint64_t max_record_size(const Connection& connection, const Header& header
     case MessageType::kMkdir:
     case MessageType::kRm:
     case MessageType::kSetPerms:
+      return header.tx_id != 0 ? 0 : payload.size() + 200;
     case MessageType::kWatch:
     case MessageType::kUnwatch:
-      return header.tx_id != 0 ? 0 : payload.size() + 200;
+    case MessageType::kResetWatches:
+      return payload.size() + 200;  // these take effect immediately, even within a transaction
     case MessageType::kTransactionEnd: {
       const auto found = connection.branches.find(header.tx_id);
-      const bool is_commit = found != connection.branches.end() && payload.starts_with('T');
-      return is_commit && found->second->has_changes() ? found->second->log_bytes() : 0;
+      if (found == connection.branches.end() || !payload.starts_with('T')) return 0;
+      // A doomed transaction's conflict record has the changes from before it was doomed.
+      const transactions::Branch& branch = *found->second;
+      return branch.has_changes() || branch.doomed() ? branch.log_bytes() : 0;
     }
     default:
       return 0;
@@ -60,6 +70,7 @@ std::uint64_t max_record_size(const Connection& connection, const Header& header
 // --- new requests ----------------------------------------------------------------
 
 void Admission::hold(Connection& connection, Connection::HeldRequest request) {
+  (void)take(connection);  // the request may already be held for another reason
   connection.set_wait_reason(Connection::Wait::kAdmission);
   connection.held = std::move(request);
   held_.push_back(&connection);
@@ -83,7 +94,8 @@ std::optional<std::int64_t> Admission::guarded_until(const Connection& connectio
                                                      std::string_view payload) {
   const std::int64_t now = clock_.monotonic_us();
   std::optional<std::int64_t> until;
-  const auto check_path = [&](std::string_view path) {
+  const auto check_path = [&](std::string_view written, std::size_t ancestor_length) {
+    const std::string_view path = topmost_changed(written, ancestor_length);
     if (const auto wait = guards_.blocked_until(connection.id(), path, now))
       until = std::max(until.value_or(0), *wait);
   };
@@ -92,7 +104,8 @@ std::optional<std::int64_t> Admission::guarded_until(const Connection& connectio
     if (found == connection.branches.end() || !payload.starts_with('T')) return until;
     for (const auto& logged : found->second->log()) {
       const auto kind = logged.operation.kind;
-      if (kind >= transactions::OperationKind::kWrite) check_path(logged.operation.path);
+      if (kind >= transactions::OperationKind::kWrite)
+        check_path(logged.operation.path, logged.ancestor_length);
     }
     return until;
   }
@@ -100,7 +113,7 @@ std::optional<std::int64_t> Admission::guarded_until(const Connection& connectio
   if (!raw) return until;
   const auto path =
       connection.canonical_path(*raw, PathKinds::kOrdinaryOrSpecial, 0, path_scratch_);
-  if (path) check_path(*path);
+  if (path) check_path(*path, head_.tree().lookup(*path).ancestor_length);
   return until;
 }
 
@@ -166,12 +179,15 @@ std::vector<ConnectionId> Admission::due_connections(std::int64_t now_us) {
   return ids;
 }
 
-Admission::Verdict Admission::admit_held(const Connection& connection, std::int64_t now_us) {
+Admission::Verdict Admission::admit_held(Connection& connection, std::int64_t now_us) {
   // An earlier request in this loop iteration may have reset the ring, which drops the held
   // request.
   if (connection.wait_reason() != Connection::Wait::kAdmission) return Verdict::kWait;
-  // Do not check the guards again: the request has already waited for its full delay.
-  if (connection.held.record_bytes == 0) return Verdict::kExecute;
+  if (connection.held.is_transaction_start) return Verdict::kExecute;
+  if (connection.held.record_bytes == 0) {
+    // Do not check the guards again: the request has already waited for its full delay.
+    return check_journal_space(connection, connection.held.header, connection.held.payload);
+  }
   // Admit only one per loop iteration, because these requests can be expensive.
   if (admitted_space_waiter_) return Verdict::kWait;
   const bool fits = has_journal_space(connection);

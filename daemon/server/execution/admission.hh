@@ -20,6 +20,7 @@
 #include "daemon/server/quotas/accounts.hh"
 #include "daemon/server/quotas/fairness.hh"
 #include "store/journal/journal.hh"
+#include "transactions/head.hh"
 
 namespace vxs::daemon {
 
@@ -32,8 +33,9 @@ class Admission {
   };
 
   /// All references must outlive this object.
-  Admission(Accounts& accounts, const store::Journal& journal, Clock& clock, Observer& observer)
-      : accounts_(accounts), journal_(journal), clock_(clock), observer_(observer) {}
+  Admission(const transactions::Head& head, Accounts& accounts, const store::Journal& journal,
+            Clock& clock, Observer& observer)
+      : head_(head), accounts_(accounts), journal_(journal), clock_(clock), observer_(observer) {}
 
   /// Checks a new request. If it must wait, stores a copy in the connection.
   [[nodiscard]] Verdict admit(Connection& connection, const protocol::Header& header,
@@ -51,8 +53,8 @@ class Admission {
   /// another connection (J22).
   [[nodiscard]] std::vector<ConnectionId> due_connections(std::int64_t now_us);
   /// Rechecks a request from due_connections() just before it is executed. The request remains held
-  /// until take().
-  [[nodiscard]] Verdict admit_held(const Connection& connection, std::int64_t now_us);
+  /// until take(). A request that waited for a guard may then have to wait for journal space.
+  [[nodiscard]] Verdict admit_held(Connection& connection, std::int64_t now_us);
   /// Ends the wait and returns the held request, or an empty request if there is none.
   Connection::HeldRequest take(Connection& connection);
   /// Returns the monotonic time at which the next held request is due, or nullopt if no held
@@ -80,6 +82,7 @@ class Admission {
                                             std::string_view payload);
   [[nodiscard]] bool has_journal_space(const Connection& connection);
 
+  const transactions::Head& head_;
   Accounts& accounts_;
   const store::Journal& journal_;
   Clock& clock_;

@@ -257,9 +257,8 @@ void Transactions::resume(Connection& connection, std::string_view log) {
 }
 
 bool Transactions::rebase_old() {
-  if (branches_.size() == 0) return false;
   const std::int64_t now = clock_.monotonic_us();
-  if (log_.journal().durable_seq() == log_.journal().last_seq())
+  if (branches_.size() == 0 || log_.journal().durable_seq() == log_.journal().last_seq())
     return branches_.enforce(head_, now);
   // Rebase only onto a durable version, because replies to reads within a transaction are not held.
   RecordLog::Version version = log_.durable_version();

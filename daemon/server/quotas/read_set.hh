@@ -18,7 +18,7 @@ class ReadSet {
 
   /// Returns whether creating, writing or removing `path`, or changing its permissions, could
   /// change a reply within the transaction. Conservative: it may return true when there is no
-  /// conflict.
+  /// conflict. If a request also creates ancestors, pass the topmost of them.
   [[nodiscard]] bool may_conflict_with(std::string_view path) const;
 
  private:

@@ -10,7 +10,7 @@ namespace vxs::test {
 
 // Returns the output stream of a new session. It stays valid until the program exits.
 inline daemon::SessionStream& new_output() {
-  static const auto area = daemon::SessionArea::create({.slots = 2048, .is_private = true}).value();
+  static const auto area = daemon::SessionArea::create({.slots = 4096, .is_private = true}).value();
   return area->open_slot({}).value()->output();
 }
 

@@ -105,6 +105,10 @@ class CrashingJournal final : public store::Journal {
   CrashingJournal(std::unique_ptr<store::Journal> real, CrashInjector& injector,
                   Requests& committed_requests)
       : real_(std::move(real)), injector_(injector), committed_requests_(committed_requests) {}
+
+  /// Crashes the daemon as soon as the next record has been appended.
+  bool crash_after_append = false;
+
   Seq last_seq() const noexcept override { return real_->last_seq(); }
   Seq durable_seq() const noexcept override { return real_->durable_seq(); }
   bool append_is_durable() const noexcept override { return real_->append_is_durable(); }
@@ -116,6 +120,7 @@ class CrashingJournal final : public store::Journal {
         committed_requests_.emplace(commit->origin.connection, commit->origin.ordinal);
       }
     }
+    if (crash_after_append) throw SimulatedCrash{};
     injector_.crash_point();
     return appended;
   }

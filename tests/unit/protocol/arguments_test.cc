@@ -177,5 +177,10 @@ TEST(Arguments, B9_DepthIsLenientAndNegativeIsEinval) {
   EXPECT_EQ(parse_watch_depth("-0"), 0U);
 }
 
+TEST(Arguments, LenientParsingSkipsOnlyWhitespace) {
+  EXPECT_EQ(parse_lenient("\t\r 7"), 7);
+  EXPECT_EQ(parse_lenient("\b7"), 0);
+}
+
 }  // namespace
 }  // namespace vxs::protocol

@@ -52,6 +52,11 @@ const std::vector<std::string> kValuesWithCredentials{
     R"({"params":"json:{\"password\":\"`Z\\\"Z`\"}"})",
     R"(json:{"filename":"rbd:a/b:key=`ZZ==`"})",
     "user=u\nkey=`ZZ`",
+    "password=`on;Z`",
+    "nbd://user:`123456/Z`@host",
+    "nbd:user:`1234:Z`@host",
+    "user:`ab.9`@host",
+    "user:`ab.1Z`@host",
 };
 
 // Returns the value without its backticks, and its expected masked form.
@@ -76,6 +81,11 @@ TEST(Credentials, MasksOnlyCredentials) {
     EXPECT_EQ(mask_credentials(plain), masked);
     EXPECT_EQ(mask_credentials(masked), std::nullopt) << "masking is idempotent";
   }
+}
+
+TEST(Credentials, Base64PaddingIsNotAnOption) {
+  const auto [plain, masked] = plain_and_masked("nbd:user:`Z=`@host");
+  EXPECT_EQ(mask_credentials(plain), masked);
 }
 
 TEST(Credentials, PasswordsMayContainAnyPunctuation) {
@@ -122,6 +132,7 @@ TEST(Credentials, OrdinaryValuesAreUnchanged) {
                             "monkey=1,keymap=de,bypass=1",
                             "secretfile=/etc/s",
                             "-vnc :0,password=on,to=99",
+                            "-vnc :0,password=off",
                             "a=1,password=,b=2",
                             "nbd:host:10809:exportname=vm@snap",
                             "nbd://[fd00::1]:10809/vm@snap",

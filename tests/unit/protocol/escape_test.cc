@@ -64,5 +64,11 @@ TEST(Escape, UnescapeRejectsMalformedInput) {
 
 TEST(Escape, UnescapeAcceptsUpperCaseHexDigits) { EXPECT_EQ(unescape(R"(\xFf)"), "\xff"); }
 
+TEST(Escape, UnescapeRejectsBytesNextToTheHexDigits) {
+  for (const char c : std::string_view("/:@G`g")) {
+    EXPECT_EQ(unescape(std::string(R"(\x0)") + c), std::nullopt) << c;
+  }
+}
+
 }  // namespace
 }  // namespace vxs::protocol

@@ -57,5 +57,14 @@ TEST(PathGlob, PathologicalPatternCompletesQuickly) {
   EXPECT_FALSE(path_glob_matches(glob + "/b", path));
 }
 
+TEST(PathGlob, SubtreeMatchesIfThePathOrADescendantCan) {
+  for (const char* path : {"/", "/vm", "/vm/1", "/vm/1/secret"})
+    EXPECT_TRUE(path_glob_matches_subtree("/vm/*/secret", path)) << path;
+  for (const char* path : {"/local", "/vm/1/other", "/vm/1/secret/below", "@releaseDomain"})
+    EXPECT_FALSE(path_glob_matches_subtree("/vm/*/secret", path)) << path;
+  EXPECT_TRUE(path_glob_matches_subtree("/vm/**/secret", "/vm/1/other"));
+  EXPECT_FALSE(path_glob_matches_subtree("/", "/a"));
+}
+
 }  // namespace
 }  // namespace vxs::protocol

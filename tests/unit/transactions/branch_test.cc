@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/wire.hh"
 #include "transactions/branch_set.hh"
 
 namespace vxs::transactions {
@@ -313,6 +314,86 @@ TEST_F(BranchTest, Snapshots_OldBranchIsRebasedTransparently) {
   EXPECT_EQ(run_in(branch, OperationKind::kRead, "/b"), "mine");
   EXPECT_EQ(end_transaction(branch), Decision::Kind::kCommit);
   set.remove(branch);
+}
+
+TEST_F(BranchTest, Conflict_RepeatedLongPathIsStillValidated) {
+  const std::string path = "/" + std::string(300, 'p');
+  run_outside(OperationKind::kWrite, path, "old");
+  Branch unaffected(1, head_, Caller{});
+  Branch reader(2, head_, Caller{});
+  for (Branch* branch : {&unaffected, &reader}) {
+    for (int i = 0; i < 2; ++i) (void)run_in(*branch, OperationKind::kGetPerms, path);
+    (void)run_in(*branch, OperationKind::kWrite, "/result");
+  }
+  (void)run_in(reader, OperationKind::kRead, path);
+  run_outside(OperationKind::kWrite, path, "new");
+  EXPECT_EQ(end_transaction(reader), Decision::Kind::kConflict);
+  EXPECT_EQ(end_transaction(unaffected), Decision::Kind::kCommit);
+}
+
+TEST_F(BranchTest, Conflict_MissingSpecialNodeNeverConflicts) {
+  Branch branch(1, head_, Caller{});
+  EXPECT_EQ(run_in(branch, OperationKind::kGetPerms, "@missing"), "ENOENT");
+  (void)run_in(branch, OperationKind::kWrite, "/result");
+  run_outside(OperationKind::kWrite, "/other");
+  EXPECT_EQ(end_transaction(branch), Decision::Kind::kCommit);
+}
+
+TEST_F(BranchTest, Conflict_ForgottenChangeIsFoundByGenerationAndBlamesNoDomain) {
+  constexpr std::size_t kRememberedChanges = 16384;
+  const std::vector<std::pair<std::string, OperationKind>> changes{
+      {"/written/leaf", OperationKind::kWrite},
+      {"/removed/leaf", OperationKind::kRm},
+      {"/parent/created", OperationKind::kWrite}};
+  for (const char* path : {"/written/leaf", "/removed/leaf", "/parent", "/noise"}) {
+    run_outside(OperationKind::kWrite, path, "old");
+  }
+  std::vector<std::unique_ptr<Branch>> branches;
+  for (const auto& [path, kind] : changes) {
+    Branch& branch = *branches.emplace_back(std::make_unique<Branch>(1, head_, Caller{}));
+    (void)run_in(branch, OperationKind::kRead, path);
+    (void)run_in(branch, OperationKind::kWrite, "/result");
+  }
+  Seq expected = seq_;
+  for (const auto& [path, kind] : changes) run_outside(kind, path, "new", 7);
+  run_outside(OperationKind::kWrite, "/parent/sibling");
+  for (std::size_t i = 0; i < kRememberedChanges; ++i) run_outside(OperationKind::kWrite, "/noise");
+  for (const auto& branch : branches) {
+    ASSERT_EQ(end_transaction(*branch), Decision::Kind::kConflict);
+    EXPECT_EQ(last_decision_.conflict->blocking_seq, ++expected) << last_decision_.conflict->path;
+    EXPECT_EQ(last_decision_.conflict->blocking_domid, kDomIdInvalid);
+  }
+}
+
+TEST(OperationName, IsTheNameOfTheMessageType) {
+  using protocol::MessageType;
+  for (const auto& [kind, type] : {std::pair(OperationKind::kRead, MessageType::kRead),
+                                   {OperationKind::kDirectory, MessageType::kDirectory},
+                                   {OperationKind::kDirectoryPart, MessageType::kDirectoryPart},
+                                   {OperationKind::kGetPerms, MessageType::kGetPerms},
+                                   {OperationKind::kWrite, MessageType::kWrite},
+                                   {OperationKind::kMkdir, MessageType::kMkdir},
+                                   {OperationKind::kRm, MessageType::kRm},
+                                   {OperationKind::kSetPerms, MessageType::kSetPerms}}) {
+    EXPECT_EQ(operation_name(kind), protocol::message_name(type));
+  }
+}
+
+// A new node inherits its parent's list, but its owner's domid may have more digits.
+TEST_F(BranchTest, InheritedPermissionListMayBeTooLongForAReply) {
+  const std::vector<protocol::PermEntry> longest(1365, {.access = protocol::Access::kBoth});
+  Branch branch(1, head_, Caller{});
+  const Operation set_perms{
+      .kind = OperationKind::kSetPerms, .path = "/", .value = {}, .perms = table_.intern(longest)};
+  ASSERT_TRUE(branch.execute(table_, set_perms, scratch_).ok);
+  ASSERT_EQ(end_transaction(branch), Decision::Kind::kCommit);
+  const auto reply_for = [&](DomId domid) {
+    Branch guest(2, head_, Caller{.domid = domid, .privileged = false});
+    (void)run_in(guest, OperationKind::kMkdir, "/a");
+    return run_in(guest, OperationKind::kGetPerms, "/a");
+  };
+  EXPECT_EQ(reply_for(12).size(), 4096U);
+  EXPECT_EQ(reply_for(123), "E2BIG");
 }
 
 }  // namespace

@@ -128,5 +128,32 @@ TEST_F(FiredTest, Watch_D7_ReportsPermissionsBeforeChange) {
   EXPECT_EQ(out[0].old_perms, before);
 }
 
+TEST_F(FiredTest, SpecialNodesFireNothingInATransaction) {
+  Branch branch(1, head_, Caller{});
+  run_in(branch, OperationKind::kSetPerms, "@releaseDomain");
+  run_in(branch, OperationKind::kWrite, "/a");
+  run_in(branch, OperationKind::kWrite, "/b");
+  EXPECT_EQ(fired_paths(branch), (std::vector<std::string>{"/a", "/b"}));
+}
+
+TEST_F(FiredTest, RemovalCancelsOnlyTheCreationsBelowIt) {
+  Branch branch(1, head_, Caller{});
+  for (const char* path : {"/a/child", "/ab", "/b"}) run_in(branch, OperationKind::kWrite, path);
+  run_in(branch, OperationKind::kRm, "/a");
+  EXPECT_EQ(fired_paths(branch), (std::vector<std::string>{"/ab", "/b"}));
+}
+
+TEST_F(FiredTest, LongPathAccessesMoreAncestorsOnceTheyAreRemoved) {
+  create_node("/a/b");
+  const std::string path = "/a/b/" + std::string(40, 'c');
+  Branch branch(1, head_, Caller{});
+  run_in(branch, OperationKind::kRead, path);
+  run_in(branch, OperationKind::kRm, "/a");
+  run_in(branch, OperationKind::kRead, path);
+  run_in(branch, OperationKind::kWrite, "/z");
+  run_in(branch, OperationKind::kWrite, "/");
+  EXPECT_EQ(fired_paths(branch), (std::vector<std::string>{"/a-", "/", "/z"}));
+}
+
 }  // namespace
 }  // namespace vxs::transactions

@@ -5,8 +5,10 @@ vxs_test(server_test
     control/control_check_test.cc
     control/control_evidence_test.cc
     delivery/backpressure_test.cc
+    delivery/deferred_events_test.cc
     delivery/durability_test.cc
     domains/node_index_test.cc
+    execution/admission_test.cc
     execution/journal_space_test.cc
     execution/live_update_test.cc
     execution/ordinal_test.cc
@@ -14,6 +16,7 @@ vxs_test(server_test
     execution/record_size_test.cc
     execution/session_test.cc
     handlers/guest_test.cc
+    handlers/invalid_requests_test.cc
     lifecycle/adoption_test.cc
     lifecycle/destruction_test.cc
     lifecycle/introduce_test.cc

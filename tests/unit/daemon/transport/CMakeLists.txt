@@ -5,6 +5,7 @@ vxs_test(transport_test
     host_ring_test.cc
     hostile_test.cc
     identity_test.cc
+    interrupted_test.cc
     ring_test.cc
     saved_rings_test.cc
     session_test.cc

@@ -448,5 +448,69 @@ TEST_F(RingFlowTest, Bug_PollingFastGuestDoesNotPollStalledGuests) {
   EXPECT_EQ(take_messages(stalled), Texts{"OK"});
 }
 
+TEST_F(RingFlowTest, FastReaderGetsOnlyAFewWritesPerTurn) {
+  Guest& writer = introduce(0);
+  Guest& reader = introduce(1);
+  constexpr std::size_t kWatches = 30;
+  for (std::size_t i = 0; i < kWatches; ++i) {
+    const std::string token = std::to_string(i) + std::string(900, 't');
+    ASSERT_EQ(call(reader, wire::kWatch, zstrings({"/a", token})), "OK");
+    run_until_idle();
+    (void)take_messages(reader);
+  }
+  run_until_idle();
+  observer.after_each_write([&] { reader.ring->read_from_ring(); });
+  send(writer, request(wire::kWrite, zstrings({"/a"})));
+  EXPECT_LT(reader.ring->buffered_bytes(), 5 * protocol::kRingSize);
+  run_until_idle();
+  EXPECT_EQ(take_messages(reader).size(), kWatches) << "the rest is sent without a notification";
+}
+
+TEST_F(RingFlowTest, SlowRequestEndsTheIterationAndMovesItsRingBehindOthers) {
+  Guest& slow = introduce(1);
+  Guest& fast = introduce(2);
+  run_until_idle();
+  const std::string begin = request(wire::kTransactionStart, zstrings({""}));
+  slow.ring->write_to_ring(begin + begin);
+  fast.ring->write_to_ring(begin);
+  signal(slow);
+  signal(fast);
+  observer.interrupt([&] { clock.now_us += 1000; });
+  iterate();
+  EXPECT_EQ(take_messages(slow).size(), 1U);
+  EXPECT_EQ(take_messages(fast).size(), 0U);
+  iterate();
+  EXPECT_EQ(take_messages(slow).size(), 0U);
+  EXPECT_EQ(take_messages(fast).size(), 1U);
+  run_until_idle();
+  EXPECT_EQ(take_messages(slow).size(), 1U);
+}
+
+TEST_F(RingFlowTest, LargeCommitWaitsForOneIterationAndNeedsNoNotification) {
+  domains.apply(store::DomainDiscovered{.domid = 1});
+  Guest& guest = introduce(1);
+  const auto id =
+      static_cast<std::uint32_t>(std::stoul(call(guest, wire::kTransactionStart, zstrings({""}))));
+  for (int i = 0; i < 20; ++i) {
+    ASSERT_EQ(call(guest, wire::kWrite, zstrings({"/a"}) + std::string(1900, 'v'), id), "OK");
+  }
+  send(guest, support::RingGuest::frame(wire::kTransactionEnd, zstrings({"T"}), id));
+  EXPECT_EQ(take_messages(guest), Texts{});
+  iterate();
+  EXPECT_EQ(take_messages(guest), Texts{"OK"});
+}
+
+TEST_F(RingFlowTest, PartlyWrittenReplyIsPendingUntilTheGuestReadsIt) {
+  Guest& guest = introduce(1);
+  ASSERT_EQ(write(guest, "/a", std::string(1500, 'v')), "OK");
+  guest.ring->write_to_ring(request(wire::kRead, zstrings({"/a"})));
+  signal(guest);
+  run_until_idle();
+  EXPECT_TRUE(rings.has_pending_io());
+  drain(guest);
+  run_until_idle();
+  EXPECT_FALSE(rings.has_pending_io());
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -29,14 +29,22 @@ class InterruptingObserver final : public daemon::Observer {
     if (created && kind == "transaction" && interruption_) std::exchange(interruption_, nullptr)();
   }
   void request_in(const daemon::Peer&, const protocol::Header&, std::string_view) override {}
+  /// Calls `callback` after each write to a ring, before the daemon continues with the next one.
+  void after_each_write(std::function<void()> callback) {
+    enabled_switches_ = static_cast<std::uint8_t>(logging::TraceSwitch::kIo);
+    after_write_ = std::move(callback);
+  }
   void message_out(logging::TraceDirection, const daemon::Peer&, const protocol::Header&,
-                   std::string_view) override {}
+                   std::string_view) override {
+    after_write_();
+  }
   void warn(std::string_view message) override { warnings.emplace_back(message); }
   void info(std::string_view) override {}
   void error(std::string_view) override {}
 
  private:
   std::function<void()> interruption_;
+  std::function<void()> after_write_;
 };
 
 class RingTest : public testing::Test {

@@ -169,5 +169,24 @@ TEST(Outbox, Bug_A18_A20_ClearRecoversFromOverflow) {
   EXPECT_EQ(take_payloads(outbox), (Payloads{"next", "/a|t|"}));
 }
 
+TEST(Outbox, InheritsOnlyUnsentEventsAndNeverMergesSpecialOnes) {
+  SessionStream& output = test::new_output();
+  Outbox earlier;
+  earlier.attach(output, 0, 0);
+  ASSERT_TRUE(earlier.append_event("/sent", "t", {}));
+  const std::uint64_t sent = earlier.end();
+  reply(earlier, "reply", 0, 0);
+  ASSERT_TRUE(earlier.append_event("@releaseDomain", "t", {}));
+  ASSERT_TRUE(earlier.append_event("/unsent", "t", {}));
+
+  Outbox outbox;
+  outbox.attach(output, sent, 0);
+  EXPECT_EQ(outbox.unsent_events(), 2U);
+  EXPECT_EQ(outbox.merge_event("/sent", "t", {.merge = true}), Outbox::MergeResult::kNo);
+  EXPECT_EQ(outbox.merge_event("@releaseDomain", "t", {.merge = true}), Outbox::MergeResult::kNo);
+  EXPECT_EQ(outbox.merge_event("/unsent", "t", {.merge = true}), Outbox::MergeResult::kIdentical);
+  EXPECT_EQ(take_payloads(outbox), (Payloads{"reply", "@releaseDomain|t|", "/unsent|t|"}));
+}
+
 }  // namespace
 }  // namespace vxs::daemon

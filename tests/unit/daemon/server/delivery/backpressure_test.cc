@@ -381,5 +381,112 @@ TEST_F(SlowJournal, G7_RecordIsUndeliveredWhileItsEventsWaitBehindLaterRecord) {
   EXPECT_EQ(take_output(watcher).size(), 251U);
 }
 
+TEST_F(SlowWatcher, CoalescingKeepsPartlySentAndSpecialEvents) {
+  auto& watcher = add_watch(add_watch(connect()), "@releaseDomain");
+  ASSERT_EQ(write(guest, "/shared/front/first", ""), "OK");
+  const std::string first(watcher.outbox.sendable());
+  watcher.outbox.sent(1);
+  server.delivery().fire_special("@releaseDomain");
+  flood(guest, "/shared/front");
+  ASSERT_GT(losses().coalesced, 0U);
+  ASSERT_TRUE(watcher.outbox.sendable().starts_with(first.substr(1)));
+  watcher.outbox.sent(first.size() - 1);
+  EXPECT_THAT(take_output(watcher),
+              IsSupersetOf({"event @releaseDomain t", "event /shared/front t"}));
+}
+
+TEST_F(SlowWatcher, FloodIsNotReportedIfTheWatcherCausedItOrHasStalled) {
+  set_quota(5, "nodes", 0);
+  flood(add_watch(guest, "/shared/own"), "/shared/own");
+  ASSERT_GT(losses().coalesced, 0U);
+  add_watch(make_guest(6), "/shared/other");
+  ASSERT_EQ(write(guest, "/shared/other", ""), "OK");
+  advance(kSecond);
+  const std::uint64_t coalesced = losses().coalesced;
+  flood(guest, "/shared/other");
+  ASSERT_GT(losses().coalesced, coalesced);
+  EXPECT_EQ(losses().floods.count, 0U);
+}
+
+TEST_F(SlowWatcher, HostEventsAreCoalescedForAGuestAtTheQueueLimit) {
+  auto& driver = add_watch(make_guest(7));
+  flood(dom0, "/shared/devices", 5000);
+  EXPECT_LE(driver.outbox.unsent_bytes(), kQueueLimit);
+  EXPECT_EQ(take_output(driver).front(), "event /shared/devices t");
+  EXPECT_EQ(losses().missed.count + losses().dropped, 0U);
+}
+
+TEST_F(SlowWatcher, EventsThatCannotBeCoalescedAreDroppedAtTheQueueLimit) {
+  auto& watcher = connect();
+  for (int i = 0; i < 300; ++i) {
+    ASSERT_EQ(watch(watcher, "/shared", std::to_string(i) + std::string(4000, 't')), "OK");
+  }
+  ASSERT_EQ(write(dom0, "/shared", ""), "OK");
+  EXPECT_LE(watcher.outbox.unsent_bytes(), kQueueLimit);
+  EXPECT_EQ(take_output(watcher).size() + losses().dropped, 300U);
+  EXPECT_EQ(losses().missed.count, losses().dropped);
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("dropped a watch event for dom0")));
+}
+
+TEST_F(SlowWatcher, DropsWithAnEmptyQueueExceedTheMemoryQuota) {
+  auto& full = add_watch(make_guest(7));
+  set_quota(7, "memory", quota_usage(full, Quota::kMemory).used);
+  ASSERT_EQ(write(dom0, "/shared/a", ""), "OK");
+  advance(kSecond / 4);
+  EXPECT_EQ(quota_usage(full, Quota::kMemory).exceeded, 1U);
+  EXPECT_EQ(losses().missed_by_guests.count, 0U);
+}
+
+TEST_F(SlowWatcher, DropsAreReportedIfTheGuestReadsSoonAfterwards) {
+  auto& driver = add_watch(make_guest(7));
+  set_quota(7, "memory", 20'000);
+  flood(dom0, "/shared/devices", 100);
+  advance(kSecond / 4);
+  EXPECT_EQ(losses().missed_by_guests.count, 0U);
+  (void)take_output(driver);
+  advance(kSecond / 4);
+  EXPECT_EQ(losses().missed_by_guests.count, losses().dropped);
+}
+
+TEST_F(SlowWatcher, EachEventExpiresAtItsOwnTime) {
+  auto& stalled = add_watch(make_guest(7));
+  ASSERT_EQ(write(dom0, "/shared/old", ""), "OK");
+  advance(15 * kSecond);
+  ASSERT_EQ(write(dom0, "/shared/new", ""), "OK");
+  advance(5 * kSecond);
+  EXPECT_EQ(losses().expired, 1U);
+  advance(15 * kSecond - 1);
+  EXPECT_THAT(take_output(stalled), ElementsAre("event /shared/new t"));
+}
+
+TEST_F(SlowWatcher, WriterMayDisconnectWhileItIsThrottled) {
+  auto& watcher = add_watch(connect());
+  flood(dom0, "/shared/devices", 3000);
+  auto& writer = connect();
+  ASSERT_TRUE(writer.is_backed_up());
+  server.remove_connection(writer);
+  (void)take_output(watcher);
+  server.end_iteration();
+  EXPECT_FALSE(dom0.is_backed_up());
+}
+
+class NoEventTimeout : public QuotaTest {
+ protected:
+  NoEventTimeout() : QuotaTest(FakeJournal::Mode::kImmediate, {.watch_event_timeout_us = 0}) {}
+};
+
+TEST_F(NoEventTimeout, EventsNeverExpireAndSocketsThrottleGuestsIndefinitely) {
+  ASSERT_EQ(watch(guest, "own", "t"), "OK");
+  ASSERT_EQ(watch(connect(), "/local/domain/5/watched", "t"), "OK");
+  for (int i = 0; i < 20; ++i) ASSERT_EQ(write(guest, fmt::format("watched/{}", i), ""), "OK");
+  ASSERT_EQ(write(dom0, "/local/domain/5/own", ""), "OK");
+  for (int i = 0; i < 3; ++i) {
+    clock.now_us += 1000 * kSecond;
+    (void)server.tick();
+  }
+  EXPECT_THAT(take_output(guest), ElementsAre("event own t"));
+  EXPECT_FALSE(guest.ready());
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -153,5 +153,58 @@ TEST_F(SnapshotMemoryOverLimit, RebasesInStepsUntilBelowLimit) {
   EXPECT_LE(head.snapshot_bytes(), 16U * 1024);
 }
 
+TEST_F(RebaseStepLimit, TransactionMayEndWhileItIsBeingRebased) {
+  auto& client = connect();
+  for (const char* outcome : {"T", "F"}) {
+    const auto id = start(client);
+    for (int i = 0; i < 200; ++i) ASSERT_EQ(read(client, fmt::format("/n{}", i), id), "ENOENT");
+    const auto other = start(client);
+    ASSERT_EQ(write(client, "/other", outcome), "OK");
+    clock.now_us += 1000;
+    while (!client.branches.at(id)->is_rebasing()) ASSERT_TRUE(server.rebase_old_transactions());
+    ASSERT_TRUE(server.rebase_old_transactions());
+    ASSERT_EQ(write(client, "/result", outcome, id), "OK");
+    EXPECT_EQ(end(client, id, outcome), "OK");
+    clock.now_us += 1000;
+    EXPECT_FALSE(server.rebase_old_transactions());
+    EXPECT_EQ(client.branches.at(other)->base_seq(), head.seq());
+    EXPECT_EQ(end(client, other), "OK");
+    EXPECT_EQ(read(client, "/result"), "T");
+  }
+}
+
+class SnapshotBaseline : public CoreTest {
+ protected:
+  SnapshotBaseline()
+      : CoreTest(FakeJournal::Mode::kImmediate, options_with_limits({.bytes = 50'000})) {}
+
+  void write_nodes(const std::string& directory, int count, char fill, std::uint32_t tx_id = 0) {
+    for (int i = 0; i < count; ++i) {
+      ASSERT_EQ(write(client, fmt::format("{}/{}", directory, i), std::string(2000, fill), tx_id),
+                "OK");
+    }
+  }
+  void rebase() {
+    while (server.rebase_old_transactions()) continue;
+  }
+
+  daemon::Connection& client = connect();
+};
+
+// Regression test: the memory of a large transaction stayed exempt from the limit after it ended.
+TEST_F(SnapshotBaseline, Bug_EndedTransactionDoesNotRaiseTheLimit) {
+  const auto large = start(client);
+  write_nodes("/large", 200, 'a', large);
+  write_nodes("/nodes", 50, 'a');
+  rebase();
+  ASSERT_EQ(end(client, large, "F"), "OK");
+  rebase();
+
+  const auto id = start(client);
+  write_nodes("/nodes", 50, 'b');
+  rebase();
+  EXPECT_EQ(client.branches.at(id)->base_seq(), head.seq());
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -4,6 +4,8 @@
 // IDs such as A17 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
+#include <cerrno>
+
 #include "tests/support/daemon/core_fixture.hh"
 
 namespace vxs::test {
@@ -114,6 +116,53 @@ TEST_F(DeferredJournalSession, A17_DisablingRingDropsHeldReply) {
   server.end_iteration();
   EXPECT_THAT(take_output(guest), IsEmpty());
   EXPECT_THAT(take_output(dom0), Contains("OK"));
+}
+
+TEST_F(Session, DisablingRingTwiceAppendsOneRecord) {
+  server.disable_ring(guest);
+  const Seq seq = journal.last_seq();
+  server.disable_ring(guest);
+  EXPECT_EQ(journal.last_seq(), seq);
+}
+
+TEST_F(Session, OnlyTheLatestResetOfEachRingIsKeptWhileJournalFails) {
+  daemon::Connection& other = ring(6);
+  journal.append_errno = EIO;
+  server.force_record_state(store::DomainDiscovered{.domid = 7});
+  server.disable_ring(other);
+  for (int i = 0; i < 100; ++i) {
+    server.disable_ring(guest);
+    server.reset_ring(guest);
+  }
+  const Seq seq = journal.last_seq();
+  journal.append_errno = 0;
+  (void)server.tick();
+  EXPECT_EQ(journal.last_seq(), seq + 3);
+  EXPECT_TRUE(guest.ready());
+}
+
+TEST_F(Session, ClosingRingReceivesNoEvents) {
+  ASSERT_EQ(call(dom0, wire::kSetPerms, zstrings({"/", "r0"})), "OK");
+  ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/", "t"})), "OK");
+  guest.close();
+  ASSERT_EQ(write(dom0, "/a", ""), "OK");
+  EXPECT_THAT(take_output(guest), IsEmpty());
+}
+
+TEST_F(DeferredJournalSession, ReplyWaitsForItsOwnRecordWhenAnEarlierOneBecomesDurable) {
+  send_request(dom0, wire::kWrite, zstrings({"/a"}));
+  const Seq earlier = journal.last_seq();
+  server.end_iteration();
+  send_request(guest, wire::kWatch, zstrings({"/a", "t"}));
+  server.end_iteration();
+  journal.mark_durable(earlier);
+  server.end_iteration();
+  EXPECT_THAT(take_output(dom0), ElementsAre("OK"));
+  EXPECT_THAT(take_output(guest), IsEmpty());
+  EXPECT_FALSE(guest.ready());
+  journal.mark_durable(journal.last_seq());
+  server.end_iteration();
+  EXPECT_THAT(take_output(guest), ElementsAre("OK", "event /a t"));
 }
 
 }  // namespace

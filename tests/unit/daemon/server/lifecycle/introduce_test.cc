@@ -323,5 +323,17 @@ TEST_F(Introduce, Bug_SetPermsDoesNotFloodLogOnHypervisorErrors) {
   EXPECT_THAT(core->observer.warnings.back(), testing::HasSubstr("59 similar messages suppressed"));
 }
 
+// Regression test: the entry was marked as stale, but still gave every domain access.
+TEST_F(Introduce, Bug_DomidAnyGrantsNothingWithoutTheFeature) {
+  hypervisor.create_domain(6, 1);
+  ASSERT_EQ(call(*dom0, wire::kSetFeature, {"6", "0"}), "OK");
+  ASSERT_EQ(introduce(6), "OK");
+  auto& reader = guest(5);
+  ASSERT_EQ(put("/a", {"n6"}), "OK");
+  const std::string any = "r" + std::to_string(kDomIdAny);
+  ASSERT_EQ(set_perms(*rings.rings.at(6).connection, "/a", {"n6", any}), "OK");
+  EXPECT_EQ(read(reader, "/a"), "EACCES");
+}
+
 }  // namespace
 }  // namespace vxs::test

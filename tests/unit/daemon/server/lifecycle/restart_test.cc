@@ -502,5 +502,21 @@ TEST_F(Restart, RandomLifecyclesReplayToSameState) {
   }
 }
 
+TEST_F(Restart, CleansUpGuestThatDiedWithMoreNodesThanOneBatch) {
+  (void)guest(5);
+  ASSERT_EQ(put("/nodes", {"n0", "r5"}), "OK");
+  for (int i = 0; i < 5000; ++i) {
+    ASSERT_EQ(write(*dom0, fmt::format("/nodes/{}/{}", i % 100, i), ""), "OK");
+  }
+  ASSERT_EQ(put("/owned/a", {"n5"}), "OK");
+  ASSERT_EQ(put("/owned/b/c", {"n5"}), "OK");
+  hypervisor.domain_table.erase(5);
+  restart();
+  EXPECT_EQ(get_perms("/nodes/99/4999"), "n0");
+  EXPECT_EQ(read(*dom0, "/owned/a"), "ENOENT");
+  EXPECT_EQ(read(*dom0, "/owned/b/c"), "ENOENT");
+  EXPECT_FALSE(server().has_more_work());
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -196,5 +196,46 @@ TEST_F(Refusals, NothingIsRecordedAfterGuestIsGone) {
   EXPECT_THAT(take_refusals(), IsEmpty());
 }
 
+TEST_F(Refusals, EachRequestTypeIsRecordedWithItsPath) {
+  ASSERT_EQ(call(guest, wire::kDirectoryPart, zstrings({"attr", "0"})), "EACCES");
+  ASSERT_EQ(call(guest, wire::kUnwatch, zstrings({std::string(2049, 'p'), "t"})), "EINVAL");
+  EXPECT_THAT(take_refusals(), ElementsAre("5 DIRECTORY_PART /local/domain/5/attr EACCES 1",
+                                           StartsWith("5 UNWATCH /local/domain/5/ppp")));
+}
+
+TEST_F(Refusals, GrowingAnotherGuestsNodeCountsAgainstTheOwnersMemory) {
+  auto& owner = make_guest(6);
+  ASSERT_EQ(write(owner, "shared", ""), "OK");
+  ASSERT_EQ(set_perms(owner, "shared", {"b6"}), "OK");
+  set_quota(6, "memory", 1000);
+  EXPECT_EQ(write(guest, "/local/domain/6/shared", std::string(1000, 'v')), "ENOMEM");
+  EXPECT_EQ(quota_usage(owner, config::Quota::kMemory).exceeded, 1U);
+  EXPECT_EQ(quota_usage(guest, config::Quota::kMemory).exceeded, 0U);
+  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/6/shared ENOMEM memory=1000 1"));
+}
+
+TEST_F(Refusals, CommitIsRefusedIfDom0GaveTheGuestNodesInTheMeantime) {
+  set_quota(5, "nodes", 3);
+  const auto id = start(guest);
+  ASSERT_EQ(mkdir(guest, "a/b", id), "OK");
+  ASSERT_EQ(mkdir(dom0, "/local/domain/5/gift"), "OK");
+  EXPECT_EQ(end(guest, id), "ENOSPC");
+  check_accounting();
+}
+
+TEST_F(Refusals, CommitIsRefusedIfTheNodeQuotaWasLoweredInTheMeantime) {
+  const auto id = start(guest);
+  ASSERT_EQ(mkdir(guest, "a/b", id), "OK");
+  set_quota(5, "nodes", 2);
+  EXPECT_EQ(end(guest, id), "ENOSPC");
+  EXPECT_THAT(take_refusals(), ElementsAre("5 TRANSACTION_END  ENOSPC nodes=2 1"));
+}
+
+TEST_F(Refusals, SoftMemoryQuotaOfZeroNeverWarns) {
+  set_quota(5, "soft-memory", 0);
+  ASSERT_EQ(write(guest, "a", std::string(1000, 'v')), "OK");
+  EXPECT_THAT(observer.warnings, IsEmpty());
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -1,0 +1,215 @@
+// Tests single crashes that interrupt a guest's request, ring reset or transaction, including
+// guests that modify their ring while the daemon is not running.
+#include <gmock/gmock.h>
+
+#include "tests/support/daemon/preserved_ring_fixture.hh"
+
+namespace vxs::test {
+namespace {
+
+using testing::Contains;
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+
+class InterruptedGuest : public PreservedRingTest {
+ protected:
+  InterruptedGuest() { introduce(1); }
+
+  daemon::SessionSlot& slot() {
+    return *daemon::test::find_slot(run->sessions->area(), connection(1)->id());
+  }
+  std::uint32_t start_transaction() {
+    return static_cast<std::uint32_t>(std::stoul(call(1, wire::kTransactionStart, zstrings({""}))));
+  }
+  void send(std::uint32_t type, std::string_view payload, std::uint32_t tx_id = 0) {
+    guest(1).write_to_ring(support::RingGuest::frame(type, payload, tx_id));
+    signal(1);
+  }
+  /// Runs the loop and returns the first string of each message that the guest receives.
+  Texts receive() {
+    Texts texts;
+    for (int i = 0; i < 20; ++i) {
+      iterate();
+      if (guest(1).read_from_ring()) signal(1);
+      while (const auto frame = guest(1).next_frame()) texts.emplace_back(frame->payload.c_str());
+    }
+    return texts;
+  }
+  /// Sends a request, and restarts the daemon between appending its record and replying.
+  Texts call_and_crash(std::uint32_t type, std::string_view payload, std::uint32_t tx_id = 0) {
+    send(type, payload, tx_id);
+    const Seq before = run->journal.last_seq();
+    run->journal.crash_after_append = true;
+    EXPECT_THROW(iterate(), SimulatedCrash);
+    EXPECT_EQ(run->journal.last_seq(), before + 1);
+    restart();
+    const Seq restarted = run->journal.last_seq();
+    Texts texts = receive();
+    EXPECT_EQ(run->journal.last_seq(), restarted) << "the request was executed twice";
+    return texts;
+  }
+  /// Crashes the daemon while it copies a reply to the ring, and then moves rsp_prod.
+  void crash_in_send_and_move_index() {
+    ASSERT_EQ(write(1, "/a", std::string(900, 'v')), "OK");
+    send(wire::kRead, zstrings({"/a"}));
+    send(wire::kRead, zstrings({"/a"}));
+    for (int i = 0; i < 3; ++i) iterate();
+    slot().begin_send(slot().sendable().size());
+    crash();
+    guest(1).page().store(protocol::kRingRspProd, load_word(guest(1), protocol::kRingRspProd) - 1);
+  }
+};
+
+TEST_F(InterruptedGuest, ExecutedWriteIsOnlyAcknowledged) {
+  EXPECT_THAT(call_and_crash(wire::kWrite, zstrings({"/a"}) + "1"), ElementsAre("OK"));
+  EXPECT_EQ(read(1, "/a"), "1");
+}
+
+TEST_F(InterruptedGuest, ExecutedWatchFiresItsInitialEvent) {
+  EXPECT_THAT(call_and_crash(wire::kWatch, zstrings({"relative", "t"})),
+              ElementsAre("OK", "relative"));
+}
+
+TEST_F(InterruptedGuest, ExecutedResetWatchesEndsTransactionsButDoesNotResetTheRing) {
+  const auto id = start_transaction();
+  EXPECT_THAT(call_and_crash(wire::kResetWatches, ""), ElementsAre("OK"));
+  EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), id), "ENOENT");
+}
+
+TEST_F(InterruptedGuest, ExecutedCommitEndsTheTransactionAndFiresWatches) {
+  ASSERT_EQ(call(0, wire::kWatch, zstrings({"/a", "t"})), "OK");
+  const auto id = start_transaction();
+  for (const char* path : {"/a/kept", "/a/transient"}) ASSERT_EQ(write(1, path, "1", id), "OK");
+  ASSERT_EQ(call(1, wire::kRm, zstrings({"/a/transient"}), id), "OK");
+  ASSERT_EQ(write(1, "/a/last", "1", id), "OK");
+  EXPECT_THAT(call_and_crash(wire::kTransactionEnd, zstrings({"T"}), id), ElementsAre("OK"));
+  EXPECT_EQ(run->server.branch_count(), 0U);
+  ASSERT_EQ(read(0, "/a/kept"), "1");
+  EXPECT_THAT(events[0], ElementsAre("/a t", "/a/kept t", "/a/last t"));
+}
+
+TEST_F(InterruptedGuest, RecordedConflictIsReportedAsEagain) {
+  const auto id = start_transaction();
+  ASSERT_EQ(read(1, "/a", id), "ENOENT");
+  ASSERT_EQ(write(1, "/b", "", id), "OK");
+  ASSERT_EQ(write(0, "/a", ""), "OK");
+  EXPECT_THAT(call_and_crash(wire::kTransactionEnd, zstrings({"T"}), id), ElementsAre("EAGAIN"));
+}
+
+TEST_F(InterruptedGuest, PoisonRequestDisablesOnlyTheGuestsRing) {
+  send(wire::kTransactionEnd, zstrings({"T"}), 77);
+  while (crash_count < 2) {
+    injector.crash_in_next_request();
+    signal(1);
+    iterate_or_restart();
+  }
+  EXPECT_THAT(receive(), ElementsAre("EIO"));
+  EXPECT_TRUE(connection(1)->is_disabled());
+  EXPECT_THAT(run->observer.messages, Contains(HasSubstr("and closing the connection")));
+  EXPECT_EQ(write(0, "/a", ""), "OK");
+}
+
+TEST_F(InterruptedGuest, RequestCopiedFromTheRingIsNotReadAgain) {
+  const std::string request = support::RingGuest::frame(wire::kWrite, zstrings({"/a"}));
+  guest(1).write_to_ring(request);
+  std::ranges::copy(request, slot().input_buffer(request.size()).begin());
+  slot().begin_consume(request.size());
+  restart();
+  EXPECT_THAT(receive(), ElementsAre("OK"));
+}
+
+// The daemon checks the header in the ring before it copies the request.
+TEST_F(InterruptedGuest, LengthChangedAfterTheFirstCheckDisablesTheRing) {
+  const auto header = protocol::encode_header({.type = wire::kRead, .len = 4097});
+  std::ranges::copy(header, slot().input_buffer(header.size()).begin());
+  slot().add_input(header.size());
+  signal(1);
+  EXPECT_THAT(receive(), IsEmpty());
+  EXPECT_EQ(guest(1).page().error(), 3U);
+}
+
+TEST_F(InterruptedGuest, IndexMovedDuringInterruptedSendDisablesTheRing) {
+  ASSERT_NO_FATAL_FAILURE(crash_in_send_and_move_index());
+  start();
+  EXPECT_EQ(guest(1).page().error(), 2U);
+  ASSERT_TRUE(run->rings.outage(1).has_value());
+  EXPECT_THAT(run->rings.outage(1)->cause, HasSubstr("modified rsp_prod"));
+  restart();
+  EXPECT_TRUE(connection(1)->is_disabled());
+  ASSERT_TRUE(run->rings.outage(1).has_value());
+  EXPECT_THAT(run->rings.outage(1)->cause, HasSubstr("before the daemon last restarted"));
+  EXPECT_EQ(run->rings.outage(0), std::nullopt);
+}
+
+TEST_F(InterruptedGuest, IndexMovedByReconnectingGuestIsNotAViolation) {
+  ASSERT_NO_FATAL_FAILURE(crash_in_send_and_move_index());
+  guest(1).page().set_connection(protocol::kRingReconnect);
+  start();
+  iterate();
+  EXPECT_THAT(run->observer.messages, IsEmpty());
+  EXPECT_EQ(read(1, "/a"), std::string(900, 'v'));
+}
+
+TEST_F(InterruptedGuest, RecordedRingResetIsCompleted) {
+  ASSERT_EQ(write(1, "/a", "1"), "OK");
+  const std::uint64_t ordinal = connection(1)->ordinal;
+  guest(1).page().set_connection(protocol::kRingReconnect);
+  signal(1);
+  run->journal.crash_after_append = true;
+  ASSERT_THROW(iterate(), SimulatedCrash);
+  restart();
+  EXPECT_EQ(guest(1).page().connection(), protocol::kRingConnected);
+  EXPECT_EQ(load_word(guest(1), protocol::kRingReqCons), 0U);
+  EXPECT_EQ(connection(1)->ordinal, ordinal);
+  EXPECT_EQ(read(1, "/a"), "1");
+}
+
+TEST_F(InterruptedGuest, RingResetWhoseRecordWasLostIsRecordedAgain) {
+  ASSERT_EQ(call(1, wire::kWatch, zstrings({"/a", "t"})), "OK");
+  slot().set_ring_reset_seq(run->journal.last_seq() + 1);
+  restart();
+  EXPECT_EQ(run->server.watches().size(), 0U);
+  EXPECT_EQ(write(1, "/a", ""), "OK");
+}
+
+TEST_F(InterruptedGuest, EndedTransactionsDoNotFillTheLogOfAnOpenOne) {
+  const auto open = start_transaction();
+  ASSERT_EQ(write(1, "/kept", "1", open), "OK");
+  const std::string value(1900, 'v');
+  for (std::size_t bytes = 0; bytes < 2 * kArea.log_limit; bytes += value.size()) {
+    const auto id = start_transaction();
+    ASSERT_EQ(write(1, "/aborted", value, id), "OK");
+    ASSERT_EQ(call(1, wire::kTransactionEnd, zstrings({"F"}), id), "OK");
+  }
+  restart();
+  EXPECT_EQ(run->server.branch_count(), 1U);
+  EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), open), "OK");
+  EXPECT_EQ(read(0, "/kept"), "1");
+}
+
+TEST_F(InterruptedGuest, TransactionThatOverflowsItsLogIsNotResumedInPart) {
+  const auto large = start_transaction();
+  const std::string value(1900, 'v');
+  for (std::size_t bytes = 0; bytes < 2 * kArea.log_limit; bytes += value.size()) {
+    ASSERT_EQ(write(1, "/a", value, large), "OK");
+  }
+  ASSERT_EQ(call(1, wire::kTransactionEnd, zstrings({"F"}), start_transaction()), "OK");
+  restart();
+  EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), large), "ENOENT");
+  EXPECT_EQ(read(0, "/a"), "ENOENT");
+}
+
+TEST_F(InterruptedGuest, RequestRefusedForMemoryIsNotLogged) {
+  const auto id = start_transaction();
+  ASSERT_EQ(call(0, wire::kSetQuota, zstrings({"1", "memory", "1000"})), "OK");
+  ASSERT_EQ(write(1, "/refused", std::string(1900, 'v'), id), "ENOMEM");
+  ASSERT_EQ(write(1, "/kept", "1", id), "OK");
+  restart();
+  EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), id), "OK");
+  EXPECT_EQ(read(0, "/refused"), "ENOENT");
+  EXPECT_EQ(read(0, "/kept"), "1");
+}
+
+}  // namespace
+}  // namespace vxs::test
