@@ -153,7 +153,7 @@ class Exporter {
   }
 
   [[nodiscard]] bool is_stale(const protocol::PermEntry& entry) const {
-    if (entry.domid == kDomIdAny) return false;
+    if (entry.domid == kDomIdAny) return entry.incarnation == kIncarnationStale;
     const auto domain = system_.domains.find(entry.domid);
     const Incarnation current = domain == system_.domains.end() ? 0 : domain->second.incarnation;
     return entry.incarnation != current;

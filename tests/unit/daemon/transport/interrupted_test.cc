@@ -211,5 +211,35 @@ TEST_F(InterruptedGuest, RequestRefusedForMemoryIsNotLogged) {
   EXPECT_EQ(read(0, "/kept"), "1");
 }
 
+TEST_F(InterruptedGuest, ExecutedMergeFiresWatches) {
+  ASSERT_EQ(call(0, wire::kWatch, zstrings({"/a", "t"})), "OK");
+  const auto id = start_transaction();
+  for (int i = 0; i < 2; ++i) ASSERT_EQ(write(1, "/a/b", "1", id), "OK");
+  ASSERT_EQ(write(0, "/other", ""), "OK");
+  EXPECT_THAT(call_and_crash(wire::kTransactionEnd, zstrings({"T"}), id), ElementsAre("OK"));
+  ASSERT_EQ(read(0, "/a/b"), "1");
+  EXPECT_THAT(events[0], ElementsAre("/a t", "/a/b t"));
+}
+
+TEST_F(InterruptedGuest, TransactionOverItsNodeQuotaStillFailsAfterRestart) {
+  ASSERT_EQ(call(0, wire::kSetQuota, zstrings({"1", "transaction-nodes", "2"})), "OK");
+  const auto id = start_transaction();
+  ASSERT_EQ(write(1, "/a", "", id), "OK");
+  ASSERT_EQ(write(1, "/b", "", id), "ENOSPC");
+  ASSERT_EQ(write(1, "/a", "", id), "OK");
+  restart();
+  EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), id), "ENOMEM");
+}
+
+TEST_F(InterruptedGuest, RequestWhoseIndexWasPublishedIsNotSkipped) {
+  const std::string request = support::RingGuest::frame(wire::kWrite, zstrings({"/a"}));
+  guest(1).write_to_ring(request + request);
+  std::ranges::copy(request, slot().input_buffer(request.size()).begin());
+  slot().begin_consume(request.size());
+  guest(1).page().store(protocol::kRingReqCons, slot().req_cons());
+  restart();
+  EXPECT_THAT(receive(), ElementsAre("OK", "OK"));
+}
+
 }  // namespace
 }  // namespace vxs::test

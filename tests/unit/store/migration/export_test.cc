@@ -84,7 +84,8 @@ TEST(ExportTest, H10_PermissionsOfPreviousInstancesAreStale) {
                   {.domid = 6, .access = Access::kRead, .incarnation = 3},
                   {.domid = 7, .access = Access::kRead, .incarnation = kIncarnationStale},
                   {.domid = 9, .access = Access::kRead, .incarnation = 0},
-                  {.domid = kDomIdAny, .access = Access::kRead}});
+                  {.domid = kDomIdAny, .access = Access::kRead},
+                  {.domid = kDomIdAny, .access = Access::kRead, .incarnation = kIncarnationStale}});
   std::string stream;
   ASSERT_TRUE(export_to(stream, state, {}, wire::Version::k2));
   std::vector<bool> stale;
@@ -98,7 +99,7 @@ TEST(ExportTest, H10_PermissionsOfPreviousInstancesAreStale) {
     if (node == nullptr || node->path != "/a") continue;
     for (const auto& perm : node->perms) stale.push_back(perm.stale);
   }
-  EXPECT_THAT(stale, ElementsAre(false, true, true, true, false, false));
+  EXPECT_THAT(stale, ElementsAre(false, true, true, true, false, false, true));
 }
 
 // C xenstored exits if it reads a domain record for a domain that has no ring and owns no node.

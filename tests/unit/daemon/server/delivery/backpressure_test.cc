@@ -488,5 +488,31 @@ TEST_F(NoEventTimeout, EventsNeverExpireAndSocketsThrottleGuestsIndefinitely) {
   EXPECT_FALSE(guest.ready());
 }
 
+TEST_F(SlowWatcher, ExpiryReleasesTheWriterOfTheExpiredEvents) {
+  auto& stalled = add_watch(make_guest(7));
+  ASSERT_EQ(write(guest, "/shared/a", ""), "OK");
+  ASSERT_EQ(quota_usage(guest, Quota::kOutstanding).used, 1U);
+  EXPECT_EQ(stalled.outbox.expire(clock.now_us), 1U);
+  EXPECT_EQ(quota_usage(guest, Quota::kOutstanding).used, 0U);
+}
+
+TEST_F(SlowWatcher, UnreadRepliesNeverExpire) {
+  auto& stalled = add_watch(make_guest(7));
+  send_request(stalled, wire::kRead, zstrings({"/missing"}));
+  for (int i = 0; i < 2; ++i) {
+    ASSERT_EQ(write(guest, "/shared/a", ""), "OK");
+    advance(21 * kSecond);
+    advance(kSecond);
+  }
+  EXPECT_THAT(take_output(stalled), ElementsAre("EACCES"));
+}
+
+TEST_F(SlowWatcher, FloodIsNotCoalescedWhileItIsASmallPartOfTheQueue) {
+  auto& watcher = add_watch(connect());
+  flood(dom0, "/shared/devices", 1000);
+  flood(guest, "/shared/front", 400);
+  EXPECT_EQ(take_output(watcher).size(), 1400U);
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -236,5 +236,29 @@ TEST_F(HeldRequests, WakesForTheEarlierOfAHeldRequestAndACreditRefill) {
   EXPECT_EQ(server.next_wake_us(), refill_us);
 }
 
+TEST_F(HeldRequests, LargeCommitThatCannotSucceedIsNotRebased) {
+  const auto doomed = start_large(guest, "/shared/large");
+  ASSERT_EQ(set_perms(dom0, "/shared", {"n0"}), "OK");
+  ASSERT_EQ(mkdir(guest, "own", doomed), "OK");
+  clock.now_us += 6'000'000;
+  while (server.rebase_old_transactions()) continue;
+  set_quota(5, "transaction-nodes", 110);
+  const auto poisoned = start_large(guest, "large");
+  for (int i = 0; i < 20; ++i) (void)read(guest, std::to_string(i), poisoned);
+  for (const auto& [id, error] : {std::pair(doomed, "EAGAIN"), {poisoned, "ENOMEM"}}) {
+    EXPECT_TRUE(server.prepare(guest, {.type = wire::kTransactionEnd, .tx_id = id}, "T"));
+    EXPECT_EQ(end(guest, id), error);
+  }
+}
+
+TEST_F(HeldRequests, WaitingRequestStaysHeldIfAnEarlierOneTakesTheSpace) {
+  fill_journal();
+  ASSERT_EQ(write(guest, "a", ""), "no reply");
+  journal.journal_bytes = 0;
+  ASSERT_THAT(server.admission().due_connections(clock.now_us), ElementsAre(guest.id()));
+  journal.journal_bytes = kGuestBudget;
+  EXPECT_EQ(server.admission().admit_held(guest, clock.now_us), daemon::Admission::Verdict::kWait);
+}
+
 }  // namespace
 }  // namespace vxs::test

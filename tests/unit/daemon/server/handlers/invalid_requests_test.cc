@@ -125,5 +125,16 @@ TEST_F(InvalidRequests, RemovalFiresNoWatchOnMissingDescendant) {
   EXPECT_THAT(take_output(guest), IsEmpty());
 }
 
+TEST_F(InvalidRequests, SpecialNodeOwnedByGuestIsNotCharged) {
+  ASSERT_EQ(set_perms(dom0, "@releaseDomain", {"n5"}), "OK");
+  set_quota(5, "node-size", 1);
+  EXPECT_EQ(set_perms(guest, "@releaseDomain", {"r5"}), "OK");
+  const auto id = start(guest);
+  ASSERT_EQ(call(guest, wire::kSetPerms, zstrings({"@releaseDomain", "b5"}), id), "OK");
+  ASSERT_EQ(write(dom0, "/other", ""), "OK");
+  EXPECT_EQ(end(guest, id), "OK");
+  check_accounting();
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -237,5 +237,14 @@ TEST_F(Refusals, SoftMemoryQuotaOfZeroNeverWarns) {
   EXPECT_THAT(observer.warnings, IsEmpty());
 }
 
+TEST_F(Refusals, SameRequestIsRecordedAgainForAnotherQuotaValue) {
+  for (const std::uint64_t limit : {100U, 200U}) {
+    set_quota(5, "node-size", limit);
+    ASSERT_EQ(write(guest, "a", std::string(300, 'v')), "ENOSPC");
+  }
+  EXPECT_THAT(take_refusals(), ElementsAre("5 WRITE /local/domain/5/a ENOSPC node-size=100 1",
+                                           "5 WRITE /local/domain/5/a ENOSPC node-size=200 1"));
+}
+
 }  // namespace
 }  // namespace vxs::test
