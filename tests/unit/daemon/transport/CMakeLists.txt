@@ -5,11 +5,12 @@ vxs_test(transport_test
     host_ring_test.cc
     hostile_test.cc
     identity_test.cc
+    interrupted_test.cc
     ring_test.cc
     saved_rings_test.cc
     session_test.cc
     slots_test.cc
     waiting_ring_test.cc
   LINK vxs_journal_writer vxs_transport vxs_test_session vxs_test_support
-  LABELS sanitize threads
+  LABELS guest_input sanitize threads
   TSAN_ONLY *Hostile*)
