@@ -28,7 +28,8 @@ int rights(const Caller& caller, const std::vector<protocol::PermEntry>& perms) 
   };
   if (matches_caller(perms[0])) return kMayRead | kMayWrite | kOwner;
   for (std::size_t i = 1; i < perms.size(); ++i) {
-    if (matches_caller(perms[i]) || (perms[i].domid == kDomIdAny && perms[i].incarnation != kIncarnationStale))
+    if (matches_caller(perms[i]) ||
+        (perms[i].domid == kDomIdAny && perms[i].incarnation != kIncarnationStale))
       return static_cast<int>(perms[i].access);
   }
   return static_cast<int>(perms[0].access);

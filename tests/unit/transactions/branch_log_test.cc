@@ -275,5 +275,15 @@ TEST_F(BranchLogTest, HandlesTruncationAndBitFlipsAtEveryOffset) {
   EXPECT_EQ(valid_prefixes, 25U) << "only truncation at an entry boundary leaves a valid log";
 }
 
+TEST(BranchLogEncoding, EndEntryOmitsTheFieldsOfAnOperation) {
+  BranchLogEntry entry{.tx_id = 1, .kind = BranchLogEntry::Kind::kEnded, .poisoned = true};
+  entry.operation.kind = OperationKind::kWrite;
+  std::string bytes(encoded_size(entry), '\0');
+  encode(entry, bytes.data());
+  store::PermTable table;
+  std::string_view rest = bytes;
+  EXPECT_TRUE(decode_entry(rest, table).has_value());
+}
+
 }  // namespace
 }  // namespace vxs::transactions

@@ -155,5 +155,24 @@ TEST_F(FiredTest, LongPathAccessesMoreAncestorsOnceTheyAreRemoved) {
   EXPECT_EQ(fired_paths(branch), (std::vector<std::string>{"/a-", "/", "/z"}));
 }
 
+TEST_F(FiredTest, ReplayedRemovalFiresChildrenFirstOnlyOutsideATransaction) {
+  create_node("/a");
+  const store::Change removal{.kind = store::ChangeKind::kRemove,
+                              .implicit = false,
+                              .path = "/a",
+                              .value = {},
+                              .perms = {}};
+  using enum store::CommitKind;
+  for (const auto kind : {kSingle, kTransaction, kMerge}) {
+    store::CommitRecord record{};
+    record.kind = kind;
+    record.changes = {&removal, 1};
+    std::vector<FiredPath> out;
+    fired_by_record(head_.tree(), record, out);
+    ASSERT_EQ(out.size(), 1U);
+    EXPECT_EQ(out[0].children_first, kind == kSingle);
+  }
+}
+
 }  // namespace
 }  // namespace vxs::transactions

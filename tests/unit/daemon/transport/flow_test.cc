@@ -512,5 +512,19 @@ TEST_F(RingFlowTest, PartlyWrittenReplyIsPendingUntilTheGuestReadsIt) {
   EXPECT_FALSE(rings.has_pending_io());
 }
 
+TEST_F(RingFlowTest, RestOfLargeReplyIsNotParsedAsAMessage) {
+  Guest& guest = introduce(1);
+  const std::string value = std::string(protocol::kRingSize - protocol::kHeaderSize, 'v') +
+                            request(wire::kRead, std::string(900, 'v'));
+  ASSERT_EQ(write(guest, "/a", value), "OK");
+  guest.ring->write_to_ring(request(wire::kRead, zstrings({"/a"})));
+  for (int i = 0; i < 2; ++i) {
+    signal(guest);
+    run_until_idle();
+    guest.ring->read_from_ring(i == 0 ? 100 : protocol::kRingSize);
+  }
+  EXPECT_EQ(guest.ring->buffered_bytes(), protocol::kRingSize + 100);
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -434,5 +434,24 @@ TEST_F(CancelledSuspend, A18_ReenablesDisabledRing) {
   expect_reset();
 }
 
+TEST_F(Identity, ResumeDoesNotAnnounceTheShutdownOfADyingDomain) {
+  xen.shutdown(1, kSoftReset);
+  lifecycle().rescan();
+  xen.resume(1);
+  xen.shutdown(1, kCrash);
+  xen.destroy_domain(1);
+  ASSERT_TRUE(lifecycle().resume(1));
+  EXPECT_FALSE(run->domains.find(1)->shutdown_seen);
+}
+
+TEST_F(Identity, OnlyAMissingPortShowsThatAnUnusedRingWasReplaced) {
+  create(3);
+  daemon::Rings& rings = run->rings;
+  for (const int code : {EINVAL, ESRCH, ENOENT, ENOSPC, ENOMEM}) {
+    xen.bind_errno = code;
+    EXPECT_EQ(rings.was_replaced(3, store_port(3)), code != ENOSPC && code != ENOMEM) << code;
+  }
+}
+
 }  // namespace
 }  // namespace vxs::test

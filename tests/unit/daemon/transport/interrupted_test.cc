@@ -241,5 +241,27 @@ TEST_F(InterruptedGuest, RequestWhoseIndexWasPublishedIsNotSkipped) {
   EXPECT_THAT(receive(), ElementsAre("OK", "OK"));
 }
 
+TEST_F(InterruptedGuest, RecordedRingResetDiscardsInterruptedSend) {
+  ASSERT_EQ(write(1, "/a", std::string(900, 'v')), "OK");
+  for (int i = 0; i < 2; ++i) send(wire::kRead, zstrings({"/a"}));
+  for (int i = 0; i < 3; ++i) iterate();
+  slot().begin_send(slot().sendable().size());
+  run->server.force_record_state(store::ConnectionReset{.connection = connection(1)->id()});
+  restart();
+  EXPECT_EQ(slot().unfinished_send(), 0U);
+  EXPECT_THAT(receive(), IsEmpty());
+}
+
+// The record of a reset is late if the journal was failing when the guest reconnected.
+TEST_F(InterruptedGuest, LateRecordOfRingResetDoesNotResetTheRingAgain) {
+  ASSERT_EQ(write(1, "/a", "1"), "OK");
+  send(wire::kRead, zstrings({"/a"}));
+  daemon::Rings& rings = run->rings;
+  rings.reset_recorded(1, run->journal.last_seq() + 1);
+  run->server.force_record_state(store::ConnectionReset{.connection = connection(1)->id()});
+  restart();
+  EXPECT_THAT(receive(), ElementsAre("1"));
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -15,7 +15,8 @@ bool may_access(DomId domid, Incarnation incarnation,
   if (matches_domain(owner)) return true;
   protocol::Access access = owner.access;
   for (const protocol::PermEntry& entry : permissions.subspan(1)) {
-    if (matches_domain(entry) || (entry.domid == kDomIdAny && entry.incarnation != kIncarnationStale)) {
+    if (matches_domain(entry) ||
+        (entry.domid == kDomIdAny && entry.incarnation != kIncarnationStale)) {
       access = entry.access;
       break;
     }

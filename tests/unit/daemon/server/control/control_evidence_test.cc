@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "daemon/client/client_activity.hh"
+#include "daemon/client/watcher.hh"
 #include "daemon/server/control/control_nodes.hh"
 #include "tests/support/daemon/quota_fixture.hh"
 
@@ -152,6 +153,32 @@ TEST_F(LargestSubtrees, DeepChainGivesShortPath) {
   for (int i = 0; i < 1000; ++i) add(path += "/d");
   ASSERT_EQ(subtrees().size(), 1U);
   EXPECT_LE(subtrees()[0].path.size(), 200U);
+}
+
+TEST_F(ClientCounting, RateIncludesThePreviousWindowOfAnIdleClient) {
+  RequestCounters counters(0);
+  const auto counted = counters.open(guest.peer());
+  for (int i = 0; i < 50; ++i) counters.count_request(*counted, guest.peer(), {}, "");
+  counters.advance(RequestCounters::kWindowUs);
+  EXPECT_DOUBLE_EQ(counters.rate(*counted, RequestCounters::kWindowUs), 10);
+  counters.advance(2 * RequestCounters::kWindowUs);
+  EXPECT_DOUBLE_EQ(counters.rate(*counted, 2 * RequestCounters::kWindowUs), 0);
+}
+
+TEST_F(ClientCounting, ListOfWatchesIsSplitIntoPages) {
+  constexpr std::size_t kWatches = 100;
+  for (std::size_t i = 0; i < kWatches; ++i) {
+    ASSERT_EQ(watch(guest, "/a", std::to_string(i) + std::string(50, 't')), "OK");
+  }
+  std::size_t pages = 0, watches = 0;
+  for (std::optional<std::uint64_t> first = 0; first; ++pages) {
+    const auto page =
+        client::parse_watchers(control({"vxs-watches", "/a", std::to_string(*first)}));
+    watches += page.entries.size();
+    first = page.next;
+  }
+  EXPECT_GT(pages, 1U);
+  EXPECT_EQ(watches, kWatches);
 }
 
 }  // namespace

@@ -514,5 +514,33 @@ TEST_F(SlowWatcher, FloodIsNotCoalescedWhileItIsASmallPartOfTheQueue) {
   EXPECT_EQ(take_output(watcher).size(), 1400U);
 }
 
+TEST_F(SlowWatcher, StrikesLastForThirtySecondsOnALongRunningHost) {
+  advance(1000 * kSecond);
+  auto& frontend = add_watch(make_guest(6));
+  const auto throttles_writer = [&] {
+    EXPECT_EQ(write(guest, "/shared", ""), "OK");
+    const bool held = quota_usage(guest, Quota::kOutstanding).used != 0;
+    for (int tick = 0; tick < 3; ++tick) advance(kSecond / 4);
+    (void)take_output(frontend);
+    return held;
+  };
+  EXPECT_TRUE(throttles_writer());
+  EXPECT_TRUE(throttles_writer());
+  advance(28 * kSecond);
+  EXPECT_FALSE(throttles_writer());
+  advance(2 * kSecond);
+  EXPECT_TRUE(throttles_writer());
+}
+
+TEST_F(SlowWatcher, EachTickTriesToSendToACongestedSocket) {
+  auto& watcher = add_watch(connect());
+  flood(dom0, "/shared/devices", 3000);
+  std::vector<Connection*> sockets;
+  server.delivery().take_dirty(sockets);
+  advance(kSecond / 4);
+  server.delivery().take_dirty(sockets);
+  EXPECT_THAT(sockets, ElementsAre(&watcher));
+}
+
 }  // namespace
 }  // namespace vxs::test

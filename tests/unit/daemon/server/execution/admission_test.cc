@@ -260,5 +260,30 @@ TEST_F(HeldRequests, WaitingRequestStaysHeldIfAnEarlierOneTakesTheSpace) {
   EXPECT_EQ(server.admission().admit_held(guest, clock.now_us), daemon::Admission::Verdict::kWait);
 }
 
+TEST_F(HeldRequests, EachLargeCommitIsRebasedInSteps) {
+  for (int round = 0; round < 6; ++round) {
+    const auto id = start_large(guest, "large");
+    ASSERT_EQ(call(guest, wire::kDirectory, zstrings({"/shared"}), id), "");
+    ASSERT_EQ(write(dom0, "/shared", std::to_string(round)), "OK");
+    while (!server.prepare(guest, {.type = wire::kTransactionEnd, .tx_id = id}, "T")) continue;
+    EXPECT_EQ(guest.branches.at(id)->base_seq(), head.seq()) << round;
+    ASSERT_EQ(end(guest, id), "OK");
+  }
+}
+
+TEST_F(HeldRequests, RewriteAfterRebaseReplacesTheRightValue) {
+  for (const char* path : {"a", "b"}) ASSERT_EQ(write(guest, path, "old"), "OK");
+  const auto id = start(guest);
+  ASSERT_EQ(mkdir(guest, "dropped", id), "OK");
+  for (const char* path : {"a", "b"}) ASSERT_EQ(write(guest, path, "first", id), "OK");
+  ASSERT_EQ(mkdir(guest, "dropped"), "OK");
+  clock.now_us += 6'000'000;
+  while (server.rebase_old_transactions()) continue;
+  ASSERT_EQ(write(guest, "a", "second", id), "OK");
+  ASSERT_EQ(end(guest, id), "OK");
+  EXPECT_EQ(read(guest, "a"), "second");
+  EXPECT_EQ(read(guest, "b"), "first");
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -2,6 +2,7 @@
 // are freed by rebasing at a bounded rate, from tick() and never while a request is being executed.
 #include <algorithm>
 
+#include "daemon/server/server_status.hh"
 #include "tests/support/daemon/core_fixture.hh"
 
 namespace vxs::test {
@@ -204,6 +205,16 @@ TEST_F(SnapshotBaseline, Bug_EndedTransactionDoesNotRaiseTheLimit) {
   write_nodes("/nodes", 50, 'b');
   rebase();
   EXPECT_EQ(client.branches.at(id)->base_seq(), head.seq());
+}
+
+TEST_F(SnapshotBaseline, StatusReportsOnlyTheMemoryOfOldVersions) {
+  write_nodes("/unchanged", 50, 'a');
+  write_nodes("/rewritten", 5, 'a');
+  (void)start(client);
+  write_nodes("/rewritten", 5, 'b');
+  const auto bytes = daemon::server_status(server).snapshot_bytes;
+  EXPECT_GE(bytes, 5 * 2000U);
+  EXPECT_LT(bytes, 10 * 2000U);
 }
 
 }  // namespace

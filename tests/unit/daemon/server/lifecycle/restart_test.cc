@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <random>
 
+#include "daemon/client/owned_subtree.hh"
 #include "store/base/env.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/writer/open_journal.hh"
@@ -516,6 +517,30 @@ TEST_F(Restart, CleansUpGuestThatDiedWithMoreNodesThanOneBatch) {
   EXPECT_EQ(read(*dom0, "/owned/a"), "ENOENT");
   EXPECT_EQ(read(*dom0, "/owned/b/c"), "ENOENT");
   EXPECT_FALSE(server().has_more_work());
+}
+
+TEST_F(Restart, KeepsImportedNodesOfAReservedDomid) {
+  const std::vector<protocol::PermEntry> reserved{{.domid = kDomIdFirstReserved}};
+  const store::Change create{.kind = store::ChangeKind::kCreate,
+                             .implicit = false,
+                             .path = "/imported",
+                             .value = "v",
+                             .perms = perms.intern(reserved)};
+  ASSERT_TRUE(server().commit_daemon({&create, 1}, "import"));
+  restart();
+  EXPECT_EQ(read(*dom0, "/imported"), "v");
+  EXPECT_THAT(core->observer.warnings, IsEmpty());
+}
+
+TEST_F(Restart, ReportsTheSubtreesThatAGuestOwns) {
+  (void)guest(5);
+  ASSERT_EQ(put("/owned", {"n5"}), "OK");
+  ASSERT_EQ(put("/readable", {"n0", "r5"}), "OK");
+  ASSERT_EQ(set_perms(*dom0, "@releaseDomain", {"n5"}), "OK");
+  for (const char* path : {"/owned/a", "/owned/b"}) ASSERT_EQ(write(*dom0, path, ""), "OK");
+  restart();
+  EXPECT_EQ(call(*dom0, wire::kControl, {"vxs-nodes", "5"}),
+            client::to_text(client::OwnedSubtree{.path = "/owned", .nodes = 3, .children = 2}));
 }
 
 }  // namespace

@@ -246,5 +246,11 @@ TEST_F(Refusals, SameRequestIsRecordedAgainForAnotherQuotaValue) {
                                            "5 WRITE /local/domain/5/a ENOSPC node-size=200 1"));
 }
 
+TEST_F(Refusals, OverlongPathThatIsTruncatedAtASlashIsStillRecorded) {
+  const std::string directory = '/' + std::string(RefusalLimiter::kMaxPathBytes - 2, 'd');
+  ASSERT_EQ(read(guest, directory + '/' + std::string(2048, 'n')), "EINVAL");
+  EXPECT_THAT(take_refusals(), ElementsAre("5 READ " + directory + " EINVAL path-max=2048 1"));
+}
+
 }  // namespace
 }  // namespace vxs::test
