@@ -248,8 +248,13 @@ TEST_F(InterruptedGuest, RecordedRingResetDiscardsInterruptedSend) {
   slot().begin_send(slot().sendable().size());
   run->server.force_record_state(store::ConnectionReset{.connection = connection(1)->id()});
   restart();
-  EXPECT_EQ(slot().unfinished_send(), 0U);
   EXPECT_THAT(receive(), IsEmpty());
+  // A reply that waits for space in the ring must not count as partly sent.
+  guest(1).page().store(protocol::kRingRspProd, protocol::kRingSize);
+  send(wire::kRead, zstrings({"/a"}));
+  iterate();
+  ASSERT_FALSE(slot().sendable().empty());
+  EXPECT_EQ(slot().unfinished_send(), 0U);
 }
 
 // The record of a reset is late if the journal was failing when the guest reconnected.

@@ -136,5 +136,9 @@ TEST_F(InvalidRequests, SpecialNodeOwnedByGuestIsNotCharged) {
   check_accounting();
 }
 
+TEST_F(InvalidRequests, WatchIgnoresUnknownTransactionId) {
+  EXPECT_EQ(call(guest, wire::kWatch, zstrings({"a", "t"}), 77), "OK");
+}
+
 }  // namespace
 }  // namespace vxs::test
