@@ -44,8 +44,7 @@ class Reconfigure : public QuotaTest {
                          .server = server,
                          .journal = journal,
                          .trace = trace_,
-                         .updater = updater_,
-                         .history = nullptr},
+                         .updater = updater_},
                         read(text));
   }
 
