@@ -70,6 +70,7 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"history.guest-burst", "'65537K'"},
                                                           {"history.guest-rate", "'7M/day'"},
                                                           {"xen", "'off'"},
+                                                          {"confinement", "false"},
                                                           {"replication.journal", "true"},
                                                           {"keep-orphans", "true"},
                                                           {"large-directory-replies", "true"},

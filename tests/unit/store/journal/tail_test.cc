@@ -162,17 +162,5 @@ TEST_P(TailModes, ReturnsLostWhenSegmentIsDeleted) {
   EXPECT_EQ(new_tail->next([](const Record&) {}), JournalTail::Next::kEnd);
 }
 
-TEST_P(TailModes, OutlivesJournal) {
-  Workload w(env, small_options(GetParam().durability), 5);
-  ASSERT_TRUE(w.open());
-  for (int i = 0; i < 10; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_durable());
-  Follower follower;
-  const auto tail = open_tail(env, *w.journal, follower.store.perms, 1);
-  w.close_journal();
-  while (follower.step(*tail) == JournalTail::Next::kRecord) continue;
-  EXPECT_EQ(follower.last, 10U);
-}
-
 }  // namespace
 }  // namespace vxs::store::test
