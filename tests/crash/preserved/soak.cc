@@ -229,15 +229,17 @@ void Soak::check_history() {
 void Soak::sample_resources() {
   const std::size_t clients =
       pool_->connected_socket_count() + (killer_->connected() ? 1 : 0) + (toolstack_ ? 1 : 0);
-  const auto add = [clients](LeakDetector& detector, pid_t pid) {
+  const auto add = [](LeakDetector& detector, pid_t pid, std::size_t connections) {
     const auto usage = read_resource_usage(pid);
     if (!usage)
       throw std::runtime_error("cannot read the resource usage of pid " + std::to_string(pid));
-    if (const auto error = detector.add(*usage, clients); !error.empty()) throw Violation(error);
+    if (const auto error = detector.add(*usage, connections); !error.empty()) {
+      throw Violation(error);
+    }
   };
-  add(daemon_leaks_, host_.daemon().pid());
-  add(history_leaks_, host_.history_process().pid());
-  if (const auto supervisor = host_.supervisor()) add(supervisor_leaks_, *supervisor);
+  add(daemon_leaks_, host_.daemon().pid(), clients);
+  add(history_leaks_, host_.history_process().pid(), 0);
+  if (const auto supervisor = host_.supervisor()) add(supervisor_leaks_, *supervisor, clients);
 }
 
 std::string Soak::summary() const {

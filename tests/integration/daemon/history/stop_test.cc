@@ -12,10 +12,12 @@
 #include <string>
 #include <thread>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -117,6 +119,7 @@ TEST(Rotation, DoesNotDelayRequests) {
     const auto sent = steady_clock::now();
     EXPECT_EQ(support::write(client, "/request", std::to_string(++requests)), "");
     max_latency = std::max(max_latency, duration_cast<milliseconds>(steady_clock::now() - sent));
+    if (sent - begin < milliseconds(2000)) return false;  // Cover at least one whole stall.
     std::error_code ignored;
     // Once the second epoch has ended, `main` has moved past the first epoch.
     return std::ranges::count_if(
@@ -126,7 +129,9 @@ TEST(Rotation, DoesNotDelayRequests) {
   const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);
   std::printf("%ld requests in %ld ms, maximum latency %ld ms\n", requests,
               static_cast<long>(elapsed.count()), static_cast<long>(max_latency.count()));
-  EXPECT_GT(elapsed, milliseconds(1000)) << "the disk was not slow";
+  const std::string maps = "/proc/" + test::status_value(client, "history-pid") + "/maps";
+  EXPECT_NE(support::contents(maps).find("libslow_disk"), std::string::npos)
+      << "the disk was not slow";
   // If requests waited for syncs, each would take most of a second.
   EXPECT_GT(requests, 20 * elapsed / milliseconds(1000));
   if (enforce_thresholds()) {
