@@ -1,5 +1,6 @@
 #include "daemon/host/config/options.hh"
 
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -42,8 +43,8 @@ CLI::ValidationError invalid_value(const std::string& option, const std::string&
 /// Adds an option with one argument. `on_value` runs as soon as the option is parsed, so that later
 /// options override earlier ones as they do with getopt (-E 5 -Q nodes=7).
 void add_value_option(CLI::App& app, const char* names, const char* argument, const char* help,
-                      OnValue on_value) {
-  app.add_option_function<std::string>(names, std::move(on_value), help)
+                      const OnValue& on_value) {
+  app.add_option_function<std::string>(names, on_value, help)
       ->type_name(argument)
       ->trigger_on_parse()
       ->take_last();
@@ -295,7 +296,7 @@ EarlyExit config_error(const std::string& text) {
 
 /// Rewords the messages of CLI11, which exposes the details of an error only as text.
 std::string describe_parse_error(const CLI::App& app, const CLI::ParseError& error) {
-  const std::string text = error.what();
+  std::string text = error.what();
   if (error.get_name() == "ArgumentMismatch" && text.ends_with("missing")) {
     return "option " + text.substr(0, text.find(':')) + " requires a value";
   }
@@ -358,7 +359,7 @@ class CommandLine {
       std::vector<const char*> other_arguments;
       std::remove_copy_if(argv_, argv_ + argc_, std::back_inserter(other_arguments), is_help_flag);
       if (other_arguments.size() < static_cast<std::size_t>(argc_)) {
-        const auto result =
+        auto result =
             CommandLine(static_cast<int>(other_arguments.size()), other_arguments.data()).parse();
         if (!result && result.error().exit_code != 0) return result;
       }
@@ -432,7 +433,8 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
     return config_error(error);
   const std::string prefix = std::string(kProgram) + ": ";
   std::string text;
-  for (const std::string& warning : config->warnings) text += prefix + "warning: " + warning + "\n";
+  for (const std::string& warning : config->warnings)
+    text += fmt::format("{}warning: {}\n", prefix, warning);
   for (const char* const table : {"[replication]", "[ha-store]", "[fleet]"}) {
     if (('\n' + config->config_text).find('\n' + std::string(table)) == std::string::npos) continue;
     text += prefix + "note: " + table + " was not checked; vxenstored-replicate validates it\n";

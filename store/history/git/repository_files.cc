@@ -1,5 +1,7 @@
 #include "store/history/git/repository_files.hh"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cerrno>
@@ -116,7 +118,7 @@ Result<void> RepositoryFiles::clean_up(const RepositorySetup& setup) {
     const auto names = VXS_TRY(env_.list_directory(path_ + directory));
     for (const std::string& name : names) {
       if (!is_stale(name)) continue;
-      VXS_TRY(env_.remove_file(path_ + directory + name));
+      VXS_TRY(env_.remove_file(fmt::format("{}{}{}", path_, directory, name)));
     }
     return {};
   };
@@ -221,12 +223,12 @@ Result<void> RepositoryFiles::publish_pack(const FinishedPack& pack, std::string
     return sync_directory(path_ + "/objects/pack");
   }
   const std::string source = spooled ? pack.pack.spool_path : temporary + ".pack";
-  if (const auto result = write_pack(pack, source, temporary + ".idx"); !result) {
+  if (auto result = write_pack(pack, source, temporary + ".idx"); !result) {
     if (!spooled) discard(source);
     discard(temporary + ".idx");
     return result;
   }
-  if (const auto result = write_keep_file(name, pack_group); !result) {
+  if (auto result = write_keep_file(name, pack_group); !result) {
     if (!spooled) discard(source);
     discard(temporary + ".idx");
     return result;
@@ -256,7 +258,7 @@ Result<void> RepositoryFiles::remove_ref(const std::string& name) {
   // Remove the packed ref first. Otherwise it would reappear when the loose ref is removed.
   const std::string suffix = ' ' + name + '\n';
   if (packed.find(suffix) != std::string::npos) {
-    const auto result = change_packed_refs([&](std::string_view text) {
+    auto result = change_packed_refs([&](std::string_view text) {
       std::string updated(text);
       const std::size_t pos = updated.find(suffix);
       if (pos != std::string::npos && pos >= 40) updated.erase(pos - 40, 40 + suffix.size());
@@ -310,7 +312,7 @@ Result<std::vector<std::string>> RepositoryFiles::ref_names(const std::string& p
   while (!directories.empty()) {
     const std::string directory = std::move(directories.back());
     directories.pop_back();
-    const std::string path = path_ + '/' + prefix + directory;
+    const std::string path = fmt::format("{}/{}{}", path_, prefix, directory);
     if (!env_.exists(path)) continue;
     const auto files = env_.list_directory(path);
     if (!files && files.error().code == ENOENT) continue;
@@ -320,7 +322,7 @@ Result<std::vector<std::string>> RepositoryFiles::ref_names(const std::string& p
       continue;
     }
     for (const std::string& file : *files) {
-      directories.push_back(directory.empty() ? file : directory + '/' + file);
+      directories.push_back(directory.empty() ? file : fmt::format("{}/{}", directory, file));
     }
   }
   const auto packed = VXS_TRY(read_packed_refs());
@@ -350,7 +352,7 @@ Result<void> RepositoryFiles::remove_commit_graph() {
   if (env_.exists(path_ + '/' + chain)) {
     const auto names = VXS_TRY(env_.list_directory(path_ + '/' + chain));
     for (const std::string& name : names) {
-      VXS_TRY(remove(chain + '/' + name));
+      VXS_TRY(remove(fmt::format("{}/{}", chain, name)));
     }
   }
   return remove("objects/info/commit-graph");

@@ -171,7 +171,7 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
     if (!commit) return not_found(fmt::format("object {} is not a commit", revision.commit));
     return id;
   }
-  const auto head = repository.main_head();
+  auto head = repository.main_head();
   if (!head || revision.kind == Revision::Kind::kHead) return head;
   if (revision.kind == Revision::Kind::kSeq) {
     VXS_TRY(check_recorded(repository, *head, revision.seq));
@@ -221,9 +221,9 @@ Result<Revision> parse_revision(const Repository& repository, std::string_view t
 }
 
 Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
-  const auto conflict = repository.ref(fmt::format("refs/conflicts/{}", seq));
+  auto conflict = repository.ref(fmt::format("refs/conflicts/{}", seq));
   if (conflict || conflict.error().kind != Error::Kind::kNotFound) return conflict;
-  const auto head = repository.main_head();
+  auto head = repository.main_head();
   if (!head) return head;
   ObjectId found;
   const auto accept_if_contains_seq = [&](const CommitHead& commit, const std::string& bytes) {

@@ -179,6 +179,7 @@ Result<void> PackCompactor::drop_group(std::string_view name, Clock::time_point 
 
 std::vector<std::pair<std::string, std::string>> PackCompactor::packs() const {
   std::vector<std::pair<std::string, std::string>> found;
+  found.reserve(packs_.size());
   for (const Pack& pack : packs_) found.emplace_back(pack.name, pack.pack_group);
   return found;
 }
@@ -229,7 +230,7 @@ std::uint64_t PackCompactor::full_pack_bytes() const noexcept {
 }
 
 Result<bool> PackCompactor::step(Clock::time_point now) {
-  const auto removed = remove_expired(now);
+  auto removed = remove_expired(now);
   if (!removed || *removed) return removed;
   return compact_next(now);
 }

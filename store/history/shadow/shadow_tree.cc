@@ -153,7 +153,7 @@ Result<void> ShadowTree::load_meta(ShadowDir& dir) {
   if (const auto entry = find_entry(dir.tree.bytes(), ".meta")) {
     std::string bytes;
     PackLocation location;
-    const auto read = objects_.read(entry->id, ObjectType::kBlob, bytes, &location);
+    auto read = objects_.read(entry->id, ObjectType::kBlob, bytes, &location);
     if (!read) return read;
     dir.meta.load(std::move(bytes), entry->id, location);
     update_memory_usage(dir);
@@ -220,13 +220,13 @@ Result<ShadowDir*> ShadowTree::find_directory(std::string_view path) {
   for (const std::string_view name : protocol::PathComponents(path.substr(cursor_path_.size()))) {
     ShadowDir* dir = cursor_;
     if (dir->is_fanned_out) {
-      const auto bucket = child(*dir, bucket_name(name));
+      auto bucket = child(*dir, bucket_name(name));
       if (!bucket || *bucket == nullptr) return bucket;
       dir = *bucket;
     }
     std::string_view stored_name = name;
     if (name.size() > kMaxPlainName) stored_name = long_name = git_name(name);
-    const auto subdir = child(*dir, stored_name);
+    auto subdir = child(*dir, stored_name);
     if (!subdir || *subdir == nullptr) return subdir;
     cursor_ = *subdir;
     cursor_path_ += '/';
@@ -665,7 +665,7 @@ Result<ShadowDir*> ShadowTree::containing_directory(std::string_view git_path,
        slash = git_path.find('/')) {
     const std::string_view name = git_path.substr(0, slash);
     git_path.remove_prefix(slash + 1);
-    const auto subdir = child(*dir, name);
+    auto subdir = child(*dir, name);
     if (!subdir) return subdir;
     if (*subdir == nullptr && !create_missing) return nullptr;
     dir = *subdir == nullptr ? &make_child(*dir, std::string(name)) : *subdir;

@@ -160,6 +160,7 @@ void SegmentStore::truncate(Segment& segment, std::uint64_t bytes) {
   segment.bytes = bytes;
 }
 
+// NOLINTNEXTLINE(performance-unnecessary-value-param): releases the caller's reference
 void SegmentStore::discard(std::shared_ptr<Segment> segment) {
   if (!segment) return;
   // If this fails, the next recovery removes the file.
