@@ -36,6 +36,46 @@ std::string check_name(const std::string& name) {
          "': expected 1 to 64 letters, digits, '-', '_' or '.', not starting with '-' or '.'";
 }
 
+/// Parses NAME, NAME=HOST or NAME=HOST:PORT. The host defaults to the name.
+Result<Member> parse_member(const std::string& text) {
+  constexpr std::uint16_t kDefaultPort = 2390;
+  const std::size_t equals = text.find('=');
+  Member member{.name = text.substr(0, equals),
+                .address = equals == std::string::npos ? text : text.substr(equals + 1)};
+  if (std::string error = check_name(member.name); !error.empty()) return invalid(std::move(error));
+  if (member.address.find(':') == std::string::npos || member.address.ends_with(']')) {
+    member.address += fmt::format(":{}", kDefaultPort);
+  }
+  const std::size_t colon = member.address.rfind(':');
+  const std::string host = member.address.substr(0, colon);
+  const bool is_ipv6 = host.starts_with('[') && host.ends_with(']');
+  if (host.empty() || host.find_first_of(is_ipv6 ? "/ " : "/ :") != std::string::npos ||
+      parse_integer<std::uint16_t>(member.address.substr(colon + 1)).value_or(0) == 0) {
+    return invalid(
+        fmt::format("invalid member '{}': expected NAME, NAME=HOST or NAME=HOST:PORT", text));
+  }
+  return member;
+}
+
+/// Parses the members of an HA store, which must include the host `own_name`.
+Result<std::vector<Member>> parse_members(const std::vector<std::string>& texts,
+                                          const std::string& own_name) {
+  std::vector<Member> members;
+  const auto contains = [&members](const std::string& name) {
+    return std::ranges::find(members, name, &Member::name) != members.end();
+  };
+  for (const std::string& text : texts) {
+    Member member = VXS_TRY(parse_member(text));
+    if (contains(member.name)) return invalid(fmt::format("duplicate member '{}'", member.name));
+    members.push_back(std::move(member));
+  }
+  if (contains(own_name)) return members;
+  return invalid(
+      fmt::format("{0} is not a member of the HA store: list all of its hosts in [ha-store], as in "
+                  "members = [\"{0}=10.0.0.1\", ...], or pass --members",
+                  own_name));
+}
+
 /// Applies one value from a [fleet.NAME] section to `pools`.
 void add_to_pool(const ConfigValue& value, std::vector<PoolOptions>& pools) {
   const std::string name = value.section.substr(value.section.find('.') + 1);
@@ -138,6 +178,7 @@ struct ParsedArgs {
   MirrorOptions mirror;
   std::int64_t interval_ms = 1000, ttl_ms = 1500;
   ServeOptions serve;
+  std::vector<std::string> members;
   ListOptions list;
   VmsOptions vms;
   OpenOptions open;
@@ -205,11 +246,16 @@ void add_serve(CLI::App& app, ParsedArgs& parsed) {
       "Run this command on every host of the HA store. One host becomes the leader,\n"
       "and the others stand by for failover.\n\n"
       "Examples:\n"
-      "  vxenstored-replicate serve\n"
+      "  vxenstored-replicate serve --members a=10.0.0.1 b=10.0.0.2\n"
       "  vxenstored-replicate serve --fence 'power-off {host}'\n");
   serve->add_option("--store", options.store, "Set the store's name in etcd (default: ha)")
       ->type_name("NAME")
       ->check(check_name);
+  serve
+      ->add_option("--members", parsed.members,
+                   "List all hosts of the store, each as\n"
+                   "NAME[=HOST[:PORT]] (default port: 2390)")
+      ->type_name("MEMBER...");
   serve
       ->add_option("--run-dir", options.run_dir,
                    "Keep the socket and journal in DIR\n(default: /run/vxenstored-ha)")
@@ -412,16 +458,17 @@ EarlyExit make_early_exit(const CLI::App& app, const CLI::ParseError& error) {
                          full_name(command))};
 }
 
-void select_command(const CLI::App& app, ParsedArgs& parsed) {
+Result<void> select_command(const CLI::App& app, ParsedArgs& parsed) {
   if (app.got_subcommand("mirror")) {
     parsed.mirror.interval = std::chrono::milliseconds(parsed.interval_ms);
     parsed.options.command = parsed.mirror;
-    return;
+    return {};
   }
   if (app.got_subcommand("serve")) {
     parsed.serve.ttl = std::chrono::milliseconds(parsed.ttl_ms);
+    parsed.serve.members = VXS_TRY(parse_members(parsed.members, parsed.options.name));
     parsed.options.command = parsed.serve;
-    return;
+    return {};
   }
   const CLI::App* fleet = app.get_subcommand("fleet");
   parsed.options.command = parsed.list;
@@ -432,6 +479,7 @@ void select_command(const CLI::App& app, ParsedArgs& parsed) {
   if (fleet->got_subcommand("watch")) parsed.options.command = WatchOptions{};
   if (fleet->got_subcommand("open")) parsed.options.command = parsed.open;
   if (fleet->got_subcommand("bootstrap")) parsed.options.command = parsed.bootstrap;
+  return {};
 }
 
 /// Selects the pools that the command uses and fills in their default TLS settings. Fails if a pool
@@ -497,8 +545,9 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   } catch (const CLI::ParseError& error) {
     return tl::unexpected(make_early_exit(app, error));
   }
-  select_command(app, parsed);
-  if (const auto selected = select_pools(parsed, config_file()); !selected) {
+  const auto selected =
+      select_command(app, parsed).and_then([&] { return select_pools(parsed, config_file()); });
+  if (!selected) {
     return tl::unexpected(
         EarlyExit{2, fmt::format("vxenstored-replicate: {}\n", selected.error().message)});
   }

@@ -21,9 +21,15 @@ struct MirrorOptions {
   std::string journal_dir;  ///< empty to use the daemon's journal directory
   std::chrono::milliseconds interval{1000};
 };
+/// A host of an HA store.
+struct Member {
+  std::string name;     ///< satisfies is_valid_name()
+  std::string address;  ///< "host:port" at which it accepts forwarded connections
+};
 /// `serve`: serves an HA store as its leader, or stands by.
 struct ServeOptions {
   std::string store = "ha";
+  std::vector<Member> members;  ///< includes this host; the names are unique
   std::string run_dir = "/run/vxenstored-ha";
   std::string state_dir = "/var/lib/vxenstored-ha";
   std::chrono::milliseconds ttl{1500};

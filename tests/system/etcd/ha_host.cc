@@ -4,6 +4,7 @@
 #include <csignal>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <utility>
 
 #include "tests/support/contents.hh"
@@ -38,6 +39,12 @@ HaHost::HaHost(const EtcdCluster& etcd, std::string name, std::vector<std::strin
 
 HaHost::~HaHost() { kill_all(); }
 
+std::string HaHost::member(const std::string& name) {
+  static std::map<std::string, int> ports;
+  if (!ports.contains(name)) ports[name] = free_port();
+  return name + "=127.0.0.1:" + std::to_string(ports[name]);
+}
+
 std::string HaHost::log() const { return support::contents(dir_.path() + "/log"); }
 
 void HaHost::start() {
@@ -46,6 +53,9 @@ void HaHost::start() {
   std::vector<std::string> args{"serve", "--run-dir", run_dir(), "--state-dir", state_dir()};
   if (std::ranges::count(arguments_, "--ttl-ms") == 0) {
     args.insert(args.end(), {"--ttl-ms", "1000"});
+  }
+  if (std::ranges::count(arguments_, "--members") == 0) {
+    args.insert(args.end(), {"--members", member("a"), member("b"), member("c")});
   }
   args.insert(args.end(), arguments_.begin(), arguments_.end());
   replicator_.emplace(start_replicate(etcd, name_, args, dir_.path() + "/log"));

@@ -23,6 +23,10 @@ class HaHost {
          const std::function<void(const HaHost&)>& prepare = {});
   ~HaHost();
 
+  // Returns the argument of --members for the host `name`. By default, a store has the members a, b
+  // and c.
+  [[nodiscard]] static std::string member(const std::string& name);
+
   [[nodiscard]] const std::string& name() const { return name_; }
   [[nodiscard]] std::string socket() const { return dir_.path() + "/run/socket"; }
   [[nodiscard]] std::string run_dir() const { return dir_.path() + "/run"; }
