@@ -90,7 +90,7 @@ void allow_runtime(AllowList& list) {
               "getrlimit", "getrandom", "getcwd", "sysinfo", "uname", "umask"});
   list.allow_values("prlimit64", 0, {0});
   list.allow_if("setpriority", {int_equals(0, PRIO_PROCESS), int_equals(1, 0)});
-  list.allow_values("prctl", 0, {PR_SET_NAME, PR_GET_NAME, PR_SET_PDEATHSIG});
+  list.allow_values("prctl", 0, {PR_SET_NAME, PR_GET_NAME});
   list.allow_values("tgkill", 0, {::getpid()});
   list.allow_values("kill", 0, {::getpid()});
 }
@@ -159,7 +159,8 @@ void allow_children(AllowList& list) {
   list.allow_values("tgkill", 2, {SIGABRT});  // abort() in the child
   list.allow({"arch_prctl", "set_tid_address", "capset", "seccomp", "landlock_create_ruleset",
               "landlock_add_rule", "landlock_restrict_self"});
-  list.allow_values("prctl", 0, {PR_SET_NO_NEW_PRIVS});
+  // A confined history process must not be able to cancel its parent-death signal.
+  list.allow_values("prctl", 0, {PR_SET_NO_NEW_PRIVS, PR_SET_PDEATHSIG});
 }
 
 }  // namespace

@@ -178,7 +178,7 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInHistoryProcess) {
   const auto pid = static_cast<pid_t>(status().history.pid.value());
   const Outcomes outcomes = attack(pid);
   expect_confined(pid, outcomes);
-  for (const char* name : {"unix-socket", "fexecve-shell", "find-process"}) {
+  for (const char* name : {"unix-socket", "fexecve-shell", "find-process", "outlive-parent"}) {
     EXPECT_EQ(outcomes.at(name), ENOSYS) << name;
   }
   for (const char* name : {"write-journal", "read-proc"}) {
