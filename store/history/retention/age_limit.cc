@@ -8,6 +8,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/damaged_directory.hh"
 #include "store/history/retention/commit_copier.hh"
 
 namespace vxs::store {
@@ -20,13 +21,18 @@ constexpr std::int64_t kSecondsPerHour = 3600;
 /// whole history.
 constexpr std::int64_t kStepsPerMaxAge = 8;
 
+/// Only a rewrite deletes the commits that a repair has set aside.
+bool has_set_aside_commits(RepositoryFiles& files) {
+  return files.env().exists(DamagedDirectory(files).path() + "/packed-refs");
+}
+
 }  // namespace
 
 Result<void> AgeLimit::open() {
   if (max_age_ == 0) return {};
   const auto text = VXS_TRY(files_.read_state(kOldestChangeFile));
   oldest_ = parse_integer<std::int64_t>(trim(text)).value_or(0);
-  is_history_empty_ = main_.head().commit.is_null();
+  is_history_empty_ = main_.head().commit.is_null() && !has_set_aside_commits(files_);
   return {};
 }
 
@@ -49,6 +55,7 @@ Result<std::optional<AgeCutoff>> AgeLimit::poll(std::int64_t now) {
 
 Result<bool> AgeLimit::holds_only_current_tree() {
   if (main_.head().commit.is_null()) return true;
+  if (has_set_aside_commits(files_)) return false;
   std::string text;
   const auto head = read_commit(objects_, main_.head().commit, text);
   // Only a rewrite makes the head a root commit without a record of its own.

@@ -134,6 +134,27 @@ TEST_F(HistoryAgeTest, IdleHostKeepsOnlyTheCurrentTree) {
   EXPECT_NE(git_ok(repository, "for-each-ref refs/conflicts"), "");
 }
 
+TEST_F(HistoryAgeTest, Bug_CommitsThatWereSetAsideExpire) {
+  run_disposable("disp4711");
+  settle();
+  writer.reset();
+  for (const auto& file : std::filesystem::directory_iterator(repository + "/objects/pack")) {
+    if (file.path().extension() == ".pack") std::filesystem::resize_file(file, 20);
+  }
+  now += 10 * kHour;
+  reopen();
+  ASSERT_TRUE(writer->needs_snapshot());
+  const Seq seq = scenario.last_seq();
+  ASSERT_TRUE(writer->add_snapshot(scenario.tree(), seq, now * 1'000'000, seq, seq, 0, "damage"));
+  ASSERT_TRUE(writer->publish());
+  settle();
+  const std::string set_aside = repository + "/vxenstored/damaged/objects/pack";
+  ASSERT_FALSE(std::filesystem::is_empty(set_aside));
+  now += 7 * kHour;
+  settle();
+  EXPECT_TRUE(std::filesystem::is_empty(set_aside));
+}
+
 // The size limit expires epochs and trims rollups at the same time.
 TEST_F(HistoryAgeTest, BusyHostKeepsRecentChangesAndNoOthers) {
   max_size = 1U << 20U;
