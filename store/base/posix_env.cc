@@ -225,6 +225,8 @@ class PosixEnv final : public Env {
   }
 
   Result<void> make_directories(const std::string& path) override {
+    // mkdir() blocks on a frozen file system, even if the directory exists.
+    if (struct stat info{}; ::stat(path.c_str(), &info) == 0 && S_ISDIR(info.st_mode)) return {};
     for (std::size_t end = path.find('/', 1);; end = path.find('/', end + 1)) {
       const std::string prefix = path.substr(0, end);
       if (::mkdir(prefix.c_str(), 0700) == 0) {
