@@ -16,6 +16,7 @@
 #include <utility>
 
 #include "daemon/host/process/elf_note.hh"
+#include "daemon/host/process/oom_score.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
@@ -71,7 +72,8 @@ HistoryProgram::HistoryProgram(const config::Config& config, Descriptor inherite
                                const std::string& directory)
     : repository_(config.history_dir()),
       confine_(config.confinement),
-      binary_(find_binary(std::move(inherited), directory)) {}
+      binary_(find_binary(std::move(inherited), directory)),
+      oom_score_(process::open_oom_score()) {}
 
 std::string HistoryProgram::own_directory() {
   std::error_code ignored;
@@ -91,6 +93,8 @@ Result<HistoryProgram::Child> HistoryProgram::start(pb::Task task, int file) con
   if (const auto sent = channel.send(task, file); !sent) {
     return os_error("cannot send a message to", kFileName, sent.error());
   }
+  // The child cannot change the value itself, because it inherits the confinement.
+  const process::ScopedOomScore unprotected(oom_score_, 0);
   // The path is only tried if the descriptor cannot be executed, and must not be found in PATH.
   Subprocess process = VXS_TRY(Subprocess::start({.arguments = {kFileName},
                                                   .program = std::string("/dev/null/") + kFileName,

@@ -41,7 +41,7 @@ class HistoryProgram {
     Channel channel;
   };
   /// Starts a process and sends it `task`, with a copy of `file` unless that is negative. The
-  /// process is killed when the calling thread exits.
+  /// process is killed when the calling thread exits, and is not protected from the OOM killer.
   [[nodiscard]] Result<Child> start(pb::Task task, int file = -1) const;
 
   // Each query runs a process that cannot modify the repository, and waits for it with a timeout.
@@ -63,6 +63,7 @@ class HistoryProgram {
   std::string repository_;
   bool confine_;
   Result<Descriptor> binary_;
+  Descriptor oom_score_;
 };
 
 /// Writes an untrusted message of the history process to the daemon's log.

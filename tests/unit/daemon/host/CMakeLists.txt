@@ -3,8 +3,9 @@ vxs_test(host_test
     file_test.cc
     locations_test.cc
     manual_test.cc
+    oom_score_test.cc
     options_test.cc
     rate_limiter_test.cc
     trace_test.cc
-  LINK vxs_host_config vxs_host_logging vxs_test_support
+  LINK vxs_host_config vxs_host_logging vxs_host_process vxs_test_support
   LABELS sanitize threads)
