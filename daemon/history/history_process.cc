@@ -33,7 +33,8 @@ constexpr int kMessagesPerTurn = 8;
 constexpr unsigned kCrashFailures = 3;
 constexpr unsigned kSkipAfterFailures = 2 * kCrashFailures;
 constexpr unsigned kCrashingAfterFailures = 3 * kCrashFailures;
-/// The restart delay doubles with each failure, up to 41 s.
+constexpr unsigned kCrashingAfterShortRuns = 7;
+/// The restart delay doubles with each failure or short run, up to 41 s.
 constexpr std::chrono::milliseconds kFirstRestartDelay = 10ms;
 constexpr unsigned kMaxDelayDoublings = 12;
 constexpr unsigned kMaxHangDoublings = 6;
@@ -186,24 +187,31 @@ void HistoryProcess::disconnect() {
 void HistoryProcess::handle_exit(int wait_status) {
   const bool was_stable = Clock::now() - running_->started_at > kStableAfter;
   running_.reset();
-  if (wait_status == 0) {
-    // Unless it was asked to stop, the process has found that its repository was replaced.
-    is_finished_ = stop_timeout_.has_value();
+  if (wait_status == 0 && stop_timeout_) {
+    is_finished_ = true;
     return;
   }
   const bool was_killed = WIFSIGNALED(wait_status) && WTERMSIG(wait_status) == SIGKILL;
-  if (was_stable && !is_lagging()) failures_ = 0;
-  failures_ += was_killed ? 1 : kCrashFailures;
-  skip_pending_ = failures_ >= kSkipAfterFailures && is_lagging();
-  restart_at_ = Clock::now() + kFirstRestartDelay * (1U << std::min(failures_, kMaxDelayDoublings));
-  if (status_.state == State::kCrashing) return;
+  if (was_stable) short_runs_ = 0;
+  if (!was_stable && !was_killed) ++short_runs_;
+  if (wait_status != 0) {
+    if (was_stable && !is_lagging()) failures_ = 0;
+    failures_ += was_killed ? 1 : kCrashFailures;
+    skip_pending_ = failures_ >= kSkipAfterFailures && is_lagging();
+  }
+  const unsigned doublings = std::min(std::max(failures_, short_runs_), kMaxDelayDoublings);
+  restart_at_ = Clock::now() + kFirstRestartDelay * (1U << doublings);
+  const bool is_crashing =
+      failures_ >= kCrashingAfterFailures || short_runs_ >= kCrashingAfterShortRuns;
+  // Status 0 means that the process has found that its repository was replaced.
+  if (status_.state == State::kCrashing || (wait_status == 0 && !is_crashing)) return;
   spdlog::error("the history process terminated with {} after #{}; restarting it",
                 supervisor::describe_status(wait_status), durable_seq());
-  if (failures_ < kCrashingAfterFailures) return;
+  if (!is_crashing) return;
   status_.state = State::kCrashing;
   spdlog::error(
       "the history process keeps terminating, and is now restarted less often. Xenstore is "
-      "unaffected; the history will have a gap. Please report this bug and include {}",
+      "unaffected; the history may have a gap. Please report this bug and include {}",
       deps_.config.history_dir());
 }
 
@@ -212,9 +220,10 @@ void HistoryProcess::handle_exit(int wait_status) {
 void HistoryProcess::receive() {
   for (int i = 0; i < kMessagesPerTurn && pid() != 0; ++i) {
     pb::Report report;
-    Descriptor ignored;
-    const auto received = running_->channel.receive(report, ignored);
-    if (!received) return disconnect();
+    Descriptor file;
+    const auto received = running_->channel.receive(report, file);
+    // No report has a descriptor. Closing one can be slow, as with a large deleted file.
+    if (!received || file) return disconnect();
     if (!*received) return;
     running_->last_heard_at = Clock::now();
     handle(report);
@@ -308,6 +317,7 @@ pb::Update HistoryProcess::make_update() const {
   const config::Config& config = deps_.config;
   pb::Update update;
   update.set_durable_seq(deps_.journal.durable_seq());
+  if (!deps_.journal.damaged()) update.set_last_seq(deps_.journal.last_seq());
   for (const std::string& rule : config.redaction_rules()) update.add_redact(rule);
   update.set_keep_free_percent(config.keep_free.percent);
   update.set_keep_free_mib(config.keep_free.mib);

@@ -72,7 +72,7 @@ class HistoryProcess {
     /// Disk space is low. The journal need not retain records: a single gap commit covers them once
     /// space is available again.
     kSuspended,
-    kCrashing,  ///< The process keeps terminating, even though its records have been skipped.
+    kCrashing,  ///< The process keeps terminating.
   };
   /// The last report of the process.
   struct Status {
@@ -81,7 +81,7 @@ class HistoryProcess {
     std::uint64_t commits = 0, packs = 0;
     std::vector<DomId> over_quota_domains;
     std::uint64_t redact_written_bytes = 0, redact_total_bytes = 0;
-    std::uint32_t confinement = 0;
+    std::optional<std::uint32_t> confinement;  ///< Unknown until the first report.
   };
 
   /// The first tick() starts the process.
@@ -150,6 +150,8 @@ class HistoryProcess {
   Clock::time_point restart_at_{};
   /// Weighs the exits since the history last advanced; see handle_exit().
   unsigned failures_ = 0;
+  /// Counts the consecutive processes that soon exited or crashed, even if they made progress.
+  unsigned short_runs_ = 0;
   bool skip_pending_ = false;
   bool start_failed_ = false;
 

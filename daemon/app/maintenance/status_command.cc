@@ -112,7 +112,9 @@ client::Status::History history_status(const StatusSources& sources, Seq last_se
   status.state = history_state(stats.state);
   if (const pid_t pid = sources.history->pid(); pid != 0)
     status.pid = static_cast<std::uint64_t>(pid);
-  status.confinement = confinement::Status::from_bits(stats.confinement).to_text();
+  if (stats.confinement) {
+    status.confinement = confinement::Status::from_bits(*stats.confinement).to_text();
+  }
   status.repository = config.history_dir();
   status.seq = history_seq;
   status.lag = last_seq - std::min(last_seq, history_seq);

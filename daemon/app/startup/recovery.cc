@@ -193,6 +193,18 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   }
   const HistoryContinuity continuity = check_continuity(report.history, *history_seq, journal_seq);
   if (continuity == HistoryContinuity::kAhead) {
+    // The sessions show that the journal has every acknowledged change, so the history is foreign
+    // or forged. Restoring it would let the history process choose the contents of the store.
+    const Seq published = deps_.sessions.published_seq();
+    if (published != 0 && published <= journal_seq &&
+        options_.durability != store::Durability::kQuorum) {
+      state_.writes_history = false;
+      spdlog::error(
+          "the history in {} ends at #{}, but the journal is complete and ends at #{}; keeping the "
+          "state. History is disabled until the next start. Move it away, then restart",
+          deps_.config.history_dir(), *history_seq, journal_seq);
+      return std::nullopt;
+    }
     spdlog::warn("the journal and checkpoints end at #{}, but the history ends at #{}", journal_seq,
                  *history_seq);
   }

@@ -75,7 +75,7 @@ class Recovery {
  private:
   Result<void> open_journal();
   [[nodiscard]] std::string_view describe_restart_without_journal() const;
-  /// Returns nullopt if the history cannot be read.
+  /// Returns nullopt if the history cannot be read or trusted.
   [[nodiscard]] std::optional<HistoryContinuity> compare_with_history();
   /// Keeps the journal's state and continues a diverged history from it.
   Result<void> continue_diverged_history();

@@ -379,6 +379,14 @@ bool Follower::run_writer() {
   // Open the writer even while suspended: opening deletes superseded packs, which frees space.
   auto writer = store::open_history_writer(keep_free_env_, options_);
   if (!writer) return fail(writer.error());
+  if (const pb::Update& state = daemon_.state();
+      state.has_last_seq() && (*writer)->durable_seq() > state.last_seq()) {
+    // If the journal overtakes the repository, its records still do not apply to that tree.
+    skip_reason_ = "the repository held the history of another state";
+    return fail(Error{
+        .message = fmt::format("{} ends at #{}, but the store is at #{}; move the repository away",
+                               options_.repository, (*writer)->durable_seq(), state.last_seq())});
+  }
   report_progress(**writer);
   if (suspended()) {
     if (space_shortfall() != 0) return false;

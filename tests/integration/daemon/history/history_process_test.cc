@@ -2,6 +2,8 @@
 // space.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
@@ -12,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "store/base/packet.hh"
 #include "store/journal/writer/open_journal.hh"
 #include "tests/integration/daemon/history/history_driver.hh"
 #include "tests/support/small_mount.hh"
@@ -263,6 +266,40 @@ TEST_F(HistoryProcessTest, HungProcessIsReplaced) {
   EXPECT_NE(history->pid(), hung);
   EXPECT_EQ(history.snapshot_count(), 0);
   EXPECT_THAT(history.log(), testing::Contains(testing::HasSubstr("is not responding")));
+}
+
+// Regression test: progress reset the restart delay, so a crash in maintenance made a busy host
+// start a new process several times per second while it reported a healthy history.
+TEST_F(HistoryProcessTest, Bug_CrashesBackOffDespiteProgress) {
+  auto history = start();
+  for (int round = 0; round < 20 && history->status().state != State::kCrashing; ++round) {
+    commit(1);
+    history->publish_soon();
+    ASSERT_TRUE(history.run_until_durable(journal_->last_seq()));
+    const pid_t pid = history->pid();
+    ASSERT_EQ(::kill(pid, SIGALRM), 0);  // a crash without a core dump
+    ASSERT_TRUE(history.run_until([&] { return ::kill(pid, 0) != 0; }));
+  }
+  EXPECT_EQ(history->status().state, State::kCrashing);
+  commit(1);
+  EXPECT_TRUE(history.run_until_durable(journal_->last_seq()));
+  EXPECT_EQ(history->status().state, State::kWriting);
+  EXPECT_EQ(history.snapshot_count(), 0) << "no record may be skipped";
+}
+
+TEST_F(HistoryProcessTest, ProcessThatSendsDescriptorIsReplaced) {
+  commit(1);
+  auto history = start();
+  ASSERT_TRUE(history.run_until_durable(1));
+  const pid_t pid = history->pid();
+  const Descriptor process(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0)));
+  const Descriptor channel(static_cast<int>(::syscall(SYS_pidfd_getfd, process.get(), 0, 0)));
+  if (!channel) GTEST_SKIP() << "requires pidfd_getfd()";
+  const std::string find_first_segment{'\x20', '\x01'};
+  ASSERT_TRUE(send_packet(channel.get(), find_first_segment, process.get()));
+  EXPECT_TRUE(history.run_until([&] { return history->pid() != pid; }));
+  commit(1);
+  EXPECT_TRUE(history.run_until_durable(2));
 }
 
 TEST_F(HistoryProcessTest, CommandSurvivesRestart) {

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <csignal>
+#include <cstdio>
 #include <filesystem>
 #include <fstream>
 #include <random>
@@ -145,6 +146,53 @@ TEST(Isolation, RemovedRepositoryIsRecreated) {
   EXPECT_EQ(compare_with_history(daemon.history_dir(), dump_store(client)), "");
 }
 
+// Replaces a running daemon's repository with the longer history of another store. A compromised
+// history process could write the same files.
+class ForeignHistory : public testing::Test {
+ protected:
+  static constexpr int kForeignWrites = 50;
+
+  void SetUp() override {
+    support::VxenstoredProcess other({.parent_dir = "/dev/shm"});
+    WireClient other_client(other.socket_path());
+    for (int i = 0; i < kForeignWrites; ++i) {
+      support::write_or_throw(other_client, "/forged", std::to_string(i));
+    }
+    ASSERT_TRUE(history_catches_up(other_client));
+    ASSERT_EQ(other.terminate(), 0);
+    support::write_or_throw(client_, "/genuine", "v");
+    ASSERT_TRUE(history_catches_up(client_));
+    ASSERT_EQ(::renameat2(AT_FDCWD, other.history_dir().c_str(), AT_FDCWD,
+                          daemon_.history_dir().c_str(), RENAME_EXCHANGE),
+              0);
+    ASSERT_TRUE(eventually([&] { return status_value(client_, "history") == "failing"; }));
+  }
+
+  support::SupervisedDaemon daemon_{{.parent_dir = "/dev/shm"}};
+  WireClient client_{daemon_.socket_path()};
+};
+
+TEST_F(ForeignHistory, Bug_NeverReplacesCompleteJournal) {
+  daemon_.kill_daemon();
+  EXPECT_EQ(support::read(client_, "/genuine"), "v");
+  EXPECT_EQ(support::read(client_, "/forged"), "ENOENT");
+  daemon_.kill_daemon();
+  ASSERT_TRUE(eventually([&] { return daemon_.output().find("diverged") != std::string::npos; }));
+  WireClient new_client(daemon_.socket_path());
+  EXPECT_EQ(support::read(new_client, "/genuine"), "v");
+  EXPECT_EQ(support::read(new_client, "/forged"), "ENOENT");
+}
+
+TEST_F(ForeignHistory, Bug_ContinuesWithGapOnceJournalOvertakesIt) {
+  for (int i = 0; i < 2 * kForeignWrites; ++i) {
+    support::write_or_throw(client_, "/n", std::to_string(i));
+  }
+  ASSERT_TRUE(history_catches_up(client_)) << daemon_.output();
+  EXPECT_THAT(history_test::git_ok(daemon_.history_dir(), "log --format=%s main"),
+              HasSubstr("the history of another state"));
+  EXPECT_EQ(compare_with_history(daemon_.history_dir(), dump_store(client_)), "");
+}
+
 TEST(Isolation, HistoryExitsWithTheDaemon) {
   support::VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   WireClient client(daemon.socket_path());
@@ -201,6 +249,7 @@ TEST_F(InstalledPrograms, OtherVersionIsNeverRun) {
   EXPECT_EQ(support::write(client, "/a", "v"), "");
   EXPECT_EQ(status_value(client, "history"), "failing");
   EXPECT_EQ(status_value(client, "history-pid"), "");
+  EXPECT_EQ(status_value(client, "history-confinement"), "") << "unknown, not off";
   EXPECT_EQ(supervisor.terminate(), 0);
   EXPECT_THAT(supervisor.output(), HasSubstr("does not have the daemon's version"));
 }
