@@ -9,6 +9,7 @@
 #include <csignal>
 #include <utility>
 
+#include "daemon/app/maintenance/forwarding_commands.hh"
 #include "daemon/app/maintenance/history_support.hh"
 #include "daemon/app/maintenance/log_commands.hh"
 #include "daemon/app/maintenance/status_command.hh"
@@ -367,6 +368,7 @@ void Daemon::add_control_commands() {
                                  args);
   };
   control.add(client::kStatusCommand, {.parameters = "", .run = report_status});
+  if (lease_) add_forwarding_commands(*server_, directories_.env());
 }
 
 // --- Main loop --------------------------------------------------------------
@@ -580,10 +582,12 @@ void Daemon::shut_down() {
   check_files();  // files removed after this last check are assumed to be removed on purpose
   if (supervisor_ != nullptr) supervisor_->stopping();
   transports_->stop_reading();
+  
   transports_->flush();
   transports_->drain_rings();
   server_->lifecycle().refresh_handles();
   (void)sync_and_flush();
+  if (sockets_->dismiss_forwarded_clients()) (void)sync_and_flush();
   if (history_) stop_history();
   if (journal().damaged()) return;  // never modify a damaged journal's directory
   if (journal().durable_seq() != journal().last_seq()) {

@@ -4,6 +4,7 @@ vxs_library(vxs_client
   SOURCES
     client_activity.cc
     domain_usage.cc
+    forwarding.cc
     owned_subtree.cc
     status.cc
     watcher.cc

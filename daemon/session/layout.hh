@@ -22,7 +22,7 @@
 namespace vxs::daemon::session_layout {
 
 inline constexpr std::uint64_t kMagic = 0x6165726165726977;  // "wirearea" in little-endian ASCII
-inline constexpr std::uint32_t kVersion = 3;
+inline constexpr std::uint32_t kVersion = 4;
 /// The oldest version that can be adopted. All versions up to kVersion are accepted.
 inline constexpr std::uint32_t kOldestVersion = kVersion;
 inline constexpr std::uint64_t kPage = 4096;
@@ -155,6 +155,7 @@ struct Control {
   std::uint32_t features;
   std::uint32_t credit_refill_time;  ///< rings only
   char command[16];
+  char host[72];  ///< forwarded connections only; NUL-terminated
 
   // Arguments of sendmmsg(). Their pointers are valid only in the current process.
   mmsghdr send;

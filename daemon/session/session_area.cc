@@ -189,7 +189,7 @@ Result<SessionSlot*, int> SessionArea::open_slot(const NewSlot& params) {
   control.kind = static_cast<std::uint32_t>(params.kind);
   control.domid = params.peer.domid;
   control.pid = params.peer.pid;
-  control.uid = params.peer.uid;
+  opened.set_forwarded(params.peer.host, params.peer.uid);
   control.features = params.peer.features;
   control.ring_reset_seq = params.ring_reset_seq;
   opened.set_command(params.peer.command);

@@ -117,7 +117,13 @@ SessionPeer SessionSlot::peer() const noexcept {
           .pid = control_->pid,
           .uid = control_->uid,
           .features = control_->features,
-          .command = {control_->command, end}};
+          .command = {control_->command, end},
+          .host = {control_->host, ::strnlen(control_->host, sizeof control_->host)}};
+}
+
+void SessionSlot::set_forwarded(std::string_view host, std::uint32_t uid) noexcept {
+  control_->host[host.copy(control_->host, sizeof control_->host - 1)] = '\0';
+  control_->uid = uid;
 }
 
 void SessionSlot::set_command(std::string_view command) noexcept {

@@ -31,6 +31,7 @@ struct SessionPeer {
   std::uint32_t uid = 0;
   std::uint32_t features = 0;
   std::string_view command;  ///< truncated to 15 bytes, or at the first NUL
+  std::string_view host{};   ///< see SessionSlot::set_forwarded()
 };
 
 /// Created and owned by SessionArea. Errors are errno values. Not thread-safe.
@@ -47,10 +48,12 @@ class SessionSlot {
   }
   /// The number n in "client-<n>", the name under which the supervisor holds the socket.
   [[nodiscard]] std::uint64_t descriptor() const noexcept { return control_->descriptor; }
-  /// The `command` field of the result points into the slot.
+  /// The strings of the result point into the slot.
   [[nodiscard]] SessionPeer peer() const noexcept;
   void set_command(std::string_view command) noexcept;
   void set_pid(std::int32_t pid) noexcept { control_->pid = pid; }
+  /// Records the member of an HA store that forwards this connection, and the user on that host.
+  void set_forwarded(std::string_view host, std::uint32_t uid) noexcept;
   void set_features(std::uint32_t features) noexcept { control_->features = features; }
   [[nodiscard]] TxId next_tx() const noexcept { return static_cast<TxId>(control_->next_tx); }
   /// Takes effect immediately, without publish(), so that a transaction ID is never issued twice.

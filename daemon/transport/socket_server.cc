@@ -1,13 +1,16 @@
 #include "daemon/transport/socket_server.hh"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/socket.h>
 #include <sys/types.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
 
+#include "daemon/client/forwarding.hh"
 #include "daemon/host/process/peer_process.hh"
 #include "protocol/wire.hh"
 #include "store/base/crash_point.hh"
@@ -91,6 +94,28 @@ void SocketServer::stop_reading() {
   }
 }
 
+bool SocketServer::dismiss_forwarded_clients() {
+  std::vector<Client*> dismissed;
+  for (const auto& [connection, client] : clients_) {
+    if (connection->peer().is_forwarded() && connection->ready() && connection->outbox.empty()) {
+      dismissed.push_back(client.get());
+    }
+  }
+  std::string event;
+  (void)protocol::append_frame(event, protocol::MessageType::kWatchEvent, 0, 0,
+                               std::string(client::kShutdownEvent) + std::string(2, '\0'));
+  for (Client* client : dismissed) {
+    // The proxy repeats its request elsewhere, so first make sure that not even a restarted daemon
+    // can execute it here.
+    const Descriptor socket(::fcntl(client->fd.get(), F_DUPFD_CLOEXEC, 0));
+    close(*client, SHUT_RD);
+    std::array<char, protocol::kMaxPayload> unread{};
+    while (::recv(socket.get(), unread.data(), unread.size(), MSG_DONTWAIT) > 0) continue;
+    (void)::send(socket.get(), event.data(), event.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+  }
+  return !dismissed.empty();
+}
+
 void SocketServer::drain() {
   draining_ = true;
   for (auto& [connection, client] : clients_) queue(*client);
@@ -147,7 +172,8 @@ void SocketServer::add_client(Descriptor fd, std::uint64_t number) {
 SocketServer::Client& SocketServer::register_client(std::unique_ptr<Client> client) {
   Client& added = *client;
   added.connection->set_started_by_lookup([&peer = added.connection->peer()] {
-    return peer.pid != 0 ? process::describe_parent(peer.pid, peer.uid) : std::string();
+    const bool is_local = peer.pid != 0 && !peer.is_forwarded();
+    return is_local ? process::describe_parent(peer.pid, peer.uid) : std::string();
   });
   added.read = loop_.readable(added.fd.get(), [this, &added] { on_readable(added); });
   added.write = loop_.writable(added.fd.get(), [this, &added] {
@@ -184,6 +210,7 @@ void SocketServer::resume(Sessions::RestoredClient restored, const store::Recove
   peer.uid = saved_peer.uid;
   peer.command = saved_peer.command;
   peer.features = saved_peer.features;
+  peer.host = saved_peer.host;
   client->command_known = !peer.command.empty();
   Session& session = client->session;
   client->connection = &server_.resume_connection(std::move(peer), session.preserved_state());
@@ -211,12 +238,22 @@ void SocketServer::resume(Sessions::RestoredClient restored, const store::Recove
 // The command name is looked up on the first request rather than on accept, because reading /proc
 // costs more than all other work for a connection. The sender of that request is not always the
 // process that connected: xl connects and then forks into the background, and the parent exits.
-void SocketServer::look_up_command(Client& client) {
+void SocketServer::look_up_command(Client& client, const protocol::DecodeResult& request) {
   if (client.command_known) return;
   client.command_known = true;
   set_pass_credentials(client.fd.get(), false);
   const Peer& peer = client.connection->peer();
-  set_process(client, client.sender != 0 ? client.sender : peer.pid);
+  const bool may_be_forwarded =
+      lease_ != nullptr &&
+      request.header.type == static_cast<std::uint32_t>(protocol::MessageType::kControl);
+  if (auto origin = may_be_forwarded ? client::parse_forward_request(request.payload) : std::nullopt) {
+    client.connection->set_forwarded(std::move(origin->host), origin->uid);
+    client.connection->set_process(origin->pid, std::move(origin->command));
+    client.connection->set_started_by_lookup([text = origin->started_by] { return text; });
+    client.session.slot().set_forwarded(peer.host, peer.uid);
+  } else {
+    set_process(client, client.sender != 0 ? client.sender : peer.pid);
+  }
   client.session.slot().set_pid(peer.pid);
   client.session.slot().set_command(peer.command);
 }
@@ -289,7 +326,7 @@ void SocketServer::serve(Client& client, std::size_t budget) {
       client.broken = true;  // close without a reply (A7)
       return;
     }
-    look_up_command(client);
+    look_up_command(client, frame);
     session.handle(server_, frame);
     if (remaining_budget_ > 0) --remaining_budget_;
   }
@@ -416,7 +453,7 @@ bool SocketServer::is_done(const Client& client) {
          connection.outbox.empty();
 }
 
-void SocketServer::close(Client& client) {
+void SocketServer::close(Client& client, int how) {
   if (client.broken || client.connection->is_closing()) send_final_output(client);
   if (client.queued) std::erase(backlog_, &client);
   client.read.disable();
@@ -425,7 +462,7 @@ void SocketServer::close(Client& client) {
   VXS_CRASH_POINT("client-last-sent");
   // Shut the socket down before removing the watches. Otherwise, after a crash in between, the
   // client would stay connected without its watches.
-  (void)::shutdown(client.fd.get(), SHUT_RDWR);
+  (void)::shutdown(client.fd.get(), how);
   server_.session_closed(*client.connection);
   // Remove the connection before freeing the slot, which holds its outbox and transaction log.
   server_.remove_connection(*client.connection);

@@ -8,6 +8,8 @@
 // the listen queue while no slot is free.
 #pragma once
 
+#include <sys/socket.h>
+
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -50,6 +52,9 @@ class SocketServer {
   void on_accepted(std::uint64_t number, Descriptor fd);
   /// Stops accepting clients and reading requests. Queued output can still be flushed.
   void stop_reading();
+  /// Closes the forwarded connections that have received all their output, with
+  /// client::kShutdownEvent. Call it after stop_reading(). Returns false if there are none.
+  bool dismiss_forwarded_clients();
   [[nodiscard]] bool is_stopping() const noexcept { return stopping_; }
 
   /// Disables backpressure, so that serve_backlog() executes all complete requests that have
@@ -101,7 +106,8 @@ class SocketServer {
   void add_client(Descriptor fd, std::uint64_t number);
   Client& register_client(std::unique_ptr<Client> client);
   void resume(Sessions::RestoredClient restored, const store::RecoveryReport& report);
-  void look_up_command(Client& client);
+  /// Identifies the client when `request` is its first one.
+  void look_up_command(Client& client, const protocol::DecodeResult& request);
   static void set_process(Client& client, std::int32_t pid);
   void on_readable(Client& client);
   void receive(Client& client);
@@ -119,7 +125,8 @@ class SocketServer {
   void add_to_backlog(Client& client);
   void send_final_output(Client& client);
   [[nodiscard]] static bool is_done(const Client& client);
-  void close(Client& client);
+  /// `how` is passed to shutdown(2).
+  void close(Client& client, int how = SHUT_RDWR);
   /// Updates the events that the loop polls for on this client, or closes it if it is finished.
   void end_turn(Client& client);
   /// Returns the number of requests that one client may execute in its next turn.

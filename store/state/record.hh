@@ -42,6 +42,8 @@ struct Origin {
   /// through `first_seq`.
   std::string_view started_by{};
   Seq first_seq = 0;
+  /// HA stores only: the member on which the process runs. Printable, without spaces.
+  std::string_view host{};
 };
 
 /// The source of a commit.

@@ -4,6 +4,7 @@ vxs_library(vxs_app_maintenance
     checkpoint_scheduler.cc
     checkpointer.cc
     directory_monitor.cc
+    forwarding_commands.cc
     guarded_env.cc
     history_support.cc
     incident_file.cc
@@ -18,4 +19,4 @@ vxs_library(vxs_app_maintenance
     vxs_host_process vxs_journal vxs_journal_checkpoint vxs_protocol vxs_server vxs_server_control
     vxs_server_delivery vxs_server_domains vxs_session vxs_state vxs_supervisor_client
     vxs_supervisor_protocol vxs_transport vxs_tree vxs_update
-    vxs_host_confinement vxs_journal_format)
+    vxs_host_confinement vxs_journal_format vxs_journal_writer)

@@ -9,7 +9,7 @@ namespace vxs::daemon {
 std::string Peer::describe() const {
   std::string text = fmt::format("dom{} connection {}", caller.domid, id);
   if (pid != 0) {
-    text += fmt::format(" (pid {} {})", pid, protocol::escaped(command));
+    text += fmt::format(" (pid {} {}{}{})", pid, protocol::escaped(command), is_forwarded() ? " on " : "", host);
   }
   return text;
 }

@@ -31,6 +31,9 @@ struct Peer {
   std::string command;  ///< process name (arbitrary bytes), set at the first request
   std::uint32_t features = kSocketFeatures;
   bool ring = false;  ///< served by Rings if true, otherwise by SocketServer
+  std::string host{};  ///< HA stores only: the member that forwards this connection
+
+  [[nodiscard]] bool is_forwarded() const noexcept { return !host.empty(); }
 
   /// Returns an escaped description for logs, such as "dom0 connection 7 (pid 123 xl)".
   [[nodiscard]] std::string describe() const;

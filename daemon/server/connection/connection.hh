@@ -94,7 +94,8 @@ class Connection {
                          .command = peer_.command,
                          .ordinal = ordinal,
                          .started_by = first_seq_ == 0 ? started_by_ : std::string_view(),
-                         .first_seq = first_seq_};
+                         .first_seq = first_seq_,
+ .host = peer_.host};
   }
   /// Call this after a record with this connection's origin() has been appended as `seq`.
   void on_record_appended(Seq seq) noexcept {
@@ -104,6 +105,11 @@ class Connection {
   void set_process(std::int32_t pid, std::string command) {
     peer_.pid = pid;
     peer_.command = std::move(command);
+  }
+  /// Marks the connection as forwarded for a process of user `uid` on `host`.
+  void set_forwarded(std::string host, std::uint32_t uid) {
+    peer_.host = std::move(host);
+    peer_.uid = uid;
   }
   /// Sets the callback that origin() uses to find the program that started the client
   /// (store::Origin::started_by).

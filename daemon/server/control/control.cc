@@ -73,6 +73,12 @@ std::optional<ControlResult> Control::run(Connection& requester, const protocol:
   const auto parsed = VXS_TRY(protocol::ControlArguments::parse(payload));
   const auto found = commands_.find(parsed.command());
   if (found == commands_.end()) return tl::unexpected(ErrorCode::kInval);
+  // The other commands write files or run programs, which another host must not request.
+  const std::string_view name = found->first;
+  if (requester.peer().is_forwarded() && !name.starts_with("vxs-") && name != "help" &&
+      name != "check") {
+    return tl::unexpected(ErrorCode::kAcces);
+  }
   const Command& command = found->second;
   if (command.run_with_connection)
     return command.run_with_connection(requester, header, parsed.arguments());

@@ -38,6 +38,10 @@ class FieldBuilder {
     constexpr std::size_t kTypicalPeerBytes = 80;
     std::string peer;
     peer.reserve(kTypicalPeerBytes);
+    if (!origin.host.empty()) {
+      protocol::append_escaped(peer += "host=", origin.host);
+      peer += ' ';
+    }
     peer.append("pid=").append(std::to_string(origin.pid));
     peer.append(" uid=").append(std::to_string(origin.uid));
     if (origin.first_seq != 0) peer.append(" first=").append(std::to_string(origin.first_seq));

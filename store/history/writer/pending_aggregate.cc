@@ -75,7 +75,7 @@ void PendingAggregate::add(const CommitRecord& record, DomId payer, const Change
   node.seq = record.seq;
   node.origin = record.origin;
   node.payer = payer;
-  node.origin.command = node.origin.started_by = {};
+  node.origin.command = node.origin.started_by = node.origin.host = {};
   if (change.perms) node.perms = perms_.intern(change.perms->entries());
   switch (change.kind) {
     case ChangeKind::kRemove:

@@ -11,10 +11,12 @@ void PendingSquash::add(const MessageParts& parts, std::span<const FormattedChan
     parts_ = parts;
     command_ = parts.origin.command;
     started_by_ = parts.origin.started_by;
+    host_ = parts.origin.host;
     note_ = parts.note;
     boot_id_ = parts.boot_id;
     parts_.origin.command = command_;
     parts_.origin.started_by = started_by_;
+    parts_.origin.host = host_;
     parts_.note = note_;
     parts_.boot_id = boot_id_;
   } else if (parts.origin.domid != parts_.origin.domid) {

@@ -40,7 +40,7 @@ class PendingSquash {
 
  private:
   MessageParts parts_;  // describes the first record; its views point into this object
-  std::string command_, started_by_, note_, boot_id_;
+  std::string command_, started_by_, host_, note_, boot_id_;
   std::deque<std::string> paths_;
   std::vector<FormattedChange> changes_;
   std::vector<Payer> payers_;

@@ -301,6 +301,7 @@ bool to_message(const Origin& in, pb::Origin& out) {
   out.set_ordinal(in.ordinal);
   out.mutable_started_by()->assign(in.started_by);
   out.set_first_seq(in.first_seq);
+  if (!in.host.empty() || !out.host().empty()) out.mutable_host()->assign(in.host);
   return true;
 }
 bool from_message(const pb::Origin& in, Origin& out) {
@@ -312,6 +313,7 @@ bool from_message(const pb::Origin& in, Origin& out) {
   out.ordinal = in.ordinal();
   out.started_by = in.started_by();
   out.first_seq = in.first_seq();
+  out.host = in.host();
   return narrow(in.domid(), out.domid);
 }
 

@@ -4,6 +4,7 @@ vxs_library(vxs_journal_writer
     disk_journal.cc
     file_journal.cc
     journal_core.cc
+    local_source.cc
     mapped_journal.cc
     open_journal.cc
     segment_preparer.cc

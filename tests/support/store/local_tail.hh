@@ -3,24 +3,9 @@
 
 #include <memory>
 
-#include "store/journal/writer/tail.hh"
+#include "store/journal/writer/local_source.hh"
 
 namespace vxs::store {
-
-class LocalSegmentSource : public SegmentSource {
- public:
-  LocalSegmentSource(Env& env, const Journal& journal) : env_(env), journal_(journal) {}
-
-  Seq durable_seq() override { return journal_.durable_seq(); }
-  std::optional<SegmentInfo> find_segment(Seq seq) override;
-  Seq next_reset(Seq from) override { return journal_.next_reset(from); }
-  std::unique_ptr<EnvFile> open() override;
-
- private:
-  Env& env_;
-  const Journal& journal_;
-  std::optional<LocatedSegment> found_;
-};
 
 // The arguments must outlive the tail.
 [[nodiscard]] std::shared_ptr<JournalTail> open_tail(Env& env, const Journal& journal,

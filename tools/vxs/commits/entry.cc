@@ -31,7 +31,8 @@ Json process_json(std::string_view process) {
   const auto number = [&](std::string_view key) {
     return or_null(parse_integer<std::uint64_t>(store::process_field(process, key)));
   };
-  return {{"pid", number("pid")},
+  return {{"host", or_null(store::process_field(process, "host"))},
+          {"pid", number("pid")},
           {"uid", number("uid")},
           {"login_uid", number("login")},
           {"unit", or_null(store::process_field(process, "unit"))},
@@ -64,7 +65,9 @@ std::string format_process(const reader::CommitConnection& connection,
   const std::string command(store::process_field(process, "command"));
   const std::string_view pid = store::process_field(process, "pid");
   const std::string name = protocol::unescape(command).value_or(command);
-  return pid.empty() ? name : fmt::format("{}[{}]", name, pid);
+  const std::string_view host = store::process_field(connection.peer, "host");
+  if (pid.empty()) return name;
+  return fmt::format("{}[{}]{}{}", name, pid, host.empty() ? "" : "@", host);
 }
 
 std::string format_commit_time(const reader::HistoryCommit& commit) {
