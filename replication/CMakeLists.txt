@@ -1,6 +1,7 @@
 add_subdirectory(etcd)
 add_subdirectory(leader)
 add_subdirectory(mirror)
+add_subdirectory(proxy)
 add_subdirectory(vms)
 
 # The replication logic above is always built. The etcd client and the program need gRPC.

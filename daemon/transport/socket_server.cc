@@ -1,6 +1,6 @@
 #include "daemon/transport/socket_server.hh"
 
-#include <fcntl.h>
+
 #include <fmt/format.h>
 #include <sys/socket.h>
 #include <sys/types.h>
@@ -107,11 +107,13 @@ bool SocketServer::dismiss_forwarded_clients() {
   for (Client* client : dismissed) {
     // The proxy repeats its request elsewhere, so first make sure that not even a restarted daemon
     // can execute it here.
-    const Descriptor socket(::fcntl(client->fd.get(), F_DUPFD_CLOEXEC, 0));
-    close(*client, SHUT_RD);
+    const Descriptor socket = std::move(client->fd);
+    (void)::shutdown(socket.get(), SHUT_RD);
+    close(*client);
     std::array<char, protocol::kMaxPayload> unread{};
     while (::recv(socket.get(), unread.data(), unread.size(), MSG_DONTWAIT) > 0) continue;
     (void)::send(socket.get(), event.data(), event.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+    (void)::shutdown(socket.get(), SHUT_WR);
   }
   return !dismissed.empty();
 }
@@ -453,7 +455,7 @@ bool SocketServer::is_done(const Client& client) {
          connection.outbox.empty();
 }
 
-void SocketServer::close(Client& client, int how) {
+void SocketServer::close(Client& client) {
   if (client.broken || client.connection->is_closing()) send_final_output(client);
   if (client.queued) std::erase(backlog_, &client);
   client.read.disable();
@@ -462,7 +464,7 @@ void SocketServer::close(Client& client, int how) {
   VXS_CRASH_POINT("client-last-sent");
   // Shut the socket down before removing the watches. Otherwise, after a crash in between, the
   // client would stay connected without its watches.
-  (void)::shutdown(client.fd.get(), how);
+  (void)::shutdown(client.fd.get(), SHUT_RDWR);
   server_.session_closed(*client.connection);
   // Remove the connection before freeing the slot, which holds its outbox and transaction log.
   server_.remove_connection(*client.connection);

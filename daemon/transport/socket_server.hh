@@ -8,7 +8,7 @@
 // the listen queue while no slot is free.
 #pragma once
 
-#include <sys/socket.h>
+
 
 #include <cstdint>
 #include <deque>
@@ -125,8 +125,7 @@ class SocketServer {
   void add_to_backlog(Client& client);
   void send_final_output(Client& client);
   [[nodiscard]] static bool is_done(const Client& client);
-  /// `how` is passed to shutdown(2).
-  void close(Client& client, int how = SHUT_RDWR);
+  void close(Client& client);
   /// Updates the events that the loop polls for on this client, or closes it if it is finished.
   void end_turn(Client& client);
   /// Returns the number of requests that one client may execute in its next turn.

@@ -179,6 +179,7 @@ struct ParsedArgs {
   std::int64_t interval_ms = 1000, ttl_ms = 1500;
   ServeOptions serve;
   std::vector<std::string> members;
+  std::optional<std::int64_t> request_timeout_ms;
   ListOptions list;
   VmsOptions vms;
   OpenOptions open;
@@ -256,6 +257,12 @@ void add_serve(CLI::App& app, ParsedArgs& parsed) {
                    "List all hosts of the store, each as\n"
                    "NAME[=HOST[:PORT]] (default port: 2390)")
       ->type_name("MEMBER...");
+  serve
+      ->add_option("--request-timeout-ms", parsed.request_timeout_ms,
+                   "Fail a request after this long without the leader\n"
+                   "(default: 10000, or 4 times the TTL if that is longer)")
+      ->type_name("MS")
+      ->check(check_range(500, 3'600'000));
   serve
       ->add_option("--run-dir", options.run_dir,
                    "Keep the socket and journal in DIR\n(default: /run/vxenstored-ha)")
@@ -466,6 +473,8 @@ Result<void> select_command(const CLI::App& app, ParsedArgs& parsed) {
   }
   if (app.got_subcommand("serve")) {
     parsed.serve.ttl = std::chrono::milliseconds(parsed.ttl_ms);
+    parsed.serve.request_timeout = std::chrono::milliseconds(
+        parsed.request_timeout_ms.value_or(std::max<std::int64_t>(10'000, 4 * parsed.ttl_ms)));
     parsed.serve.members = VXS_TRY(parse_members(parsed.members, parsed.options.name));
     parsed.options.command = parsed.serve;
     return {};

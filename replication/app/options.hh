@@ -36,6 +36,7 @@ struct ServeOptions {
   /// Shell command in which {host} expands to the previous leader. Empty to disable fencing.
   std::string fence;
   bool force_failover = false;
+  std::chrono::milliseconds request_timeout{};  ///< see ProxySession
 };
 /// `fleet`: lists the stores.
 struct ListOptions {

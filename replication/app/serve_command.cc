@@ -13,6 +13,7 @@
 #include "daemon/host/process/directories.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/driver.hh"
+#include "replication/app/forwarder.hh"
 #include "replication/app/ha_directories.hh"
 #include "replication/app/leader_marker.hh"
 #include "replication/app/lease_socket.hh"
@@ -34,14 +35,15 @@ constexpr int kMaxSupervisorExits = 3;
 
 class ServingHost final : public Host {
  public:
-  ServingHost(const Context& context, const ServeOptions& options, LeaderMarker marker)
-      : context_(context),
+  ServingHost(const Context& context, const ServeOptions& options, LeaderMarker marker, Proxy& proxy)
+      : context_(context), proxy_(proxy),
         options_(options),
         directories_{options.run_dir, options.state_dir},
         marker_(std::move(marker)) {}
 
   void process_events(Leader& leader, Time deadline) override {
     record_leader(leader.latest_seen());
+    proxy_.set_leader(leader.latest_seen().host, leader.latest_seen().term);
     if (leader.is_active() && !is_shutting_down_) serve(leader);
     std::vector<int> watched{context_.signals.fd()};
     if (socket_) {
@@ -139,7 +141,7 @@ class ServingHost final : public Host {
                       options_.run_dir + "/pid", "--state-dir", options_.state_dir, "--journal-dir",
                       directories_.journal()},
         .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
-                        {"XENSTORED_PATH", options_.run_dir + "/socket"}},
+                        {"XENSTORED_PATH", daemon_socket_path(options_)}},
         .exec_failure_prefix = kExecFailurePrefix};
     if (std::filesystem::exists(context_.options.config)) {
       command.arguments.insert(command.arguments.end(), {"--config", context_.options.config});
@@ -193,6 +195,7 @@ class ServingHost final : public Host {
   }
 
   const Context& context_;
+  Proxy& proxy_;
   const ServeOptions& options_;
   const HaDirectories directories_;
   LeaderMarker marker_;
@@ -236,8 +239,15 @@ int run(Context& context, const ServeOptions& options) {
                        .local_seq = *seq,
                        .force_failover = options.force_failover});
   logging::start(logging::Target::kStandardError);
-  ServingHost host(context, options, *std::move(marker));
+  auto forwarder = Forwarder::start(context.options, options);
+  if (!forwarder) {
+    logging::stop();
+    const bool is_invalid = forwarder.error().kind == Error::Kind::kInvalid;
+    return report_error(is_invalid ? kExitUsage : kExitUnavailable, forwarder.error().message);
+  }
+  ServingHost host(context, options, *std::move(marker), *forwarder->proxy);
   const auto result = run(leader, context.etcd, host, options.run_dir);
+  forwarder->stop();
   logging::stop();
   if (!result) return report_error(kExitRefused, result.error().message);
   if (host.outcome()) return kExitOk;

@@ -11,6 +11,7 @@ vxs_test(replication_system_test
     etcd_cluster.cc
     fleet_test.cc
     fleet_vms_test.cc
+    forwarding_test.cc
     ha_host.cc
     ha_store_test.cc
     large_store_test.cc

@@ -58,7 +58,27 @@ void HaHost::start() {
     args.insert(args.end(), {"--members", member("a"), member("b"), member("c")});
   }
   args.insert(args.end(), arguments_.begin(), arguments_.end());
+  for (auto arg = std::ranges::find(args, "--members") + 1;
+       arg != args.end() && !arg->starts_with("--"); ++arg) {
+    *arg = route(*arg);
+  }
   replicator_.emplace(start_replicate(etcd, name_, args, dir_.path() + "/log"));
+}
+
+std::string HaHost::route(const std::string& member) {
+  const std::string name = member.substr(0, member.find('='));
+  const auto port_of = [](const std::string& address) {
+    return address.substr(address.rfind(':') + 1);
+  };
+  Route& route = routes_[name];
+  if (!route.proxy && name == name_) {
+    route.port = std::to_string(free_port());
+    route.proxy = std::make_unique<TcpProxy>(":" + route.port, std::stoi(port_of(member)));
+  } else if (!route.proxy) {
+    route.proxy = std::make_unique<TcpProxy>(member);
+    route.port = port_of(route.proxy->address());
+  }
+  return name + "=127.0.0.1:" + route.port;
 }
 
 void HaHost::kill_all() {
@@ -77,10 +97,12 @@ pid_t HaHost::daemon_pid() const {
 
 void HaHost::partition() {
   for (const auto& proxy : proxies_) proxy->pause();
+  for (const auto& [name, route] : routes_) route.proxy->pause();
 }
 
 void HaHost::heal_partition() {
   for (const auto& proxy : proxies_) proxy->resume();
+  for (const auto& [name, route] : routes_) route.proxy->resume();
 }
 
 }  // namespace vxs::test

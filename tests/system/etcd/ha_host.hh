@@ -1,8 +1,9 @@
 // A test host that can serve an HA store. It runs a replicator with private directories, and
-// connects to each etcd member through a TcpProxy so that tests can partition it.
+// reaches etcd and the other hosts through TcpProxy objects so that tests can partition it.
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -42,15 +43,22 @@ class HaHost {
   void signal_all(int signal_number) const;
   // Returns the pid of the daemon, or 0 if it is not running.
   [[nodiscard]] pid_t daemon_pid() const;
-  // Blocks all traffic to and from etcd until heal_partition() is called.
+  // Blocks all traffic to and from etcd and the other hosts until heal_partition() is called.
   void partition();
   void heal_partition();
 
  private:
+  struct Route {
+    std::unique_ptr<TcpProxy> proxy;
+    std::string port;  // as the replicator sees it
+  };
+  // Returns the argument of --members that passes the traffic of `member` through a proxy.
+  std::string route(const std::string& member);
   const std::string name_;
   const std::vector<std::string> arguments_;
   support::TempDir dir_;
   std::vector<std::unique_ptr<TcpProxy>> proxies_;
+  std::map<std::string, Route> routes_;
   std::optional<support::ChildProcess> replicator_;
 };
 

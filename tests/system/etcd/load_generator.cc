@@ -10,13 +10,13 @@ namespace vxs::test {
 namespace {
 
 constexpr int kKeys = 5;
-// How long a client waits for a hung host before it picks a host again.
+// How long a roaming client waits for a reply before it picks a host again.
 constexpr std::chrono::milliseconds kReplyTimeout{200};
 
 support::Frame send_request(support::WireClient& client, std::uint32_t type,
-                            const std::string& payload) {
+                            const std::string& payload, bool is_resident) {
   client.send({.type = type, .req_id = 1, .tx_id = 0, .payload = payload});
-  return client.reply(kReplyTimeout);
+  return is_resident ? client.reply() : client.reply(kReplyTimeout);
 }
 
 }  // namespace
@@ -42,20 +42,22 @@ std::vector<Operation> LoadGenerator::stop() {
 
 void LoadGenerator::run(int client_index) {
   std::mt19937 random(static_cast<std::uint32_t>(client_index));
+  const auto index = static_cast<std::size_t>(client_index);
+  const bool is_resident = index < sockets_.size();
   while (!stopping_) {
     try {
-      run_connection(sockets_.at(random() % sockets_.size()), random,
-                     histories_.at(static_cast<std::size_t>(client_index)));
-    } catch (const support::WireError&) {  // this host is not, or is no longer, the leader
+      run_connection(sockets_.at(is_resident ? index : random() % sockets_.size()), is_resident,
+                     random, histories_.at(index));
+    } catch (const support::WireError&) {  // the host is down or hung
       std::this_thread::sleep_for(std::chrono::milliseconds(5));
     }
   }
 }
 
-void LoadGenerator::run_connection(const std::string& socket, std::mt19937& random,
+void LoadGenerator::run_connection(const std::string& socket, bool is_resident, std::mt19937& random,
                                    std::vector<Operation>& history) {
   support::WireClient client(socket);
-  for (int i = 0; i < 200 && !stopping_; ++i) {
+  for (int i = 0; (is_resident || i < 200) && !stopping_; ++i) {
     Operation operation{.key = static_cast<int>(random() % kKeys), .is_write = random() % 2 == 0};
     const std::string path = fmt::format("/k{}", operation.key);
     operation.begin = steady_ns();
@@ -63,16 +65,17 @@ void LoadGenerator::run_connection(const std::string& socket, std::mt19937& rand
       operation.value = ++next_value_;
       history.push_back(operation);  // the write may take effect even if no reply arrives
       const auto reply = send_request(client, support::kWrite,
-                                      support::zstrings({path}) + std::to_string(operation.value));
-      if (reply.is_error()) throw support::WireError(reply.error());
+                                      support::zstrings({path}) + std::to_string(operation.value), is_resident);
+      if (reply.error() == "EBUSY") history.pop_back();  // nobody may ever read this value
+      if (reply.is_error()) continue;
       history.back().end = steady_ns();
       std::int64_t latest = last_acked_write_start_;
       while (latest < operation.begin &&
              !last_acked_write_start_.compare_exchange_weak(latest, operation.begin)) {
       }
     } else {
-      const auto reply = send_request(client, support::kRead, support::zstrings({path}));
-      if (reply.is_error() && reply.error() != "ENOENT") throw support::WireError(reply.error());
+      const auto reply = send_request(client, support::kRead, support::zstrings({path}), is_resident);
+      if (reply.is_error() && reply.error() != "ENOENT") continue;
       operation.value = reply.is_error() ? 0 : std::stoull(reply.payload);
       operation.end = steady_ns();
       history.push_back(operation);

@@ -19,8 +19,8 @@ std::int64_t steady_ns();
 
 class LoadGenerator {
  public:
-  // Starts one thread per client. Each client repeatedly connects to a random one of `sockets`,
-  // including those of previous leaders.
+  // Starts one thread per client. Each of `sockets` has one resident client, which stays connected
+  // across failovers. The other clients roam: they repeatedly connect to a random socket.
   LoadGenerator(std::vector<std::string> sockets, int clients);
   ~LoadGenerator() { (void)stop(); }
 
@@ -32,7 +32,7 @@ class LoadGenerator {
 
  private:
   void run(int client_index);
-  void run_connection(const std::string& socket, std::mt19937& random,
+  void run_connection(const std::string& socket, bool is_resident, std::mt19937& random,
                       std::vector<Operation>& history);
 
   const std::vector<std::string> sockets_;

@@ -46,9 +46,11 @@ bool forward(int from, int to) {
 
 }  // namespace
 
-TcpProxy::TcpProxy(const std::string& target)
+TcpProxy::TcpProxy(const std::string& target, int port)
     : target_port_(std::stoi(target.substr(target.rfind(':') + 1))), listener_(open_socket()) {
-  const int port = free_port();
+  if (port == 0) port = free_port();
+  const int on = 1;
+  setsockopt(listener_, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   const sockaddr_in listen_address = loopback(port);
   if (bind(listener_, reinterpret_cast<const sockaddr*>(&listen_address), sizeof listen_address) !=
           0 ||

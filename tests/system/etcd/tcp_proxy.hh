@@ -1,4 +1,4 @@
-// A TCP proxy between a host and one etcd member, used to simulate network partitions. While the
+// A TCP proxy between a host and a server, used to simulate network partitions. While the
 // proxy is paused, data is held back and all connections stay open, as when a switch fails.
 #pragma once
 
@@ -10,9 +10,9 @@ namespace vxs::test {
 
 class TcpProxy {
  public:
-  // Starts forwarding to `target`, which has the form "http://127.0.0.1:PORT". Throws
-  // std::runtime_error.
-  explicit TcpProxy(const std::string& target);
+  // Starts forwarding to `target`, which has the form "http://127.0.0.1:PORT". Listens on
+  // `port`, or on any free port if it is 0. Throws std::runtime_error.
+  explicit TcpProxy(const std::string& target, int port = 0);
   ~TcpProxy();
   TcpProxy(const TcpProxy&) = delete;
   TcpProxy& operator=(const TcpProxy&) = delete;

@@ -2,6 +2,7 @@ vxs_test(replication_test
   SOURCES
     journal_mirror_test.cc
     leader_test.cc
+    proxy_session_test.cc
     vm_list_test.cc
-  LINK vxs_replication_leader vxs_replication_vms vxs_test_env vxs_test_support
+  LINK vxs_replication_leader vxs_replication_proxy vxs_replication_vms vxs_test_env vxs_test_support
   LABELS sanitize)

@@ -1,0 +1,44 @@
+#include "replication/grpc/tls.hh"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "store/base/read_text.hh"
+
+namespace vxs::replication {
+namespace {
+
+Result<std::string> read_pem(const std::string& path) {
+  if (path.empty()) return std::string();
+  auto text = read_text(path);
+  if (!text) {
+    return os_error("cannot read", path, text.error());
+  }
+  if (text->find("-----BEGIN ") == std::string::npos) {
+    return invalid(fmt::format("invalid certificate or key file {}: expected PEM format", path));
+  }
+  return *std::move(text);
+}
+
+}  // namespace
+
+bool is_loopback(const std::string& target) {
+  return target.starts_with("127.") || target.starts_with("localhost:") ||
+         target.starts_with("[::1]:");
+}
+
+Result<grpc::SslCredentialsOptions> load_tls_options(const ClientOptions& options) {
+  if (options.cert.empty() != options.key.empty()) {
+    return invalid("cert and key must be set together");
+  }
+  grpc::SslCredentialsOptions tls_options;
+  for (const auto& [path, text] : {std::pair(&options.ca, &tls_options.pem_root_certs),
+                                   std::pair(&options.cert, &tls_options.pem_cert_chain),
+                                   std::pair(&options.key, &tls_options.pem_private_key)}) {
+    *text = VXS_TRY(read_pem(*path));
+  }
+  return tls_options;
+}
+
+}  // namespace vxs::replication

@@ -1,0 +1,19 @@
+// TLS settings that the etcd client and the tunnels share. For this directory only, because it
+// includes a gRPC header.
+#pragma once
+
+#include <grpcpp/security/credentials.h>
+
+#include <string>
+
+#include "replication/grpc/client.hh"
+#include "store/base/result.hh"
+
+namespace vxs::replication {
+
+/// Returns whether "host:port" can be reached only from this host.
+[[nodiscard]] bool is_loopback(const std::string& target);
+/// Reads the PEM files. Fails if one is unreadable or invalid.
+[[nodiscard]] Result<grpc::SslCredentialsOptions> load_tls_options(const ClientOptions& options);
+
+}  // namespace vxs::replication
