@@ -135,7 +135,7 @@ function ChangeDetails({ row }) {
       ${time > 0 && html`<dt>Time</dt><dd>${formatDateTime(time)} <small>${zoneName(time)}</small></dd>`}
       <dt>Commit</dt><dd><q class="commit" title=${row.commit}>${row.commit.slice(0, 12)}</q></dd>
       ${client.command && html`<dt>Client</dt><dd>
-        ${client.command}${client.pid && ` (pid ${client.pid})`}
+        ${client.command}${client.pid && ` (pid ${client.pid})`}${client.host && ` on ${client.host}`}
         ${parent.command && `, started by ${parent.command}`}
         ${parent.unit && `, unit ${parent.unit}`}
         ${Number.isInteger(parent.login_uid) && `, login ${parent.login_uid}`}
