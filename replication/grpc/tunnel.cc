@@ -55,11 +55,17 @@ void send_all(const Descriptor& socket, std::string_view bytes) {
   }
 }
 
-/// Copies until the stream ends, then shuts the socket down, which ends copy_to_stream().
+/// Copies until the stream ends, then shuts the socket down, which ends copy_to_stream(). Returns
+/// true if it ended with an empty chunk, in which case the call is still in progress.
 template <typename Stream>
-void copy_to_socket(Stream& stream, const Descriptor& socket) {
-  for (Chunk chunk; stream.Read(&chunk) && !chunk.data().empty();) send_all(socket, chunk.data());
+bool copy_to_socket(Stream& stream, const Descriptor& socket) {
+  Chunk chunk;
+  bool is_open = stream.Read(&chunk);
+  for (; is_open && !chunk.data().empty(); is_open = stream.Read(&chunk)) {
+    send_all(socket, chunk.data());
+  }
   (void)::shutdown(socket.get(), SHUT_RDWR);
+  return is_open;
 }
 
 template <typename Stream>
@@ -123,8 +129,7 @@ class OutgoingTunnel {
     const auto stream = stub.Connect(&context_);
     std::thread sender = try_start_thread([&] { copy_to_stream(socket_, *stream); });
     if (sender.joinable()) {
-      copy_to_socket(*stream, socket_);
-      context_.TryCancel();
+      if (copy_to_socket(*stream, socket_)) context_.TryCancel();
       sender.join();
     } else {
       (void)::shutdown(socket_.get(), SHUT_RDWR);
