@@ -2,15 +2,19 @@ vxs_library(vxs_replication_app
   SOURCES
     config_file.cc
     daemon_config.cc
+    daemon_watchdog.cc
     driver.cc
     exit_status.cc
+    fence_command.cc
     fleet_bootstrap.cc
+    fleet_leadership.cc
     fleet_list.cc
     fleet_open.cc
     fleet_vms.cc
     ha_directories.cc
     leader_marker.cc
     lease_socket.cc
+    lineage_file.cc
     mirror_command.cc
     options.cc
     os.cc

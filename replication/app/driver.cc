@@ -84,6 +84,7 @@ class Loop {
     while (!is_finished_) {
       Action action = leader_.next_action(now(), current_timestamp());
       std::visit([this](auto& alternative) { execute(alternative); }, action);
+      log_obstacle();
       status_.update(leader_, describe_outage());
     }
     return result_;
@@ -114,14 +115,12 @@ class Loop {
     host_.process_events(leader_, sent_at);
     if (committed.revision > 0) compactor_.maybe_compact(committed.revision);
   }
-  void execute(const Fence& fence) {
-    leader_.on_fence_result(now(), host_.fence(fence.previous_leader));
-  }
+  void execute(const Fence& fence) { host_.fence(leader_, fence.host); }
   void execute(const Install& install) {
     spdlog::info("restored the journal from etcd up to #{} ({}, {})", install.restored.seq,
                  plural(install.restored.files, "file"), format_size(install.restored.bytes));
     if (const auto installed = host_.install(); !installed)
-      return exit_with_error(installed.error().message);
+      return leader_.give_up(now(), installed.error().message);
     leader_.on_installed();
     status_.record_failover();
   }
@@ -138,6 +137,11 @@ class Loop {
     host_.stop();
     result_ = rejected(reason);
     is_finished_ = true;
+  }
+  void log_obstacle() {
+    if (leader_.obstacle() == logged_obstacle_) return;
+    logged_obstacle_ = leader_.obstacle();
+    if (!logged_obstacle_.empty()) spdlog::error("cannot serve: {}", logged_obstacle_);
   }
   void record_result(const std::string& error) {
     error_ = error;
@@ -163,6 +167,7 @@ class Loop {
   Time last_success_ = now();
   std::string error_;               ///< error of the last request; empty if it succeeded
   bool last_write_failed_ = false;  ///< the last transaction failed with an error
+  std::string logged_obstacle_;
   Result<void> result_;
   bool is_finished_ = false;
 };

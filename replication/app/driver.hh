@@ -19,11 +19,11 @@ class Host {
   /// current state, for example by starting the daemon. Also called after every reply from etcd,
   /// with a deadline in the past.
   virtual void process_events(Leader& leader, Time deadline) = 0;
-  /// Fences the previous leader. Returns true if it is safe to fail over.
-  virtual bool fence(const LeaderKey& /*previous_leader*/) { return true; }
+  /// Starts to fence `host`. The result is reported to `leader`, usually by process_events().
+  virtual void fence(Leader& /*leader*/, const std::string& /*host*/) {}
   /// Moves the restored journal into place.
   virtual Result<void> install() { return {}; }
-  /// Called when this host has lost leadership, and after a fatal error.
+  /// Called when this host has lost or released the leadership, and after a fatal error.
   virtual void stop() {}
 };
 

@@ -11,8 +11,8 @@ namespace vxs::replication {
 struct HaDirectories {
   std::string run, state;  ///< the daemon's run and state directories
   [[nodiscard]] std::string journal() const { return run + "/journal"; }
-  /// Path of the file that holds the newest leader key that this host has seen.
-  [[nodiscard]] std::string last_leader_file() const { return state + "/last-leader"; }
+  /// Path of the file that holds the newest state of the store that this host has seen.
+  [[nodiscard]] std::string lineage_file() const { return state + "/last-terms"; }
 };
 
 /// Waits until no daemon holds the locks on the state and journal directories, creating the

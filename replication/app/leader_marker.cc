@@ -12,20 +12,21 @@ namespace {
 
 constexpr Time kMinSaveInterval = std::chrono::milliseconds(200);
 
-}  // namespace
-
-std::optional<LeaderKey> read_leader_key(const std::string& path) {
-  const CheckedContents file = verify_checksum(read_text(path).value_or(""));
-  if (file.is_corrupt()) return std::nullopt;
-  return parse_leader_key(std::string_view(file.contents).substr(0, file.contents.find('\n')));
-}
-
+/// Atomically replaces the file. Returns false on failure.
 bool write_leader_key(const std::string& path, const LeaderKey& key) {
   const std::string temp_path = path + ".tmp";
   std::ofstream file(temp_path, std::ios::trunc);
   file << with_checksum(format_leader_key(key) + '\n');
   file.close();
   return file && std::rename(temp_path.c_str(), path.c_str()) == 0;
+}
+
+}  // namespace
+
+std::optional<LeaderKey> read_leader_key(const std::string& path) {
+  const CheckedContents file = verify_checksum(read_text(path).value_or(""));
+  if (file.is_corrupt()) return std::nullopt;
+  return parse_leader_key(std::string_view(file.contents).substr(0, file.contents.find('\n')));
 }
 
 Result<LeaderMarker> LeaderMarker::open(const std::string& directory) {

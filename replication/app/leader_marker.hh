@@ -14,9 +14,6 @@ namespace vxs::replication {
 
 /// Reads a leader key from a file. Returns nullopt if the file is missing, corrupt or invalid.
 [[nodiscard]] std::optional<LeaderKey> read_leader_key(const std::string& path);
-/// Atomically replaces the file. Returns false on failure, for example if the directory has been
-/// removed.
-bool write_leader_key(const std::string& path, const LeaderKey& key);
 
 class LeaderMarker {
  public:

@@ -1,12 +1,16 @@
 #include "replication/app/lease_socket.hh"
 
 #include <fmt/format.h>
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 
 #include <cerrno>
+#include <csignal>
 #include <cstring>
+#include <utility>
 
 #include "daemon/client/lease_protocol.hh"
 
@@ -41,6 +45,7 @@ bool LeaseSocket::receive() {
     if (!connection) break;
     daemon_ = std::move(connection);  // the previous daemon has exited or is being replaced
     sent_ = {};
+    has_recovered_ = false;
   }
   bool is_waiting = false;
   while (daemon_) {
@@ -51,7 +56,28 @@ bool LeaseSocket::receive() {
     if (size != sizeof last_seq) daemon_.reset();
     is_waiting = is_waiting || size == sizeof last_seq;
   }
+  has_received_ = has_received_ || is_waiting;
   return is_waiting;
+}
+
+bool LeaseSocket::check_progress() {
+  int unread_bytes = 0;
+  const bool has_read_all = daemon_ && sent_ != Lease() &&
+                            ::ioctl(daemon_.get(), SIOCOUTQ, &unread_bytes) == 0 &&
+                            unread_bytes == 0;
+  const bool has_progressed = std::exchange(has_received_, false) || has_read_all;
+  has_recovered_ = has_recovered_ || has_read_all;
+  return has_progressed;
+}
+
+void LeaseSocket::kill_daemon() {
+  (void)receive();  // an open connection shows that the pid has not been reused
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  if (daemon_ && ::getsockopt(daemon_.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
+      peer.pid > 0) {
+    (void)::kill(peer.pid, SIGKILL);
+  }
 }
 
 void LeaseSocket::send(const Lease& lease) {

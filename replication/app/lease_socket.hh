@@ -26,11 +26,20 @@ class LeaseSocket {
   void send(const Lease& lease);
   /// Returns whether a daemon is connected.
   [[nodiscard]] bool has_daemon() const noexcept { return static_cast<bool>(daemon_); }
+  /// Returns whether the connected daemon has read its first lease, which it does only after it has
+  /// recovered the journal.
+  [[nodiscard]] bool has_recovered() const noexcept { return has_recovered_; }
+  /// Returns whether the daemon has read all leases, or has sent a message since the last call. A
+  /// hung daemon does neither. Call this before send().
+  [[nodiscard]] bool check_progress();
+  /// Sends SIGKILL to the connected daemon, if there is one.
+  void kill_daemon();
 
  private:
   explicit LeaseSocket(Descriptor listener) : listener_(std::move(listener)) {}
   Descriptor listener_, daemon_;
   Lease sent_;  ///< the last lease sent to the current daemon
+  bool has_recovered_ = false, has_received_ = false;
 };
 
 }  // namespace vxs::replication

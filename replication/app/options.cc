@@ -183,7 +183,20 @@ struct ParsedArgs {
   VmsOptions vms;
   OpenOptions open;
   BootstrapOptions bootstrap;
+  TransferOptions transfer;
+  RecoverOptions recover;
+  bool from_etcd = false;
 };
+
+void add_duration(CLI::App& command, const std::string& name, std::chrono::milliseconds& duration,
+                  const std::string& description) {
+  command
+      .add_option_function<std::int64_t>(
+          name, [&duration](std::int64_t value) { duration = std::chrono::milliseconds(value); },
+          description)
+      ->type_name("MS")
+      ->check(check_range(100, 3'600'000));
+}
 
 void add_common(CLI::App& app, ParsedArgs& parsed) {
   ClientOptions& etcd = parsed.etcd;
@@ -271,12 +284,52 @@ void add_serve(CLI::App& app, ParsedArgs& parsed) {
       ->check(check_range(500, 600'000));
   serve
       ->add_option("--fence", options.fence,
-                   "Run COMMAND before a failover, and retry until it\n"
-                   "succeeds; {host} expands to the previous leader")
+                   "Run COMMAND before replacing a leader that does not\n"
+                   "respond; {host} expands to its name")
       ->type_name("COMMAND");
+  add_duration(
+      *serve, "--fence-delay-ms", options.fence_delay,
+      "Give the previous leader this long to step down before\nfencing it (default: 3000)");
+  add_duration(*serve, "--fence-timeout-ms", options.fence_timeout,
+               "Kill the fence command after this long (default: 60000)");
   serve->add_flag("--force-failover", options.force_failover,
                   "Become the leader without waiting or fencing; use only\n"
                   "if the previous leader is known to be down");
+}
+
+/// Adds the `fleet` commands that change the leader of an HA store.
+void add_leadership_commands(CLI::App& fleet, ParsedArgs& parsed) {
+  const auto add_shared = [](CLI::App& command, auto& options) {
+    command.add_option("--store", options.store, "Select the store (default: name in [ha-store])")
+        ->type_name("NAME")
+        ->check(check_name);
+    add_duration(command, "--timeout-ms", options.timeout,
+                 "Wait this long for the new leader (default: 60000)");
+  };
+  CLI::App* transfer =
+      fleet.add_subcommand("transfer", "Move the leadership of an HA store to another member");
+  transfer->footer(
+      "Waits until the new leader is serving. The old leader remains a member.\n\n"
+      "Examples:\n"
+      "  vxs fleet transfer         Move the leadership to any other member\n"
+      "  vxs fleet transfer host-b  Move it to host-b\n");
+  transfer->add_option("HOST", parsed.transfer.host, "Make this member the leader")
+      ->check(check_name);
+  add_shared(*transfer, parsed.transfer);
+  CLI::App* recover =
+      fleet.add_subcommand("recover", "Resume an HA store after etcd has lost data");
+  recover->footer(
+      "Without --accept-loss, prints the newest state of each member and changes\nnothing.\n\n"
+      "Examples:\n"
+      "  vxs fleet recover\n"
+      "  vxs fleet recover --accept-loss --from host-a\n");
+  recover->add_flag("--accept-loss", parsed.recover.accept_loss,
+                    "Resume although acknowledged writes may be lost");
+  recover->add_option("--from", parsed.recover.host, "Keep the journal of this member")
+      ->type_name("HOST")
+      ->check(check_name);
+  recover->add_flag("--from-etcd", parsed.from_etcd, "Keep the journal in etcd");
+  add_shared(*recover, parsed.recover);
 }
 
 void add_fleet(CLI::App& app, ParsedArgs& parsed) {
@@ -330,6 +383,7 @@ void add_fleet(CLI::App& app, ParsedArgs& parsed) {
                    "Overwrite the existing store if its term is TERM")
       ->type_name("TERM")
       ->check(check_range(1, std::numeric_limits<std::uint64_t>::max()));
+  add_leadership_commands(*fleet, parsed);
 }
 
 /// Returns the innermost command that the command line selected.
@@ -479,6 +533,18 @@ Result<void> select_command(const CLI::App& app, ParsedArgs& parsed) {
   if (fleet->got_subcommand("watch")) parsed.options.command = WatchOptions{};
   if (fleet->got_subcommand("open")) parsed.options.command = parsed.open;
   if (fleet->got_subcommand("bootstrap")) parsed.options.command = parsed.bootstrap;
+  if (fleet->got_subcommand("transfer")) {
+    if (parsed.transfer.store.empty()) parsed.transfer.store = parsed.serve.store;
+    parsed.options.command = parsed.transfer;
+  }
+  if (fleet->got_subcommand("recover")) {
+    const int sources = (parsed.from_etcd ? 1 : 0) + (parsed.recover.host.empty() ? 0 : 1);
+    if (sources != (parsed.recover.accept_loss ? 1 : 0)) {
+      return invalid("--accept-loss must be combined with either --from HOST or --from-etcd");
+    }
+    if (parsed.recover.store.empty()) parsed.recover.store = parsed.serve.store;
+    parsed.options.command = parsed.recover;
+  }
   return {};
 }
 
@@ -488,6 +554,8 @@ Result<void> select_pools(ParsedArgs& parsed, const std::string& config_file) {
   Options& options = parsed.options;
   const bool queries_all_pools = !std::holds_alternative<MirrorOptions>(options.command) &&
                                  !std::holds_alternative<ServeOptions>(options.command) &&
+                                 !std::holds_alternative<TransferOptions>(options.command) &&
+                                 !std::holds_alternative<RecoverOptions>(options.command) &&
                                  !std::holds_alternative<BootstrapOptions>(options.command);
   if (!queries_all_pools || options.pools.empty()) options.pools = {{"", parsed.etcd}};
   for (auto& [name, etcd] : options.pools) {

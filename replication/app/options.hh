@@ -35,6 +35,8 @@ struct ServeOptions {
   std::chrono::milliseconds ttl{1500};
   /// Shell command in which {host} expands to the previous leader. Empty to disable fencing.
   std::string fence;
+  std::chrono::milliseconds fence_delay{3000};      ///< LeaderOptions::fence_delay
+  std::chrono::milliseconds fence_timeout{60'000};  ///< the command is killed after this time
   bool force_failover = false;
 };
 /// `fleet`: lists the stores.
@@ -61,6 +63,19 @@ struct BootstrapOptions {
   std::string journal_dir;                    ///< empty to use the daemon's journal directory
   std::optional<std::uint64_t> replace_term;  ///< overwrite an existing store that has this term
 };
+/// `fleet transfer`: moves the leadership of an HA store to another member.
+struct TransferOptions {
+  std::string store;
+  std::string host;  ///< empty for any member
+  std::chrono::milliseconds timeout{60'000};
+};
+/// `fleet recover`: shows or ends the recovery of an HA store after etcd has lost data.
+struct RecoverOptions {
+  std::string store;
+  bool accept_loss = false;
+  std::string host;  ///< the member whose journal to keep; empty for the journal in etcd
+  std::chrono::milliseconds timeout{60'000};
+};
 
 /// The etcd cluster of one pool of hosts.
 struct PoolOptions {
@@ -76,7 +91,7 @@ struct Options {
   /// Path of the configuration file. The default file need not exist.
   std::string config;
   std::variant<MirrorOptions, ServeOptions, ListOptions, VmsOptions, WatchOptions, OpenOptions,
-               BootstrapOptions>
+               BootstrapOptions, TransferOptions, RecoverOptions>
       command;
 };
 

@@ -3,46 +3,54 @@
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
 
-#include <poll.h>
-
 #include <algorithm>
 #include <csignal>
 #include <filesystem>
+#include <optional>
+#include <utility>
 
 #include "daemon/host/logging/log.hh"
 #include "daemon/host/process/directories.hh"
 #include "replication/app/commands.hh"
+#include "replication/app/daemon_watchdog.hh"
 #include "replication/app/driver.hh"
+#include "replication/app/fence_command.hh"
 #include "replication/app/ha_directories.hh"
 #include "replication/app/leader_marker.hh"
 #include "replication/app/lease_socket.hh"
+#include "replication/app/lineage_file.hh"
 #include "store/base/result.hh"
 #include "store/base/subprocess.hh"
 
 namespace vxs::replication {
 namespace {
 
-/// Time allowed for the daemon to exit after SIGTERM or after its lease socket is closed.
+/// Time allowed for the daemon to exit after SIGTERM.
 constexpr Time kShutdownTimeout = std::chrono::seconds(10);
-/// How long to wait before exiting after a failure, so that other hosts can become the leader
-/// first.
-constexpr Time kFailureExitDelay = std::chrono::minutes(1);
-/// Minimum interval between writes of the `last-leader` file.
-constexpr Time kSaveInterval = std::chrono::seconds(1);
+/// Additional time allowed for releasing the leader key before this process exits.
+constexpr Time kResignTimeout = std::chrono::seconds(2);
+/// Interval between attempts to start the supervisor.
+constexpr Time kStartRetryInterval = std::chrono::milliseconds(20);
+/// A daemon or supervisor is presumed hung after this many TTLs without a response.
+constexpr int kHangTtls = 2;
 /// This host resigns after the supervisor has exited this many times in quick succession.
 constexpr int kMaxSupervisorExits = 3;
 
 class ServingHost final : public Host {
  public:
-  ServingHost(const Context& context, const ServeOptions& options, LeaderMarker marker)
+  ServingHost(const Context& context, const ServeOptions& options, LeaderMarker marker,
+              LineageFile& lineage_file)
       : context_(context),
         options_(options),
         directories_{options.run_dir, options.state_dir},
-        marker_(std::move(marker)) {}
+        marker_(std::move(marker)),
+        lineage_file_(lineage_file) {}
 
   void process_events(Leader& leader, Time deadline) override {
-    record_leader(leader.latest_seen());
-    if (leader.is_active() && !is_shutting_down_) serve(leader);
+    log_leader(leader.latest_seen());
+    lineage_file_.update(leader.witnessed());
+    if (leader.is_active()) marker_.save(leader.key());
+    if (leader.is_active() && !is_leaving_) serve(leader);
     std::vector<int> watched{context_.signals.fd()};
     if (socket_) {
       socket_->send(leader.lease());
@@ -50,86 +58,77 @@ class ServingHost final : public Host {
       watched.insert(watched.end(), socket_fds.begin(), socket_fds.end());
     }
     if (supervisor_) watched.push_back(supervisor_->exit_fd());
-    wait_readable(watched, std::min(deadline, shutdown_deadline_));
+    if (fence_) watched.push_back(fence_->exit_fd());
+    wait_readable(watched, std::min({deadline, kill_deadline_, exit_deadline_, next_start_}));
     if (context_.signals.consume()) begin_shutdown(leader);
     if (socket_ && socket_->receive()) leader.wake();
     // A daemon that has just connected sends nothing until it has received a lease.
     if (socket_) socket_->send(leader.lease());
     if (supervisor_) check_supervisor(leader);
-    if (now() >= shutdown_deadline_) {
-      stop_daemon();
-      leader.abandon();
-    }
+    if (fence_) check_fence(leader);
+    if (now() >= kill_deadline_ || (is_exiting() && !supervisor_)) finish_leaving(leader);
+    if (now() >= exit_deadline_) leader.abandon();
   }
 
-  bool fence(const LeaderKey& previous_leader) override {
-    spdlog::warn("leader {} of store '{}' has sent no heartbeat for {} ms; starting failover",
-                 previous_leader.host, options_.store, options_.ttl.count());
-    if (options_.fence.empty()) return true;
-    std::string command = options_.fence;
-    for (std::size_t pos = 0; (pos = command.find("{host}", pos)) != std::string::npos;) {
-      command.replace(pos, 6, previous_leader.host);
-      pos += previous_leader.host.size();
-    }
-    spdlog::info("running fence command: {}", command);
-    auto program = Subprocess::start({.arguments = {"/bin/sh", "-c", command},
-                                      .parent_death_signal = SIGKILL,
-                                      .exec_failure_prefix = kExecFailurePrefix});
-    if (!program) {
-      spdlog::error(
-          "cannot start the fence command: {}; failover is postponed until a retry succeeds",
-          program.error().message);
-      return false;
-    }
-    // A termination signal interrupts the wait, and the command is then killed. The signal stays
-    // pending for process_events().
-    std::vector<pollfd> poll_fds{{.fd = program->exit_fd(), .events = POLLIN, .revents = 0},
-                                 {.fd = context_.signals.fd(), .events = POLLIN, .revents = 0}};
-    while (::poll(poll_fds.data(), poll_fds.size(), -1) < 0) {
-    }
-    const auto status = program->wait_for(std::chrono::milliseconds(0));
-    if (status && *status != 0) {
-      spdlog::error(
-          "fence command exited with status {}; failover is postponed until a retry succeeds",
-          shell_status(*status));
-    }
-    return status == 0;
+  void fence(Leader& leader, const std::string& host) override {
+    auto command = FenceCommand::start(options_.fence, host, options_.fence_timeout);
+    if (!command) return leader.give_up(now(), command.error().message);
+    fence_ = *std::move(command);
   }
 
   Result<void> install() override {
-    VXS_TRY(wait_for_daemon_exit(directories_, kShutdownTimeout));
+    // No heartbeats are sent meanwhile.
+    VXS_TRY(wait_for_daemon_exit(directories_, options_.ttl / 2));
     return install_journal(directories_);
   }
 
-  void stop() override { stop_daemon(); }
-
-  /// Returns an error if the daemon could not serve the store.
-  [[nodiscard]] const Result<void>& outcome() const noexcept { return outcome_; }
+  void stop() override {
+    kill_children();
+    is_leaving_ = is_exiting();
+    supervisor_exits_ = 0;
+    first_start_attempt_.reset();
+  }
 
  private:
-  /// Saves the newest leader key, even on a standby host, so that a rollback of etcd can be
-  /// detected.
-  void record_leader(const LeaderKey& key) {
-    if (key.term > last_term_ && key.host != context_.options.name) {
+  void log_leader(const LeaderKey& key) {
+    if (std::exchange(last_term_, key.term) == key.term) return;
+    if (key.host == context_.options.name && key.state == LeaderKey::State::kFencing) {
+      spdlog::warn(
+          "leader {} of store '{}' has stopped responding; waiting {} ms before fencing it",
+          key.fence, options_.store, options_.fence_delay.count());
+    } else if (key.host != context_.options.name && key.state != LeaderKey::State::kRecovering) {
       spdlog::info("{} is the leader of store '{}' (term {}); standing by", key.host,
                    options_.store, key.term);
     }
-    last_term_ = std::max(last_term_, key.term);
-    if ((key.term == saved_key_.term && key.seq == saved_key_.seq) || now() < next_save_) return;
-    if (write_leader_key(directories_.last_leader_file(), key)) saved_key_ = key;
-    next_save_ = now() + kSaveInterval;
   }
 
+  /// Keeps the daemon running, or gives up the leadership.
   void serve(Leader& leader) {
-    marker_.save(leader.key());
-    if (supervisor_) return;
-    if (const auto started = start(); !started) return fail(leader, started.error().message);
+    if (!leader.requested_successor().empty()) {
+      spdlog::info("handing store '{}' over to {}", options_.store, leader.requested_successor());
+      return begin_leaving(leader);
+    }
+    if (supervisor_) {
+      if (const auto alive = watchdog_->check(*socket_); !alive)
+        give_up(leader, alive.error().message);
+      return;
+    }
+    if (!first_start_attempt_) first_start_attempt_ = now();
+    if (const auto started = start(); !started) {
+      // The usual causes are brief: a failed fork, or a previous daemon that is still exiting.
+      next_start_ = now() + kStartRetryInterval;
+      if (now() - *first_start_attempt_ < kHangTtls * options_.ttl) return;
+      return give_up(leader, "cannot start vxenstored: " + started.error().message);
+    }
+    next_start_ = Time::max();
+    first_start_attempt_.reset();
     spdlog::info("serving store '{}' on {}/socket as leader (term {})", options_.store,
                  options_.run_dir, leader.key().term);
   }
 
   Result<void> start() {
-    VXS_TRY(wait_for_daemon_exit(directories_, kShutdownTimeout));
+    VXS_TRY(wait_for_daemon_exit(directories_, {}));
+    watchdog_ = VXS_TRY(DaemonWatchdog::listen(options_.run_dir, kHangTtls * options_.ttl));
     socket_ = VXS_TRY(LeaseSocket::listen(options_.run_dir));
     // --on-reboot overrides the configuration file, whose setting is for the host's own store. The
     // supervisor may outlive this process: it and its daemon exit when the lease socket is closed.
@@ -144,6 +143,7 @@ class ServingHost final : public Host {
     if (std::filesystem::exists(context_.options.config)) {
       command.arguments.insert(command.arguments.end(), {"--config", context_.options.config});
     }
+    watchdog_->configure(command);
     supervisor_ = VXS_TRY(Subprocess::start(command));
     started_at_ = now();
     return {};
@@ -152,59 +152,79 @@ class ServingHost final : public Host {
   void check_supervisor(Leader& leader) {
     const auto status = supervisor_->wait_for(std::chrono::milliseconds(0));
     if (!status) return;
-    supervisor_.reset();
-    socket_.reset();  // makes a daemon that outlived its supervisor exit too
-    if (is_shutting_down_) return leader.resign();
+    if (is_leaving_) return finish_leaving(leader);
+    kill_children();
     if (now() - started_at_ > kShutdownTimeout) supervisor_exits_ = 0;
     spdlog::error("vxenstored-supervise exited with status {}", shell_status(*status));
     if (++supervisor_exits_ >= kMaxSupervisorExits)
-      fail(leader, "vxenstored keeps exiting (see the errors above)");
+      give_up(leader, "vxenstored keeps exiting (see the errors above)");
+  }
+
+  void check_fence(Leader& leader) {
+    const auto result = fence_->poll();
+    if (!result) return;
+    fence_.reset();
+    if (!*result) return leader.give_up(now(), result->error().message);
+    leader.on_fenced();
   }
 
   void begin_shutdown(Leader& leader) {
     spdlog::info("shutting down");
-    is_shutting_down_ = true;
-    shutdown_deadline_ = std::min(shutdown_deadline_, now() + kShutdownTimeout);
-    if (supervisor_) {
-      if (!socket_->has_daemon()) return stop_daemon(), leader.resign();
-      // Keep replicating, because the daemon holds its last replies until their records are in
-      // etcd.
-      supervisor_->signal(SIGTERM);
-    } else {
-      leader.resign();
-    }
+    exit_deadline_ = std::min(exit_deadline_, now() + kShutdownTimeout + kResignTimeout);
+    begin_leaving(leader);
+  }
+
+  /// Shuts the daemon down cleanly, in order to exit or to hand over.
+  void begin_leaving(Leader& leader) {
+    const bool was_leaving = std::exchange(is_leaving_, true);
+    if (!supervisor_ || !socket_->has_daemon()) return finish_leaving(leader);
+    if (was_leaving) return;
+    // Keep replicating, because the daemon holds its last replies until their records are in etcd.
+    supervisor_->signal(SIGTERM);
+    kill_deadline_ = now() + kShutdownTimeout;
+  }
+
+  void finish_leaving(Leader& leader) {
+    kill_children();
+    if (is_exiting()) return leader.resign();
+    leader.hand_over(now());
   }
 
   /// Stops the daemon and resigns, so that another host can try to serve the store.
-  void fail(Leader& leader, const std::string& reason) {
-    outcome_ = rejected(reason);
-    is_shutting_down_ = true;
-    shutdown_deadline_ = now() + kShutdownTimeout;
-    stop_daemon();
-    leader.resign();
+  void give_up(Leader& leader, const std::string& reason) {
+    is_leaving_ = true;
+    kill_children();
+    leader.give_up(now(), reason);
   }
 
-  void stop_daemon() {
-    socket_.reset();
-    if (supervisor_)
-      (void)supervisor_->wait_for(
-          std::chrono::duration_cast<std::chrono::milliseconds>(kShutdownTimeout));
+  /// Closing the lease socket would not be enough before a resignation. The successor does not wait
+  /// for the lease to expire, so a hung daemon could resume and reply with stale data.
+  void kill_children() {
     supervisor_.reset();
+    if (socket_) socket_->kill_daemon();
+    socket_.reset();
+    watchdog_.reset();
+    fence_.reset();
+    kill_deadline_ = next_start_ = Time::max();
   }
+
+  [[nodiscard]] bool is_exiting() const noexcept { return exit_deadline_ != Time::max(); }
 
   const Context& context_;
   const ServeOptions& options_;
   const HaDirectories directories_;
   LeaderMarker marker_;
+  LineageFile& lineage_file_;
   std::optional<LeaseSocket> socket_;
+  std::optional<DaemonWatchdog> watchdog_;
   std::optional<Subprocess> supervisor_;
-  Time started_at_{}, shutdown_deadline_ = Time::max();
+  std::optional<FenceCommand> fence_;
+  std::optional<Time> first_start_attempt_;  ///< set while attempts to start the supervisor fail
+  Time started_at_{}, next_start_ = Time::max();
+  Time kill_deadline_ = Time::max(), exit_deadline_ = Time::max();
   int supervisor_exits_ = 0;
-  bool is_shutting_down_ = false;
-  Result<void> outcome_;
-  LeaderKey saved_key_;  ///< the key that was last saved
-  Time next_save_ = Time::min();
-  std::uint64_t last_term_ = 0;  ///< the highest term handled by record_leader()
+  bool is_leaving_ = false;      ///< the daemon must not be started again in this term
+  std::uint64_t last_term_ = 0;  ///< the last term handled by log_leader()
 };
 
 }  // namespace
@@ -224,6 +244,12 @@ int run(Context& context, const ServeOptions& options) {
   const auto env = make_posix_env();
   const auto seq = last_seq(*env, directories.journal());
   if (!seq) return report_error(kExitUnavailable, seq.error().message);
+  LineageFile lineage_file(*env, directories.lineage_file());
+  std::vector<std::string> members;
+  members.reserve(options.members.size());
+  for (const Member& member : options.members) members.push_back(member.name);
+  std::optional<Time> fence_delay;
+  if (!options.fence.empty()) fence_delay = options.fence_delay;
   Leader leader(*env, {.store = options.store,
                        .host = context.options.name,
                        .id = fmt::format("{:016x}", env->random_bits()),
@@ -232,21 +258,18 @@ int run(Context& context, const ServeOptions& options) {
                        .interval = options.ttl / 6,
                        .journal_dir = directories.journal(),
                        .last_written = marker->load(),
-                       .last_seen = read_leader_key(directories.last_leader_file()),
+                       .witnessed = lineage_file.saved(),
                        .local_seq = *seq,
-                       .force_failover = options.force_failover});
+                       .force_failover = options.force_failover,
+                       .members = std::move(members),
+                       .fence_delay = fence_delay});
   logging::start(logging::Target::kStandardError);
-  ServingHost host(context, options, *std::move(marker));
+  ServingHost host(context, options, *std::move(marker), lineage_file);
   const auto result = run(leader, context.etcd, host, options.run_dir);
+  host.stop();
+  lineage_file.flush(leader.witnessed());
   logging::stop();
-  if (!result) return report_error(kExitRefused, result.error().message);
-  if (host.outcome()) return kExitOk;
-  // Let other hosts try first. An immediate restart by the service manager would only repeat the
-  // same errors.
-  report_error(kExitUnavailable,
-               host.outcome().error().message + "; resigning, and waiting 1 minute before exiting");
-  wait_readable({context.signals.fd()}, now() + kFailureExitDelay);
-  return kExitUnavailable;
+  return result ? kExitOk : report_error(kExitRefused, result.error().message);
 }
 
 }  // namespace vxs::replication

@@ -30,6 +30,7 @@ struct Page {
   std::vector<KeyValue> keys;  ///< sorted by key
   bool more = false;           ///< the range has more keys than the limit allowed
   std::int64_t revision = 0;   ///< the current revision of the cluster
+  std::uint64_t cluster = 0;   ///< the ID of the cluster
 };
 
 /// A conditional update that is applied atomically.
@@ -44,6 +45,9 @@ struct Transaction {
     std::string key, value;
   };
   std::vector<Put> puts;
+  /// If not empty, `guard` must also have this value. etcd reuses revisions after it has been
+  /// restored from a backup.
+  std::string guard_value{};
 };
 struct CommitResult {
   enum class Outcome : std::uint8_t {
@@ -53,6 +57,7 @@ struct CommitResult {
   } outcome = Outcome::kUnknown;
   std::int64_t revision = 0;  ///< for kCommitted: the revision of the transaction
   std::string error{};        ///< for kUnknown: the error from etcd or the network
+  std::uint64_t cluster = 0;  ///< for kCommitted: the ID of the cluster
 };
 
 /// A connection to an etcd cluster. All calls block. Errors are messages for the user.

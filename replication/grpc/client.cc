@@ -151,6 +151,7 @@ class Client final : public Etcd {
     result.outcome = response.succeeded() ? CommitResult::Outcome::kCommitted
                                           : CommitResult::Outcome::kGuardFailed;
     result.revision = response.header().revision();
+    result.cluster = response.header().cluster_id();
     return result;
   }
 
@@ -213,6 +214,7 @@ class Client final : public Etcd {
     Page page;
     page.more = response.more();
     page.revision = response.header().revision();
+    page.cluster = response.header().cluster_id();
     page.keys.reserve(static_cast<std::size_t>(response.kvs_size()));
     for (pb::KeyValue& entry : *response.mutable_kvs()) {
       page.keys.push_back({std::move(*entry.mutable_key()), std::move(*entry.mutable_value()),
@@ -227,6 +229,12 @@ class Client final : public Etcd {
     guard->set_target(2);  // MOD
     guard->set_key(transaction.guard);
     guard->set_mod_revision(transaction.guard_revision);
+    if (!transaction.guard_value.empty()) {
+      pb::Compare* value_guard = request.add_compare();
+      value_guard->set_target(3);  // VALUE
+      value_guard->set_key(transaction.guard);
+      value_guard->set_value(transaction.guard_value);
+    }
     for (const std::string& prefix : transaction.deleted_prefixes) {
       auto* delete_request = request.add_success()->mutable_request_delete_range();
       delete_request->set_key(prefix);

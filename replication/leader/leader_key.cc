@@ -12,8 +12,9 @@
 namespace vxs::replication {
 namespace {
 
-constexpr std::array<std::string_view, 5> kStateNames{"mirroring", "stopped", "restoring",
-                                                      "serving", "resigned"};
+constexpr std::array<std::string_view, 8> kStateNames{"mirroring", "stopped",   "restoring",
+                                                      "serving",   "resigned",  "fencing",
+                                                      "uploading", "recovering"};
 
 /// Starts every value of the leader key. The version covers all of a store's keys in etcd.
 constexpr std::string_view kFormatPrefix = "format=2 ";
@@ -35,6 +36,11 @@ bool parse_field(std::string_view name, std::string_view value, LeaderKey& key) 
   if (name == "host") key.host = value;
   if (name == "id") key.id = value;
   if (name == "time") key.time = value;
+  if (name == "journal-format") key.journal_format = value;
+  if (name == "accepts-loss") key.accepts_loss = value == "1";
+  if (name == "fence") key.fence = value;
+  if (name == "successor") key.successor = value;
+  if (name == "fence" || name == "successor") return is_valid_name(value);
   if (name == "term") return parse_number(value, key.term);
   if (name == "heartbeat") return parse_number(value, key.heartbeat);
   if (name == "ttl-ms") return parse_number(value, key.ttl_ms);
@@ -66,10 +72,14 @@ std::string journal_prefix(std::string_view store) {
 }
 
 std::string format_leader_key(const LeaderKey& key) {
-  const std::string ttl = key.ttl_ms == 0 ? "" : fmt::format(" ttl-ms={}", key.ttl_ms);
+  std::string optional = key.ttl_ms == 0 ? "" : fmt::format(" ttl-ms={}", key.ttl_ms);
+  if (!key.journal_format.empty()) optional += " journal-format=" + key.journal_format;
+  if (!key.fence.empty()) optional += " fence=" + key.fence;
+  if (!key.successor.empty()) optional += " successor=" + key.successor;
+  if (key.accepts_loss) optional += " accepts-loss=1";
   return fmt::format("{}host={} id={} term={} heartbeat={} seq={} state={}{} time={}",
                      kFormatPrefix, key.host, key.id, key.term, key.heartbeat, key.seq,
-                     state_name(key.state), ttl, key.time);
+                     state_name(key.state), optional, key.time);
 }
 
 std::optional<LeaderKey> parse_leader_key(std::string_view text) {

@@ -15,11 +15,14 @@ namespace vxs::replication {
 
 struct LeaderKey {
   enum class State : std::uint8_t {
-    kMirroring,  ///< a host's own store is being mirrored; there is no failover
-    kStopped,    ///< the mirror has shut down cleanly
-    kRestoring,  ///< HA store: the leader is transferring the journal and not serving yet
-    kServing,    ///< HA store: the leader is serving clients
-    kResigned,   ///< HA store: the leader has shut down cleanly; a successor need not wait
+    kMirroring,   ///< a host's own store is being mirrored; there is no failover
+    kStopped,     ///< the mirror has shut down cleanly
+    kRestoring,   ///< HA store: the leader is downloading the journal and not serving yet
+    kServing,     ///< HA store: the leader is serving clients
+    kResigned,    ///< HA store: the leader has shut down cleanly; a successor need not wait
+    kFencing,     ///< HA store: the leader must fence a previous leader before it serves
+    kUploading,   ///< HA store: the journal in etcd is being replaced, and is incomplete
+    kRecovering,  ///< HA store: etcd has lost data, and there is no leader
   };
   std::string host;             ///< satisfies is_valid_name()
   std::string id;               ///< unique ID of the replicator process
@@ -29,6 +32,15 @@ struct LeaderKey {
   State state = State::kMirroring;
   std::uint64_t ttl_ms = 0;  ///< HA store: minimum time before a failover; 0 if unspecified
   std::string time;          ///< the leader's wall clock, for display: "2026-12-19T23:00:01Z"
+
+  // The remaining fields are only for an HA store, and are omitted from the value if unset.
+  std::string journal_format{};  ///< a host must support this format to become the leader
+  /// A previous leader that has neither stepped down nor been fenced. Each new term inherits it.
+  std::string fence{};
+  /// kResigned: the host that should be the next leader. kRecovering: the host whose journal the
+  /// administrator has selected; empty for the journal in etcd.
+  std::string successor{};
+  bool accepts_loss = false;  ///< kRecovering: the administrator has selected a journal
 
   friend bool operator==(const LeaderKey&, const LeaderKey&) = default;
 };

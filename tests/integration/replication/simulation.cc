@@ -6,12 +6,15 @@
 #include <bit>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <queue>
 #include <random>
+#include <set>
 
 #include "replication/leader/leader.hh"
+#include "replication/leader/recovery.hh"
 #include "replication/mirror/journal_chunks.hh"
 #include "store/base/bytes.hh"
 #include "tests/support/replication/fake_etcd.hh"
@@ -26,16 +29,27 @@ using std::chrono::milliseconds;
 
 constexpr int kHosts = 3, kKeys = 2;
 constexpr Time kSimulatedTtl = milliseconds(1000), kCallTimeout = milliseconds(300);
-constexpr Time kFaultsEnd = milliseconds(3500), kEnd = milliseconds(7000);
+constexpr Time kFaultsEnd = milliseconds(3500), kFenceDelay = milliseconds(2000);
 constexpr std::size_t kRecordsPerSegment = 8;
+
+enum class Scenario : std::uint8_t {
+  kHostFaults,
+  kFencing,       // host faults, with a fence command
+  kHealthyHosts,  // a fence command, but no fault that justifies it
+  kRestore,       // host faults, and etcd is restored from a backup
+};
+constexpr std::array kScenarios{
+    Scenario::kFencing,    Scenario::kHealthyHosts, Scenario::kRestore,    Scenario::kRestore,
+    Scenario::kHostFaults, Scenario::kHostFaults,   Scenario::kHostFaults, Scenario::kHostFaults};
 
 struct Simulator;
 
 // A simulated daemon that stores two registers and writes a journal with the real file layout.
 class SimulatedDaemon {
  public:
-  SimulatedDaemon(Simulator& simulator, Env& env)
-      : simulator_(simulator), env_(env), journal_(env, "/d") {
+  // `generation` is that of the store's lineage.
+  SimulatedDaemon(Simulator& simulator, Env& env, std::uint64_t generation)
+      : simulator_(simulator), env_(env), journal_(env, "/d"), generation_(generation) {
     recover();
   }
 
@@ -44,7 +58,9 @@ class SimulatedDaemon {
   // Sends the held replies that the lease permits at `local_now`, the time on the host's clock.
   void release(Time local_now);
   void stop();
-  [[nodiscard]] Seq last_record_seq() const { return seq_; }
+  // Returns the value of the newest write. Values increase, and identify their writes.
+  [[nodiscard]] std::uint64_t last_value() const { return *std::ranges::max_element(values_); }
+  [[nodiscard]] std::uint64_t generation() const { return generation_; }
 
  private:
   struct HeldReply {
@@ -57,6 +73,8 @@ class SimulatedDaemon {
   Simulator& simulator_;
   Env& env_;
   JournalBuilder journal_;
+  const std::uint64_t generation_;
+  bool has_replied_ = false;
   std::array<std::uint64_t, kKeys> values_{};
   Seq seq_ = 0, checkpoint_seq_ = 0;
   std::size_t records_in_segment_ = 0;
@@ -71,7 +89,11 @@ struct SimulatedHost {
   Time clock_offset{};
   fuzz::MemoryEnv env;
   std::optional<LeaderKey> leader_marker;
+  Lineage saved_lineage;  // survives a reboot
   std::optional<Leader> leader;
+  bool is_leaving = false;     // the daemon must not be started again in this term
+  bool needs_fence = false;    // the host has served, and has not stepped down or been fenced
+  std::uint64_t fence_id = 0;  // identifies the running fence command
   std::unique_ptr<SimulatedDaemon> daemon;
   std::uint64_t generation = 0;  // incremented on each kill, which cancels pending events
   std::uint64_t request_id = 0;  // replies to earlier requests are ignored
@@ -102,6 +124,8 @@ struct Simulator {
 
   void start(SimulatedHost& host);
   void kill(SimulatedHost& host);
+  void power_off(SimulatedHost& host, Time until);
+  void stop_daemon(SimulatedHost& host);
   void step(SimulatedHost& host);
   void update_daemon(SimulatedHost& host);
   void handle_action(SimulatedHost& host, const Wait& wait);
@@ -115,13 +139,23 @@ struct Simulator {
   template <typename Reply>
   void call_etcd(SimulatedHost& host, std::function<Reply()> execute, Reply timeout_reply);
   void inject_fault();
+  void inject_etcd_fault();
+  void schedule_restore();
+  void act_as_administrator(bool is_impatient);
   void send_client_request();
+  void check_first_reply(const SimulatedDaemon& daemon);
+  bool lacks_acknowledged_write(const SimulatedDaemon& daemon) const;
+  StoreState store_state() { return *parse_state_reply("s", *etcd.read(state_request("s"))); }
   void fail(const std::string& message) {
     if (result.violation.empty()) result.violation = message;
   }
 
   const FaultSchedule& schedule;
   std::mt19937_64 random;
+  const Scenario scenario = kScenarios.at(schedule.seed % kScenarios.size());
+  const bool has_fencing = scenario == Scenario::kFencing || scenario == Scenario::kHealthyHosts;
+  // Fencing and recovery take longer than a failover.
+  const Time end = milliseconds(scenario == Scenario::kHostFaults ? 8000 : 14'000);
   Time now{};
   struct Event {
     Time when;
@@ -140,6 +174,13 @@ struct Simulator {
   unsigned write_percent = static_cast<unsigned>(5 + random() % 45);
   std::array<SimulatedHost, kHosts> hosts;
   std::vector<Operation> history;
+  std::set<std::pair<std::string, std::uint64_t>> won_terms;  // as (ID, term)
+  std::map<std::uint64_t, std::uint64_t> previous_value;      // links each write to its predecessor
+  // The values of the acknowledged writes, each with the generation of its daemon.
+  std::map<std::uint64_t, std::uint64_t> acknowledged;
+  const bool changes_cluster_id = chance(50);
+  std::optional<std::uint64_t> accepted_generation;  // its writes, and older ones, may be lost
+  bool has_forked = false;  // a host has served the backup because it could not detect the restore
   SimulationResult result;
 };
 
@@ -200,6 +241,7 @@ void SimulatedDaemon::request(int key, bool is_write) {
       journal_.begin_segment(++segment_, simulator_.random() | 1, seq_ + 1);
       if (simulator_.chance(50)) checkpoint();
     }
+    simulator_.previous_value[simulator_.next_value + 1] = last_value();
     operation.value = values_[static_cast<std::size_t>(key)] = ++simulator_.next_value;
     journal_.append(++seq_, encode(key, operation.value));
   }
@@ -237,6 +279,8 @@ void SimulatedDaemon::release(Time local_now) {
     HeldReply& oldest = held_.front();
     if (!simulator_.schedule.ignores_lease_expiry && local_now >= lease_.expiry) return;
     if (!simulator_.schedule.ignores_lease_seq && lease_.seq < oldest.depends_on) return;
+    if (!std::exchange(has_replied_, true)) simulator_.check_first_reply(*this);
+    if (oldest.operation.is_write) simulator_.acknowledged[oldest.operation.value] = generation_;
     oldest.operation.end = simulator_.now.count();
     simulator_.history.push_back(oldest.operation);
     ++simulator_.result.replies;
@@ -259,23 +303,69 @@ void Simulator::schedule_on_host(SimulatedHost& host, Time when, std::function<v
 }
 
 void Simulator::start(SimulatedHost& host) {
-  host.leader.emplace(host.env, LeaderOptions{.store = "s",
-                                              .host = fmt::format("h{}", host.number),
-                                              .id = fmt::format("{}", ++next_id),
-                                              .role = LeaderOptions::Role::kServe,
-                                              .ttl = kSimulatedTtl,
-                                              .interval = kSimulatedTtl / 6,
-                                              .journal_dir = "/d",
-                                              .last_written = host.leader_marker,
-                                              .local_seq = *last_seq(host.env, "/d")});
+  LeaderOptions options{.store = "s",
+                        .host = fmt::format("h{}", host.number),
+                        .id = fmt::format("{}", ++next_id),
+                        .role = LeaderOptions::Role::kServe,
+                        .ttl = kSimulatedTtl,
+                        .interval = kSimulatedTtl / 6,
+                        .journal_dir = "/d",
+                        .last_written = host.leader_marker,
+                        .witnessed = schedule.forgets_lineage ? Lineage() : host.saved_lineage,
+                        .local_seq = *last_seq(host.env, "/d"),
+                        .members = {"h0", "h1", "h2"}};
+  if (has_fencing) options.fence_delay = schedule.skips_fence_delay ? Time() : kFenceDelay;
+  host.leader.emplace(host.env, std::move(options));
+  host.is_leaving = host.needs_fence = false;
   step(host);
 }
 
-void Simulator::kill(SimulatedHost& host) {
+void Simulator::stop_daemon(SimulatedHost& host) {
   if (host.daemon) host.daemon->stop();
   host.daemon.reset();
+}
+
+void Simulator::kill(SimulatedHost& host) {
+  stop_daemon(host);
+  // New records reach the saved lineage with a delay. A new cluster ID must make up for that.
+  if (host.leader &&
+      (!changes_cluster_id || host.leader->witnessed().term() != host.saved_lineage.term() ||
+       host.leader->witnessed().generation != host.saved_lineage.generation)) {
+    host.saved_lineage = host.leader->witnessed();
+  }
   host.leader.reset();
   ++host.generation;
+}
+
+// The host loses its journal, and boots at `until`.
+void Simulator::power_off(SimulatedHost& host, Time until) {
+  kill(host);
+  host.env = {};
+  host.leader_marker.reset();
+  schedule_on_host(host, until, [this, &host] { start(host); });
+}
+
+bool Simulator::lacks_acknowledged_write(const SimulatedDaemon& daemon) const {
+  std::set<std::uint64_t> present;
+  for (std::uint64_t value = daemon.last_value(); value != 0; value = previous_value.at(value)) {
+    present.insert(value);
+  }
+  return std::ranges::any_of(acknowledged, [&](const auto& write) {
+    return write.second > accepted_generation && !present.contains(write.first);
+  });
+}
+
+void Simulator::check_first_reply(const SimulatedDaemon& daemon) {
+  for (SimulatedHost& host : hosts) {
+    if (host.daemon.get() == &daemon) {
+      host.needs_fence = has_fencing;
+    } else if (host.needs_fence) {
+      fail(fmt::format("a host replied although h{} had not been fenced", host.number));
+    }
+  }
+  if (scenario != Scenario::kRestore || !lacks_acknowledged_write(daemon)) return;
+  if (changes_cluster_id) fail("a host replied although it lacks an acknowledged write");
+  has_forked = true;
 }
 
 void Simulator::step(SimulatedHost& host) {
@@ -285,9 +375,16 @@ void Simulator::step(SimulatedHost& host) {
 
 // Updates the daemon after each reply from etcd, as the real driver does.
 void Simulator::update_daemon(SimulatedHost& host) {
-  if (!host.leader->is_active()) return;
+  if (!host.leader->is_active() || host.is_leaving) return;
+  if (!host.leader->requested_successor().empty()) {
+    stop_daemon(host);
+    host.is_leaving = true;
+    host.needs_fence = false;
+    return host.leader->hand_over(local_time(host));
+  }
   if (!host.daemon) {
-    host.daemon = std::make_unique<SimulatedDaemon>(*this, host.env);
+    host.daemon =
+        std::make_unique<SimulatedDaemon>(*this, host.env, host.leader->witnessed().generation);
     host.leader_marker = host.leader->key();
     ++result.failovers;
   }
@@ -344,10 +441,35 @@ void Simulator::handle_action(SimulatedHost& host, const ReadRequest& read) {
 }
 void Simulator::handle_action(SimulatedHost& host, const Commit& commit) {
   call_etcd<CommitResult>(
-      host, [this, transaction = *commit.transaction] { return etcd.commit(transaction); }, {});
+      host,
+      [this, transaction = *commit.transaction] {
+        CommitResult committed = etcd.commit(transaction);
+        if (has_fencing && committed.outcome == CommitResult::Outcome::kCommitted) {
+          const auto key = parse_leader_key(transaction.puts.back().value);
+          if (key) won_terms.emplace(key->id, key->term);
+        }
+        return committed;
+      },
+      {});
 }
-void Simulator::handle_action(SimulatedHost& host, const Fence& /*fence*/) {
-  host.leader->on_fence_result(local_time(host), !chance(5));
+void Simulator::handle_action(SimulatedHost& host, const Fence& fence) {
+  ++result.fences;
+  const LeaderKey& key = host.leader->key();
+  if (!won_terms.contains({key.id, key.term})) fail("a host fenced without having won the key");
+  if (scenario == Scenario::kHealthyHosts) fail("a healthy host was fenced");
+  SimulatedHost& victim = hosts.at(static_cast<std::size_t>(fence.host.back() - '0'));
+  if (&victim == &host) fail("a host fenced itself");
+  schedule_on_host(host, now + random_duration(1, 1500),
+                   [this, &host, &victim, id = ++host.fence_id] {
+                     if (id != host.fence_id) return;
+                     if (chance(30)) {
+                       if (schedule.ignores_fence_failure) return host.leader->on_fenced();
+                       return host.leader->give_up(local_time(host), "the fence command failed");
+                     }
+                     power_off(victim, now + random_duration(500, 2000));
+                     victim.needs_fence = false;
+                     host.leader->on_fenced();
+                   });
   step(host);
 }
 void Simulator::handle_action(SimulatedHost& host, const Install& /*install*/) {
@@ -362,8 +484,9 @@ void Simulator::handle_action(SimulatedHost& host, const Install& /*install*/) {
   step(host);
 }
 void Simulator::handle_action(SimulatedHost& host, const StepDown& /*step_down*/) {
-  if (host.daemon) host.daemon->stop();
-  host.daemon.reset();
+  stop_daemon(host);
+  host.is_leaving = host.needs_fence = false;
+  ++host.fence_id;
   host.leader->on_stepped_down();
   step(host);
 }
@@ -380,18 +503,25 @@ void Simulator::inject_fault() {
     if (hosts.at(i).daemon && chance(60)) victim = i;
   }
   SimulatedHost& host = hosts.at(victim);
-  const Time until = now + random_duration(50, 2500);
-  switch (random() % 6) {
-    case 0:  // the replicator crashes, which also kills its daemon
-      kill(host);
-      schedule_on_host(host, now + random_duration(1, 1500), [this, &host] { start(host); });
-      break;
-    case 1:  // the host crashes and loses its journal
-      kill(host);
-      host.env = {};
-      host.leader_marker.reset();
-      schedule_on_host(host, until, [this, &host] { start(host); });
-      break;
+  // An outage must be able to outlast the fence delay.
+  const Time until = now + random_duration(50, scenario == Scenario::kFencing ? 7000 : 2500);
+  const auto restart_replicator = [&] {  // this also kills its daemon
+    if (!host.leader) return;
+    kill(host);
+    schedule_on_host(host, now + random_duration(1, 1500), [this, &host] { start(host); });
+  };
+  if (scenario == Scenario::kHealthyHosts) {
+    const bool are_all_running =
+        std::ranges::all_of(hosts, [](const auto& each) { return each.leader.has_value(); });
+    // A second crash soon after the first would be a longer outage.
+    if (!are_all_running || host.generation > 0 || chance(70)) return inject_etcd_fault();
+    return restart_replicator();
+  }
+  switch (random() % 8) {
+    case 0:
+      return restart_replicator();
+    case 1:
+      return power_off(host, until);
     case 2:
       host.hung_until = until;
       break;
@@ -399,9 +529,73 @@ void Simulator::inject_fault() {
     case 4:
       host.partitioned_until = until;
       break;
-    default:  // etcd is unavailable during a leader election
-      etcd_unavailable_until = now + random_duration(50, 1500);
+    case 5:  // the daemon hangs or keeps crashing
+      if (!host.daemon) break;
+      stop_daemon(host);
+      host.is_leaving = true;
+      host.needs_fence = false;
+      return host.leader->give_up(local_time(host), "the daemon failed");
+    case 6:
+      if (const auto key = store_state().key) {
+        (void)etcd.commit(handover_transaction("s", *key, fmt::format("h{}", random() % kHosts)));
+      }
+      break;
+    default:
+      inject_etcd_fault();
   }
+}
+
+// etcd is full, or unavailable as during a leader election.
+void Simulator::inject_etcd_fault() {
+  const Time until = now + random_duration(50, has_fencing ? 5000 : 1500);
+  if (chance(50)) {
+    etcd_unavailable_until = std::max(etcd_unavailable_until, until);
+    return;
+  }
+  etcd.set_full(true);
+  schedule_at(until, [this] { etcd.set_full(false); });
+}
+
+void Simulator::schedule_restore() {
+  const Time backup_at = random_duration(200, 3500);
+  schedule_at(backup_at, [this] {
+    schedule_at(now + random_duration(1, 3000), [this, backup = etcd] {
+      etcd.restore(backup, changes_cluster_id);
+      etcd_unavailable_until = std::max(etcd_unavailable_until, now + kSimulatedTtl);
+      for (SimulatedHost& host : hosts) {
+        if (chance(25)) power_off(host, now + random_duration(1, 4000));
+        if (chance(25)) host.hung_until = now + random_duration(1, 4000);
+      }
+    });
+  });
+  for (Time when = backup_at; when < end - 2 * kSimulatedTtl; when += kSimulatedTtl) {
+    schedule_at(when, [this] { act_as_administrator(chance(5)); });
+  }
+}
+
+// Accepts the loss of data if the members cannot recover the store themselves.
+void Simulator::act_as_administrator(bool is_impatient) {
+  const StoreState state = store_state();
+  if (!state.key || state.key->state != LeaderKey::State::kRecovering) return;
+  auto reports = parse_reports(*etcd.read(reports_request("s")));
+  std::erase_if(reports, [&](const auto& report) { return !report.acknowledges(*state.key); });
+  const bool is_stuck =
+      reports.size() == kHosts && plan_recovery("s", state, reports).source.empty();
+  if (reports.empty() || !(is_stuck || is_impatient)) return;
+  LeaderKey key = *state.key;
+  const auto has_journal = [&](const auto& report) {
+    return report.host == key.successor && report.journal;
+  };
+  if (key.accepts_loss && (key.successor.empty() || std::ranges::any_of(reports, has_journal)))
+    return;
+  const MemberReport& source = reports.at(random() % reports.size());
+  key.accepts_loss = true;
+  key.successor = source.journal ? source.host : "";
+  ++key.heartbeat;
+  (void)etcd.commit({.guard = "/none",
+                     .deleted_prefixes = {},
+                     .puts = {{leader_key_name("s"), format_leader_key(key)}}});
+  accepted_generation = state.lineage.generation;
 }
 
 // Sends one request to the daemon of a random host, which may be a previous leader.
@@ -422,15 +616,16 @@ SimulationResult Simulator::run() {
     host.clock_offset = random_duration(0, 1'000'000);
     schedule_at(random_duration(0, 20), [this, &host] { start(host); });
   }
-  for (Time when = milliseconds(30); when < kEnd; when += random_duration(1, 90))
+  for (Time when = milliseconds(30); when < end; when += random_duration(1, 90))
     schedule_at(when, [this] { send_client_request(); });
   for (Time when = random_duration(100, 1200); when < kFaultsEnd;
        when += random_duration(50, 1800)) {
     schedule_at(when, [this] { inject_fault(); });
   }
+  if (scenario == Scenario::kRestore) schedule_restore();
   std::size_t replies_before = 0;
-  schedule_at(kEnd - milliseconds(1000), [&] { replies_before = result.replies; });
-  while (!events.empty() && events.top().when < kEnd && result.violation.empty()) {
+  schedule_at(end - milliseconds(1000), [&] { replies_before = result.replies; });
+  while (!events.empty() && events.top().when < end && result.violation.empty()) {
     now = events.top().when;
     const std::function<void()> handler = std::move(const_cast<Event&>(events.top()).handler);
     events.pop();
@@ -438,9 +633,25 @@ SimulationResult Simulator::run() {
   }
   result.recovered = result.replies > replies_before;
   for (SimulatedHost& host : hosts) {
-    if (host.daemon) host.daemon->stop();
+    if (has_forked && host.daemon && local_time(host) < host.leader->lease().expiry &&
+        lacks_acknowledged_write(*host.daemon)) {
+      fail("the loss of an acknowledged write was never detected");
+    }
+    stop_daemon(host);
   }
-  if (result.violation.empty()) result.violation = find_violation(history);
+  if (accepted_generation) {
+    ++result.accepted_restores;
+  } else if (store_state().lineage.generation > 0) {
+    if (scenario != Scenario::kRestore) fail("a restore was detected although there was none");
+    ++result.repaired_restores;
+  }
+  if (scenario != Scenario::kRestore && store_state().key->state == LeaderKey::State::kRecovering) {
+    fail("the store was suspended although etcd lost no data");
+  }
+  // A read of the backup is stale even if the lost write was never acknowledged.
+  const bool may_be_stale =
+      accepted_generation || (scenario == Scenario::kRestore && !changes_cluster_id);
+  if (result.violation.empty() && !may_be_stale) result.violation = find_violation(history);
   return result;
 }
 

@@ -14,6 +14,7 @@ vxs_test(replication_system_test
     ha_host.cc
     ha_store_test.cc
     large_store_test.cc
+    leadership_test.cc
     load_generator.cc
     replicate.cc
     roles_test.cc

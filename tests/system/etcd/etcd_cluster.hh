@@ -1,6 +1,7 @@
 // Runs a cluster of real etcd servers on localhost, with their data in /dev/shm.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -21,6 +22,11 @@ class EtcdCluster {
   [[nodiscard]] const std::vector<std::string>& addresses() const { return addresses_; }
   [[nodiscard]] support::ChildProcess& member(std::size_t index) { return *processes_.at(index); }
   [[nodiscard]] std::string output(std::size_t member) const;
+  // Returns the value of a member's command-line option, such as "--data-dir".
+  [[nodiscard]] std::string option(std::size_t member, const std::string& name) const {
+    const std::vector<std::string>& argv = commands_.at(member).argv;
+    return *(std::find(argv.begin(), argv.end(), name) + 1);
+  }
   // Restarts a killed member with its existing data.
   void restart(std::size_t member);
   [[nodiscard]] std::unique_ptr<replication::Etcd> connect() const;

@@ -221,7 +221,9 @@ TEST(ReplicateOptions, ManPageDocumentsAllOptions) {
                                                   {"fleet", "vms"},
                                                   {"fleet", "watch"},
                                                   {"fleet", "open"},
-                                                  {"fleet", "bootstrap"}}) {
+                                                  {"fleet", "bootstrap"},
+                                                  {"fleet", "transfer"},
+                                                  {"fleet", "recover"}}) {
     std::vector<std::string> args{"vxenstored-replicate"};
     args.insert(args.end(), command.begin(), command.end());
     args.emplace_back("--help");
@@ -264,7 +266,8 @@ TEST(ReplicateOptions, HelpHasExamplesAndNoParserInternals) {
   using Args = std::vector<std::string>;
   for (const Args& command :
        {Args{}, Args{"mirror"}, Args{"serve"}, Args{"fleet"}, Args{"fleet", "vms"},
-        Args{"fleet", "watch"}, Args{"fleet", "open"}, Args{"fleet", "bootstrap"}}) {
+        Args{"fleet", "watch"}, Args{"fleet", "open"}, Args{"fleet", "bootstrap"},
+        Args{"fleet", "transfer"}, Args{"fleet", "recover"}}) {
     Args args{"vxenstored-replicate", "--config", "/dev/null", "help"};
     args.insert(args.end(), command.begin(), command.end());
     const CompletedProcess help = run_program(args);

@@ -84,7 +84,7 @@ TEST(HaStore, RecoversOnSameHostAfterDaemonOrReplicatorCrash) {
   EXPECT_TRUE(write(a, "/a", "2"));
 }
 
-TEST(HaStore, StopsServingAndSuggestsBootstrapIfEtcdIsWiped) {
+TEST(HaStore, StopsServingAndSuggestsRecoveryIfEtcdIsWiped) {
   EtcdCluster etcd(1);
   HaHost a(etcd, "a");
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
@@ -94,9 +94,10 @@ TEST(HaStore, StopsServingAndSuggestsBootstrapIfEtcdIsWiped) {
               {.guard = "/none", .guard_revision = 0, .deleted_prefixes = {"/vxs/"}, .puts = {}})
           .outcome,
       replication::CommitResult::Outcome::kCommitted);
-  EXPECT_NE(a.replicator().wait(support::kDefaultTimeout).value_or(0), 0);
-  EXPECT_THAT(a.log(), HasSubstr("'vxs fleet bootstrap ha --journal-dir "));
-  EXPECT_EQ(read(a, "/a"), "");
+  EXPECT_TRUE(eventually([&] {
+    return a.log().find("--accept-loss --from a'") != std::string::npos;
+  })) << a.log();
+  EXPECT_EQ(a.daemon_pid(), 0);
 }
 
 TEST(HaStore, CorruptJournalIsNeitherServedNorModified) {
@@ -123,9 +124,10 @@ TEST(HaStore, CorruptJournalIsNeitherServedNorModified) {
               replication::CommitResult::Outcome::kCommitted);
   }
   HaHost b(etcd, "b");
-  ASSERT_TRUE(eventually(
-      [&] { return b.log().find("waiting 1 minute before exiting") != std::string::npos; }));
-  EXPECT_EQ(read(b, "/a"), "");
+  ASSERT_TRUE(
+      eventually([&] { return b.log().find("resigned as the leader") != std::string::npos; }));
+  EXPECT_THAT(b.log(), HasSubstr("vxenstored keeps exiting"));
+  EXPECT_NE(read(b, "/a"), "1");
   // Compare the journals, ignoring each segment's published length, which is in its first chunk.
   const auto contents = [](std::vector<replication::KeyValue> chunks) {
     std::map<std::string, std::string> result;

@@ -80,7 +80,7 @@ TEST(LargeStore, ServesSoonAfterAcquiringLeaderKey) {
   const auto client = etcd.connect_with_retries();
   std::uint64_t term = current_leader_key(*client)->term;
   std::vector<std::int64_t> times;
-  const char* const names[]{"a", "b", "c", "d", "e"};
+  const char* const names[]{"a", "b", "c", "a", "b"};
   std::unique_ptr<HaHost> leader;
   for (const char* name : names) {
     auto next = std::make_unique<HaHost>(etcd, name);

@@ -6,7 +6,9 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <functional>
 
+#include "replication/leader/recovery.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
 #include "tests/support/replication/linearizable.hh"
@@ -17,7 +19,10 @@ namespace {
 
 using namespace replication;
 using std::chrono::milliseconds;
+using testing::ElementsAre;
 using testing::HasSubstr;
+using testing::IsEmpty;
+using State = LeaderKey::State;
 
 constexpr Time kTtl = milliseconds(1000);
 
@@ -35,9 +40,19 @@ struct Host {
             .interval = kTtl / 6,
             .journal_dir = "/d",
             .last_written = leader_marker,
-            .local_seq = *last_seq(env, "/d")};
+            .witnessed = leader ? leader->witnessed() : Lineage(),
+            .local_seq = *last_seq(env, "/d"),
+            .members = members,
+            .fence_delay = fence_delay};
   }
   void start() { leader.emplace(env, options()); }
+  // Only the state directory survives a reboot.
+  void reboot() {
+    const auto names = env.list_directory("/d").value_or(std::vector<std::string>());
+    for (const std::string& file : names) journal.remove(file);
+    leader_marker.reset();
+    start();
+  }
 
   // Executes the state machine's actions for `duration`, in steps of 1 ms. Returns nullopt if it is
   // still running, "exited" if it has exited, and the reason if it has failed.
@@ -46,12 +61,15 @@ struct Host {
       Action action = leader->next_action(now, "t");
       if (auto* failure = std::get_if<Fail>(&action)) return failure->reason;
       if (std::holds_alternative<Exit>(action)) return "exited";
-      if (auto* read = std::get_if<ReadRequest>(&action))
-        leader->on_reply(now, now, etcd.read(*read));
+      if (auto* read = std::get_if<ReadRequest>(&action)) {
+        const bool is_journal = read->from.starts_with(journal_prefix("s"));
+        leader->on_reply(now, now,
+                         is_journal && read_journal ? read_journal(*read) : etcd.read(*read));
+      }
       if (auto* commit = std::get_if<Commit>(&action)) {
         leader->on_reply(now, now, etcd.commit(*commit->transaction));
       }
-      if (std::get_if<Fence>(&action) != nullptr) leader->on_fence_result(now, true);
+      if (auto* fence = std::get_if<Fence>(&action)) fenced.push_back(fence->host);
       if (std::get_if<Install>(&action) != nullptr) install();
       if (auto* step_down = std::get_if<StepDown>(&action)) {
         step_down_reason = step_down->reason;
@@ -63,6 +81,9 @@ struct Host {
   }
   void install() {
     ++restores;
+    const auto old = env.list_directory("/d").value_or(std::vector<std::string>());
+    for (const std::string& file : old) journal.remove(file);
+    leader_marker.reset();
     const auto names = *env.list_directory("/d.new");
     for (const std::string& file : names) (void)env.rename_file("/d.new/" + file, "/d/" + file);
     leader->on_installed();
@@ -74,6 +95,10 @@ struct Host {
   JournalBuilder journal{env, "/d"};
   std::optional<LeaderKey> leader_marker;
   std::optional<Leader> leader;
+  std::vector<std::string> members{"a", "b", "c"};
+  std::optional<Time> fence_delay;
+  std::function<Result<Page>(const ReadRequest&)> read_journal;  // replaces etcd if set
+  std::vector<std::string> fenced;  // the hosts for which the fence command was started
   std::string step_down_reason;
   Time now = milliseconds(100'000);
   int starts = 0, restores = 0;
@@ -94,8 +119,57 @@ class LeaderTest : public testing::Test {
     EXPECT_EQ(a_.leader->lease().seq, 2u);
   }
 
+  // Runs the hosts concurrently. All other hosts are hung or powered off meanwhile.
+  void run(const std::vector<Host*>& hosts, Time duration) {
+    Time now{};
+    for (const Host* host : {&a_, &b_, &c_}) now = std::max(now, host->now);
+    for (Host* host : hosts) host->now = now;
+    for (Time elapsed{}; elapsed < duration; elapsed += milliseconds(1)) {
+      for (Host* host : hosts) ASSERT_EQ(host->run(milliseconds(1)), std::nullopt) << host->name;
+    }
+  }
+  void run_all(Time duration) { run({&a_, &b_, &c_}, duration); }
+  // Makes the leader `host` commit a record in a new segment.
+  void write(Host& host, const std::string& value) {
+    ASSERT_TRUE(host.leader->is_active()) << host.name;
+    const Seq seq = host.leader->lease().seq + 1;
+    ++segments_;
+    host.journal.begin_segment(segments_, 11 + segments_, seq);
+    host.journal.append(seq, value);
+    host.leader->wake();
+    run({&host}, milliseconds(10));
+    ASSERT_EQ(host.leader->lease().seq, seq);
+  }
+  // Restarts a and starts the other hosts, with fencing.
+  void enable_fencing() {
+    for (Host* host : {&a_, &b_, &c_}) {
+      host->fence_delay = 2 * kTtl;
+      host->start();
+    }
+    run_all(milliseconds(50));
+  }
+  StoreState state() { return *parse_state_reply("s", *etcd_.read(state_request("s"))); }
+  bool etcd_has(const std::string& value) {
+    return std::ranges::any_of(etcd_.keys(), [&](const auto& entry) {
+      return entry.second.value.find(value) != std::string::npos;
+    });
+  }
+  void put_key(const LeaderKey& key) { put(leader_key_name("s"), format_leader_key(key)); }
+  void put(const std::string& key, const std::string& value) {
+    (void)etcd_.commit({.guard = "/none", .deleted_prefixes = {}, .puts = {{key, value}}});
+  }
+  // Acts as `vxs fleet recover --accept-loss`.
+  void accept_loss(const std::string& source) {
+    LeaderKey key = *state().key;
+    ASSERT_EQ(key.state, LeaderKey::State::kRecovering);
+    key.accepts_loss = true;
+    key.successor = source;
+    put_key(key);
+  }
+
   FakeEtcd etcd_;
-  Host a_{etcd_, "a"}, b_{etcd_, "b"};
+  Host a_{etcd_, "a"}, b_{etcd_, "b"}, c_{etcd_, "c"};
+  std::uint64_t segments_ = 1;
 };
 
 TEST_F(LeaderTest, FailsOverOnlyAfterTtlExpires) {
@@ -134,33 +208,28 @@ TEST_F(LeaderTest, RestartedLeaderResumesWithoutRestore) {
 TEST_F(LeaderTest, WipedEtcdIsNotMistakenForEmptyStore) {
   etcd_.keys().clear();
   a_.start();
-  EXPECT_EQ(a_.run(kTtl),
-            "store 's' is missing from etcd, but this host has records up to #2: run 'vxs fleet "
-            "bootstrap s --journal-dir /d' on this host to upload them. To start with an empty "
-            "store instead, remove that directory and the file 'last-leader' in the state "
-            "directory on every host");
-  EXPECT_TRUE(etcd_.keys().empty());
-  EXPECT_EQ(*last_seq(a_.env, "/d"), 2u);
+  run({&a_}, 3 * kTtl);
+  EXPECT_FALSE(a_.leader->is_active());
+  EXPECT_THAT(a_.leader->obstacle(),
+              testing::AllOf(HasSubstr("waiting for a report from b, c"),
+                             HasSubstr("a has the newest data (#2 of term 1)")));
+  b_.start();
+  c_.start();
+  run_all(kTtl);
+  EXPECT_TRUE(a_.leader->is_active());
+  EXPECT_TRUE(etcd_has("two"));
 }
 
 // Regression test: if etcd was wiped, a host that had only ever been a standby created an empty
 // store after restarting.
 TEST_F(LeaderTest, Bug_CandidateRemembersLastSeenLeaderKey) {
-  const auto backup = etcd_.keys();
-  a_.journal.append(3, "three");
-  a_.leader->wake();
-  EXPECT_EQ(a_.run(milliseconds(400)), std::nullopt);
   b_.start();
-  EXPECT_EQ(b_.run(milliseconds(50)), std::nullopt);
-  LeaderOptions restart_options = b_.options();
-  restart_options.last_seen = b_.leader->latest_seen();
+  run({&b_}, milliseconds(50));
   etcd_.keys().clear();
-  b_.leader.emplace(b_.env, restart_options);
-  EXPECT_THAT(b_.run(kTtl).value_or(""),
-              HasSubstr("store 's' is missing from etcd, but a had records up to #3"));
-  etcd_.keys() = backup;
-  b_.leader.emplace(b_.env, restart_options);
-  EXPECT_THAT(b_.run(2 * kTtl).value_or(""), HasSubstr("etcd was probably restored from a backup"));
+  b_.reboot();
+  run({&b_}, 3 * kTtl);
+  EXPECT_EQ(state().key->state, State::kRecovering);
+  EXPECT_THAT(b_.leader->obstacle(), HasSubstr("but b has seen #2 of term 1"));
 }
 
 // Regression test: after etcd was wiped, bootstrapping used a lower term than the host had already
@@ -199,7 +268,8 @@ TEST_F(LeaderTest, Bug_CandidateHonoursLongerTtlOfLeader) {
 
 TEST_F(LeaderTest, WipedEtcdStopsRunningLeader) {
   etcd_.keys().clear();
-  EXPECT_THAT(a_.run(kTtl).value_or(""), HasSubstr("this host has records up to #2"));
+  run({&a_}, kTtl);
+  EXPECT_FALSE(a_.leader->is_active());
   EXPECT_THAT(a_.step_down_reason, HasSubstr("the leader key of store 's' is missing"));
 }
 
@@ -211,33 +281,250 @@ TEST_F(LeaderTest, RejectsFormat1StoreAndLeavesItUnchanged) {
   using Role = LeaderOptions::Role;
   for (const Role role : {Role::kMirror, Role::kServe, Role::kBootstrap}) {
     b_.leader.emplace(b_.env, b_.options(role));
-    EXPECT_THAT(b_.run(2 * kTtl).value_or(""),
+    const auto failure = b_.run(2 * kTtl);
+    EXPECT_EQ(failure.has_value(), role != Role::kServe);
+    EXPECT_THAT(failure.value_or(b_.leader->obstacle()),
                 testing::AllOf(HasSubstr("unsupported format of store 's'"),
                                HasSubstr("etcdctl del --prefix /vxs/store/s/")));
     EXPECT_EQ(etcd_.keys().size(), key_count);
   }
 }
 
-TEST_F(LeaderTest, RejectsEtcdRestoredFromBackup) {
-  const auto backup = etcd_.keys();
-  a_.journal.append(3, "three");
-  a_.leader->wake();
-  EXPECT_EQ(a_.run(milliseconds(400)), std::nullopt);
+TEST_F(LeaderTest, HostThatCannotReadJournalFormatStandsBy) {
+  LeaderKey key = *state().key;
+  key.journal_format = "99.1";
+  key.state = State::kResigned;
+  put_key(key);
   b_.start();
-  EXPECT_EQ(b_.run(milliseconds(50)), std::nullopt);  // the standby sees #3 too
-  etcd_.keys() = backup;
-  for (Host* host : {&a_, &b_}) {
-    EXPECT_THAT(
-        host->run(2 * kTtl).value_or(""),
-        HasSubstr("etcd has term 1 and #2 for store 's', but this host has seen term 1 and #3"));
+  run({&b_}, 3 * kTtl);
+  EXPECT_EQ(state().key, key);
+  EXPECT_THAT(b_.leader->obstacle(), HasSubstr("unsupported journal format 99.1"));
+}
+
+// --- Restoring etcd from a backup
+
+TEST_F(LeaderTest, RestoreIsRepairedOnceAllMembersHaveReported) {
+  const FakeEtcd backup = etcd_;
+  write(a_, "after the backup");
+  etcd_.restore(backup, false);
+  b_.start();  // has seen nothing newer than the backup
+  run({&a_, &b_}, 5 * kTtl);
+  EXPECT_EQ(state().key->state, State::kRecovering);
+  EXPECT_THAT(b_.leader->obstacle(),
+              testing::AllOf(HasSubstr("waiting for a report from c"),
+                             HasSubstr("a has the newest data (#3 of term 1)"),
+                             HasSubstr("--accept-loss --from a'")));
+  c_.start();
+  run_all(kTtl);
+  EXPECT_TRUE(a_.leader->is_active());
+  EXPECT_EQ(b_.leader->obstacle(), "");
+  run({&b_}, 2 * kTtl);
+  EXPECT_EQ(b_.leader->lease().seq, 3u);
+}
+
+TEST_F(LeaderTest, RestoreAdviceNamesLastLeaderOnEveryHost) {
+  b_.start();
+  run({&b_}, 2 * kTtl);
+  const FakeEtcd backup = etcd_;
+  write(b_, "after the backup");
+  run({&a_, &b_}, kTtl);
+  etcd_.restore(backup, false);
+  run({&a_, &b_}, kTtl);
+  for (const Host* host : {&a_, &b_}) {
+    EXPECT_THAT(host->leader->obstacle(), HasSubstr("b has the newest data (#3 of term 2)"));
   }
+  accept_loss("b");
+  run({&a_, &b_}, 2 * kTtl);
+  EXPECT_TRUE(b_.leader->is_active());
+  EXPECT_TRUE(etcd_has("after the backup"));
+}
+
+TEST_F(LeaderTest, RestoreWithNewClusterIdIsDetectedByHostThatSawNothing) {
+  const FakeEtcd backup = etcd_;
+  write(a_, "after the backup");
+  etcd_.restore(backup, true);
+  c_.start();
+  run({&c_}, 5 * kTtl);
+  EXPECT_EQ(state().key->state, State::kRecovering);
+  EXPECT_EQ(c_.restores, 0);
+}
+
+TEST_F(LeaderTest, RestoreIsDetectedFromHeartbeatsAlone) {
+  const FakeEtcd backup = etcd_;
+  b_.start();
+  run({&a_, &b_}, kTtl);
+  write(a_, "not seen by b");
+  etcd_.restore(backup, false);
+  run({&b_}, 3 * kTtl);
+  EXPECT_EQ(state().key->state, State::kRecovering);
+}
+
+TEST_F(LeaderTest, RestoreAfterRebootOfAllHostsNeedsAdministrator) {
+  const FakeEtcd backup = etcd_;
+  write(a_, "after the backup");
+  etcd_.restore(backup, false);
+  for (Host* host : {&a_, &b_, &c_}) host->reboot();
+  run_all(5 * kTtl);
+  EXPECT_THAT(
+      c_.leader->obstacle(),
+      testing::AllOf(HasSubstr("etcd has the newest data (#2 of term 1), but a has seen #3"),
+                     HasSubstr("--accept-loss --from-etcd'")));
+  accept_loss("");
+  run({&b_, &c_}, 2 * kTtl);
+  EXPECT_EQ(state().key->state, State::kServing);
+  // The accepted loss must not suspend the store again when its witness returns.
+  const std::uint64_t term = state().key->term;
+  a_.reboot();
+  run_all(3 * kTtl);
+  EXPECT_EQ(state().key->term, term);
+  // Restoring the same backup again is a new loss.
+  etcd_.restore(backup, false);
+  run({&a_}, 3 * kTtl);
+  EXPECT_EQ(state().key->state, State::kRecovering);
+}
+
+TEST_F(LeaderTest, RestoreIsDetectedAfterTermAndSeqHaveOvertaken) {
+  const FakeEtcd backup = etcd_;
+  write(a_, "lost branch");
+  etcd_.restore(backup, false);
+  for (int starts = 0; starts < 3; ++starts) {
+    c_.start();
+    run({&c_}, 2 * kTtl);
+    write(c_, "new branch");
+  }
+  b_.start();
+  run_all(5 * kTtl);
+  EXPECT_EQ(state().key->state, State::kRecovering);
+  EXPECT_FALSE(c_.leader->is_active());
+  EXPECT_THAT(b_.leader->obstacle(),
+              HasSubstr("a has changes that etcd lacks (up to #3 of term 1), but etcd may have "
+                        "changes that a lacks (up to #5 of term 4)"));
+  accept_loss("a");
+  run_all(3 * kTtl);
+  EXPECT_TRUE(a_.leader->is_active());
+  EXPECT_TRUE(etcd_has("lost branch"));
+  EXPECT_FALSE(etcd_has("new branch"));
+}
+
+TEST_F(LeaderTest, ReusedRevisionDoesNotPassGuard) {
+  LeaderKey other = *state().key;
+  other.host = other.id = "c";
+  ++other.term;
+  etcd_.keys().at(leader_key_name("s")).value = format_leader_key(other);
+  run({&a_}, kTtl / 2);
+  EXPECT_THAT(a_.step_down_reason, HasSubstr("c is now the leader"));
+}
+
+TEST_F(LeaderTest, InterruptedUploadIsNeverServedAndStartsAgain) {
+  a_.journal.checkpoint(2, 5, std::string(2'000'000, 'c'));
+  etcd_.keys().clear();
+  a_.start();
+  run({&a_}, milliseconds(10));
+  b_.start();
+  c_.start();
+  for (int i = 0; i < 5000 && state().key->state != State::kUploading; ++i)
+    run_all(milliseconds(1));
+  run({&a_}, milliseconds(5));
+  ASSERT_EQ(state().key->state, State::kUploading);
+  run({&b_, &c_}, 5 * kTtl);
+  EXPECT_EQ(b_.restores + c_.restores, 0);
+  a_.start();
+  run_all(2 * kTtl);
+  EXPECT_TRUE(a_.leader->is_active());
 }
 
 TEST_F(LeaderTest, RejectsJournalWithMissingCommittedRecords) {
   etcd_.keys().erase(etcd_.keys().lower_bound("/vxs/store/s/journal/"));
   b_.start();
-  EXPECT_THAT(b_.run(2 * kTtl).value_or(""),
-              HasSubstr("ends at #0, but the last leader committed #2"));
+  run({&b_}, 5 * kTtl);
+  EXPECT_EQ(b_.restores, 0);
+  EXPECT_EQ(state().key->state, State::kRecovering);
+  c_.start();
+  run_all(2 * kTtl);
+  EXPECT_TRUE(a_.leader->is_active());
+  EXPECT_TRUE(etcd_has("two"));
+}
+
+TEST(LineageTest, KeepsNewestTermsAndRoundTrips) {
+  Lineage lineage{.generation = 2, .cluster = ~std::uint64_t{0}, .revision = 9};
+  lineage.add({1, "first", 1});
+  const Lineage old = lineage;
+  for (std::uint64_t term = 2; term <= Lineage::kMaxTerms; ++term) lineage.add({term, "x", term});
+  EXPECT_TRUE(lineage.contains(old));
+  lineage.add({100, "x", 100});
+  EXPECT_FALSE(lineage.contains(old));
+  EXPECT_EQ(parse_lineage(format_lineage(lineage)), lineage);
+  // A host that was away for longer than the lineage reaches back must be able to rejoin.
+  StoreState etcd;
+  etcd.lineage = lineage;
+  etcd.cluster = lineage.cluster;
+  EXPECT_EQ(detect_rollback(etcd, old), "");
+  for (const char* bad : {"", "generation=x", "generation=1 terms=1:a", "generation=1 terms=,,"}) {
+    EXPECT_EQ(parse_lineage(bad), std::nullopt) << bad;
+  }
+}
+
+// --- Leaders that cannot serve
+
+TEST_F(LeaderTest, RestoreSurvivesCompactionBeforeEveryPage) {
+  for (int i = 0; i < 40; ++i) write(a_, "x");
+  int pages = 0;
+  b_.read_journal = [&](const ReadRequest& request) {
+    ++pages;
+    put("/other", "");
+    (void)etcd_.compact(etcd_.read({.from = "/other"})->revision);
+    return etcd_.read(request);
+  };
+  b_.start();
+  run({&b_}, 2 * kTtl);
+  EXPECT_GT(pages, 1);
+  EXPECT_TRUE(b_.leader->is_active());
+  EXPECT_EQ(*last_seq(b_.env, "/d"), 42u);
+}
+
+TEST_F(LeaderTest, LeaderThatCannotDownloadJournalResigns) {
+  b_.read_journal = [](const ReadRequest&) { return Result<Page>(io_error("timeout")); };
+  b_.start();
+  run({&b_}, 2 * kTtl);
+  ASSERT_EQ(state().key->host, "b");
+  c_.start();
+  run({&b_, &c_}, 4 * kTtl);
+  EXPECT_TRUE(c_.leader->is_active());
+  EXPECT_THAT(b_.leader->obstacle(), HasSubstr("no progress"));
+}
+
+TEST_F(LeaderTest, FailingHostRetriesWithinFiveSecondsButLetsOthersGoFirst) {
+  for (int failures = 0; failures < 8; ++failures) {
+    a_.leader->give_up(a_.now, "broken");
+    run({&a_}, kTtl - milliseconds(10));
+    EXPECT_EQ(state().key->state, State::kResigned);
+    EXPECT_EQ(a_.leader->obstacle(), "broken");
+    run({&a_}, milliseconds(4200));
+    ASSERT_TRUE(a_.leader->is_active()) << failures;
+  }
+  b_.start();
+  a_.leader->give_up(a_.now, "broken");
+  run({&a_, &b_}, kTtl / 2);
+  EXPECT_TRUE(b_.leader->is_active());
+}
+
+TEST_F(LeaderTest, HandsOverToNamedSuccessorOrElseToAnyMember) {
+  enable_fencing();
+  const auto hand_over = [&](Host& from, const std::string& to, const std::vector<Host*>& running) {
+    (void)etcd_.commit(handover_transaction("s", from.leader->key(), to));
+    run(running, kTtl);
+    ASSERT_EQ(from.leader->requested_successor(), to);
+    from.leader->hand_over(from.now);
+  };
+  hand_over(a_, "c", {&a_, &b_, &c_});
+  run({&a_, &b_}, kTtl / 2);
+  run_all(kTtl);
+  EXPECT_TRUE(c_.leader->is_active());
+  EXPECT_EQ(c_.leader->requested_successor(), "");
+  hand_over(c_, "a", {&b_, &c_});
+  run({&c_, &b_}, 2 * kTtl);
+  EXPECT_TRUE(b_.leader->is_active());
+  for (const Host* host : {&a_, &b_, &c_}) EXPECT_THAT(host->fenced, IsEmpty());
 }
 
 TEST_F(LeaderTest, MirrorCannotUseNameOfHaStore) {
@@ -280,24 +567,56 @@ TEST_F(LeaderTest, CommitsQueuedChangesWithOrWithoutJournal) {
               testing::AllOf(testing::Ge(5u), testing::Le(7u)));
 }
 
-TEST_F(LeaderTest, FailsOverOnlyIfFencingSucceeds) {
-  b_.start();
-  Time& now = b_.now;
-  bool fence_requested = false;
-  for (const Time end = now + 2 * kTtl; now < end && !fence_requested; now += milliseconds(1)) {
-    const Action action = b_.leader->next_action(now, "t");
-    if (const auto* read = std::get_if<ReadRequest>(&action))
-      b_.leader->on_reply(now, now, etcd_.read(*read));
-    if (const auto* fence = std::get_if<Fence>(&action)) {
-      fence_requested = true;
-      EXPECT_EQ(fence->previous_leader.host, "a");
-      b_.leader->on_fence_result(now, false);
-    }
-  }
-  EXPECT_TRUE(fence_requested);
-  EXPECT_EQ(b_.run(kTtl / 2), std::nullopt);
-  EXPECT_FALSE(b_.leader->is_active());
-  EXPECT_EQ(b_.run(kTtl), std::nullopt);  // the second fencing attempt succeeds
+// --- Fencing
+
+TEST_F(LeaderTest, DutyToFencePassesToEachNextLeader) {
+  enable_fencing();
+  run({&b_}, 3 * kTtl - milliseconds(200));
+  EXPECT_THAT(b_.fenced, IsEmpty());
+  run({&b_, &c_}, 10 * kTtl);  // the command keeps running, and b keeps the key
+  EXPECT_THAT(b_.fenced, ElementsAre("a"));
+  EXPECT_EQ(state().key->host, "b");
+  run({&c_}, 4 * kTtl);  // b hangs; it has not served, so it is not fenced itself
+  EXPECT_THAT(c_.fenced, ElementsAre("a"));
+  b_.leader->on_fenced();  // too late
+  c_.leader->give_up(c_.now, "the command failed");
+  run({&b_, &c_}, 3 * kTtl);
+  EXPECT_THAT(b_.fenced, ElementsAre("a", "a"));
+  EXPECT_EQ(b_.restores + c_.restores, 0);
+  b_.leader->on_fenced();
+  run({&b_, &c_}, kTtl / 2);
+  EXPECT_TRUE(b_.leader->is_active());
+  EXPECT_EQ(state().key->fence, "");
+}
+
+TEST_F(LeaderTest, FullEtcdDoesNotCauseFencingEvenIfStandbyWinsAfterwards) {
+  enable_fencing();
+  etcd_.set_full(true);
+  run_all(10 * kTtl);
+  etcd_.set_full(false);
+  run({&b_}, kTtl / 2);
+  ASSERT_EQ(state().key->state, State::kFencing);
+  etcd_.set_full(true);
+  run_all(10 * kTtl);
+  etcd_.set_full(false);
+  run({&b_}, kTtl / 2);
+  run({&a_, &b_}, kTtl);
+  EXPECT_TRUE(b_.leader->is_active());
+  for (const Host* host : {&a_, &b_, &c_}) EXPECT_THAT(host->fenced, IsEmpty());
+}
+
+TEST_F(LeaderTest, NeverFencesHostThatIsNotMember) {
+  b_.members = {"b", "c"};
+  enable_fencing();
+  run({&b_}, 3 * kTtl + kTtl / 2);
+  EXPECT_THAT(b_.leader->obstacle(), HasSubstr("cannot fence a: it is not in 'members'"));
+  run({&b_}, 10 * kTtl);
+  EXPECT_THAT(b_.fenced, IsEmpty());
+  EXPECT_EQ(b_.restores, 0);
+  LeaderOptions forced = b_.options();
+  forced.force_failover = true;
+  b_.leader.emplace(b_.env, forced);
+  run({&b_}, kTtl);
   EXPECT_TRUE(b_.leader->is_active());
 }
 
@@ -317,7 +636,8 @@ TEST(LeaderKeyTest, RoundTripsAsTextAndIgnoresUnknownFields) {
   for (const char* bad :
        {"", "format=2 host=a", "format=2 host=a id=b term=x state=serving",
         "format=2 host=a id=b term=1 state=unknown", "format=2 id=b term=1 state=serving",
-        "host=a id=b term=1 state=serving", "format=3 host=a id=b term=1 state=serving"}) {
+        "host=a id=b term=1 state=serving", "format=3 host=a id=b term=1 state=serving",
+        "format=2 host=a id=b term=1 state=fencing fence=a;reboot"}) {
     EXPECT_EQ(parse_leader_key(bad), std::nullopt) << bad;
   }
 }
@@ -355,6 +675,10 @@ TEST_F(LeaderTest, LargeCheckpointDelaysWritesByAtMostFourTransactions) {
   int transactions = 0, max_waits = 0, waits = -1;
   for (Time now = a_.now; waits != 0 || seq < 300; now += milliseconds(1)) {
     Action action = a_.leader->next_action(now, "t");
+    if (const auto* read = std::get_if<ReadRequest>(&action)) {
+      a_.leader->on_reply(now, now, etcd_.read(*read));
+      continue;
+    }
     auto* const commit = std::get_if<Commit>(&action);
     ASSERT_TRUE(commit != nullptr || std::holds_alternative<Wait>(action));
     if (commit == nullptr) continue;

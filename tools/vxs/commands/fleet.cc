@@ -57,7 +57,9 @@ Command fleet_command() {
       "  vms [PATTERN]        List VMs and the hosts they run on\n"
       "  watch                Print all VMs, then each change, as JSON lines\n"
       "  open STORE [-- CMD]  Run CMD or a shell on a temporary copy of a store\n"
-      "  bootstrap STORE      Create an HA store in etcd from a journal\n";
+      "  bootstrap STORE      Create an HA store in etcd from a journal\n"
+      "  transfer [HOST]      Move the leadership of an HA store to another member\n"
+      "  recover              Resume an HA store after etcd has lost data\n";
   command.examples = {"vxs fleet vms 'web*'", "vxs fleet open host-a -- vxs log -n 3"};
   return command;
 }

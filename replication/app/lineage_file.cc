@@ -1,0 +1,69 @@
+#include "replication/app/lineage_file.hh"
+
+#include <spdlog/spdlog.h>
+
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "replication/app/os.hh"
+#include "store/base/checksum_line.hh"
+#include "store/base/text.hh"
+
+namespace vxs::replication {
+namespace {
+
+constexpr Time kRecordSaveInterval = std::chrono::seconds(1);
+constexpr Time kHeartbeatSaveInterval = std::chrono::minutes(1);
+
+Lineage read_lineage(Env& env, const std::string& path) {
+  const CheckedContents file = verify_checksum(env.read_file(path).value_or(""));
+  if (file.is_corrupt()) return {};
+  return parse_lineage(trim(file.contents)).value_or(Lineage());
+}
+
+Result<void> write_lineage(Env& env, const std::string& path, const Lineage& lineage) {
+  VXS_TRY(write_file(env, path + ".tmp", with_checksum(format_lineage(lineage) + '\n')));
+  VXS_TRY(env.rename_file(path + ".tmp", path));
+  return env.sync_directory(std::filesystem::path(path).parent_path());
+}
+
+}  // namespace
+
+LineageFile::LineageFile(Env& env, std::string path)
+    : env_(env), path_(std::move(path)), saved_(read_lineage(env_, path_)), saved_at_(now()) {}
+
+void LineageFile::update(const Lineage& lineage) {
+  if (write_.valid()) {
+    if (write_.wait_for(Time::zero()) != std::future_status::ready) return;
+    report(write_.get());
+  }
+  const Time age = now() - saved_at_;
+  const bool is_due =
+      lineage.term() != saved_.term() || lineage.generation != saved_.generation ||
+      (age >= kRecordSaveInterval && (has_failed_ || lineage.seq() != saved_.seq())) ||
+      (age >= kHeartbeatSaveInterval && lineage.revision != saved_.revision);
+  if (!is_due) return;
+  saved_ = lineage;
+  saved_at_ = now();
+  try {
+    write_ = std::async(std::launch::async, write_lineage, std::ref(env_), path_, lineage);
+  } catch (const std::system_error& error) {
+    report(os_error("cannot start a thread", error.code().value()));
+  }
+}
+
+void LineageFile::flush(const Lineage& lineage) {
+  if (write_.valid()) report(write_.get());
+  if (lineage == saved_ && !has_failed_) return;
+  saved_ = lineage;
+  report(write_lineage(env_, path_, lineage));
+}
+
+void LineageFile::report(const Result<void>& result) {
+  if (std::exchange(has_failed_, !result) || result) return;
+  spdlog::warn("cannot save {}: {}. After a reboot, this host may not detect a rollback of etcd",
+               path_, result.error().message);
+}
+
+}  // namespace vxs::replication

@@ -1,0 +1,132 @@
+#include "replication/leader/ha_keys.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+
+namespace vxs::replication {
+namespace {
+
+std::string report_key_name(std::string_view store, std::string_view host) {
+  return fmt::format("/vxs/store/{}/host/{}", store, host);
+}
+
+std::string handover_key_name(std::string_view store) {
+  return fmt::format("/vxs/store/{}/handover", store);
+}
+
+std::string handover_prefix(const LeaderKey& leader) {
+  return fmt::format("term={} id={} successor=", leader.term, leader.id);
+}
+
+/// The guard is a key that never exists.
+Transaction unconditional_put(std::string_view store, std::string key, std::string value) {
+  return {.guard = report_key_name(store, {}),
+          .guard_revision = 0,
+          .deleted_prefixes = {},
+          .puts = {{std::move(key), std::move(value)}}};
+}
+
+bool parse_report_line(std::string_view name, std::string_view value, MemberReport& report) {
+  if (name == "term") report.term = parse_integer<std::uint64_t>(value).value_or(0);
+  if (name == "id") report.id = value;
+  if (name == "obstacle") report.obstacle = value;
+  if (name == "members") {
+    for (const std::string_view member : split_words(value)) report.members.emplace_back(member);
+    return std::ranges::all_of(report.members, is_valid_name);
+  }
+  if (name != "witnessed" && name != "journal") return true;
+  auto lineage = parse_lineage(value);
+  if (!lineage) return false;
+  (name == "journal" ? report.journal.emplace() : report.witnessed) = *std::move(lineage);
+  return true;
+}
+
+}  // namespace
+
+std::string lineage_key_name(std::string_view store) {
+  return fmt::format("/vxs/store/{}/last-terms", store);
+}
+
+ReadRequest state_request(std::string_view store) {
+  ReadRequest request = leader_request(store);
+  request.from = lineage_key_name(store);
+  return request;
+}
+
+Result<StoreState> parse_state_reply(std::string_view store, const Page& page) {
+  Page leader_page = page;
+  std::optional<Lineage> lineage;
+  if (!page.keys.empty() && page.keys.front().key == lineage_key_name(store)) {
+    lineage = parse_lineage(page.keys.front().value);
+    leader_page.keys.erase(leader_page.keys.begin());
+  }
+  StoreState state;
+  state.cluster = page.cluster;
+  state.key = VXS_TRY(parse_leader_reply(store, leader_page));
+  if (!state.key) return state;
+  state.value = page.keys.back().value;
+  state.revision = page.keys.back().revision;
+  // Without a lineage, only the current term is known.
+  state.lineage =
+      lineage ? *std::move(lineage)
+              : Lineage{.since = state.key->term, .terms = {{state.key->term, state.key->id, 0}}};
+  // The lineage is written once per term, and the leader key by every transaction.
+  state.lineage.set_seq(state.key->seq);
+  state.lineage.revision = state.revision;
+  return state;
+}
+
+Transaction report_transaction(std::string_view store, const MemberReport& report) {
+  std::string text = fmt::format("term {}\nid {}\n", report.term, report.id);
+  if (!report.obstacle.empty()) {
+    text += fmt::format("obstacle {}\n", report.obstacle.substr(0, report.obstacle.find('\n')));
+  }
+  if (!report.members.empty()) {
+    text += fmt::format("members {}\nwitnessed {}\n", fmt::join(report.members, " "),
+                        format_lineage(report.witnessed));
+  }
+  if (report.journal) text += fmt::format("journal {}\n", format_lineage(*report.journal));
+  return unconditional_put(store, report_key_name(store, report.host), std::move(text));
+}
+
+ReadRequest reports_request(std::string_view store, std::string_view host) {
+  const std::string key = report_key_name(store, host);
+  return {.from = key, .to = host.empty() ? end_of_prefix(key) : std::string()};
+}
+
+std::vector<MemberReport> parse_reports(const Page& page) {
+  std::vector<MemberReport> reports;
+  for (const KeyValue& entry : page.keys) {
+    MemberReport report{.host = entry.key.substr(entry.key.rfind('/') + 1),
+                        .revision = entry.revision};
+    bool is_valid = is_valid_name(report.host);
+    for (std::string_view line : split_lines(entry.value)) {
+      const std::string_view name = consume_until(line, ' ');
+      is_valid = is_valid && parse_report_line(name, line, report);
+    }
+    if (is_valid) reports.push_back(std::move(report));
+  }
+  return reports;
+}
+
+Transaction handover_transaction(std::string_view store, const LeaderKey& leader,
+                                 std::string_view successor) {
+  return unconditional_put(store, handover_key_name(store),
+                           handover_prefix(leader).append(successor));
+}
+
+ReadRequest handover_request(std::string_view store) { return {.from = handover_key_name(store)}; }
+
+std::string parse_handover(const Page& page, const LeaderKey& leader) {
+  if (page.keys.empty()) return {};
+  std::string_view text = page.keys.front().value;
+  const bool is_valid = consume_prefix(text, handover_prefix(leader)) && is_valid_name(text);
+  return is_valid && text != leader.host ? std::string(text) : std::string();
+}
+
+}  // namespace vxs::replication

@@ -1,0 +1,363 @@
+// Tests how the leadership of an HA store changes, with real daemons and a real etcd: fencing,
+// leaders that cannot serve, transfers, and the backup and restore of etcd.
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+
+#include <atomic>
+#include <csignal>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <thread>
+
+#include "replication/leader/ha_keys.hh"
+#include "tests/support/contents.hh"
+#include "tests/support/daemon_ready.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/temp_dir.hh"
+#include "tests/support/wire_client.hh"
+#include "tests/system/etcd/etcd_cluster.hh"
+#include "tests/system/etcd/ha_host.hh"
+#include "tests/system/etcd/replicate.hh"
+
+namespace vxs::test {
+namespace {
+
+using replication::LeaderKey;
+using support::eventually;
+using testing::HasSubstr;
+
+class Leadership : public testing::Test {
+ protected:
+  void start_etcd(int members = 1, std::vector<std::string> arguments = {}) {
+    etcd_.emplace(members, std::move(arguments));
+  }
+  HaHost& add(const std::string& name, const std::function<void(const HaHost&)>& prepare = {}) {
+    return *(hosts_[name] = std::make_unique<HaHost>(*etcd_, name, arguments_, prepare));
+  }
+  // Starts a as the leader of a store in which /x is 1, and the other hosts as standbys.
+  void start_hosts(const std::vector<std::string>& standbys) {
+    add("a");
+    ASSERT_TRUE(write("1")) << logs();
+    for (const std::string& name : standbys) add(name);
+    for (const std::string& name : standbys) ASSERT_TRUE(logs_eventually(name, "is the leader"));
+  }
+  // `command` follows a command that appends the fenced host's name to a file.
+  void enable_fencing(const std::string& command, const std::vector<std::string>& more = {}) {
+    arguments_ = {"--fence",
+                  fmt::format("cd {}; echo {{host}} >>fenced; {}", dir_.path(), command)};
+    arguments_.insert(arguments_.end(), more.begin(), more.end());
+  }
+  std::string fenced() const { return support::contents(dir_.path() + "/fenced"); }
+
+  // Returns a default key if etcd is unavailable.
+  LeaderKey key() {
+    if (!client_) client_ = etcd_->connect();
+    const auto page = client_->read({.from = replication::leader_key_name("ha")});
+    if (!page || page->keys.empty()) return {};
+    return replication::parse_leader_key(page->keys[0].value).value_or(LeaderKey());
+  }
+  bool reaches(LeaderKey::State state) {
+    return eventually([&] { return key().state == state; });
+  }
+  // Repeats a request on the current leader until it succeeds, and returns the reply.
+  std::optional<std::string> call(decltype(support::kRead) type, const std::string& payload) {
+    std::optional<std::string> result;
+    eventually([&] {
+      const LeaderKey current = key();
+      if (current.state != LeaderKey::State::kServing) return false;
+      try {
+        support::WireClient client(hosts_.at(current.host)->socket());
+        const auto reply = client.call(type, payload);
+        if (!reply.is_error()) result = reply.payload;
+      } catch (const support::WireError&) {
+      }
+      return result.has_value();
+    });
+    return result;
+  }
+  bool write(const std::string& value) {
+    return call(support::kWrite, support::zstrings({"/x"}) + value).has_value();
+  }
+  std::string read() { return call(support::kRead, support::zstrings({"/x"})).value_or("none"); }
+  CompletedProcess fleet(std::vector<std::string> arguments) {
+    arguments.insert(arguments.begin(), "fleet");
+    return run_fleet(replicate_command(etcd_->addresses(), "operator", arguments));
+  }
+  bool logs_eventually(const std::string& host, const std::string& text) {
+    return eventually([&] { return hosts_.at(host)->log().find(text) != std::string::npos; });
+  }
+  std::string logs() const {
+    std::string text;
+    for (const auto& [name, host] : hosts_) text += "---- " + name + "\n" + host->log();
+    return text;
+  }
+  void TearDown() override {
+    if (HasFailure()) fmt::print("{}", logs());
+  }
+
+  // Runs the first shell block after `heading` in the guide, with the given replacements.
+  void run_documented(const std::string& heading,
+                      const std::vector<std::pair<std::string, std::string>>& replacements) {
+    const std::string guide = support::contents(support::required_env("VXS_SOURCE_DIR") +
+                                                "/docs/how-to/high-availability.md");
+    const std::size_t begin = guide.find("```sh\n", guide.find(heading)) + 6;
+    std::string block = guide.substr(begin, guide.find("```", begin) - begin);
+    for (const auto& [from, to] : replacements) {
+      for (std::size_t pos = 0; (pos = block.find(from, pos)) != std::string::npos;
+           pos += to.size()) {
+        block.replace(pos, from.size(), to);
+      }
+    }
+    const CompletedProcess result =
+        run_program({"env", "-C", dir_.path(), "ETCDCTL_ENDPOINTS=" + etcd_->addresses()[0], "bash",
+                     "-ec", block});
+    ASSERT_EQ(result.exit_code, 0) << block << result.err;
+  }
+  void take_backup() { run_documented("### Take a backup", {}); }
+  void restore_backup(const std::string& token = "restore-1") {
+    const std::size_t members = etcd_->addresses().size();
+    for (std::size_t i = 0; i < members; ++i) etcd_->member(i).kill9();
+    for (std::size_t i = 0; i < members; ++i) {
+      run_documented(
+          "### Restore a backup",
+          {{"/var/lib/etcd/default", etcd_->option(i, "--data-dir")},
+           {"etcd1=https://10.0.0.1:2380,etcd2=https://10.0.0.2:2380,etcd3=https://10.0.0.3:2380",
+            etcd_->option(i, "--initial-cluster")},
+           {"etcd1", etcd_->option(i, "--name")},
+           {"https://10.0.0.1:2380", etcd_->option(i, "--initial-advertise-peer-urls")},
+           {"restore-1", token},
+           {"etcd:", "--reference=."}});
+    }
+    for (std::size_t i = 0; i < members; ++i) etcd_->restart(i);
+    client_.reset();
+  }
+  static void power_off(HaHost& host) {
+    host.kill_all();
+    std::error_code ignored;
+    eventually([&] { return std::filesystem::remove_all(host.run_dir(), ignored), !ignored; });
+  }
+
+  support::TempDir dir_;
+  std::optional<EtcdCluster> etcd_;
+  std::unique_ptr<replication::Etcd> client_;
+  std::vector<std::string> arguments_;
+  std::map<std::string, std::unique_ptr<HaHost>> hosts_;
+};
+
+TEST_F(Leadership, FullOrRestartedEtcdDoesNotCauseFencing) {
+  start_etcd(1, {"--quota-backend-bytes", "8388608"});
+  enable_fencing("true");
+  ASSERT_NO_FATAL_FAILURE(start_hosts({"b", "c"}));
+  etcd_->fill();
+  // A stall is logged after 3 s, so the TTL has passed by then.
+  for (const char* name : {"b", "c"}) ASSERT_TRUE(logs_eventually(name, "space exceeded"));
+  etcd_->reclaim_space();
+  EXPECT_TRUE(write("2"));
+  etcd_->member(0).kill9();
+  std::this_thread::sleep_for(std::chrono::milliseconds(1500));
+  etcd_->restart(0);
+  EXPECT_TRUE(write("3"));
+  EXPECT_EQ(fenced(), "");
+}
+
+TEST_F(Leadership, RestartedReplicatorIsNotFenced) {
+  start_etcd();
+  enable_fencing("true", {"--fence-delay-ms", "600000"});
+  ASSERT_NO_FATAL_FAILURE(start_hosts({"b"}));
+  HaHost& leader = *hosts_.at(key().host);
+  leader.replicator().kill9();
+  ASSERT_TRUE(reaches(LeaderKey::State::kFencing));
+  leader.start();
+  EXPECT_EQ(read(), "1");
+  EXPECT_EQ(fenced(), "");
+}
+
+TEST_F(Leadership, NoHostServesUntilFencingSucceeds) {
+  start_etcd();
+  enable_fencing("[ -e works ] || { sleep 600 & echo $! >>pids; wait; }",
+                 {"--fence-delay-ms", "500", "--fence-timeout-ms", "1500"});
+  add("a");
+  ASSERT_TRUE(write("1"));
+  hosts_["a"]->kill_all();
+  add("b");
+  ASSERT_TRUE(logs_eventually("b", "cannot fence a: the fence command timed out after 1500 ms"));
+  const pid_t child = std::stoi(support::contents(dir_.path() + "/pids"));
+  EXPECT_TRUE(eventually(
+      [&] { return support::contents(fmt::format("/proc/{}/cmdline", child)).empty(); }));
+  // The next winner inherits the duty.
+  ASSERT_TRUE(reaches(LeaderKey::State::kFencing));
+  hosts_["b"]->kill_all();
+  EXPECT_THAT(hosts_["b"]->log(), testing::Not(HasSubstr("serving store")));
+  std::ofstream(dir_.path() + "/works").put('\n');
+  add("c");
+  EXPECT_EQ(read(), "1");
+  EXPECT_THAT(hosts_["c"]->log(), HasSubstr("fenced a"));
+  EXPECT_THAT(fenced(), testing::MatchesRegex("a\n(a\n)+"));
+}
+
+TEST_F(Leadership, HungDaemonOrSupervisorCausesFailover) {
+  start_etcd();
+  enable_fencing("true");
+  ASSERT_NO_FATAL_FAILURE(start_hosts({"b"}));
+  for (const bool stops_supervisor : {false, true}) {
+    ASSERT_EQ(read(), "1");
+    const LeaderKey before = key();
+    HaHost& leader = *hosts_.at(before.host);
+    const pid_t daemon = leader.daemon_pid();
+    ASSERT_GT(daemon, 0);
+    const std::string status = support::contents(fmt::format("/proc/{}/status", daemon));
+    kill(stops_supervisor ? std::stoi(status.substr(status.find("PPid:") + 5)) : daemon, SIGSTOP);
+    const auto begin = std::chrono::steady_clock::now();
+    ASSERT_TRUE(eventually([&] { return key().term > before.term; }));
+    EXPECT_EQ(read(), "1");
+    fmt::print("failover took {} ms\n",
+               (std::chrono::steady_clock::now() - begin) / std::chrono::milliseconds(1));
+    EXPECT_THAT(leader.log(), HasSubstr(stops_supervisor ? "vxenstored-supervise has not responded"
+                                                         : "vxenstored has not responded"));
+    // The old daemon must never resume.
+    EXPECT_TRUE(eventually(
+        [&] { return support::contents(fmt::format("/proc/{}/cmdline", daemon)).empty(); }));
+  }
+  EXPECT_EQ(fenced(), "");
+}
+
+TEST_F(Leadership, FailoverCompletesWhileEtcdIsBeingCompacted) {
+  start_etcd();
+  ASSERT_NO_FATAL_FAILURE(start_hosts({}));
+  for (int i = 0; i < 300; ++i) ASSERT_TRUE(write(std::string(4000, 'x')));
+  ASSERT_TRUE(write("2"));
+  hosts_["a"]->replicator().signal(SIGTERM);
+  ASSERT_TRUE(reaches(LeaderKey::State::kResigned));
+  const std::jthread compactor([client = etcd_->connect()](const std::stop_token& stop) {
+    while (!stop.stop_requested()) {
+      const auto put =
+          client->commit({.guard = "/none", .deleted_prefixes = {}, .puts = {{"/other", ""}}});
+      if (put.revision > 0) (void)client->compact(put.revision);
+    }
+  });
+  add("b");
+  EXPECT_EQ(read(), "2");
+}
+
+// A directory in place of the lease socket makes the start fail in the same way as a failed fork.
+void block_daemon_start(const HaHost& host) {
+  std::filesystem::create_directories(host.run_dir() + "/lease");
+}
+
+TEST_F(Leadership, BriefFailureToStartDaemonIsRetriedInSameTerm) {
+  start_etcd();
+  arguments_ = {"--ttl-ms", "30000"};
+  const HaHost& a = add("a", block_daemon_start);
+  ASSERT_TRUE(reaches(LeaderKey::State::kServing));
+  ASSERT_TRUE(eventually([&] { return std::filesystem::exists(a.run_dir() + "/notify"); }));
+  std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  std::filesystem::remove(a.run_dir() + "/lease");
+  EXPECT_TRUE(write("1"));
+  EXPECT_EQ(key().term, 1u);
+}
+
+TEST_F(Leadership, FailedHostKeepsRunningAndServesOnceRepaired) {
+  start_etcd();
+  const HaHost& a = add("a", block_daemon_start);
+  ASSERT_TRUE(logs_eventually("a", "cannot serve: cannot start vxenstored"));
+  ASSERT_TRUE(logs_eventually("a", "resigned as the leader"));
+  std::filesystem::remove(a.run_dir() + "/lease");
+  EXPECT_TRUE(write("1"));
+}
+
+TEST_F(Leadership, TransferMovesLeadershipWithoutFencing) {
+  start_etcd();
+  enable_fencing("true", {"--ttl-ms", "2000"});
+  ASSERT_NO_FATAL_FAILURE(start_hosts({"b", "c"}));
+  for (const std::string target : {"c", "a", ""}) {
+    ASSERT_TRUE(write("to " + target));
+    const std::string previous = key().host;
+    const CompletedProcess result =
+        target.empty() ? fleet({"transfer"}) : fleet({"transfer", target});
+    ASSERT_EQ(result.exit_code, 0) << result.err;
+    EXPECT_THAT(result.out, HasSubstr(fmt::format("from {} to {}", previous, target)));
+    EXPECT_NE(key().host, previous);
+    EXPECT_EQ(read(), "to " + target);
+    // Only a clean shutdown removes the pid file.
+    EXPECT_FALSE(std::filesystem::exists(hosts_[previous]->run_dir() + "/pid"));
+  }
+  EXPECT_THAT(fleet({"transfer", key().host}).out, HasSubstr("is already the leader"));
+  EXPECT_EQ(fenced(), "");
+}
+
+TEST_F(Leadership, TransferFailsIfNoStandbyIsRunning) {
+  start_etcd();
+  ASSERT_NO_FATAL_FAILURE(start_hosts({"b"}));
+  ASSERT_EQ(read(), "1");
+  const LeaderKey before = key();
+  hosts_[before.host == "a" ? "b" : "a"]->kill_all();
+  const CompletedProcess result = fleet({"transfer"});
+  EXPECT_EQ(result.exit_code, 1);
+  EXPECT_THAT(result.err, HasSubstr("no other member is running; " + before.host + " remains"));
+  EXPECT_EQ(key().term, before.term);
+  EXPECT_THAT(fleet({"transfer", "--store", "other"}).err, HasSubstr("'other' not found"));
+}
+
+TEST_F(Leadership, DocumentedRestoreLosesNoWrite) {
+  start_etcd(3);
+  ASSERT_NO_FATAL_FAILURE(start_hosts({"b", "c"}));
+  ASSERT_EQ(read(), "1");
+  HaHost& away = *hosts_.at(key().host == "c" ? "b" : "c");
+  power_off(away);
+  ASSERT_NO_FATAL_FAILURE(take_backup());
+  ASSERT_TRUE(write("after the backup"));
+  ASSERT_NO_FATAL_FAILURE(restore_backup());
+  CompletedProcess advice;
+  ASSERT_TRUE(eventually([&] {
+    advice = fleet({"recover"});
+    return advice.err.find("waiting for a report from " + away.name() + ", which") !=
+           std::string::npos;
+  })) << advice.err;
+  EXPECT_EQ(advice.exit_code, 1);
+  EXPECT_THAT(advice.err, testing::ContainsRegex("So far, [abc] has the newest data"));
+  away.start();
+  EXPECT_EQ(read(), "after the backup");
+  EXPECT_EQ(fleet({"recover"}).exit_code, 0);
+}
+
+TEST_F(Leadership, RestoreAfterRebootServesBackupOnlyIfLossIsAccepted) {
+  start_etcd();
+  ASSERT_NO_FATAL_FAILURE(start_hosts({}));
+  ASSERT_NO_FATAL_FAILURE(take_backup());
+  ASSERT_TRUE(write("after the backup"));
+  power_off(*hosts_["a"]);
+  ASSERT_NO_FATAL_FAILURE(restore_backup());
+  add("b");  // has never seen the store
+  ASSERT_TRUE(logs_eventually("b", "waiting for a report from a, c"));
+  hosts_["a"]->start();
+  add("c");
+  ASSERT_TRUE(logs_eventually("b", "all members have reported"));
+  EXPECT_EQ(fleet({"recover", "--accept-loss"}).exit_code, 2);
+  EXPECT_THAT(fleet({"recover", "--accept-loss", "--from", "a"}).err,
+              HasSubstr("not reported a journal"));
+  EXPECT_THAT(fleet({"recover"}).err, HasSubstr("--accept-loss --from-etcd'"));
+  const CompletedProcess result = fleet({"recover", "--accept-loss", "--from-etcd"});
+  EXPECT_EQ(result.exit_code, 0) << result.err;
+  EXPECT_EQ(read(), "1");
+}
+
+TEST_F(Leadership, RestoreWithSameClusterIdIsDetectedAfterBackupWasServed) {
+  start_etcd();
+  ASSERT_NO_FATAL_FAILURE(start_hosts({}));
+  ASSERT_NO_FATAL_FAILURE(take_backup());
+  ASSERT_TRUE(write("after the backup"));
+  hosts_["a"]->replicator().signal(SIGTERM);
+  ASSERT_EQ(hosts_["a"]->replicator().wait(support::kDefaultTimeout), 0);
+  ASSERT_NO_FATAL_FAILURE(restore_backup("etcd-cluster"));  // etcd's default token
+  add("b");
+  for (int i = 0; i < 20; ++i) ASSERT_TRUE(write("diverged"));
+  hosts_["a"]->start();
+  ASSERT_TRUE(logs_eventually("b", "a has changes that etcd lacks"));
+  const CompletedProcess result = fleet({"recover", "--accept-loss", "--from", "a"});
+  EXPECT_EQ(result.exit_code, 0) << result.err;
+  EXPECT_EQ(read(), "after the backup");
+}
+
+}  // namespace
+}  // namespace vxs::test
