@@ -582,7 +582,7 @@ void Daemon::shut_down() {
   check_files();  // files removed after this last check are assumed to be removed on purpose
   if (supervisor_ != nullptr) supervisor_->stopping();
   transports_->stop_reading();
-  
+
   transports_->flush();
   transports_->drain_rings();
   server_->lifecycle().refresh_handles();

@@ -9,9 +9,9 @@ namespace vxs::client {
 
 std::string format_forward_request(const ForwardedClient& client) {
   std::string payload;
-  for (const std::string& text : {std::string(kForwardCommand), client.host,
-                                  std::to_string(client.pid), std::to_string(client.uid),
-                                  client.command, client.started_by}) {
+  for (const std::string& text :
+       {std::string(kForwardCommand), client.host, std::to_string(client.pid),
+        std::to_string(client.uid), client.command, client.started_by}) {
     payload.append(text).push_back('\0');
   }
   return payload;

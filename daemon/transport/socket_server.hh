@@ -8,8 +8,6 @@
 // the listen queue while no slot is free.
 #pragma once
 
-
-
 #include <cstdint>
 #include <deque>
 #include <functional>

@@ -221,10 +221,10 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
     builder.RegisterService(this);
     server_ = builder.BuildAndStart();
     if (server_) return {};
-    return io_error(fmt::format(
-        "cannot listen on {}: check that the port is free and that the key matches the "
-        "certificate, or give {} another port in 'members'",
-        address, options_.host));
+    return io_error(
+        fmt::format("cannot listen on {}: check that the port is free and that the key matches the "
+                    "certificate, or give {} another port in 'members'",
+                    address, options_.host));
   }
 
   /// Returns the name in the caller's certificate, or "" without TLS.

@@ -216,9 +216,10 @@ void Proxy::connect(Client& client, Time now) {
   if (!upstream.socket) return close_upstream(client, now);
   const int fd = upstream.socket.get();
   client.carrier = std::move(upstream.carrier);
-  client.upstream = {.socket = std::move(upstream.socket),
-                     .readable = loop_.readable(fd, [this, &client] { on_daemon_readable(client); }),
-                     .writable = loop_.writable(fd, [this, &client] { serve(client); })};
+  client.upstream = {
+      .socket = std::move(upstream.socket),
+      .readable = loop_.readable(fd, [this, &client] { on_daemon_readable(client); }),
+      .writable = loop_.writable(fd, [this, &client] { serve(client); })};
   client.session.connect();
 }
 

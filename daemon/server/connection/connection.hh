@@ -95,7 +95,7 @@ class Connection {
                          .ordinal = ordinal,
                          .started_by = first_seq_ == 0 ? started_by_ : std::string_view(),
                          .first_seq = first_seq_,
- .host = peer_.host};
+                         .host = peer_.host};
   }
   /// Call this after a record with this connection's origin() has been appended as `seq`.
   void on_record_appended(Seq seq) noexcept {

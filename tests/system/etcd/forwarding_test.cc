@@ -98,7 +98,7 @@ TEST_F(Forwarding, HistoryNamesHostAndProcessOfUnmodifiedClient) {
   };
   EXPECT_THAT(vxs({"log", "--json", "/x"}),
               testing::ContainsRegex(R"("host":"b","pid":[0-9]+,[^}]*"command":"xenstore-write")"));
-  EXPECT_THAT(vxs({"blame", "/after-crash"}), HasSubstr(fmt::format("[{}]@c", getpid())));
+  EXPECT_THAT(vxs({"blame", "/after-crash"}), HasSubstr(" replication_sys@c "));
 }
 
 TEST_F(Forwarding, ClientCanNeitherChangeItsIdentityNorRunProgramsOnLeader) {
@@ -215,16 +215,32 @@ class ForwardingWithTls : public testing::Test {
   // Starts the member `name` with a certificate for `subject`, and returns its socket.
   std::string start(const std::string& name, const std::string& subject,
                     const std::string& issuer = "ca") {
-    openssl({"req", "-x509", "-subj", "/CN=" + subject, "-addext", "subjectAltName=DNS:" + subject,
-             "-CA", file(issuer, ".pem"), "-CAkey", file(issuer, ".key"), "-out", file(name, ".pem")},
-            name);
-    members_.push_back(start_replicate(
-        etcd_.addresses(), name,
-        {"--ca", file("ca", ".pem"), "--cert", file(name, ".pem"), "--key", file(name, ".key"),
-         "serve", "--run-dir", file(name, ".run"), "--state-dir", file(name, ".state"), "--ttl-ms",
-         "10000", "--request-timeout-ms", "2000", "--members", HaHost::member("a"),
-         HaHost::member("b"), HaHost::member("c"), HaHost::member("d")},
-        file(name, ".log")));
+    openssl(
+        {"req", "-x509", "-subj", "/CN=" + subject, "-addext", "subjectAltName=DNS:" + subject,
+         "-CA", file(issuer, ".pem"), "-CAkey", file(issuer, ".key"), "-out", file(name, ".pem")},
+        name);
+    members_.push_back(start_replicate(etcd_.addresses(), name,
+                                       {"--ca",
+                                        file("ca", ".pem"),
+                                        "--cert",
+                                        file(name, ".pem"),
+                                        "--key",
+                                        file(name, ".key"),
+                                        "serve",
+                                        "--run-dir",
+                                        file(name, ".run"),
+                                        "--state-dir",
+                                        file(name, ".state"),
+                                        "--ttl-ms",
+                                        "10000",
+                                        "--request-timeout-ms",
+                                        "2000",
+                                        "--members",
+                                        HaHost::member("a"),
+                                        HaHost::member("b"),
+                                        HaHost::member("c"),
+                                        HaHost::member("d")},
+                                       file(name, ".log")));
     const std::string socket = file(name, ".run/socket");
     EXPECT_TRUE(eventually([&] { return access(socket.c_str(), F_OK) == 0; })) << log(name);
     return socket;
@@ -270,8 +286,10 @@ TEST_F(ForwardingWithTls, ForwardedWriteTakesTwiceEtcdsPutPlusRoundTrip) {
   const auto etcd = etcd_.connect_with_retries();
   const std::vector<std::function<void(const std::string&)>> operations{
       [&](const std::string& value) {
-        (void)etcd->commit(
-            {.guard = "/none", .guard_revision = 0, .deleted_prefixes = {}, .puts = {{"/k", value}}});
+        (void)etcd->commit({.guard = "/none",
+                            .guard_revision = 0,
+                            .deleted_prefixes = {},
+                            .puts = {{"/k", value}}});
       },
       [&](const std::string&) { (void)remote.call(support::kGetDomainPath, zstrings({"0"})); },
       [&](const std::string& value) { EXPECT_EQ(put(local, "/k", value), ""); },

@@ -54,8 +54,8 @@ void LoadGenerator::run(int client_index) {
   }
 }
 
-void LoadGenerator::run_connection(const std::string& socket, bool is_resident, std::mt19937& random,
-                                   std::vector<Operation>& history) {
+void LoadGenerator::run_connection(const std::string& socket, bool is_resident,
+                                   std::mt19937& random, std::vector<Operation>& history) {
   support::WireClient client(socket);
   for (int i = 0; (is_resident || i < 200) && !stopping_; ++i) {
     Operation operation{.key = static_cast<int>(random() % kKeys), .is_write = random() % 2 == 0};
@@ -64,8 +64,9 @@ void LoadGenerator::run_connection(const std::string& socket, bool is_resident, 
     if (operation.is_write) {
       operation.value = ++next_value_;
       history.push_back(operation);  // the write may take effect even if no reply arrives
-      const auto reply = send_request(client, support::kWrite,
-                                      support::zstrings({path}) + std::to_string(operation.value), is_resident);
+      const auto reply =
+          send_request(client, support::kWrite,
+                       support::zstrings({path}) + std::to_string(operation.value), is_resident);
       if (reply.error() == "EBUSY") history.pop_back();  // nobody may ever read this value
       if (reply.is_error()) continue;
       history.back().end = steady_ns();
@@ -74,7 +75,8 @@ void LoadGenerator::run_connection(const std::string& socket, bool is_resident, 
              !last_acked_write_start_.compare_exchange_weak(latest, operation.begin)) {
       }
     } else {
-      const auto reply = send_request(client, support::kRead, support::zstrings({path}), is_resident);
+      const auto reply =
+          send_request(client, support::kRead, support::zstrings({path}), is_resident);
       if (reply.is_error() && reply.error() != "ENOENT") continue;
       operation.value = reply.is_error() ? 0 : std::stoull(reply.payload);
       operation.end = steady_ns();

@@ -27,7 +27,8 @@ class ProxySessionTest : public testing::Test {
       const auto frame = protocol::decode_frame(buffer);
       std::string payload(frame.payload.substr(0, frame.payload.size() - 1));
       std::ranges::replace(payload, '\0', ' ');
-      text += std::string(text.empty() ? "" : "; ").append(protocol::message_name(frame.header.type));
+      text +=
+          std::string(text.empty() ? "" : "; ").append(protocol::message_name(frame.header.type));
       text += ' ' + std::to_string(frame.header.tx_id) + ' ' + payload;
       buffer.erase(0, frame.consumed);
     }
@@ -90,8 +91,8 @@ class ProxySessionTest : public testing::Test {
   }
 
   ProxySession::Time now_ = 1h;
-  ProxySession session_{{.host = "a", .pid = 7, .uid = 0, .command = "test", .started_by = ""},
-                        10s, now_};
+  ProxySession session_{
+      {.host = "a", .pid = 7, .uid = 0, .command = "test", .started_by = ""}, 10s, now_};
 };
 
 TEST_F(ProxySessionTest, RetriesRead) {
