@@ -10,6 +10,7 @@
 #include <thread>
 
 #include "daemon/client/query/queries.hh"
+#include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "replication/mirror/journal_restorer.hh"
@@ -184,7 +185,10 @@ int run(Context& context, const OpenOptions& options) {
   }
   wait_for_history(directory.path(), restored->seq);
   fmt::print(stderr, "opened store {} from host {} at #{} (last updated {})\n", options.store,
-             store.leader.host, restored->seq, store.leader.time);
+             store.leader.host, restored->seq, protocol::escaped(store.leader.time));
+  if (store.leader.is_throttled)
+    fmt::print(stderr,
+               "warning: the mirror is throttled by its budget, so the copy may be older\n");
   auto program = Subprocess::start(user_command(options, directory.path()));
   const int status = program ? wait_for_exit(*program, context.signals)
                              : report_error(kExitUnavailable, program.error().message);

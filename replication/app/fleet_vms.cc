@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <ctime>
 #include <map>
+#include <set>
 
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
@@ -19,42 +20,18 @@
 namespace vxs::replication {
 namespace {
 
-using Hosts = std::vector<FleetHost>;
+using Hosts = std::vector<FleetStore>;
 
 /// Polling interval of `vxs fleet watch`.
 constexpr Time kWatchInterval = std::chrono::seconds(1);
 
-Result<void> read_vms(const Pool& pool, const std::string& store, bool last_boot, FleetHost& host) {
-  const std::string prefix = vm_prefix(store);
-  const auto page = VXS_TRY(pool.etcd->read({.from = prefix, .to = end_of_prefix(prefix)}));
-  for (const KeyValue& key : page.keys) {
-    const std::string name = key.key.substr(prefix.size());
-    if (name == kXenstoreKey) {
-      host.xenstore_unreachable_since = parse_xenstore_status(key.value).unreachable_since;
-    } else if (last_boot) {
-      if (auto last = name == "last-boot" ? parse_last_boot(key.value) : std::nullopt) {
-        host.vms = std::move(last->vms);
-      }
-    } else if (auto vm = parse_vm(name, key.value)) {
-      host.vms.push_back(*std::move(vm));
-    }
-  }
-  return {};
-}
-
-/// Reads the hosts of a pool and their VMs.
+/// Reads the stores of a pool, except for the intact HA stores, which have no VMs.
 Result<Hosts> read_hosts(const Pool& pool, bool last_boot) {
-  const auto stores = VXS_TRY(list_stores(*pool.etcd));
-  Hosts hosts;
-  for (const StoreEntry& store : stores) {
-    if (!is_mirror(store.leader.state)) continue;
-    FleetHost host{.store = pool.qualified_name(store.name),
-                   .seconds_since_seen = 0,
-                   .last_seen = store.leader.time,
-                   .vms = {}};
-    VXS_TRY(read_vms(pool, store.name, last_boot, host));
-    hosts.push_back(std::move(host));
-  }
+  Hosts hosts =
+      VXS_TRY(read_stores(pool, last_boot ? VmSelection::kLastBoot : VmSelection::kRunning));
+  std::erase_if(hosts, [](const FleetStore& store) {
+    return store.leader && !is_mirror(store.leader->state) && store.vms.empty();
+  });
   return hosts;
 }
 
@@ -76,6 +53,7 @@ class Fleet {
         continue;
       }
       is_complete_ = false;
+      for (FleetStore& host : hosts_[i]) host.read_at = std::time(nullptr);
       if (errors_[i].empty()) report_unreachable(pools_[i], results[i].error().message);
       errors_[i] = results[i].error().message;
     }
@@ -86,10 +64,6 @@ class Fleet {
     Hosts all;
     for (const Hosts& pool_hosts : hosts_)
       all.insert(all.end(), pool_hosts.begin(), pool_hosts.end());
-    for (FleetHost& host : all) {
-      const std::int64_t last_seen = parse_timestamp(host.last_seen).value_or(0);
-      host.seconds_since_seen = std::max<std::int64_t>(std::time(nullptr) - last_seen, 0);
-    }
     return all;
   }
 
@@ -100,36 +74,51 @@ class Fleet {
   bool is_complete_ = true;
 };
 
-/// Returns the fields of a "fleet_vm" object.
-Json vm_json(const VmEntry& vm, const FleetHost& host, const std::vector<DuplicateVm>& duplicates) {
-  std::vector<std::string> other_hosts;
+/// Maps each duplicate VM to the other hosts that run it.
+using OtherHosts = std::map<const VmEntry*, std::set<std::string>>;
+
+OtherHosts find_other_hosts(const std::vector<DuplicateVm>& duplicates) {
+  OtherHosts other_hosts;
   for (const DuplicateVm& duplicate : duplicates) {
-    if (duplicate.uuid != vm.uuid) continue;
-    other_hosts = duplicate.hosts;
-    if (std::erase(other_hosts, host.store) == 0) other_hosts.clear();
+    for (const auto& instance : duplicate.instances) {
+      for (const auto& other : duplicate.instances) {
+        if (other.host != instance.host) other_hosts[instance.vm].insert(other.host->name);
+      }
+    }
   }
+  return other_hosts;
+}
+
+/// Returns the fields of a "fleet_vm" object.
+Json vm_json(const VmEntry& vm, const FleetStore& host, const OtherHosts& other_hosts) {
+  const auto others = other_hosts.find(&vm);
   return {{"vm", or_null(vm.name())},
-          {"host", host.store},
+          {"host", host.name},
           {"host_reachable", host.is_reachable()},
           {"uuid", vm.uuid},
           {"domid", vm.domid},
           {"start_time", parse_timestamp(vm.since) ? Json(vm.since) : Json()},
-          {"duplicate_hosts", other_hosts},
+          {"duplicate_hosts", others == other_hosts.end() ? Json::array() : Json(others->second)},
+          {"disks", vm.disks},
           {"values", vm.nodes},
           {"removed", false}};
 }
 
 void print_json(const Json& vm) { fmt::print("{}", json_line("fleet_vm", vm)); }
+void print_store_json(const FleetStore& host) {
+  fmt::print("{}", json_line("fleet_store", store_json(host)));
+}
 
-void print_row(const VmEntry& vm, const FleetHost& host) {
-  std::string warning;
-  if (!host.xenstore_unreachable_since.empty()) {
-    warning = "  Xenstore unreachable since " + protocol::escaped(host.xenstore_unreachable_since);
-  }
-  if (!host.is_reachable())
-    warning = fmt::format("  host unreachable for {}", format_age(host.seconds_since_seen));
-  fmt::print("{:<24} {:<36} {:<20} {:>5} {}{}\n", protocol::escaped(vm.name()), vm.uuid, host.store,
-             vm.domid, protocol::escaped(vm.since), warning);
+constexpr const char* kVmRowFormat = "{:<24} {:<36} {:<20} {:>5} {}{}\n";
+
+/// Returns the note at the end of each of the host's rows.
+std::string host_note(const FleetStore& host) {
+  const std::int64_t age = host.heartbeat_age().value_or(0);
+  if (age > kUnreachableAfterSeconds) return "  host unreachable for " + format_age(age);
+  if (!host.heartbeat_age()) return "  host state unknown";
+  if (host.xenstore.unreachable_since.empty()) return {};
+  return "  Xenstore unreachable since " +
+         protocol::escaped(host.xenstore.unreachable_since.substr(0, 64));
 }
 
 /// Prints an error to standard error, in red if that is a terminal.
@@ -141,64 +130,78 @@ void print_error(const std::string& text) {
              use_colour ? "\x1b[0m" : "");
 }
 
-/// Lists the domains of a duplicate VM: "web1 (dom1) on host-a and web1 (dom4) on host-b".
-std::string describe_domains(const DuplicateVm& duplicate, const Hosts& hosts) {
-  std::vector<std::string> domains;
-  for (const FleetHost& host : hosts) {
-    if (std::ranges::count(duplicate.hosts, host.store) == 0) continue;
-    for (const VmEntry& vm : host.vms) {
-      if (vm.uuid != duplicate.uuid) continue;
-      const std::string name = protocol::escaped(vm.name());
-      domains.push_back(name.empty() ? fmt::format("dom{} on {}", vm.domid, host.store)
-                                     : fmt::format("{} (dom{}) on {}", name, vm.domid, host.store));
-    }
+std::string describe_duplicate(const DuplicateVm& duplicate) {
+  std::vector<std::string> domains, evidence;
+  for (const auto& [host, vm] : duplicate.instances) {
+    const std::string name = protocol::escaped(vm->name());
+    domains.push_back(name.empty() ? fmt::format("dom{} on {}", vm->domid, host->name)
+                                   : fmt::format("{} (dom{}) on {}", name, vm->domid, host->name));
   }
-  return fmt::format("{}", fmt::join(domains, " and "));
+  if (duplicate.has_same_uuid) evidence.emplace_back("UUID");
+  if (duplicate.has_same_name) evidence.emplace_back("name");
+  for (const std::string& disk : duplicate.disks)
+    evidence.push_back("writable disk " + protocol::escaped(disk));
+  const VmEntry& first = *duplicate.instances.front().vm;
+  const bool use_uuid = duplicate.has_same_uuid || first.name().empty();
+  return fmt::format(
+      "duplicate VM {}: {} have been running at the same time for {}, with the same {}. This can "
+      "corrupt its disks: stop all but one immediately",
+      use_uuid ? first.uuid : protocol::escaped(first.name()), fmt::join(domains, " and "),
+      format_age(duplicate.seconds), fmt::join(evidence, " and "));
 }
 
 /// Prints the selected VMs and returns the exit status. A duplicate VM among them is an error.
 int print_vms(const Hosts& hosts, const VmsOptions& options) {
   const auto duplicates =
       options.last_boot ? std::vector<DuplicateVm>() : find_duplicate_vms(hosts);
-  const auto is_selected = [&](const std::string& host) {
-    return options.host.empty() || matches_store_name(host, options.host);
+  const OtherHosts other_hosts = options.json ? find_other_hosts(duplicates) : OtherHosts();
+  const auto is_selected = [&](const FleetStore& host) {
+    return options.host.empty() || matches_store_name(host.name, options.host);
   };
-  std::size_t listed_count = 0, errors = 0;
-  for (const FleetHost& host : hosts) {
-    if (!is_selected(host.store)) continue;
+  bool has_header = false, has_vms = false, has_unreadable = false, has_duplicates = false;
+  const auto print_row = [&has_header](const auto&... columns) {
+    if (!std::exchange(has_header, true))
+      fmt::print(kVmRowFormat, "NAME", "UUID", "HOST", "DOMID", "SINCE", "");
+    fmt::print(kVmRowFormat, columns...);
+  };
+  for (const FleetStore& host : hosts) {
+    if (!is_selected(host)) continue;
+    const std::string note = host_note(host);
     for (const VmEntry& vm : host.vms) {
       if (!matches_pattern(vm, options.pattern)) continue;
-      if (listed_count++ == 0 && !options.json) {
-        fmt::print("{:<24} {:<36} {:<20} {:>5} {}\n", "NAME", "UUID", "HOST", "DOMID", "SINCE");
-      }
+      has_vms = true;
       if (options.json) {
-        print_json(vm_json(vm, host, duplicates));
+        print_json(vm_json(vm, host, other_hosts));
       } else {
-        print_row(vm, host);
+        print_row(protocol::escaped(vm.name()), vm.uuid, host.name, vm.domid,
+                  protocol::escaped(vm.since), note);
       }
+    }
+    if (host.error.empty()) continue;
+    has_unreadable = true;
+    if (options.json) {
+      print_store_json(host);
+    } else {
+      print_row("?", "?", host.name, "?", "unreadable", "");
     }
   }
   std::fflush(stdout);
+  for (const FleetStore& host : hosts) {
+    if (is_selected(host)) warn_if_unreadable(host);
+  }
   for (const DuplicateVm& duplicate : duplicates) {
-    const bool is_listed =
-        matches_pattern(
-            {.uuid = duplicate.uuid, .domid = 0, .since = {}, .nodes = {{"name", duplicate.name}}},
-            options.pattern) &&
-        std::any_of(duplicate.hosts.begin(), duplicate.hosts.end(), is_selected);
-    if (!is_listed) continue;
-    ++errors;
-    print_error(fmt::format(
-        "duplicate VM {}: {} have been running at the same time for {}. This can "
-        "corrupt its disks: stop all but one immediately",
-        duplicate.uuid, describe_domains(duplicate, hosts), format_age(duplicate.seconds)));
+    const bool is_listed = std::ranges::any_of(duplicate.instances, [&](const auto& instance) {
+      return is_selected(*instance.host) && matches_pattern(*instance.vm, options.pattern);
+    });
+    if (is_listed) print_error(describe_duplicate(duplicate));
+    has_duplicates = has_duplicates || is_listed;
   }
-  if (listed_count == 0 && options.pattern.empty())
-    return report_error(kExitRefused, "no VMs found");
-  if (listed_count == 0) {
-    return report_error(
-        kExitRefused, fmt::format("no VM name or UUID matches '{0}'; try '{0}*'", options.pattern));
-  }
-  return errors > 0 ? kExitRefused : kExitOk;
+  if (has_vms) return has_duplicates ? kExitRefused : kExitOk;
+  // The VM may be running on an unreadable host, so this must not look like a definite answer.
+  if (has_unreadable) return report_error(kExitUnavailable, "no VMs found on the readable hosts");
+  if (options.pattern.empty()) return report_error(kExitRefused, "no VMs found");
+  return report_error(kExitRefused,
+                      fmt::format("no VM name or UUID matches '{0}'; try '{0}*'", options.pattern));
 }
 
 }  // namespace
@@ -213,7 +216,7 @@ int run(Context& context, const VmsOptions& options) {
   };
   if (!options.host.empty()) {
     const auto is_other_host = [&](const auto& candidate) {
-      return !matches_store_name(candidate.store, options.host);
+      return !matches_store_name(candidate.name, options.host);
     };
     if (std::all_of(hosts.begin(), hosts.end(), is_other_host)) {
       return exit_code(
@@ -224,34 +227,41 @@ int run(Context& context, const VmsOptions& options) {
   }
   const int vms_status = print_vms(hosts, options);
   if (options.host.empty()) return exit_code(vms_status);
-  for (const FleetHost& host : hosts) {
-    if (!matches_store_name(host.store, options.host) || host.is_reachable()) continue;
+  for (const FleetStore& host : hosts) {
+    const std::int64_t age = host.heartbeat_age().value_or(0);
+    if (!matches_store_name(host.name, options.host) || age <= kUnreachableAfterSeconds) continue;
     fmt::print(stderr,
                "warning: {} has been unreachable for {}. Make sure it is powered off before you "
                "start its VMs on another host\n",
-               host.store, format_age(host.seconds_since_seen));
+               host.name, format_age(age));
   }
   return exit_code(vms_status);
 }
 
 int run(Context& context, const WatchOptions& /*options*/) {
-  std::map<std::string, Json> printed;  // keyed by host and UUID
+  std::map<std::string, Json> printed;        // keyed by host and UUID
+  std::map<std::string, std::string> errors;  // the last error of each host
   Fleet fleet(context.pools);
   do {
     fleet.refresh(false);
     const Hosts hosts = fleet.hosts();
     std::map<std::string, Json> lines;
-    const auto duplicates = find_duplicate_vms(hosts);
-    for (const FleetHost& host : hosts) {
+    std::set<std::string> unreadable;
+    const OtherHosts other_hosts = find_other_hosts(find_duplicate_vms(hosts));
+    for (const FleetStore& host : hosts) {
+      if (std::exchange(errors[host.name], host.error) != host.error) print_store_json(host);
+      if (!host.error.empty()) unreadable.insert(host.name);
       for (const VmEntry& vm : host.vms) {
-        lines[host.store + "/" + vm.uuid] = vm_json(vm, host, duplicates);
+        lines[host.name + "/" + vm.uuid] = vm_json(vm, host, other_hosts);
       }
     }
     for (const auto& [key, line] : lines) {
       if (std::exchange(printed[key], line) != line) print_json(line);
     }
     for (auto it = printed.begin(); it != printed.end();) {
-      const bool exists = lines.contains(it->first);
+      // A VM that is missing from an unreadable host may still be running.
+      const bool exists = lines.contains(it->first) ||
+                          unreadable.contains(it->first.substr(0, it->first.rfind('/')));
       if (!exists) {
         it->second["removed"] = true;
         print_json(it->second);

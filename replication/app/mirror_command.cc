@@ -13,6 +13,7 @@
 #include "replication/app/leader_marker.hh"
 #include "replication/app/vm_publisher.hh"
 #include "replication/mirror/journal_chunks.hh"
+#include "store/base/byte_size.hh"
 
 namespace vxs::replication {
 namespace {
@@ -24,17 +25,26 @@ constexpr Time kFinalUploadTimeout = std::chrono::seconds(5);
 
 class MirrorHost final : public Host {
  public:
-  MirrorHost(const Signals& signals, std::optional<LeaderMarker> marker, VmPublisher* vms)
-      : signals_(signals), marker_(std::move(marker)), vms_(vms) {}
+  MirrorHost(const Signals& signals, std::optional<LeaderMarker> marker, VmPublisher* vms,
+             MirrorBudget& budget)
+      : signals_(signals), marker_(std::move(marker)), vms_(vms), budget_(budget) {}
 
   void process_events(Leader& leader, Time deadline) override {
     if (leader.is_active()) {
       if (!is_mirroring_) spdlog::info("mirroring to etcd (term {})", leader.key().term);
       is_mirroring_ = true;
       if (marker_) marker_->save(leader.key());
+    } else if (!is_mirroring_) {
+      // The values that an earlier process wrote may still occupy space.
+      budget_.journal.inherit(leader.latest_seen().journal_bytes);
+      budget_.vms.inherit(leader.latest_seen().vm_bytes);
     }
     // poll() ignores negative descriptors.
     wait_readable({signals_.fd(), vms_ == nullptr ? -1 : vms_->fd()}, deadline);
+    advance(budget_.journal, is_journal_throttled_, "journal",
+            "skipping to checkpoints, so the copy in etcd lags");
+    advance(budget_.vms, is_vm_list_throttled_, "VM list",
+            "delaying updates, starting with the values of vm-keys");
     if (vms_ != nullptr) vms_->step(leader);
     if (signals_.consume()) {
       spdlog::info("shutting down");
@@ -49,10 +59,23 @@ class MirrorHost final : public Host {
   }
 
  private:
+  /// Advances the time of one part of the budget, and logs the start and the end of throttling.
+  static void advance(ByteBudget& budget, bool& was_throttled, const char* part,
+                      const char* effect) {
+    budget.advance(now());
+    if (std::exchange(was_throttled, budget.is_throttled()) == budget.is_throttled()) return;
+    if (!was_throttled) return spdlog::info("the {} is within its etcd budget again", part);
+    spdlog::warn(
+        "the {} exceeds its etcd budget of {}: {}. Run 'vxs top' to find a busy guest, or raise "
+        "'budget' in [replication]",
+        part, format_size(budget.limit()), effect);
+  }
+
   const Signals& signals_;
   std::optional<LeaderMarker> marker_;
   VmPublisher* const vms_;
-  bool is_mirroring_ = false;
+  MirrorBudget& budget_;
+  bool is_mirroring_ = false, is_journal_throttled_ = false, is_vm_list_throttled_ = false;
   Time shutdown_deadline_ = Time::max();
 };
 
@@ -81,23 +104,25 @@ int run(Context& context, const MirrorOptions& options) {
     if (!opened) return report_error(kExitUnavailable, opened.error().message);
     marker = *std::move(opened);
   }
+  MirrorBudget budget(options.budget, options.interval);
   Leader leader(*env, {.store = context.options.name,
                        .host = context.options.name,
                        .id = fmt::format("{:016x}", env->random_bits()),
                        .ttl = options.interval * kTtlIntervals,
                        .interval = options.interval,
                        .journal_dir = directory,
-                       .last_written = marker ? marker->load() : std::nullopt});
+                       .last_written = marker ? marker->load() : std::nullopt,
+                       .budget = &budget});
   const auto daemon = load_daemon_config(context.options.config);
   if (!daemon) return report_error(kExitUsage, daemon.error().message);
   std::optional<VmPublisher> vms;
   if (options.vms) {
     // Selects the socket that libxenstore uses.
     setenv("XENSTORED_PATH", daemon->socket_path.c_str(), 1);
-    vms.emplace(context.etcd, context.options.name, options.vm_keys);
+    vms.emplace(context.etcd, context.options.name, options, budget.vms);
   }
   logging::start(logging::Target::kStandardError);
-  MirrorHost host(context.signals, std::move(marker), vms ? &*vms : nullptr);
+  MirrorHost host(context.signals, std::move(marker), vms ? &*vms : nullptr, budget);
   const auto result =
       run(leader, context.etcd, host, std::filesystem::path(daemon->socket_path).parent_path());
   logging::stop();

@@ -13,6 +13,8 @@
 #include "protocol/path.hh"
 #include "replication/app/config_file.hh"
 #include "replication/leader/leader_key.hh"
+#include "replication/mirror/byte_budget.hh"
+#include "store/base/byte_size.hh"
 #include "store/base/numbers.hh"
 #include "store/base/version.hh"
 
@@ -25,7 +27,8 @@ constexpr const char* kExitCodes =
     "command line or configuration\n  3  etcd or the journal is unavailable\n";
 
 /// The keys in [replication] that are options of the `mirror` subcommand.
-constexpr std::array<std::string_view, 4> kMirrorKeys{"vms", "vm-keys", "journal", "interval-ms"};
+constexpr std::array<std::string_view, 6> kMirrorKeys{"vms",     "vm-keys",     "allow-duplicates",
+                                                      "journal", "interval-ms", "budget"};
 /// The maximum number of --vm-keys. Each key adds one watch per domain, so the limit bounds the
 /// number of watches.
 constexpr int kMaxVmKeys = 16;
@@ -156,6 +159,12 @@ std::string check_vm_key(const std::string& key) {
                         "': expected a path relative to the domain path, such as control/shutdown";
 }
 
+std::string check_budget(const std::string& text) {
+  if (parse_size(text).value_or(0) >= MirrorBudget::kMinLimit) return {};
+  return fmt::format("invalid size '{}': expected {} or more", text,
+                     format_size(MirrorBudget::kMinLimit));
+}
+
 /// Returns a validator that accepts decimal integers from `min` to `max`.
 auto check_range(std::uint64_t min, std::uint64_t max) {
   return [min, max](const std::string& text) {
@@ -237,6 +246,20 @@ void add_mirror(CLI::App& app, ParsedArgs& parsed) {
                    "Upload changes at this interval (default: 1000)")
       ->type_name("MS")
       ->check(check_range(100, 5'000));
+  mirror
+      ->add_option_function<std::string>(
+          "--budget",
+          [&parsed](const std::string& text) {
+            parsed.mirror.budget = parse_size(text).value_or(0);
+          },
+          "Limit this host's share of etcd's database\n(default: 64MiB)")
+      ->type_name("SIZE")
+      ->check(check_budget);
+  mirror
+      ->add_option(
+          "--allow-duplicates", parsed.mirror.allow_duplicates,
+          "Let the VMs with these names share a name or a\nwritable disk with VMs on other hosts")
+      ->type_name("GLOB...");
 }
 
 void add_serve(CLI::App& app, ParsedArgs& parsed) {
@@ -371,7 +394,8 @@ std::string usage_line(const CLI::App& command) {
 /// Formats one entry of a help section. `description` may span several lines.
 std::string help_row(const std::string& name, const std::string& description) {
   std::string text = fmt::format("  {:<22}", name);
-  const std::string indent(text.size(), ' ');
+  const std::string indent(24, ' ');
+  if (text.back() != ' ') text += "\n" + indent;
   for (const char c : description) {
     text += c;
     if (c == '\n') text += indent;

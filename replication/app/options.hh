@@ -20,6 +20,9 @@ struct MirrorOptions {
   bool journal = false;
   std::string journal_dir;  ///< empty to use the daemon's journal directory
   std::chrono::milliseconds interval{1000};
+  std::uint64_t budget = 64 << 20;  ///< limit on this host's share of etcd's database, in bytes
+  /// Globs for the names of VMs that may share a name or a writable disk with a VM on another host.
+  std::vector<std::string> allow_duplicates;
 };
 /// A host of an HA store.
 struct Member {

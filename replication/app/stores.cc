@@ -1,16 +1,12 @@
 #include "replication/app/stores.hh"
 
-#include <algorithm>
-#include <string_view>
+#include <fmt/format.h>
+
+#include <ctime>
 
 #include "store/base/result.hh"
 
 namespace vxs::replication {
-namespace {
-
-constexpr std::string_view kStoreKeyPrefix = "/vxs/store/";
-
-}  // namespace
 
 Result<std::optional<StoreEntry>> find_store(Etcd& etcd, const std::string& name) {
   const auto page = VXS_TRY(etcd.read(leader_request(name)));
@@ -19,23 +15,35 @@ Result<std::optional<StoreEntry>> find_store(Etcd& etcd, const std::string& name
   return StoreEntry{name, page.keys[0].revision, *leader};
 }
 
-Result<std::vector<StoreEntry>> list_stores(Etcd& etcd) {
-  std::vector<StoreEntry> stores;
-  // Read one key per store and then skip to the next store, because a journal can have thousands of
-  // keys.
-  for (std::string from(kStoreKeyPrefix);;) {
-    const auto page = VXS_TRY(etcd.read({.from = from,
-                                         .to = end_of_prefix(kStoreKeyPrefix),
-                                         .limit = 1,
-                                         .revision = 0,
-                                         .keys_only = true}));
-    if (page.keys.empty()) return stores;
-    std::string name = page.keys[0].key.substr(kStoreKeyPrefix.size());
-    name.resize(std::min(name.find('/'), name.size()));
-    from = end_of_prefix(std::string(kStoreKeyPrefix) + name + "/");
-    auto store = VXS_TRY(find_store(etcd, name));
-    if (store) stores.push_back(*std::move(store));
-  }
+Result<std::vector<FleetStore>> read_stores(const Pool& pool, VmSelection selection) {
+  auto stores = VXS_TRY(read_fleet(*pool.etcd, selection, std::time(nullptr)));
+  for (FleetStore& store : stores) store.name = pool.qualified_name(store.name);
+  return stores;
+}
+
+Json store_json(const FleetStore& store) {
+  const auto time = [](const std::string& text) {
+    return parse_timestamp(text) ? Json(text) : Json();
+  };
+  const LeaderKey leader = store.leader.value_or(LeaderKey{});
+  return {{"store", store.name},
+          {"host", or_null(leader.host)},
+          {"host_reachable", store.is_reachable()},
+          {"state", store.error.empty() ? state_name(leader.state) : "unreadable"},
+          {"last_seen_time", time(leader.time)},
+          {"vms", store.vms.size()},
+          {"seq", store.leader ? Json(leader.seq) : Json()},
+          {"term", store.leader ? Json(leader.term) : Json()},
+          {"xenstore_version", or_null(store.xenstore.version)},
+          {"xenstore_unreachable_since", time(store.xenstore.unreachable_since)},
+          {"throttled", leader.is_throttled},
+          {"error", or_null(store.error)}};
+}
+
+void warn_if_unreadable(const FleetStore& store) {
+  if (store.error.empty()) return;
+  std::fflush(stdout);
+  fmt::print(stderr, "warning: {} is unreadable: {}\n", store.name, store.error);
 }
 
 }  // namespace vxs::replication

@@ -1,5 +1,6 @@
 #include "replication/app/vm_publisher.hh"
 
+#include <fnmatch.h>
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
@@ -24,15 +25,36 @@ std::vector<std::string> with_name(std::vector<std::string> nodes) {
   return nodes;
 }
 
+/// Removes the evidence for duplicates, other than the UUID, from the VMs that match a pattern.
+void allow_duplicates(const std::vector<std::string>& patterns, Domains& domains) {
+  for (auto& [domid, domain] : domains) {
+    const auto name = domain.nodes.find("name");
+    if (name == domain.nodes.end()) continue;
+    const auto matches = [&name](const std::string& pattern) {
+      return fnmatch(pattern.c_str(), name->second.c_str(), 0) == 0;
+    };
+    if (std::ranges::none_of(patterns, matches)) continue;
+    domain.has_unique_name = false;
+    domain.disks.clear();
+  }
+}
+
 }  // namespace
 
-VmPublisher::VmPublisher(Etcd& etcd, const std::string& store, std::vector<std::string> nodes)
-    : etcd_(etcd), monitor_(with_name(std::move(nodes))), list_(store, read_boot_id()) {
+VmPublisher::VmPublisher(Etcd& etcd, const std::string& store, const MirrorOptions& options,
+                         ByteBudget& budget)
+    : etcd_(etcd),
+      allowed_duplicates_(options.allow_duplicates),
+      monitor_(with_name(options.vm_keys)),
+      list_(store, read_boot_id(), &budget) {
   list_.update(daemon_status_);
 }
 
 void VmPublisher::step(Leader& leader) {
-  if (auto domains = monitor_.take_update()) pending_domains_ = std::move(domains);
+  if (auto domains = monitor_.take_update()) {
+    allow_duplicates(allowed_duplicates_, *domains);
+    pending_domains_ = std::move(domains);
+  }
   update_daemon_status();
   if (!leader.is_active() || leader.has_queued_changes()) return;
   if (!is_loaded_ && !load_from_etcd()) return;

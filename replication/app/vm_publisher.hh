@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "replication/app/options.hh"
 #include "replication/etcd/etcd.hh"
 #include "replication/leader/leader.hh"
 #include "replication/vms/domain_monitor.hh"
@@ -14,9 +15,9 @@ namespace vxs::replication {
 
 class VmPublisher {
  public:
-  /// Starts monitoring the host's Xenstore. `nodes` are the nodes to publish for each domain (see
-  /// VmEntry::nodes). `etcd` must outlive this object.
-  VmPublisher(Etcd& etcd, const std::string& store, std::vector<std::string> nodes);
+  /// Starts monitoring the host's Xenstore. `etcd` and `budget` must outlive this object.
+  VmPublisher(Etcd& etcd, const std::string& store, const MirrorOptions& options,
+              ByteBudget& budget);
 
   /// Returns a descriptor that becomes readable when step() has work to do.
   [[nodiscard]] int fd() const noexcept { return monitor_.fd(); }
@@ -31,6 +32,7 @@ class VmPublisher {
   void update_daemon_status();
 
   Etcd& etcd_;
+  const std::vector<std::string> allowed_duplicates_;
   DomainMonitor monitor_;
   VmList list_;
   std::optional<Domains> pending_domains_;  ///< an update that has not been applied to `list_` yet

@@ -5,6 +5,7 @@
 
 #include <cassert>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -55,12 +56,25 @@ struct CommitResult {
   std::string error{};        ///< for kUnknown: the error from etcd or the network
 };
 
+/// etcd's default limit on the operations in one transaction.
+inline constexpr std::size_t kMaxReadsPerBatch = 128;
+
 /// A connection to an etcd cluster. All calls block. Errors are messages for the user.
 class Etcd {
  public:
   virtual ~Etcd() = default;
   /// Performs a linearizable read, which sees every transaction committed before the call.
   [[nodiscard]] virtual Result<Page> read(const ReadRequest& query) = 0;
+  /// Performs up to kMaxReadsPerBatch reads and returns one page for each. The gRPC client sends
+  /// them in a single request.
+  [[nodiscard]] virtual Result<std::vector<Page>> read_batch(std::span<const ReadRequest> queries) {
+    std::vector<Page> pages;
+    for (const ReadRequest& query : queries) {
+      Page page = VXS_TRY(read(query));
+      pages.push_back(std::move(page));
+    }
+    return pages;
+  }
   [[nodiscard]] virtual CommitResult commit(const Transaction& transaction) = 0;
   /// Discards the history of all keys before `revision`.
   [[nodiscard]] virtual Result<void> compact(std::int64_t revision) = 0;

@@ -102,7 +102,10 @@ grpc::ChannelArguments channel_arguments() {
 
 /// Returns the key that a request accesses, for use in error messages.
 const std::string& request_key(const pb::RangeRequest& request) { return request.key(); }
-const std::string& request_key(const pb::TxnRequest& request) { return request.compare(0).key(); }
+const std::string& request_key(const pb::TxnRequest& request) {
+  return request.compare().empty() ? request.success(0).request_range().key()
+                                   : request.compare(0).key();
+}
 std::string request_key(const pb::CompactionRequest& /*request*/) { return {}; }
 
 /// Returns advice for a "permission denied" error, or "" for any other error. The advice names the
@@ -129,18 +132,30 @@ class Client final : public Etcd {
   }
 
   Result<Page> read(const ReadRequest& query) override {
-    pb::RangeRequest request;
-    request.set_key(query.from);
-    request.set_range_end(query.to);
-    request.set_limit(query.limit);
-    request.set_revision(query.revision);
-    request.set_keys_only(query.keys_only);
+    const pb::RangeRequest request = encode(query);
     pb::RangeResponse response;
     std::string error;
     for (std::size_t attempt = 0; attempt < members_.size(); ++attempt) {
       if (call(&pb::KV::Stub::Range, request, response, error)) return to_page(response);
     }
     return io_error(error);
+  }
+
+  Result<std::vector<Page>> read_batch(std::span<const ReadRequest> queries) override {
+    std::vector<Page> pages;
+    if (queries.empty()) return pages;
+    pb::TxnRequest request;
+    for (const ReadRequest& query : queries)
+      *request.add_success()->mutable_request_range() = encode(query);
+    pb::TxnResponse response;
+    std::string error;
+    for (std::size_t attempt = 1; !call(&pb::KV::Stub::Txn, request, response, error); ++attempt) {
+      if (attempt == members_.size()) return io_error(error);
+    }
+    for (pb::ResponseOp& reply : *response.mutable_responses())
+      pages.push_back(to_page(*reply.mutable_response_range()));
+    if (pages.size() != queries.size()) return io_error("incomplete reply from etcd");
+    return pages;
   }
 
   CommitResult commit(const Transaction& transaction) override {
@@ -219,6 +234,16 @@ class Client final : public Etcd {
                            entry.mod_revision()});
     }
     return page;
+  }
+
+  static pb::RangeRequest encode(const ReadRequest& query) {
+    pb::RangeRequest request;
+    request.set_key(query.from);
+    request.set_range_end(query.to);
+    request.set_limit(query.limit);
+    request.set_revision(query.revision);
+    request.set_keys_only(query.keys_only);
+    return request;
   }
 
   static pb::TxnRequest encode(const Transaction& transaction) {

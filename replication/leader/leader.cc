@@ -93,7 +93,7 @@ Action Leader::replicate(Time now, const std::string& timestamp) {
   }
   if (batch->empty() && !heartbeat_due) {
     next_scan_ = next_heartbeat();
-    caught_up_at_ = now;
+    if (!batch->is_postponed || !caught_up_at_) caught_up_at_ = now;
     return Wait{next_heartbeat(), {}};
   }
   return prepare_commit(timestamp, *std::move(batch));
@@ -104,6 +104,11 @@ Action Leader::prepare_commit(const std::string& timestamp, std::optional<Batch>
   pending_key_.time = timestamp;
   ++pending_key_.heartbeat;
   pending_key_.state = desired_state();
+  if (const MirrorBudget* const budget = options_.budget) {
+    pending_key_.journal_bytes = budget->journal.used();
+    pending_key_.vm_bytes = budget->vms.used();
+    pending_key_.is_throttled = budget->is_throttled();
+  }
   has_batch_ = batch.has_value();
   has_all_records_ = batch && batch->has_all_records;
   transaction_ = {
@@ -114,7 +119,8 @@ Action Leader::prepare_commit(const std::string& timestamp, std::optional<Batch>
     pending_key_.seq = std::max(pending_key_.seq, batch->seq);
     const bool can_resign =
         options_.role == Role::kBootstrap ? batch->is_complete : batch->has_all_records;
-    if (resigning_ && !can_resign) pending_key_.state = confirmed_key_.state;
+    if (resigning_ && !can_resign && !batch->is_postponed)
+      pending_key_.state = confirmed_key_.state;
     transaction_.deleted_prefixes = std::move(batch->deleted_prefixes);
     transaction_.puts = std::move(batch->puts);
   } else if (has_queued_changes()) {
@@ -152,7 +158,7 @@ void Leader::on_reply(Time sent_at, Time now, const Result<Page>& page) {
     if (!is_last) return fail(is_last.error().message);
     if (*is_last) check_restored();
   } else if (phase_ == Phase::kListing) {
-    mirror_.emplace(env_, options_.journal_dir, journal_prefix_);
+    mirror_.emplace(env_, options_.journal_dir, journal_prefix_, options_.budget);
     if (const auto resumed = mirror_->resume_from(page->keys); !resumed)
       return fail(resumed.error().message);
     phase_ = Phase::kActive;
@@ -219,7 +225,8 @@ void Leader::start_term() {
     restorer_.emplace(env_, options_.journal_dir + ".new", journal_prefix_);
     phase_ = Phase::kRestoring;
   } else {
-    if (!options_.journal_dir.empty()) mirror_.emplace(env_, options_.journal_dir, journal_prefix_);
+    if (!options_.journal_dir.empty())
+      mirror_.emplace(env_, options_.journal_dir, journal_prefix_, options_.budget);
     phase_ = Phase::kActive;
   }
 }

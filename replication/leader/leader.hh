@@ -53,6 +53,8 @@ struct LeaderOptions {
   /// Acquire the leader key without waiting for the TTL or fencing. The administrator has verified
   /// that the previous leader is down.
   bool force_failover = false;
+  /// For kMirror: limits the journal in etcd. The caller owns it and advances its time.
+  MirrorBudget* budget = nullptr;
 };
 
 /// Permits the daemon to send replies that depend on records up to `seq`, until `expiry`.

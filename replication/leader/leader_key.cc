@@ -31,10 +31,22 @@ bool parse_state(std::string_view text, LeaderKey::State& state) {
   return true;
 }
 
+std::string format_budget_fields(const LeaderKey& key) {
+  if (key.journal_bytes == 0 && key.vm_bytes == 0 && !key.is_throttled) return {};
+  return fmt::format(" journal-bytes={} vm-bytes={}{}", key.journal_bytes, key.vm_bytes,
+                     key.is_throttled ? " throttled=1" : "");
+}
+
+/// Escapes and shortens a key or a value for an error message.
+std::string excerpt(std::string_view text) { return protocol::escaped(text.substr(0, 160)); }
+
 bool parse_field(std::string_view name, std::string_view value, LeaderKey& key) {
   if (name == "host") key.host = value;
   if (name == "id") key.id = value;
   if (name == "time") key.time = value;
+  if (name == "throttled") key.is_throttled = value == "1";
+  if (name == "journal-bytes") return parse_number(value, key.journal_bytes);
+  if (name == "vm-bytes") return parse_number(value, key.vm_bytes);
   if (name == "term") return parse_number(value, key.term);
   if (name == "heartbeat") return parse_number(value, key.heartbeat);
   if (name == "ttl-ms") return parse_number(value, key.ttl_ms);
@@ -69,7 +81,7 @@ std::string format_leader_key(const LeaderKey& key) {
   const std::string ttl = key.ttl_ms == 0 ? "" : fmt::format(" ttl-ms={}", key.ttl_ms);
   return fmt::format("{}host={} id={} term={} heartbeat={} seq={} state={}{} time={}",
                      kFormatPrefix, key.host, key.id, key.term, key.heartbeat, key.seq,
-                     state_name(key.state), ttl, key.time);
+                     state_name(key.state), ttl + format_budget_fields(key), key.time);
 }
 
 std::optional<LeaderKey> parse_leader_key(std::string_view text) {
@@ -102,7 +114,7 @@ Result<std::optional<LeaderKey>> parse_leader_reply(std::string_view store, cons
       "vxenstored-replicate on all hosts. If the data is from an older version, delete it with "
       "'etcdctl del --prefix /vxs/store/{0}/'; a mirror then uploads its store again, and an HA "
       "store must be recreated from its last leader's journal with 'vxs fleet bootstrap'",
-      store, last.key, protocol::escaped(last.value)));
+      store, excerpt(last.key), excerpt(last.value)));
 }
 
 }  // namespace vxs::replication

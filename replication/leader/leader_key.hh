@@ -29,6 +29,9 @@ struct LeaderKey {
   State state = State::kMirroring;
   std::uint64_t ttl_ms = 0;  ///< HA store: minimum time before a failover; 0 if unspecified
   std::string time;          ///< the leader's wall clock, for display: "2026-12-19T23:00:01Z"
+  /// Mirror: ByteBudget::used() of the journal and of the VM list, for the next process.
+  std::uint64_t journal_bytes = 0, vm_bytes = 0;
+  bool is_throttled = false;  ///< mirror: the data in etcd lags because of the byte budget
 
   friend bool operator==(const LeaderKey&, const LeaderKey&) = default;
 };

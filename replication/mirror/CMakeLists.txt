@@ -1,5 +1,6 @@
 vxs_library(vxs_replication_mirror
   SOURCES
+    byte_budget.cc
     journal_chunks.cc
     journal_mirror.cc
     journal_restorer.cc

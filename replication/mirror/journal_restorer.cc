@@ -6,6 +6,7 @@
 #include <bit>
 #include <utility>
 
+#include "protocol/escape.hh"
 #include "store/base/bytes.hh"
 #include "store/base/result.hh"
 #include "store/journal/format/segment_format.hh"
@@ -76,8 +77,8 @@ Result<void> JournalRestorer::write_chunk(const KeyValue& chunk) {
                         ? parse_chunk_name(std::string_view(chunk.key).substr(prefix_.size()))
                         : std::nullopt;
   if (!name)
-    return damaged(
-        fmt::format("invalid etcd key {}: expected a journal chunk (FILE/OFFSET)", chunk.key));
+    return damaged(fmt::format("invalid etcd key {}: expected a journal chunk (FILE/OFFSET)",
+                               protocol::escaped(chunk.key.substr(0, 200))));
   if (name->file != name_) {
     VXS_TRY(close());
     VXS_TRY(open(name->file));

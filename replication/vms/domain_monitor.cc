@@ -16,6 +16,7 @@
 
 #include "daemon/client/query/open_store.hh"
 #include "daemon/client/status.hh"
+#include "replication/vms/disk_identity.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
 
@@ -40,6 +41,9 @@ constexpr std::chrono::seconds kVersionInterval{60};
 /// restarting replies sooner.
 constexpr std::chrono::seconds kReplyTimeout{5};
 constexpr std::size_t kMaxValueBytes = 128;
+constexpr std::size_t kMaxDisks = 64;
+/// Limits the time spent on watch events per update, so that a guest cannot delay it indefinitely.
+constexpr std::chrono::seconds kMaxEventTime{1};
 constexpr const char* kDomainsPath = "/local/domain";
 /// Token of the @introduceDomain and @releaseDomain watches. The other watches use the domid.
 constexpr const char* kDomainListToken = "all";
@@ -89,7 +93,8 @@ class Connection {
     constexpr int kTimeoutMs = std::chrono::milliseconds(kProbeInterval).count();
     const bool has_events = ::poll(&events, 1, kTimeoutMs) > 0;
     shared_.record_request();
-    while (has_events && handle_event(xs_check_watch(handle_.get()))) {
+    const auto deadline = Clock::now() + kMaxEventTime;
+    while (has_events && Clock::now() < deadline && handle_event(xs_check_watch(handle_.get()))) {
     }
     const bool has_changed = is_list_stale_ || !changed_domids_.empty();
     if (std::exchange(is_list_stale_, false)) refresh_domain_list();
@@ -111,6 +116,10 @@ class Connection {
  private:
   static std::string node_path(std::uint32_t domid, const std::string& node) {
     return fmt::format("{}/{}/{}", kDomainsPath, domid, node);
+  }
+
+  static std::string libxl_devices(std::uint32_t domid) {
+    return fmt::format("/libxl/{}/device", domid);
   }
 
   bool ensure_watching() {
@@ -140,12 +149,9 @@ class Connection {
 
   /// Adds new domains to `domains_`, removes destroyed ones, and updates their watches.
   void refresh_domain_list() {
-    unsigned int count = 0;
-    const client::MallocPtr<char*> names(
-        xs_directory(handle_.get(), XBT_NULL, kDomainsPath, &count));
     std::set<std::uint32_t> introduced;
-    for (unsigned int i = 0; names && i < count; ++i) {
-      const auto domid = parse_integer<std::uint32_t>(names.get()[i]);
+    for (const std::string& name : list(kDomainsPath)) {
+      const auto domid = parse_integer<std::uint32_t>(name);
       if (domid && *domid != 0 && xs_is_domain_introduced(handle_.get(), *domid)) {
         introduced.insert(*domid);
       }
@@ -167,6 +173,9 @@ class Connection {
     const std::string token = std::to_string(domid);
     // Watch `vm` too: xenopsd changes the UUID of a running domain during migration.
     operation(handle_.get(), node_path(domid, "vm").c_str(), token.c_str());
+    // libxl adds a disk in one transaction, and the hotplug script later updates the backend.
+    operation(handle_.get(), libxl_devices(domid).c_str(), token.c_str());
+    operation(handle_.get(), node_path(0, "backend/vbd/" + token).c_str(), token.c_str());
     for (const std::string& node : nodes_) {
       operation(handle_.get(), node_path(domid, node).c_str(), token.c_str());
     }
@@ -181,6 +190,40 @@ class Connection {
         domain.second.nodes[node] = *std::move(value);
       }
     }
+    // A stub domain has the disks and the name of the VM that it serves.
+    const bool is_stub = read(node_path(domain.first, "target")).has_value();
+    // XAPI identifies VMs by UUID only, and allows several to have the same name.
+    domain.second.has_unique_name =
+        !is_stub && !read(fmt::format("/xenops/domain/{}", domain.first));
+    if (!is_stub) domain.second.disks = read_disks(domain.first);
+  }
+  /// Returns the identities of a domain's writable disks. libxl keeps a copy of each backend's
+  /// nodes under /libxl, which neither the guest nor a driver domain can access.
+  std::vector<std::string> read_disks(std::uint32_t domid) {
+    std::set<std::string> disks;
+    for (const char* const kind : {"/vbd", "/virtio_disk"}) {
+      const std::string directory = libxl_devices(domid) + kind;
+      for (const std::string& id : list(directory)) {
+        const std::string device = fmt::format("{}/{}/", directory, id);
+        if (disks.size() == kMaxDisks || read(device + "mode") != "w") continue;
+        const std::string backend = read(device + "backend").value_or("");
+        DiskNodes disk{.params = read(device + "params").value_or(""),
+                       .is_in_driver_domain = !backend.starts_with(node_path(0, ""))};
+        if (backend.starts_with(node_path(0, "backend/vbd/"))) {
+          disk.physical_device = read(backend + "/physical-device").value_or("");
+          if (disk.physical_device.empty()) continue;  // the hotplug script has not attached it
+        }
+        if (auto identity = disk_identity(disk)) disks.insert(*std::move(identity));
+      }
+    }
+    return {disks.begin(), disks.end()};
+  }
+  std::vector<std::string> list(const std::string& path) {
+    unsigned int count = 0;
+    const client::MallocPtr<char*> names(
+        xs_directory(handle_.get(), XBT_NULL, path.c_str(), &count));
+    if (!names) return {};
+    return {names.get(), names.get() + count};
   }
   /// See DomainNodes::vm. During a migration, xenopsd gives both domains a temporary UUID, and
   /// marks the source with `origin-uuid` and the destination with `final-uuid` (its VM.rename).

@@ -4,7 +4,9 @@
 #include <fnmatch.h>
 
 #include <algorithm>
+#include <limits>
 #include <map>
+#include <unordered_map>
 
 namespace vxs::replication {
 namespace {
@@ -16,26 +18,69 @@ bool is_migrating(const VmEntry& vm) {
   return name.ends_with("--incoming") || name.ends_with("--migratedaway");
 }
 
+/// Returns how long the VM has been on its host, including reboots, which the guest controls.
+std::int64_t seconds_on_host(const FleetStore& host, const VmEntry& vm) {
+  // Prefer the host's own clock, so that clock skew does not matter.
+  const auto last_seen = host.leader ? parse_timestamp(host.leader->time) : std::nullopt;
+  const auto since = parse_timestamp(vm.first_since.empty() ? vm.since : vm.first_since);
+  return since ? last_seen.value_or(host.read_at) - *since : 0;
+}
+
+using Instances = std::vector<DuplicateVm::Instance>;
+using InstanceIndex = std::unordered_map<std::string, Instances>;
+
+void add_instance(Instances& instances, DuplicateVm::Instance instance) {
+  if (instances.empty() || instances.back() != instance) instances.push_back(instance);
+}
+
 }  // namespace
 
-std::vector<DuplicateVm> find_duplicate_vms(const std::vector<FleetHost>& hosts) {
-  std::map<std::string, DuplicateVm> by_uuid;
-  for (const FleetHost& host : hosts) {
-    if (!host.is_reachable()) continue;
+std::optional<std::int64_t> FleetStore::heartbeat_age() const {
+  const auto last_seen = leader ? parse_timestamp(leader->time) : std::nullopt;
+  if (!last_seen) return std::nullopt;
+  return std::max<std::int64_t>(read_at - *last_seen, 0);
+}
+
+bool FleetStore::is_reachable() const {
+  const auto age = heartbeat_age();
+  return age && *age <= kUnreachableAfterSeconds;
+}
+
+std::vector<DuplicateVm> find_duplicate_vms(const std::vector<FleetStore>& hosts) {
+  InstanceIndex by_uuid, by_name, by_disk;
+  for (const FleetStore& host : hosts) {
+    if (host.heartbeat_age().value_or(0) > kUnreachableAfterSeconds) continue;
+    const std::string pool = host.name.substr(0, host.name.find('/') + 1);
     for (const VmEntry& vm : host.vms) {
-      // Both timestamps come from the same host, so clock skew between hosts does not matter.
-      const auto last_seen = parse_timestamp(host.last_seen), since = parse_timestamp(vm.since);
-      const std::int64_t age = last_seen && since ? *last_seen - *since : 0;
-      if (age <= kMigrationSeconds || is_migrating(vm)) continue;
-      DuplicateVm& duplicate =
-          by_uuid.try_emplace(vm.uuid, DuplicateVm{vm.uuid, vm.name(), {}, age}).first->second;
-      duplicate.hosts.push_back(host.store);
-      duplicate.seconds = std::min(duplicate.seconds, age);
+      if (seconds_on_host(host, vm) <= kMigrationSeconds || is_migrating(vm)) continue;
+      add_instance(by_uuid[vm.uuid], {&host, &vm});
+      if (vm.has_unique_name && !vm.name().empty())
+        add_instance(by_name[pool + vm.name()], {&host, &vm});
+      for (const std::string& disk : vm.disks) {
+        // A path has no meaning outside its pool.
+        add_instance(by_disk[disk.starts_with("path:") ? pool + disk : disk], {&host, &vm});
+      }
     }
   }
+  std::map<Instances, DuplicateVm> duplicates;
+  const auto collect = [&duplicates](const InstanceIndex& index, const auto& add_evidence) {
+    for (const auto& [key, instances] : index) {
+      // The instances are in the order of their hosts.
+      if (instances.front().host != instances.back().host) add_evidence(duplicates[instances], key);
+    }
+  };
+  collect(by_uuid, [](DuplicateVm& found, const std::string&) { found.has_same_uuid = true; });
+  collect(by_name, [](DuplicateVm& found, const std::string&) { found.has_same_name = true; });
+  collect(by_disk,
+          [](DuplicateVm& found, const std::string& disk) { found.disks.push_back(disk); });
   std::vector<DuplicateVm> result;
-  for (auto& [uuid, duplicate] : by_uuid) {
-    if (duplicate.hosts.size() > 1) result.push_back(std::move(duplicate));
+  for (auto& [instances, duplicate] : duplicates) {
+    duplicate.instances = instances;
+    std::ranges::sort(duplicate.disks);
+    duplicate.seconds = std::numeric_limits<std::int64_t>::max();
+    for (const auto& [host, vm] : instances)
+      duplicate.seconds = std::min(duplicate.seconds, seconds_on_host(*host, *vm));
+    result.push_back(std::move(duplicate));
   }
   return result;
 }

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/leader/leader_key.hh"
 #include "replication/vms/vm_entry.hh"
 
 namespace vxs::replication {
@@ -16,30 +17,45 @@ namespace vxs::replication {
 /// heartbeat is one or two seconds old.
 inline constexpr std::int64_t kUnreachableAfterSeconds = 10;
 
-struct FleetHost {
-  std::string store;                    ///< name of the host's store, which is also the host's name
-  std::int64_t seconds_since_seen = 0;  ///< age of the last heartbeat
-  std::string last_seen;                ///< time of the last heartbeat, by the host's clock
+/// A store in etcd: a host's mirror with its VMs, or an HA store.
+struct FleetStore {
+  std::string name;                 ///< "host-a", or "paris/host-a" if the pool has a name
+  std::optional<LeaderKey> leader;  ///< unset only if there is an `error`
   std::vector<VmEntry> vms;
-  /// See XenstoreStatus::unreachable_since. If set, `vms` has not been updated since that time.
-  std::string xenstore_unreachable_since{};
+  /// If XenstoreStatus::unreachable_since is set, `vms` has not been updated since that time.
+  XenstoreStatus xenstore{};
+  /// If not empty, the store is unreadable for this reason, and `vms` may be incomplete. Printable.
+  std::string error{};
+  /// The local time, in seconds since the Unix epoch, against which the heartbeat is judged.
+  std::int64_t read_at = 0;
 
-  [[nodiscard]] bool is_reachable() const noexcept {
-    return seconds_since_seen <= kUnreachableAfterSeconds;
-  }
+  /// Returns the age of the last heartbeat in seconds, or nullopt if its time is not known. The age
+  /// is approximate, because it compares the clocks of two hosts.
+  [[nodiscard]] std::optional<std::int64_t> heartbeat_age() const;
+  /// Returns whether the last heartbeat is known to be recent.
+  [[nodiscard]] bool is_reachable() const;
 };
 
 /// A VM that is running on more than one host, which can corrupt its disks.
 struct DuplicateVm {
-  std::string uuid, name;
-  std::vector<std::string> hosts;
+  struct Instance {
+    const FleetStore* host;
+    const VmEntry* vm;
+    friend auto operator<=>(const Instance&, const Instance&) = default;
+  };
+  std::vector<Instance> instances;
+  // The properties that all instances share. There is at least one.
+  bool has_same_uuid = false, has_same_name = false;
+  std::vector<std::string> disks{};
   std::int64_t seconds = 0;  ///< how long all instances have been running together
 };
-/// Finds the VM UUIDs that have been running on several reachable hosts for more than a minute. A
-/// migrating VM is not reported: libxl introduces the new domain only after its memory has been
-/// transferred, and during the final steps `xl` names the two domains NAME--incoming and
-/// NAME--migratedaway.
-[[nodiscard]] std::vector<DuplicateVm> find_duplicate_vms(const std::vector<FleetHost>& hosts);
+/// Finds the VMs that have been running on several hosts for more than a minute with the same UUID,
+/// the same writable disk or, within a pool, the same name. The results point into `hosts`.
+///
+/// Hosts with an old heartbeat are ignored, but hosts with an unreadable one are not. A migrating
+/// VM is not reported: libxl introduces the new domain only after its memory has been transferred,
+/// and during the final steps `xl` names the two domains NAME--incoming and NAME--migratedaway.
+[[nodiscard]] std::vector<DuplicateVm> find_duplicate_vms(const std::vector<FleetStore>& hosts);
 
 /// Formats a duration as "12 s", "3 min", "5 h" or "2 days".
 [[nodiscard]] std::string format_age(std::int64_t seconds);

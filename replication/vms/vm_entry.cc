@@ -15,8 +15,12 @@ constexpr std::size_t kMaxLastBootBytes = 512 * 1024;
 
 json vm_to_object(const VmEntry& vm) {
   json object(vm.nodes);
-  object["domid"] = vm.domid;  // these two fields override nodes of the same name in `vm-keys`
+  object["domid"] = vm.domid;  // these fields override nodes of the same name in `vm-keys`
   object["since"] = vm.since;
+  object.erase("first-since");
+  if (!vm.first_since.empty()) object["first-since"] = vm.first_since;
+  if (!vm.disks.empty()) object["disks"] = vm.disks;
+  if (!vm.has_unique_name) object["unique-name"] = false;
   return object;
 }
 
@@ -32,6 +36,14 @@ std::optional<VmEntry> vm_from_object(std::string_view uuid, const json& object)
       vm.domid = value.get<std::uint32_t>();
     } else if (key == "since" && value.is_string()) {
       vm.since = value.get<std::string>();
+    } else if (key == "first-since" && value.is_string()) {
+      vm.first_since = value.get<std::string>();
+    } else if (key == "unique-name" && value.is_boolean()) {
+      vm.has_unique_name = value.get<bool>();
+    } else if (key == "disks" && value.is_array()) {
+      for (const json& disk : value) {
+        if (disk.is_string()) vm.disks.push_back(disk.get<std::string>());
+      }
     } else if (value.is_string()) {
       vm.nodes[key] = value.get<std::string>();
     }
@@ -86,13 +98,15 @@ std::string xenstore_status_to_json(const XenstoreStatus& status) {
   return serialise({{"version", status.version}, {"unreachable-since", status.unreachable_since}});
 }
 
-XenstoreStatus parse_xenstore_status(std::string_view text) {
+std::optional<XenstoreStatus> parse_xenstore_status(std::string_view text) {
   const json object = parse(text);
+  if (!object.is_object()) return std::nullopt;
   const auto get_string = [&](const char* key) {
-    const auto found = object.is_object() ? object.find(key) : object.end();
+    const auto found = object.find(key);
     return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
   };
-  return {.version = get_string("version"), .unreachable_since = get_string("unreachable-since")};
+  return XenstoreStatus{.version = get_string("version"),
+                        .unreachable_since = get_string("unreachable-since")};
 }
 
 std::string last_boot_to_json(const LastBoot& last_boot) {

@@ -20,6 +20,13 @@ struct VmEntry {
   /// Values of selected nodes, such as `name`, keyed by their path relative to
   /// `/local/domain/<domid>`. Guests can control the values, so escape them before printing.
   std::map<std::string, std::string> nodes;
+  /// The disk_identity() of each writable disk, sorted.
+  std::vector<std::string> disks{};
+  /// Whether the name identifies the VM within its pool, so that a second VM with this name is a
+  /// duplicate.
+  bool has_unique_name = true;
+  /// If the VM has rebooted on this host: `since` of its first domain. Empty otherwise.
+  std::string first_since{};
 
   [[nodiscard]] std::string name() const;
   friend bool operator==(const VmEntry&, const VmEntry&) = default;
@@ -51,10 +58,12 @@ struct XenstoreStatus {
 };
 inline constexpr std::string_view kXenstoreKey = "xenstore";
 [[nodiscard]] std::string xenstore_status_to_json(const XenstoreStatus& status);
-/// Fields that are missing or have the wrong type are left empty.
-[[nodiscard]] XenstoreStatus parse_xenstore_status(std::string_view json);
+/// Returns nullopt if `json` is not a JSON object. Missing and invalid fields are left empty.
+[[nodiscard]] std::optional<XenstoreStatus> parse_xenstore_status(std::string_view json);
 
-/// The VMs that were running before the host last booted, stored in `/vxs/vm/<store>/last-boot`.
+inline constexpr std::string_view kLastBootKey = "last-boot";
+/// The last non-empty VM list from before the host's current boot, stored in
+/// `/vxs/vm/<store>/last-boot`.
 struct LastBoot {
   std::string boot_id;  ///< the host's current boot ID
   std::vector<VmEntry> vms;

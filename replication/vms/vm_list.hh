@@ -20,6 +20,8 @@ struct DomainNodes {
   /// Empty if the VM has migrated out of the domain.
   std::string vm;
   std::map<std::string, std::string> nodes;  ///< see VmEntry::nodes
+  std::vector<std::string> disks{};          ///< see VmEntry::disks
+  bool has_unique_name = true;               ///< see VmEntry::has_unique_name
 };
 /// Maps domids to their nodes.
 using Domains = std::map<std::uint32_t, DomainNodes>;
@@ -27,13 +29,18 @@ using Domains = std::map<std::uint32_t, DomainNodes>;
 class VmList {
  public:
   /// `boot_id` must change each time the host boots.
-  VmList(std::string_view store, std::string boot_id);
+  ///
+  /// `budget`, if given, must outlive this object. Once half of it is used, the values that guests
+  /// can write are no longer updated, which leaves the other half for VMs that start, stop or
+  /// change.
+  VmList(std::string_view store, std::string boot_id, ByteBudget* budget = nullptr);
 
   /// Returns the prefix of all keys in this list.
   [[nodiscard]] const std::string& prefix() const noexcept { return prefix_; }
 
   /// Loads the keys that etcd currently has under prefix(). Call this first, and again whenever
-  /// etcd may have lost keys. VMs from an earlier boot are moved to the `last-boot` key.
+  /// etcd may have lost keys. VMs from an earlier boot, if any, replace those in the `last-boot`
+  /// key.
   void load(const std::vector<KeyValue>& keys);
   /// Sets the current domains of this host. Domains without a valid `vm` node are ignored.
   /// `timestamp` becomes VmEntry::since of each new VM.
@@ -47,9 +54,26 @@ class VmList {
   [[nodiscard]] Batch next();
 
  private:
+  struct Value {
+    std::string full;
+    std::string essential;     ///< without the values that guests can write
+    std::uint64_t serial = 0;  ///< in `in_etcd_`: increases with each put
+  };
+  /// A VM that has left the list, and may be rebooting.
+  struct Departure {
+    std::int64_t time = 0;
+    std::string first_since;
+  };
+  [[nodiscard]] static Value to_value(VmEntry vm);
+  [[nodiscard]] bool add_puts(Batch& batch);
+  void add_deletes(Batch& batch);
+
   const std::string prefix_, boot_id_;
-  std::map<std::string, std::string> desired_, in_etcd_;  ///< key to value
-  std::map<std::string, VmEntry> vms_;                    ///< keyed by UUID
+  ByteBudget* const budget_;
+  std::map<std::string, Value> desired_, in_etcd_;  ///< keyed by etcd key
+  std::map<std::string, VmEntry> vms_;              ///< keyed by UUID
+  std::map<std::string, Departure> departures_;     ///< keyed by UUID
+  std::uint64_t last_serial_ = 0;
   bool has_domains_ = false;
 };
 

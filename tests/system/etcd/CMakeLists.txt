@@ -9,6 +9,7 @@ vxs_test(replication_system_test
     archive_test.cc
     client_test.cc
     etcd_cluster.cc
+    fleet_faults_test.cc
     fleet_test.cc
     fleet_vms_test.cc
     ha_host.cc

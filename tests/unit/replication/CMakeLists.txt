@@ -1,5 +1,7 @@
 vxs_test(replication_test
   SOURCES
+    byte_budget_test.cc
+    disk_identity_test.cc
     journal_mirror_test.cc
     leader_test.cc
     vm_list_test.cc

@@ -81,7 +81,7 @@ TEST_F(VmListTest, RestartResetsStartTimeAndNonVmDomainsAreIgnored) {
   list_.update({{5, web(1)}, {7, web(1)}, {8, {.vm = "/vm/x", .nodes = {}}}, {9, {}}}, "t2");
   list_.update({{7, web(1)}}, "t3");
   commit(list_);
-  EXPECT_EQ(value(uuid(1)), json("web", 7, "t2"));
+  EXPECT_EQ(value(uuid(1)), R"({"domid":7,"first-since":"t1","name":"web","since":"t2"})");
   EXPECT_THAT(etcd_, SizeIs(2));
 }
 
@@ -118,13 +118,39 @@ TEST_F(VmListTest, RebootMovesPreviousVmsToLastBootKey) {
   third.update({{1, web(2, "db")}}, "t5");
   commit(third);
   EXPECT_EQ(value("last-boot"), list);
-  // A boot during which no VM ran is recorded as an empty list.
-  third.update({}, "t6");
-  commit(third);
-  VmList fourth("a", "boot3");
-  fourth.load(keys());
-  commit(fourth);
-  EXPECT_THAT(parse_last_boot(value("last-boot"))->vms, IsEmpty());
+}
+
+TEST_F(VmListTest, RepeatedRebootsKeepLastNonEmptyList) {
+  const auto boot = [this](const std::string& id, const Domains& domains) {
+    VmList list("a", id);
+    list.load(keys());
+    list.update(domains, "t");
+    commit(list);
+    std::vector<std::string> names;
+    const LastBoot last_boot = parse_last_boot(value("last-boot")).value();
+    for (const VmEntry& vm : last_boot.vms) names.push_back(vm.name());
+    return names;
+  };
+  EXPECT_THAT(boot("1", {{5, web(1)}, {6, web(2, "db")}}), IsEmpty());
+  EXPECT_THAT(boot("2", {}), ElementsAre("web", "db"));
+  EXPECT_THAT(boot("3", {}), ElementsAre("web", "db"));
+  EXPECT_THAT(boot("4", {{1, web(3, "mail")}}), ElementsAre("web", "db"));
+  EXPECT_THAT(boot("5", {}), ElementsAre("mail"));
+}
+
+TEST_F(VmListTest, RebootingGuestKeepsFirstStartTime) {
+  list_.load({});
+  const auto first_since = [this](const Domains& domains, std::int64_t time) {
+    list_.update(domains, format_timestamp(time));
+    commit(list_);
+    return parse_vm(uuid(1), value(uuid(1))).value_or(VmEntry{}).first_since;
+  };
+  EXPECT_EQ(first_since({{5, web(1)}}, 0), "");
+  EXPECT_EQ(first_since({{6, web(1)}}, 50), format_timestamp(0));
+  first_since({}, 100);
+  EXPECT_EQ(first_since({{7, web(1)}}, 105), format_timestamp(0));
+  first_since({}, 150);
+  EXPECT_EQ(first_since({{8, web(1)}}, 200), "");
 }
 
 TEST_F(VmListTest, PublishesXenstoreStatusOnlyWhenChanged) {
@@ -140,7 +166,7 @@ TEST_F(VmListTest, PublishesXenstoreStatusOnlyWhenChanged) {
   restarted.update(XenstoreStatus{});
   EXPECT_EQ(commit(restarted), 1);
   EXPECT_EQ(parse_xenstore_status(value("xenstore")), XenstoreStatus{});
-  EXPECT_EQ(parse_xenstore_status("[7]"), XenstoreStatus{});
+  EXPECT_EQ(parse_xenstore_status("[7]"), std::nullopt);
 }
 
 TEST_F(VmListTest, RepublishesInBatchesAfterEtcdIsWiped) {
@@ -187,11 +213,13 @@ TEST_F(VmListTest, EscapesGuestValuesAndLimitsLastBootSize) {
   EXPECT_GT(parse_last_boot(text)->vms.size(), 2'000u);
 }
 
-FleetHost host(std::string name, std::int64_t heartbeat_age, std::vector<VmEntry> vms) {
-  return {.store = std::move(name),
-          .seconds_since_seen = heartbeat_age,
-          .last_seen = "2026-12-20T11:10:00Z",
-          .vms = std::move(vms)};
+FleetStore host(std::string name, std::int64_t heartbeat_age, std::vector<VmEntry> vms) {
+  LeaderKey leader;
+  leader.time = "2026-12-20T11:10:00Z";
+  return {.name = std::move(name),
+          .leader = leader,
+          .vms = std::move(vms),
+          .read_at = parse_timestamp(leader.time).value() + heartbeat_age};
 }
 VmEntry vm(int number, std::string name, std::string since) {
   return {.uuid = uuid(number), .domid = 5, .since = std::move(since), .nodes = {{"name", name}}};
@@ -200,13 +228,17 @@ VmEntry vm(int number, std::string name, std::string since) {
 TEST(FleetVms, FindsDuplicateOnReachableHostsUnlessMigrating) {
   const VmEntry old = vm(1, "web", "2026-12-20T11:00:00Z");
   const VmEntry other = vm(1, "web", "2026-12-20T11:08:00Z");
-  const auto duplicates = find_duplicate_vms(
-      {host("a", 1, {old, vm(2, "db", old.since)}), host("b", 2, {other}), host("c", 3, {})});
+  const std::vector<FleetStore> hosts{host("a", 1, {old, vm(2, "db", old.since)}),
+                                      host("b", 2, {other}), host("c", 3, {})};
+  const auto duplicates = find_duplicate_vms(hosts);
   ASSERT_THAT(duplicates, SizeIs(1));
-  EXPECT_EQ(duplicates[0].uuid, uuid(1));
-  EXPECT_THAT(duplicates[0].hosts, ElementsAre("a", "b"));
+  EXPECT_TRUE(duplicates[0].has_same_uuid);
+  ASSERT_THAT(duplicates[0].instances, SizeIs(2));
+  EXPECT_EQ(duplicates[0].instances[0].vm->uuid, uuid(1));
+  EXPECT_EQ(duplicates[0].instances[0].host->name, "a");
+  EXPECT_EQ(duplicates[0].instances[1].host->name, "b");
   EXPECT_EQ(duplicates[0].seconds, 120);
-  const auto has_no_duplicates = [&](const FleetHost& second) {
+  const auto has_no_duplicates = [&](const FleetStore& second) {
     return find_duplicate_vms({host("a", 1, {old}), second}).empty();
   };
   EXPECT_TRUE(has_no_duplicates(host("b", 60, {other})));  // host b is unreachable
@@ -214,6 +246,32 @@ TEST(FleetVms, FindsDuplicateOnReachableHostsUnlessMigrating) {
   EXPECT_TRUE(has_no_duplicates(host("b", 1, {vm(1, "web--incoming", other.since)})));
   EXPECT_TRUE(has_no_duplicates(host("b", 1, {vm(1, "web--migratedaway", other.since)})));
   EXPECT_FALSE(has_no_duplicates(host("b", 1, {other})));
+}
+
+TEST(FleetVms, FindsDuplicateByNameOrDisk) {
+  const auto with_disk = [](int number, const std::string& name, const std::string& disk) {
+    VmEntry entry = vm(number, name, "2026-12-20T11:00:00Z");
+    entry.disks = {disk};
+    return entry;
+  };
+  const VmEntry web = with_disk(1, "web", "dm:1");
+  const auto count = [&web](const std::string& second_host, const VmEntry& second) {
+    return find_duplicate_vms({host("paris/a", 1, {web}), host(second_host, 1, {second})}).size();
+  };
+  EXPECT_EQ(count("paris/b", with_disk(2, "web", "dm:1")), 1u);
+  EXPECT_EQ(count("paris/b", with_disk(2, "web", "dm:2")), 1u);
+  EXPECT_EQ(count("paris/b", with_disk(2, "db", "dm:1")), 1u);
+  EXPECT_EQ(count("paris/b", with_disk(2, "db", "dm:2")), 0u);
+  EXPECT_EQ(count("paris/b", with_disk(1, "web--incoming", "dm:1")), 0u);
+  EXPECT_EQ(count("rome/b", with_disk(2, "web", "dm:2")), 0u);
+  EXPECT_EQ(count("rome/b", with_disk(2, "web", "dm:1")), 1u);
+  // Xen's block script already checks the disks within one host.
+  EXPECT_THAT(find_duplicate_vms({host("a", 1, {web, with_disk(2, "db", "dm:1")})}), IsEmpty());
+  // A guest cannot hide by rebooting more than once a minute.
+  VmEntry rebooted = vm(2, "web", "2026-12-20T11:09:55Z");
+  EXPECT_EQ(count("paris/b", rebooted), 0u);
+  rebooted.first_since = web.since;
+  EXPECT_EQ(count("paris/b", rebooted), 1u);
 }
 
 TEST(FleetVms, PatternMatchesNameOrUuid) {
