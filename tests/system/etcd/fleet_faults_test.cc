@@ -140,8 +140,18 @@ TEST_F(FleetFaults, GuestCannotFillEtcdThroughJournal) {
   ASSERT_TRUE(support::eventually([&] { return open("/local/domain/1/name").out == "tenant\n"; }))
       << output("host-a");
   support::FakeGuest guest(machine.machine(), 1);
-  for (int i = 0; i < 20'000; ++i) {  // five times the budget
+  const auto leader_key = [&] {
+    const auto page = client_->read({.from = replication::leader_key_name("host-a")});
+    return replication::parse_leader_key(page.value().keys.at(0).value).value();
+  };
+  for (int i = 1; i <= 20'000; ++i) {  // five times the budget
     ASSERT_EQ(support::write(guest, "data", fmt::format("{:<2000}", i)), "");
+    if (i % 250 != 0) continue;
+    // Let the mirror keep up, so that it spends its budget instead of skipping at once.
+    ASSERT_TRUE(support::eventually([&] {
+      const replication::LeaderKey key = leader_key();
+      return key.is_throttled || key.seq >= static_cast<Seq>(i);
+    }));
   }
   EXPECT_TRUE(support::eventually([&] {
     return output("host-a").find("the journal exceeds its etcd budget") != std::string::npos &&
@@ -157,10 +167,6 @@ TEST_F(FleetFaults, GuestCannotFillEtcdThroughJournal) {
   // A throttled mirror stops cleanly, and its successor does not start with a new budget.
   mirror.signal(SIGTERM);
   EXPECT_EQ(mirror.wait(support::kDefaultTimeout), 0) << output("host-a");
-  const auto leader_key = [&] {
-    const auto page = client_->read({.from = replication::leader_key_name("host-a")});
-    return replication::parse_leader_key(page.value().keys.at(0).value).value();
-  };
   const replication::LeaderKey stopped = leader_key();
   EXPECT_EQ(stopped.state, replication::LeaderKey::State::kStopped);
   mirror = start_mirror("host-a", host.socket_path(), options);
@@ -170,7 +176,9 @@ TEST_F(FleetFaults, GuestCannotFillEtcdThroughJournal) {
   }));
   EXPECT_GE(leader_key().journal_bytes, stopped.journal_bytes);
   const std::uint64_t size = database_size();
-  std::printf("etcd's database: %s bytes\n", std::to_string(size).c_str());
+  fmt::print("etcd has {} bytes, and {} are accounted for\n", size,
+             stopped.journal_bytes + stopped.vm_bytes);
+  EXPECT_GT(size, 2u << 20);
   EXPECT_LE(size, 8u << 20);
 }
 
