@@ -116,7 +116,7 @@ void Leader::on_reply(Time sent_at, Time now, const Result<Page>& page) {
   if (phase_ == Phase::kFencing) return evaluate_fence_report(sent_at, now, *page);
   if (phase_ == Phase::kRestoring) return add_journal_page(now, *page);
   if (phase_ == Phase::kListing) {
-    mirror_.emplace(env_, options_.journal_dir, journal_prefix_);
+    mirror_.emplace(env_, options_.journal_dir, journal_prefix_, options_.budget);
     if (const auto resumed = mirror_->resume_from(page->keys); !resumed)
       return fail(now, resumed.error().message);
     phase_ = Phase::kActive;
@@ -393,7 +393,8 @@ void Leader::load_journal(Time now) {
     restorer_.emplace(env_, options_.journal_dir + ".new", journal_prefix_);
     phase_ = Phase::kRestoring;
   } else {
-    if (!options_.journal_dir.empty()) mirror_.emplace(env_, options_.journal_dir, journal_prefix_);
+    if (!options_.journal_dir.empty())
+      mirror_.emplace(env_, options_.journal_dir, journal_prefix_, options_.budget);
     phase_ = Phase::kActive;
   }
 }
@@ -476,7 +477,7 @@ void Leader::add_journal_page(Time now, const Page& page) {
 
 void Leader::on_installed() {
   last_written_.reset();
-  mirror_.emplace(env_, options_.journal_dir, journal_prefix_);
+  mirror_.emplace(env_, options_.journal_dir, journal_prefix_, options_.budget);
   mirror_->resume_from(restorer_->result().extents);
   phase_ = Phase::kActive;
 }
@@ -512,7 +513,7 @@ Action Leader::replicate(Time now, const std::string& timestamp) {
   progress_at_ = now;
   if (batch->empty() && !heartbeat_due) {
     next_scan_ = next_heartbeat();
-    caught_up_at_ = now;
+    if (!batch->is_postponed || !caught_up_at_) caught_up_at_ = now;
     return Wait{next_heartbeat(), {}};
   }
   return prepare_commit(timestamp, *std::move(batch));
@@ -533,6 +534,11 @@ Action Leader::prepare_commit(const std::string& timestamp, std::optional<Batch>
   ++pending_key_.heartbeat;
   pending_key_.state = desired_state();
   if (fence_step_ == FenceStep::kDone) pending_key_.fence.clear();
+  if (const MirrorBudget* const budget = options_.budget) {
+    pending_key_.journal_bytes = budget->journal.used();
+    pending_key_.vm_bytes = budget->vms.used();
+    pending_key_.is_throttled = budget->is_throttled();
+  }
   has_batch_ = batch.has_value();
   has_all_records_ = batch && batch->has_all_records;
   if (batch) {
@@ -541,7 +547,7 @@ Action Leader::prepare_commit(const std::string& timestamp, std::optional<Batch>
     pending_key_.seq = std::max(pending_key_.seq, batch->seq);
     const bool must_continue = confirmed_key_.state == State::kUploading
                                    ? !batch->is_complete
-                                   : resigning_ && !batch->has_all_records;
+                                   : resigning_ && !batch->has_all_records && !batch->is_postponed;
     if (must_continue) pending_key_.state = confirmed_key_.state;
   } else if (has_queued_changes()) {
     // Do not resign yet: the journal's last records may still have to be uploaded.

@@ -64,6 +64,8 @@ struct LeaderOptions {
   /// For kServe: a new leader fences its predecessor unless that host reports within this time that
   /// it has stepped down. Unset to disable fencing.
   std::optional<Time> fence_delay{};
+  /// For kMirror: limits the journal in etcd. The caller owns it and advances its time.
+  MirrorBudget* budget = nullptr;
 };
 
 /// Permits the daemon to send replies that depend on records up to `seq`, until `expiry`.
