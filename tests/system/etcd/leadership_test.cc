@@ -121,7 +121,7 @@ class Leadership : public testing::Test {
     for (std::size_t i = 0; i < members; ++i) {
       run_documented(
           "### Restore a backup",
-          {{"/var/lib/etcd/default", etcd_->option(i, "--data-dir")},
+          {{"/var/lib/etcd/pool", etcd_->option(i, "--data-dir")},
            {"etcd1=https://10.0.0.1:2380,etcd2=https://10.0.0.2:2380,etcd3=https://10.0.0.3:2380",
             etcd_->option(i, "--initial-cluster")},
            {"etcd1", etcd_->option(i, "--name")},
