@@ -1,5 +1,6 @@
 add_subdirectory(etcd)
 add_subdirectory(leader)
+add_subdirectory(locks)
 add_subdirectory(mirror)
 add_subdirectory(vms)
 

@@ -11,6 +11,7 @@ vxs_library(vxs_replication_app
     ha_directories.cc
     leader_marker.cc
     lease_socket.cc
+    lock_command.cc
     mirror_command.cc
     options.cc
     os.cc
@@ -21,7 +22,7 @@ vxs_library(vxs_replication_app
     vm_publisher.cc
   LINK vxs_base vxs_base_json vxs_client vxs_client_query vxs_host_config vxs_host_logging
     vxs_host_process vxs_protocol vxs_replication_etcd vxs_replication_grpc vxs_replication_leader
-    vxs_replication_mirror vxs_replication_vms CLI11::CLI11)
+    vxs_replication_locks vxs_replication_mirror vxs_replication_vms CLI11::CLI11)
 
 vxs_executable(vxenstored-replicate SOURCES main.cc LINK vxs_replication_app)
 set_target_properties(vxenstored-replicate PROPERTIES

@@ -9,6 +9,9 @@
 
 namespace vxs::replication {
 
+/// Does not use etcd, so it needs no Context.
+int run_lock_command(const Options& common, const LockOptions& options);
+
 struct Context {
   const Options& options;
   Etcd& etcd;                      ///< client for the first pool

@@ -15,6 +15,7 @@ int run_command_line(int argc, char** argv) {
     std::fputs(options.error().message.c_str(), options.error().exit_code == 0 ? stdout : stderr);
     return options.error().exit_code;
   }
+  if (options->lock) return run_lock_command(*options, *options->lock);
   const Signals signals;  // must be created before gRPC starts its threads
   std::vector<Pool> pools;
   for (const PoolOptions& pool : options->pools) {

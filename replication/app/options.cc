@@ -13,6 +13,7 @@
 #include "protocol/path.hh"
 #include "replication/app/config_file.hh"
 #include "replication/leader/leader_key.hh"
+#include "replication/vms/vm_entry.hh"
 #include "store/base/numbers.hh"
 #include "store/base/version.hh"
 
@@ -179,6 +180,9 @@ struct ParsedArgs {
   std::int64_t interval_ms = 1000, ttl_ms = 1500;
   ServeOptions serve;
   std::vector<std::string> members;
+  LockOptions lock;
+  // Long enough for a failover, and well below the 40 s that libxl allows a hotplug script.
+  std::int64_t lock_timeout_ms = 15'000;
   ListOptions list;
   VmsOptions vms;
   OpenOptions open;
@@ -332,6 +336,89 @@ void add_fleet(CLI::App& app, ParsedArgs& parsed) {
       ->check(check_range(1, std::numeric_limits<std::uint64_t>::max()));
 }
 
+std::string check_device(const std::string& device) {
+  const bool is_word = std::ranges::all_of(device, [](char c) { return c > ' ' && c != ','; });
+  if (is_word && !device.empty()) return {};
+  return "invalid device '" + device + "': expected a word without commas, such as vbd/7/51712";
+}
+
+void add_lock_attach(CLI::App& lock, LockOptions& options) {
+  Attachment& attachment = options.attachment;
+  CLI::App* attach = lock.add_subcommand("attach", "Lock a disk (used by the hotplug script)");
+  attach->footer(
+      "Examples:\n"
+      "  vxs lock attach /dev/vg0/web1 --device vbd/7/51712 --domid 7 --vm web1 --uuid UUID\n");
+  attach->add_option("PATH", options.path, "Lock this block device or file")->required();
+  attach->add_option("--device", attachment.device, "Hold the lock until DEVICE is detached")
+      ->type_name("DEVICE")
+      ->required()
+      ->check(check_device);
+  attach->add_option("--domid", attachment.domid, "Set the guest's domain ID")
+      ->type_name("DOMID")
+      ->required()
+      ->check(check_range(0, 65'535));
+  attach->add_option("--vm", attachment.vm, "Set the VM's name")->type_name("NAME")->required();
+  attach->add_option("--uuid", attachment.uuid, "Set the VM's UUID")
+      ->type_name("UUID")
+      ->required()
+      ->check([](const std::string& uuid) {
+        return is_uuid(uuid) ? "" : "invalid UUID '" + uuid + "': expected 8-4-4-4-12 hex digits";
+      });
+  attach->add_flag("--receiver", attachment.is_receiver,
+                   "Share the lock with the sender of a migration");
+  attach->add_flag("--override", attachment.override_unavailable,
+                   "Succeed without the lock if the store is unavailable");
+}
+
+void add_lock(CLI::App& app, ParsedArgs& parsed) {
+  LockOptions& options = parsed.lock;
+  CLI::App* lock = app.add_subcommand("lock", "List and release the pool-wide disk locks");
+  lock->require_subcommand(0, 1);
+  lock->footer(
+      "Without a command, lists the locks.\n\n"
+      "Examples:\n"
+      "  vxs lock                 List the locked disks, their VMs and their hosts\n"
+      "  vxs lock release host-a  Fence host-a, so that its VMs can start elsewhere\n");
+  lock->add_flag("--json", options.json, "List one JSON object per line");
+  lock->add_option("--timeout-ms", parsed.lock_timeout_ms,
+                   "Wait this long for the HA store (default: 15000)")
+      ->type_name("MS")
+      ->check(check_range(1, 600'000));
+  lock->add_subcommand("list", "List the locks")->footer("Examples:\n  vxs lock list --json\n");
+  CLI::App* release = lock->add_subcommand("release", "Fence a host, and then release its locks");
+  release->footer("Examples:\n  vxs lock release host-a\n");
+  release->add_option("HOST", options.host, "Release all locks of this host")
+      ->required()
+      ->check(check_name);
+  release->add_flag("--already-fenced", options.already_fenced,
+                    "Do not run the fence command; use only if the host is\n"
+                    "known to be powered off");
+  lock->add_subcommand("sync", "Retry this host's pending releases and locks")
+      ->footer("Examples:\n  vxs lock sync\n");
+  add_lock_attach(*lock, options);
+  CLI::App* detach = lock->add_subcommand("detach", "Unlock a disk (used by the hotplug script)");
+  detach->footer("Examples:\n  vxs lock detach vbd/7/51712\n");
+  detach->add_option("DEVICE", options.attachment.device, "Release the lock of this device")
+      ->required()
+      ->check(check_device);
+  detach->add_flag("--reboot", options.is_rebooting,
+                   "Keep the lock for a minute, for the VM's next domain");
+}
+
+/// Completes the options of the `lock` command, which also uses the keys in [ha-store].
+Result<void> select_lock(const CLI::App& lock, ParsedArgs& parsed) {
+  using Action = LockOptions::Action;
+  LockOptions& options = parsed.options.lock.emplace(parsed.lock);
+  options.store = parsed.serve;
+  options.store.members = VXS_TRY(parse_members(parsed.members, parsed.options.name));
+  options.timeout = std::chrono::milliseconds(parsed.lock_timeout_ms);
+  if (lock.got_subcommand("release")) options.action = Action::kRelease;
+  if (lock.got_subcommand("attach")) options.action = Action::kAttach;
+  if (lock.got_subcommand("detach")) options.action = Action::kDetach;
+  if (lock.got_subcommand("sync")) options.action = Action::kSync;
+  return {};
+}
+
 /// Returns the innermost command that the command line selected.
 const CLI::App& selected_command(const CLI::App& app) {
   const CLI::App* command = &app;
@@ -344,9 +431,10 @@ std::vector<const CLI::App*> defined_subcommands(const CLI::App& command) {
   return command.get_subcommands([](const CLI::App*) { return true; });
 }
 
-/// Returns the command as users type it. The fleet commands are normally run through vxs.
+/// Returns the command as users type it. The fleet and lock commands are run through vxs.
 std::string full_name(const CLI::App& command) {
   if (command.get_name() == "fleet") return "vxs fleet";
+  if (command.get_name() == "lock") return "vxs lock";
   const CLI::App* const parent = command.get_parent();
   return parent == nullptr ? command.get_name() : full_name(*parent) + " " + command.get_name();
 }
@@ -459,6 +547,7 @@ EarlyExit make_early_exit(const CLI::App& app, const CLI::ParseError& error) {
 }
 
 Result<void> select_command(const CLI::App& app, ParsedArgs& parsed) {
+  if (app.got_subcommand("lock")) return select_lock(*app.get_subcommand("lock"), parsed);
   if (app.got_subcommand("mirror")) {
     parsed.mirror.interval = std::chrono::milliseconds(parsed.interval_ms);
     parsed.options.command = parsed.mirror;
@@ -486,6 +575,7 @@ Result<void> select_command(const CLI::App& app, ParsedArgs& parsed) {
 /// has no endpoint.
 Result<void> select_pools(ParsedArgs& parsed, const std::string& config_file) {
   Options& options = parsed.options;
+  if (options.lock) return {};
   const bool queries_all_pools = !std::holds_alternative<MirrorOptions>(options.command) &&
                                  !std::holds_alternative<ServeOptions>(options.command) &&
                                  !std::holds_alternative<BootstrapOptions>(options.command);
@@ -526,6 +616,7 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   add_mirror(app, parsed);
   add_serve(app, parsed);
   add_fleet(app, parsed);
+  add_lock(app, parsed);
   if (argc <= 1) return tl::unexpected(EarlyExit{0, help_text(app, app)});
   const auto config_file = [&app] { return app.get_config_ptr()->as<std::string>(); };
   try {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "replication/grpc/client.hh"
+#include "replication/locks/host_locks.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -62,6 +63,20 @@ struct BootstrapOptions {
   std::optional<std::uint64_t> replace_term;  ///< overwrite an existing store that has this term
 };
 
+/// `lock`: works with the disk locks in the HA store.
+struct LockOptions {
+  enum class Action : std::uint8_t { kList, kRelease, kAttach, kDetach, kSync };
+  Action action = Action::kList;
+  ServeOptions store;  ///< from [ha-store]
+  std::chrono::milliseconds timeout{};
+  bool json = false;
+  std::string host;             ///< for kRelease
+  bool already_fenced = false;  ///< for kRelease
+  std::string path;             ///< for kAttach
+  Attachment attachment;        ///< for kAttach, without `disk`; only `device` for kDetach
+  bool is_rebooting = false;    ///< for kDetach
+};
+
 /// The etcd cluster of one pool of hosts.
 struct PoolOptions {
   std::string name;  ///< empty for the cluster from [replication] or the command line
@@ -75,6 +90,8 @@ struct Options {
   std::string name;  ///< name of this host and of its store
   /// Path of the configuration file. The default file need not exist.
   std::string config;
+  /// Set for the `lock` commands, which use neither `pools` nor `command`.
+  std::optional<LockOptions> lock;
   std::variant<MirrorOptions, ServeOptions, ListOptions, VmsOptions, WatchOptions, OpenOptions,
                BootstrapOptions>
       command;

@@ -12,6 +12,7 @@ install(PROGRAMS systemd/vxenstored-archive tools/packaging/vxenstored-enable
   tools/packaging/vxenstored-disable TYPE SBIN)
 if(TARGET vxenstored-replicate)
   install(TARGETS vxenstored-replicate DESTINATION ${CMAKE_INSTALL_SBINDIR})
+  install(PROGRAMS tools/hotplug/block-pool DESTINATION ${CMAKE_INSTALL_FULL_SYSCONFDIR}/xen/scripts)
 endif()
 # Optional static replacements for the programs above.
 if(TARGET static_programs)

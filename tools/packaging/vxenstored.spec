@@ -62,7 +62,7 @@ Requires: %{name}%{?_isa} = %{version}-%{release}
 Mirrors each host's VM list and, optionally, its vxenstored journal to etcd,
 so that the last changes on a failed host can be inspected from any machine.
 It can also serve a highly available store with automatic failover between
-hosts.
+hosts, and use that store to keep each disk writable on one host only.
 
 %prep
 %autosetup
@@ -112,13 +112,14 @@ fi
 %{_datadir}/zsh/
 %{_datadir}/vxenstored/
 %{_mandir}/man[158]/*
-%exclude %{_prefix}/lib/systemd/system/vxenstored-ha.service
+%exclude %{_prefix}/lib/systemd/system/vxenstored-ha*
 %exclude %{_prefix}/lib/systemd/system/vxenstored-replicate.service
 %exclude %{_mandir}/man8/vxenstored-replicate.8*
 
 %files replicate
 %{_sbindir}/vxenstored-replicate
-%{_prefix}/lib/systemd/system/vxenstored-ha.service
+%config(noreplace) %{_sysconfdir}/xen/scripts/block-pool
+%{_prefix}/lib/systemd/system/vxenstored-ha*
 %{_prefix}/lib/systemd/system/vxenstored-replicate.service
 %{_mandir}/man8/vxenstored-replicate.8*
 

@@ -8,6 +8,7 @@ vxs_test(replication_system_test
   SOURCES
     archive_test.cc
     client_test.cc
+    disk_lock_test.cc
     etcd_cluster.cc
     fleet_test.cc
     fleet_vms_test.cc
@@ -19,5 +20,6 @@ vxs_test(replication_system_test
     roles_test.cc
     tcp_proxy.cc
   LINK vxs_replication_grpc vxs_replication_leader vxs_replication_vms vxs_bench vxs_test_support
+    vxs_replication_locks
   RUNS fakexen other_boot vxenstored vxenstored-replicate vxenstored-supervise vxs
   SHARDS 4)

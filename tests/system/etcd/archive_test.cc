@@ -131,9 +131,10 @@ TEST(ReplicationUnits, PassSystemdVerifyAndUseValidCommands) {
   const TempDir dir;
   std::vector<std::string> verify{"/usr/bin/systemd-analyze", "verify", "--man=no"};
   const std::regex command("ExecStart=/usr/sbin/(vxenstored-[a-z]+)( [a-z]+)?");
-  for (const char* unit : {"vxenstored-archive.service", "vxenstored-archive.timer",
-                           "vxenstored-replicate.service", "vxenstored-ha.service",
-                           "vxenstored-commit-graph.service", "vxenstored-commit-graph.timer"}) {
+  for (const char* unit :
+       {"vxenstored-archive.service", "vxenstored-archive.timer", "vxenstored-replicate.service",
+        "vxenstored-ha.service", "vxenstored-ha-locks.service", "vxenstored-ha-locks.timer",
+        "vxenstored-commit-graph.service", "vxenstored-commit-graph.timer"}) {
     const std::string text = support::contents(required_env("VXS_SOURCE_DIR") + "/systemd/" + unit);
     ASSERT_THAT(text, HasSubstr("Description=")) << unit;
     if (std::smatch match; std::regex_search(text, match, command) && match[2].matched) {

@@ -109,6 +109,24 @@ check_undisturbed() {
   check 'the socket client is still connected' client_is_connected
 }
 
+# ---- Replication ----
+
+# Installs vxenstored-replicate, and starts etcd as test-etcd.service. Requires `# needs: replication`.
+install_replication() {
+  local library known
+  known=$(ldconfig --print-cache)
+  for library in /test/lib/*; do
+    [[ $known == *"${library##*/} "* ]] || mv "$library" /usr/local/lib
+  done
+  ldconfig
+  dpkg --install --force-depends /test/vxenstored-replicate.deb 2>/dev/null
+  mkdir -p /etc/vxenstored
+  mv /test/etcd /usr/local/bin
+  printf '%s\n' '[Service]' Type=notify 'ExecStart=/usr/local/bin/etcd --data-dir /var/lib/test-etcd' \
+    '[Install]' WantedBy=multi-user.target >/etc/systemd/system/test-etcd.service
+  systemctl enable --now test-etcd
+}
+
 # ---- The daemon ----
 
 unit() { systemctl show --value --property "$1" vxenstored; } # PROPERTY

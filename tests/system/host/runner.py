@@ -35,30 +35,34 @@ class Scenario:
     summary: str
     after: str | None  # The scenario whose final state this one starts from.
     steps: list  # Pairs of an action (None for the first step) and the script that follows it.
+    needs: str | None = None  # The name of a set of additional files for /test.
 
     @staticmethod
     def load(path):
         text = path.read_text("utf-8")
         after = re.search(r"^# after: (\S+)$", text, re.MULTILINE)
+        needs = re.search(r"^# needs: (\S+)$", text, re.MULTILINE)
         parts = [None, *re.split(r"^#: (.*)$", text, flags=re.MULTILINE)]
         for action in parts[2::2]:
             if action not in ACTIONS:
                 raise SetupError(f"{path}: invalid action '{action}': expected one of "
                                  + ", ".join(ACTIONS))
         return Scenario(path.stem, text.splitlines()[0].removeprefix("# "), after and after[1],
-                        list(zip(parts[::2], parts[1::2])))
+                        list(zip(parts[::2], parts[1::2])), needs and needs[1])
 
 
 class Runner:
     """Runs scenarios on one machine.
 
     `files` maps names below /test in dom0 to local paths, and must include lib.sh. The scenarios
-    named in `resumable` do not run if an earlier run left their snapshot.
+    named in `resumable` do not run if an earlier run left their snapshot. `extras` maps the name in a
+    `# needs:` line to a function that returns more files.
     """
 
-    def __init__(self, machine, scenarios, files, resumable, timeout):
+    def __init__(self, machine, scenarios, files, resumable, timeout, extras=None):
         self._machine, self._scenarios, self._files = machine, scenarios, files
         self._resumable, self._timeout = resumable, timeout
+        self._extras = extras or {}
         self._state = None  # The scenario whose final state the machine is in.
         self.results = {}  # The outcome of each scenario that was needed.
 
@@ -102,6 +106,8 @@ class Runner:
 
     def _copy_files(self, scenario):
         files = dict(self._files)
+        if scenario.needs:
+            files.update(self._extras[scenario.needs]())
         for index, (_, script) in enumerate(scenario.steps):
             path = files[f"step{index}.sh"] = self._machine.work / f"step{index}.sh"
             path.write_text(script, "utf-8")
@@ -139,7 +145,8 @@ def prepare_package(arguments):
     if arguments.package:
         return arguments.package
     run_tool("build the package", "tools/package", "deb")
-    return next(ROOT.glob("build-package/vxenstored_*.deb"))
+    arguments.package = next(ROOT.glob("build-package/vxenstored_*.deb"))
+    return arguments.package
 
 
 def prepare_release(arguments, release, work_name):

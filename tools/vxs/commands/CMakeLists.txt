@@ -11,6 +11,7 @@ vxs_library(vxs_tool_commands
     fsck.cc
     import.cc
     ingest.cc
+    lock.cc
     log.cc
     log_matcher.cc
     mapped_input.cc
@@ -20,6 +21,7 @@ vxs_library(vxs_tool_commands
     pin.cc
     quota.cc
     redact.cc
+    replicator.cc
     report.cc
     restore.cc
     retention.cc

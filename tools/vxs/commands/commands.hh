@@ -17,6 +17,7 @@ Command fleet_command();
 Command fsck_command();
 Command import_command();
 Command ingest_command();
+Command lock_command();
 Command log_command();
 Command metrics_command();
 Command names_command();
@@ -43,7 +44,7 @@ Command why_command();
       {"Browse the history",
        {log_command, show_command, diff_command, blame_command, at_command, top_command,
         activity_command, conflicts_command, path_command, web_command}},
-      {"Work with the live store", {wait_command, watches_command, restore_command}},
+      {"Work with the live store", {wait_command, watches_command, restore_command, lock_command}},
       {"Monitor the daemon", {status_command, quota_command, metrics_command, fleet_command}},
       {"Manage the history and journal",
        {pin_command, retention_command, redact_command, fsck_command, export_command,

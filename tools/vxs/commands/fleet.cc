@@ -1,15 +1,9 @@
 // `vxs fleet`: executes `vxenstored-replicate fleet`, so that vxs itself does not depend on gRPC.
-#include <unistd.h>
-
-#include <cerrno>
-#include <cstdlib>
-#include <cstring>
-#include <iostream>
 #include <string>
 #include <vector>
 
 #include "tools/vxs/commands/commands.hh"
-#include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/commands/replicator.hh"
 
 namespace vxs::tools {
 namespace {
@@ -18,29 +12,8 @@ struct FleetOptions {
   std::vector<std::string> arguments;  ///< passed to `vxenstored-replicate fleet`
 };
 
-constexpr const char* kProgram = "vxenstored-replicate";
-
 int run(Context& context, const FleetOptions& options) {
-  std::vector<std::string> args{kProgram};
-  if (!context.common.config.empty()) {
-    args.insert(args.end(), {"--config", context.common.config});
-  }
-  args.emplace_back("fleet");
-  if (context.json()) args.emplace_back("--json");
-  args.insert(args.end(), options.arguments.begin(), options.arguments.end());
-  std::vector<char*> argv;
-  for (std::string& arg : args) argv.push_back(arg.data());
-  argv.push_back(nullptr);
-  // /usr/sbin is usually not in an unprivileged user's PATH.
-  const char* const path = std::getenv("PATH");
-  setenv("PATH", ((path == nullptr ? "/usr/bin:/bin" : path) + std::string(":/usr/sbin")).c_str(),
-         1);
-  execvp(kProgram, argv.data());
-  const int error = errno;
-  std::cerr << "vxs: cannot execute " << kProgram << ": " << std::strerror(error)
-            << "\nhint: vxs fleet needs " << kProgram
-            << ", which is packaged separately because it depends on gRPC\n";
-  return kExitUnavailable;
+  return execute_replicator(context, "fleet", options.arguments);
 }
 
 }  // namespace

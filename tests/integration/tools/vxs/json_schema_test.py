@@ -263,6 +263,19 @@ class OutputTest(unittest.TestCase):
                 subprocess.run([*etcdctl, "del", key], check=True)
                 eventually(lambda: read()["removed"])
 
+    def check_locks(self):
+        """Uses the running daemon in place of an HA store."""
+        config = self.dir / "lock.toml"
+        config.write_text("[replication]\nname = 'a'\n"
+                          f"[ha-store]\nmembers = ['a']\nrun-dir = '{self.dir}/run'\n")
+        (self.dir / "disks").mkdir()
+        (self.dir / "disks/web1").touch()
+        options = ["--config", config]
+        self.vxs("lock", "attach", self.dir / "disks/web1", "--device", "vbd/7/51712", "--domid", 7,
+                 "--vm", "web1", "--uuid", "11111111-2222-3333-4444-555555555555",
+                 options=options, may_be_empty=True)
+        self.assertEqual(self.vxs("lock", options=options)[0]["disk"], "name-web1")
+
     def test_every_kind_is_printed_and_valid(self):
         expected = set(KINDS)
         with self.subTest("recorded host"):
@@ -272,6 +285,11 @@ class OutputTest(unittest.TestCase):
             eventually(lambda: client.connect_ex(str(self.dir / "run/socket")) == 0)
             with self.subTest("live daemon"):
                 self.check_daemon(client)
+            if REPLICATE.exists():
+                with self.subTest("locks"):
+                    self.check_locks()
+            else:
+                expected.remove("disk_lock")
             if REPLICATE.exists() and shutil.which("etcd"):
                 with self.subTest("fleet"):
                     self.check_fleet()

@@ -1,0 +1,8 @@
+vxs_library(vxs_replication_locks
+  SOURCES
+    disk_identity.cc
+    disk_lock.cc
+    host_locks.cc
+    local_locks.cc
+    lock_store.cc
+  LINK vxs_base vxs_protocol)
