@@ -3,6 +3,8 @@ vxs_test(replication_test
     disk_lock_test.cc
     journal_mirror_test.cc
     leader_test.cc
+    proxy_session_test.cc
     vm_list_test.cc
-  LINK vxs_replication_leader vxs_replication_locks vxs_replication_vms vxs_test_env vxs_test_support
+  LINK vxs_replication_leader vxs_replication_proxy vxs_replication_vms vxs_test_env vxs_test_support
+    vxs_replication_locks
   LABELS sanitize)

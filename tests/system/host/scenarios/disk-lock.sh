@@ -56,18 +56,14 @@ run vxs lock
 check 'host-b is now refused' refused 'in use by web1 on host-a' start_on_b
 
 # ---- A migration from host-b ----
-# xl migrates to this host. In between, the sender's lock is moved to host-b.
-cat >/run/receive <<EOF
-#!/bin/sh
-{
-  vxs lock detach vbd/$(domid web1)/51712
-  vxs --config /etc/vxenstored/host-b.toml lock attach /srv/web1.img --device vbd/9/51712 --domid 9 \
-    --vm web1 --uuid $uuid
-} >&2 </dev/null
-exec xl migrate-receive
-EOF
+# Debian's Xen cannot migrate a PV guest live, so a saved image stands in for the sender's stream.
 old=$(domid web1)
-run xl migrate -s '' web1 'sh /run/receive'
+run xl save web1 /srv/web1.save
+check 'saving the guest releases the lock' held_by ''
+run start_on_b
+check 'xl restore is not a receiver' refused "$in_use" xl restore /srv/web1.save
+printf 'domain is yours, you are cleared to unpause\0' >>/srv/web1.save # xl's final message
+xl migrate-receive </srv/web1.save >/dev/null
 check 'the guest has moved' within 90 restarted "$old"
 check 'the receiver shares the lock' held_by 'host-b host-a'
 run on_b detach vbd/9/51712
