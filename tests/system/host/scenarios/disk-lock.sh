@@ -88,14 +88,14 @@ check 'the store recovers' within 120 vxs lock --timeout-ms 2000
 check 'the timer retries the release' within 120 held_by ''
 
 run systemctl kill --signal STOP test-etcd
-VXS_LOCK_OVERRIDE=1 run "${create[@]}" --paused
+VXS_LOCK_OVERRIDE=1 run xl create -p /etc/xen/web1.cfg
 run systemctl kill --signal CONT test-etcd
 check 'the timer takes the lock after an override' within 120 held_by host-a
 run xl destroy web1
 check 'xl destroy releases the lock at once' held_by ''
 check 'no loop device is left' equal "$(losetup --associated /srv/web1.img)" ''
 check_no_failed_units
-run "${create[@]}" --paused
+run xl create -p /etc/xen/web1.cfg
 check 'the disk is locked before the power cut' held_by host-a
 sync
 #: power-cut
