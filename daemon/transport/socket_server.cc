@@ -1,6 +1,5 @@
 #include "daemon/transport/socket_server.hh"
 
-
 #include <fmt/format.h>
 #include <sys/socket.h>
 #include <sys/types.h>
@@ -248,7 +247,8 @@ void SocketServer::look_up_command(Client& client, const protocol::DecodeResult&
   const bool may_be_forwarded =
       lease_ != nullptr &&
       request.header.type == static_cast<std::uint32_t>(protocol::MessageType::kControl);
-  if (auto origin = may_be_forwarded ? client::parse_forward_request(request.payload) : std::nullopt) {
+  if (auto origin =
+          may_be_forwarded ? client::parse_forward_request(request.payload) : std::nullopt) {
     client.connection->set_forwarded(std::move(origin->host), origin->uid);
     client.connection->set_process(origin->pid, std::move(origin->command));
     client.connection->set_started_by_lookup([text = origin->started_by] { return text; });

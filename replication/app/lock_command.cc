@@ -5,14 +5,15 @@
 #include <csignal>
 #include <filesystem>
 
+#include "daemon/host/logging/log.hh"
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
+#include "replication/app/fence_command.hh"
 #include "replication/locks/disk_identity.hh"
 #include "replication/locks/host_locks.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/json/json_line.hh"
 #include "store/base/read_text.hh"
-#include "store/base/subprocess.hh"
 #include "store/base/text.hh"
 
 namespace vxs::replication {
@@ -69,17 +70,14 @@ Result<void> fence_lock_holder(const LockOptions& options) {
         "[ha-store] has no fence command. hint: power the host off, and then repeat this command "
         "with --already-fenced");
   }
-  std::string command = options.store.fence;
-  for (std::size_t pos = 0; (pos = command.find("{host}", pos)) != std::string::npos;) {
-    command.replace(pos, 6, options.host);
-    pos += options.host.size();
+  FenceCommand command =
+      VXS_TRY(FenceCommand::start(options.store.fence, options.host, options.store.fence_timeout));
+  for (;;) {
+    if (const auto fenced = command.poll()) {
+      return *fenced ? *fenced : rejected(fenced->error().message);
+    }
+    wait_readable({command.exit_fd()}, now() + std::chrono::milliseconds(100));
   }
-  fmt::print(stderr, "Fencing {}: {}\n", options.host, command);
-  Subprocess program = VXS_TRY(Subprocess::start({.arguments = {"/bin/sh", "-c", command}}));
-  if (const int status = program.wait(); status != 0) {
-    return rejected(fmt::format("the fence command exited with status {}", shell_status(status)));
-  }
-  return {};
 }
 
 int release_locks(const HostLocks& locks, const std::string& own_name, const LockOptions& options) {
@@ -90,8 +88,10 @@ int release_locks(const HostLocks& locks, const std::string& own_name, const Loc
   }
   // If SIGCHLD were ignored, a failed fence command would appear to have succeeded.
   std::signal(SIGCHLD, SIG_DFL);
+  logging::start(logging::Target::kStandardError);
   const auto disks = release_host(
       locks, options.host, [&options] { return fence_lock_holder(options); }, options.timeout);
+  logging::stop();
   if (!disks) return report_lock_error(prefix, disks.error());
   for (const std::string& disk : *disks) fmt::print("Released {}\n", disk);
   return kExitOk;

@@ -21,6 +21,9 @@ struct MirrorOptions {
   bool journal = false;
   std::string journal_dir;  ///< empty to use the daemon's journal directory
   std::chrono::milliseconds interval{1000};
+  std::uint64_t budget = 64 << 20;  ///< limit on this host's share of etcd's database, in bytes
+  /// Globs for the names of VMs that may share a name or a writable disk with a VM on another host.
+  std::vector<std::string> allow_duplicates;
 };
 /// A host of an HA store.
 struct Member {
@@ -36,6 +39,8 @@ struct ServeOptions {
   std::chrono::milliseconds ttl{1500};
   /// Shell command in which {host} expands to the previous leader. Empty to disable fencing.
   std::string fence;
+  std::chrono::milliseconds fence_delay{3000};      ///< LeaderOptions::fence_delay
+  std::chrono::milliseconds fence_timeout{60'000};  ///< the command is killed after this time
   bool force_failover = false;
   std::chrono::milliseconds request_timeout{};  ///< see ProxySession
 };
@@ -62,6 +67,19 @@ struct BootstrapOptions {
   std::string store;
   std::string journal_dir;                    ///< empty to use the daemon's journal directory
   std::optional<std::uint64_t> replace_term;  ///< overwrite an existing store that has this term
+};
+/// `fleet transfer`: moves the leadership of an HA store to another member.
+struct TransferOptions {
+  std::string store;
+  std::string host;  ///< empty for any member
+  std::chrono::milliseconds timeout{60'000};
+};
+/// `fleet recover`: shows or ends the recovery of an HA store after etcd has lost data.
+struct RecoverOptions {
+  std::string store;
+  bool accept_loss = false;
+  std::string host;  ///< the member whose journal to keep; empty for the journal in etcd
+  std::chrono::milliseconds timeout{60'000};
 };
 
 /// `lock`: works with the disk locks in the HA store.
@@ -94,7 +112,7 @@ struct Options {
   /// Set for the `lock` commands, which use neither `pools` nor `command`.
   std::optional<LockOptions> lock;
   std::variant<MirrorOptions, ServeOptions, ListOptions, VmsOptions, WatchOptions, OpenOptions,
-               BootstrapOptions>
+               BootstrapOptions, TransferOptions, RecoverOptions>
       command;
 };
 

@@ -5,6 +5,7 @@
 
 #include <cassert>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -30,6 +31,7 @@ struct Page {
   std::vector<KeyValue> keys;  ///< sorted by key
   bool more = false;           ///< the range has more keys than the limit allowed
   std::int64_t revision = 0;   ///< the current revision of the cluster
+  std::uint64_t cluster = 0;   ///< the ID of the cluster
 };
 
 /// A conditional update that is applied atomically.
@@ -44,6 +46,9 @@ struct Transaction {
     std::string key, value;
   };
   std::vector<Put> puts;
+  /// If not empty, `guard` must also have this value. etcd reuses revisions after it has been
+  /// restored from a backup.
+  std::string guard_value{};
 };
 struct CommitResult {
   enum class Outcome : std::uint8_t {
@@ -53,7 +58,11 @@ struct CommitResult {
   } outcome = Outcome::kUnknown;
   std::int64_t revision = 0;  ///< for kCommitted: the revision of the transaction
   std::string error{};        ///< for kUnknown: the error from etcd or the network
+  std::uint64_t cluster = 0;  ///< for kCommitted: the ID of the cluster
 };
+
+/// etcd's default limit on the operations in one transaction.
+inline constexpr std::size_t kMaxReadsPerBatch = 128;
 
 /// A connection to an etcd cluster. All calls block. Errors are messages for the user.
 class Etcd {
@@ -61,6 +70,16 @@ class Etcd {
   virtual ~Etcd() = default;
   /// Performs a linearizable read, which sees every transaction committed before the call.
   [[nodiscard]] virtual Result<Page> read(const ReadRequest& query) = 0;
+  /// Performs up to kMaxReadsPerBatch reads and returns one page for each. The gRPC client sends
+  /// them in a single request.
+  [[nodiscard]] virtual Result<std::vector<Page>> read_batch(std::span<const ReadRequest> queries) {
+    std::vector<Page> pages;
+    for (const ReadRequest& query : queries) {
+      Page page = VXS_TRY(read(query));
+      pages.push_back(std::move(page));
+    }
+    return pages;
+  }
   [[nodiscard]] virtual CommitResult commit(const Transaction& transaction) = 0;
   /// Discards the history of all keys before `revision`.
   [[nodiscard]] virtual Result<void> compact(std::int64_t revision) = 0;

@@ -72,7 +72,10 @@ grpc::ChannelArguments channel_arguments() {
 
 /// Returns the key that a request accesses, for use in error messages.
 const std::string& request_key(const pb::RangeRequest& request) { return request.key(); }
-const std::string& request_key(const pb::TxnRequest& request) { return request.compare(0).key(); }
+const std::string& request_key(const pb::TxnRequest& request) {
+  return request.compare().empty() ? request.success(0).request_range().key()
+                                   : request.compare(0).key();
+}
 std::string request_key(const pb::CompactionRequest& /*request*/) { return {}; }
 
 /// Returns advice for a "permission denied" error, or "" for any other error. The advice names the
@@ -99,18 +102,30 @@ class Client final : public Etcd {
   }
 
   Result<Page> read(const ReadRequest& query) override {
-    pb::RangeRequest request;
-    request.set_key(query.from);
-    request.set_range_end(query.to);
-    request.set_limit(query.limit);
-    request.set_revision(query.revision);
-    request.set_keys_only(query.keys_only);
+    const pb::RangeRequest request = encode(query);
     pb::RangeResponse response;
     std::string error;
     for (std::size_t attempt = 0; attempt < members_.size(); ++attempt) {
       if (call(&pb::KV::Stub::Range, request, response, error)) return to_page(response);
     }
     return io_error(error);
+  }
+
+  Result<std::vector<Page>> read_batch(std::span<const ReadRequest> queries) override {
+    std::vector<Page> pages;
+    if (queries.empty()) return pages;
+    pb::TxnRequest request;
+    for (const ReadRequest& query : queries)
+      *request.add_success()->mutable_request_range() = encode(query);
+    pb::TxnResponse response;
+    std::string error;
+    for (std::size_t attempt = 1; !call(&pb::KV::Stub::Txn, request, response, error); ++attempt) {
+      if (attempt == members_.size()) return io_error(error);
+    }
+    for (pb::ResponseOp& reply : *response.mutable_responses())
+      pages.push_back(to_page(*reply.mutable_response_range()));
+    if (pages.size() != queries.size()) return io_error("incomplete reply from etcd");
+    return pages;
   }
 
   CommitResult commit(const Transaction& transaction) override {
@@ -121,6 +136,7 @@ class Client final : public Etcd {
     result.outcome = response.succeeded() ? CommitResult::Outcome::kCommitted
                                           : CommitResult::Outcome::kGuardFailed;
     result.revision = response.header().revision();
+    result.cluster = response.header().cluster_id();
     return result;
   }
 
@@ -183,6 +199,7 @@ class Client final : public Etcd {
     Page page;
     page.more = response.more();
     page.revision = response.header().revision();
+    page.cluster = response.header().cluster_id();
     page.keys.reserve(static_cast<std::size_t>(response.kvs_size()));
     for (pb::KeyValue& entry : *response.mutable_kvs()) {
       page.keys.push_back({std::move(*entry.mutable_key()), std::move(*entry.mutable_value()),
@@ -191,12 +208,28 @@ class Client final : public Etcd {
     return page;
   }
 
+  static pb::RangeRequest encode(const ReadRequest& query) {
+    pb::RangeRequest request;
+    request.set_key(query.from);
+    request.set_range_end(query.to);
+    request.set_limit(query.limit);
+    request.set_revision(query.revision);
+    request.set_keys_only(query.keys_only);
+    return request;
+  }
+
   static pb::TxnRequest encode(const Transaction& transaction) {
     pb::TxnRequest request;
     pb::Compare* guard = request.add_compare();
     guard->set_target(2);  // MOD
     guard->set_key(transaction.guard);
     guard->set_mod_revision(transaction.guard_revision);
+    if (!transaction.guard_value.empty()) {
+      pb::Compare* value_guard = request.add_compare();
+      value_guard->set_target(3);  // VALUE
+      value_guard->set_key(transaction.guard);
+      value_guard->set_value(transaction.guard_value);
+    }
     for (const std::string& prefix : transaction.deleted_prefixes) {
       auto* delete_request = request.add_success()->mutable_request_delete_range();
       delete_request->set_key(prefix);

@@ -68,7 +68,8 @@ void ProxySession::connect() {
   queued_.push_back({Purpose::kForward, {kControl, forward_request_}});
   if (watches_.empty()) return;
   for (const auto& [key, watch] : watches_) {
-    queued_.push_back({Purpose::kRestoreWatch, {header_of(MessageType::kWatch), watch.registration}});
+    queued_.push_back(
+        {Purpose::kRestoreWatch, {header_of(MessageType::kWatch), watch.registration}});
   }
   queued_.push_back({Purpose::kBarrier, {kControl, terminated(client::kPositionCommand)}});
   queued_.push_back(
@@ -218,7 +219,8 @@ void ProxySession::send_next(Time now) {
   }
   const bool is_request = in_flight_->purpose == Exchange::Purpose::kRequest;
   // A request that was delayed by a failover still gets half the time for its reply.
-  in_flight_deadline_ = is_request ? std::max(request_deadline_, now + timeout_ / 2) : now + timeout_;
+  in_flight_deadline_ =
+      is_request ? std::max(request_deadline_, now + timeout_ / 2) : now + timeout_;
   append_message(daemon.output, in_flight_->message.header, in_flight_->message.payload);
 }
 
@@ -257,7 +259,8 @@ void ProxySession::read_daemon_input(Time now) {
       return;
     }
     const bool is_event = frame.header.type == header_of(MessageType::kWatchEvent).type;
-    if (frame.status == DecodeStatus::kTooLong || (!is_event && !in_flight_)) return disconnect(now);
+    if (frame.status == DecodeStatus::kTooLong || (!is_event && !in_flight_))
+      return disconnect(now);
     rest.remove_prefix(frame.consumed);
     if (!is_event) {
       on_reply(*std::exchange(in_flight_, std::nullopt), {frame.header, std::string(frame.payload)},

@@ -1,5 +1,6 @@
 // One client of an HA store. The session outlives its connections to the leader's daemon, and
-// restores the client's watches and transactions on each new one. It does no I/O and reads no clock.
+// restores the client's watches and transactions on each new one. It does no I/O and reads no
+// clock.
 //
 // It sends one request at a time, as the daemon executes them, so at most one outcome is unknown
 // when a connection ends. The errors that it adds are:
@@ -49,7 +50,9 @@ class ProxySession {
 
   [[nodiscard]] bool is_connected() const noexcept { return is_connected_; }
   /// Returns the time since which no daemon has answered, or nullopt if one is serving the session.
-  [[nodiscard]] std::optional<Time> unavailable_since() const noexcept { return unavailable_since_; }
+  [[nodiscard]] std::optional<Time> unavailable_since() const noexcept {
+    return unavailable_since_;
+  }
   [[nodiscard]] Time deadline() const noexcept;
   /// Flow control: whether the caller should read from the client and from the daemon.
   [[nodiscard]] bool wants_client_input() const noexcept;

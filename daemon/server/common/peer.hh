@@ -30,7 +30,7 @@ struct Peer {
   std::uint32_t uid = 0;
   std::string command;  ///< process name (arbitrary bytes), set at the first request
   std::uint32_t features = kSocketFeatures;
-  bool ring = false;  ///< served by Rings if true, otherwise by SocketServer
+  bool ring = false;   ///< served by Rings if true, otherwise by SocketServer
   std::string host{};  ///< HA stores only: the member that forwards this connection
 
   [[nodiscard]] bool is_forwarded() const noexcept { return !host.empty(); }

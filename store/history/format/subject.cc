@@ -178,8 +178,10 @@ std::string format_actor(const MessageParts& parts) {
   const Origin& origin = parts.origin;
   if (origin.command.empty()) return vm_label(parts, origin.domid);
   const std::string_view caller = tool_caller(origin.command, validated_started_by(origin));
-  return caller.empty() ? protocol::escaped(origin.command)
-                        : std::string(process_field(caller, "command"));
+  std::string actor = caller.empty() ? protocol::escaped(origin.command)
+                                     : std::string(process_field(caller, "command"));
+  if (!origin.host.empty()) protocol::append_escaped(actor += '@', origin.host);
+  return actor;
 }
 
 std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {

@@ -57,6 +57,7 @@ CommitView::CommitView(const HistoryCommit& commit) {
   parts_.by_daemon = message.domain && message.domain->kind == DomainTrailer::Kind::kDaemon;
   parts_.origin.domid = message.domid().value_or(0);
   parts_.origin.command = command_;
+  parts_.origin.host = process_field(message.connection.peer, "host");
   parts_.origin.started_by = commit.started_by();
   parts_.changes = changes_;
 }

@@ -10,12 +10,14 @@ vxs_test(replication_system_test
     client_test.cc
     disk_lock_test.cc
     etcd_cluster.cc
+    fleet_faults_test.cc
     fleet_test.cc
     fleet_vms_test.cc
     forwarding_test.cc
     ha_host.cc
     ha_store_test.cc
     large_store_test.cc
+    leadership_test.cc
     load_generator.cc
     replicate.cc
     roles_test.cc

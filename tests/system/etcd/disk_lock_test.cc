@@ -97,13 +97,15 @@ class DiskLock : public testing::Test {
 
   // Writes the host's configuration, gives it a disk named web1, and runs `vxs lock` there.
   static CompletedProcess vxs_lock(const LockHost& host, std::vector<std::string> arguments,
-                                   const std::string& fence = "") {
+                                   const std::string& fence = "",
+                                   std::chrono::milliseconds fence_timeout = kPatient) {
     const std::string dir = host.dir.path();
     std::filesystem::create_directory(dir + "/disks");
     std::ofstream(dir + "/disks/web1") << "";
     std::ofstream(dir + "/toml") << fmt::format(
-        "[replication]\nname = '{}'\n[ha-store]\nmembers = ['a', 'b']\nrun-dir = '{}'\n{}",
-        host.name, dir, fence.empty() ? "" : "fence = '" + fence + "'\n");
+        "[replication]\nname = '{}'\n[ha-store]\nmembers = ['a', 'b']\nrun-dir = '{}'\n"
+        "fence-timeout-ms = {}\n{}",
+        host.name, dir, fence_timeout.count(), fence.empty() ? "" : "fence = '" + fence + "'\n");
     arguments.insert(arguments.begin(), {"vxs", "--config", dir + "/toml", "lock"});
     return run_program(arguments);
   }
@@ -273,6 +275,7 @@ TEST_F(DiskLock, ReleaseRequiresASuccessfulFenceOfAMember) {
   const std::string log = b.dir.path() + "/fenced", fence = "echo {host} >>" + log;
   EXPECT_THAT(vxs_lock(b, {"release", "a"}).err, HasSubstr("no fence command"));
   EXPECT_THAT(vxs_lock(b, {"release", "a"}, "exit 7").err, HasSubstr("status 7"));
+  EXPECT_THAT(vxs_lock(b, {"release", "a"}, "sleep 100", 100ms).err, HasSubstr("timed out"));
   EXPECT_THAT(vxs_lock(b, {"release", "c"}, fence).err, HasSubstr("not a member"));
   EXPECT_THAT(vxs_lock(a, {"release", "a"}, fence).err, HasSubstr("it is this host"));
   EXPECT_THAT(vxs_lock(a, {"release", "b"}, fence).err, HasSubstr("b holds no locks"));
