@@ -113,16 +113,7 @@ TEST_F(Fleet, MirrorRecoversFromEtcdOutageAndDataLoss) {
 // was never logged.
 TEST(FullEtcd, Bug_ReportsFullDatabaseAlthoughReadsSucceed) {
   EtcdCluster etcd(1, {"--quota-backend-bytes", "300000"});
-  const auto client = etcd.connect_with_retries();
-  const auto fill = [&](int key) {
-    return client->commit({.guard = "/none",
-                           .guard_revision = 0,
-                           .deleted_prefixes = {},
-                           .puts = {{fmt::format("/filler/{}", key), std::string(50'000, 'x')}}});
-  };
-  int keys = 0;
-  while (fill(keys).outcome == replication::CommitResult::Outcome::kCommitted)
-    ASSERT_LT(++keys, 100);
+  etcd.fill();
   const support::VxenstoredProcess host({.parent_dir = "/dev/shm"});
   const std::string log = host.dir() + "/mirror.log";
   const auto mirror =
