@@ -222,7 +222,7 @@ void HistoryProcess::receive() {
     pb::Report report;
     Descriptor file;
     const auto received = running_->channel.receive(report, file);
-    // No report has a descriptor. Closing one can be slow, as with a large deleted file.
+    // Reports never carry a descriptor. Reject one, because closing it can block this thread.
     if (!received || file) return disconnect();
     if (!*received) return;
     running_->last_heard_at = Clock::now();

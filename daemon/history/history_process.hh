@@ -150,7 +150,7 @@ class HistoryProcess {
   Clock::time_point restart_at_{};
   /// Weighs the exits since the history last advanced; see handle_exit().
   unsigned failures_ = 0;
-  /// Counts the consecutive processes that soon exited or crashed, even if they made progress.
+  /// Counts consecutive exits and crashes shortly after a start. Progress does not reset it.
   unsigned short_runs_ = 0;
   bool skip_pending_ = false;
   bool start_failed_ = false;

@@ -201,7 +201,8 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
       state_.writes_history = false;
       spdlog::error(
           "the history in {} ends at #{}, but the journal is complete and ends at #{}; keeping the "
-          "state. History is disabled until the next start. Move it away, then restart",
+          "state. History is disabled. To enable it, move the repository aside and restart "
+          "vxenstored",
           deps_.config.history_dir(), *history_seq, journal_seq);
       return std::nullopt;
     }

@@ -384,7 +384,7 @@ bool Follower::run_writer() {
     // If the journal overtakes the repository, its records still do not apply to that tree.
     skip_reason_ = "the repository held the history of another state";
     return fail(Error{
-        .message = fmt::format("{} ends at #{}, but the store is at #{}; move the repository away",
+        .message = fmt::format("{} ends at #{}, but the store is at #{}; move the repository aside",
                                options_.repository, (*writer)->durable_seq(), state.last_seq())});
   }
   report_progress(**writer);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <csignal>
 #include <filesystem>
@@ -294,7 +295,8 @@ TEST_F(HistoryProcessTest, ProcessThatSendsDescriptorIsReplaced) {
   const pid_t pid = history->pid();
   const Descriptor process(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0)));
   const Descriptor channel(static_cast<int>(::syscall(SYS_pidfd_getfd, process.get(), 0, 0)));
-  if (!channel) GTEST_SKIP() << "requires pidfd_getfd()";
+  if (!channel && (errno == ENOSYS || errno == EPERM)) GTEST_SKIP() << "requires pidfd_getfd()";
+  ASSERT_TRUE(channel) << "errno " << errno;
   const std::string find_first_segment{'\x20', '\x01'};
   ASSERT_TRUE(send_packet(channel.get(), find_first_segment, process.get()));
   EXPECT_TRUE(history.run_until([&] { return history->pid() != pid; }));

@@ -16,6 +16,7 @@ int score_of_new_child() {
 
 TEST(OomScore, IsRaisedOnlyForChildrenStartedInScope) {
   const int own = score_of_new_child();
+  // Kubernetes gives best-effort containers this value.
   if (own == 1000) GTEST_SKIP() << "the score is already the highest";
   const Descriptor file = open_oom_score();
   {
