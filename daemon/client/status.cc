@@ -102,6 +102,7 @@ void visit_replicator_fields(auto& status, const auto& field) {
   field("role", status.role);
   field("etcd", status.etcd);
   field("leader", status.leader);
+  field("no-leader-seconds", status.no_leader_seconds);
   field("term", status.term);
   field("seq", status.seq);
   field("lease-remaining-ms", status.lease_remaining_ms);
@@ -110,6 +111,9 @@ void visit_replicator_fields(auto& status, const auto& field) {
   field("txn-latency-max-ms", status.txn_latency_max_ms);
   field("failovers", status.failovers);
   field("errors", status.errors, "none");
+  field("etcd-database-bytes", status.etcd_database_bytes);
+  field("etcd-quota-bytes", status.etcd_quota_bytes);
+  field("etcd-conflict", status.etcd_conflict);
   field("lag-records", status.lag_records);
 }
 
@@ -270,8 +274,10 @@ std::optional<ReplicatorStatus> read_replicator_status(const std::string& socket
   if (!text || error) return std::nullopt;
   const auto age =
       std::chrono::duration_cast<std::chrono::seconds>(fs::file_time_type::clock::now() - modified);
-  if (age < kStaleAfter) return parse_replicator_status(*text);
+  ReplicatorStatus status = parse_replicator_status(*text);
+  if (age < kStaleAfter || status.error) return status;
   ReplicatorStatus stale;
+  stale.role = status.role;
   stale.error =
       fmt::format("vxenstored-replicate has not updated its status for {} s", age.count());
   return stale;

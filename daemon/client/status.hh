@@ -160,23 +160,36 @@ inline constexpr const char* kReplicatorStatusName = "replicator-status";
 
 struct ReplicatorStatus {
   static constexpr const char* kEtcdOk = "ok";
+  static constexpr const char *kLeader = "leader", *kStandby = "standby", *kMirror = "mirror";
 
-  /// Set by read_replicator_status(), in place of all other fields, if the file is stale.
+  /// Set, in place of all fields except `role`, if the replicator has exited or the file is stale.
   std::optional<std::string> error;
-  std::optional<std::string> role;    ///< "candidate", "leader" or "mirror"
+  std::optional<std::string> role;    ///< kLeader or kStandby for an HA store, otherwise kMirror.
   std::optional<std::string> etcd;    ///< kEtcdOk, or the reason why etcd is unavailable.
   std::optional<std::string> leader;  ///< The host in the newest leader key.
+  /// HA store: set while `leader` is not known to be serving, to the duration of that state.
+  std::optional<double> no_leader_seconds;
   std::optional<std::uint64_t> term;
   std::optional<Seq> seq;  ///< The newest record in etcd.
   std::optional<std::int64_t> lease_remaining_ms;
-  std::optional<double> lag_seconds;  ///< The text has one decimal, as for the latencies.
+  /// Age of the state in etcd. On a standby, this is the age of the last heartbeat that it has
+  /// seen. The text has one decimal, as for the latencies.
+  std::optional<double> lag_seconds;
   std::optional<double> txn_latency_mean_ms, txn_latency_max_ms;  ///< Since the last update.
   std::optional<std::uint64_t> failovers;
   std::optional<std::string> errors;  ///< Counts by cause. Empty if there were none.
+  std::optional<std::uint64_t> etcd_database_bytes, etcd_quota_bytes;
+  std::optional<std::string> etcd_conflict;  ///< Why the endpoints are not one cluster.
   /// Records that are missing from etcd. The reader computes it from the daemon's Status::seq.
   std::optional<std::uint64_t> lag_records;
 
   StatusLines other_lines;  ///< The unknown, malformed and repeated lines.
+
+  [[nodiscard]] bool is_ha_member() const { return role == kLeader || role == kStandby; }
+  /// Whether the replicator is running and knows a host that serves the HA store.
+  [[nodiscard]] bool has_leader() const { return is_ha_member() && !error && !no_leader_seconds; }
+  /// Whether this host serves the HA store.
+  [[nodiscard]] bool is_serving() const { return has_leader() && role == kLeader; }
   friend bool operator==(const ReplicatorStatus&, const ReplicatorStatus&) = default;
 };
 

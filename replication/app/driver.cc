@@ -84,7 +84,7 @@ class Loop {
     while (!is_finished_) {
       Action action = leader_.next_action(now(), current_timestamp());
       std::visit([this](auto& alternative) { execute(alternative); }, action);
-      status_.update(leader_, describe_outage());
+      status_.update(leader_, etcd_, describe_outage());
     }
     return result_;
   }

@@ -13,6 +13,7 @@
 #include "protocol/path.hh"
 #include "replication/app/config_file.hh"
 #include "replication/leader/leader_key.hh"
+#include "store/base/byte_size.hh"
 #include "store/base/numbers.hh"
 #include "store/base/version.hh"
 
@@ -204,6 +205,16 @@ void add_common(CLI::App& app, ParsedArgs& parsed) {
       ->type_name("FILE");
   app.add_option("--key", etcd.key, "Use this private key for --cert")->type_name("FILE");
   app.add_flag("--insecure", etcd.insecure, "Allow unencrypted http:// to remote endpoints");
+  app.add_option_function<std::string>(
+         "--etcd-quota",
+         [&etcd](const std::string& text) { etcd.quota_bytes = parse_size(text).value_or(0); },
+         "Warn before etcd's database reaches this size; set it to\n"
+         "etcd's --quota-backend-bytes (default: 2G)")
+      ->type_name("SIZE")
+      ->check([](const std::string& text) {
+        if (parse_size(text).value_or(0) > 0) return std::string();
+        return fmt::format("invalid size '{}': expected a number and a unit, such as 8G", text);
+      });
   app.add_option("--name", parsed.options.name,
                  "Set this host's name in etcd (default: the hostname)")
       ->type_name("NAME")
@@ -482,6 +493,20 @@ Result<void> select_command(const CLI::App& app, ParsedArgs& parsed) {
   return {};
 }
 
+/// Sets the timeout of etcd calls for the selected command. A replicator allows a fifth of its TTL,
+/// so that it can try other members before it is presumed dead.
+void set_call_timeout(const Options& options, ClientOptions& etcd) {
+  if (const auto* serve = std::get_if<ServeOptions>(&options.command)) {
+    etcd.call_timeout = serve->ttl / 5;
+    etcd.timeout_setting = "ttl-ms in [ha-store] to at least 10 times its latency";
+  } else if (const auto* mirror = std::get_if<MirrorOptions>(&options.command)) {
+    etcd.call_timeout = mirror->interval;
+    etcd.timeout_setting = "interval-ms in [replication] to at least twice its latency";
+  } else {
+    etcd.call_timeout = std::chrono::seconds(5);
+  }
+}
+
 /// Selects the pools that the command uses and fills in their default TLS settings. Fails if a pool
 /// has no endpoint.
 Result<void> select_pools(ParsedArgs& parsed, const std::string& config_file) {
@@ -503,6 +528,7 @@ Result<void> select_pools(ParsedArgs& parsed, const std::string& config_file) {
       etcd.key = parsed.etcd.key;
     }
     etcd.insecure = parsed.etcd.insecure;
+    set_call_timeout(options, etcd);
   }
   return {};
 }

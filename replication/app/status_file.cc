@@ -26,13 +26,31 @@ std::string error_kind(const std::string& error) {
   return kind.substr(0, kind.find_first_of(".;?\n"));
 }
 
+bool serves_ha_store(const Leader& leader) {
+  return leader.options().role == LeaderOptions::Role::kServe;
+}
+
+const char* role_name(const Leader& leader) {
+  using client::ReplicatorStatus;
+  if (!serves_ha_store(leader)) return ReplicatorStatus::kMirror;
+  return leader.is_active() ? ReplicatorStatus::kLeader : ReplicatorStatus::kStandby;
+}
+
 }  // namespace
 
 StatusFile::StatusFile(const std::string& directory)
     : path_(directory.empty() ? "" : directory + "/" + client::kReplicatorStatusName) {}
 
 StatusFile::~StatusFile() {
-  if (!path_.empty()) (void)std::remove(path_.c_str());
+  if (path_.empty()) return;
+  if (!written_.is_ha_member()) {
+    (void)std::remove(path_.c_str());
+    return;
+  }
+  client::ReplicatorStatus exited;
+  exited.error = "vxenstored-replicate has exited";
+  exited.role = client::ReplicatorStatus::kStandby;
+  write(exited);
 }
 
 void StatusFile::record_commit(Time latency) {
@@ -46,36 +64,73 @@ void StatusFile::record_error(const std::string& error) {
   if (errors_.size() < kMaxErrorKinds || errors_.contains(kind)) ++errors_[kind];
 }
 
-void StatusFile::update(const Leader& leader, const std::string& outage) {
+void StatusFile::update(const Leader& leader, Etcd& etcd, const std::string& outage) {
+  if (path_.empty()) return;
   const Time time = now();
-  if (path_.empty() || time - kUpdateInterval < written_at_) return;
+  if (serves_ha_store(leader)) track_leader(leader, time);
+  const bool has_changed = written_.role != role_name(leader) ||
+                           written_.term.value_or(0) != leader.latest_seen().term ||
+                           written_.no_leader_seconds.has_value() != no_leader_since_.has_value();
+  if (!has_changed && time - kUpdateInterval < written_at_) return;
   written_at_ = time;
-  const std::string temp_path = path_ + ".tmp";
-  std::ofstream file(temp_path, std::ios::trunc);
-  file << client::to_text(collect(leader, outage, time));
-  file.close();
-  if (file) (void)std::rename(temp_path.c_str(), path_.c_str());
+  client::ReplicatorStatus status = collect(leader, outage, time);
+  const EtcdHealth health = etcd.health();
+  status.etcd_database_bytes = health.database_bytes;
+  if (health.database_bytes) status.etcd_quota_bytes = health.quota_bytes;
+  if (!health.endpoint_conflict.empty()) status.etcd_conflict = health.endpoint_conflict;
+  write(status);
   transactions_ = 0;
   total_latency_ = max_latency_ = {};
+}
+
+void StatusFile::track_leader(const Leader& leader, Time now) {
+  const LeaderKey& key = leader.latest_seen();
+  const std::pair heartbeat(key.term, key.heartbeat);
+  const bool is_first_call = !written_.role;
+  if (is_first_call) no_leader_since_ = now;
+  if (std::exchange(heartbeat_, heartbeat) != heartbeat && !is_first_call) heartbeat_seen_at_ = now;
+  // The first key may be arbitrarily old, so only a change shows that its host is alive.
+  const Time ttl = std::max<Time>(leader.options().ttl, std::chrono::milliseconds(key.ttl_ms));
+  const bool is_alive = leader.is_active()
+                            ? now < leader.lease().expiry
+                            : key.host != leader.options().host && heartbeat_seen_at_ != Time{} &&
+                                  now - heartbeat_seen_at_ < ttl;
+  if (is_alive && key.state == LeaderKey::State::kServing) {
+    no_leader_since_.reset();
+  } else if (!no_leader_since_) {
+    no_leader_since_ = now;
+  }
+}
+
+void StatusFile::write(const client::ReplicatorStatus& status) {
+  written_ = status;
+  const std::string temp_path = path_ + ".tmp";
+  std::ofstream file(temp_path, std::ios::trunc);
+  file << client::to_text(status);
+  file.close();
+  if (file) (void)std::rename(temp_path.c_str(), path_.c_str());
 }
 
 client::ReplicatorStatus StatusFile::collect(const Leader& leader, const std::string& outage,
                                              Time now) const {
   client::ReplicatorStatus status;
   const LeaderKey& newest = leader.latest_seen();
-  const bool is_ha = newest.term > 0 && !is_mirror(newest.state);
-  status.role = !leader.is_active() ? "candidate" : is_ha ? "leader" : "mirror";
+  status.role = role_name(leader);
+  if (no_leader_since_) status.no_leader_seconds = seconds(now - *no_leader_since_);
   status.etcd = outage.empty() ? client::ReplicatorStatus::kEtcdOk : outage;
   if (newest.term > 0) {
     status.leader = newest.host;
     status.term = newest.term;
     status.seq = newest.seq;
   }
-  if (leader.is_active() && is_ha) {
+  if (leader.is_active() && serves_ha_store(leader)) {
     const Time remaining = std::max(leader.lease().expiry - now, Time::zero());
     status.lease_remaining_ms = std::chrono::round<std::chrono::milliseconds>(remaining).count();
   }
   if (const auto caught_up = leader.caught_up_at()) status.lag_seconds = seconds(now - *caught_up);
+  if (!leader.is_active() && heartbeat_seen_at_ != Time{}) {
+    status.lag_seconds = seconds(now - heartbeat_seen_at_);
+  }
   if (transactions_ > 0) {
     status.txn_latency_mean_ms = milliseconds(total_latency_) / static_cast<double>(transactions_);
     status.txn_latency_max_ms = milliseconds(max_latency_);

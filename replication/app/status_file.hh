@@ -5,7 +5,9 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
+#include <utility>
 
 #include "daemon/client/status.hh"
 #include "replication/leader/leader.hh"
@@ -16,7 +18,8 @@ class StatusFile {
  public:
   /// `directory` is the directory of the store's socket. If it is empty, no file is written.
   explicit StatusFile(const std::string& directory);
-  /// Removes the file.
+  /// Removes a mirror's file. An HA member's file remains and reports that the replicator has
+  /// exited.
   ~StatusFile();
   StatusFile(const StatusFile&) = delete;
   StatusFile& operator=(const StatusFile&) = delete;
@@ -27,16 +30,23 @@ class StatusFile {
   void record_error(const std::string& error);
   /// Counts a failover to this host.
   void record_failover() { ++failovers_; }
-  /// Rewrites the file, at most once per second. `outage` describes why etcd is unavailable, and is
-  /// empty if it is available.
-  void update(const Leader& leader, const std::string& outage);
+  /// Rewrites the file once per second, and whenever the role or the leader changes. `outage`
+  /// describes why etcd is unavailable, and is empty if it is available.
+  void update(const Leader& leader, Etcd& etcd, const std::string& outage);
 
  private:
+  /// Updates `heartbeat_seen_at_` and `no_leader_since_`.
+  void track_leader(const Leader& leader, Time now);
+  void write(const client::ReplicatorStatus& status);
   [[nodiscard]] client::ReplicatorStatus collect(const Leader& leader, const std::string& outage,
                                                  Time now) const;
 
   const std::string path_;  ///< empty if disabled
   Time written_at_ = Time::min();
+  client::ReplicatorStatus written_;
+  std::pair<std::uint64_t, std::uint64_t> heartbeat_;  ///< term and heartbeat of the newest key
+  Time heartbeat_seen_at_{};
+  std::optional<Time> no_leader_since_;
   std::uint64_t failovers_ = 0, transactions_ = 0;
   Time total_latency_{}, max_latency_{};  ///< since the file was last written
   std::map<std::string, std::uint64_t> errors_;

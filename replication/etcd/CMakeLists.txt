@@ -1,2 +1,4 @@
 vxs_library(vxs_replication_etcd
+  SOURCES
+    cluster_check.cc
   LINK vxs_base)

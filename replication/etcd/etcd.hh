@@ -5,6 +5,7 @@
 
 #include <cassert>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -55,7 +56,17 @@ struct CommitResult {
   std::string error{};        ///< for kUnknown: the error from etcd or the network
 };
 
-/// A connection to an etcd cluster. All calls block. Errors are messages for the user.
+/// Conditions that do not make calls fail yet, but need an administrator.
+struct EtcdHealth {
+  /// Size of the database of the member in use. Unset until that member has reported it; some
+  /// versions of etcd report it only to the root user.
+  std::optional<std::uint64_t> database_bytes;
+  std::uint64_t quota_bytes = 0;  ///< etcd rejects all writes when its database reaches this size
+  std::string endpoint_conflict;  ///< why the endpoints are not one cluster; empty if they are
+};
+
+/// A connection to an etcd cluster. All calls except health() block. Errors are messages for the
+/// user.
 class Etcd {
  public:
   virtual ~Etcd() = default;
@@ -64,6 +75,8 @@ class Etcd {
   [[nodiscard]] virtual CommitResult commit(const Transaction& transaction) = 0;
   /// Discards the history of all keys before `revision`.
   [[nodiscard]] virtual Result<void> compact(std::int64_t revision) = 0;
+  /// Returns the latest findings without blocking. Regular calls keep them up to date.
+  [[nodiscard]] virtual EtcdHealth health() { return {}; }
 };
 
 /// Returns the smallest key that sorts after all keys starting with `prefix`.

@@ -134,6 +134,7 @@ class Leader {
   /// run.
   [[nodiscard]] bool is_active() const noexcept { return phase_ == Phase::kActive; }
   [[nodiscard]] Lease lease() const;
+  [[nodiscard]] const LeaderOptions& options() const noexcept { return options_; }
   /// Returns the last time at which etcd had all records of the journal, or nullopt if the journal
   /// is not being replicated.
   [[nodiscard]] std::optional<Time> caught_up_at() const noexcept { return caught_up_at_; }

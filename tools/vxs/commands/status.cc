@@ -18,6 +18,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/health/health_snapshot.hh"
 #include "tools/vxs/health/problems.hh"
 #include "tools/vxs/health/status_json.hh"
@@ -180,6 +181,8 @@ class SummaryWriter {
     if (health_.daemon) {
       write_daemon(*health_.daemon);
       write_confinement(*health_.daemon);
+    } else if (health_.is_ha_store()) {
+      row("history", history ? describe_history(*history) : "none on this host");
     } else {
       const FileTotals segments = count_files(health_.journal_dir, "segment-", "");
       row("journal", fmt::format("{}, {} in {}", plural(segments.count, "segment"),
@@ -187,6 +190,7 @@ class SummaryWriter {
       row("history", history ? describe_history(*history) : history.error().message);
     }
     if (health_.replicator) write_replicator(*health_.replicator);
+    if (const auto& ha = health_.ha_store; ha && ha->replicator) write_replicator(*ha->replicator);
     row("", "Run 'vxs status --all' for details.");
   }
 
@@ -244,16 +248,31 @@ class SummaryWriter {
 
   void write_replicator(const client::ReplicatorStatus& replicator) {
     const std::optional<double> lag = replicator.lag_seconds;
-    row("replication", replicator.error
-                           ? *replicator.error
-                           : fmt::format("{}, etcd {}{}", replicator.role.value_or(""),
-                                         replicator.etcd.value_or(""),
-                                         lag ? fmt::format(", lag {:.1f} s", *lag) : ""));
+    const bool is_ha = replicator.is_ha_member();
+    row(is_ha ? "HA store" : "replication",
+        replicator.error
+            ? *replicator.error
+            : fmt::format("{}, etcd {}{}",
+                          is_ha ? describe_ha_member(replicator) : replicator.role.value_or(""),
+                          replicator.etcd.value_or(""),
+                          lag ? fmt::format(", lag {:.1f} s", *lag) : ""));
   }
 
   Output& out_;
   const HealthSnapshot& health_;
 };
+
+/// Returns the problems of the selected store and of this host's HA store, most severe first.
+std::vector<Problem> find_all_problems(const HealthSnapshot& health) {
+  std::vector<Problem> problems = find_problems(health);
+  if (!health.ha_store) return problems;
+  for (Problem& problem : find_problems(*health.ha_store)) {
+    if (!problem.kind.name.starts_with("ha-")) problem.message.insert(0, "HA store: ");
+    problems.push_back(std::move(problem));
+  }
+  std::ranges::stable_sort(problems, {}, [](const Problem& each) { return each.kind.severity; });
+  return problems;
+}
 
 Json problems_json(const std::vector<Problem>& problems) {
   Json list = Json::array();
@@ -278,7 +297,8 @@ int run(Context& context, const StatusOptions& options) {
     error.message = with_permission_hint(std::move(error.message));
     return error;
   });
-  const auto problems = find_problems(*health);
+  const auto problems = find_all_problems(*health);
+  const auto ha_member = health->ha_store ? health->ha_store->replicator : std::nullopt;
   const Lines daemon_error{{"error", daemon ? "" : daemon.error().message}};
   const Lines history_error{{"error", history ? "" : history.error().message}};
   const auto sections = [&] {
@@ -287,6 +307,7 @@ int run(Context& context, const StatusOptions& options) {
         {"journal", journal_lines(health->journal_dir)},
         {"history", history ? history_lines(*history) : history_error}};
     if (health->replicator) result.emplace_back("replication", to_lines(*health->replicator));
+    if (ha_member) result.emplace_back("HA store", to_lines(*ha_member));
     return result;
   };
   if (context.json()) {
@@ -300,6 +321,7 @@ int run(Context& context, const StatusOptions& options) {
     json["history"] = history ? history_files_json(*history) : Json();
     json["history_error"] = history ? Json() : Json(history.error().message);
     json["replication"] = replicator ? replication_status_json(*replicator) : Json();
+    json["ha_store"] = ha_member ? replication_status_json(*ha_member) : Json();
     context.out.write(json_line("status", json));
   } else if (options.all) {
     write_problems(context.out, problems, health->permission_errors.empty(), ~std::size_t{0});
@@ -310,7 +332,7 @@ int run(Context& context, const StatusOptions& options) {
   }
   context.out.flush();
   for (const std::string& denied : health->permission_errors) print_error(denied);
-  if (!daemon && !history) return kExitUnavailable;
+  if (!daemon && !history && !health->is_ha_store()) return kExitUnavailable;
   if (std::ranges::any_of(problems, &Problem::is_critical)) return kExitFailure;
   return health->permission_errors.empty() ? kExitOk : kExitUnavailable;
 }

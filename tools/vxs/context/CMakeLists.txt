@@ -2,6 +2,7 @@ vxs_library(vxs_tool_context
   SOURCES
     context.cc
     daemon_state.cc
+    ha_member.cc
     history_command.cc
     history_sync.cc
     live_store.cc

@@ -12,6 +12,7 @@
 #include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/output/permission.hh"
 
@@ -19,7 +20,14 @@ namespace vxs::tools {
 
 Result<reader::Repository> open_history(const Context& context) {
   const auto location = VXS_TRY(resolve_location(context.common));
-  if (const auto result = sync_history(location.history_dir); !result) {
+  const auto member = location.is_own_history ? read_ha_member(location.socket) : std::nullopt;
+  if (member && !member->is_serving()) {
+    print_error(fmt::format(
+        "warning: the local history may be stale, because this host does not serve the HA store "
+        "({}){}",
+        describe_ha_member(*member),
+        member->has_leader() ? "; run this command on " + member->leader.value_or("") : ""));
+  } else if (const auto result = sync_history(location.history_dir); !result) {
     print_error("warning: recent changes may be missing: " + result.error().message);
   }
   // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the

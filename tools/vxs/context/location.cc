@@ -13,6 +13,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
+#include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -39,9 +40,15 @@ Result<void> check_daemon_is_local(const std::string& socket) {
 }  // namespace
 
 Result<Location> resolve_location(const CommonOptions& common) {
+  const auto environment = config::process_environment();
   const auto apply_overrides = [&](config::Config& config) {
-    if (common.state_dir.empty()) return;
-    config.state_dir = common.state_dir;
+    // The default socket and the default state directory of the HA store imply each other.
+    if (common.state_dir.empty() && !is_default_ha_socket(config.socket_path)) return;
+    config.state_dir = common.state_dir.empty() ? kHaStateDir : common.state_dir;
+    if (std::filesystem::path(config.state_dir) / "" == std::filesystem::path(kHaStateDir) / "" &&
+        environment.xenstored_path.value_or("").empty()) {
+      config.socket_path = default_ha_socket("/run/xenstored/socket");
+    }
     // Prefer a history in that directory, which may be a copy, to this host's history in memory.
     const auto storage = std::exchange(config.history_storage, config::HistoryStorage::kDisk);
     std::error_code ignored;
@@ -49,7 +56,7 @@ Result<Location> resolve_location(const CommonOptions& common) {
   };
   std::optional<std::string> file;
   if (!common.config.empty()) file = common.config;
-  const auto config = config::resolve(apply_overrides, file, config::process_environment());
+  const auto config = config::resolve(apply_overrides, file, environment);
   if (!config) {
     const std::string& text = config.error().message;
     return is_permission_error(text) ? io_error(text) : invalid(text);

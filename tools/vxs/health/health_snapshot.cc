@@ -10,6 +10,7 @@
 #include "daemon/host/config/quota.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/context/daemon_state.hh"
+#include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -35,15 +36,71 @@ std::vector<OverQuotaDomain> find_over_quota_domains(const std::string& socket,
   return domains;
 }
 
-/// Reads the replicator's status and adds `lag_records`, the number of records missing from etcd,
-/// which is computed from the sequence numbers of the daemon and the replicator.
-std::optional<client::ReplicatorStatus> query_replicator(const std::string& socket,
-                                                         const client::Status* daemon) {
-  auto status = client::read_replicator_status(socket);
-  if (!status || daemon == nullptr || !status->lag_seconds) return status;
-  const Seq daemon_seq = daemon->seq.value_or(0), etcd_seq = status->seq.value_or(0);
-  status->lag_records = daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0;
-  return status;
+/// An HA store's daemon gets less time than the host's own, so that both fit into one scrape.
+constexpr std::chrono::seconds kHaReplyTimeout{2};
+
+/// Sets `daemon` and `replicator`.
+void query_processes(HealthSnapshot& health) {
+  const std::string& socket = health.location.socket;
+  auto& replicator = health.replicator;
+  replicator = read_ha_member(socket);
+  if (!replicator) {
+    health.daemon = client::query_daemon_status(socket);
+    replicator = client::read_replicator_status(socket);
+  } else if (replicator->is_serving()) {
+    health.daemon = client::query_daemon_status(socket, kHaReplyTimeout);
+  } else {
+    health.daemon =
+        io_error("this host does not serve the HA store: " + describe_ha_member(*replicator));
+  }
+  if (!replicator || !health.daemon || !replicator->lag_seconds) return;
+  const Seq daemon_seq = health.daemon->seq.value_or(0), etcd_seq = replicator->seq.value_or(0);
+  replicator->lag_records = daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0;
+}
+
+/// Completes a snapshot whose `location`, `journal_dir` and processes are set.
+void inspect_files(HealthSnapshot& health) {
+  const Location& location = health.location;
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  health.time_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+  // The replicator listens on an HA store's socket, and the daemon has a socket of its own.
+  const std::string crash_file = process::crash_record_path(
+      health.is_ha_store()
+          ? std::filesystem::path(location.socket).replace_filename("daemon-socket").string()
+          : location.socket);
+  health.crashes = process::read_crash_record(crash_file).value_or(process::CrashRecord());
+  for (const std::string& path : {location.history_dir, health.journal_dir, crash_file}) {
+    if (auto denied = read_permission_error(path))
+      health.permission_errors.push_back(*std::move(denied));
+  }
+  const auto env = make_posix_env();
+  store::RepositoryFiles history(*env, location.history_dir, false);
+  if (auto findings = store::DamagedDirectory(history).findings()) {
+    health.history_damage = *std::move(findings);
+  }
+  health.history_space = env->space(location.history_dir);
+  health.journal_space = env->space(health.journal_dir);
+}
+
+std::string ha_journal_directory(const std::string& socket) {
+  return std::filesystem::path(socket).replace_filename("journal");
+}
+
+/// Returns the snapshot of the HA store, or null if vxenstored-ha.service has not run on this host.
+std::shared_ptr<const HealthSnapshot> take_ha_snapshot(const Location& host) {
+  const std::string socket = default_ha_socket(host.socket);
+  std::error_code ignored;
+  if (!std::filesystem::exists(std::filesystem::path(socket).parent_path(), ignored)) return {};
+  auto health = std::make_shared<HealthSnapshot>();
+  Location& location = health->location;
+  location.socket = socket;
+  query_processes(*health);
+  const client::Status daemon = health->daemon.value_or(client::Status());
+  location.state_dir = daemon.state_dir.value_or(kHaStateDir);
+  location.history_dir = daemon.history.repository.value_or(location.state_dir + "/history.git");
+  health->journal_dir = ha_journal_directory(socket);
+  inspect_files(*health);
+  return health;
 }
 
 }  // namespace
@@ -73,30 +130,17 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   const auto location = VXS_TRY(resolve_location(common));
   HealthSnapshot health;
   health.location = location;
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  health.time_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
-  health.daemon = client::query_daemon_status(location.socket);
+  query_processes(health);
   if (!health.daemon && is_permission_error(health.daemon.error().message)) {
     return tl::unexpected(health.daemon.error());
   }
   const client::Status* const daemon = health.daemon ? &*health.daemon : nullptr;
-  health.replicator = query_replicator(location.socket, daemon);
   if (daemon != nullptr)
     health.over_quota_domains = find_over_quota_domains(location.socket, *daemon);
-  health.journal_dir = journal_directory(common, location, daemon);
-  const std::string crash_file = process::crash_record_path(location.socket);
-  health.crashes = process::read_crash_record(crash_file).value_or(process::CrashRecord());
-  for (const std::string& path : {location.history_dir, health.journal_dir, crash_file}) {
-    if (auto denied = read_permission_error(path))
-      health.permission_errors.push_back(*std::move(denied));
-  }
-  const auto env = make_posix_env();
-  store::RepositoryFiles history(*env, location.history_dir, false);
-  if (auto findings = store::DamagedDirectory(history).findings()) {
-    health.history_damage = *std::move(findings);
-  }
-  health.history_space = env->space(location.history_dir);
-  health.journal_space = env->space(health.journal_dir);
+  health.journal_dir = health.is_ha_store() ? ha_journal_directory(location.socket)
+                                            : journal_directory(common, location, daemon);
+  inspect_files(health);
+  if (!health.is_ha_store()) health.ha_store = take_ha_snapshot(location);
   return health;
 }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -51,6 +52,11 @@ struct HealthSnapshot {
   /// An error message for each file or directory that this user may not read. The snapshot is
   /// incomplete if there are any.
   std::vector<std::string> permission_errors;
+  /// In a snapshot of a host's own store: the HA store, if this host is a member of one.
+  std::shared_ptr<const HealthSnapshot> ha_store;
+
+  /// Whether this is the snapshot of an HA store. Its daemon is queried only on the leader.
+  [[nodiscard]] bool is_ha_store() const { return replicator && replicator->is_ha_member(); }
 };
 /// Takes a snapshot. If the daemon is unresponsive, blocks until the query times out. Errors:
 /// kInvalid if the configuration file is invalid; kIo if this user may not query the daemon,

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <optional>
 #include <string_view>
@@ -86,30 +87,47 @@ std::string quote_label_value(std::string_view value) {
 
 class MetricsWriter {
  public:
-  /// Starts a metric. Subsequent calls to add() append its samples.
+  /// Sets the labels that all subsequent samples have.
+  void set_common_labels(Labels labels) { common_labels_ = std::move(labels); }
+  /// Starts or resumes a metric. Subsequent calls to add() append its samples. The format requires
+  /// all samples of a metric to be adjacent.
   void begin(std::string_view metric, std::string_view type, std::string_view help) {
-    name_ = fmt::format("vxenstored_{}", metric);
-    text_ += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name_, help, type);
+    const std::string name = fmt::format("vxenstored_{}", metric);
+    current_ = static_cast<std::size_t>(std::ranges::find(metrics_, name, &Metric::name) -
+                                        metrics_.begin());
+    if (current_ < metrics_.size()) return;
+    metrics_.push_back({name, fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name, help, type)});
   }
   template <typename Number>
-  void add(Number value, const Labels& labels = {}) {
-    text_ += name_;
+  void add(Number value, Labels labels = {}) {
+    labels.insert(labels.end(), common_labels_.begin(), common_labels_.end());
+    auto& [name, text] = metrics_.at(current_);
+    text += name;
     char separator = '{';
     for (const auto& [label, label_value] : labels) {
-      text_ += fmt::format("{}{}={}", std::exchange(separator, ','), label,
-                           quote_label_value(label_value));
+      text += fmt::format("{}{}={}", std::exchange(separator, ','), label,
+                          quote_label_value(label_value));
     }
-    text_ += fmt::format("{} {}\n", separator == ',' ? "}" : "", value);
+    text += fmt::format("{} {}\n", separator == ',' ? "}" : "", value);
   }
   template <typename Number>
   void gauge(std::string_view metric, std::string_view help, Number value) {
     begin(metric, "gauge", help);
     add(value);
   }
-  [[nodiscard]] std::string take() { return std::move(text_); }
+  [[nodiscard]] std::string to_text() const {
+    std::string text;
+    for (const Metric& metric : metrics_) text += metric.text;
+    return text;
+  }
 
  private:
-  std::string text_, name_;
+  struct Metric {
+    std::string name, text;
+  };
+  std::vector<Metric> metrics_;
+  std::size_t current_ = 0;
+  Labels common_labels_;
 };
 
 void add_process(MetricsWriter& writer, std::uint64_t pid) {
@@ -258,25 +276,55 @@ void add_problems(MetricsWriter& writer, const HealthSnapshot& health) {
 void add_replicator(MetricsWriter& writer, const client::ReplicatorStatus& replicator) {
   writer.gauge("replication_up", "Whether changes are being replicated to etcd.",
                replicator.etcd == client::ReplicatorStatus::kEtcdOk ? 1 : 0);
+  if (replicator.term) {
+    writer.gauge("replication_term", "Term of the newest leader that this host has seen.",
+                 *replicator.term);
+  }
+  if (replicator.etcd_database_bytes && replicator.etcd_quota_bytes) {
+    writer.gauge("etcd_database_bytes", "Size of etcd's database in bytes.",
+                 *replicator.etcd_database_bytes);
+    writer.gauge("etcd_quota_bytes", "Database size in bytes at which etcd rejects all writes.",
+                 *replicator.etcd_quota_bytes);
+  }
   if (!replicator.lag_seconds) return;
   writer.gauge("replication_lag_seconds", "Age of the state in etcd in seconds.",
                *replicator.lag_seconds);
+  if (replicator.role == client::ReplicatorStatus::kStandby) return;
   writer.gauge("replication_lag_records", "Number of journal records not yet in etcd.",
                replicator.lag_records.value_or(0));
 }
 
-}  // namespace
+void add_ha_member(MetricsWriter& writer, const client::ReplicatorStatus& member) {
+  writer.gauge("ha_is_leader", "Whether this host serves the HA store.",
+               member.is_serving() ? 1 : 0);
+  writer.gauge("ha_has_leader", "Whether this host knows a leader that serves the HA store.",
+               member.has_leader() ? 1 : 0);
+}
 
-std::string format_metrics(const HealthSnapshot& health) {
-  MetricsWriter writer;
-  writer.gauge("up", "Whether vxenstored responds to requests.", health.daemon ? 1 : 0);
+void add_store(MetricsWriter& writer, const HealthSnapshot& health) {
+  const bool is_ha = health.is_ha_store();
+  const std::string_view ha_label = "ha";
+  writer.set_common_labels(is_ha ? Labels{{"store", ha_label}} : Labels{});
+  const bool has_remote_leader =
+      is_ha && health.replicator->has_leader() && !health.replicator->is_serving();
+  writer.gauge("up", "Whether vxenstored responds to requests.",
+               health.daemon || has_remote_leader ? 1 : 0);
   if (health.daemon) add_daemon(writer, health, *health.daemon);
   add_problems(writer, health);
   add_crashes(writer, health.crashes);
   add_quota_exceeded(writer, health);
   add_free_space(writer, health);
   if (health.replicator) add_replicator(writer, *health.replicator);
-  return writer.take();
+  if (is_ha) add_ha_member(writer, *health.replicator);
+}
+
+}  // namespace
+
+std::string format_metrics(const HealthSnapshot& health) {
+  MetricsWriter writer;
+  add_store(writer, health);
+  if (health.ha_store) add_store(writer, *health.ha_store);
+  return writer.to_text();
 }
 
 }  // namespace vxs::tools

@@ -17,6 +17,7 @@ using client::HistoryState;
 using client::RingState;
 
 constexpr double kMaxReplicationLagSeconds = 60;
+constexpr std::uint64_t kMaxEtcdUsagePercent = 70;
 
 /// An entry of kProblemKinds, selected by name. An unknown name does not compile.
 struct KnownProblem {
@@ -34,7 +35,11 @@ class ProblemFinder {
   explicit ProblemFinder(const HealthSnapshot& health) : health_(health) {}
 
   std::vector<Problem> find() {
-    if (!health_.daemon) check_daemon_down(health_.daemon.error());
+    if (health_.is_ha_store()) {
+      check_ha_member(*health_.replicator);
+    } else if (!health_.daemon) {
+      check_daemon_down(health_.daemon.error());
+    }
     check_crashes();
     if (health_.daemon) {
       check_host_ring(*health_.daemon);
@@ -49,6 +54,7 @@ class ProblemFinder {
     }
     check_history_damage();
     check_replicator();
+    if (health_.replicator) check_etcd(*health_.replicator);
     check_guest_quotas();
     std::ranges::stable_sort(problems_, {},
                              [](const Problem& problem) { return problem.kind.severity; });
@@ -87,6 +93,48 @@ class ProblemFinder {
     }
   }
 
+  void check_ha_member(const client::ReplicatorStatus& member) {
+    if (member.error) {
+      add("ha-member-down",
+          fmt::format("The HA store is unavailable on this host: {}.", *member.error),
+          "Other members are unaffected. See 'journalctl -u vxenstored-ha', and run 'systemctl "
+          "restart vxenstored-ha'.");
+    } else if (member.no_leader_seconds) {
+      add("ha-no-leader",
+          fmt::format("The HA store has had no leader for {:.0f} s{}.", *member.no_leader_seconds,
+                      member.leader ? fmt::format("; the last was {} (term {})", *member.leader,
+                                                  member.term.value_or(0))
+                                    : ""),
+          "Its requests fail on this host; running VMs are unaffected. A failover normally takes a "
+          "few seconds. Check etcd, and 'journalctl -u vxenstored-ha' on each member.");
+    } else if (member.is_serving() && !health_.daemon) {
+      add("ha-member-down",
+          fmt::format("This host is the HA store's leader, but {}.",
+                      health_.daemon.error().message),
+          "Another member takes over if the daemon does not recover. See 'journalctl -u "
+          "vxenstored-ha'.");
+    }
+  }
+
+  void check_etcd(const client::ReplicatorStatus& replicator) {
+    const std::uint64_t size = replicator.etcd_database_bytes.value_or(0);
+    const std::uint64_t quota = replicator.etcd_quota_bytes.value_or(0);
+    if (quota != 0 && size > quota / 100 * kMaxEtcdUsagePercent) {
+      add("etcd-nearly-full",
+          fmt::format("etcd's database uses {} of its quota of {}.", format_size(size),
+                      format_size(quota)),
+          "At the quota, replication and the HA store stop on all hosts. Run 'etcdctl compact "
+          "REVISION' and 'etcdctl defrag --cluster'. If etcd has another quota, set etcd-quota in "
+          "[replication].");
+    }
+    if (replicator.etcd_conflict) {
+      add("etcd-endpoint-conflict",
+          fmt::format("The etcd endpoints are not one cluster: {}.", *replicator.etcd_conflict),
+          "A replicator that starts now refuses them. Correct the member, or the list of endpoints "
+          "in [replication].");
+    }
+  }
+
   void check_crashes() {
     const process::CrashRecord& crashes = health_.crashes;
     if (!is_recent(crashes.last_crash_us)) return;
@@ -100,9 +148,10 @@ class ProblemFinder {
                           last),
         fmt::format("{} Find the cause with 'journalctl -t xenstored', and attach the output of "
                     "'vxs report' to a bug report.",
-                    health_.daemon ? "It has been restarted."
-                                   : "If the supervisor is running, do not stop it: it holds the "
-                                     "connections and keeps restarting the daemon."),
+                    health_.daemon || health_.is_ha_store()
+                        ? "It has been restarted."
+                        : "If the supervisor is running, do not stop it: it holds the "
+                          "connections and keeps restarting the daemon."),
         crashes.last_crash_us);
   }
 
@@ -293,7 +342,7 @@ class ProblemFinder {
   }
 
   void check_replicator() {
-    if (!health_.replicator) return;
+    if (!health_.replicator || (health_.is_ha_store() && health_.replicator->error)) return;
     const std::string error = health_.replicator->error.value_or("");
     const std::string etcd = health_.replicator->etcd.value_or("");
     if (!error.empty()) {
@@ -307,7 +356,7 @@ class ProblemFinder {
       add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Replication resumes automatically once that error is resolved.");
     } else if (const double lag = health_.replicator->lag_seconds.value_or(0);
-               lag > kMaxReplicationLagSeconds) {
+               lag > kMaxReplicationLagSeconds && !health_.replicator->no_leader_seconds) {
       add("replication-lagging", fmt::format("Replication to etcd lags by {:.1f} s.", lag),
           "If this host fails, its latest changes are lost. Check the health of etcd and the "
           "log of vxenstored-replicate.");

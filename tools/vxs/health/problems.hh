@@ -37,6 +37,8 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"journal-failing", Severity::kCritical},
     ProblemKind{"history-not-written", Severity::kCritical},
     ProblemKind{"replication-no-quorum", Severity::kCritical},
+    ProblemKind{"ha-no-leader", Severity::kCritical},
+    ProblemKind{"ha-member-down", Severity::kCritical},
     ProblemKind{"guest-rings-unserved", Severity::kWarning},
     ProblemKind{"ring-slots-low", Severity::kWarning},
     ProblemKind{"event-flood", Severity::kWarning},
@@ -47,6 +49,8 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"unsupervised", Severity::kWarning},
     ProblemKind{"poison-requests", Severity::kWarning},
     ProblemKind{"replication-lagging", Severity::kWarning},
+    ProblemKind{"etcd-nearly-full", Severity::kWarning},
+    ProblemKind{"etcd-endpoint-conflict", Severity::kWarning},
     ProblemKind{"history-quota-exceeded", Severity::kInfo},
     ProblemKind{"guest-quota-exceeded", Severity::kInfo},
 };
@@ -68,7 +72,7 @@ struct Problem {
   [[nodiscard]] bool is_critical() const noexcept { return kind.severity == Severity::kCritical; }
 };
 
-/// Returns the current problems, most severe first.
+/// Returns the current problems, most severe first. Ignores `health.ha_store`.
 [[nodiscard]] std::vector<Problem> find_problems(const HealthSnapshot& health);
 
 }  // namespace vxs::tools

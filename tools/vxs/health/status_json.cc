@@ -124,6 +124,7 @@ Json replication_status_json(const client::ReplicatorStatus& status) {
   json["role"] = text_json(status.role);
   json["etcd"] = text_json(status.etcd);
   json["leader"] = text_json(status.leader);
+  json["no_leader_seconds"] = or_null(status.no_leader_seconds);
   json["term"] = or_null(status.term);
   json["seq"] = or_null(status.seq);
   json["lease_remaining_ms"] = lease_json(status.lease_remaining_ms);
@@ -133,6 +134,9 @@ Json replication_status_json(const client::ReplicatorStatus& status) {
   json["txn_latency_max_ms"] = or_null(status.txn_latency_max_ms);
   json["failovers"] = or_null(status.failovers);
   json["errors"] = text_json(status.errors);
+  json["etcd_database_bytes"] = or_null(status.etcd_database_bytes);
+  json["etcd_quota_bytes"] = or_null(status.etcd_quota_bytes);
+  json["etcd_conflict"] = text_json(status.etcd_conflict);
   return json;
 }
 

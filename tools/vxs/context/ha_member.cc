@@ -1,0 +1,46 @@
+#include "tools/vxs/context/ha_member.hh"
+
+#include <fmt/format.h>
+
+#include <filesystem>
+
+#include "tools/vxs/output/permission.hh"
+
+namespace vxs::tools {
+namespace {
+
+constexpr const char* kHaRunDirName = "vxenstored-ha";
+
+}  // namespace
+
+std::string default_ha_socket(const std::string& host_socket) {
+  return std::filesystem::path(host_socket).parent_path().parent_path() / kHaRunDirName / "socket";
+}
+
+bool is_default_ha_socket(const std::string& socket) {
+  return std::filesystem::path(socket).parent_path().filename() == kHaRunDirName;
+}
+
+std::optional<client::ReplicatorStatus> read_ha_member(const std::string& socket) {
+  auto status = client::read_replicator_status(socket);
+  if (status && status->is_ha_member()) return status;
+  if (!is_default_ha_socket(socket)) return std::nullopt;
+  const auto file = std::filesystem::path(socket).replace_filename(client::kReplicatorStatusName);
+  status.emplace();
+  status->role = client::ReplicatorStatus::kStandby;
+  status->error = read_permission_error(file).value_or("vxenstored-replicate is not running");
+  return status;
+}
+
+std::string describe_ha_member(const client::ReplicatorStatus& member) {
+  if (member.error) return *member.error;
+  std::string text = member.role.value_or("");
+  if (member.no_leader_seconds) {
+    text += fmt::format(", no leader for {:.0f} s", *member.no_leader_seconds);
+  } else if (!member.is_serving()) {
+    text += ", leader " + member.leader.value_or("");
+  }
+  return member.term ? fmt::format("{}, term {}", text, *member.term) : text;
+}
+
+}  // namespace vxs::tools
