@@ -92,7 +92,8 @@ class Loop {
  private:
   void execute(const Wait& wait) {
     if (!wait.journal_error.empty()) journal_stalls_.update(wait.journal_error, now());
-    host_.process_events(leader_, wait.deadline);
+    // With a long TTL, the status file must still be refreshed.
+    host_.process_events(leader_, std::min(wait.deadline, now() + std::chrono::seconds(1)));
   }
   void execute(const ReadRequest& read) {
     const Time sent_at = now();

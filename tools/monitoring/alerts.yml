@@ -71,6 +71,25 @@ groups:
           summary: Xenstore on {{ $labels.instance }} cannot reach an etcd quorum
           description: Changes are not replicated, and requests to an HA store block. Check etcd.
 
+      - alert: XenstoreHaNoLeader
+        expr: vxenstored_problem{problem="ha-no-leader"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The HA store has no leader, as seen from {{ $labels.instance }}
+          description: >-
+            Its requests fail on this host; running VMs are unaffected. `vxs status` shows the last
+            leader and term. Check etcd, and `journalctl -u vxenstored-ha` on each member.
+
+      - alert: XenstoreHaMemberDown
+        expr: vxenstored_problem{problem="ha-member-down"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The HA store is unavailable on {{ $labels.instance }}
+          description: >-
+            The replicator or the daemon has stopped or hangs. See `journalctl -u vxenstored-ha`.
+
       - alert: XenstoreGuestRingsUnserved
         expr: vxenstored_problem{problem="guest-rings-unserved"} == 1
         for: 1m
@@ -160,6 +179,25 @@ groups:
         annotations:
           summary: Xenstore replication on {{ $labels.instance }} has stopped or is lagging
           description: If the host fails, its latest changes are lost. `vxs status` shows the cause.
+
+      - alert: XenstoreEtcdNearlyFull
+        expr: vxenstored_problem{problem="etcd-nearly-full"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The etcd cluster of {{ $labels.instance }} is close to its quota
+          description: >-
+            At the quota, replication and the HA store stop on all hosts. Compact and defragment
+            etcd. `vxs status` shows the size.
+
+      - alert: XenstoreEtcdEndpointConflict
+        expr: vxenstored_problem{problem="etcd-endpoint-conflict"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The etcd endpoints of {{ $labels.instance }} are not one cluster
+          description: >-
+            A replicator that starts now refuses them. `vxs status` names the endpoints.
 
       - alert: XenstoreHistoryQuotaExceeded
         expr: vxenstored_problem{problem="history-quota-exceeded"} == 1

@@ -3,6 +3,12 @@ vxs_test_program(fake_vm
   SOURCES fake_vm.cc
   LINK vxs_test_support)
 
+# The setup commands in the guides, on simulated machines.
+vxs_add_test(first_steps
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/first_steps_test.py
+  RUNS vxenstored vxenstored-replicate vxenstored-supervise vxs
+  PROPERTIES SKIP_RETURN_CODE 77)
+
 # Replication with real etcd servers.
 vxs_test(replication_system_test
   SOURCES
@@ -15,8 +21,8 @@ vxs_test(replication_system_test
     ha_store_test.cc
     large_store_test.cc
     load_generator.cc
+    operations_test.cc
     replicate.cc
-    roles_test.cc
     tcp_proxy.cc
   LINK vxs_replication_grpc vxs_replication_leader vxs_replication_vms vxs_bench vxs_test_support
   RUNS fakexen other_boot vxenstored vxenstored-replicate vxenstored-supervise vxs

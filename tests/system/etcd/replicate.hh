@@ -17,7 +17,7 @@ struct CompletedProcess {
 // Runs a program to completion, with the build tree's programs on PATH. The first argument is the
 // program. Throws std::runtime_error if the program does not exit in time.
 CompletedProcess run_program(const std::vector<std::string>& arguments);
-// Returns whether `error` reports that an etcd call exceeded its 0.3 s deadline, which can happen
+// Returns whether `error` reports that an etcd call exceeded its deadline, which can happen
 // on a loaded machine.
 bool is_etcd_timeout(const std::string& error);
 // Like run_program(), for a `fleet` command. Retries the command if it fails with an etcd timeout.

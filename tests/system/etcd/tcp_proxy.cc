@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <deque>
 #include <stdexcept>
 #include <vector>
 
@@ -31,23 +32,36 @@ int open_socket() {
   return fd;
 }
 
-// Forwards the available data. Returns false if either socket has been closed.
-bool forward(int from, int to) {
+// Data on its way to the socket `to`. Empty data stands for the end of the connection.
+struct InTransit {
+  std::chrono::steady_clock::time_point due;
+  std::size_t to;  // index of the socket in the poll set
+  std::string data;
+};
+
+// Returns the available data, or "" if the socket has been closed.
+std::string receive_available(int fd) {
   std::array<char, 65536> bytes;
-  const ssize_t size = recv(from, bytes.data(), bytes.size(), 0);
-  for (ssize_t sent = 0; sent < size;) {
-    const ssize_t n =
-        send(to, bytes.data() + sent, static_cast<std::size_t>(size - sent), MSG_NOSIGNAL);
-    if (n <= 0) return false;
-    sent += n;
+  const ssize_t size = recv(fd, bytes.data(), bytes.size(), 0);
+  return {bytes.data(), size > 0 ? static_cast<std::size_t>(size) : 0};
+}
+
+// Returns false if the socket has been closed.
+bool send_completely(int fd, std::string_view data) {
+  while (!data.empty()) {
+    const ssize_t sent = send(fd, data.data(), data.size(), MSG_NOSIGNAL);
+    if (sent <= 0) return false;
+    data.remove_prefix(static_cast<std::size_t>(sent));
   }
-  return size > 0;
+  return true;
 }
 
 }  // namespace
 
-TcpProxy::TcpProxy(const std::string& target)
-    : target_port_(std::stoi(target.substr(target.rfind(':') + 1))), listener_(open_socket()) {
+TcpProxy::TcpProxy(const std::string& target, std::chrono::milliseconds round_trip)
+    : target_port_(std::stoi(target.substr(target.rfind(':') + 1))),
+      listener_(open_socket()),
+      delay_(round_trip / 2) {
   const int port = free_port();
   const sockaddr_in listen_address = loopback(port);
   if (bind(listener_, reinterpret_cast<const sockaddr*>(&listen_address), sizeof listen_address) !=
@@ -68,19 +82,28 @@ TcpProxy::~TcpProxy() {
 void TcpProxy::run() {
   // Entry 0 is the listener. The two sockets of a connection are adjacent: 1 and 2, 3 and 4, etc.
   std::vector<pollfd> fds{{.fd = listener_, .events = POLLIN, .revents = 0}};
+  std::deque<InTransit> in_transit;
+  const auto peer = [](std::size_t i) { return i % 2 == 1 ? i + 1 : i - 1; };
+  const auto disconnect = [&](std::size_t i) {
+    if (fds[i].fd >= 0) close(fds[i].fd);
+    fds[i].fd = -1;  // poll() ignores negative descriptors
+  };
   while (!stopping_) {
     if (is_paused_) {
       std::this_thread::sleep_for(std::chrono::milliseconds(2));
       continue;
     }
-    if (poll(fds.data(), fds.size(), 20) <= 0) continue;
+    if (poll(fds.data(), fds.size(), in_transit.empty() ? 20 : 1) < 0) continue;
+    const auto now = std::chrono::steady_clock::now();
     for (std::size_t i = 1; i < fds.size(); ++i) {
-      const std::size_t peer = i % 2 == 1 ? i + 1 : i - 1;
-      if (fds[i].fd < 0 || fds[i].revents == 0 || forward(fds[i].fd, fds[peer].fd)) continue;
-      for (const std::size_t index : {i, peer}) {
-        close(fds[index].fd);
-        fds[index].fd = -1;  // poll() ignores negative descriptors
-      }
+      if (fds[i].fd < 0 || fds[i].revents == 0) continue;
+      in_transit.push_back({now + delay_, peer(i), receive_available(fds[i].fd)});
+      if (in_transit.back().data.empty()) disconnect(i);
+    }
+    for (; !in_transit.empty() && in_transit.front().due <= now; in_transit.pop_front()) {
+      const InTransit& next = in_transit.front();
+      if (!next.data.empty() && send_completely(fds[next.to].fd, next.data)) continue;
+      for (const std::size_t index : {next.to, peer(next.to)}) disconnect(index);
     }
     if (fds[0].revents == 0) continue;
     const int client_fd = accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC),

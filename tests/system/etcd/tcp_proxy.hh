@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <string>
 #include <thread>
 
@@ -10,9 +11,9 @@ namespace vxs::test {
 
 class TcpProxy {
  public:
-  // Starts forwarding to `target`, which has the form "http://127.0.0.1:PORT". Throws
-  // std::runtime_error.
-  explicit TcpProxy(const std::string& target);
+  // Starts forwarding to `target`, which has the form "http://127.0.0.1:PORT". Data is delayed by
+  // half of `round_trip` in each direction. Throws std::runtime_error.
+  explicit TcpProxy(const std::string& target, std::chrono::milliseconds round_trip = {});
   ~TcpProxy();
   TcpProxy(const TcpProxy&) = delete;
   TcpProxy& operator=(const TcpProxy&) = delete;
@@ -28,6 +29,7 @@ class TcpProxy {
   std::string address_;
   int target_port_;
   int listener_;
+  std::chrono::milliseconds delay_;
   std::atomic<bool> is_paused_{false}, stopping_{false};
   std::thread thread_;
 };

@@ -1,7 +1,9 @@
 vxs_test(replication_test
   SOURCES
+    cluster_check_test.cc
     journal_mirror_test.cc
     leader_test.cc
     vm_list_test.cc
-  LINK vxs_replication_leader vxs_replication_vms vxs_test_env vxs_test_support
+  LINK vxs_replication_etcd vxs_replication_leader vxs_replication_vms vxs_test_env
+    vxs_test_support
   LABELS sanitize)

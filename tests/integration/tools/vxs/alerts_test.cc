@@ -108,6 +108,18 @@ HealthSnapshot with_replicator(StatusLines lines) {
   });
 }
 
+/// Returns the snapshot of an HA store on a host whose daemon is absent or does not reply.
+HealthSnapshot ha_member_with(StatusLines lines) {
+  lines.insert(lines.end(), {{"role", "standby"}, {"etcd", "ok"}, {"leader", "a"}, {"term", "3"}});
+  HealthSnapshot health = with_replicator(lines);
+  health.daemon = vxs::io_error("no reply");
+  return health;
+}
+
+HealthSnapshot with_etcd_size(const std::string& bytes) {
+  return with_replicator({{"etcd-database-bytes", bytes}, {"etcd-quota-bytes", "1000"}});
+}
+
 struct Scenario {
   std::string name;
   HealthSnapshot health;
@@ -174,6 +186,16 @@ std::vector<Scenario> scenarios() {
        with_replicator({{"error", "no reply"}}),
        {"replication-lagging"}},
       {"no quorum", with_replicator({{"etcd", "no quorum"}}), {"replication-no-quorum"}},
+      {"healthy standby", ha_member_with({})},
+      {"healthy leader", with_replicator({{"role", "leader"}, {"etcd", "ok"}})},
+      {"no leader",
+       ha_member_with({{"no-leader-seconds", "90.0"}, {"lag-seconds", "91.5"}}),
+       {"ha-no-leader"}},
+      {"stopped member", ha_member_with({{"error", "exited"}}), {"ha-member-down"}},
+      {"leader without a daemon", ha_member_with({{"role", "leader"}}), {"ha-member-down"}},
+      {"etcd at the threshold", with_etcd_size("700")},
+      {"etcd nearly full", with_etcd_size("701"), {"etcd-nearly-full"}},
+      {"stray endpoint", with_replicator({{"etcd-conflict", "x"}}), {"etcd-endpoint-conflict"}},
   };
 }
 

@@ -1,0 +1,98 @@
+#!/usr/bin/python3
+"""Stands in for apt, scp and systemctl on the machines of first_steps_test.py.
+
+The name of the symbolic link selects the program. Services are started as their real unit files
+specify, including the user, but without the sandbox, which `tests/long units` covers.
+"""
+
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import time
+
+UNIT_DIRS = [pathlib.Path(os.environ["VXS_SOURCE_DIR"], "systemd"), pathlib.Path("/lib/systemd/system")]
+TIMEOUT = 90  # systemd's default for starting and stopping a service
+
+
+def assignments(text):
+    return [line.split("=", 1) for line in text.splitlines() if "=" in line and line[0] != "#"]
+
+
+def start(unit, block=True):
+    if is_running(unit):
+        return
+    paths = [directory / f"{unit}.service" for directory in UNIT_DIRS]
+    text = next(path for path in paths if path.exists()).read_text()
+    lines = assignments(text.replace("%p", unit).replace("%H", socket.gethostname()))
+    settings, environment = dict(lines), dict(os.environ)
+    environment.update(value.split("=", 1) for key, value in lines if key == "Environment")
+    if "EnvironmentFile" in settings:
+        environment.update(assignments(pathlib.Path(settings["EnvironmentFile"].lstrip("-")).read_text()))
+    if "RuntimeDirectory" in settings:
+        os.makedirs("/run/" + settings["RuntimeDirectory"], exist_ok=True)
+    ready = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    wait_until_ready = block and settings["Type"] == "notify"
+    if wait_until_ready:
+        ready.bind(f"\0{unit}")
+        ready.settimeout(TIMEOUT)
+        environment["NOTIFY_SOCKET"] = f"@{unit}"
+    with open(f"/run/{unit}.log", "a", encoding="utf-8") as log:
+        # Without its directory, the program is found in the build tree.
+        process = subprocess.Popen(
+            ["sh", "-c", "exec " + settings["ExecStart"].split("/", 3)[3]], env=environment, cwd="/",
+            user=settings.get("User"), group=settings.get("User"), extra_groups=[],
+            stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+    if settings["Type"] == "oneshot":
+        sys.exit(process.wait())
+    pathlib.Path(f"/run/{unit}.pid").write_text(str(process.pid), encoding="utf-8")
+    while wait_until_ready and b"READY=1" not in ready.recv(4096):
+        pass
+
+
+def is_running(unit):
+    """Returns the pid of the service, or None."""
+    try:
+        pid = int(pathlib.Path(f"/run/{unit}.pid").read_text(encoding="utf-8"))
+        return pid if os.readlink(f"/proc/{pid}/exe") else None
+    except OSError:
+        return None
+
+
+def stop(unit):
+    if pid := is_running(unit):
+        os.kill(pid, signal.SIGTERM)
+    deadline = time.monotonic() + TIMEOUT
+    while is_running(unit):
+        assert time.monotonic() < deadline, f"{unit} did not stop"
+        time.sleep(0.02)
+
+
+def main():
+    match [os.path.basename(sys.argv[0]), *sys.argv[1:]]:
+        case ["apt", "install", "etcd-server"]:
+            # The package's postinst creates this directory, and starts etcd with its defaults.
+            os.mkdir("/var/lib/etcd", 0o700)
+            shutil.chown("/var/lib/etcd", "etcd", "etcd")
+            start("etcd")
+        case ["apt", "install", "etcd-client"]:
+            assert shutil.which("etcdctl")
+        case ["scp", *files, target]:
+            for file in files:
+                shutil.copy(file, pathlib.Path.home().parent / target.removeprefix("root@").rstrip(":"))
+        case ["systemctl", "enable", "--now", unit] | ["systemctl", "start", unit]:
+            start(unit)
+        case ["systemctl", "restart", *options, unit] if options in ([], ["--no-block"]):
+            stop(unit)
+            start(unit, block=not options)
+        case ["systemctl", "stop", unit]:
+            stop(unit)
+        case command:
+            sys.exit(f"unsupported command: {command}")
+
+
+if __name__ == "__main__":
+    main()
