@@ -20,7 +20,8 @@ namespace vxs::tools {
 
 Result<reader::Repository> open_history(const Context& context) {
   const auto location = VXS_TRY(resolve_location(context.common));
-  const auto member = location.is_own_history ? read_ha_member(location.socket) : std::nullopt;
+  const auto member =
+      context.common.repository.empty() ? read_ha_member(location.socket) : std::nullopt;
   if (member && !member->is_serving()) {
     print_error(fmt::format(
         "warning: the local history may be stale, because this host does not serve the HA store "
