@@ -230,7 +230,8 @@ TEST(HaStore, HoldsRepliesAndLogsRemedyWhileEtcdIsFull) {
   CompletedProcess unhealthy;
   eventually([&] {
     unhealthy = status(a);
-    return unhealthy.out.find("space exceeded") != std::string::npos;
+    return testing::Matches(testing::ContainsRegex("etcd: +no quorum[^\n]*space exceeded"))(
+        unhealthy.out);
   });
   EXPECT_EQ(unhealthy.exit_code, 1) << unhealthy.out << unhealthy.err;
   EXPECT_THAT(unhealthy.out,
