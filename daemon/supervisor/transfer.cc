@@ -1,13 +1,13 @@
 #include "daemon/supervisor/transfer.hh"
 
+#include "store/base/unix_socket.hh"
+
 #include <poll.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <chrono>
-#include <cstring>
 #include <optional>
 #include <utility>
 
@@ -23,19 +23,6 @@ constexpr std::chrono::seconds kReceiveTimeout{60};
 constexpr std::chrono::seconds kStoreTimeout{5};
 
 std::string transfer_path(const std::string& store_socket) { return store_socket + ".supervisor"; }
-
-/// Creates a socket and passes it to `attach`, which is bind() or connect(). Returns an errno value
-/// on failure.
-Result<Descriptor, int> open_transfer_socket(const std::string& path, decltype(::connect) attach) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  if (path.size() >= sizeof(address.sun_path)) return tl::unexpected(ENAMETOOLONG);
-  std::memcpy(address.sun_path, path.data(), path.size());
-  Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  if (!socket || attach(socket.get(), reinterpret_cast<sockaddr*>(&address), sizeof(address)) != 0)
-    return tl::unexpected(errno);
-  return socket;
-}
 
 bool is_same_user(int socket) {
   ucred peer{};
@@ -66,7 +53,7 @@ std::optional<Message> exchange_messages(Channel& channel, const KeptDescriptors
 Result<std::unique_ptr<TransferListener>> TransferListener::open(const std::string& store_socket) {
   std::string path = transfer_path(store_socket);
   ::unlink(path.c_str());
-  auto socket = open_transfer_socket(path, ::bind);
+  auto socket = bind_unix(path, SOCK_SEQPACKET);
   if (!socket || ::listen(socket->get(), 1) != 0)
     return os_error("cannot listen on " + path, socket ? errno : socket.error());
   return std::unique_ptr<TransferListener>(
@@ -107,7 +94,7 @@ Result<std::vector<std::string>> receive_transfer(const std::string& store_socke
                                                   KeptDescriptors& kept, ServiceManager& manager) {
   std::vector<std::string> arguments;
   const std::string path = transfer_path(store_socket);
-  auto socket = open_transfer_socket(path, ::connect);
+  auto socket = connect_unix(path, SOCK_SEQPACKET);
   if (!socket) {
     if (socket.error() == ENOENT || socket.error() == ECONNREFUSED) return arguments;
     return os_error("cannot connect to " + path, socket.error());

@@ -1,32 +1,25 @@
 #include "daemon/transport/lease.hh"
 
+#include "store/base/unix_socket.hh"
+
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <time.h>
 
 #include <cerrno>
-#include <cstring>
 
 namespace vxs::daemon {
 
 Result<std::unique_ptr<Lease>> Lease::connect(const std::string& run_dir) {
   const std::string path = run_dir + "/" + kLeaseSocketName;
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  if (path.size() >= sizeof address.sun_path) {
-    return rejected("cannot connect to " + path + ": socket path is too long");
-  }
-  std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
-  Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  if (!socket ||
-      ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
+  auto socket = connect_unix(path, SOCK_SEQPACKET);
+  if (!socket) {
     return os_error(
         "--durability quorum requires the daemon to be started by 'vxenstored-replicate serve': "
         "cannot connect to " +
             path,
-        errno);
+        socket.error());
   }
-  return std::unique_ptr<Lease>(new Lease(std::move(socket)));
+  return std::unique_ptr<Lease>(new Lease(*std::move(socket)));
 }
 
 Result<void> Lease::receive() {

@@ -3,35 +3,27 @@
 #include <fmt/format.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cstring>
 #include <string_view>
 #include <utility>
 
 #include "replication/app/os.hh"
+#include "store/base/unix_socket.hh"
 
 namespace vxs::replication {
 
 Result<DaemonWatchdog> DaemonWatchdog::listen(const std::string& run_dir, Time timeout) {
   std::string path = run_dir + "/notify";
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  if (path.size() >= sizeof address.sun_path) {
-    return invalid(fmt::format("cannot listen on {}: socket path is too long", path));
-  }
-  std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
-  Descriptor socket(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   (void)::unlink(path.c_str());
-  if (::bind(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
-      ::chmod(path.c_str(), 0600) != 0) {
-    return os_error("cannot listen on", path, errno);
+  auto socket = bind_unix(path, SOCK_DGRAM);
+  if (!socket || ::chmod(path.c_str(), 0600) != 0) {
+    return os_error("cannot listen on", path, socket ? errno : socket.error());
   }
-  return DaemonWatchdog(std::move(socket), std::move(path), timeout);
+  return DaemonWatchdog(*std::move(socket), std::move(path), timeout);
 }
 
 DaemonWatchdog::DaemonWatchdog(Descriptor socket, std::string path, Time timeout)

@@ -85,7 +85,7 @@ class Loop {
       Action action = leader_.next_action(now(), current_timestamp());
       std::visit([this](auto& alternative) { execute(alternative); }, action);
       log_obstacle();
-      status_.update(leader_, describe_outage());
+      status_.update(leader_, etcd_, describe_outage());
     }
     return result_;
   }
@@ -93,7 +93,8 @@ class Loop {
  private:
   void execute(const Wait& wait) {
     if (!wait.journal_error.empty()) journal_stalls_.update(wait.journal_error, now());
-    host_.process_events(leader_, wait.deadline);
+    // With a long TTL, the status file must still be refreshed.
+    host_.process_events(leader_, std::min(wait.deadline, now() + std::chrono::seconds(1)));
   }
   void execute(const ReadRequest& read) {
     const Time sent_at = now();

@@ -5,32 +5,24 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 
 #include <cerrno>
 #include <csignal>
-#include <cstring>
 #include <utility>
 
 #include "daemon/client/lease_protocol.hh"
+#include "store/base/unix_socket.hh"
 
 namespace vxs::replication {
 
 Result<LeaseSocket> LeaseSocket::listen(const std::string& run_dir) {
   const std::string path = run_dir + "/" + client::kLeaseSocketName;
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  if (path.size() >= sizeof address.sun_path) {
-    return invalid(fmt::format("cannot listen on {}: socket path is too long", path));
-  }
-  std::memcpy(address.sun_path, path.c_str(), path.size());
-  Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   (void)::unlink(path.c_str());
-  if (::bind(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
-      ::chmod(path.c_str(), 0600) != 0 || ::listen(socket.get(), 4) != 0) {
-    return os_error("cannot listen on", path, errno);
+  auto socket = bind_unix(path, SOCK_SEQPACKET);
+  if (!socket || ::chmod(path.c_str(), 0600) != 0 || ::listen(socket->get(), 4) != 0) {
+    return os_error("cannot listen on", path, socket ? errno : socket.error());
   }
-  return LeaseSocket(std::move(socket));
+  return LeaseSocket(*std::move(socket));
 }
 
 std::vector<int> LeaseSocket::descriptors() const {

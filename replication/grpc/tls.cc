@@ -28,14 +28,15 @@ bool is_loopback(const std::string& target) {
          target.starts_with("[::1]:");
 }
 
-Result<grpc::SslCredentialsOptions> load_tls_options(const ClientOptions& options) {
-  if (options.cert.empty() != options.key.empty()) {
+Result<grpc::SslCredentialsOptions> load_tls_options(const std::string& ca, const std::string& cert,
+                                                     const std::string& key) {
+  if (cert.empty() != key.empty()) {
     return invalid("cert and key must be set together");
   }
   grpc::SslCredentialsOptions tls_options;
-  for (const auto& [path, text] : {std::pair(&options.ca, &tls_options.pem_root_certs),
-                                   std::pair(&options.cert, &tls_options.pem_cert_chain),
-                                   std::pair(&options.key, &tls_options.pem_private_key)}) {
+  for (const auto& [path, text] :
+       {std::pair(&ca, &tls_options.pem_root_certs), std::pair(&cert, &tls_options.pem_cert_chain),
+        std::pair(&key, &tls_options.pem_private_key)}) {
     *text = VXS_TRY(read_pem(*path));
   }
   return tls_options;

@@ -6,7 +6,6 @@
 
 #include <string>
 
-#include "replication/grpc/client.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
@@ -14,6 +13,8 @@ namespace vxs::replication {
 /// Returns whether "host:port" can be reached only from this host.
 [[nodiscard]] bool is_loopback(const std::string& target);
 /// Reads the PEM files. Fails if one is unreadable or invalid.
-[[nodiscard]] Result<grpc::SslCredentialsOptions> load_tls_options(const ClientOptions& options);
+[[nodiscard]] Result<grpc::SslCredentialsOptions> load_tls_options(const std::string& ca,
+                                                                   const std::string& cert,
+                                                                   const std::string& key);
 
 }  // namespace vxs::replication

@@ -156,7 +156,8 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
   GrpcTunnels& operator=(const GrpcTunnels&) = delete;
 
   Result<void> start() {
-    const auto tls = VXS_TRY(load_tls_options(options_.credentials));
+    const ClientOptions& files = options_.credentials;
+    const auto tls = VXS_TRY(load_tls_options(files.ca, files.cert, files.key));
     if (uses_tls() && options_.credentials.ca.empty()) {
       return invalid("an HA store needs the CA that signed its members' certificates: set 'ca'");
     }

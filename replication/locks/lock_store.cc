@@ -3,11 +3,9 @@
 #include <fmt/format.h>
 #include <poll.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 
 #include <array>
 #include <cerrno>
-#include <cstring>
 #include <thread>
 #include <vector>
 
@@ -15,6 +13,7 @@
 #include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/base/unix_socket.hh"
 
 namespace vxs::replication {
 namespace {
@@ -36,15 +35,9 @@ tl::unexpected<std::string> connection_error(int code) {
 class LockTransaction {
  public:
   static Attempt<LockTransaction> start(const std::string& socket, LockStore::Deadline deadline) {
-    sockaddr_un address{};
-    address.sun_family = AF_UNIX;
-    if (socket.size() >= sizeof address.sun_path) return connection_error(ENAMETOOLONG);
-    socket.copy(address.sun_path, socket.size());
-    Descriptor fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-    if (!fd || ::connect(fd.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0) {
-      return connection_error(errno);
-    }
-    LockTransaction transaction(std::move(fd), deadline);
+    auto fd = connect_unix(socket, SOCK_STREAM);
+    if (!fd) return connection_error(fd.error());
+    LockTransaction transaction(*std::move(fd), deadline);
     const std::string reply = VXS_TRY(transaction.call(MessageType::kTransactionStart, ""));
     std::string_view text = reply;
     transaction.id_ = consume_integer<std::uint32_t>(text).value_or(0);

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 
 #include <algorithm>
 #include <array>
@@ -13,6 +12,7 @@
 
 #include "daemon/host/process/peer_process.hh"
 #include "protocol/escape.hh"
+#include "store/base/unix_socket.hh"
 
 namespace vxs::replication {
 namespace {
@@ -69,14 +69,7 @@ client::ForwardedClient identify_client(const Descriptor& socket, const std::str
 }  // namespace
 
 Descriptor connect_to_daemon(const std::string& path) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  path.copy(address.sun_path, sizeof address.sun_path - 1);
-  Descriptor socket(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  if (::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
-    socket.reset();
-  }
-  return socket;
+  return connect_unix(path, SOCK_STREAM).value_or(Descriptor());
 }
 
 struct Proxy::Client {

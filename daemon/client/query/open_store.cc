@@ -3,13 +3,13 @@
 #include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <optional>
 
 #include "store/base/descriptor.hh"
+#include "store/base/unix_socket.hh"
 
 extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
@@ -43,13 +43,8 @@ tl::unexpected<Error> connect_error(const std::string& socket, int error) {
 
 /// Returns the errno of connecting to `socket`, or 0 on success.
 int probe_socket(const std::string& socket) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  if (socket.size() >= sizeof address.sun_path) return ENAMETOOLONG;
-  socket.copy(address.sun_path, socket.size());
-  const Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  const auto* const name = reinterpret_cast<const sockaddr*>(&address);
-  return probe && ::connect(probe.get(), name, sizeof address) == 0 ? 0 : errno;
+  const auto probe = connect_unix(socket, SOCK_STREAM);
+  return probe ? 0 : probe.error();
 }
 
 }  // namespace

@@ -4,11 +4,9 @@
 #include <poll.h>
 #include <signal.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstring>
 #include <filesystem>
 #include <string_view>
 #include <utility>
@@ -17,6 +15,7 @@
 #include "daemon/host/process/lock_holder.hh"
 #include "protocol/wire.hh"
 #include "store/base/descriptor.hh"
+#include "store/base/unix_socket.hh"
 
 namespace vxs::process {
 namespace {
@@ -48,17 +47,12 @@ bool send_request(int connection) {
 }
 
 Probe start_probe(const std::string& path) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  if (path.size() >= sizeof(address.sun_path)) return {};
-  std::memcpy(address.sun_path, path.data(), path.size());
-  Descriptor socket(::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  Descriptor socket = connect_unix(path, SOCK_STREAM).value_or(Descriptor());
   ucred peer{};
   socklen_t size = sizeof(peer);
-  const bool sent =
-      ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof(address)) == 0 &&
-      ::getsockopt(socket.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
-      send_request(socket.get());
+  const bool sent = socket &&
+                    ::getsockopt(socket.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
+                    send_request(socket.get());
   return sent ? Probe{.connection = std::move(socket), .listener = peer.pid} : Probe();
 }
 

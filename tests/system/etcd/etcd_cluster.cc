@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <stdexcept>
 
+#include "store/base/unix_socket.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
@@ -18,7 +19,19 @@
 namespace vxs::test {
 namespace {
 
-constexpr int kFirstPort = 20000, kLastPort = 32000;
+constexpr int kFirstPort = 20000, kLastPort = 32000, kPortBlock = 100;
+
+// Returns the first port of a block that no other test process uses. The reservation is an abstract
+// socket, which lasts until this process exits.
+int reserve_port_block() {
+  for (int first = kFirstPort; first < kLastPort; first += kPortBlock) {
+    auto reservation = bind_unix('\0' + fmt::format("vxs-test-ports-{}", first), SOCK_DGRAM);
+    if (!reservation) continue;
+    (void)reservation->release();
+    return first;
+  }
+  throw std::runtime_error("all test ports are reserved");
+}
 
 bool is_free(int port) {
   const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -87,12 +100,14 @@ class RetryingClient final : public replication::Etcd {
 }  // namespace
 
 int free_port() {
-  // Derive the first port from the pid, so that concurrent tests use different ranges.
-  static int next = kFirstPort + getpid() * 37 % (kLastPort - kFirstPort);
-  do {
-    next = next >= kLastPort ? kFirstPort : next + 1;
-  } while (!is_free(next));
-  return next;
+  static int next = 0, end = 0;
+  for (;;) {
+    if (next == end) {
+      next = reserve_port_block();
+      end = next + kPortBlock;
+    }
+    if (const int port = next++; is_free(port)) return port;
+  }
 }
 
 EtcdCluster::EtcdCluster(int members, std::vector<std::string> arguments) : dir_("/dev/shm") {

@@ -73,7 +73,8 @@ std::string HaHost::route(const std::string& member) {
   Route& route = routes_[name];
   if (!route.proxy && name == name_) {
     route.port = std::to_string(free_port());
-    route.proxy = std::make_unique<TcpProxy>(":" + route.port, std::stoi(port_of(member)));
+    route.proxy = std::make_unique<TcpProxy>(":" + route.port, std::chrono::milliseconds(0),
+                                             std::stoi(port_of(member)));
   } else if (!route.proxy) {
     route.proxy = std::make_unique<TcpProxy>(member);
     route.port = port_of(route.proxy->address());

@@ -1,12 +1,13 @@
 vxs_test(replication_test
   SOURCES
     byte_budget_test.cc
+    cluster_check_test.cc
     disk_identity_test.cc
     disk_lock_test.cc
     journal_mirror_test.cc
     leader_test.cc
     proxy_session_test.cc
     vm_list_test.cc
-  LINK vxs_replication_leader vxs_replication_proxy vxs_replication_vms vxs_test_env vxs_test_support
-    vxs_replication_locks
+  LINK vxs_replication_etcd vxs_replication_leader vxs_replication_locks vxs_replication_proxy
+    vxs_replication_vms vxs_test_env vxs_test_support
   LABELS sanitize)
