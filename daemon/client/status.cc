@@ -115,6 +115,7 @@ void visit_replicator_fields(auto& status, const auto& field) {
   field("etcd-quota-bytes", status.etcd_quota_bytes);
   field("etcd-conflict", status.etcd_conflict);
   field("obstacle", status.obstacle);
+  field("throttled", status.throttled);
   field("lag-records", status.lag_records);
 }
 

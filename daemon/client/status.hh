@@ -176,6 +176,7 @@ struct ReplicatorStatus {
   /// Age of the state in etcd. On a standby, this is the age of the last heartbeat that it has
   /// seen. The text has one decimal, as for the latencies.
   std::optional<double> lag_seconds;
+  std::optional<std::string> throttled;  ///< "yes" while a mirror has exhausted its byte budget.
   std::optional<double> txn_latency_mean_ms, txn_latency_max_ms;  ///< Since the last update.
   std::optional<std::uint64_t> failovers;
   std::optional<std::string> errors;  ///< Counts by cause. Empty if there were none.

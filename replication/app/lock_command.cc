@@ -9,12 +9,11 @@
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/fence_command.hh"
+#include "replication/locks/boot_log.hh"
 #include "replication/locks/disk_identity.hh"
 #include "replication/locks/host_locks.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/json/json_line.hh"
-#include "store/base/read_text.hh"
-#include "store/base/text.hh"
 
 namespace vxs::replication {
 namespace {
@@ -140,12 +139,10 @@ int sync_locks(const HostLocks& locks, const LockOptions& options) {
 }  // namespace
 
 int run_lock_command(const Options& common, const LockOptions& options) {
-  // A wrong boot ID would release the locks of running VMs, so there is no fallback.
-  constexpr const char* kBootIdFile = "/proc/sys/kernel/random/boot_id";
-  const std::string boot_id(trim(read_text(kBootIdFile).value_or("")));
-  if (boot_id.empty())
-    return report_error(kExitRefused, fmt::format("cannot read {}", kBootIdFile));
-  const HostLocks locks(common.name, boot_id, options.store.run_dir);
+  const auto boot_id = current_boot_id();
+  if (!boot_id) return report_lock_error("", boot_id.error());
+  const HostLocks locks(common.name, *boot_id, recorded_boots(options.store.state_dir),
+                        options.store.run_dir);
   switch (options.action) {
     case LockOptions::Action::kRelease:
       return release_locks(locks, common.name, options);

@@ -235,7 +235,7 @@ void add_common(CLI::App& app, ParsedArgs& parsed) {
          "--etcd-quota",
          [&etcd](const std::string& text) { etcd.quota_bytes = parse_size(text).value_or(0); },
          "Warn before etcd's database reaches this size; set it to\n"
-         "etcd's --quota-backend-bytes (default: 2G)")
+         "etcd's quota-backend-bytes (default: 2G)")
       ->type_name("SIZE")
       ->check([](const std::string& text) {
         if (parse_size(text).value_or(0) > 0) return std::string();

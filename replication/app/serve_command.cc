@@ -20,6 +20,7 @@
 #include "replication/app/leader_marker.hh"
 #include "replication/app/lease_socket.hh"
 #include "replication/app/lineage_file.hh"
+#include "replication/locks/boot_log.hh"
 #include "store/base/result.hh"
 #include "store/base/subprocess.hh"
 
@@ -243,6 +244,9 @@ int run(Context& context, const ServeOptions& options) {
       !created) {
     return report_error(kExitUnavailable, created.error().message);
   }
+  const auto recorded = current_boot_id().and_then(
+      [&options](const std::string& id) { return record_boot(options.state_dir, id); });
+  if (!recorded) return report_error(kExitUnavailable, recorded.error().message);
   auto marker = LeaderMarker::open(directories.journal());
   if (!marker) return report_error(kExitUnavailable, marker.error().message);
   const auto env = make_posix_env();

@@ -136,6 +136,7 @@ client::ReplicatorStatus StatusFile::collect(const Leader& leader, const std::st
     status.txn_latency_mean_ms = milliseconds(total_latency_) / static_cast<double>(transactions_);
     status.txn_latency_max_ms = milliseconds(max_latency_);
   }
+  if (leader.is_active() && leader.key().is_throttled) status.throttled = "yes";
   status.failovers = failovers_;
   std::string& errors = status.errors.emplace();
   for (const auto& [kind, count] : errors_) {

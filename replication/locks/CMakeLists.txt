@@ -1,5 +1,6 @@
 vxs_library(vxs_replication_locks
   SOURCES
+    boot_log.cc
     disk_identity.cc
     disk_lock.cc
     host_locks.cc

@@ -97,7 +97,7 @@ Result<void> HostLocks::detach(const std::string& device, std::chrono::milliseco
 
 Result<std::vector<Error>> HostLocks::sync(std::chrono::milliseconds timeout) const {
   const LockStore client = store(timeout);
-  const LockTable table = VXS_TRY(client.list());
+  const LockTable table = VXS_TRY(client.list(host_));
   LocalLocks loaded = VXS_TRY(update_local());
   std::vector<Error> errors;
   const auto report = [&errors](const char* verb, const std::string& disk, Error error) {
@@ -134,8 +134,8 @@ Result<LocalLocks> HostLocks::update_local(const std::function<void(LocalLocks&)
 
 bool HostLocks::is_obsolete(const Holder& holder, LocalLocks& local) const {
   if (holder.host != host_) return false;
-  return holder.boot_id != boot_id_ ||
-         (holder.id.starts_with(local.id_prefix) && local.find(holder.id) == nullptr);
+  if (holder.boot_id != boot_id_) return own_boots_.contains(holder.boot_id);
+  return holder.id.starts_with(local.id_prefix) && local.find(holder.id) == nullptr;
 }
 
 Result<void> HostLocks::publish(const LockStore& store, const std::string& disk,
@@ -157,7 +157,7 @@ Result<void> HostLocks::publish(const LockStore& store, const std::string& disk,
 Result<std::vector<std::string>> release_host(const HostLocks& own, const std::string& host,
                                               const std::function<Result<void>()>& fence,
                                               std::chrono::milliseconds timeout) {
-  const LockTable table = VXS_TRY(own.store(timeout).list());
+  const LockTable table = VXS_TRY(own.store(timeout).list(host));
   std::set<std::string> ids;
   std::vector<std::string> disks;
   for (const auto& [disk, holders] : table) {

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -28,9 +29,14 @@ struct Attachment {
 
 class HostLocks {
  public:
-  /// `run_dir` is the HA store's run directory on this host.
-  HostLocks(std::string host, std::string boot_id, std::string run_dir)
-      : host_(std::move(host)), boot_id_(std::move(boot_id)), run_dir_(std::move(run_dir)) {}
+  /// `own_boots` is the result of recorded_boots(). `run_dir` is the HA store's run directory on
+  /// this host.
+  HostLocks(std::string host, std::string boot_id, std::set<std::string> own_boots,
+            std::string run_dir)
+      : host_(std::move(host)),
+        boot_id_(std::move(boot_id)),
+        run_dir_(std::move(run_dir)),
+        own_boots_(std::move(own_boots)) {}
 
   /// Returns a client of this host's socket whose deadline is `timeout` from now.
   [[nodiscard]] LockStore store(std::chrono::milliseconds timeout) const;
@@ -65,6 +71,7 @@ class HostLocks {
                        bool is_receiver = false) const;
 
   std::string host_, boot_id_, run_dir_;
+  std::set<std::string> own_boots_;
 };
 
 /// Calls `fence`, and if that succeeds, releases the locks that `host` held before the call. Locks

@@ -4,8 +4,11 @@
 #include <poll.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <array>
+#include <cctype>
 #include <cerrno>
+#include <set>
 #include <thread>
 #include <vector>
 
@@ -120,6 +123,33 @@ std::string lock_path(const std::string& disk) {
   return fmt::format("{}/{}", kLockDirectory, disk);
 }
 
+/// Returns the node that has a child for each disk that `host` holds. Several hosts may share it,
+/// because host names can contain characters that paths cannot.
+std::string host_index_path(std::string host) {
+  std::ranges::replace_if(
+      host, [](unsigned char c) { return c > 127 || (std::isalnum(c) == 0 && c != '-'); }, '_');
+  return "/disk-locks-by-host/" + host;
+}
+
+std::set<std::string> index_entries(const std::string& disk, const Holders& holders) {
+  std::set<std::string> paths;
+  for (const Holder& holder : holders) paths.insert(host_index_path(holder.host) + "/" + disk);
+  return paths;
+}
+
+Attempt<void> update_index(LockTransaction& transaction, const std::set<std::string>& before,
+                           const std::set<std::string>& after) {
+  for (const std::string& path : before) {
+    if (after.contains(path)) continue;
+    const auto removed = transaction.call(MessageType::kRm, path);
+    if (!removed && removed.error() != "ENOENT") return tl::unexpected(removed.error());
+  }
+  for (const std::string& path : after) {
+    if (!before.contains(path)) VXS_TRY(transaction.call(MessageType::kWrite, path));
+  }
+  return {};
+}
+
 /// Calls `body` with a new transaction until it succeeds or the deadline passes.
 Result<void> retry_transaction(const std::string& socket, LockStore::Deadline deadline,
                                const std::function<Attempt<void>(LockTransaction&)>& body) {
@@ -139,11 +169,12 @@ Result<void> retry_transaction(const std::string& socket, LockStore::Deadline de
 
 }  // namespace
 
-Result<LockTable> LockStore::list() const {
+Result<LockTable> LockStore::list(const std::string& host) const {
   LockTable table;
   VXS_TRY(retry_transaction(socket_, deadline_, [&](LockTransaction& transaction) -> Attempt<void> {
     table.clear();
-    const auto disks = VXS_TRY(transaction.children(kLockDirectory));
+    const auto disks =
+        VXS_TRY(transaction.children(host.empty() ? kLockDirectory : host_index_path(host)));
     for (const std::string& disk : disks) {
       const std::string value = VXS_TRY(transaction.read(lock_path(disk)));
       table[disk] = parse_holders(value);
@@ -164,11 +195,13 @@ Result<void> LockStore::update(const std::string& disk,
       outcome = damaged(fmt::format("the lock {} in the HA store is malformed", path));
       return {};
     }
+    const std::set<std::string> indexed = index_entries(disk, *holders);
     outcome = change(*holders);
     if (!outcome) return {};
     if (const std::string after = format_holders(*holders); after != before) {
       VXS_TRY(
           transaction.call(after.empty() ? MessageType::kRm : MessageType::kWrite, path, after));
+      VXS_TRY(update_index(transaction, indexed, index_entries(disk, *holders)));
     }
     // Commit even without a change, to confirm that the value was current.
     VXS_TRY(transaction.call(MessageType::kTransactionEnd, "T"));

@@ -28,7 +28,9 @@ class LockStore {
   LockStore(std::string socket, Deadline deadline)
       : socket_(std::move(socket)), deadline_(deadline) {}
 
-  [[nodiscard]] Result<LockTable> list() const;
+  /// Returns the locks of which `host` is a holder, and possibly others, or all locks if `host` is
+  /// empty. Each lock costs one round trip.
+  [[nodiscard]] Result<LockTable> list(const std::string& host = {}) const;
 
   /// Reads the holders of `disk`, passes them to `change` and writes the result, in one
   /// transaction. `change` must be idempotent: it is called for every attempt, and an attempt that

@@ -180,7 +180,7 @@ TEST(XenopsdIdentity, FleetListHasOneEntryWithTheVmsOwnUuid) {
   const auto expect_listed = [&](std::size_t count, std::uint32_t domid) {
     const std::map<std::string, std::string> expected{
         {"/vxs/vm/a/" + kWeb.uuid,
-         fmt::format(R"({{"domid":{},"name":"web1","since":"t"}})", domid)}};
+         fmt::format(R"({{"domid":{},"name":"web1","since":"t","unique-name":false}})", domid)}};
     (void)support::eventually([&] {
       const auto domains = monitor.take_update();
       if (!domains) return false;

@@ -16,6 +16,7 @@
 #include <thread>
 
 #include "replication/leader/leader_key.hh"
+#include "replication/locks/boot_log.hh"
 #include "replication/locks/host_locks.hh"
 #include "store/base/descriptor.hh"
 #include "tests/support/contents.hh"
@@ -50,14 +51,20 @@ Attachment web1(std::uint32_t domid = 1) {
 
 // A host with its own run directory, whose socket is a link that the test can redirect.
 struct LockHost {
-  explicit LockHost(std::string host_name) : name(std::move(host_name)) {}
+  explicit LockHost(std::string host_name) : name(std::move(host_name)) { boot(name + "-boot1"); }
 
   void connect(const std::string& socket) const {
     std::filesystem::remove(dir.path() + "/socket");
     std::filesystem::create_symlink(socket, dir.path() + "/socket");
   }
   void cut_off() const { connect("/missing"); }
-  [[nodiscard]] HostLocks locks() const { return {name, boot_id, dir.path()}; }
+  [[nodiscard]] HostLocks locks() const {
+    return {name, boot_id, replication::recorded_boots(dir.path()), dir.path()};
+  }
+  void boot(const std::string& id) {
+    boot_id = id;
+    EXPECT_TRUE(replication::record_boot(dir.path(), id));
+  }
 
   // Returns "" on success, and otherwise the error.
   std::string attach(const Attachment& attachment = web1(),
@@ -85,7 +92,7 @@ struct LockHost {
     return hosts;
   }
 
-  std::string name, boot_id = "boot1";
+  std::string name, boot_id;
   support::TempDir dir{"/dev/shm"};
 };
 
@@ -181,9 +188,28 @@ TEST_F(DiskLock, OnlyAHostRebootReleasesAnAttachedDisk) {
   std::filesystem::remove_all(a.dir.path() + "/disk-locks");
   EXPECT_EQ(a.sync(), "");
   EXPECT_EQ(a.holders(), "a") << "the VM may still be running";
-  a.boot_id = "boot2";
+  a.boot("boot2");
   EXPECT_EQ(a.sync(), "");
   EXPECT_EQ(a.holders(), "");
+}
+
+TEST_F(DiskLock, AnotherMachineWithTheSameNameCannotTakeALock) {
+  ASSERT_EQ(a.attach(), "");
+  b.name = "a";
+  EXPECT_EQ(b.sync(), "");
+  EXPECT_THAT(b.attach(), HasSubstr("in use by web1 on a"));
+}
+
+TEST_F(DiskLock, HostReadsOnlyItsOwnLocks) {
+  a.name = "a.example.org";
+  ASSERT_EQ(a.attach(), "");
+  const auto count = [this](const std::string& host) {
+    return c.locks().store(kPatient).list(host).value().size();
+  };
+  EXPECT_EQ(count(a.name), 1U);
+  EXPECT_EQ(count("b"), 0U);
+  EXPECT_TRUE(a.detach());
+  EXPECT_EQ(count(a.name), 0U);
 }
 
 TEST_F(DiskLock, HungStoreRefusesNewLocksUnlessOverridden) {
@@ -291,7 +317,7 @@ TEST_F(DiskLock, ReleaseSparesALockThatWasRetakenAfterTheFence) {
   ASSERT_EQ(a.attach(), "");
   const auto reboot_and_restart = [&]() -> Result<void> {
     EXPECT_EQ(b.holders(), "a") << "released before the fence";
-    a.boot_id = "boot2";
+    a.boot("boot2");
     EXPECT_EQ(a.attach(), "");
     return {};
   };
