@@ -114,6 +114,7 @@ void visit_replicator_fields(auto& status, const auto& field) {
   field("etcd-database-bytes", status.etcd_database_bytes);
   field("etcd-quota-bytes", status.etcd_quota_bytes);
   field("etcd-conflict", status.etcd_conflict);
+  field("leader-unreachable", status.leader_unreachable);
   field("obstacle", status.obstacle);
   field("throttled", status.throttled);
   field("lag-records", status.lag_records);

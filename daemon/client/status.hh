@@ -169,6 +169,8 @@ struct ReplicatorStatus {
   std::optional<std::string> leader;  ///< The host in the newest leader key.
   /// HA store: set while `leader` is not known to be serving, to the duration of that state.
   std::optional<double> no_leader_seconds;
+  /// HA store: "yes" while the clients on this host fail to reach `leader`.
+  std::optional<std::string> leader_unreachable;
   std::optional<std::string> obstacle;  ///< HA store: why this host cannot become the leader.
   std::optional<std::uint64_t> term;
   std::optional<Seq> seq;  ///< The newest record in etcd.

@@ -85,7 +85,7 @@ class Loop {
       Action action = leader_.next_action(now(), current_timestamp());
       std::visit([this](auto& alternative) { execute(alternative); }, action);
       log_obstacle();
-      status_.update(leader_, etcd_, describe_outage());
+      status_.update(leader_, etcd_, describe_outage(), host_.is_leader_unreachable());
     }
     return result_;
   }

@@ -25,6 +25,8 @@ class Host {
   virtual Result<void> install() { return {}; }
   /// Called when this host has lost or released the leadership, and after a fatal error.
   virtual void stop() {}
+  /// Returns whether this host's clients fail to reach the leader.
+  [[nodiscard]] virtual bool is_leader_unreachable() const { return false; }
 };
 
 /// Runs `leader` until it finishes. An error describes a problem that needs an administrator. The

@@ -93,6 +93,10 @@ class ServingHost final : public Host {
     first_start_attempt_.reset();
   }
 
+  [[nodiscard]] bool is_leader_unreachable() const override {
+    return proxy_.is_leader_unreachable();
+  }
+
  private:
   void log_leader(const LeaderKey& key) {
     if (std::exchange(last_term_, key.term) == key.term) return;
@@ -118,7 +122,7 @@ class ServingHost final : public Host {
       return;
     }
     if (!first_start_attempt_) first_start_attempt_ = now();
-    if (const auto started = start(); !started) {
+    if (const auto started = start(leader.witnessed().min_seq); !started) {
       // The usual causes are brief: a failed fork, or a previous daemon that is still exiting.
       next_start_ = now() + kStartRetryInterval;
       if (now() - *first_start_attempt_ < kHangTtls * options_.ttl) return;
@@ -130,7 +134,7 @@ class ServingHost final : public Host {
                  options_.run_dir, leader.key().term);
   }
 
-  Result<void> start() {
+  Result<void> start(Seq min_seq) {
     VXS_TRY(wait_for_daemon_exit(directories_, {}));
     watchdog_ = VXS_TRY(DaemonWatchdog::listen(options_.run_dir, kHangTtls * options_.ttl));
     socket_ = VXS_TRY(LeaseSocket::listen(options_.run_dir));
@@ -140,7 +144,7 @@ class ServingHost final : public Host {
         .arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork", "--durability",
                       "quorum", "--xen", "off", "--on-reboot", "restore", "--pid-file",
                       options_.run_dir + "/pid", "--state-dir", options_.state_dir, "--journal-dir",
-                      directories_.journal()},
+                      directories_.journal(), "--min-seq", std::to_string(min_seq)},
         .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
                         {"XENSTORED_PATH", daemon_socket_path(options_)}},
         .exec_failure_prefix = kExecFailurePrefix};

@@ -64,7 +64,8 @@ void StatusFile::record_error(const std::string& error) {
   if (errors_.size() < kMaxErrorKinds || errors_.contains(kind)) ++errors_[kind];
 }
 
-void StatusFile::update(const Leader& leader, Etcd& etcd, const std::string& outage) {
+void StatusFile::update(const Leader& leader, Etcd& etcd, const std::string& outage,
+                        bool is_leader_unreachable) {
   if (path_.empty()) return;
   const Time time = now();
   if (serves_ha_store(leader)) track_leader(leader, time);
@@ -74,6 +75,7 @@ void StatusFile::update(const Leader& leader, Etcd& etcd, const std::string& out
   if (!has_changed && time - kUpdateInterval < written_at_) return;
   written_at_ = time;
   client::ReplicatorStatus status = collect(leader, outage, time);
+  if (is_leader_unreachable) status.leader_unreachable = "yes";
   const EtcdHealth health = etcd.health();
   status.etcd_database_bytes = health.database_bytes;
   if (health.database_bytes) status.etcd_quota_bytes = health.quota_bytes;

@@ -32,7 +32,8 @@ class StatusFile {
   void record_failover() { ++failovers_; }
   /// Rewrites the file once per second, and whenever the role or the leader changes. `outage`
   /// describes why etcd is unavailable, and is empty if it is available.
-  void update(const Leader& leader, Etcd& etcd, const std::string& outage);
+  void update(const Leader& leader, Etcd& etcd, const std::string& outage,
+              bool is_leader_unreachable);
 
  private:
   /// Updates `heartbeat_seen_at_` and `no_leader_since_`.

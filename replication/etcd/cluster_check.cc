@@ -16,6 +16,10 @@ void ClusterCheck::record(std::size_t endpoint, EtcdIdentity identity) {
   identities_.at(endpoint) = identity;
 }
 
+void ClusterCheck::record_failure(std::size_t endpoint) {
+  if (was_consistent_ && !is_usable(endpoint)) identities_.at(endpoint).reset();
+}
+
 bool ClusterCheck::has_enough_replies(Access access) const {
   const auto replies = static_cast<std::size_t>(
       std::ranges::count_if(identities_, [](const auto& id) { return id.has_value(); }));

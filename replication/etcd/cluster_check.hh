@@ -32,6 +32,9 @@ class ClusterCheck {
 
   /// Records the identity in a reply, replacing the previous one.
   void record(std::size_t endpoint, EtcdIdentity identity);
+  /// Records that an endpoint does not reply. If it is outside a confirmed cluster, its identity is
+  /// discarded, because it may predate a restore of that cluster.
+  void record_failure(std::size_t endpoint);
   /// Returns whether enough endpoints have replied for check() to be conclusive: one for a read,
   /// and a majority for a write.
   [[nodiscard]] bool has_enough_replies(Access access) const;

@@ -1,6 +1,7 @@
 vxs_library(vxs_replication_grpc
   SOURCES
     client.cc
+    tcp_listener.cc
     tls.cc
     tunnel.cc
   LINK vxs_base vxs_client vxs_protocol vxs_replication_etcd vxs_replication_proxy)

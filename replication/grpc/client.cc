@@ -42,6 +42,8 @@ constexpr Millis kSizeInterval{5000};
 /// Bounds of the reconnect backoff. gRPC's default grows to two minutes.
 constexpr int kMinReconnectBackoffMs = 50;
 constexpr int kMaxReconnectBackoffMs = 200;
+/// etcd rejects pings that are less than 5 s apart.
+constexpr int kEtcdKeepaliveMs = 10'000;
 
 constexpr const char* kNoSpaceHint =
     ". To free space, run 'etcdctl compact REVISION', then 'etcdctl defrag' on each member, then "
@@ -82,6 +84,10 @@ grpc::ChannelArguments channel_arguments(Millis handshake_timeout) {
   // Despite its name, this is the time after which gRPC abandons an attempt to connect.
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, static_cast<int>(handshake_timeout.count()));
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kMaxReconnectBackoffMs);
+  // Keepalive also sets TCP_USER_TIMEOUT. Without it, a connection would recover from lost packets
+  // only at the kernel's next retransmission, and a leader that recovers last would be fenced.
+  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, kEtcdKeepaliveMs);
+  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, static_cast<int>(handshake_timeout.count()));
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   return arguments;
 }
@@ -353,7 +359,11 @@ class Client final : public Etcd {
       const auto probe = std::move(member.probe);
       member.probe_status = probe->status;
       member.next_probe = Clock::now() + kProbeInterval;
-      if (probe->status.ok()) record_identity(i, probe->response.header());
+      if (probe->status.ok()) {
+        record_identity(i, probe->response.header());
+      } else {
+        cluster_.record_failure(i);
+      }
     }
     return true;
   }

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 
 #include <array>
+#include <atomic>
 #include <cerrno>
 #include <mutex>
 #include <system_error>
@@ -16,6 +17,7 @@
 #include "daemon/client/forwarding.hh"
 #include "protocol/escape.hh"
 #include "protocol/wire.hh"
+#include "replication/grpc/tcp_listener.hh"
 #include "replication/grpc/tls.hh"
 #include "tunnel.grpc.pb.h"
 
@@ -29,6 +31,9 @@ using tunnel::v1::Tunnel;
 constexpr int kKeepaliveMs = 5000;
 constexpr int kTunnelConnectTimeoutMs = 5000;
 constexpr int kTunnelReconnectDelayMs = 200;
+/// Each tunnel needs two threads. A proxy's previous tunnels may still be closing when it
+/// reconnects.
+constexpr std::size_t kMaxTunnelsPerMember = 2 * kMaxProxyClients;
 /// Time for the last replies to reach the other members.
 constexpr std::chrono::milliseconds kTunnelShutdownTimeout{200};
 
@@ -150,6 +155,7 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
  public:
   explicit GrpcTunnels(TunnelOptions options) : options_(std::move(options)) {}
   ~GrpcTunnels() override {
+    listener_.reset();
     if (server_) server_->Shutdown(std::chrono::system_clock::now() + kTunnelShutdownTimeout);
   }
   GrpcTunnels(const GrpcTunnels&) = delete;
@@ -169,6 +175,7 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
             name, address));
       }
       if (name != options_.host) add_stub(name, address, tls);
+      incoming_.try_emplace(uses_tls() ? name : "", 0);
     }
     return listen(tls);
   }
@@ -208,7 +215,7 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
   Result<void> listen(const grpc::SslCredentialsOptions& tls) {
     std::string address = options_.addresses.at(options_.host);
     // A host's own name often resolves to a loopback address.
-    if (!is_loopback(address)) address.replace(0, address.rfind(':'), "[::]");
+    if (!is_loopback(address)) address.erase(0, address.rfind(':'));
     grpc::SslServerCredentialsOptions server_tls(
         GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
     server_tls.pem_root_certs = tls.pem_root_certs;
@@ -216,16 +223,29 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
     grpc::ServerBuilder builder;
     for (const auto& [key, value] : kKeepaliveArguments) builder.AddChannelArgument(key, value);
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);
-    builder.AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
-    builder.AddListeningPort(address, uses_tls() ? grpc::SslServerCredentials(server_tls)
-                                                 : grpc::InsecureServerCredentials());
+    builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, kTunnelConnectTimeoutMs);
+    // gRPC's own listener never accepts again once it has run out of descriptors, which any host
+    // could cause without authenticating.
+    acceptor_ = builder.experimental().AddExternalConnectionAcceptor(
+        grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD,
+        uses_tls() ? grpc::SslServerCredentials(server_tls) : grpc::InsecureServerCredentials());
     builder.RegisterService(this);
     server_ = builder.BuildAndStart();
-    if (server_) return {};
-    return io_error(
-        fmt::format("cannot listen on {}: check that the port is free and that the key matches the "
-                    "certificate, or give {} another port in 'members'",
-                    address, options_.host));
+    if (!server_)
+      return io_error("cannot accept other members: check that the key matches the certificate");
+    auto listener = TcpListener::start(address, [this](int listener_fd, Descriptor connection) {
+      grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters parameters;
+      parameters.listener_fd = listener_fd;
+      parameters.fd = connection.release();
+      acceptor_->HandleNewConnection(&parameters);
+    });
+    if (!listener) {
+      return io_error(fmt::format(
+          "{}. Stop the program that uses the port, or give {} another port in 'members'",
+          listener.error().message, options_.host));
+    }
+    listener_ = *std::move(listener);
+    return {};
   }
 
   /// Returns the name in the caller's certificate, or "" without TLS.
@@ -247,6 +267,19 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
                        grpc::ServerReaderWriter<Chunk, Chunk>* stream) override {
     const std::string caller = uses_tls() ? caller_name(*context) : std::string();
     if (uses_tls() && !options_.addresses.contains(caller)) return reject(*context, caller);
+    // Without TLS, all members share one count.
+    const std::size_t limit = kMaxTunnelsPerMember * (uses_tls() ? 1 : options_.addresses.size());
+    std::atomic<std::size_t>& count = incoming_.at(caller);
+    grpc::Status status = ++count <= limit ? serve_tunnel(context, stream, caller)
+                                           : grpc::Status(grpc::StatusCode::RESOURCE_EXHAUSTED,
+                                                          "too many connections");
+    --count;
+    return status;
+  }
+
+  grpc::Status serve_tunnel(const grpc::ServerContext* context,
+                            grpc::ServerReaderWriter<Chunk, Chunk>* stream,
+                            const std::string& caller) {
     Chunk first;
     if (!stream->Read(&first)) return grpc::Status::CANCELLED;
     // Without this request, the daemon would treat the caller as a local administrator.
@@ -274,7 +307,11 @@ class GrpcTunnels final : public Tunnels, private Tunnel::Service {
   const TunnelOptions options_;
   RejectionLog log_;
   std::map<std::string, std::unique_ptr<Tunnel::Stub>> stubs_;
+  /// Number of incoming tunnels by caller_name(). The keys do not change after start().
+  std::map<std::string, std::atomic<std::size_t>> incoming_;
+  std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> acceptor_;
   std::unique_ptr<grpc::Server> server_;
+  std::unique_ptr<TcpListener> listener_;
 };
 
 }  // namespace

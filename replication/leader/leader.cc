@@ -9,6 +9,7 @@
 #include "replication/leader/recovery.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "store/journal/format/segment_format.hh"
+#include "store/state/seq_jump.hh"
 
 namespace vxs::replication {
 namespace {
@@ -100,7 +101,8 @@ void Leader::on_reply(Time sent_at, Time now, const CommitResult& result) {
 
 void Leader::on_reply(Time sent_at, Time now, const Result<Page>& page) {
   has_just_committed_ = false;
-  record_reply(now, page.has_value());
+  // A full etcd serves the read that follows a failed commit, but accepts no reports.
+  record_reply(now, page.has_value() && pending_step_ != PendingStep::kRead);
   if (!page) {
     read_failed_ = true;
     standby_step_ = StandbyStep::kPoll;
@@ -358,6 +360,7 @@ void Leader::acquire() {
   }
   Lineage lineage = observed_.lineage;
   if (previous && previous->state == State::kRecovering) ++lineage.generation;
+  skip_lost_records(lineage);
   send(std::move(changes), std::move(lineage));
 }
 
@@ -371,7 +374,15 @@ void Leader::acquire_to_upload(Lineage lineage) {
   pending_key_.seq = lineage.seq();
   // Creating a missing store must not supersede a newer state that the members have witnessed.
   lineage.generation = observed_.key ? observed_.lineage.generation + 1 : 0;
+  skip_lost_records(lineage);
   send({.deleted_prefixes = {journal_prefix_}, .puts = {}}, std::move(lineage));
+}
+
+/// Sets Lineage::min_seq if the term that is being acquired discards acknowledged records.
+void Leader::skip_lost_records(Lineage& lineage) const {
+  const std::optional<LeaderKey>& key = observed_.key;
+  if (!key || (is_member() && !key->accepts_loss)) return;
+  lineage.min_seq = std::max({lineage.seq(), witnessed_.seq(), key->seq}) + store::kSeqJump;
 }
 
 /// Selects the next phase after this host has acquired the leader key.

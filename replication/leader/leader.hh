@@ -211,6 +211,7 @@ class Leader {
   [[nodiscard]] LeaderKey next_term_key(LeaderKey::State state) const;
   void acquire();
   void acquire_to_upload(Lineage lineage);
+  void skip_lost_records(Lineage& lineage) const;
   void start_term(Time now);
   void load_journal(Time now);
   [[nodiscard]] Action prepare_to_serve(Time now, const std::string& timestamp);

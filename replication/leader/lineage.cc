@@ -33,6 +33,7 @@ bool parse_lineage_field(std::string_view name, std::string_view value, Lineage&
   if (name == "generation") return parse_into(value, lineage.generation);
   if (name == "cluster") return parse_into(value, lineage.cluster);
   if (name == "revision") return parse_into(value, lineage.revision);
+  if (name == "min-seq") return parse_into(value, lineage.min_seq);
   if (name == "since") return parse_into(value, lineage.since);
   return name != "terms" || parse_terms(value, lineage.terms);
 }
@@ -68,6 +69,7 @@ std::string format_lineage(const Lineage& lineage) {
     if (&term != &lineage.terms.front()) text += ',';
     text += fmt::format("{}:{}:{}", term.number, term.id, term.seq);
   }
+  if (lineage.min_seq != 0) text += fmt::format(" min-seq={}", lineage.min_seq);
   return text;
 }
 

@@ -30,6 +30,9 @@ struct Lineage {
       0;  ///< ID of the etcd cluster that the store was written to; 0 if unknown
   std::int64_t revision = 0;  ///< etcd revision of the leader key; 0 if unknown
   std::uint64_t since = 0;    ///< terms with a lower number have been dropped from `terms`
+  /// After an accepted loss, the store continues from at least this sequence number. Histories and
+  /// watchers would not notice the loss if its numbers were used again.
+  Seq min_seq = 0;
   std::vector<Term> terms{};  ///< oldest first; at most kMaxTerms
 
   /// These return the number and the last record of the newest term, or 0 if there is none.

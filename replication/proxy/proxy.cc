@@ -19,8 +19,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// Further clients wait in the listen queue. A remote client needs two threads on both hosts.
-constexpr std::size_t kMaxProxyClients = 1024;
 constexpr std::int64_t kListenerCheckIntervalUs = 1'000'000;
 /// A session reconnects after a tenth of the outage so far, within these bounds.
 constexpr ProxySession::Time kMinReconnectDelay = 10ms, kMaxReconnectDelay = 1s;
@@ -114,6 +112,7 @@ void Proxy::set_leader(const std::string& member, std::uint64_t term) {
 
 void Proxy::change_leader(const std::string& member) {
   leader_ = member;
+  is_leader_unreachable_ = false;
   leader_since_ = steady_now();
   for (Client& client : clients_) {
     if (client.upstream) {
@@ -179,6 +178,7 @@ void Proxy::serve(Client& client) {
     send_from(session.client.output, client.own.socket);
     was_blocked = was_blocked && session.wants_daemon_input();
   }
+  if (!session.unavailable_since()) is_leader_unreachable_ = false;
   if (session.take_replay_failure()) {
     spdlog::warn(
         "the journal no longer has the events that {} (pid {}) missed; firing each of its watches "
@@ -223,6 +223,7 @@ void Proxy::close_upstream(Client& client, Time now) {
   const Time outage = now - std::max(*client.session.unavailable_since(), leader_since_);
   client.connect_at = now + std::clamp(outage / 10, kMinReconnectDelay, kMaxReconnectDelay);
   if (outage < options_.request_timeout) return;
+  is_leader_unreachable_ = true;
   warn(fmt::format(
       "cannot reach the store on {}; requests fail with EBUSY. Run 'vxs fleet', and check that "
       "host's address in 'members', its firewall and its certificate",

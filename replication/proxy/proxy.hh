@@ -2,6 +2,7 @@
 // connected to the current leader.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -18,6 +19,9 @@
 #include "store/base/result.hh"
 
 namespace vxs::replication {
+
+/// Further clients wait in the listen queue. A remote client needs two threads on both hosts.
+inline constexpr std::size_t kMaxProxyClients = 1024;
 
 /// A connection to a daemon, or an attempt to make one, which fails by reaching end of file.
 struct Upstream {
@@ -48,6 +52,9 @@ class Proxy {
   /// Moves all clients to `member`, unless it is already the leader with this term. Cheap in that
   /// case. Call it from one thread only.
   void set_leader(const std::string& member, std::uint64_t term);
+  /// Returns whether a client has failed to reach the current leader for a whole request timeout,
+  /// and none has succeeded since. Thread-safe.
+  [[nodiscard]] bool is_leader_unreachable() const noexcept { return is_leader_unreachable_; }
 
  private:
   using Time = ProxySession::Time;
@@ -72,6 +79,8 @@ class Proxy {
 
   const ProxyOptions options_;
   std::pair<std::string, std::uint64_t> announced_leader_;  ///< used by set_leader() only
+
+  std::atomic<bool> is_leader_unreachable_ = false;
 
   // The remaining members belong to the proxy's thread.
   process::ListenSocket listener_;

@@ -69,7 +69,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Xenstore on {{ $labels.instance }} cannot reach an etcd quorum
-          description: Changes are not replicated, and requests to an HA store block. Check etcd.
+          description: Changes are not replicated, and requests to an HA store fail. Check etcd.
 
       - alert: XenstoreHaNoLeader
         expr: vxenstored_problem{problem="ha-no-leader"} == 1

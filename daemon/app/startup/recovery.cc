@@ -51,6 +51,10 @@ Result<RecoveredState> Recovery::run() {
   state_.writes_history = deps_.config.history_enabled;
   shutdown_marker_ = ShutdownMarker::take(deps_.env, deps_.config.state_dir);
   VXS_TRY(open_journal());
+  if (state_.journal->last_seq() < deps_.config.min_seq) {
+    VXS_TRY(renumber(deps_.config.min_seq));
+    VXS_TRY(open_journal());
+  }
   auto continuity = compare_with_history();
   if (continuity == HistoryContinuity::kAhead &&
       options_.durability == store::Durability::kQuorum) {
@@ -218,6 +222,16 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   return continuity;
 }
 
+/// Closes the journal, and saves its state as a checkpoint with the sequence number `seq`.
+Result<void> Recovery::renumber(Seq seq) {
+  const store::Tree tree = state_.head->tree();
+  state_.journal.reset();
+  auto written = write_checkpoint(seq, tree, state_.report.history);
+  state_.head.reset();
+  is_renumbered_ = written.has_value();
+  return written;
+}
+
 Result<void> Recovery::continue_diverged_history() {
   const Seq journal_seq = state_.journal->last_seq();
   const Seq history_seq = state_.history.resync_from - 1;
@@ -226,12 +240,7 @@ Result<void> Recovery::continue_diverged_history() {
       "history disabled; keeping the state and continuing the history from it",
       history_seq, journal_seq);
   if (history_seq < journal_seq) return {};
-  const store::Tree tree = state_.head->tree();
-  state_.journal.reset();
-  const auto written = write_checkpoint(history_seq + store::kSeqJump, tree, state_.report.history);
-  state_.head.reset();
-  is_renumbered_ = written.has_value();
-  if (!written) {
+  if (const auto written = renumber(history_seq + store::kSeqJump); !written) {
     spdlog::error(
         "history is disabled until the next start: cannot write a checkpoint with a sequence "
         "number beyond the history ({})",

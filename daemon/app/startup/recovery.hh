@@ -79,6 +79,7 @@ class Recovery {
   [[nodiscard]] std::optional<HistoryContinuity> compare_with_history();
   /// Keeps the journal's state and continues a diverged history from it.
   Result<void> continue_diverged_history();
+  [[nodiscard]] Result<void> renumber(Seq seq);
   Result<void> recover_from_history();
   /// Removes the empty journal that this start has just created. Otherwise reopening the journal
   /// would count as a restart.

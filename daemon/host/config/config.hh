@@ -128,6 +128,7 @@ struct Config {
   DomId store_domid = 0;
   /// -p: the privileged control domain.
   DomId control_domid = 0;
+  std::uint64_t min_seq = 0;  ///< a journal that ends before this number skips ahead to it
   /// -e: the remote event channel port of the store domain's own ring. If 0, the daemon queries the
   /// kernel.
   std::uint32_t event_port = 0;

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "daemon/host/config/values.hh"
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/version.hh"
 
@@ -142,6 +143,14 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
                    "Store the journal and checkpoints in DIR (default RUN-DIR/journal, or "
                    "STATE-DIR/journal with --durability disk)",
                    [&](const std::string& dir) { config.journal_dir = dir; });
+  add_value_option(app, "--min-seq", "NUMBER",
+                   "Skip the journal's sequence numbers up to NUMBER (set by vxenstored-replicate)",
+                   [&](const std::string& text) {
+                     const auto seq = parse_integer<std::int64_t>(text);
+                     if (!seq || *seq < 0)
+                       throw invalid_value("--min-seq", text, "a sequence number");
+                     config.min_seq = static_cast<std::uint64_t>(*seq);
+                   });
   add_enum_option(
       app, "--durability", "POLICY",
       "Choose which failures an acknowledged write survives: memory (none), process (daemon "

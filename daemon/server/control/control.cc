@@ -75,10 +75,10 @@ std::optional<ControlResult> Control::run(Connection& requester, const protocol:
   if (found == commands_.end()) return tl::unexpected(ErrorCode::kInval);
   // The other commands write files or run programs, which another host must not request.
   const std::string_view name = found->first;
-  if (requester.peer().is_forwarded() && !name.starts_with("vxs-") && name != "help" &&
-      name != "check") {
+  const bool is_remote_command =
+      (name.starts_with("vxs-") && name != "vxs-history") || name == "help" || name == "check";
+  if (requester.peer().is_forwarded() && !is_remote_command)
     return tl::unexpected(ErrorCode::kAcces);
-  }
   const Command& command = found->second;
   if (command.run_with_connection)
     return command.run_with_connection(requester, header, parsed.arguments());

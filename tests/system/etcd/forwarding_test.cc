@@ -2,6 +2,7 @@
 // a real etcd.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
+#include <sys/resource.h>
 
 #include <algorithm>
 #include <atomic>
@@ -110,6 +111,7 @@ TEST_F(Forwarding, ClientCanNeitherChangeItsIdentityNorRunProgramsOnLeader) {
   EXPECT_EQ(control({"vxs-forward", "c", "1", "0", "xl", ""}), "EINVAL");
   EXPECT_EQ(control({"live-update", "-f", "/bin/true"}), "EACCES");
   EXPECT_EQ(control({"logfile", "trace"}), "EACCES");
+  EXPECT_EQ(control({"vxs-history", "redact", "/x"}), "EACCES");
 }
 
 TEST_F(Forwarding, ConnectionWatchAndTransactionSurviveCrashOfLeader) {
@@ -275,6 +277,20 @@ TEST_F(ForwardingWithTls, MemberAcceptsOnlyLeadersOwnCertificate) {
   ASSERT_TRUE(eventually([&] { return log("b").find("is the leader") != std::string::npos; }));
   WireClient client(socket);
   EXPECT_EQ(get(client, "/ready"), "EBUSY");
+  EXPECT_TRUE(eventually([&] {
+    return support::contents(file("b", ".run/replicator-status")).find("leader-unreachable") !=
+           std::string::npos;
+  }));
+}
+
+TEST_F(ForwardingWithTls, LeaderRecoversFromFloodOfUnauthenticatedConnections) {
+  ASSERT_TRUE(becomes_writable(start("a", "a"))) << log("a");
+  constexpr rlimit kLimit{.rlim_cur = 200, .rlim_max = 200};
+  ASSERT_EQ(prlimit(members_[0].pid(), RLIMIT_NOFILE, &kLimit, nullptr), 0);
+  const std::string member = HaHost::member("a");
+  const std::string flood = "for _ in {1..300}; do exec {fd}<>/dev/tcp/127.0.0.1/$0; done; sleep 1";
+  ASSERT_EQ(run_program({"bash", "-ec", flood, member.substr(member.rfind(':') + 1)}).exit_code, 0);
+  EXPECT_TRUE(becomes_writable(start("b", "b"))) << log("a") << log("b");
 }
 
 // The limit is checked only with VXS_THRESHOLDS, because it needs an idle machine.

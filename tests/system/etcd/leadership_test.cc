@@ -342,6 +342,48 @@ TEST_F(Leadership, RestoreAfterRebootServesBackupOnlyIfLossIsAccepted) {
   EXPECT_EQ(read(), "1");
 }
 
+TEST_F(Leadership, AcceptedLossReachesWatchersAndTheFormerLeadersHistory) {
+  start_etcd();
+  arguments_ = {"--ttl-ms", "2000"};
+  ASSERT_NO_FATAL_FAILURE(start_hosts({"b"}));
+  const auto history_has = [this](const std::string& subject) {
+    return eventually([&] {
+      const std::string repository = hosts_["a"]->state_dir() + "/history.git";
+      return run_program({"git", "--git-dir", repository, "log", "--format=%s"})
+                 .out.find(subject) != std::string::npos;
+    });
+  };
+  ASSERT_EQ(fleet({"transfer", "a"}).exit_code, 0);
+  support::WireClient watcher(hosts_["b"]->socket());
+  ASSERT_FALSE(watcher.call(support::kWatch, support::zstrings({"/lost", "t"})).is_error());
+  ASSERT_NO_FATAL_FAILURE(take_backup());
+  ASSERT_TRUE(call(support::kWrite, support::zstrings({"/lost/child"})));
+  ASSERT_TRUE(history_has("/lost/child"));
+  const auto receives = [&watcher](const std::string& path) {
+    return eventually([&] {
+      (void)watcher.call(support::kRead, support::zstrings({"/x"}));
+      return std::ranges::count(watcher.take_events(), path,
+                                [](const auto& event) { return event.path; }) > 0;
+    });
+  };
+  ASSERT_TRUE(receives("/lost/child"));
+  power_off(*hosts_["a"]);
+  ASSERT_NO_FATAL_FAILURE(restore_backup());
+  ASSERT_TRUE(eventually([&] {
+    return fleet({"recover", "--accept-loss", "--from-etcd"}).exit_code == 0;
+  }));
+  EXPECT_TRUE(receives("/lost"));
+  // Without a jump, these would take the sequence numbers of the lost records.
+  for (int i = 0; i < 10; ++i) ASSERT_TRUE(write(std::to_string(i)));
+  hosts_["a"]->start();
+  ASSERT_TRUE(eventually([&] { return fleet({"transfer", "a"}).exit_code == 0; }));
+  ASSERT_TRUE(call(support::kWrite, support::zstrings({"/after"})));
+  EXPECT_TRUE(history_has("/after"));
+  const std::string repository = hosts_["a"]->state_dir() + "/history.git";
+  EXPECT_THAT(run_program({"git", "--git-dir", repository, "ls-tree", "HEAD"}).out,
+              testing::Not(HasSubstr("lost")));
+}
+
 TEST_F(Leadership, RestoreWithSameClusterIdIsDetectedAfterBackupWasServed) {
   start_etcd();
   ASSERT_NO_FATAL_FAILURE(start_hosts({}));

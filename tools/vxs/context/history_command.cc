@@ -3,8 +3,10 @@
 #include <fmt/format.h>
 
 #include <chrono>
+#include <filesystem>
 #include <thread>
 
+#include "daemon/client/forwarding.hh"
 #include "daemon/client/query/queries.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
@@ -25,7 +27,13 @@ Result<std::string> send_history_request(const Location& location,
                                          const std::vector<std::string>& args) {
   std::string arguments;
   for (const std::string& arg : args) arguments.append(arg).push_back('\0');
-  auto reply = client::send_control_command(location.socket, "vxs-history", arguments);
+  // The daemon of an HA store refuses this command from clients of the proxy.
+  const auto own_socket =
+      std::filesystem::path(location.socket).replace_filename(client::kDaemonSocketName);
+  std::error_code error;
+  const std::string socket =
+      std::filesystem::exists(own_socket, error) ? own_socket.string() : location.socket;
+  auto reply = client::send_control_command(socket, "vxs-history", arguments);
   if (reply || is_permission_error(reply.error().message)) return reply;
   return io_error(reply.error().message +
                   "; start vxenstored first, because only the daemon can modify the history");

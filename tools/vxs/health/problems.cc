@@ -113,6 +113,12 @@ class ProblemFinder {
                       health_.daemon.error().message),
           "Another member takes over if the daemon does not recover. See 'journalctl -u "
           "vxenstored-ha'.");
+    } else if (member.leader_unreachable) {
+      add("ha-member-down",
+          fmt::format("This host cannot reach {}, the HA store's leader.",
+                      member.leader.value_or("")),
+          "Its requests fail. Check the address in 'members', the firewall and the certificates, "
+          "and see 'journalctl -u vxenstored-ha' on both hosts.");
     }
     if (member.obstacle && !member.is_serving()) {
       add("ha-member-down",
@@ -356,7 +362,7 @@ class ProblemFinder {
           "vxenstored-replicate vxenstored-ha'.");
     } else if (etcd.starts_with("no quorum")) {
       add("replication-no-quorum", fmt::format("Replication to etcd has stopped: {}.", etcd),
-          "Requests to an HA store block until etcd has a quorum again. Check the health of etcd.");
+          "Requests to an HA store fail until etcd has a quorum again. Check the health of etcd.");
     } else if (!etcd.empty() && etcd != client::ReplicatorStatus::kEtcdOk) {
       add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Replication resumes automatically once that error is resolved.");

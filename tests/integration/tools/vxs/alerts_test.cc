@@ -194,6 +194,7 @@ std::vector<Scenario> scenarios() {
       {"stopped member", ha_member_with({{"error", "exited"}}), {"ha-member-down"}},
       {"leader without a daemon", ha_member_with({{"role", "leader"}}), {"ha-member-down"}},
       {"ineligible member", ha_member_with({{"obstacle", "old version"}}), {"ha-member-down"}},
+      {"closed port", ha_member_with({{"leader-unreachable", "yes"}}), {"ha-member-down"}},
       {"etcd at the threshold", with_etcd_size("700")},
       {"etcd nearly full", with_etcd_size("701"), {"etcd-nearly-full"}},
       {"stray endpoint", with_replicator({{"etcd-conflict", "x"}}), {"etcd-endpoint-conflict"}},
