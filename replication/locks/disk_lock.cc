@@ -52,12 +52,16 @@ std::optional<Holders> parse_holders(std::string_view value) {
 }
 
 const Holder* find_conflict(const Holders& holders, const Holder& claim, bool is_receiver) {
-  const auto sender =
-      std::ranges::find_if(holders, [&](const Holder& other) { return other.host != claim.host; });
+  // Two machines may have the same name by mistake.
+  const auto same_machine = [](const Holder& a, const Holder& b) {
+    return a.host == b.host && a.boot_id == b.boot_id;
+  };
+  const auto sender = std::ranges::find_if(
+      holders, [&](const Holder& other) { return !same_machine(other, claim); });
   if (sender != holders.end()) {
     if (!is_receiver) return &*sender;
     for (const Holder& other : holders) {
-      const bool is_third_host = other.host != claim.host && other.host != sender->host;
+      const bool is_third_host = !same_machine(other, claim) && !same_machine(other, *sender);
       if (is_third_host || other.uuid != claim.uuid) return &other;
     }
   }
