@@ -269,6 +269,7 @@ class Client final : public Etcd {
 
   static std::vector<std::string> targets(const std::vector<Address>& addresses) {
     std::vector<std::string> result;
+    result.reserve(addresses.size());
     for (const Address& address : addresses) result.push_back(address.target);
     return result;
   }

@@ -209,6 +209,7 @@ std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {
     group.paths.push_back(path);
   }
   std::vector<const Group*> largest;
+  largest.reserve(domains.size() + groups.size());
   for (const auto& [domid, group] : domains) largest.push_back(&group);
   for (const auto& [prefix, group] : groups) largest.push_back(&group);
   std::ranges::stable_sort(largest, std::ranges::greater{},

@@ -54,7 +54,7 @@ std::vector<std::string> rows(Host& host, const Vm& vm, const std::string& argum
 
 // Like rows(), and checks that the name and the UUID select the same instances.
 std::vector<std::string> instances(Host& host, const Vm& vm) {
-  const std::vector<std::string> by_name = rows(host, vm, vm.name);
+  std::vector<std::string> by_name = rows(host, vm, vm.name);
   EXPECT_EQ(rows(host, vm, vm.uuid), by_name);
   return by_name;
 }

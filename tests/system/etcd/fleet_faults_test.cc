@@ -232,6 +232,7 @@ TEST_F(FleetFaults, ListsThousandHostsInFewRequestsAtOneRevision) {
   Puts puts;
   for (int host = 0; host < kHosts; ++host) {
     std::vector<replication::VmEntry> vms;
+    vms.reserve(static_cast<std::size_t>(vm_count));
     for (int i = 0; i < vm_count; ++i) vms.push_back(vm(host, i, fmt::format("vm{}-{}", host, i)));
     const std::string name = fmt::format("h{}", host);
     Puts keys = host_keys(name, vms);

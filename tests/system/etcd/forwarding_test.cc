@@ -243,7 +243,7 @@ class ForwardingWithTls : public testing::Test {
                                         HaHost::member("c"),
                                         HaHost::member("d")},
                                        file(name, ".log")));
-    const std::string socket = file(name, ".run/socket");
+    std::string socket = file(name, ".run/socket");
     EXPECT_TRUE(eventually([&] { return access(socket.c_str(), F_OK) == 0; })) << log(name);
     return socket;
   }

@@ -1,5 +1,6 @@
 #include "tests/system/etcd/ha_host.hh"
 
+#include <fmt/format.h>
 #include <algorithm>
 #include <csignal>
 #include <filesystem>
@@ -17,8 +18,7 @@ namespace {
 std::vector<pid_t> process_tree(pid_t root) {
   std::vector<pid_t> pids{root};
   for (std::size_t i = 0; i < pids.size(); ++i) {
-    const std::string pid = std::to_string(pids[i]);
-    std::ifstream children("/proc/" + pid + "/task/" + pid + "/children");
+    std::ifstream children(fmt::format("/proc/{0}/task/{0}/children", pids[i]));
     for (pid_t child = 0; children >> child;) pids.push_back(child);
   }
   return pids;
@@ -49,6 +49,7 @@ std::string HaHost::log() const { return support::contents(dir_.path() + "/log")
 
 void HaHost::start() {
   std::vector<std::string> etcd;
+  etcd.reserve(proxies_.size());
   for (const auto& proxy : proxies_) etcd.push_back(proxy->address());
   std::vector<std::string> args{"serve", "--run-dir", run_dir(), "--state-dir", state_dir()};
   if (std::ranges::count(arguments_, "--ttl-ms") == 0) {

@@ -309,6 +309,7 @@ TEST(HaStore, StaysLinearizableUnderFaults) {
       configured == nullptr ? 2 * std::size(kFaults) : std::strtoull(configured, nullptr, 10);
   HaCluster cluster;
   std::vector<std::string> sockets;
+  sockets.reserve(std::size(cluster.hosts));
   for (const auto& host : cluster.hosts) sockets.push_back(host->socket());
   LoadGenerator load(sockets, 6);
   ASSERT_TRUE(eventually([&] { return load.last_acked_write_start() > 0; }))

@@ -29,7 +29,7 @@ class HostFiles {
 
  private:
   std::filesystem::path create_parent(const std::string& path) {
-    const std::filesystem::path file = root_.path() + path;
+    std::filesystem::path file = root_.path() + path;
     std::filesystem::create_directories(file.parent_path());
     return file;
   }
