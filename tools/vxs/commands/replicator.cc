@@ -22,6 +22,7 @@ int execute_replicator(const Context& context, const std::string& command,
   if (context.json()) args.emplace_back("--json");
   args.insert(args.end(), arguments.begin(), arguments.end());
   std::vector<char*> argv;
+  argv.reserve(args.size() + 1);
   for (std::string& arg : args) argv.push_back(arg.data());
   argv.push_back(nullptr);
   // /usr/sbin is usually not in an unprivileged user's PATH.

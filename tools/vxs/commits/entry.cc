@@ -64,7 +64,7 @@ std::string format_process(const reader::CommitConnection& connection,
   const std::string_view process = caller.empty() ? connection.peer : caller;
   const std::string command(store::process_field(process, "command"));
   const std::string_view pid = store::process_field(process, "pid");
-  const std::string name = protocol::unescape(command).value_or(command);
+  std::string name = protocol::unescape(command).value_or(command);
   const std::string_view host = store::process_field(connection.peer, "host");
   if (pid.empty()) return name;
   return fmt::format("{}[{}]{}{}", name, pid, host.empty() ? "" : "@", host);
