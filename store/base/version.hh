@@ -6,7 +6,7 @@
 namespace vxs {
 
 /// Returns the release and the commit that this program was built from, such as
-/// "0.1.0+g931cefc3a1b2". ".dirty" is appended if the checkout had uncommitted changes. The commit
+/// "0.2.0+g931cefc3a1b2". ".dirty" is appended if the checkout had uncommitted changes. The commit
 /// is omitted if it is unknown.
 [[nodiscard]] std::string_view version() noexcept;
 

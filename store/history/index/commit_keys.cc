@@ -277,6 +277,15 @@ bool is_indexed_value(std::string_view formatted) noexcept {
   return std::ranges::any_of(formatted, is_letter) || formatted.ends_with(kEllipsis);
 }
 
+std::optional<std::size_t> prune_outside(const CommitKey& key, std::string_view path) noexcept {
+  if (!key.is_node()) return 0;
+  const auto [in_key, in_path] = std::ranges::mismatch(key.text, path);
+  const bool is_below =
+      in_key != key.text.end() && in_path == path.end() && (*in_key == '/' || path == "/");
+  if (in_key == key.text.end() || is_below) return std::nullopt;
+  return static_cast<std::size_t>(in_key - key.text.begin()) + 1;
+}
+
 bool may_touch(const CommitKey& key, std::string_view path) noexcept {
   if (key.kind == Kind::kSubtree && is_descendant(path, key.text)) return true;
   switch (key.kind) {

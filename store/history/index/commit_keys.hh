@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -45,6 +46,14 @@ struct CommitKey {
 
 /// A predicate that selects the keys that a query is interested in.
 using KeyPredicate = std::function<bool(const CommitKey&)>;
+
+/// Lets a search skip keys without decoding them. Returns a length n such that the search wants no
+/// key of this kind that starts with the first n bytes of this text, or nullopt if there is none.
+using KeyPruner = std::function<std::optional<std::size_t>(const CommitKey&)>;
+
+/// The KeyPruner of a search for the nodes at, above and below `path`.
+[[nodiscard]] std::optional<std::size_t> prune_outside(const CommitKey& key,
+                                                       std::string_view path) noexcept;
 
 /// Returns true if a commit with this key may have changed the node at `path` or one of its
 /// descendants. Domain events match the path "/", because they are stored in the root tree.

@@ -89,20 +89,24 @@ std::vector<IndexPart::Stamp> IndexPart::stamps() const {
   return stamps;
 }
 
-IndexPart::SearchResult IndexPart::find(
-    const std::function<bool(const CommitKey&)>& predicate) const {
+IndexPart::SearchResult IndexPart::find(const KeyPredicate& predicate,
+                                        const KeyPruner& prune) const {
   SearchResult found;
   std::string key;
+  std::optional<std::size_t>
+      pruned;  // Keys that share more bytes than this with `key` are skipped.
   VarintReader entries(keys_);
   while (!entries.done()) {
     std::uint64_t shared = 0;
     std::string_view suffix, commits;
     const bool parsed = entries.varint(shared) && entries.bytes(suffix) && entries.bytes(commits);
+    if (parsed && pruned && shared > *pruned) continue;
     if (!parsed || shared > key.size() || shared + suffix.size() == 0) break;
     key.resize(shared);
     key += suffix;
-    if (!predicate({static_cast<CommitKey::Kind>(key[0]), std::string_view(key).substr(1)}))
-      continue;
+    const CommitKey current{static_cast<CommitKey::Kind>(key[0]), std::string_view(key).substr(1)};
+    if (prune) pruned = prune(current);
+    if (pruned || !predicate(current)) continue;
     const auto number = static_cast<std::uint32_t>(found.keys.size());
     found.keys.push_back(key);
     VarintReader numbers(commits);

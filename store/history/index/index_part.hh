@@ -70,8 +70,9 @@ class IndexPart {
       return {static_cast<CommitKey::Kind>(text[0]), std::string_view(text).substr(1)};
     }
   };
-  /// Returns the keys that satisfy `predicate`, and their commits. Calls it once per key.
-  [[nodiscard]] SearchResult find(const std::function<bool(const CommitKey&)>& predicate) const;
+  /// Returns the keys that satisfy `predicate`, and their commits. Calls it once for each key that
+  /// `prune` does not exclude.
+  [[nodiscard]] SearchResult find(const KeyPredicate& predicate, const KeyPruner& prune = {}) const;
   /// Returns true if the part has an aggregate commit, whose records may be older than the
   /// preceding commits.
   [[nodiscard]] bool has_aggregates() const;

@@ -46,7 +46,8 @@ class Blamer {
   Result<void> walk_history(const ObjectId& newest) {
     Result<void> status;
     const auto key_filter = [this](const CommitKey& key) { return may_affect_pending(key); };
-    const auto done = walk_chain(repository_, newest, {.key_filters = {key_filter}},
+    const auto prune = [this](const CommitKey& key) { return prune_outside(key, path_); };
+    const auto done = walk_chain(repository_, newest, {.key_filters = {key_filter}, .prune = prune},
                                  [&](const CommitHead& head, const std::string&) {
                                    if (!head.is_structural) status = visit_commit(head);
                                    return status && !pending_.empty();

@@ -179,11 +179,13 @@ class CommitSelector {
       while (aggregates_.empty() && is_past_end(first_)) ++first_;
     }
     if (query.key_filters.empty() && !query.index_visitor) return;
-    key_search_ = part.find([&](const CommitKey& key) {
-      if (query.index_visitor && key.kind != CommitKey::Kind::kValue) return true;
-      return std::ranges::any_of(query.key_filters,
-                                 [&](const KeyPredicate& accepts) { return accepts(key); });
-    });
+    key_search_ = part.find(
+        [&](const CommitKey& key) {
+          if (query.index_visitor && key.kind != CommitKey::Kind::kValue) return true;
+          return std::ranges::any_of(query.key_filters,
+                                     [&](const KeyPredicate& accepts) { return accepts(key); });
+        },
+        query.prune);
   }
 
   /// Calls `read(id)` for each selected commit. Stops and returns false as soon as `read` does.

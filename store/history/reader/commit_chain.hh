@@ -47,6 +47,8 @@ struct ChainQuery {
   bool include_aggregates = false;
   /// If set, called in walk order for most matching single-record commits before they are read.
   IndexVisitor index_visitor{};
+  /// Optional. Must exclude only keys that no filter accepts. REQUIRES: no `index_visitor`.
+  KeyPruner prune{};
 };
 
 /// Calls `visit` with each selected commit and its raw bytes, starting at `newest`, until it

@@ -158,6 +158,18 @@ class InstanceScanner {
     return selects(*role.domid);
   }
 
+  /// Excludes the keys that is_relevant() rejects because they are about other domains.
+  [[nodiscard]] std::optional<std::size_t> prune(const CommitKey& key) const {
+    if (key.kind == CommitKey::Kind::kDomainEvent || key.kind == CommitKey::Kind::kDomain ||
+        key.kind == CommitKey::Kind::kSubtree) {
+      return std::nullopt;
+    }
+    if (!key.is_node()) return 0;
+    const auto owner = diagnosis::owner_prefix(key.text);
+    if (!owner || (owner->domid && selects(*owner->domid))) return std::nullopt;
+    return owner->size;
+  }
+
   [[nodiscard]] static bool is_domain_path(const NodeRole& role) {
     return role.kind == NodeRole::Kind::kDomain && role.key.empty();
   }
@@ -168,7 +180,8 @@ class InstanceScanner {
         is_in_range_ && (part.oldest_seq() <= query_.after_seq ||
                          (query_.since_us && part.earliest_us() < *query_.since_us));
     const auto stamps = leaves_range ? part.stamps() : std::vector<store::IndexPart::Stamp>();
-    const auto found = part.find([this](const CommitKey& key) { return is_relevant(key); });
+    const auto found = part.find([this](const CommitKey& key) { return is_relevant(key); },
+                                 [this](const CommitKey& key) { return prune(key); });
     std::vector<CommitKey> keys;
     for (auto match = found.matches.begin(); match != found.matches.end() && !is_stopped_;) {
       const std::size_t commit = match->commit;

@@ -39,3 +39,8 @@ vxs_add_test(update_on_future_xen
     --gtest_filter=LiveUpdateGuests.H5_Preserves*:HotSwap/GuestsDuringSwap.H9_*
   ENVIRONMENT FAKEXEN_RELEASE=future
   RUNS fakexen update_dummy vxenstored vxenstored-supervise)
+
+# The state directories of released versions stay readable.
+vxs_add_test(released_state
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/releases/run ${PROJECT_BINARY_DIR}
+  RUNS vxenstored vxs)

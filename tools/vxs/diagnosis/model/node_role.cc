@@ -107,6 +107,27 @@ NodeRole classify_node(std::string_view path) noexcept {
   return {.kind = path.empty() ? Kind::kAncestor : Kind::kDomainType, .domid = domid};
 }
 
+std::optional<OwnerPrefix> owner_prefix(std::string_view path) noexcept {
+  std::string_view rest = path;
+  // Consumes a component that is followed by a slash. Only then do all longer paths have it too.
+  const auto next = [&rest]() -> std::optional<std::string_view> {
+    if (rest.find('/') == std::string_view::npos) return std::nullopt;
+    return consume_until(rest, '/');
+  };
+  const auto prefix = [&](std::optional<std::string_view> domid) -> std::optional<OwnerPrefix> {
+    if (!domid) return std::nullopt;
+    return OwnerPrefix{path.size() - rest.size(), parse_integer<DomId>(*domid)};
+  };
+  if (consume_prefix(rest, "/libxl/")) return prefix(next());
+  if (consume_prefix(rest, "/vm/")) return prefix("");
+  if (!consume_prefix(rest, "/local/domain/")) return std::nullopt;
+  const auto host = next();
+  const auto directory = host ? next() : std::nullopt;
+  if (!directory || directory == "error") return std::nullopt;
+  if (directory == "backend") return next() ? prefix(next()) : std::nullopt;
+  return directory == "device-model" ? prefix(next()) : prefix(host);
+}
+
 bool contains_path(std::string_view ancestor, std::string_view path) noexcept {
   return ancestor == "/" || (path.starts_with(ancestor) &&
                              (path.size() == ancestor.size() || path[ancestor.size()] == '/'));

@@ -33,6 +33,14 @@ struct NodeRole {
 
 [[nodiscard]] NodeRole classify_node(std::string_view path) noexcept;
 
+/// The start of a path, which decides NodeRole::domid for all relevant nodes that begin with it.
+struct OwnerPrefix {
+  std::size_t size = 0;        ///< In bytes.
+  std::optional<DomId> domid;  ///< Unset if none of those nodes is relevant.
+};
+/// Returns nullopt if `path` has no such prefix.
+[[nodiscard]] std::optional<OwnerPrefix> owner_prefix(std::string_view path) noexcept;
+
 /// Returns true if `ancestor` is `path` or one of its ancestors.
 [[nodiscard]] bool contains_path(std::string_view ancestor, std::string_view path) noexcept;
 
