@@ -123,15 +123,16 @@ void RollupMessage::add_record(std::string_view message, std::int64_t time_us) {
 
 std::string RollupMessage::message() const {
   if (count_ == 1) return first_message_;
-  std::string lines = coalesces_writes_ ? coalesce_writes(lines_) : lines_;
-  const std::vector<FormattedChange> changes = parse_changes(lines);
+  const std::string coalesced = coalesces_writes_ ? coalesce_writes(lines_) : std::string();
+  const std::string_view lines = coalesces_writes_ ? coalesced : lines_;
+  std::vector<FormattedChange> changes = parse_changes(lines);
   MessageParts parts;
   parts.seq = first_seq_;
   parts.changes = changes;
   std::string actor = "multiple domains";
   if (domain_ != "multiple") actor = domain_ == "daemon" ? domain_ : "dom" + domain_;
   const std::string subject = squashed_subject(actor, count_, last_seq_, parts);
-  append_more_requests(lines, unlisted_);  // invalidates `changes`
+  decltype(changes)().swap(changes);
   const CommitMessage message{
       .subject = subject,
       .seq = last_seq_,
@@ -140,11 +141,18 @@ std::string RollupMessage::message() const {
           DomainTrailer{.kind = DomainTrailer::Kind::kMultiple}),
       .range = RecordRange{.first = first_seq_, .last = last_seq_, .count = count_},
       .boot_id = boot_};
-  return message.format(lines);
+  std::string text = message.format(lines);
+  if (unlisted_ != 0) {
+    // The line belongs after the records, which only the Boot trailer follows.
+    std::string line;
+    append_more_requests(line, unlisted_);
+    text.insert(boot_.empty() ? text.size() : text.rfind('\n', text.size() - 2) + 1, line);
+  }
+  return text;
 }
 
 void RollupMessage::clear() {
-  lines_.clear();
+  std::string().swap(lines_);
   first_message_.clear();
   count_ = unlisted_ = 0;
 }

@@ -11,6 +11,8 @@
 namespace vxs::store {
 namespace {
 
+constexpr std::string_view kHexDigits = "0123456789abcdef";
+
 /// Returns -1 if `digit` is not a hexadecimal digit. Uses a table because a branch between digits
 /// and letters would be unpredictable.
 int hex_value(char digit) noexcept {
@@ -40,13 +42,17 @@ std::string_view type_name(ObjectType type) noexcept {
 }  // namespace
 
 void append_hex(std::string& out, unsigned char byte) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  out += kDigits[byte >> 4U];
-  out += kDigits[byte & 0xFU];
+  out += kHexDigits[byte >> 4U];
+  out += kHexDigits[byte & 0xFU];
 }
 
 void ObjectId::append_hex(std::string& out) const {
-  for (const unsigned char byte : bytes) store::append_hex(out, byte);
+  std::array<char, 2 * kSize> text{};
+  for (std::size_t i = 0; i < kSize; ++i) {
+    text[2 * i] = kHexDigits[bytes[i] >> 4U];
+    text[2 * i + 1] = kHexDigits[bytes[i] & 0xFU];
+  }
+  out.append(text.data(), text.size());
 }
 
 std::string ObjectId::hex() const {

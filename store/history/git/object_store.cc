@@ -8,11 +8,12 @@ namespace vxs::store {
 
 namespace {
 
-// libgit2 caches up to 16 MB of delta bases per pack and maps the data that it reads. Reopening the
-// database periodically frees both.
-constexpr std::uint64_t kReadsBeforeReopen = 4096;
-constexpr std::size_t kMapWindow = 1U << 20U;
-constexpr std::size_t kMappedLimit = 32U << 20U;
+// libgit2 caches up to 16 MB of delta bases per pack, about one for each object that it reads.
+// Reopening the database after reading this many bytes frees them.
+constexpr std::uint64_t kBytesBeforeReopen = 2U << 20U;
+constexpr std::uint64_t kCacheEntryOverhead = 128;
+constexpr std::size_t kMapWindow = 256U << 10U;
+constexpr std::size_t kMappedLimit = 4U << 20U;
 /// Without a limit, libgit2 keeps a descriptor for every pack that it has read.
 constexpr std::size_t kMaxOpenPacks = 128;
 
@@ -41,7 +42,7 @@ Result<ObjectStore> ObjectStore::open(const std::string& path) {
 
 Result<void> ObjectStore::reopen() {
   git_odb* handle = nullptr;
-  reads_ = 0;
+  read_bytes_ = 0;
   database_.reset();
   errno = 0;
   if (git_odb_open(&handle, (path_ + "/objects").c_str()) != 0) {
@@ -66,7 +67,7 @@ Result<void> ObjectStore::read(const ObjectId& id, ObjectType type, std::string&
 }
 
 Result<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
-  if (!database_ || ++reads_ > kReadsBeforeReopen) {
+  if (!database_ || read_bytes_ > kBytesBeforeReopen) {
     VXS_TRY(reopen());
   }
   const git_oid oid = to_git(id);
@@ -78,6 +79,7 @@ Result<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
   }
   const GitOdbObject object(raw);
   out.assign(static_cast<const char*>(git_odb_object_data(raw)), git_odb_object_size(raw));
+  read_bytes_ += out.size() + kCacheEntryOverhead;
   return static_cast<ObjectType>(git_odb_object_type(raw));
 }
 

@@ -44,7 +44,7 @@ class ObjectStore {
   std::unique_ptr<ObjectHasher> hasher_ = std::make_unique<ObjectHasher>();
   std::unique_ptr<GitLibrary> library_ = std::make_unique<GitLibrary>();
   GitOdb database_;
-  std::uint64_t reads_ = 0;  // reads since the database was last opened
+  std::uint64_t read_bytes_ = 0;  // since the database was last opened
 };
 
 }  // namespace vxs::store

@@ -12,6 +12,7 @@
 #include "store/base/bytes.hh"
 #include "store/base/crc32c.hh"
 #include "store/base/varint.hh"
+#include "store/history/git/distribution_sort.hh"
 
 namespace vxs::store {
 namespace {
@@ -87,10 +88,11 @@ class TrustedEntry {
   }
   [[nodiscard]] unsigned type() const { return type_; }
   [[nodiscard]] std::uint64_t base() const { return base_; }
+  // Appends the entry's data to `out`.
   void inflate(std::string& out) {
-    out.clear();
+    const std::uint64_t end = out.size() + size_;
     pos_ += 2;  // zlib header
-    while (out.size() < size_) {
+    while (out.size() < end) {
       const std::size_t low = static_cast<unsigned char>(pack_[pos_ + 1]);
       const std::size_t high = static_cast<unsigned char>(pack_[pos_ + 2]);
       const std::size_t length = low | high << 8U;
@@ -118,8 +120,8 @@ std::uint64_t read_varint(std::string_view& delta) {
   }
 }
 
-std::string apply_trusted_delta(std::string_view base, std::string_view delta) {
-  std::string out;
+void apply_trusted_delta(std::string_view base, std::string_view delta, std::string& out) {
+  out.clear();
   read_varint(delta);
   out.reserve(read_varint(delta));
   while (!delta.empty()) {
@@ -144,7 +146,6 @@ std::string apply_trusted_delta(std::string_view base, std::string_view delta) {
     }
     out += base.substr(offset, size);
   }
-  return out;
 }
 
 }  // namespace
@@ -188,38 +189,17 @@ void append_stored(std::string& out, std::string_view data) {
   append_be32(out, static_cast<std::uint32_t>(checksum));
 }
 
-namespace {
-
-/// Returns the first eight bytes of an ID as an integer. These sort like the IDs, except for ties.
-std::uint64_t id_prefix(const ObjectId& id) noexcept {
-  std::uint64_t value = 0;
-  std::memcpy(&value, id.bytes.data(), sizeof value);
-  return std::endian::native == std::endian::little ? __builtin_bswap64(value) : value;
-}
-
-/// Returns the indexes of the entries, sorted by ID. `fanout[b]` is the number of IDs whose first
-/// byte is at most b.
-std::vector<std::uint32_t> sort_by_id(const std::vector<PackEntry>& entries,
-                                      const std::array<std::uint32_t, 256>& fanout) {
-  std::array<std::uint32_t, 256> next{};
-  std::copy(fanout.begin(), fanout.end() - 1, next.begin() + 1);
-  std::vector<std::uint32_t> order(entries.size());
-  for (std::uint32_t i = 0; i < entries.size(); ++i) order[next[entries[i].id.bytes[0]]++] = i;
-  const auto id_less = [&](std::uint32_t a, std::uint32_t b) {
-    const std::uint64_t first = id_prefix(entries[a].id);
-    const std::uint64_t second = id_prefix(entries[b].id);
-    return first != second ? first < second : entries[a].id < entries[b].id;
+void sort_by_id(std::vector<NumberedId>& ids) {
+  const auto prefix = [](const NumberedId& entry) {
+    std::uint64_t value = 0;
+    std::memcpy(&value, entry.id.bytes.data(), sizeof value);
+    return std::endian::native == std::endian::little ? __builtin_bswap64(value) : value;
   };
-  auto begin = order.begin();
-  for (const std::uint32_t count : fanout) {
-    const auto end = order.begin() + count;
-    std::sort(begin, end, id_less);
-    begin = end;
-  }
-  return order;
+  distribution_sort(ids, prefix, [prefix](const NumberedId& a, const NumberedId& b) {
+    if (prefix(a) != prefix(b)) return prefix(a) < prefix(b);
+    return a.id == b.id ? a.number < b.number : a.id < b.id;
+  });
 }
-
-}  // namespace
 
 std::string make_pack_index(const std::vector<PackEntry>& entries, const ObjectId& pack_checksum,
                             ObjectHasher& hasher) {
@@ -231,17 +211,19 @@ std::string make_pack_index(const std::vector<PackEntry>& entries, const ObjectI
   for (const PackEntry& entry : entries) ++fanout[entry.id.bytes[0]];
   std::partial_sum(fanout.begin(), fanout.end(), fanout.begin());
   for (const std::uint32_t sum : fanout) append_be32(index, sum);
-  const std::vector<std::uint32_t> order = sort_by_id(entries, fanout);
-  for (const std::uint32_t i : order) index += entries[i].id.raw();
-  for (const std::uint32_t i : order) append_be32(index, entries[i].crc);
+  std::vector<NumberedId> order(entries.size());
+  for (std::uint32_t i = 0; i < entries.size(); ++i) order[i] = {entries[i].id, i};
+  sort_by_id(order);
+  for (const NumberedId& item : order) index += item.id.raw();
+  for (const NumberedId& item : order) append_be32(index, entries[item.number].crc);
   std::uint32_t large_count = 0;
-  for (const std::uint32_t i : order) {
-    const std::uint64_t offset = entries[i].offset;
+  for (const NumberedId& item : order) {
+    const std::uint64_t offset = entries[item.number].offset;
     append_be32(index, static_cast<std::uint32_t>(
                            offset >= kLargeOffset ? kLargeOffset | large_count++ : offset));
   }
-  for (const std::uint32_t i : order) {
-    const std::uint64_t offset = entries[i].offset;
+  for (const NumberedId& item : order) {
+    const std::uint64_t offset = entries[item.number].offset;
     if (offset < kLargeOffset) continue;
     append_be64(index, offset);
   }
@@ -276,12 +258,6 @@ void PackTable::insert_slot(std::uint32_t index) noexcept {
   std::uint32_t slot = hash & mask;
   while (slots_[slot] != 0) slot = (slot + 1) & mask;
   slots_[slot] = (hash & ~mask) | (index + 1);
-}
-
-void PackTable::reserve(std::size_t count) {
-  entries_.reserve(count);
-  const std::size_t slots = std::bit_ceil(2 * (count + 1));
-  if (slots > slots_.size()) rehash(slots);
 }
 
 void PackTable::rehash(std::size_t slots) {
@@ -354,18 +330,26 @@ std::optional<ObjectType> PackBuilder::read(const ObjectId& id, std::string& out
   const PackEntry* found = table_.find(id);
   if (found == nullptr) return std::nullopt;
   std::string buffer;
-  std::vector<std::string> deltas;
+  std::string deltas;  // concatenated, newest first
+  std::array<std::size_t, kMaxDeltaDepth + 1> ends{};
+  std::size_t count = 0;
   std::uint64_t offset = found->offset;
   for (;;) {
     const auto bytes = entry_bytes(offset, buffer);
     if (!bytes) return std::nullopt;
     TrustedEntry entry(*bytes, offset);
     if (entry.type() != kOfsDelta) {
+      out.clear();
       entry.inflate(out);
-      for (; !deltas.empty(); deltas.pop_back()) out = apply_trusted_delta(out, deltas.back());
+      for (; count > 0; --count) {
+        const auto delta = std::string_view(deltas).substr(0, ends[count]).substr(ends[count - 1]);
+        apply_trusted_delta(out, delta, buffer);
+        out.swap(buffer);
+      }
       return static_cast<ObjectType>(entry.type());
     }
-    entry.inflate(deltas.emplace_back());
+    entry.inflate(deltas);
+    ends.at(++count) = deltas.size();
     offset = entry.base();
   }
 }

@@ -5,6 +5,7 @@
 
 #include <cassert>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -37,6 +38,13 @@ struct PackEntry {
   std::uint32_t depth = 0;
 };
 
+struct NumberedId {
+  ObjectId id;
+  std::uint32_t number = 0;
+};
+/// Sorts by ID, and equal IDs by number.
+void sort_by_id(std::vector<NumberedId>& ids);
+
 /// Appends a pack entry header: the type code and the uncompressed size.
 void append_entry_header(std::string& out, unsigned type, std::uint64_t size);
 /// Appends the distance from an OFS_DELTA entry to its base.
@@ -56,8 +64,6 @@ class PackTable {
   void insert(const PackEntry& entry);
   /// The entries in insertion order, which is also offset order.
   [[nodiscard]] const std::vector<PackEntry>& entries() const noexcept { return entries_; }
-  /// Reserves capacity for `count` entries.
-  void reserve(std::size_t count);
   [[nodiscard]] std::size_t size() const noexcept { return entries_.size(); }
   void clear() noexcept;
 
@@ -84,6 +90,8 @@ struct FinishedPack {
   PackStream::Finished pack;
   std::string index;
   std::size_t objects = 0;
+  /// If set, it replaces `index`: it allocates an empty file's blocks and writes the index to it.
+  std::function<Result<void>(EnvFile&)> write_index{};
 };
 
 /// Accumulates objects in the open pack. Not thread-safe.

@@ -11,18 +11,12 @@ namespace {
 /// file, as raw bytes.
 Result<std::string> verify_trailing_digest(Env& env, const std::string& path,
                                            ObjectHasher& hasher) {
-  constexpr std::uint64_t kChunkBytes = 256U << 10U;
   const auto file = VXS_TRY(env.open_file(path, false));
   const std::uint64_t size = VXS_TRY(file->size());
   if (size < 2 * ObjectId::kSize) return damaged("corrupt file " + path + ": it is truncated");
   const std::uint64_t end = size - ObjectId::kSize;
   std::string chunk;
-  hasher.begin_digest();
-  for (std::uint64_t offset = 0; offset < end; offset += kChunkBytes) {
-    VXS_TRY(file->read_at(offset, std::min(kChunkBytes, end - offset), chunk));
-    hasher.add_to_digest(chunk);
-  }
-  const ObjectId digest = hasher.end_digest();
+  const ObjectId digest = VXS_TRY(digest_file(*file, path, end, hasher));
   VXS_TRY(file->read_at(end - ObjectId::kSize, 2 * ObjectId::kSize, chunk));
   if (!chunk.ends_with(digest.raw())) return damaged("corrupt file " + path + ": wrong checksum");
   return chunk;

@@ -15,9 +15,23 @@ using namespace std::string_view_literals;
 
 constexpr std::string_view kEmptyHeader = "PACK\0\0\0\2\0\0\0\0"sv;
 constexpr std::size_t kCountOffset = 8;
-constexpr std::size_t kReadChunkSize = 256U << 10U;
+constexpr std::size_t kReadChunkSize = 64U << 10U;
 
 }  // namespace
+
+Result<ObjectId> digest_file(EnvFile& file, const std::string& name, std::uint64_t size,
+                             ObjectHasher& hasher) {
+  hasher.begin_digest();
+  std::string chunk;
+  for (std::uint64_t offset = 0; offset < size; offset += chunk.size()) {
+    const auto count =
+        static_cast<std::size_t>(std::min<std::uint64_t>(kReadChunkSize, size - offset));
+    VXS_TRY(file.read_at(offset, count, chunk));
+    if (chunk.empty()) return os_error("read", name, EIO);
+    hasher.add_to_digest(chunk);
+  }
+  return hasher.end_digest();
+}
 
 PackStream::PackStream(PackSpool spool) : spool_(std::move(spool)), tail_(kEmptyHeader) {}
 
@@ -87,16 +101,7 @@ Result<PackStream::Finished> PackStream::finish(std::uint32_t objects, ObjectHas
   const auto complete = [&]() -> Result<void> {
     VXS_TRY(spill());
     VXS_TRY(file_->write_at(kCountOffset, count));
-    hasher.begin_digest();
-    std::string chunk;
-    for (std::uint64_t offset = 0; offset < tail_offset_; offset += chunk.size()) {
-      const auto size =
-          static_cast<std::size_t>(std::min<std::uint64_t>(kReadChunkSize, tail_offset_ - offset));
-      VXS_TRY(file_->read_at(offset, size, chunk));
-      if (chunk.empty()) return os_error("read", spool_.path, EIO);
-      hasher.add_to_digest(chunk);
-    }
-    finished.checksum = hasher.end_digest();
+    finished.checksum = VXS_TRY(digest_file(*file_, spool_.path, tail_offset_, hasher));
     VXS_TRY(file_->write_at(tail_offset_, finished.checksum.raw()));
     return spool_.sync ? file_->sync() : Result<void>{};
   };

@@ -22,6 +22,10 @@ struct PackSpool {
   bool sync = false;  ///< fsync in finish()
 };
 
+/// Returns the SHA-1 of the first `size` bytes of `file`. `name` is for error messages. Error: kIo.
+[[nodiscard]] Result<ObjectId> digest_file(EnvFile& file, const std::string& name,
+                                           std::uint64_t size, ObjectHasher& hasher);
+
 class PackStream {
  public:
   /// Creates an empty pack.

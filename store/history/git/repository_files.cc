@@ -197,8 +197,12 @@ Result<std::string> RepositoryFiles::read_pack_group(const std::string& name) {
 Result<void> RepositoryFiles::write_pack(const FinishedPack& pack, const std::string& path,
                                          const std::string& index_path) {
   const auto write_and_sync = [&](EnvFile& index) -> Result<void> {
-    VXS_TRY(index.preallocate(pack.index.size()));
-    VXS_TRY(index.write_at(0, pack.index));
+    if (pack.write_index) {
+      VXS_TRY(pack.write_index(index));
+    } else {
+      VXS_TRY(index.preallocate(pack.index.size()));
+      VXS_TRY(index.write_at(0, pack.index));
+    }
     if (pack.pack.spool_path.empty()) {  // a spooled pack is already written and synced
       auto file = VXS_TRY(env_.create_file(path));
       const std::string_view bytes = pack.pack.bytes;

@@ -26,6 +26,7 @@ std::string_view mode_text(EntryMode mode) noexcept {
 void ObjectBuffer::replace(std::size_t offset, std::size_t size, std::string_view replacement) {
   prefix_ = std::min(prefix_, offset);
   suffix_ = std::min(suffix_, bytes_.size() - offset - size);
+  if (size != replacement.size()) ++layout_version_;
   bytes_.replace(offset, size, replacement);
 }
 
@@ -37,6 +38,7 @@ void ObjectBuffer::mark_clean(const ObjectId& id, const PackLocation& location) 
 
 void ObjectBuffer::load(std::string bytes, const ObjectId& id, const PackLocation& location) {
   bytes_ = std::move(bytes);
+  ++layout_version_;
   mark_clean(id, location);
 }
 
@@ -83,7 +85,7 @@ std::optional<TreeEntry> find_entry(std::string_view tree, std::string_view name
     const std::size_t mode_size = tree[offset] == '4' ? kDirectoryMode.size() : kFileMode.size();
     const std::size_t end = tree.find('\0', offset + mode_size);
     if (end == std::string_view::npos) return std::nullopt;
-    if (end - offset - mode_size == name.size() &&
+    if (end - offset - mode_size == name.size() && (name.empty() || tree[end - 1] == name.back()) &&
         tree.substr(offset + mode_size, name.size()) == name) {
       return entry_at(tree, offset);
     }
@@ -95,8 +97,9 @@ std::optional<TreeEntry> find_entry(std::string_view tree, std::string_view name
 bool comes_before(std::string_view a, bool a_is_directory, std::string_view b,
                   bool b_is_directory) noexcept {
   const std::size_t common = std::min(a.size(), b.size());
-  if (const int order = a.substr(0, common).compare(b.substr(0, common)); order != 0) {
-    return order < 0;
+  // Names are short and tend to differ early, so this loop is faster than memcmp().
+  for (std::size_t i = 0; i < common; ++i) {
+    if (a[i] != b[i]) return static_cast<unsigned char>(a[i]) < static_cast<unsigned char>(b[i]);
   }
   const auto next = [common](std::string_view name, bool is_directory) -> unsigned {
     if (name.size() > common) return static_cast<unsigned char>(name[common]);

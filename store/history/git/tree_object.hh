@@ -27,6 +27,8 @@ class ObjectBuffer {
   [[nodiscard]] const std::string& bytes() const noexcept { return bytes_; }
   [[nodiscard]] const ObjectId& id() const noexcept { return id_; }
   [[nodiscard]] const PackLocation& location() const noexcept { return location_; }
+  /// Changes whenever bytes move, so that a caller can tell whether an offset is still valid.
+  [[nodiscard]] std::uint64_t layout_version() const noexcept { return layout_version_; }
   /// Replaces bytes[offset, offset + size).
   void replace(std::size_t offset, std::size_t size, std::string_view replacement);
   /// Sets the contents to those of the existing object `id`, which is stored at `location`.
@@ -49,6 +51,7 @@ class ObjectBuffer {
   std::uint64_t written_size_ = 0;
   std::size_t prefix_ = 0;
   std::size_t suffix_ = 0;
+  std::uint64_t layout_version_ = 1;
 };
 
 /// A parsed tree entry and its byte range. `name` points into the tree.

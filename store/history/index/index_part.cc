@@ -1,9 +1,9 @@
 #include "store/history/index/index_part.hh"
 
 #include <algorithm>
+#include <bit>
 #include <cassert>
 #include <numeric>
-#include <span>
 #include <utility>
 
 #include "store/base/bytes.hh"
@@ -20,6 +20,9 @@ constexpr std::size_t kChecksumOffset = kMagic.size();
 constexpr std::size_t kParentOffset = kChecksumOffset + 4;
 constexpr std::size_t kIdsChecksumOffset = kParentOffset + ObjectId::kSize;
 constexpr std::size_t kFieldsOffset = kIdsChecksumOffset + 4;
+/// Sorting the pending keys rewrites all sorted keys, so they are collected up to this size. An
+/// idle builder retains an eighth of it.
+constexpr std::size_t kMaxPendingBytes = 384U << 10U;
 
 /// Zigzag encoding, which gives numbers of small magnitude a short varint regardless of sign.
 std::uint64_t zigzag_encode(std::int64_t number) noexcept {
@@ -37,6 +40,29 @@ std::uint64_t encode_delta(std::uint64_t from, std::uint64_t to) noexcept {
 void append_field(std::string& out, std::string_view bytes) {
   append_varint(out, bytes.size());
   out += bytes;
+}
+
+/// One entry of IndexBuilder's sorted keys.
+struct KeyEntry {
+  std::uint64_t shared = 0;
+  std::string_view suffix, commits;
+
+  [[nodiscard]] bool read(VarintReader& entries) noexcept {
+    return entries.varint(shared) && entries.bytes(suffix) && entries.bytes(commits);
+  }
+  void append_to(std::string& out) const {
+    append_varint(out, shared);
+    append_field(out, suffix);
+    append_field(out, commits);
+  }
+};
+
+/// Removes the first number from a list that IndexBuilder has written, and returns it.
+std::uint64_t consume_commit(std::string_view& commits) noexcept {
+  std::uint64_t number = 0;
+  (void)VarintReader(commits).varint(number);
+  commits.remove_prefix((static_cast<std::size_t>(std::bit_width(number | 1U)) + 6) / 7);
+  return number;
 }
 
 }  // namespace
@@ -145,39 +171,88 @@ bool IndexPart::has_aggregates() const {
 }
 
 Result<ChainCommit> IndexBuilder::add(const ObjectId& id, std::string_view text) {
-  constexpr std::size_t kKeyOverhead = 100;  // per-key memory use, excluding the text
   const auto number = static_cast<std::uint32_t>(commits_.size());
   auto info = read_commit_keys(read_, id, text, [&](const CommitKey& key) {
-    key_.assign(1, static_cast<char>(key.kind)).append(key.text);
-    if (key.kind == CommitKey::Kind::kValue && key.text != kEllipsis) {
-      values_.push_back({static_cast<std::uint32_t>(value_text_.size()),
-                         static_cast<std::uint32_t>(key_.size()), number});
-      value_text_ += key_;
-      bytes_ += sizeof(Value) + key_.size();
-      return;
-    }
-    auto found = keys_.find(key_);
-    if (found == keys_.end()) {
-      found = keys_.try_emplace(key_).first;
-      bytes_ += kKeyOverhead + key_.size();
-    }
-    if (!found->second.empty() && found->second.back() == number) return;
-    found->second.push_back(number);
-    bytes_ += sizeof number;
+    pending_.push_back({static_cast<std::uint32_t>(pending_text_.size()),
+                        static_cast<std::uint32_t>(1 + key.text.size()), number});
+    (pending_text_ += static_cast<char>(key.kind)) += key.text;
   });
   if (!info) {
-    for (auto& [key, commits] : keys_) {
-      if (!commits.empty() && commits.back() == number) commits.pop_back();
-    }
-    while (!values_.empty() && values_.back().commit == number) values_.pop_back();
+    while (!pending_.empty() && pending_.back().commit == number) pending_.pop_back();
     return info;
   }
   if (commits_.empty()) first_ = *info;
   if (commits_.size() == 1) oldest_first_ = info->parent == first_.id;
   last_ = *info;
   commits_.push_back({info->id, info->seq, info->time_us});
-  bytes_ += sizeof *info;
+  // The second condition keeps the total time linear for the large parts that readers build.
+  if (pending_bytes() >= kMaxPendingBytes && pending_bytes() >= sorted_keys_.size() / 4)
+    sort_keys();
   return info;
+}
+
+std::string IndexBuilder::merged_keys() const {
+  const auto text_of = [this](const PendingKey& key) {
+    return std::string_view(pending_text_.data() + key.offset, key.size);
+  };
+  // A merge sort needs few comparisons for keys that repeat. It leaves each key's last commit
+  // first.
+  std::vector<PendingKey> pending(pending_.rbegin(), pending_.rend());
+  std::ranges::stable_sort(pending, {}, text_of);
+
+  std::string out, previous_key, commits;
+  out.reserve(sorted_keys_.size() + pending_text_.size());
+  auto next = pending.cbegin();
+  // Appends `key` with its pending commits, if it is the next pending key, and `older_commits`.
+  const auto append_key = [&](std::string_view key, std::string_view older_commits) {
+    commits.clear();
+    std::uint64_t last = 0;
+    const auto append_commit_number = [&](std::uint64_t commit) {
+      if (commits.empty()) {
+        append_varint(commits, commit);
+      } else if (commit != last) {
+        append_varint(commits, last - commit);
+      }
+      last = commit;
+    };
+    for (; next != pending.cend() && text_of(*next) == key; ++next) {
+      append_commit_number(next->commit);
+    }
+    if (!older_commits.empty()) append_commit_number(consume_commit(older_commits));
+    commits += older_commits;
+    const auto shared =
+        static_cast<std::size_t>(std::ranges::mismatch(key, previous_key).in1 - key.begin());
+    KeyEntry{shared, key.substr(shared), commits}.append_to(out);
+    previous_key = key;
+  };
+
+  std::string key;
+  VarintReader entries(sorted_keys_);
+  for (KeyEntry entry; entry.read(entries);) {
+    const auto is_next_before = [&](std::string_view limit) {
+      return next != pending.cend() && text_of(*next) < limit;
+    };
+    const auto first_inserted = next;
+    previous_key.swap(key);
+    key.assign(previous_key, 0, entry.shared) += entry.suffix;
+    while (is_next_before(key)) append_key(text_of(*next), {});
+    if (next != first_inserted || (next != pending.cend() && text_of(*next) == key)) {
+      append_key(key, entry.commits);
+    } else {
+      entry.append_to(out);
+    }
+  }
+  previous_key = key;
+  while (next != pending.cend()) append_key(text_of(*next), {});
+  return out;
+}
+
+void IndexBuilder::sort_keys() {
+  if (pending_.empty()) return;
+  sorted_keys_ = merged_keys();
+  sorted_keys_.shrink_to_fit();
+  pending_.clear();
+  pending_text_.clear();
 }
 
 std::string IndexBuilder::encode() const {
@@ -186,6 +261,7 @@ std::string IndexBuilder::encode() const {
   const auto position = [&](std::size_t i) { return is_reversed ? count - 1 - i : i; };
 
   std::string stamps, ids;
+  ids.reserve(count * ObjectId::kSize);
   Commit newer;
   for (std::size_t i = 0; i < count; ++i) {
     const Commit& commit = commits_[position(i)];
@@ -196,40 +272,27 @@ std::string IndexBuilder::encode() const {
     newer = commit;
   }
 
-  std::vector<std::pair<std::string_view, std::span<const std::uint32_t>>> sorted;
-  sorted.reserve(keys_.size() + values_.size());
-  for (const auto& [key, commits] : keys_) {
-    if (!commits.empty()) sorted.emplace_back(key, commits);
-  }
-  std::vector<Value> values = values_;
-  std::ranges::stable_sort(values, {}, [this](const Value& value) { return key_text(value); });
-  std::vector<std::uint32_t> numbers(values.size());
-  for (std::size_t i = 0; i < values.size();) {
-    const std::string_view text = key_text(values[i]);
-    const std::size_t begin = i;
-    std::size_t end = i;
-    for (; i < values.size() && key_text(values[i]) == text; ++i) {
-      if (end == begin || numbers[end - 1] != values[i].commit) numbers[end++] = values[i].commit;
-    }
-    sorted.emplace_back(text, std::span(numbers).subspan(begin, end - begin));
-  }
-  std::ranges::sort(sorted, {}, [](const auto& entry) { return entry.first; });
+  // The file numbers the commits from the newest and lists them in ascending order.
+  const std::string merged = pending_.empty() ? std::string() : merged_keys();
+  const std::string_view sorted = pending_.empty() ? sorted_keys_ : merged;
   std::string keys, commits;
-  std::string_view previous_key;
-  for (const auto& [key, key_commits] : sorted) {
-    const auto shared =
-        static_cast<std::size_t>(std::ranges::mismatch(key, previous_key).in1 - key.begin());
-    append_varint(keys, shared);
-    append_field(keys, key.substr(shared));
-    previous_key = key;
+  keys.reserve(sorted.size() + sorted.size() / 8);
+  std::vector<std::uint64_t> steps;
+  VarintReader entries(sorted);
+  for (KeyEntry entry; entry.read(entries);) {
+    std::uint64_t commit = consume_commit(entry.commits);
     commits.clear();
-    std::size_t last = 0;
-    for (std::size_t i = 0; i < key_commits.size(); ++i) {
-      const std::size_t commit =
-          position(key_commits[is_reversed ? key_commits.size() - 1 - i : i]);
-      append_varint(commits, commit - std::exchange(last, commit));
+    if (is_reversed) {
+      append_varint(commits, position(commit));
+      commits += entry.commits;
+    } else {
+      steps.clear();
+      while (!entry.commits.empty()) commit -= steps.emplace_back(consume_commit(entry.commits));
+      append_varint(commits, commit);
+      for (auto step = steps.rbegin(); step != steps.rend(); ++step) append_varint(commits, *step);
     }
-    append_field(keys, commits);
+    entry.commits = commits;
+    entry.append_to(keys);
   }
 
   std::string out(kParentOffset, '\0');
@@ -251,20 +314,19 @@ std::string IndexBuilder::encode() const {
 }
 
 void IndexBuilder::shrink() {
-  commits_.shrink_to_fit();
-  values_.shrink_to_fit();
-  value_text_.shrink_to_fit();
-  for (auto& [key, commits] : keys_) commits.shrink_to_fit();
+  // Copying the large buffers in every idle period would cost more than their untouched capacity.
+  if (pending_bytes() >= kMaxPendingBytes / 8) sort_keys();
+  pending_.shrink_to_fit();
+  pending_text_.shrink_to_fit();
 }
 
 void IndexBuilder::clear() {
   // Swap, because assigning {} would not free the containers' memory.
   decltype(commits_)().swap(commits_);
   oldest_first_ = false;
-  decltype(keys_)().swap(keys_);
-  decltype(values_)().swap(values_);
-  std::string().swap(value_text_);
-  bytes_ = 0;
+  decltype(pending_)().swap(pending_);
+  std::string().swap(pending_text_);
+  std::string().swap(sorted_keys_);
 }
 
 }  // namespace vxs::store

@@ -11,7 +11,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -99,8 +98,10 @@ class IndexBuilder {
   /// read_commit_keys(), in which case the commit is not added.
   [[nodiscard]] Result<ChainCommit> add(const ObjectId& id, std::string_view text);
   [[nodiscard]] std::size_t size() const noexcept { return commits_.size(); }
-  /// Approximate memory usage.
-  [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
+  /// Approximate memory usage, without the bounded buffer of unsorted keys.
+  [[nodiscard]] std::size_t bytes() const noexcept {
+    return commits_.size() * sizeof(Commit) + sorted_keys_.size();
+  }
   /// REQUIRES: size() > 0. The same applies to oldest().
   [[nodiscard]] const ChainCommit& newest() const noexcept {
     assert(size() > 0);
@@ -112,28 +113,24 @@ class IndexBuilder {
   }
   /// Returns the contents of the index file.
   [[nodiscard]] std::string encode() const;
+  /// Sorts the recently added keys, so that later calls to encode() need not.
+  void sort_keys();
   /// Frees spare capacity.
   void shrink();
   /// Removes all commits and frees their memory.
   void clear();
 
  private:
-  struct Hash {
-    using is_transparent = void;
-    std::size_t operator()(std::string_view text) const noexcept {
-      return std::hash<std::string_view>{}(text);
-    }
-  };
-
-  /// A value key. These are kept outside keys_ to save memory: there are about as many values as
-  /// commits, and most occur in only one commit.
-  struct Value {
-    std::uint32_t offset = 0, size = 0;  ///< range within value_text_
+  /// An occurrence of a key that is not in sorted_keys_ yet.
+  struct PendingKey {
+    std::uint32_t offset = 0, size = 0;  ///< range within pending_text_
     std::uint32_t commit = 0;
   };
-  [[nodiscard]] std::string_view key_text(const Value& value) const noexcept {
-    return std::string_view(value_text_).substr(value.offset, value.size);
+  [[nodiscard]] std::size_t pending_bytes() const noexcept {
+    return pending_.size() * sizeof(PendingKey) + pending_text_.size();
   }
+  /// Returns sorted_keys_ with the pending keys merged into it.
+  [[nodiscard]] std::string merged_keys() const;
 
   /// Smaller than ChainCommit, because thousands of these are always in memory.
   struct Commit {
@@ -146,11 +143,11 @@ class IndexBuilder {
   std::vector<Commit> commits_;
   ChainCommit first_, last_;   ///< the first and last commits added
   bool oldest_first_ = false;  ///< true if commits are added oldest first
-  std::unordered_map<std::string, std::vector<std::uint32_t>, Hash, std::equal_to<>> keys_;
-  std::vector<Value> values_;  ///< in the order in which their commits were added
-  std::string value_text_;
-  std::size_t bytes_ = 0;
-  std::string key_;
+  /// Prefix-compressed as in the file, which takes a tenth of the memory of a map. Commits are
+  /// numbered in the order of add(); each key lists its last commit and then the steps back.
+  std::string sorted_keys_;
+  std::vector<PendingKey> pending_;  ///< in the order of add()
+  std::string pending_text_;
 };
 
 }  // namespace vxs::store

@@ -11,7 +11,7 @@ namespace vxs::store {
 namespace {
 
 /// A part is full once its builder uses this much memory.
-constexpr std::size_t kMaxPartBytes = 8U << 20U;
+constexpr std::size_t kMaxPartBytes = 1536U << 10U;
 /// The cost of reading a part, expressed as the equivalent number of commits.
 constexpr std::size_t kPartReadCost = 20;
 
@@ -82,6 +82,7 @@ Result<void> Indexer::publish() {
 }
 
 Result<void> Indexer::write_current() {
+  current_part_.sort_keys();
   VXS_TRY(write(current_part_));
   const ObjectId previous = std::exchange(last_written_commit_, current_part_.newest().id);
   written_commit_count_ = current_part_.size();

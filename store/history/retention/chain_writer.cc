@@ -11,7 +11,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kMaxBufferedBytes = 4U << 20U;
+constexpr std::size_t kMaxBufferedBytes = 192U << 10U;
 
 }  // namespace
 

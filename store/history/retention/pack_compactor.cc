@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <cassert>
-#include <cerrno>
 #include <map>
 #include <numeric>
 #include <optional>
@@ -84,8 +83,6 @@ struct PackCompactor::Compaction {
       : names(std::move(inputs)), merge(std::move(output)) {}
   std::vector<std::string> names;
   PackMerger merge;
-  std::size_t next = 0;     // index into `names` of the current input
-  bool input_open = false;  // true once that input has been opened
 };
 
 PackCompactor::PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory,
@@ -239,7 +236,7 @@ Result<bool> PackCompactor::compact_next(Clock::time_point now) {
   if (!compaction_) {
     std::vector<std::string> names = pick_compaction();
     if (names.empty()) return false;
-    VXS_TRY(start_compaction(std::move(names)));
+    start_compaction(std::move(names));
   }
   VXS_TRY(continue_compaction(now));
   return true;
@@ -347,15 +344,12 @@ std::vector<std::string> PackCompactor::pick_compaction() const {
   return is_due ? std::move(largest.names) : std::vector<std::string>();
 }
 
-Result<void> PackCompactor::start_compaction(std::vector<std::string> names) {
-  std::size_t objects = 0;
-  for (const std::string& name : names) {
-    objects += std::ranges::find(packs_, name, &Pack::name)->objects;
-  }
+void PackCompactor::start_compaction(std::vector<std::string> names) {
+  std::vector<std::string> stems;
+  stems.reserve(names.size());
+  for (const std::string& name : names) stems.push_back(pack_path(name, ""));
   compaction_ = std::make_unique<Compaction>(
-      std::move(names), PackMerger(objects_, files_.spool("merge", pack_memory_)));
-  compaction_->merge.reserve(objects);
-  return {};
+      std::move(names), PackMerger(objects_, files_.spool("merge", pack_memory_), stems));
 }
 
 Result<bool> PackCompactor::continue_compaction(Clock::time_point now) {
@@ -368,10 +362,13 @@ Result<bool> PackCompactor::continue_compaction(Clock::time_point now) {
 Result<bool> PackCompactor::run_compaction_step(Clock::time_point now) {
   Compaction& compaction = *compaction_;
   std::uint64_t budget = kBytesPerStep;
-  for (; compaction.next < compaction.names.size();
-       ++compaction.next, compaction.input_open = false) {
-    const auto copied = VXS_TRY(copy(compaction.names[compaction.next], budget));
-    if (!copied) break;
+  const auto is_copied = compaction.merge.copy(budget);
+  if (!is_copied) {
+    if (is_copied.error().kind == Error::Kind::kDamaged) {
+      const std::string& name = compaction.names[compaction.merge.last_input()];
+      std::ranges::find(packs_, name, &Pack::name)->excluded = true;
+    }
+    return tl::unexpected(is_copied.error());
   }
   if (budget == 0) {
     VXS_TRY(compaction.merge.sync());
@@ -397,22 +394,6 @@ Result<bool> PackCompactor::run_compaction_step(Clock::time_point now) {
   return true;
 }
 
-Result<bool> PackCompactor::copy(const std::string& name, std::uint64_t& budget) {
-  PackMerger& merge = compaction_->merge;
-  const auto open_input = [&]() -> Result<void> {
-    auto pack = files_.env().open_file(pack_path(name, ".pack"), false);
-    if (!pack) return read_error(name, pack.error());
-    const auto index = files_.env().read_file(pack_path(name, ".idx"));
-    if (!index) return read_error(name, index.error());
-    return merge.begin(name, *std::move(pack), *index);
-  };
-  const auto started = compaction_->input_open ? Result<void>{} : open_input();
-  compaction_->input_open = true;
-  auto copied = started ? merge.copy(budget) : tl::unexpected(started.error());
-  if (!copied && copied.error().kind == Error::Kind::kDamaged) exclude(name);
-  return copied;
-}
-
 Result<void> PackCompactor::replace(const std::vector<std::string>& names,
                                     const FinishedPack& merged, Clock::time_point now) {
   const std::string merged_name = "pack-" + merged.pack.checksum.hex();
@@ -436,16 +417,6 @@ Result<void> PackCompactor::replace(const std::vector<std::string>& names,
 
 std::string PackCompactor::pack_path(const std::string& name, std::string_view suffix) const {
   return files_.path() + "/objects/pack/" + name + std::string(suffix);
-}
-
-void PackCompactor::exclude(const std::string& name) {
-  std::ranges::find(packs_, name, &Pack::name)->excluded = true;
-}
-
-tl::unexpected<Error> PackCompactor::read_error(const std::string& name, const Error& error) {
-  if (error.code != ENOENT) return tl::unexpected(error);
-  exclude(name);
-  return damaged("cannot compact incomplete pack " + name + ": " + error.message);
 }
 
 Result<bool> PackCompactor::reduce_backlog(Clock::time_point now) {

@@ -32,13 +32,13 @@ class PackCompactor {
   static constexpr std::uint64_t kMaxSupersededBytes = 48U << 20U;
   /// Maximum number of packs awaiting compaction. Exceeded only if there is no space to merge them.
   static constexpr std::size_t kMaxPacks = 64;
-  /// Maximum number of objects in a merged pack; a merge needs 80 bytes of memory per object. A
-  /// pack with more than half this number is considered full and is never merged again.
+  /// Maximum number of objects in a merged pack; a merge needs about 10 bytes of memory per object.
+  /// A pack with more than half this number is considered full and is never merged again.
   static constexpr std::size_t kMaxObjects = 2'000'000;
 
   /// A merge buffers up to `pack_memory` bytes of the new pack and spills the rest to a file.
   /// `files` and `objects` must outlive this object.
-  PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory = 4U << 20U,
+  PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory = 192U << 10U,
                 std::size_t max_objects = kMaxObjects);
   ~PackCompactor();
   PackCompactor(const PackCompactor&) = delete;
@@ -117,7 +117,7 @@ class PackCompactor {
   [[nodiscard]] std::uint64_t full_pack_bytes() const noexcept;
   Result<std::uint64_t> file_size(const std::string& name, std::string_view suffix);
   struct Compaction;
-  Result<void> start_compaction(std::vector<std::string> names);
+  void start_compaction(std::vector<std::string> names);
   /// Advances the current merge, or starts the next one. Returns false if there is nothing to
   /// merge.
   Result<bool> compact_next(Clock::time_point now);
@@ -125,13 +125,9 @@ class PackCompactor {
   /// compaction_ is set.
   Result<bool> continue_compaction(Clock::time_point now);
   Result<bool> run_compaction_step(Clock::time_point now);
-  /// Copies up to `budget` bytes and subtracts them from it. Returns true at the end of the pack.
-  Result<bool> copy(const std::string& name, std::uint64_t& budget);
   Result<void> replace(const std::vector<std::string>& names, const FinishedPack& merged,
                        Clock::time_point now);
   [[nodiscard]] std::string pack_path(const std::string& name, std::string_view suffix) const;
-  void exclude(const std::string& name);
-  tl::unexpected<Error> read_error(const std::string& name, const Error& error);
   /// Ends the grace period of the oldest packs if the total exceeds kMaxSupersededBytes.
   void shorten_grace(Clock::time_point now) noexcept;
   Result<void> write_obsolete();

@@ -174,9 +174,9 @@ Result<void> RollupBranch::close_interval() {
   const std::string daemon = daemon_identity();
   last_commit_.author = message_.domain() == "multiple" ? daemon : author_;
   last_commit_.host = host_;
-  auto result = writer_->write(last_commit_, message_.message());
-  message_.clear();
-  return result;
+  const std::string text = message_.message();
+  message_.clear();  // Free the records first, because they can take megabytes.
+  return writer_->write(last_commit_, text);
 }
 
 Result<void> RollupBranch::publish_if_due() {

@@ -75,8 +75,12 @@ bool ShadowDir::write(PackBuilder& pack, ObjectHasher& hasher) {
     meta_dirty = false;
   }
   if (tree.write(ObjectType::kTree, pack, hasher) && parent != nullptr) {
-    const auto entry = find_entry(parent->tree.bytes(), name);
+    const auto entry = entry_layout_version == parent->tree.layout_version()
+                           ? entry_at(parent->tree.bytes(), entry_offset)
+                           : find_entry(parent->tree.bytes(), name);
     if (!entry) return false;
+    entry_offset = entry->offset;
+    entry_layout_version = parent->tree.layout_version();
     patch_entry(parent->tree, *entry, EntryMode::kDirectory, tree.id());
   }
   dirty = false;

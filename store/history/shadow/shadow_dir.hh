@@ -13,7 +13,32 @@
 
 namespace vxs::store {
 
-struct ShadowDir {
+/// A link of a circular list that orders directories by their last use. The head of the list is a
+/// link too. A link leaves its list when it is destroyed.
+struct UseLink {
+  UseLink() = default;
+  ~UseLink() { unlink(); }
+  UseLink(const UseLink&) = delete;
+  UseLink& operator=(const UseLink&) = delete;
+
+  void unlink() noexcept {
+    older->newer = newer;
+    newer->older = older;
+    older = newer = this;
+  }
+  /// Makes this link the newest in the list `head`. The oldest is `head.newer`.
+  void move_to(UseLink& head) noexcept {
+    unlink();
+    older = head.older;
+    newer = &head;
+    older->newer = head.older = this;
+  }
+
+  UseLink* older = this;
+  UseLink* newer = this;
+};
+
+struct ShadowDir : UseLink {
   ShadowDir(std::string git_name, ShadowDir* parent_dir);
   ~ShadowDir();  ///< not recursive, because guests control the depth
   ShadowDir(const ShadowDir&) = delete;
@@ -43,7 +68,10 @@ struct ShadowDir {
   std::uint32_t child_count = 0;                     ///< number of entries, excluding dot files
   std::size_t bucket_bytes;         ///< bytes that bucket names add to the Git path
   std::size_t accounted_bytes = 0;  ///< the memory usage last recorded by ShadowTree
-  std::uint64_t last_used = 0;
+  /// The offset of this directory's entry in the parent's tree, valid for that layout version.
+  std::size_t entry_offset = 0;
+  std::uint64_t entry_layout_version = 0;
+  bool is_reloaded = false;  ///< it or a descendant had to be read; see ShadowTree::trim()
   bool is_bucket;
   bool is_fanned_out = false;
   bool meta_loaded = false;

@@ -52,7 +52,7 @@ void ShadowTree::adopt(std::unique_ptr<ShadowDir> root) {
   cursor_ = nullptr;
   dirty_.clear();
   splits_.clear();
-  memory_ = 0;
+  memory_ = new_memory_ = 0;
   std::vector<ShadowDir*> pending{root_.get()};
   while (!pending.empty()) {
     ShadowDir& dir = *pending.back();
@@ -91,7 +91,7 @@ void ShadowTree::start_empty() {
 Result<void> ShadowTree::open(const ObjectId& root) {
   dirty_.clear();
   splits_.clear();
-  memory_ = 0;
+  memory_ = new_memory_ = 0;
   root_ = std::make_unique<ShadowDir>("", nullptr);
   cursor_ = nullptr;
   return load(*root_, root);
@@ -100,7 +100,22 @@ Result<void> ShadowTree::open(const ObjectId& root) {
 void ShadowTree::update_memory_usage(ShadowDir& dir) noexcept {
   const std::size_t bytes = dir.memory();
   memory_ += bytes - dir.accounted_bytes;
+  if (!dir.is_reloaded) new_memory_ += bytes - dir.accounted_bytes;
   dir.accounted_bytes = bytes;
+}
+
+void ShadowTree::mark_used(ShadowDir& dir) noexcept {
+  if (dir.parent != nullptr) dir.move_to(dir.is_reloaded ? reloaded_dirs_ : new_dirs_);
+}
+
+// Includes the ancestors, because evicting a directory also evicts its descendants.
+void ShadowTree::mark_reloaded(ShadowDir& dir) noexcept {
+  for (ShadowDir* current = &dir; current != nullptr && !current->is_reloaded;
+       current = current->parent) {
+    current->is_reloaded = true;
+    new_memory_ -= current->accounted_bytes;
+    mark_used(*current);
+  }
 }
 
 bool ShadowTree::copy_from_reference(ShadowDir& dir, const ObjectId& id) {
@@ -120,7 +135,7 @@ bool ShadowTree::copy_from_reference(ShadowDir& dir, const ObjectId& id) {
 }
 
 Result<void> ShadowTree::load(ShadowDir& dir, const ObjectId& id) {
-  dir.last_used = tick_;
+  mark_reloaded(dir);
   if (copy_from_reference(dir, id)) {
     update_memory_usage(dir);
     return {};
@@ -164,7 +179,7 @@ Result<void> ShadowTree::load_meta(ShadowDir& dir) {
 
 Result<ShadowDir*> ShadowTree::child(ShadowDir& dir, std::string_view git_name) {
   if (ShadowDir* found = dir.find_child(git_name)) {
-    found->last_used = tick_;
+    mark_used(*found);
     return found;
   }
   const auto entry = find_entry(dir.tree.bytes(), git_name);
@@ -240,7 +255,6 @@ ShadowDir& ShadowTree::make_child(ShadowDir& dir, std::string name) {
   if (!name.starts_with('.')) ++dir.child_count;
   ShadowDir& created = dir.add_child(std::make_unique<ShadowDir>(std::move(name), &dir));
   created.meta_loaded = true;
-  created.last_used = tick_;
   mark_dirty(created);
   return created;
 }
@@ -254,6 +268,7 @@ void ShadowTree::drop_child(ShadowDir& dir, std::string_view git_name) {
     ShadowDir& removed = *pending.back();
     pending.pop_back();
     memory_ -= removed.accounted_bytes;
+    if (!removed.is_reloaded) new_memory_ -= removed.accounted_bytes;
     removed.accounted_bytes = 0;
     if (cursor_ == &removed) cursor_ = nullptr;
     removed.parent = nullptr;  // marks the directory for removal from dirty_ below
@@ -281,6 +296,7 @@ Result<ObjectId> ShadowTree::flush() {
   for (ShadowDir* dir : dirty_) {
     if (!dir->write(pack, hasher)) return damaged(missing_entry_error(dir->name, *dir->parent));
     update_memory_usage(*dir);
+    mark_used(*dir);  // Ancestors come later, so they are evicted later.
   }
   dirty_.clear();
   return root_->tree.id();
@@ -352,26 +368,19 @@ Result<bool> ShadowTree::split(std::string_view path) {
   return true;
 }
 
-void ShadowTree::trim(std::size_t budget) {
+void ShadowTree::evict(UseLink& list, const std::size_t& bytes, std::size_t limit) {
+  if (bytes <= limit) return;
   cursor_ = nullptr;  // make the next lookup start at the root and mark its whole path as used
-  for (int pass = 0; pass < 2 && memory_ > budget; ++pass) {
-    const std::uint64_t keep_from = pass == 0 ? tick_ : tick_ + 1;
-    std::vector<ShadowDir*> pending{root_.get()};
-    while (!pending.empty()) {
-      ShadowDir& dir = *pending.back();
-      pending.pop_back();
-      std::vector<std::string> cold;
-      for (const auto& subdir : dir.children) {
-        if (subdir->last_used < keep_from && !subdir->dirty) {
-          cold.push_back(subdir->name);
-        } else {
-          pending.push_back(subdir.get());
-        }
-      }
-      for (const std::string& name : cold) drop_child(dir, name);
-    }
+  while (bytes > limit - limit / 8 && list.newer != &list) {
+    const auto& oldest = static_cast<const ShadowDir&>(*list.newer);
+    drop_child(*oldest.parent, oldest.name);
   }
-  ++tick_;
+}
+
+void ShadowTree::trim(std::size_t budget) {
+  if (!dirty_.empty()) return;
+  evict(new_dirs_, new_memory_, std::min(kNewDirectoryBytes, budget / 2));
+  evict(reloaded_dirs_, memory_, budget);
 }
 
 std::string_view ShadowTree::placeholder(std::string_view path, std::string_view value,

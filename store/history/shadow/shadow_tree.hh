@@ -84,9 +84,13 @@ class ShadowTree {
   /// changes since flush().
   [[nodiscard]] Result<bool> split(std::string_view path);
 
-  /// If memory() exceeds `budget` bytes, evicts the directories not used since the last call and,
-  /// if that is not enough, all but the root. Evicted directories are reloaded on demand. Modified
-  /// directories are never evicted. Invalidates all ShadowDir pointers.
+  /// The memory for directories that have never been read from Git.
+  static constexpr std::size_t kNewDirectoryBytes = 768U << 10U;
+  /// Evicts the least recently used directories until memory() is at most `budget` bytes or only
+  /// the root is left. Evicted directories are reloaded on demand. Most directories are written
+  /// once and never change again, so new ones share only kNewDirectoryBytes; the rest of the budget
+  /// is for those that had to be reloaded. Does nothing while there are changes to flush.
+  /// Invalidates all ShadowDir pointers.
   void trim(std::size_t budget);
   [[nodiscard]] std::size_t memory() const noexcept { return memory_; }
 
@@ -127,6 +131,10 @@ class ShadowTree {
   void drop_child(ShadowDir& dir, std::string_view git_name);
   void mark_dirty(ShadowDir& dir);
   void update_memory_usage(ShadowDir& dir) noexcept;
+  void mark_used(ShadowDir& dir) noexcept;
+  void mark_reloaded(ShadowDir& dir) noexcept;
+  /// Evicts the oldest directories of `list` until the counter `bytes` is below `limit`.
+  void evict(UseLink& list, const std::size_t& bytes, std::size_t limit);
 
   Result<ChangeInfo> create(const Change& change, Seq seq);
   Result<ChangeInfo> write(const Change& change);
@@ -158,8 +166,9 @@ class ShadowTree {
   std::vector<ShadowDir*> dirty_;
   std::vector<std::string> splits_;
   std::size_t memory_ = 0;
-  std::uint64_t tick_ = 1;
-  Seq numbering_seq_ = 0;  // the record whose new nodes next_number_ counts
+  std::size_t new_memory_ = 0;        // the share of memory_ that new_dirs_ uses
+  UseLink new_dirs_, reloaded_dirs_;  // neither contains the root
+  Seq numbering_seq_ = 0;             // the record whose new nodes next_number_ counts
   std::uint64_t next_number_ = 0;
 };
 

@@ -12,6 +12,9 @@
 namespace vxs::store {
 namespace {
 
+/// The old tree is read once, so the cache only has to hold the deepest possible path.
+constexpr std::size_t kSnapshotCacheBytes = 2U << 20U;
+
 class SnapshotBuilder {
  public:
   SnapshotBuilder(Seq seq, ShadowTree& old, ObjectStore& objects, std::size_t cache_bytes,
@@ -19,7 +22,7 @@ class SnapshotBuilder {
       : seq_(seq),
         old_(old),
         objects_(objects),
-        cache_bytes_(cache_bytes),
+        cache_bytes_(std::min(cache_bytes, kSnapshotCacheBytes)),
         should_omit_(should_omit) {}
 
   Result<ObjectId> build(const Tree& tree) {

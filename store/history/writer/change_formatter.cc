@@ -10,25 +10,35 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kMaxCachedValues = 32768;
+constexpr std::size_t kMaxCachedValues = 4096;
 constexpr std::size_t kHashDigits = 12;
 
 }  // namespace
 
 void ChangeFormatter::cache_formatted_value(const StoredValue& stored, std::string_view value) {
   if (stored.id.is_null()) return;
-  if (formatted_values_.size() >= kMaxCachedValues) formatted_values_.clear();
-  formatted_values_.try_emplace(stored.id, format_value(value));
+  if (recent_values_.size() >= kMaxCachedValues) {
+    older_values_.swap(recent_values_);
+    recent_values_.clear();
+  }
+  const auto [it, is_new] = recent_values_.try_emplace(stored.id);
+  if (is_new) it->second = format_value(value);
+}
+
+const std::string* ChangeFormatter::find_cached(const ObjectId& id) const {
+  for (const Values* values : {&recent_values_, &older_values_}) {
+    if (const auto it = values->find(id); it != values->end()) return &it->second;
+  }
+  return nullptr;
 }
 
 Result<std::string> ChangeFormatter::format_stored_value(std::string_view path,
                                                          const StoredValue& stored) {
   if (stored.id.is_null()) return format_value({});
   const bool is_escaped = stored.mode == EntryMode::kEscaped;
-  const auto it = is_escaped ? formatted_values_.end() : formatted_values_.find(stored.id);
-  if (it != formatted_values_.end()) {
+  if (const std::string* found = is_escaped ? nullptr : find_cached(stored.id)) {
     // Cached text is not masked, and masking needs the complete value.
-    const std::string& cached = it->second;
+    const std::string& cached = *found;
     const bool is_plain =
         !cached.ends_with(kEllipsis) && !protocol::may_contain_credentials(cached);
     if (is_plain || !redaction_.masks(path)) return cached;

@@ -33,15 +33,22 @@ class ChangeFormatter {
                                                                bool with_values);
   /// Returns the text that stands for the value of an over-quota guest: its size and a hash.
   [[nodiscard]] std::string format_omitted_value(std::string_view path, std::string_view value);
-  void release_memory() noexcept { decltype(formatted_values_)().swap(formatted_values_); }
+  void release_memory() noexcept {
+    Values().swap(recent_values_);
+    Values().swap(older_values_);
+  }
 
  private:
+  using Values = std::unordered_map<ObjectId, std::string, ObjectIdHash>;  // By blob ID.
+
+  [[nodiscard]] const std::string* find_cached(const ObjectId& id) const;
   Result<std::string> format_stored_value(std::string_view path, const StoredValue& stored);
   void cache_formatted_value(const StoredValue& stored, std::string_view value);
 
   ObjectStore& objects_;
   const Redaction& redaction_;
-  std::unordered_map<ObjectId, std::string, ObjectIdHash> formatted_values_;  // By blob ID.
+  // When recent_values_ is full, it replaces older_values_.
+  Values recent_values_, older_values_;
 };
 
 }  // namespace vxs::store

@@ -71,7 +71,7 @@ Result<void> CommitWriter::add(const Record& record) {
   }
   main_.set_last_seq(seq);
   if (!squash_.empty()) return {};  // The shadow tree has unflushed changes and cannot be trimmed.
-  if (shadow_.memory() > cache_bytes_ / 4 * 5) shadow_.trim(cache_bytes_);
+  trim_cache();
   return {};
 }
 

@@ -44,11 +44,11 @@ struct HistoryOptions {
   /// Returns the seconds since the Unix epoch, for `max_age_seconds`. Empty for the system clock.
   std::function<std::int64_t()> clock{};
   /// Memory limit of the directory cache. Cold directories are evicted and reloaded from the packs.
-  /// The cache may exceed the limit by a quarter while a record is processed. If it is smaller than
-  /// the working set, every commit has to read from the packs.
-  std::size_t cache_bytes = 64U << 20U;
+  /// The cache grows to this size only if the working set needs it (ShadowTree::trim()), and may
+  /// exceed it while a commit is written.
+  std::size_t cache_bytes = 8U << 20U;
   /// Packs larger than this are built in a file under vxenstored/tmp instead of in memory.
-  std::size_t pack_bytes = 16U << 20U;
+  std::size_t pack_bytes = 3U << 20U;
   /// Set when the daemon is waiting for the writer to finish. The writer still publishes, but
   /// leaves size enforcement and compaction to the next writer. May be null.
   const std::atomic<bool>* stopping = nullptr;

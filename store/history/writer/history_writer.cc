@@ -17,7 +17,8 @@ namespace {
 /// processes only that many commits per published pack (Retention::update_rollups()) and would fall
 /// behind.
 constexpr std::uint64_t kMaxPackCommits = 3600;
-constexpr std::size_t kMaxPackBytes = 8U << 20U;
+/// The open pack is in memory, so this determines the peak memory usage while catching up.
+constexpr std::size_t kMaxPackBytes = 1792U << 10U;
 /// The number of existing commits to index per published pack and per maintenance step.
 constexpr std::size_t kCommitsIndexedPerPack = 100;
 constexpr std::size_t kCommitsIndexedPerStep = 4000;

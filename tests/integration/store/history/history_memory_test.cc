@@ -68,6 +68,19 @@ TEST_F(HistoryMemoryTest, EvictingDirectoriesDoesNotChangeCommits) {
   EXPECT_EQ(repository_errors(repository), "");
 }
 
+TEST_F(HistoryMemoryTest, CacheGrowsOnlyForDirectoriesThatChangeAgain) {
+  constexpr int kDomains = 600;
+  constexpr std::size_t kNewBytes = store::ShadowTree::kNewDirectoryBytes;
+  scenario.keep_versions = false;
+  make_records(kDomains, 0);
+  EXPECT_LT(write_all(), kNewBytes + kNewBytes / 8);
+  for (int domain = 1; domain <= kDomains; ++domain) {
+    scenario.write(path(domain, 0), "1");
+    add(scenario.records().back());
+  }
+  EXPECT_GT(writer->stats().cache_bytes, kNewBytes + kNewBytes / 8);
+}
+
 TEST_F(HistoryMemoryTest, TinyMemoryLimitsDoNotChangeCommits) {
   std::mt19937_64 random(11);
   for (int i = 0; i < 500; ++i) scenario.random_step(random);

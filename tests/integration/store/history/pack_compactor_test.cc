@@ -8,6 +8,7 @@
 
 #include "store/history/format/epochs.hh"
 #include "store/history/git/pack_merger.hh"
+#include "store/history/git/tree_object.hh"
 #include "tests/integration/store/history/packs_fixture.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/store/failing_env.hh"
@@ -292,6 +293,35 @@ TEST_F(PackCompactionTest, Bug_PackWithMissingFileIsReportedOnceAndSkipped) {
   }
 }
 
+// The merger reads the input indexes in slices. Each input here shares objects with the others.
+TEST_F(PackCompactionTest, MergesLargePacksWithDuplicates) {
+  constexpr int kPacks = 3, kObjects = 6000, kStride = 4000;
+  writer.reset();
+  store::RepositoryFiles files(*env, repository, false);
+  auto objects = store::ObjectStore::open(repository);
+  ASSERT_TRUE(objects);
+  std::vector<std::string> stems;
+  for (int pack = 0; pack < kPacks; ++pack) {
+    store::PackBuilder builder;
+    store::ObjectBuffer blob;
+    blob.replace(0, 0, std::string(200, 'x'));
+    for (int i = 0; i < kObjects; ++i) {
+      blob.replace(0, 6, std::to_string(100'000 + pack * kStride + i));
+      blob.write(store::ObjectType::kBlob, builder, objects->hasher());
+    }
+    const auto finished = builder.finish(objects->hasher());
+    ASSERT_TRUE(finished && files.publish_pack(*finished));
+    stems.push_back(pack_path("pack-" + finished->pack.checksum.hex()));
+  }
+  store::PackMerger merge(*objects, files.spool("merge", 10'000), stems);
+  std::uint64_t budget = 1U << 30U;
+  ASSERT_TRUE(merge.copy(budget).value_or(false));
+  const auto merged = merge.finish();
+  ASSERT_TRUE(merged && files.publish_pack(*merged));
+  EXPECT_EQ(merged->objects, std::size_t{(kPacks - 1) * kStride + kObjects});
+  git_ok(repository, "verify-pack " + pack_path("pack-" + merged->pack.checksum.hex()) + ".idx");
+}
+
 // Regression test. Non-delta objects were still appended in memory after writing had failed.
 TEST_F(PackCompactionTest, Bug_MergeFailsImmediatelyOnWriteError) {
   make_packs(1, 20'000);
@@ -300,12 +330,8 @@ TEST_F(PackCompactionTest, Bug_MergeFailsImmediatelyOnWriteError) {
   auto objects = store::ObjectStore::open(repository);
   ASSERT_TRUE(objects);
   const std::string name = pack_names().at(0);
-  auto pack = env->open_file(pack_path(name) + ".pack", false);
-  const auto index = env->read_file(pack_path(name) + ".idx");
-  ASSERT_TRUE(pack && index);
   failing.set_disk_full(true);
-  store::PackMerger merge(*objects, files.spool("merge", 1000));
-  ASSERT_TRUE(merge.begin(name, *std::move(pack), *index));
+  store::PackMerger merge(*objects, files.spool("merge", 1000), {pack_path(name)});
   std::uint64_t budget = 100'000;
   const auto result = merge.copy(budget);
   ASSERT_FALSE(result);
