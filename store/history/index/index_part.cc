@@ -42,6 +42,17 @@ void append_field(std::string& out, std::string_view bytes) {
   out += bytes;
 }
 
+/// Like append_varint(), for a buffer that is known to have room. Returns the end of the number.
+char* put_index_varint(char* out, std::uint64_t value) noexcept {
+  for (; value >= 0x80; value >>= 7U) *out++ = static_cast<char>(value | 0x80U);
+  *out++ = static_cast<char>(value);
+  return out;
+}
+
+std::size_t index_varint_size(std::uint64_t value) noexcept {
+  return (static_cast<std::size_t>(std::bit_width(value | 1U)) + 6) / 7;
+}
+
 /// One entry of IndexBuilder's sorted keys.
 struct KeyEntry {
   std::uint64_t shared = 0;
@@ -61,7 +72,7 @@ struct KeyEntry {
 std::uint64_t consume_commit(std::string_view& commits) noexcept {
   std::uint64_t number = 0;
   (void)VarintReader(commits).varint(number);
-  commits.remove_prefix((static_cast<std::size_t>(std::bit_width(number | 1U)) + 6) / 7);
+  commits.remove_prefix(index_varint_size(number));
   return number;
 }
 
@@ -226,22 +237,31 @@ std::string IndexBuilder::merged_keys() const {
     previous_key = key;
   };
 
+  // Entries that no pending key affects are copied in runs.
   std::string key;
+  const char* run_begin = sorted_keys_.data();
+  const char* run_end = run_begin;
   VarintReader entries(sorted_keys_);
   for (KeyEntry entry; entry.read(entries);) {
-    const auto is_next_before = [&](std::string_view limit) {
-      return next != pending.cend() && text_of(*next) < limit;
-    };
-    const auto first_inserted = next;
-    previous_key.swap(key);
-    key.assign(previous_key, 0, entry.shared) += entry.suffix;
-    while (is_next_before(key)) append_key(text_of(*next), {});
-    if (next != first_inserted || (next != pending.cend() && text_of(*next) == key)) {
+    const char* const entry_end = entry.commits.data() + entry.commits.size();
+    // The next pending key is greater than `key`, so it is greater than this entry too if the entry
+    // shares more with `key` than the pending key does.
+    const std::string_view limit = next != pending.cend() ? text_of(*next) : std::string_view();
+    const bool is_affected = next != pending.cend() && entry.shared <= limit.size() &&
+                             limit.starts_with(std::string_view(key).substr(0, entry.shared)) &&
+                             limit.substr(entry.shared) <= entry.suffix;
+    if (is_affected) previous_key = key;
+    key.resize(entry.shared);
+    key += entry.suffix;
+    if (is_affected) {
+      out.append(run_begin, run_end);
+      run_begin = entry_end;
+      while (next != pending.cend() && text_of(*next) < key) append_key(text_of(*next), {});
       append_key(key, entry.commits);
-    } else {
-      entry.append_to(out);
     }
+    run_end = entry_end;
   }
+  out.append(run_begin, run_end);
   previous_key = key;
   while (next != pending.cend()) append_key(text_of(*next), {});
   return out;
@@ -275,25 +295,32 @@ std::string IndexBuilder::encode() const {
   // The file numbers the commits from the newest and lists them in ascending order.
   const std::string merged = pending_.empty() ? std::string() : merged_keys();
   const std::string_view sorted = pending_.empty() ? sorted_keys_ : merged;
-  std::string keys, commits;
-  keys.reserve(sorted.size() + sorted.size() / 8);
+  std::string keys;
+  std::size_t used = 0;
   std::vector<std::uint64_t> steps;
+  const char* entry_begin = sorted.data();
   VarintReader entries(sorted);
   for (KeyEntry entry; entry.read(entries);) {
-    std::uint64_t commit = consume_commit(entry.commits);
-    commits.clear();
-    if (is_reversed) {
-      append_varint(commits, position(commit));
-      commits += entry.commits;
-    } else {
-      steps.clear();
-      while (!entry.commits.empty()) commit -= steps.emplace_back(consume_commit(entry.commits));
-      append_varint(commits, commit);
-      for (auto step = steps.rbegin(); step != steps.rend(); ++step) append_varint(commits, *step);
+    const std::string_view name(entry_begin, entry.suffix.data() + entry.suffix.size());
+    entry_begin = entry.commits.data() + entry.commits.size();
+    std::uint64_t first = consume_commit(entry.commits);
+    steps.clear();
+    for (auto rest = entry.commits; !is_reversed && !rest.empty();) {
+      first -= steps.emplace_back(consume_commit(rest));
     }
-    entry.commits = commits;
-    entry.append_to(keys);
+    first = position(first);
+    constexpr std::size_t kTwoVarints = 20;
+    const std::size_t needed = used + name.size() + kTwoVarints + entry.commits.size();
+    if (needed > keys.size()) keys.resize(std::max(needed, sorted.size()) + sorted.size() / 8);
+    char* end = std::ranges::copy(name, keys.data() + used).out;
+    end = put_index_varint(end, index_varint_size(first) + entry.commits.size());
+    end = put_index_varint(end, first);
+    if (is_reversed) end = std::ranges::copy(entry.commits, end).out;
+    for (auto step = steps.rbegin(); step != steps.rend(); ++step)
+      end = put_index_varint(end, *step);
+    used = static_cast<std::size_t>(end - keys.data());
   }
+  keys.resize(used);
 
   std::string out(kParentOffset, '\0');
   out.reserve(stamps.size() + keys.size() + ids.size() + 200);

@@ -11,7 +11,7 @@ namespace vxs::store {
 namespace {
 
 /// A part is full once its builder uses this much memory.
-constexpr std::size_t kMaxPartBytes = 1536U << 10U;
+constexpr std::size_t kMaxPartBytes = 1U << 20U;
 /// The cost of reading a part, expressed as the equivalent number of commits.
 constexpr std::size_t kPartReadCost = 20;
 
