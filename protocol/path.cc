@@ -4,6 +4,7 @@
 #include <array>
 #include <charconv>
 #include <cstdint>
+#include <cstring>
 
 namespace vxs::protocol {
 
@@ -28,8 +29,34 @@ constexpr std::array<std::uint8_t, 256> make_classes() {
 }
 constexpr std::array<std::uint8_t, 256> kClasses = make_classes();
 
+using ByteVector [[gnu::vector_size(16)]] = unsigned char;
+
+/// Returns false if one of the 16 bytes after `before` is forbidden or completes a `//`.
+bool has_valid_block(const char* before) noexcept {
+  ByteVector previous;
+  ByteVector bytes;
+  std::memcpy(&previous, before, sizeof previous);
+  std::memcpy(&bytes, before + 1, sizeof bytes);
+  // In ASCII, '/' precedes '0', and '@' precedes 'A'.
+  const auto allowed = (bytes - '/' <= '9' - '/') | (bytes - '@' <= 'Z' - '@') |
+                       (bytes - 'a' <= 'z' - 'a') | (bytes == '-') | (bytes == '_');
+  const auto bad = ~allowed | ((bytes == '/') & (previous == '/'));
+  std::array<std::uint64_t, 2> words;
+  std::memcpy(words.data(), &bad, sizeof words);
+  return (words[0] | words[1]) == 0;
+}
+
 /// Returns false if `path` contains a forbidden byte (C1) or `//` (C2).
 bool has_valid_bytes(std::string_view path) noexcept {
+  if (path.size() > sizeof(ByteVector)) {
+    const std::size_t last =
+        path.size() - sizeof(ByteVector) - 1;  // may overlap the previous block
+    for (std::size_t i = 0; i < last; i += sizeof(ByteVector)) {
+      if (!has_valid_block(path.data() + i)) return false;
+    }
+    return has_valid_block(path.data() + last) &&
+           kClasses[static_cast<unsigned char>(path.front())] != kForbidden;
+  }
   unsigned bad = 0;
   unsigned previous = kPlain;
   for (const char c : path) {

@@ -16,6 +16,7 @@ bool is_write(OperationKind kind) noexcept {
 /// The memory charged per change in addition to its path and value. It approximates the node in the
 /// working tree, using the node-size formula with a typical permission list.
 constexpr std::size_t kChangeCost = 64;
+constexpr std::size_t kTypicalOperations = 8;
 
 /// Calls `touch` for each node that a request accesses (E10): the node at `path` and, if it is
 /// missing, its ancestors up to the nearest existing one. Stops and returns false if `touch`
@@ -37,7 +38,10 @@ Branch::Branch(TxId id, const Head& head, const Caller& caller, std::int64_t sta
       caller_(caller),
       base_seq_(head.seq()),
       base_(head.tree()),
-      work_(head.tree()) {}
+      work_(head.tree()),
+      change_tracking_(head.track_changes()) {
+  log_.reserve(kTypicalOperations);
+}
 
 std::string_view Branch::copy_to_arena(std::string_view bytes) {
   if (bytes.empty()) return {};
@@ -96,7 +100,8 @@ LoggedOperation Branch::make_logged_operation(const Operation& operation,
 
 OperationReply Branch::execute(store::PermTable& table, const Operation& operation,
                                std::string& scratch, Limits* limits) {
-  const std::size_t ancestor_length = work_->lookup(operation.path).ancestor_length;
+  const store::Tree::Lookup found = work_->lookup(operation.path);
+  const std::size_t ancestor_length = found.ancestor_length;
   std::size_t cost = sizeof(LoggedOperation) + operation.path.size() + operation.value.size();
   const bool was_poisoned = poisoned_;
   entry_.reset();
@@ -122,7 +127,7 @@ OperationReply Branch::execute(store::PermTable& table, const Operation& operati
   LoggedOperation logged = make_logged_operation(operation, ancestor_length);
 
   const std::size_t first_new = changes_.size();
-  OperationReply reply = evaluate(*work_, table, caller_, logged.operation, changes_, scratch);
+  OperationReply reply = evaluate(found, table, caller_, logged.operation, changes_, scratch);
   if (operation.kind == OperationKind::kDirectoryPart && reply.ok) {
     logged.operation.names_capacity = kMaxReply - reply.generation_length - 1;
   }
@@ -165,13 +170,15 @@ bool Branch::reads_unchanged_in(const Head& head) {
   constexpr std::size_t kLongPath = 256;
   // Compare each long path only once.
   std::set<std::pair<OperationKind, std::string_view>> compared;
+  std::string_view shared_subtree;
   const bool valid = std::all_of(log_.begin(), log_.end(), [&](const auto& logged) {
     const Operation& operation = logged.operation;
+    if (!shared_subtree.empty() && operation.path.starts_with(shared_subtree)) return true;
     if (operation.path.size() > kLongPath &&
         !compared.emplace(operation.kind, operation.path).second) {
       return true;
     }
-    return inputs_unchanged(*base_, head.tree(), operation);
+    return inputs_unchanged(*base_, head.tree(), operation, &shared_subtree);
   });
   if (valid) validated_seq_ = head.seq();
   return valid;
@@ -236,6 +243,7 @@ void Branch::release_trees() noexcept {
   rebase_state_.reset();
   base_.reset();
   work_.reset();
+  change_tracking_.reset();
 }
 
 void Branch::doom(Conflict conflict) {

@@ -8,6 +8,8 @@
 // The classes in this file are not thread-safe.
 #pragma once
 
+#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <memory_resource>
@@ -166,7 +168,9 @@ class Branch {
   /// The base snapshot and the working tree. Both are set until release_trees().
   std::optional<store::Tree> base_;
   std::optional<store::Tree> work_;
-  std::pmr::monotonic_buffer_resource arena_;
+  std::shared_ptr<const RecentChanges> change_tracking_;  ///< see Head::track_changes()
+  std::array<std::byte, 512> first_arena_block_;          ///< enough for a small transaction
+  std::pmr::monotonic_buffer_resource arena_{first_arena_block_.data(), first_arena_block_.size()};
   std::vector<LoggedOperation> log_;
   std::vector<store::Change> changes_;
   std::size_t log_bytes_ = 0;

@@ -75,13 +75,18 @@ void sort_by_first_access(std::vector<ChangedPath>& changed, std::span<const Log
 
 void fired_by_request(const store::Tree& before, std::span<const store::Change> changes,
                       std::vector<FiredPath>& out) {
+  // A new node had no permissions, and a WRITE does not change them.
+  const bool keeps_perms = !changes.empty() && store::run_length(changes) == changes.size() &&
+                           (changes.front().kind == store::ChangeKind::kCreate ||
+                            changes.front().kind == store::ChangeKind::kWrite);
   for (const auto& change : changes) {
     if (change.implicit) continue;
     const bool removed = change.kind == store::ChangeKind::kRemove;
-    out.push_back(FiredPath{.path = change.path,
-                            .removed = removed,
-                            .children_first = true,
-                            .old_perms = perms_before(before, change.path)});
+    out.push_back(
+        FiredPath{.path = change.path,
+                  .removed = removed,
+                  .children_first = true,
+                  .old_perms = keeps_perms ? store::PermRef{} : perms_before(before, change.path)});
   }
 }
 

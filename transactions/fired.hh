@@ -23,7 +23,8 @@ struct FiredPath {
   /// The event order for a removal: descendants first, as outside a transaction (D5), or the root
   /// of the subtree first (D11).
   bool children_first = false;
-  /// The node's permissions before the change (D7, D8). Empty if the node did not exist.
+  /// The node's permissions before the change (D7, D8). Empty if the node did not exist, and
+  /// for a single WRITE, which cannot change them.
   store::PermRef old_perms;
 };
 

@@ -6,11 +6,19 @@ Head::Head(store::TreeStats& stats, store::PermTable& table, store::Tree tree, S
     : stats_(stats), table_(table), tree_(std::move(tree)), seq_(seq) {}
 
 bool Head::commit(std::span<const store::Change> changes, Seq seq, DomId author) {
+  const bool is_tracked = recent_.use_count() > 1;
+  if (!is_tracked) recent_->clear();
   for (auto rest = changes; !rest.empty();) {
     const auto run = store::pop_run(rest);
-    if (ledger_ != nullptr) ledger_->record_request(tree_, run);
-    if (!tree_.apply_run(run, seq)) return false;
-    recent_.add(run, seq, author);
+    if (const store::Change& change = run.front(); change.kind == store::ChangeKind::kWrite) {
+      const auto old = tree_.write(change.path, change.value, seq);
+      if (!old) return false;
+      if (ledger_ != nullptr) ledger_->record_write(*old, change.value.size());
+    } else {
+      if (ledger_ != nullptr) ledger_->record_request(tree_, run);
+      if (!tree_.apply_run(run, seq)) return false;
+    }
+    if (is_tracked) recent_->add(run, seq, author);
   }
   seq_ = seq;
   return true;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 
 #include "protocol/ids.hh"
 #include "store/tree/tree.hh"
@@ -39,8 +40,13 @@ class Head {
     return {stats_, table_, std::move(tree), seq};
   }
 
+  /// Changes are added to recent_changes() only while a copy of the result exists. Every branch
+  /// holds one.
+  [[nodiscard]] std::shared_ptr<const RecentChanges> track_changes() const noexcept {
+    return recent_;
+  }
   /// The recent changes and their authors, used to identify the cause of a conflict.
-  [[nodiscard]] const RecentChanges& recent_changes() const noexcept { return recent_; }
+  [[nodiscard]] const RecentChanges& recent_changes() const noexcept { return *recent_; }
 
   /// Returns the size in bytes of the nodes that only snapshots keep alive: the bases and working
   /// trees of branches, and any checkpoint in progress.
@@ -51,7 +57,7 @@ class Head {
   store::PermTable& table_;
   store::Tree tree_;
   Seq seq_;
-  RecentChanges recent_;
+  std::shared_ptr<RecentChanges> recent_ = std::make_shared<RecentChanges>();
   NodeLedger* ledger_ = nullptr;
 };
 

@@ -15,9 +15,8 @@ bool exceeds(std::uint64_t value, std::uint64_t limit) noexcept {
 
 /// Returns the size of the largest node that a request writes, including the parent of a new node
 /// (G3). Returns 0 if the node-size quota does not apply.
-std::size_t largest_node_size(const store::Tree& tree, std::span<const Change> changes) {
+std::size_t largest_node_size(const store::Tree::Lookup& found, std::span<const Change> changes) {
   const Change& first = changes.front();
-  const auto found = tree.lookup(first.path);
   if (found.node == nullptr && first.kind != ChangeKind::kCreate) return 0;
   switch (first.kind) {
     case ChangeKind::kRemove:
@@ -40,9 +39,9 @@ std::size_t largest_node_size(const store::Tree& tree, std::span<const Change> c
   return largest;
 }
 
-bool node_too_large(Limits& limits, const Owner& self, const store::Tree& tree,
+bool node_too_large(Limits& limits, const Owner& self, const store::Tree::Lookup& found,
                     std::span<const Change> changes) {
-  const std::size_t size = largest_node_size(tree, changes);
+  const std::size_t size = largest_node_size(found, changes);
   if (exceeds(size, limits.node_size())) {
     limits.record_exceeded(Resource::kNodeSize, self);
     return true;
@@ -67,11 +66,17 @@ std::optional<ErrorCode> check_request_limits(Limits& limits, const Caller& call
                                               const NodeUsage* pending) {
   if (changes.empty() || changes.front().path.front() != '/') return std::nullopt;
   const Owner self{caller.domid, caller.incarnation};
-  if (node_too_large(limits, self, tree, changes)) return ErrorCode::kNospc;
+  const auto found = tree.lookup(changes.front().path);
+  if (node_too_large(limits, self, found, changes)) return ErrorCode::kNospc;
   if (changes.front().kind == ChangeKind::kRemove) return std::nullopt;
 
   NodeUsage added;
-  added.record_request(tree, changes);
+  if (changes.front().kind == ChangeKind::kWrite && found.node != nullptr) {
+    added.record_write({found.node->perms().get(), found.node->value().size()},
+                       changes.front().value.size());
+  } else {
+    added.record_request(tree, changes);
+  }
   if (changes.front().kind == ChangeKind::kCreate && limits.nodes() != 0) {
     std::int64_t owned =
         static_cast<std::int64_t>(limits.nodes_owned()) + added.totals_for(self).nodes;
@@ -110,7 +115,8 @@ std::optional<ErrorCode> check_merge_limits(Limits& limits, const Caller& caller
   while (!changes.empty()) {
     const auto run = store::pop_run(changes);
     if (run.front().path.front() == '/' &&
-        node_too_large(limits, {caller.domid, caller.incarnation}, head, run)) {
+        node_too_large(limits, {caller.domid, caller.incarnation}, head.lookup(run.front().path),
+                       run)) {
       return ErrorCode::kNospc;
     }
     delta.record_request(head, run);

@@ -50,10 +50,8 @@ void NodeLedger::record_change(const store::Tree& before, const store::Change& c
     }
     case store::ChangeKind::kWrite: {
       const store::Node* node = before.find(change.path);
-      if (node == nullptr || node->value().size() == change.value.size()) return;
-      adjust(owner_of(*node->perms()), 0,
-             static_cast<std::int64_t>(change.value.size()) -
-                 static_cast<std::int64_t>(node->value().size()));
+      if (node != nullptr)
+        record_write({node->perms().get(), node->value().size()}, change.value.size());
       return;
     }
     case store::ChangeKind::kRemove: {
@@ -88,11 +86,27 @@ void NodeLedger::record_request(const store::Tree& before, std::span<const store
   }
 }
 
+void NodeLedger::record_write(const store::Tree::Overwritten& old, std::size_t value_size) {
+  if (value_size == old.value_size) return;
+  adjust(owner_of(*old.perms), 0,
+         static_cast<std::int64_t>(value_size) - static_cast<std::int64_t>(old.value_size));
+}
+
 void NodeLedger::add_tree(const store::Tree& tree) {
-  tree.walk([this](std::string_view path, const store::Node& node) {
-    adjust(owner_of(*node.perms()), 1, charged_bytes(path, node));
+  // Neighbouring nodes usually have the same owner, so report them together.
+  Owner owner = owner_of(*tree.root().perms());
+  NodeUsage::Totals totals;
+  tree.walk_nodes([&](const store::Node& node, std::size_t, std::size_t path_size) {
+    if (const Owner next = owner_of(*node.perms()); next != owner) {
+      adjust(owner, totals.nodes, totals.bytes);
+      owner = next;
+      totals = {};
+    }
+    ++totals.nodes;
+    totals.bytes += static_cast<std::int64_t>(node_size(node) + path_size);
     return true;
   });
+  adjust(owner, totals.nodes, totals.bytes);
 }
 
 NodeUsage::Totals NodeUsage::totals_for(const Owner& owner) const {

@@ -48,6 +48,8 @@ class NodeLedger {
   /// Accounts for the changes that evaluate() produced for one request on the tree `before`.
   /// Equivalent to calling record_change() for each change, but needs no intermediate trees.
   void record_request(const store::Tree& before, std::span<const store::Change> changes);
+  /// Like record_change(), for a value of `value_size` bytes that Tree::write() has stored.
+  void record_write(const store::Tree::Overwritten& old, std::size_t value_size);
   /// Accounts for all nodes of `tree`. Takes O(nodes) time.
   void add_tree(const store::Tree& tree);
 

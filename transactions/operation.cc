@@ -181,7 +181,12 @@ std::string_view operation_name(OperationKind kind) noexcept {
 OperationReply evaluate(const Tree& tree, store::PermTable& table, const Caller& caller,
                         const Operation& operation, std::vector<Change>& changes,
                         std::string& scratch) {
-  const Tree::Lookup found = tree.lookup(operation.path);
+  return evaluate(tree.lookup(operation.path), table, caller, operation, changes, scratch);
+}
+
+OperationReply evaluate(const Tree::Lookup& found, store::PermTable& table, const Caller& caller,
+                        const Operation& operation, std::vector<Change>& changes,
+                        std::string& scratch) {
   switch (operation.kind) {
     case OperationKind::kWrite:
     case OperationKind::kMkdir:

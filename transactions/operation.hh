@@ -77,6 +77,10 @@ inline constexpr std::size_t kLargeDirectory = 65'535;
 [[nodiscard]] OperationReply evaluate(const store::Tree& tree, store::PermTable& table,
                                       const Caller& caller, const Operation& operation,
                                       std::vector<store::Change>& changes, std::string& scratch);
+/// Like the above, where `found` is the result of Tree::lookup() for the operation's path.
+[[nodiscard]] OperationReply evaluate(const store::Tree::Lookup& found, store::PermTable& table,
+                                      const Caller& caller, const Operation& operation,
+                                      std::vector<store::Change>& changes, std::string& scratch);
 
 /// An operation in a branch's log. Its strings are owned by the branch's arena.
 struct LoggedOperation {

@@ -27,6 +27,10 @@ class RecentChanges {
   /// chain of nodes does not evict older changes. Takes time linear in the length of the first
   /// path.
   void add(std::span<const store::Change> run, Seq seq, DomId author);
+  void clear() noexcept {
+    entries_.clear();
+    next_ = 0;
+  }
 
   /// Returns the latest commit after `since` that did any of the following, or nullopt if none is
   /// recorded:

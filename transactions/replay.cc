@@ -29,6 +29,7 @@ class PairCursor {
 
   [[nodiscard]] const Node* base() const noexcept { return base_; }
   [[nodiscard]] const Node* head() const noexcept { return head_; }
+  [[nodiscard]] std::size_t rest_size() const noexcept { return rest_.size(); }
   [[nodiscard]] bool at_end() const noexcept { return rest_.empty(); }
 
   /// Moves to the next component. REQUIRES: both nodes exist and !at_end().
@@ -70,11 +71,17 @@ bool same_reply(OperationKind kind, const OperationReply& a, const OperationRepl
 
 }  // namespace
 
-bool inputs_unchanged(const Tree& base, const Tree& head, const Operation& operation) {
+bool inputs_unchanged(const Tree& base, const Tree& head, const Operation& operation,
+                      std::string_view* shared_subtree) {
   PairCursor cursor(base, head, operation.path);
   if (cursor.base() == nullptr || cursor.head() == nullptr) return cursor.base() == cursor.head();
   while (true) {
-    if (cursor.base() == cursor.head()) return true;  // both versions share this subtree
+    if (cursor.base() == cursor.head()) {
+      if (shared_subtree != nullptr && !cursor.at_end()) {
+        *shared_subtree = operation.path.substr(0, operation.path.size() - cursor.rest_size());
+      }
+      return true;
+    }
     // Compare the permissions of every ancestor. The branch may itself have removed nodes on this
     // path, so any ancestor may have been the nearest existing one, whose permissions determine a
     // reply (C14) or are inherited by a new node (C10).

@@ -30,8 +30,12 @@ struct Conflict {
 /// A fast check, in O(path components), that avoids a replay. Returns true if all state that can
 /// affect the reply to `operation` is equal in both versions. A false result is inconclusive and
 /// requires a replay. `base` and `head` must be versions of the same store.
+///
+/// If both versions share an ancestor of the node, sets `*shared_subtree` to its path with a
+/// trailing slash. The result is then also true for every other path with that prefix.
 [[nodiscard]] bool inputs_unchanged(const store::Tree& base, const store::Tree& head,
-                                    const Operation& operation);
+                                    const Operation& operation,
+                                    std::string_view* shared_subtree = nullptr);
 
 /// Identifies the commit since `base` that changed the reply to `operation` on the head.
 [[nodiscard]] Conflict blame(const store::Tree& base, Seq base_seq, const Head& head,

@@ -245,6 +245,10 @@ void Daemon::create_checkpoint_scheduler() {
           .history_needs =
               [this](Seq seq) {
                 return history_ && history_->is_progressing() && history_->durable_seq() < seq;
+              },
+          .on_idle =
+              [this] {
+                if (!stopping_ && checkpoints_->start()) deferred_work_due_ = true;
               }},
       store::CheckpointMeta{
           .boot_id = boot_id(), .start_count = start_number(), .history = recovered_.history_mark},

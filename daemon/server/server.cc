@@ -34,7 +34,7 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       log_(journal, head, clock, observer, options.journal_retry_delay_us),
       request_counters_(clock.monotonic_us()),
       accounts_(clock, observer, domains, options.journal_budget_bytes),
-      node_index_(domains),
+      node_index_(domains, head.tree()),
       watches_(connections_, observer),
       delivery_(connections_, watches_, domains, head, log_, clock, observer,
                 options.max_event_bytes, options.watch_event_timeout_us),
@@ -304,7 +304,7 @@ void Server::reply_to_executed(Connection& connection, const Header& header,
   if (!path) return;
   const auto* watch = domains_.session(connection.id()).watches.find(*path, strings.items[1]);
   if (watch == nullptr) return;
-  delivery_.send_event(connection, *watch, Watches::visible_path(*watch, watch->path), 0);
+  delivery_.send_event(connection, *watch, Watches::visible_path(*watch, watch->path()), 0);
 }
 
 void Server::reject_poison_request(Connection& connection, const Header& header,

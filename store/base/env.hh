@@ -50,6 +50,8 @@ class EnvMapping {
   /// For anonymous memory, returns a descriptor through which another process can read it. The
   /// mapping keeps ownership. Returns -1 for a file.
   [[nodiscard]] virtual int descriptor() const noexcept { return -1; }
+  /// Removes the pages from this process's resident set. The contents are unchanged.
+  virtual void release_page_tables() noexcept {}
 };
 
 /// The size of a file system in bytes. The default values mean that the size is unknown.

@@ -121,6 +121,7 @@ class PosixMapping final : public EnvMapping {
   ~PosixMapping() override { ::munmap(base_, size_); }
   std::span<std::byte> bytes() noexcept override { return {static_cast<std::byte*>(base_), size_}; }
   [[nodiscard]] int descriptor() const noexcept override { return memory_.get(); }
+  void release_page_tables() noexcept override { (void)::madvise(base_, size_, MADV_DONTNEED); }
 
  private:
   void* base_;

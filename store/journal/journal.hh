@@ -46,7 +46,7 @@ struct LostRecords {
 struct JournalOptions {
   std::string directory;  ///< Holds the segments and checkpoints. Created with mode 0700.
   Durability durability = Durability::kProcess;
-  std::uint64_t segment_bytes = 16u << 20;
+  std::uint64_t segment_bytes = 16u << 20;  ///< Memory-mapped segments start smaller.
   std::uint64_t budget_bytes = 256u << 20;  ///< Limit on the total size of all segments.
   /// Identifies the current boot, so that segments from another boot can be recognised.
   std::string boot_id;

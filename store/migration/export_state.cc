@@ -100,16 +100,16 @@ class Exporter {
     const auto session = system_.connections.find(connection.id);
     if (session == system_.connections.end()) return;
     std::vector<const Watch*> watches;
-    for (const auto& watch : session->second.watches) watches.push_back(watch.get());
+    for (const auto& watch : session->second.watches) watches.push_back(watch);
     std::sort(watches.begin(), watches.end(),
               [](const Watch* a, const Watch* b) { return a->number < b->number; });
     std::string base;
     protocol::append_domain_path(connection.ring.value_or(options_.store_domid), base);
     base += '/';
     for (const Watch* watch : watches) {
-      const std::string& path = watch->path;
-      stream::Watch record{.connection = last_id_, .path = path, .token = watch->token};
-      if (watch->relative && path.starts_with(base)) record.path.remove_prefix(base.size());
+      const std::string path(watch->path());
+      stream::Watch record{.connection = last_id_, .path = path, .token = watch->token()};
+      if (watch->relative() && path.starts_with(base)) record.path.remove_prefix(base.size());
       // No path has kUnlimitedDepth components, so a depth at least that large means unlimited.
       if (watch->depth && *watch->depth < stream::kUnlimitedDepth) {
         if (!is_version1() && options_.watch_depths) {
@@ -119,7 +119,7 @@ class Exporter {
                                  .domid = connection.ring,
                                  .connection = connection.id,
                                  .name = path,
-                                 .token = watch->token,
+                                 .token = std::string(watch->token()),
                                  .number = *watch->depth});
         }
       }
@@ -137,8 +137,8 @@ class Exporter {
         out_.losses.push_back({.kind = Loss::Kind::kWatch,
                                .domid = {},
                                .connection = id,
-                               .name = watch->path,
-                               .token = watch->token});
+                               .name = std::string(watch->path()),
+                               .token = std::string(watch->token())});
       }
     }
   }

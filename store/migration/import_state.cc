@@ -202,8 +202,8 @@ class Importer {
     }
     SystemState::ConnectionState& owner = out_.system.connections[client->second.id];
     const bool is_new = owner.watches.add({.connection = client->second.id,
-                                           .path = std::string(*path),
-                                           .token = std::string(watch.token),
+                                           .path = *path,
+                                           .token = watch.token,
                                            .depth = watch.depth,
                                            .relative = relative,
                                            .number = owner.next_watch});

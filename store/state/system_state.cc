@@ -16,8 +16,8 @@ class ChangeApplier {
   bool operator()(const WatchAdded& change) {
     auto& connection = state_.connections[change.connection];
     const bool is_new = connection.watches.add({.connection = change.connection,
-                                                .path = std::string(change.path),
-                                                .token = std::string(change.token),
+                                                .path = change.path,
+                                                .token = change.token,
                                                 .depth = change.depth,
                                                 .relative = change.relative,
                                                 .number = connection.next_watch});
@@ -169,8 +169,8 @@ std::uint64_t state_hash(const SystemState& state) noexcept {
                      connection.ring_disabled ? 1 : 0);
     h = hash_combine(h, connection.watches.size());
     for (const auto& watch : connection.watches) {
-      h = hash_text(hash_text(h, watch->path), watch->token);
-      h = hash_combine(hash_combine(mix_optional(h, watch->depth), watch->relative ? 1 : 0),
+      h = hash_text(hash_text(h, watch->path()), watch->token());
+      h = hash_combine(hash_combine(mix_optional(h, watch->depth), watch->relative() ? 1 : 0),
                        watch->number);
     }
   }

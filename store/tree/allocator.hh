@@ -20,11 +20,15 @@ namespace vxs::store {
 /// Returns the number of usable bytes in a chunk.
 [[nodiscard]] constexpr std::size_t usable_size(std::size_t chunk) noexcept { return chunk - 8; }
 
-/// Blocks store their chunk size in units of 16 bytes.
+/// Index and order blocks store their chunk size in units of 16 bytes.
 inline constexpr std::size_t kUnit = 16;
 
+[[nodiscard]] constexpr std::size_t node_chunk(bool with_child_slot, std::size_t name_size,
+                                               std::size_t value_size) noexcept {
+  return chunk_size(NodeBlock::text_offset(with_child_slot) + name_size + value_size);
+}
 [[nodiscard]] inline std::size_t node_chunk(const NodeBlock& node) noexcept {
-  return node.units * kUnit;
+  return node_chunk(node.has_child_slot != 0, node.name_size, node.value_size);
 }
 
 /// Frees a block and subtracts it from the statistics.

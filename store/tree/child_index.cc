@@ -141,8 +141,8 @@ std::size_t collision_index(IndexBlock& block, std::string_view name) noexcept {
 /// `level`.
 IndexBlock* make_pair(const IndexEntry& a, const IndexEntry& b, unsigned level,
                       Allocator& allocator) {
-  const std::uint32_t hash_a = a.node->name_hash;
-  const std::uint32_t hash_b = b.node->name_hash;
+  const std::uint32_t hash_a = name_hash(*a.node);
+  const std::uint32_t hash_b = name_hash(*b.node);
   unsigned last = level;
   while (last < kIndexLevels && digit_bit(hash_a, last) == digit_bit(hash_b, last)) ++last;
 
@@ -226,7 +226,7 @@ void index_insert(IndexBlock*& root, IndexEntry entry, Allocator& allocator) {
     const std::size_t chunk = chunk_size(bytes_needed(2, 0));
     root = construct(allocator.allocate(chunk), chunk);
   }
-  const std::uint32_t hash = entry.node->name_hash;
+  const std::uint32_t hash = name_hash(*entry.node);
   IndexBlock** link = &root;
   for (unsigned level = 0;; ++level) {
     unshare(*link, level, allocator);

@@ -98,6 +98,10 @@ inline ChildName ChildName::scan(std::string_view text, std::size_t from) noexce
   return name;
 }
 
+[[nodiscard]] inline std::uint32_t name_hash(const NodeBlock& node) noexcept {
+  return ChildName::from_name(node.name()).hash;
+}
+
 /// Returns true if the node's name is `name`. The node's block is always large enough to load a
 /// whole word of the name.
 [[nodiscard, gnu::always_inline]] inline bool has_name(const NodeBlock& node,

@@ -73,7 +73,7 @@ void unshare_large(ChildSet*& link, Allocator& allocator) {
 }
 
 void append_small(SmallSet& set, NodeBlock* child) noexcept {
-  set.hashes()[set.count] = child->name_hash;
+  set.hashes()[set.count] = name_hash(*child);
   set.children()[set.count] = child;
   set.names_bytes += child->name().size() + 1;
   ++set.count;
@@ -286,7 +286,7 @@ void Reaper::drop(ChildSet* set) noexcept {
 
 Reaper::~Reaper() {
   while (NodeBlock* const node = dead_.pop()) {
-    ChildSet* const children = node->children;
+    ChildSet* const children = node->children();
     const std::size_t chunk = node_chunk(*node);
     std::destroy_at(node);
     --dead_.stats().total_nodes;

@@ -6,23 +6,23 @@
 
 namespace vxs::store {
 
-std::size_t Node::child_count() const noexcept { return child_set_count(children); }
+std::size_t Node::child_count() const noexcept { return child_set_count(children()); }
 
 std::size_t Node::child_names_bytes() const noexcept {
-  return children == nullptr ? 0 : children->names_bytes;
+  return children() == nullptr ? 0 : children()->names_bytes;
 }
 
 const Node* Node::find_child(std::string_view name) const noexcept {
-  if (children == nullptr) return nullptr;
+  if (children() == nullptr) return nullptr;
   const ChildName key = ChildName::from_name(name);
-  return key.size == name.size() ? from_block(child_find(children, key)) : nullptr;
+  return key.size == name.size() ? from_block(child_find(children(), key)) : nullptr;
 }
 
 bool Node::append_child_names(std::string& out, std::size_t offset, std::size_t limit) const {
-  return child_names(children, out, offset, limit);
+  return child_names(children(), out, offset, limit);
 }
 
-NodeCursor::NodeCursor(const Node& parent) noexcept : set_(parent.children) {
+NodeCursor::NodeCursor(const Node& parent) noexcept : set_(parent.children()) {
   if (set_ == nullptr) return;
   if (set_->kind == ChildSetKind::kLarge) {
     leaf_ = order_find(static_cast<const LargeSet*>(set_)->order, 0).leaf;

@@ -31,7 +31,7 @@ SubtreeSize measure(NodeBlock& top) {
   for (;;) {
     ++subtree.nodes;
     subtree.bytes += node_chunk(*node);
-    ChildSet* children = node->children;
+    ChildSet* children = node->children();
     if (children != nullptr) {
       subtree.bytes += child_set_bytes(*children);
       child_for_each(children, [&pending](NodeBlock& child) { pending.push_back(&child); });
@@ -55,21 +55,23 @@ SplitPath split_path(std::string_view path) noexcept {
 
 struct NodeContent {
   std::string_view name;
-  std::uint32_t name_hash = 0;
   std::string_view value;
   PermRef perms;
   Seq generation = 0;
+  bool with_child_slot = false;
 };
 
 NodeBlock* construct_node(const NodeContent& content, Allocator& allocator) {
   const std::size_t chunk =
-      chunk_size(sizeof(NodeBlock) + content.name.size() + content.value.size());
+      node_chunk(content.with_child_slot, content.name.size(), content.value.size());
   NodeBlock* node = Node::construct_block(allocator.allocate(chunk));
   ++allocator.stats().total_nodes;
-  node->name_hash = content.name_hash;
-  node->value_size = static_cast<std::uint32_t>(content.value.size());
-  node->name_size = static_cast<std::uint16_t>(content.name.size());
-  node->units = static_cast<std::uint16_t>(chunk / kUnit);
+  node->value_size = content.value.size() & kMaxValueBytes;
+  node->name_size = content.name.size() & kMaxNameBytes;
+  if (content.with_child_slot) {
+    node->has_child_slot = 1;
+    node->child_slot() = nullptr;
+  }
   node->generation = content.generation;
   char* text = node->text();
   // An empty view may have a null data pointer, which memcpy() does not allow.
@@ -92,16 +94,16 @@ NodeBlock* make_node(NodeContent content, Allocator& allocator) {
 /// Copies `node` with a new value and generation. The copy has one reference and shares the
 /// original's children.
 NodeBlock* clone_node(const NodeBlock& node, std::string_view value, Seq generation,
-                      Allocator& allocator) {
+                      Allocator& allocator, bool add_child_slot = false) {
   NodeBlock* copy = construct_node({.name = node.name(),
-                                    .name_hash = node.name_hash,
                                     .value = value,
                                     .perms = {},
-                                    .generation = generation},
+                                    .generation = generation,
+                                    .with_child_slot = add_child_slot || node.has_child_slot != 0},
                                    allocator);
   copy->perms = node.perms;
-  copy->children = node.children;
-  child_set_add_ref(copy->children);
+  if (node.has_child_slot != 0) copy->child_slot() = node.children();
+  child_set_add_ref(copy->children());
   return copy;
 }
 
@@ -115,25 +117,43 @@ void unshare(NodeBlock*& link, Allocator& allocator) {
   allocator.remove_reachable(node_chunk(*shared));
 }
 
+/// Replaces the node at `link` with `copy`, and takes over the reference to `copy`.
+void replace_node(NodeBlock*& link, NodeBlock* copy, Allocator& allocator) noexcept {
+  allocator.remove_reachable(node_chunk(*link));
+  Reaper(allocator.stats()).drop(std::exchange(link, copy));
+}
+
+/// Like unshare(), but also gives the node a child slot.
+void unshare_parent(NodeBlock*& link, Allocator& allocator) {
+  if (link->has_child_slot != 0) return unshare(link, allocator);
+  replace_node(link, clone_node(*link, link->value(), link->generation, allocator, true),
+               allocator);
+}
+
 void set_value(NodeBlock*& link, std::string_view value, Seq generation, Allocator& allocator) {
   NodeBlock& node = *link;
-  if (node.references == 1) {
-    const std::size_t needed = sizeof(NodeBlock) + node.name_size + value.size();
-    const std::size_t current_chunk = node_chunk(node);
-    // Update in place unless the value does not fit or would leave most of the block unused.
-    if (needed <= usable_size(current_chunk) &&
-        (current_chunk < 256 || 2 * chunk_size(needed) >= current_chunk)) {
-      char* dest = node.text() + node.name_size;
-      if (!value.empty()) std::memmove(dest, value.data(), value.size());
-      node.value_size = static_cast<std::uint32_t>(value.size());
-      node.generation = generation;
-      return;
-    }
+  if (node.references != 1 ||
+      node_chunk(node.has_child_slot != 0, node.name_size, value.size()) != node_chunk(node)) {
+    return replace_node(link, clone_node(node, value, generation, allocator), allocator);
   }
-  NodeBlock* copy = clone_node(node, value, generation, allocator);
-  allocator.remove_reachable(node_chunk(node));
-  link = copy;
-  Reaper(allocator.stats()).drop(&node);
+  if (!value.empty()) std::memmove(node.text() + node.name_size, value.data(), value.size());
+  node.value_size = value.size() & kMaxValueBytes;
+  node.generation = generation;
+}
+
+/// Unshares the node at `link` and the path to its child `name`. Returns the slot that points to
+/// the child, or nullptr if there is no such child.
+[[gnu::always_inline]] inline NodeBlock** unshare_step(NodeBlock*& link, const ChildName& name,
+                                                       Allocator& allocator) {
+  ChildSet* const set = link->children();
+  if (set == nullptr) return nullptr;
+  if (link->references == 1 && set->references == 1 && set->kind == ChildSetKind::kSmall) {
+    SmallSet& small_set = static_cast<SmallSet&>(*set);
+    const std::size_t pos = small_find(small_set, name);
+    return pos == set->count ? nullptr : small_set.children() + pos;
+  }
+  unshare(link, allocator);
+  return child_unshare(link->child_slot(), name, allocator);
 }
 
 /// Unshares the ancestors of `path` and returns the slot that points to its node, or nullptr if the
@@ -144,9 +164,8 @@ NodeBlock** unshare_path(NodeBlock*& root, std::string_view path, Allocator& all
   if (path.size() == 1) return slot;
   std::size_t from = 1;
   do {
-    unshare(*slot, allocator);
     const ChildName name = ChildName::scan(path, from);
-    slot = child_unshare((*slot)->children, name, allocator);
+    slot = unshare_step(*slot, name, allocator);
     from += name.size + std::size_t{1};
   } while (slot != nullptr && from <= path.size());
   return slot;
@@ -171,15 +190,15 @@ NodeBlock* make_run(std::span<const Change> run, Seq seq, Seq step, Allocator& a
       // A parent takes the generation of the change that creates its child.
       const Seq change_index = head == nullptr ? i : i + 1;
       NodeBlock* node = make_node({.name = name,
-                                   .name_hash = ChildName::from_name(name).hash,
                                    .value = run[i].value,
                                    .perms = run[i].perms,
-                                   .generation = seq + change_index * step},
+                                   .generation = seq + change_index * step,
+                                   .with_child_slot = head != nullptr},
                                   allocator);
       NodeBlock* const child = std::exchange(head, node);
       if (child == nullptr) continue;
       try {
-        child_insert(node->children, child, allocator);
+        child_insert(node->child_slot(), child, allocator);
       } catch (...) {
         Reaper(allocator.stats()).drop(child);
         throw;
@@ -248,53 +267,38 @@ std::uint64_t node_hash(std::uint64_t path_hash, const Node& node) noexcept {
 }  // namespace
 
 /// The most recently loaded node and its ancestors, all of which are unshared. Loading a child of
-/// one of these nodes needs no path lookup and does not move them in memory.
+/// one of these nodes needs no path lookup.
 struct Tree::LoadCursor {
-  struct Step {
-    NodeBlock* node;
-    std::size_t length;  ///< length of the node's path; 0 for "/"
-  };
-  std::string path;
-  std::vector<Step> steps;  ///< empty if there is no cached position
+  std::vector<NodeBlock*> nodes;  ///< "/" first
+  /// The path of nodes.back(), which is "" for the root. Not maintained by load_next().
+  std::optional<std::string> last_path{};
 
-  /// Moves to the parent of `child_path`, unshares it and returns it. Returns nullptr if it does
-  /// not exist.
-  [[nodiscard]] NodeBlock* seek_parent(NodeBlock*& root, std::string_view child_path,
-                                       Allocator& allocator);
+  /// Starts at the root, and unshares it.
+  LoadCursor(NodeBlock*& root, Allocator& allocator) {
+    unshare(root, allocator);
+    nodes.push_back(root);
+  }
+  /// Moves to the node at `path`, which is "" for the root. Returns false if it does not exist.
+  [[nodiscard]] bool seek(std::string_view path, Allocator& allocator);
 };
 
-NodeBlock* Tree::LoadCursor::seek_parent(NodeBlock*& root, std::string_view child_path,
-                                         Allocator& allocator) {
-  const std::size_t length = child_path.rfind('/');
-  while (!steps.empty() && steps.back().length > length) steps.pop_back();
-  if (!steps.empty() && steps.back().length == length &&
-      std::string_view(path).substr(0, length) == child_path.substr(0, length)) {
-    path.resize(length);
-    return steps.back().node;
+bool Tree::LoadCursor::seek(std::string_view path, Allocator& allocator) {
+  if (last_path && last_path->starts_with(path) &&
+      (last_path->size() == path.size() || (*last_path)[path.size()] == '/')) {
+    for (std::size_t size = last_path->size(); size > path.size(); nodes.pop_back())
+      size -= nodes.back()->name().size() + 1;
+    return true;
   }
-  // The parent is not on the cached path, so walk down from the root.
-  steps.clear();
-  const std::string_view parent = child_path.substr(0, length == 0 ? 1 : length);
-  NodeBlock** slot = &root;
-  unshare(*slot, allocator);
-  steps.push_back({*slot, 0});
-  for (std::size_t from = 1; from < parent.size();) {
-    const ChildName name = ChildName::scan(parent, from);
-    slot = child_unshare((*slot)->children, name, allocator);
-    if (slot == nullptr) {
-      steps.clear();
-      return nullptr;
-    }
-    unshare(*slot, allocator);
+  nodes.resize(1);
+  for (std::size_t from = 1; from <= path.size();) {
+    const ChildName name = ChildName::scan(path, from);
     from += name.size + std::size_t{1};
-    if (from == parent.size()) {  // trailing slash, as in "/a/"
-      steps.clear();
-      return nullptr;
-    }
-    steps.push_back({*slot, from - 1});
+    NodeBlock** slot = unshare_step(nodes.back(), name, allocator);
+    if (slot == nullptr) return false;
+    unshare(*slot, allocator);
+    nodes.push_back(*slot);
   }
-  path = child_path.substr(0, length);
-  return *slot;
+  return true;
 }
 
 Tree::Tree(TreeStats& stats, PermRef root_perms, PermRef introduce_perms, PermRef release_perms)
@@ -302,10 +306,10 @@ Tree::Tree(TreeStats& stats, PermRef root_perms, PermRef introduce_perms, PermRe
   Allocator allocator(stats, bytes_);
   const auto make = [&allocator](std::string_view name, PermRef perms) {
     return make_node({.name = name,
-                      .name_hash = ChildName::from_name(name).hash,
                       .value = {},
                       .perms = std::move(perms),
-                      .generation = 0},
+                      .generation = 0,
+                      .with_child_slot = name.empty()},
                      allocator);
   };
   // Frees the nodes already created if an allocation throws.
@@ -389,7 +393,7 @@ Tree::Lookup Tree::lookup(std::string_view path) const noexcept {
   std::size_t from = 1;
   for (;;) {
     const ChildName name = ChildName::scan(path, from);
-    const NodeBlock* child = child_find(node->children, name);
+    const NodeBlock* child = child_find(node->children(), name);
     if (child == nullptr) return {nullptr, Node::from_block(node), from == 1 ? 1 : from - 1};
     node = child;
     from += name.size + std::size_t{1};
@@ -411,7 +415,7 @@ bool Tree::apply(const Change& change, Seq seq) {
     case ChangeKind::kCreate:
       return create({&change, 1}, seq, 0);
     case ChangeKind::kWrite:
-      return write(change, seq);
+      return write(change.path, change.value, seq).has_value();
     case ChangeKind::kRemove:
       return remove(change, seq);
     case ChangeKind::kSetPerms:
@@ -438,15 +442,17 @@ bool Tree::create(std::span<const Change> run, Seq seq, Seq step) {
   const SplitPath first = split_path(run.front().path);
   Allocator allocator(*stats_, bytes_);
   RollbackGuard rollback(*stats_, root_, bytes_);
-  NodeBlock* parent = unshare_node(root_, first.parent, allocator);
-  if (parent == nullptr) return false;
-  if (child_find(parent->children, ChildName::from_name(first.name)) != nullptr) return false;
+  NodeBlock** slot = unshare_path(root_, first.parent, allocator);
+  if (slot == nullptr) return false;
+  unshare_parent(*slot, allocator);
+  NodeBlock* parent = *slot;
+  if (child_find(parent->children(), ChildName::from_name(first.name)) != nullptr) return false;
 
   const std::size_t bytes_before = allocator.reachable();
   NodeBlock* head = make_run(run, seq, step, allocator);
   const std::size_t bytes = allocator.reachable() - bytes_before;
   try {
-    child_insert(parent->children, head, allocator);
+    child_insert(parent->child_slot(), head, allocator);
   } catch (...) {
     allocator.remove_reachable(bytes);
     Reaper(allocator.stats()).drop(head);
@@ -458,14 +464,18 @@ bool Tree::create(std::span<const Change> run, Seq seq, Seq step) {
   return true;
 }
 
-bool Tree::write(const Change& change, Seq seq) {
+std::optional<Tree::Overwritten> Tree::write(std::string_view path, std::string_view value,
+                                             Seq seq) {
+  load_cursor_.reset();
+  if (value.size() > kMaxValueBytes) return std::nullopt;
   Allocator allocator(*stats_, bytes_);
   RollbackGuard rollback(*stats_, root_, bytes_);
-  NodeBlock** slot = unshare_path(root_, change.path, allocator);
-  if (slot == nullptr) return false;
-  set_value(*slot, change.value, seq, allocator);
+  NodeBlock** slot = unshare_path(root_, path, allocator);
+  if (slot == nullptr) return std::nullopt;
+  const Overwritten old{.perms = (*slot)->perms.get(), .value_size = (*slot)->value_size};
+  set_value(*slot, value, seq, allocator);
   rollback.commit();
-  return true;
+  return old;
 }
 
 bool Tree::remove(const Change& change, Seq seq) {
@@ -476,10 +486,10 @@ bool Tree::remove(const Change& change, Seq seq) {
   NodeBlock* parent = unshare_node(root_, path.parent, allocator);
   if (parent == nullptr) return false;
   const ChildName name = ChildName::from_name(path.name);
-  NodeBlock* found = child_find(parent->children, name);
+  NodeBlock* found = child_find(parent->children(), name);
   if (found == nullptr) return false;
   const SubtreeSize subtree = measure(*found);
-  NodeBlock* node = child_remove(parent->children, name, allocator);
+  NodeBlock* node = child_remove(parent->child_slot(), name, allocator);
   parent->generation = seq;
   node_count_ -= subtree.nodes;
   bytes_ -= subtree.bytes;
@@ -523,36 +533,57 @@ bool Tree::load(std::string_view path, std::string_view value, PermRef perms, Se
     load_cursor_.reset();  // set_value() may have reallocated the root
     return true;
   }
-  const std::string_view text = path.substr(path.rfind('/') + 1);
-  if (text.empty() || text.size() > kMaxNameBytes) return false;
+  // The cursor is discarded unless the node is loaded.
+  auto cursor = std::move(load_cursor_);
+  if (cursor == nullptr) cursor = std::make_unique<LoadCursor>(root_, allocator);
+  const std::size_t slash = path.rfind('/');
+  if (!cursor->seek(path.substr(0, slash), allocator)) return false;
+  if (!cursor->last_path) cursor->last_path.emplace();
+  cursor->last_path->assign(path);
+  return load_child(std::move(cursor), path.substr(slash + 1), value, std::move(perms), generation);
+}
+
+bool Tree::load_next(std::size_t depth, std::string_view name, std::string_view value,
+                     PermRef perms, Seq generation) {
+  Allocator allocator(*stats_, bytes_);
+  auto cursor = std::move(load_cursor_);
+  if (cursor == nullptr) cursor = std::make_unique<LoadCursor>(root_, allocator);
+  if (depth == 0 || depth > cursor->nodes.size() || !perms || value.size() > kMaxValueBytes)
+    return false;
+  cursor->nodes.resize(depth);
+  cursor->last_path.reset();
+  return load_child(std::move(cursor), name, value, std::move(perms), generation);
+}
+
+bool Tree::load_child(std::unique_ptr<LoadCursor> cursor, std::string_view name,
+                      std::string_view value, PermRef perms, Seq generation) {
+  std::vector<NodeBlock*>& nodes = cursor->nodes;
+  const ChildName key = ChildName::from_name(name);
+  if (name.empty() || name.size() > kMaxNameBytes || key.size != name.size() ||
+      child_find(nodes.back()->children(), key) != nullptr) {
+    return false;
+  }
+  Allocator allocator(*stats_, bytes_);
+  if (nodes.back()->has_child_slot == 0) {  // not the root, which always has a slot
+    NodeBlock*& link = *unshare_step(nodes[nodes.size() - 2],
+                                     ChildName::from_name(nodes.back()->name()), allocator);
+    unshare_parent(link, allocator);
+    nodes.back() = link;
+  }
+  NodeBlock* const parent = nodes.back();
+  NodeBlock*& node = nodes.emplace_back();
+  node =
+      make_node({.name = name, .value = value, .perms = std::move(perms), .generation = generation},
+                allocator);
   try {
-    if (load_cursor_ == nullptr) load_cursor_ = std::make_unique<LoadCursor>();
-    LoadCursor& cursor = *load_cursor_;
-    NodeBlock* parent = cursor.seek_parent(root_, path, allocator);
-    if (parent == nullptr) return false;
-    const ChildName name = ChildName::from_name(text);
-    if (child_find(parent->children, name) != nullptr) return false;
-    cursor.path.append(path, cursor.path.size(), std::string_view::npos);
-    cursor.steps.push_back({nullptr, path.size()});
-    NodeBlock* node = make_node({.name = text,
-                                 .name_hash = name.hash,
-                                 .value = value,
-                                 .perms = std::move(perms),
-                                 .generation = generation},
-                                allocator);
-    cursor.steps.back().node = node;
-    try {
-      child_insert(parent->children, node, allocator);
-    } catch (...) {
-      allocator.remove_reachable(node_chunk(*node));
-      Reaper(allocator.stats()).drop(node);
-      throw;
-    }
+    child_insert(parent->child_slot(), node, allocator);
   } catch (...) {
-    load_cursor_.reset();
+    allocator.remove_reachable(node_chunk(*node));
+    Reaper(allocator.stats()).drop(node);
     throw;
   }
   ++node_count_;
+  load_cursor_ = std::move(cursor);
   return true;
 }
 

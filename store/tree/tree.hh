@@ -16,9 +16,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "protocol/ids.hh"
 #include "store/tree/change.hh"
@@ -29,10 +31,10 @@
 
 namespace vxs::store {
 
-/// Size limits of a node, far larger than any request can carry. apply() and load() return false if
+/// Size limits of a node, larger than any request can carry. apply() and load() return false if
 /// they are exceeded.
-inline constexpr std::size_t kMaxNameBytes = 65535;
-inline constexpr std::size_t kMaxValueBytes = std::size_t{512} << 10;
+inline constexpr std::size_t kMaxNameBytes = (std::size_t{1} << kNameSizeBits) - 1;
+inline constexpr std::size_t kMaxValueBytes = (std::size_t{1} << kValueSizeBits) - 1;
 
 class Tree {
  public:
@@ -76,12 +78,25 @@ class Tree {
   /// generation `seq + i * step` for change i, but takes O(depth + changes): creating 1,000 nested
   /// nodes traverses the path once. REQUIRES: run_length(run) == run.size() >= 1.
   [[nodiscard]] bool apply_run(std::span<const Change> run, Seq seq, Seq step = 0);
+  /// The state of a node before write().
+  struct Overwritten {
+    const PermSet* perms = nullptr;  ///< still the node's permissions
+    std::size_t value_size = 0;
+  };
+  /// Like apply() for a kWrite, but also describes the old node, which saves the caller a lookup.
+  [[nodiscard]] std::optional<Overwritten> write(std::string_view path, std::string_view value,
+                                                 Seq seq);
   /// Adds a node during a bulk load from a checkpoint. Unlike apply(), it does not update the
   /// parent's generation. Load parents before their children, and siblings in creation order.
   /// Pre-order is fastest, at amortised O(1) per node regardless of depth. "/" and the special
   /// nodes always exist, so loading them replaces their contents.
   [[nodiscard]] bool load(std::string_view path, std::string_view value, PermRef perms,
                           Seq generation);
+  /// Like load(), for nodes in pre-order without their paths. `depth` is 1 for a child of "/". The
+  /// parent is the node at `depth` - 1 that was loaded last. Returns false if there is none, or if
+  /// the tree has been copied or otherwise modified since.
+  [[nodiscard]] bool load_next(std::size_t depth, std::string_view name, std::string_view value,
+                               PermRef perms, Seq generation);
 
   /// Number of nodes, excluding the special nodes. O(1).
   [[nodiscard]] std::size_t node_count() const noexcept { return node_count_; }
@@ -100,6 +115,30 @@ class Tree {
   void walk_from(std::string_view path,
                  const std::function<bool(std::string_view path, const Node& node)>& visit) const;
 
+  /// Like walk(), but faster because it builds no paths. Calls visit(node, depth, path length),
+  /// where "/" has depth 0.
+  template <typename Visit>
+  void walk_nodes(const Visit& visit) const {
+    struct Level {
+      NodeCursor child;
+      std::size_t prefix_size;  ///< length of the parent's path, including the trailing slash
+    };
+    if (!visit(root(), std::size_t{0}, std::size_t{1})) return;
+    std::vector<Level> levels{{NodeCursor(root()), 1}};
+    while (!levels.empty()) {
+      Level& level = levels.back();
+      if (!level.child) {
+        levels.pop_back();
+        continue;
+      }
+      const Node& node = *level.child;
+      level.child.next();
+      const std::size_t path_size = level.prefix_size + node.name().size();
+      if (!visit(node, levels.size(), path_size)) return;
+      if (node.child_count() != 0) levels.push_back({NodeCursor(node), path_size + 1});
+    }
+  }
+
   /// Returns a hash of all paths, values, permissions and generations and of each node's child
   /// order, including the special nodes. It does not depend on the order in which nodes are
   /// visited. Used by tests and recovery checks. O(nodes).
@@ -110,7 +149,9 @@ class Tree {
 
   /// Creates all nodes of a run atomically.
   [[nodiscard]] bool create(std::span<const Change> run, Seq seq, Seq step);
-  [[nodiscard]] bool write(const Change& change, Seq seq);
+  /// Adds a child to the cursor's last node. On success, keeps the cursor, moved to that child.
+  [[nodiscard]] bool load_child(std::unique_ptr<LoadCursor> cursor, std::string_view name,
+                                std::string_view value, PermRef perms, Seq generation);
   [[nodiscard]] bool remove(const Change& change, Seq seq);
   [[nodiscard]] bool set_perms(const Change& change, Seq seq);
   [[nodiscard]] bool set_special(std::string_view path, PermRef perms, Seq seq);

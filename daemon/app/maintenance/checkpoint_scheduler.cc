@@ -12,9 +12,15 @@
 namespace vxs::daemon {
 namespace {
 
-/// Journal growth that triggers a checkpoint. Replaying this much adds about 10 ms to a restart,
-/// during which clients are blocked.
+/// The journal growth that triggers a checkpoint is a quarter of the tree's size, within these
+/// limits. That bounds the replay during a restart and the memory of the retained segments, and
+/// makes the cost of checkpoints per journal byte independent of the tree's size.
+constexpr std::uint64_t kMinTriggerBytes = 1U << 20;
 constexpr std::uint64_t kTriggerBytes = 16U << 20;
+/// The daemon is idle if it appends at most kIdleRecords in kIdleIntervalUs. A quarter of the usual
+/// growth then triggers a checkpoint.
+constexpr std::int64_t kIdleIntervalUs = 100'000;
+constexpr std::uint64_t kIdleRecords = 2;
 constexpr std::uint64_t kTriggerRecords = 8'192;
 /// The record threshold grows by one for every 8 nodes, because a larger tree takes longer to
 /// write.
@@ -56,7 +62,8 @@ CheckpointScheduler::CheckpointScheduler(Dependencies deps, store::CheckpointMet
                      .done = [this](Seq seq, const auto& result) { on_finished(seq, result); },
                      .now_us = [this] { return deps_.server.clock().monotonic_us(); }}),
       checkpoint_seq_(report.checkpoint_seq),
-      old_segments_(report.segments_replayed) {
+      old_segments_(report.segments_replayed),
+      idle_timer_(deps_.loop.timer([this] { start_if_idle(); })) {
   if (!report.interrupted_checkpoint) return;
   checkpointer_.back_off();
   spdlog::warn(
@@ -67,7 +74,39 @@ CheckpointScheduler::CheckpointScheduler(Dependencies deps, store::CheckpointMet
 void CheckpointScheduler::start_if_due() {
   const store::Journal& journal = deps_.journal;
   if (busy() || journal.damaged()) return;
-  if (is_due() || should_reclaim_space()) start();
+  if (is_due() || should_reclaim_space()) {
+    start();
+  } else {
+    schedule_idle_check();
+  }
+}
+
+std::uint64_t CheckpointScheduler::trigger_bytes() const {
+  // Every checkpoint of a replicated journal is uploaded to etcd, so write as few as possible.
+  if (is_replicated()) return kTriggerBytes;
+  return std::clamp<std::uint64_t>(deps_.server.head().tree().bytes() / 4, kMinTriggerBytes,
+                                   kTriggerBytes);
+}
+
+bool CheckpointScheduler::is_replicated() const noexcept {
+  return deps_.config.replicate_journal || deps_.config.durability == store::Durability::kQuorum;
+}
+
+void CheckpointScheduler::schedule_idle_check() {
+  const store::Journal& journal = deps_.journal;
+  if (idle_check_seq_ || is_replicated() || journal.bytes_since_checkpoint() < trigger_bytes() / 4)
+    return;
+  idle_check_seq_ = journal.last_seq();
+  idle_timer_.enable_after(kIdleIntervalUs);
+}
+
+void CheckpointScheduler::start_if_idle() {
+  const store::Journal& journal = deps_.journal;
+  const Seq appended =
+      journal.last_seq() - std::exchange(idle_check_seq_, std::nullopt).value_or(0);
+  if (busy() || journal.failing()) return;
+  if (appended > kIdleRecords) return schedule_idle_check();
+  if (journal.bytes_since_checkpoint() >= trigger_bytes() / 4) deps_.on_idle();
 }
 
 bool CheckpointScheduler::should_reclaim_space() const {
@@ -85,7 +124,7 @@ bool CheckpointScheduler::should_reclaim_space() const {
 
 bool CheckpointScheduler::is_due() const {
   const std::uint64_t nodes = deps_.server.head().tree().node_count();
-  return deps_.journal.bytes_since_checkpoint() >= kTriggerBytes ||
+  return deps_.journal.bytes_since_checkpoint() >= trigger_bytes() ||
          deps_.journal.last_seq() - checkpoint_seq_ >= kTriggerRecords + nodes / kNodesPerRecord ||
          old_segments_ >= kTriggerSegments;
 }
@@ -115,6 +154,7 @@ void CheckpointScheduler::on_finished(Seq seq, const Result<void>& result) {
   checkpoint_seq_ = seq;
   old_segments_ = 0;
   deps_.on_written(seq);
+  schedule_idle_check();
 }
 
 store::CheckpointMeta CheckpointScheduler::meta(Seq seq, bool clean_shutdown) const {

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "daemon/app/maintenance/checkpointer.hh"
@@ -36,6 +37,9 @@ class CheckpointScheduler {
     /// Returns true if the history is making progress but does not contain the given record yet, so
     /// that the record's segment cannot be removed.
     std::function<bool(Seq)> history_needs;
+    /// Called from a timer if the daemon is idle and a checkpoint is worthwhile. Should call
+    /// start(), unless the daemon is stopping.
+    std::function<void()> on_idle;
   };
   /// `base_meta` holds the boot ID, start number and HistoryMark of this run of the daemon.
   CheckpointScheduler(Dependencies deps, store::CheckpointMeta base_meta,
@@ -61,6 +65,11 @@ class CheckpointScheduler {
 
  private:
   [[nodiscard]] bool is_due() const;
+  [[nodiscard]] bool is_replicated() const noexcept;
+  [[nodiscard]] std::uint64_t trigger_bytes() const;
+  /// Starts the timer if a checkpoint is worthwhile. An idle daemon therefore has no timer.
+  void schedule_idle_check();
+  void start_if_idle();
   [[nodiscard]] bool should_reclaim_space() const;
   void on_finished(Seq seq, const Result<void>& result);
 
@@ -70,6 +79,8 @@ class CheckpointScheduler {
   Seq checkpoint_seq_;  ///< sequence number of the newest checkpoint
   /// Segments from earlier runs that no checkpoint of this run covers yet.
   std::size_t old_segments_;
+  EventHandle idle_timer_;
+  std::optional<Seq> idle_check_seq_;  ///< the last record when idle_timer_ was started
 };
 
 }  // namespace vxs::daemon

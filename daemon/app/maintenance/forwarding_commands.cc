@@ -22,7 +22,7 @@ void replay_commit(Server& server, Connection& watcher, const store::CommitRecor
     server.watches().visit(change.path, [&](const store::Watch& watch, bool is_below) {
       if (watch.connection != watcher.id()) return;
       if (is_below && change.kind != store::ChangeKind::kRemove) return;
-      const std::string_view path = is_below ? std::string_view(watch.path) : change.path;
+      const std::string_view path = is_below ? watch.path() : change.path;
       server.delivery().send_event(watcher, watch, Watches::visible_path(watch, path), 0);
     });
   }

@@ -24,7 +24,7 @@ void check_connections(const ControlContext& context,
     memory.transactions = memory.watches = memory.queue = 0;
     const auto watches = context.domains.watches_in_order(id);
     for (const store::Watch* watch : watches) {
-      memory.watches += static_cast<std::int64_t>(watch->path.size() + watch->token.size());
+      memory.watches += static_cast<std::int64_t>(watch->path().size() + watch->token().size());
     }
     for (const auto& [tx, branch] : connection->branches) {
       memory.transactions += static_cast<std::int64_t>(branch->log_bytes());

@@ -75,9 +75,10 @@ ControlResult control_vxs_nodes(const ControlContext& context, ControlArgs args)
   const DomId domid = VXS_TRY(protocol::parse_domid(args[0], protocol::EmptyDomId::kReject));
   const Account* const account = context.accounts.find_open(domid);
   if (account == nullptr) return std::string();
-  context.node_index.finish(context.head.tree());
+  context.node_index.finish();
+  const auto nodes = context.node_index.nodes_referring_to(domid);
   std::vector<std::string_view> paths;
-  for (const NodeIndex::Entry& node : context.node_index.nodes_referring_to(domid)) {
+  for (const NodeIndex::Entry& node : nodes) {
     if (node.path.starts_with('/') && transactions::owner_of(*node.perms) == account->owner()) {
       paths.push_back(node.path);
     }

@@ -31,8 +31,8 @@ client::Watcher describe_watch(const Connection& watcher, const store::Watch& wa
                      .dropped = counts.dropped,
                      .unread = watcher.outbox.unsent_events()},
           .is_descendant = is_below,
-          .path = watch.path.substr(0, kMaxPathBytes),
-          .token = watch.token.substr(0, kMaxTokenBytes)};
+          .path = std::string(watch.path().substr(0, kMaxPathBytes)),
+          .token = std::string(watch.token().substr(0, kMaxTokenBytes))};
 }
 
 }  // namespace

@@ -119,24 +119,24 @@ void Delivery::close_on_overflow(Connection& connection) {
 void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::string_view path,
                           Seq required, EventSource source) {
   if (!watcher.is_open() || !watcher.receives_events) return;
-  const std::size_t payload_size = path.size() + watch.token.size() + 2;
+  const std::size_t payload_size = path.size() + watch.token().size() + 2;
   if (payload_size > protocol::kMaxPayload)
     return backpressure_.record_too_long(watcher);  // XSA-324
   const Outbox::EventOptions options{
       .merge = !protocol::is_special(path),
       .required = required <= log_.released_seq() ? 0 : required,
       .source = source,
-      .watch_path_size = Watches::visible_path(watch, watch.path).size(),
+      .watch_path_size = Watches::visible_path(watch, watch.path()).size(),
       .queued_us = watcher.account ? clock_.monotonic_us() : 0,  // only guests' events expire
       .self_caused = &watcher == requester_};
   Outbox& outbox = watcher.outbox;
-  const Outbox::MergeResult merged = outbox.merge_event(path, watch.token, options);
+  const Outbox::MergeResult merged = outbox.merge_event(path, watch.token(), options);
   if (merged == Outbox::MergeResult::kAncestor) backpressure_.count_coalesced();
   if (merged != Outbox::MergeResult::kNo) return;
   if (!backpressure_.reserve_space(watcher, source, protocol::kHeaderSize + payload_size)) {
     return backpressure_.record_dropped(watcher, source);
   }
-  if (!outbox.append_event(path, watch.token, options))
+  if (!outbox.append_event(path, watch.token(), options))
     return backpressure_.record_out_of_memory(watcher);
   ++event_count_;
   backpressure_.on_event_queued(watcher, requester_, request_ref_);

@@ -54,7 +54,7 @@ const store::SystemState::ConnectionState& Domains::session(ConnectionId id) con
 
 std::vector<const store::Watch*> Domains::watches_in_order(ConnectionId id) const {
   std::vector<const store::Watch*> watches;
-  for (const auto& watch : session(id).watches) watches.push_back(watch.get());
+  for (const auto& watch : session(id).watches) watches.push_back(watch);
   std::sort(watches.begin(), watches.end(),
             [](const auto* a, const auto* b) { return a->number < b->number; });
   return watches;

@@ -1,70 +1,76 @@
-// An index of the nodes whose permission lists refer to a guest, as owner or otherwise. It allows
-// cleaning up after a dead guest without walking the whole tree (conformance F9, C16). Nodes that
-// refer to no guest are not stored.
+// Finds the nodes whose permission lists refer to a guest, as owner or otherwise. It allows
+// cleaning up after a dead guest without walking the whole tree (conformance F9, C16).
+//
+// Most nodes inherit their permissions. A node is therefore stored only if it refers to a guest
+// that its parent does not refer to, and the others are found by descending from the stored nodes.
+// Storing further nodes is harmless.
 //
 // After a restart the index is built incrementally, so that it does not delay requests. The build
-// walks the paths of a snapshot, but indexes each node with its current permissions from the head.
-// Nodes that change during the build are indexed immediately, so visiting them again is harmless.
+// walks a snapshot, but indexes each node with its current permissions from the head. Nodes that
+// change during the build are indexed immediately, so visiting them again is harmless.
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
-#include <unordered_map>
-#include <unordered_set>
+#include <utility>
 #include <vector>
 
 #include "daemon/server/domains/domains.hh"
 #include "protocol/ids.hh"
 #include "store/tree/change.hh"
+#include "store/tree/path_cache.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::daemon {
 
-/// Stores a path and a reference to the permission list for each indexed node. Every commit to the
-/// head must be passed to apply(). Main thread only.
+/// Every commit to the head must be passed to apply(). Main thread only.
 class NodeIndex {
  public:
-  /// `domains` identifies the permanent domains, and must outlive the index.
-  explicit NodeIndex(const Domains& domains) : domains_(domains) {}
+  /// `domains` identifies the permanent domains. Both arguments must outlive the index.
+  NodeIndex(const Domains& domains, const store::Tree& head) : domains_(domains), head_(head) {}
 
-  /// Clears the index and starts an incremental build from `tree`. Continue with build(). O(1).
-  void start_build(const store::Tree& tree);
-  /// Visits up to `count` more nodes, and returns true if the index is complete. `head` must be the
-  /// tree as of the last apply().
-  bool build(const store::Tree& head, std::size_t count);
+  /// Clears the index and starts an incremental build. Continue with build(). O(1).
+  void start_build();
+  /// Visits up to `count` more nodes, and returns true if the index is complete.
+  bool build(std::size_t count);
   /// Completes the build in a single call.
-  void finish(const store::Tree& head);
+  void finish();
   [[nodiscard]] bool complete() const noexcept { return !walk_; }
-  /// Updates the index for a commit. O(log nodes) per change, plus the number of entries that a
-  /// removal erases.
+  /// Updates the index for a commit that has been applied to the head. Amortised O(log nodes) per
+  /// change.
   void apply(std::span<const store::Change> changes);
 
   /// A node whose permission list refers to a domain. It may be a special ("@") node.
   struct Entry {
-    std::string_view path;
+    std::string path;
     store::PermRef perms;
   };
-  /// Returns all nodes that refer to `domid`, as owner or otherwise, in unspecified order. The
-  /// paths are valid until the next apply().
-  /// REQUIRES: complete().
-  [[nodiscard]] std::vector<Entry> nodes_referring_to(DomId domid) const;
-  /// Returns the number of indexed nodes, which is only final once complete() is true.
+  /// Returns the nodes that the guest `domid` owns, and up to `max_unowned` other nodes that refer
+  /// to it, in unspecified order. REQUIRES: complete().
+  [[nodiscard]] std::vector<Entry> nodes_referring_to(DomId domid,
+                                                      std::size_t max_unowned = ~std::size_t{
+                                                          0}) const;
+  /// Returns the number of nodes that refer to the guest `domid`. REQUIRES: complete().
+  [[nodiscard]] std::size_t count_referring_to(DomId domid) const;
+  /// Returns the number of stored nodes.
   [[nodiscard]] std::size_t size() const noexcept { return nodes_.size(); }
 
  private:
   using Nodes = std::map<std::string, store::PermRef, std::less<>>;
-  using Node = Nodes::value_type;
-  /// The state of the depth-first walk over the snapshot.
+  /// The state of a depth-first walk below one node.
+  struct Level {
+    store::NodeCursor child;
+    const store::PermSet* parent_perms;
+    std::size_t prefix_size;  ///< length of the parent's path, including the trailing slash
+  };
   struct Walk {
-    struct Level {
-      store::NodeCursor child;
-      std::size_t prefix_size;  ///< length of the parent's path, including the trailing slash
-    };
     store::Tree tree;
     std::vector<Level> levels{};
     std::string path{};
@@ -74,18 +80,28 @@ class NodeIndex {
   [[nodiscard]] bool is_guest(DomId domid) const noexcept {
     return domid < kDomIdFirstReserved && !domains_.is_permanent(domid);
   }
-  void insert_from_head(const store::Tree& head, std::string_view path);
-  /// Indexes a node if it refers to a guest. Insertion is fast if `hint` is the right position.
-  /// Returns the hint for the next path in sorted order.
-  Nodes::iterator insert(std::string_view path, const store::PermRef& perms, Nodes::iterator hint);
-  void erase(std::string_view path);
+  /// Returns false only if `parent` refers to every guest in `perms`. `parent` may be nullptr.
+  [[nodiscard]] bool adds_guest(const store::PermSet& perms,
+                                const store::PermSet* parent) const noexcept;
+  /// Stores or erases `path` according to its state in the head. Returns its node, or nullptr.
+  const store::Node* update(store::NodeCache& head, std::string_view path);
+  /// Stores the children that can no longer be found through `parent`.
+  void update_children(std::string_view path, const store::Node& parent);
+  void insert(std::string_view path, const store::PermRef& perms);
+  Nodes::iterator erase(Nodes::iterator node);
   void erase_subtree(std::string_view path);
-  void unlink(const Node& node);
+  void visit_referring(
+      DomId domid,
+      const std::function<void(std::string_view path, const store::Node&)>& visit) const;
 
   const Domains& domains_;
+  const store::Tree& head_;
   Nodes nodes_;
-  std::unordered_map<DomId, std::unordered_set<const Node*>> by_domain_;
-  std::string scratch_;
+  /// The keys of `nodes_`, under each guest that the node refers to.
+  std::set<std::pair<DomId, std::string_view>> by_domain_;
+  /// Large directories whose permissions have changed. All their children that refer to a guest are
+  /// stored, so that a guest cannot make the daemon scan them repeatedly.
+  std::set<std::string, std::less<>> large_directories_;
   std::optional<Walk> walk_;
 };
 

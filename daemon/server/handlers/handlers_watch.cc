@@ -70,7 +70,7 @@ Reply handle_watch(HandlerContext& context, const Request& request) {
   context.delivery.respond(request, reply);
   // The initial event uses the path as the client specified it, and is sent without a permission
   // check (B9).
-  context.delivery.send_event(connection, watch, Watches::visible_path(watch, watch.path),
+  context.delivery.send_event(connection, watch, Watches::visible_path(watch, watch.path()),
                               context.journal.last_seq());
   reply.sent = true;
   return reply;

@@ -528,7 +528,7 @@ void Lifecycle::clean_up_batch() {
     }
     // Charge one unit for each node that refers to the domain, which can be very many, plus one for
     // the record that even a domain without nodes needs.
-    work += 1 + cleaner_.index().nodes_referring_to(domid).size();
+    work += 1 + cleaner_.index().count_referring_to(domid);
     const auto cleaned = clean_nodes(domid, kReasonDestroyed, kNodesPerBatch);
     cleanup_pending_ = cleaned.has_value();
     if (cleaned && !*cleaned) return;

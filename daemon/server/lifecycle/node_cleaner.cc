@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace vxs::daemon {
@@ -65,40 +66,23 @@ bool NodeCleaner::build_index() {
   constexpr std::size_t kTargetBatches = 64;
   const store::Tree& head = head_.tree();
   return index_.complete() ||
-         index_.build(head, std::max(kMinBatchSize, head.node_count() / kTargetBatches));
+         index_.build(std::max(kMinBatchSize, head.node_count() / kTargetBatches));
 }
 
 const NodeIndex& NodeCleaner::index() {
-  index_.finish(head_.tree());
+  index_.finish();
   return index_;
 }
 
 Result<bool, ErrorCode> NodeCleaner::clean(DomId domid, std::string_view reason,
                                            std::size_t max_unowned) {
-  struct AffectedNode {
-    std::string path;
-    store::PermRef perms;
-  };
   // All owned nodes are handled in one batch, because removing a node also removes its descendants.
-  // Select the remaining nodes in tree order, because paths with common prefixes make the record
-  // smaller.
-  auto referencing = index().nodes_referring_to(domid);
-  const auto unowned =
-      std::partition(referencing.begin(), referencing.end(),
-                     [domid](const auto& node) { return node.perms->owner() == domid; });
-  const auto count = std::min<std::ptrdiff_t>(
-      referencing.end() - unowned,
-      static_cast<std::ptrdiff_t>(std::min<std::size_t>(max_unowned, PTRDIFF_MAX)));
-  std::partial_sort(unowned, unowned + count, referencing.end(),
-                    [](const auto& a, const auto& b) { return tree_order(a.path, b.path); });
-  const bool finished = unowned + count == referencing.end();
-  std::vector<AffectedNode> affected;
-  for (auto node = referencing.begin(); node != unowned + count; ++node) {
-    affected.push_back({std::string(node->path), node->perms});
-  }
-  std::sort(affected.begin(), affected.end(), [](const AffectedNode& a, const AffectedNode& b) {
-    return tree_order(a.path, b.path);
-  });
+  auto affected = index().nodes_referring_to(domid, max_unowned);
+  const auto unowned = std::ranges::count_if(
+      affected, [domid](const auto& node) { return node.perms->owner() != domid; });
+  const bool finished =
+      std::cmp_less(unowned, max_unowned) || affected.size() == index_.count_referring_to(domid);
+  std::ranges::sort(affected, tree_order, &NodeIndex::Entry::path);
 
   // Remove the owned subtrees first, firing an event for each. Then update the permission lists of
   // the remaining nodes without firing events (F9).

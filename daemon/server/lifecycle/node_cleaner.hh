@@ -26,7 +26,7 @@ class NodeCleaner {
   void set_keep_orphans(bool keep) noexcept { keep_orphans_ = keep; }
 
   /// Starts to index the recovered tree. Call this once, at start-up.
-  void start_index() { index_.start_build(head_.tree()); }
+  void start_index() { index_.start_build(); }
   /// Builds the next part of the index, and returns whether it is complete.
   bool build_index();
   /// Returns the index, after finishing it if it is still being built.

@@ -4,11 +4,14 @@
 #include <cassert>
 #include <cstring>
 #include <memory>
+#include <span>
 
 namespace vxs::daemon {
 namespace {
 
 constexpr std::uint32_t kNoDepth = ~std::uint32_t{0};
+/// Marks an unused entry.
+constexpr std::uint32_t kNoEntry = kNoDepth - 1;
 constexpr std::size_t kInitialBuckets = 64;
 
 /// Returns the size of the glibc heap chunk for an allocation of `bytes`.
@@ -60,21 +63,58 @@ struct WatchTrie::Node {
   Node* next = nullptr;  ///< next sibling
   Node* previous = nullptr;
   Node* next_hashed = nullptr;
-  std::string label;           ///< the components between the parent and this node
-  std::vector<Entry> entries;  ///< sorted by key()
-  std::uint32_t level = 0;     ///< the number of components from the root
+  std::string label;  ///< the components between the parent and this node
+  /// Most paths have one watch, which is stored in `single`. Several are all stored in `several`.
+  std::unique_ptr<std::vector<Entry>> several;
+  [[no_unique_address]] Entry single{0, 0, kNoEntry};
+  std::uint32_t level = 0;  ///< the number of components from the root
+
+  /// Returns the watches, sorted by key().
+  [[nodiscard]] std::span<const Entry> entries() const noexcept {
+    if (several) return *several;
+    return {&single, single.depth == kNoEntry ? 0U : 1U};
+  }
+  /// If this throws std::bad_alloc, the node is unchanged.
+  void insert(const Entry& entry) {
+    if (several) {
+      several->insert(std::ranges::lower_bound(*several, entry.key(), {}, &Entry::key), entry);
+    } else if (single.depth == kNoEntry) {
+      single = entry;
+    } else {
+      several = std::make_unique<std::vector<Entry>>(
+          single.key() < entry.key() ? std::vector{single, entry} : std::vector{entry, single});
+    }
+  }
+  void erase(std::ptrdiff_t index) noexcept {
+    single.depth = kNoEntry;
+    if (!several) return;
+    several->erase(several->begin() + index);
+    if (several->size() == 1) {
+      single = several->front();
+      several.reset();
+    } else if (several->capacity() > 16 && several->size() * 4 < several->capacity()) {
+      try {
+        several->shrink_to_fit();
+      } catch (const std::bad_alloc&) {
+        // Shrinking is optional, so keep the excess capacity.
+      }
+    }
+  }
 
   [[nodiscard]] std::size_t bytes() const noexcept {
     const bool label_is_inline = label.capacity() <= std::string().capacity();
     return chunk_size(sizeof(Node)) + (label_is_inline ? 0 : chunk_size(label.capacity() + 1)) +
-           chunk_size(entries.capacity() * sizeof(Entry));
+           (several ? chunk_size(sizeof(std::vector<Entry>)) +
+                          chunk_size(several->capacity() * sizeof(Entry))
+                    : 0);
   }
   /// Calls `visit` for each entry. If it returns false, skips that owner's remaining entries.
   template <typename VisitEntry>
   void for_each(const VisitEntry& visit) const {
-    for (auto it = entries.begin(); it != entries.end();) {
+    const auto all = entries();
+    for (auto it = all.begin(); it != all.end();) {
       it = visit(*it) ? it + 1
-                      : std::ranges::upper_bound(it, entries.end(), it->owner, {}, &Entry::owner);
+                      : std::ranges::upper_bound(it, all.end(), it->owner, {}, &Entry::owner);
     }
   }
 };
@@ -253,10 +293,8 @@ void WatchTrie::add(std::string_view path, std::optional<std::uint32_t> depth, I
   const bool is_root = node->parent == nullptr;
   try {
     const std::size_t before = node->bytes();
-    const Entry entry{owner, id, depth ? std::min(*depth, kNoDepth - 1) : kNoDepth};
-    const auto it = std::ranges::lower_bound(node->entries, entry.key(), {}, &Entry::key);
-    assert(it == node->entries.end() || it->key() != entry.key());
-    node->entries.insert(it, entry);
+    assert(!std::ranges::binary_search(node->entries(), std::pair(owner, id), {}, &Entry::key));
+    node->insert({owner, id, depth ? std::min(*depth, kNoEntry - 1) : kNoDepth});
     if (!is_root) bytes_ += node->bytes() - before;
   } catch (...) {
     prune(node);
@@ -269,19 +307,11 @@ bool WatchTrie::remove(std::string_view path, Id id, std::uint64_t owner) noexce
   const Position position = locate(path);
   if (!position.rest.empty()) return false;
   Node& node = *position.node;
-  const auto found = std::ranges::lower_bound(node.entries, std::pair(owner, id), {}, &Entry::key);
-  if (found == node.entries.end() || found->key() != std::pair(owner, id)) return false;
+  const auto entries = node.entries();
+  const auto found = std::ranges::lower_bound(entries, std::pair(owner, id), {}, &Entry::key);
+  if (found == entries.end() || found->key() != std::pair(owner, id)) return false;
   const std::size_t before = node.bytes();
-  node.entries.erase(found);
-  if (node.entries.empty()) {
-    std::vector<Entry>().swap(node.entries);
-  } else if (node.entries.capacity() > 16 && node.entries.size() * 4 < node.entries.capacity()) {
-    try {
-      node.entries.shrink_to_fit();
-    } catch (const std::bad_alloc&) {
-      // Shrinking is optional, so keep the excess capacity.
-    }
-  }
+  node.erase(found - entries.begin());
   if (node.parent != nullptr) bytes_ -= before - node.bytes();
   --size_;
   prune(&node);
@@ -292,7 +322,7 @@ bool WatchTrie::remove(std::string_view path, Id id, std::uint64_t owner) noexce
 /// parent.
 void WatchTrie::prune(Node* node) noexcept {
   for (int i = 0; i < 2; ++i) {
-    if (node->parent == nullptr || !node->entries.empty()) return;
+    if (node->parent == nullptr || !node->entries().empty()) return;
     Node* first_child = node->first_child;
     if (first_child != nullptr) {
       if (first_child->next == nullptr) merge_down(node);

@@ -74,6 +74,9 @@ class WatchTrie {
 
  private:
   struct Entry {
+    // The constructor also allows Node to use this type's tail padding.
+    Entry(std::uint64_t its_owner, Id its_id, std::uint32_t its_depth) noexcept
+        : owner(its_owner), id(its_id), depth(its_depth) {}
     std::uint64_t owner;
     Id id;
     std::uint32_t depth;  ///< kNoDepth if the watch has no depth limit

@@ -13,7 +13,7 @@ constexpr std::size_t kPathBytesPerEvent = 32;
 
 /// Returns the bytes that a watch counts towards its domain's memory quota (G6).
 std::int64_t charged_bytes(const store::Watch& watch) noexcept {
-  return static_cast<std::int64_t>(watch.path.size() + watch.token.size());
+  return static_cast<std::int64_t>(watch.path().size() + watch.token().size());
 }
 
 const store::PermSet* perms_of(const store::Node* node) noexcept {
@@ -40,13 +40,13 @@ bool Watches::WatchAcl::allows_read(const transactions::Caller& caller) const no
 void Watches::add(const store::Watch& watch) {
   const auto watcher = connections_.find(watch.connection);
   if (watcher == connections_.end()) return;
-  index_.add(watch.path, watch.depth, &watch, watch.connection);
+  index_.add(watch.path(), watch.depth, &watch, watch.connection);
   if (auto& account = watcher->second->account) account->add_watches(1, charged_bytes(watch));
   observer_.object_event(true, "watch", &watch);
 }
 
 void Watches::remove(const store::Watch& watch) {
-  if (!index_.remove(watch.path, &watch, watch.connection)) return;
+  if (!index_.remove(watch.path(), &watch, watch.connection)) return;
   auto& account = connections_.at(watch.connection)->account;
   if (account) account->add_watches(-1, -charged_bytes(watch));
   observer_.object_event(false, "watch", &watch);
@@ -59,9 +59,9 @@ void Watches::visit(std::string_view path, const Visit& visit) const {
 }
 
 std::string_view Watches::visible_path(const store::Watch& watch, std::string_view path) {
-  if (!watch.relative) return path;
+  if (!watch.relative()) return path;
   constexpr std::string_view kDomains = "/local/domain/";
-  const std::size_t domain_path_end = watch.path.find('/', kDomains.size());
+  const std::size_t domain_path_end = watch.path().find('/', kDomains.size());
   return path.substr(std::min(domain_path_end + 1, path.size()));
 }
 
@@ -151,9 +151,9 @@ void Watches::fire_below(const transactions::FiredPath& fired, CommitContext& co
   std::string_view path;
   WatchAcl acl;
   const auto visit = [&](const store::Watch* watch) {
-    if (watch->path != path) {
+    if (watch->path() != path) {
       emit_matches(path, emit);
-      path = watch->path;
+      path = watch->path();
       acl = {.current = perms_of(commit.before.find(path))};
       if (fired.children_first && acl.current != nullptr) {
         acl.parent = perms_of(commit.before.find(protocol::parent_path(path)));

@@ -53,11 +53,17 @@ class TreeLoader {
     std::string_view value;
     std::uint64_t generation = 0;
     if (!in.varint(levels_up) || !in.bytes(name) || !in.bytes(value) || !read_perm_list(in) ||
-        !in.varint(generation) || !advance_path(levels_up, name)) {
+        !in.varint(generation)) {
       return false;
     }
-    ++node_count_;
-    return tree_.load(path_, value, *list_, generation);
+    if (node_count_++ == 0) {
+      return levels_up == 0 && name.empty() && tree_.load("/", value, *list_, generation);
+    }
+    // `levels_up` is relative to the previous node: 0 for its child, 1 for its sibling, 2 for its
+    // parent's sibling, and so on.
+    if (levels_up > depth_ || name.find('\0') != std::string_view::npos) return false;
+    depth_ = depth_ + 1 - static_cast<std::size_t>(levels_up);
+    return tree_.load_next(depth_, name, value, *list_, generation);
   }
 
   bool load_special_node(VarintReader& in) {
@@ -68,25 +74,6 @@ class TreeLoader {
       return false;
     }
     return tree_.load(name, {}, *list_, generation);
-  }
-
-  // Sets path_ to the path of the next node. `levels_up` is relative to the previous node: 0 for
-  // its child, 1 for its sibling, 2 for its parent's sibling, and so on.
-  bool advance_path(std::uint64_t levels_up, std::string_view name) {
-    if (node_count_ == 0) {
-      path_ = "/";
-      prefix_lengths_.assign(1, 0);
-      return levels_up == 0 && name.empty();
-    }
-    if (levels_up >= prefix_lengths_.size() || name.empty() ||
-        name.find('/') != std::string_view::npos || name.find('\0') != std::string_view::npos) {
-      return false;
-    }
-    prefix_lengths_.resize(prefix_lengths_.size() - static_cast<std::size_t>(levels_up));
-    path_.resize(prefix_lengths_.back());
-    path_.append("/").append(name);
-    prefix_lengths_.push_back(path_.size());
-    return true;
   }
 
   bool read_perm_list(VarintReader& in) {
@@ -125,8 +112,7 @@ class TreeLoader {
   std::vector<PermRef> lists_;
   const PermRef* list_ = nullptr;
   std::vector<protocol::PermEntry> entries_;
-  std::string path_;
-  std::vector<std::size_t> prefix_lengths_;  ///< Length of path_ at each depth; 0 for "/".
+  std::size_t depth_ = 0;  ///< Depth of the previous node; 0 for "/".
   std::uint64_t node_count_ = 0;
 };
 

@@ -15,7 +15,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::size_t kWriteBufferBytes = std::size_t{1} << 20;
+constexpr std::size_t kWriteBufferBytes = std::size_t{32} << 10;
 
 /// Packs entries into blocks and writes the blocks to a file. Stops writing after the first error.
 class BlockWriter {
@@ -199,9 +199,8 @@ Result<void> write_checkpoint(EnvFile& file, const CheckpointMeta& meta, const T
     if (const Node* node = snapshot.find(name)) writer.add_special_node(name, *node);
   }
   writer.end_section(Section::kSpecialNodes);
-  snapshot.walk([&writer](std::string_view node_path, const Node& node) {
-    const auto slashes = std::count(node_path.begin(), node_path.end(), '/');
-    writer.add_node(node_path.size() == 1 ? 0 : static_cast<std::size_t>(slashes), node);
+  snapshot.walk_nodes([&writer](const Node& node, std::size_t depth, std::size_t) {
+    writer.add_node(depth, node);
     return !writer.failed();
   });
   writer.end_section(Section::kNodes);

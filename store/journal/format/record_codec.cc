@@ -297,9 +297,9 @@ bool to_message(const Origin& in, pb::Origin& out) {
   out.set_connection(in.connection);
   out.set_pid(in.pid);
   out.set_uid(in.uid);
-  out.mutable_command()->assign(in.command);
+  if (out.command() != in.command) out.mutable_command()->assign(in.command);
   out.set_ordinal(in.ordinal);
-  out.mutable_started_by()->assign(in.started_by);
+  if (out.started_by() != in.started_by) out.mutable_started_by()->assign(in.started_by);
   out.set_first_seq(in.first_seq);
   if (!in.host.empty() || !out.host().empty()) out.mutable_host()->assign(in.host);
   return true;
@@ -322,7 +322,7 @@ bool to_message(const CommitRecord& in, pb::Commit& out) {
   out.set_kind(static_cast<std::uint64_t>(in.kind));
   out.set_tx_id(in.tx_id);
   out.set_base_seq(in.base_seq);
-  out.mutable_note()->assign(in.note);
+  if (out.note() != in.note) out.mutable_note()->assign(in.note);
   return in.kind >= CommitKind::kSingle && in.kind <= CommitKind::kDaemon &&
          to_message(in.origin, *out.mutable_origin());
 }
@@ -450,6 +450,7 @@ class ChangePacker {
 
   void pack_lists(RepeatedPtrField<pb::PermList>& out) const {
     out.Clear();
+    if (lists_.empty()) return;
     std::size_t entries = 0;
     for (const PermSet* set : lists_) entries += set->entries().size();
     std::map<std::pair<DomId, Incarnation>, std::uint64_t> domain_numbers;

@@ -84,10 +84,10 @@ void write_system_entries(const SystemState& state, const EntrySink& sink) {
   for (const auto& [id, connection] : state.connections) {
     for (const auto& watch : connection.watches) {
       append_varint(entry, id);
-      append_bytes(entry, watch->path);
-      append_bytes(entry, watch->token);
+      append_bytes(entry, watch->path());
+      append_bytes(entry, watch->token());
       append_optional(entry, watch->depth);
-      append_varint(entry, watch->relative ? kRelative : 0);
+      append_varint(entry, watch->relative() ? kRelative : 0);
       append_varint(entry, watch->number);
       put(Section::kWatches);
     }
@@ -153,7 +153,7 @@ bool SystemLoader::load_connection(VarintReader& in) {
 }
 
 bool SystemLoader::load_watch(VarintReader& in) {
-  Watch watch;
+  NewWatch watch;
   std::string_view path;
   std::string_view token;
   std::uint64_t flags = 0;
@@ -167,7 +167,7 @@ bool SystemLoader::load_watch(VarintReader& in) {
   watch.token = token;
   const auto found = state_.connections.find(watch.connection);
   if (found == state_.connections.end() || watch.number >= found->second.next_watch) return false;
-  return found->second.watches.add(std::move(watch));
+  return found->second.watches.add(watch);
 }
 
 bool SystemLoader::load_domain(VarintReader& in) {

@@ -10,10 +10,6 @@
 namespace vxs::store {
 namespace {
 
-/// Size of the first segment of a run. It is small because clients wait while its pages are
-/// allocated, which takes 10 ms for 16 MiB. Later segments are created on a background thread.
-constexpr std::uint64_t kFirstSegmentBytes = 1U << 20;
-
 void publish(char* base, std::uint64_t length) noexcept {
   // Other processes read this file, so the field is a plain word that is accessed atomically.
   auto* word = reinterpret_cast<std::uint64_t*>(base + kPublishedOffset);
@@ -33,7 +29,8 @@ MappedJournal::MappedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq,
 MappedJournal::~MappedJournal() { store_->discard(std::move(next_)); }
 
 void MappedJournal::switch_to(std::shared_ptr<Segment> segment, const SegmentOpening& opening) {
-  (void)store_->activate(segment, opening);  // Cannot fail: it only writes to memory.
+  (void)store_->activate(segment, opening);                // Cannot fail: it only writes to memory.
+  if (current_) current_->mapping->release_page_tables();  // It is not accessed again.
   current_ = std::move(segment);
   base_ = reinterpret_cast<char*>(current_->mapping->bytes().data());
   size_ = current_->mapping->bytes().size();
@@ -45,7 +42,8 @@ void MappedJournal::switch_to(std::shared_ptr<Segment> segment, const SegmentOpe
 
 void MappedJournal::start(const SegmentOpening& opening, StartMode /*mode*/) {
   first_opening_ = opening;
-  auto created = store_->create(0, kFirstSegmentBytes);
+  // The first segment is small, because clients wait while its pages are allocated.
+  auto created = store_->create(0, kSmallSegmentBytes);
   if (!created) {
     failure_ = created.error();
     return;
@@ -57,7 +55,7 @@ Result<void> MappedJournal::reopen() {
   assert(durable_seq() == last_seq());
   if (preparer_.started()) collect_prepared();
   store_->discard(std::move(next_));  // It may belong to the removed directory.
-  auto created = VXS_TRY(store_->create(0, kFirstSegmentBytes));
+  auto created = VXS_TRY(store_->create(0, kSmallSegmentBytes));
   failure_ = {};
   switch_to(std::move(created),
             current_ ? SegmentOpening{last_seq() + 1, last_seq(), false} : first_opening_);
@@ -68,7 +66,7 @@ Result<void> MappedJournal::next_segment(std::size_t frame_size) {
   if (preparer_.started()) collect_prepared();
   if (next_ && next_->bytes < kSegmentHeaderBytes + frame_size) store_->discard(std::move(next_));
   if (!next_) {
-    auto created = store_->create(frame_size);
+    auto created = store_->create_scaled(frame_size);
     if (!created) {
       failure_ = created.error();
       return tl::unexpected(failure_);
@@ -111,7 +109,7 @@ bool MappedJournal::probe() {
     start(first_opening_);
     return failure_.code == 0;
   }
-  auto created = store_->create();
+  auto created = store_->create_scaled();
   if (!created) {
     failure_ = created.error();
     return false;

@@ -15,7 +15,7 @@ SegmentPreparer::~SegmentPreparer() {
 
 void SegmentPreparer::create_segment() noexcept {
   try {
-    result_ = store_.create();
+    result_ = store_.create_scaled();
   } catch (const std::exception&) {  // std::bad_alloc
     result_ = io_error({}, ENOMEM);
   }

@@ -2,6 +2,7 @@
 // budget, and maps sequence numbers to segments. Shared by the journal's threads.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <memory>
 #include <mutex>
@@ -15,6 +16,9 @@
 #include "store/journal/journal.hh"
 
 namespace vxs::store {
+
+/// The initial and minimum size of a memory-mapped segment.
+inline constexpr std::uint64_t kSmallSegmentBytes = 512U << 10;
 
 /// A journal segment. The members that are constant after creation may be read from any thread.
 struct Segment {
@@ -49,6 +53,12 @@ class SegmentStore {
   [[nodiscard]] Result<std::shared_ptr<Segment>> create(std::size_t frame_bytes = 0,
                                                         std::uint64_t max_bytes = ~std::uint64_t{
                                                             0});
+  /// Like create(), for a journal that occupies memory. The segment is an eighth of the journal's
+  /// current size, but at least kSmallSegmentBytes, which bounds both the unused space and the
+  /// number of segments.
+  [[nodiscard]] Result<std::shared_ptr<Segment>> create_scaled(std::size_t frame_bytes = 0) {
+    return create(frame_bytes, std::max(kSmallSegmentBytes, bytes() / 8));
+  }
   /// Returns true if a frame of this size would exceed the budget even in an empty journal.
   [[nodiscard]] bool exceeds_budget(std::size_t frame_bytes) const noexcept;
   /// Returns true if another segment for a frame of this size would bring usage above half of the

@@ -69,12 +69,15 @@ class RandomState {
     const std::string base = "/local/domain/" + std::to_string(domid) + "/";
     SystemState::ConnectionState session;
     for (int i = random_below(4); i > 0; --i) {
-      Watch watch{.connection = live.id, .relative = random_bool(), .number = session.next_watch};
+      NewWatch watch{
+          .connection = live.id, .relative = random_bool(), .number = session.next_watch};
       if (random_bool()) watch.depth = random_below(5U);
-      watch.path = random_bool() ? "@releaseDomain" : "/w" + std::to_string(random_below(3));
-      if (watch.relative) watch.path = base + "w" + std::to_string(random_below(3));
-      watch.token = std::string(random_below(3U), 't');
-      if (session.watches.add(std::move(watch))) ++session.next_watch;
+      std::string path = random_bool() ? "@releaseDomain" : "/w" + std::to_string(random_below(3));
+      if (watch.relative) path = base + "w" + std::to_string(random_below(3));
+      const std::string token(random_below(3U), 't');
+      watch.path = path;
+      watch.token = token;
+      if (session.watches.add(watch)) ++session.next_watch;
     }
     if (!session.watches.empty()) state.system.connections[live.id] = session;
     connections.push_back(std::move(live));
@@ -146,11 +149,15 @@ RC_GTEST_PROP(StateStream, H8_Version1ReportsEveryLoss, ()) {
     switch (loss.kind) {
       case Loss::Kind::kWatchDepth: {
         auto& watches = expected.connections.at(loss.connection).watches;
-        Watch watch = *watches.find(loss.name, loss.token);
-        RC_ASSERT(watch.depth == loss.number);
-        watch.depth.reset();
+        const Watch& old = *watches.find(loss.name, loss.token);
+        RC_ASSERT(old.depth == loss.number);
+        const NewWatch watch{.connection = old.connection,
+                             .path = loss.name,
+                             .token = loss.token,
+                             .relative = old.relative(),
+                             .number = old.number};
         RC_ASSERT(watches.remove(loss.name, loss.token));
-        RC_ASSERT(watches.add(std::move(watch)));
+        RC_ASSERT(watches.add(watch));
         break;
       }
       case Loss::Kind::kFeatures:

@@ -96,7 +96,8 @@ void expect_same_watches(const Model& model, const SystemState& state) {
     std::vector<Row> rows;
     for (const auto& watch : connection.watches) {
       EXPECT_EQ(watch->connection, id);
-      rows.emplace_back(watch->number, watch->path, watch->token, watch->depth, watch->relative);
+      rows.emplace_back(watch->number, watch->path(), watch->token(), watch->depth,
+                        watch->relative());
       EXPECT_LT(watch->number, connection.next_watch);
     }
     std::sort(rows.begin(), rows.end());

@@ -63,7 +63,7 @@ class Index : public testing::Test {
   store::TreeStats stats_;
   daemon::Domains domains_{0, {}};
   store::Tree tree_{stats_, perms(0, 0), perms(0, 0), perms(0, 0)};
-  NodeIndex index_{domains_};
+  NodeIndex index_{domains_, tree_};
   std::mt19937 random_{7};
   Seq seq_ = 0;
 };
@@ -71,9 +71,9 @@ class Index : public testing::Test {
 TEST_F(Index, MatchesTreeWhenBuiltDuringChanges) {
   for (int round = 0; round < 200; ++round) {
     for (int i = 0; i < 40; ++i) apply_random_change();
-    index_.start_build(tree_);
+    index_.start_build();
     EXPECT_FALSE(index_.complete());
-    for (int steps = 0; !index_.build(tree_, 3); ++steps) {
+    for (int steps = 0; !index_.build(3); ++steps) {
       ASSERT_LT(steps, 10'000);
       apply_random_change();
     }
@@ -86,19 +86,40 @@ TEST_F(Index, MatchesTreeWhenBuiltDuringChanges) {
 
 TEST_F(Index, FinishCompletesPartialBuild) {
   for (int i = 0; i < 300; ++i) apply_random_change();
-  index_.start_build(tree_);
-  (void)index_.build(tree_, 2);
-  index_.finish(tree_);
+  index_.start_build();
+  (void)index_.build(2);
+  index_.finish();
   expect_index_matches_tree();
 }
 
 TEST_F(Index, RestartingBuildDiscardsPartialIndex) {
   for (int i = 0; i < 300; ++i) apply_random_change();
-  index_.start_build(tree_);
-  (void)index_.build(tree_, 20);
-  index_.start_build(tree_);
-  index_.finish(tree_);
+  index_.start_build();
+  (void)index_.build(20);
+  index_.start_build();
+  index_.finish();
   expect_index_matches_tree();
+}
+
+TEST_F(Index, StoresOnlyNodesThatAddAGuest) {
+  change(ChangeKind::kCreate, "/vm", 3);
+  for (int i = 0; i < 100; ++i) change(ChangeKind::kCreate, "/vm/" + std::to_string(i), 3);
+  EXPECT_EQ(index_.size(), 1U);
+  EXPECT_EQ(index_.count_referring_to(3), 101U);
+  EXPECT_EQ(index_.nodes_referring_to(4, 10).size(), 10U);
+  EXPECT_EQ(index_.nodes_referring_to(3, 10).size(), 101U);  // owned nodes are not limited
+}
+
+TEST_F(Index, FindsChildrenOfLargeDirectoryAfterItsPermissionsChange) {
+  change(ChangeKind::kCreate, "/vm", 3);
+  for (int i = 0; i < 100; ++i) change(ChangeKind::kCreate, "/vm/" + std::to_string(i), 3);
+  for (const int owner : {1, 5, 3, 0}) {
+    change(ChangeKind::kSetPerms, "/vm", DomId(owner));
+    change(ChangeKind::kCreate, "/vm/new" + std::to_string(owner), DomId(owner));
+    expect_index_matches_tree();
+  }
+  change(ChangeKind::kRemove, "/vm");
+  EXPECT_EQ(index_.size(), 0U);
 }
 
 }  // namespace

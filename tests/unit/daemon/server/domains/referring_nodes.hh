@@ -2,6 +2,8 @@
 // walking the whole tree. Tests compare the results.
 #pragma once
 
+#include <gtest/gtest.h>
+
 #include <algorithm>
 #include <map>
 #include <string>
@@ -15,7 +17,9 @@ using ReferringNodes = std::map<std::string, store::PermRef>;
 
 inline ReferringNodes nodes_from_index(const daemon::NodeIndex& index, DomId domid) {
   ReferringNodes nodes;
-  for (const auto& node : index.nodes_referring_to(domid)) nodes.emplace(node.path, node.perms);
+  for (const auto& node : index.nodes_referring_to(domid)) {
+    EXPECT_TRUE(nodes.emplace(node.path, node.perms).second) << "duplicate: " << node.path;
+  }
   return nodes;
 }
 
