@@ -42,6 +42,22 @@ TEST(Path, C1_RejectsInvalidCharacterAtAnyPosition) {
   EXPECT_EQ(canonical(bytes("\0")), "EINVAL");
 }
 
+// Long paths are validated 16 bytes at a time.
+TEST(Path, C1_C2_ChecksEveryByteOfLongPaths) {
+  for (std::size_t size = 15; size < 52; ++size) {
+    for (std::size_t position = 0; position + 1 < size; ++position) {
+      std::string path(size, 'x');
+      for (int c = 0; c < 256; ++c) {
+        path[position] = static_cast<char>(c);
+        const bool is_allowed = canonical(std::string("/a") + path[position] + "b") != "EINVAL";
+        ASSERT_EQ(canonical(path, kDom0Watch) != "EINVAL", is_allowed) << position << ' ' << c;
+      }
+      path.replace(position, 2, "//");
+      ASSERT_EQ(canonical(path + "x"), "EINVAL") << path;
+    }
+  }
+}
+
 TEST(Path, C1_AllowsAtSignInComponent) {
   EXPECT_EQ(canonical("/a@b"), "/a@b");
   EXPECT_EQ(canonical("/@a"), "/@a");
