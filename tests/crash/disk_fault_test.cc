@@ -365,7 +365,8 @@ TEST_P(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
 TEST_P(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
   const support::TempDir config_dir("/dev/shm");
   const std::string config = config_dir.path() + "/vxenstored.toml";
-  std::ofstream(config) << "journal-max-size = '4M'\n";
+  // Only a replicated journal can reach this limit before a regular checkpoint is due.
+  std::ofstream(config) << "journal-max-size = '4M'\n[replication]\njournal = true\n";
   daemon_ = std::make_unique<VxenstoredProcess>(VxenstoredOptions{
       .args = {"--durability", GetParam(), "--config", config}, .parent_dir = "/dev/shm"});
   client_ = std::make_unique<WireClient>(daemon_->socket_path());
