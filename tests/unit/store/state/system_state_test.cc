@@ -280,7 +280,7 @@ TEST(SystemState, CopyIsIsolatedAndWatchAddressesAreStable) {
     }
     std::map<const Watch*, Watch> before;
     for (const auto& [id, session] : state.connections) {
-      for (const auto& watch : session.watches) before.emplace(watch.get(), *watch);
+      for (const auto& watch : session.watches) before.emplace(watch, *watch);
     }
     const SystemState copy = state;
     const std::uint64_t hash = state_hash(state);
@@ -291,7 +291,7 @@ TEST(SystemState, CopyIsIsolatedAndWatchAddressesAreStable) {
     EXPECT_EQ(state_hash(copy), hash);
     std::size_t found = 0;
     for (const auto& [id, session] : copy.connections) {
-      for (const auto& watch : session.watches) found += before.at(watch.get()) == *watch ? 1U : 0U;
+      for (const auto& watch : session.watches) found += before.at(watch) == *watch ? 1U : 0U;
     }
     EXPECT_EQ(found, before.size());
   }
