@@ -96,7 +96,8 @@ void expect_same_watches(const Model& model, const SystemState& state) {
     std::vector<Row> rows;
     for (const auto& watch : connection.watches) {
       EXPECT_EQ(watch->connection, id);
-      rows.emplace_back(watch->number, watch->path, watch->token, watch->depth, watch->relative);
+      rows.emplace_back(watch->number, watch->path(), watch->token(), watch->depth,
+                        watch->relative());
       EXPECT_LT(watch->number, connection.next_watch);
     }
     std::sort(rows.begin(), rows.end());
@@ -279,7 +280,7 @@ TEST(SystemState, CopyIsIsolatedAndWatchAddressesAreStable) {
     }
     std::map<const Watch*, Watch> before;
     for (const auto& [id, session] : state.connections) {
-      for (const auto& watch : session.watches) before.emplace(watch.get(), *watch);
+      for (const auto& watch : session.watches) before.emplace(watch, *watch);
     }
     const SystemState copy = state;
     const std::uint64_t hash = state_hash(state);
@@ -290,7 +291,7 @@ TEST(SystemState, CopyIsIsolatedAndWatchAddressesAreStable) {
     EXPECT_EQ(state_hash(copy), hash);
     std::size_t found = 0;
     for (const auto& [id, session] : copy.connections) {
-      for (const auto& watch : session.watches) found += before.at(watch.get()) == *watch ? 1U : 0U;
+      for (const auto& watch : session.watches) found += before.at(watch) == *watch ? 1U : 0U;
     }
     EXPECT_EQ(found, before.size());
   }
