@@ -4,6 +4,7 @@ vxs_library(vxs_session
   SOURCES
     area_file.cc
     session_area.cc
+    session_region.cc
     session_slot.cc
     session_stream.cc
   LINK vxs_base vxs_protocol)

@@ -39,7 +39,7 @@ Result<AreaFile> AreaFile::create(std::uint64_t size) {
   if (::ftruncate(fd.get(), static_cast<off_t>(size)) != 0) return errno_error("ftruncate", size);
   if (::fcntl(fd.get(), F_ADD_SEALS, kSeals | F_SEAL_SEAL) != 0)
     return errno_error("F_ADD_SEALS", size);
-  return map(std::move(fd), size);
+  return AreaFile(std::move(fd), size);
 }
 
 Result<AreaFile> AreaFile::adopt(Descriptor fd) {
@@ -49,24 +49,26 @@ Result<AreaFile> AreaFile::adopt(Descriptor fd) {
   }
   struct stat status {};
   if (::fstat(fd.get(), &status) != 0) return errno_error("fstat", 0);
-  return map(std::move(fd), static_cast<std::uint64_t>(status.st_size));
+  return AreaFile(std::move(fd), static_cast<std::uint64_t>(status.st_size));
 }
 
-Result<AreaFile> AreaFile::map(Descriptor fd, std::uint64_t size) {
-  // Without MAP_NORESERVE, qemu-user tries to commit memory for the entire mapping.
-  void* base =
-      ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, fd.get(), 0);
-  if (base == MAP_FAILED) return errno_error("mmap", size);
+Result<void> AreaFile::map_front(std::uint64_t length) {
+  base_ = remap(nullptr, 0, 0, length);
+  if (base_ == nullptr) return errno_error("mmap", length);
+  mapped_ = length;
   // Disable huge pages regardless of shmem_enabled, so that a slot uses only the pages it touches.
-  (void)::madvise(base, size, MADV_NOHUGEPAGE);
-  return AreaFile(std::move(fd), static_cast<char*>(base), size);
+  (void)::madvise(base_, length, MADV_NOHUGEPAGE);
+  return {};
 }
 
 AreaFile::AreaFile(AreaFile&& other) noexcept
-    : fd_(std::move(other.fd_)), base_(std::exchange(other.base_, nullptr)), size_(other.size_) {}
+    : fd_(std::move(other.fd_)),
+      size_(other.size_),
+      base_(std::exchange(other.base_, nullptr)),
+      mapped_(other.mapped_) {}
 
 AreaFile::~AreaFile() {
-  if (base_ != nullptr) ::munmap(base_, size_);
+  if (base_ != nullptr) ::munmap(base_, mapped_);
 }
 
 bool AreaFile::reserve(std::uint64_t offset, std::uint64_t length) const noexcept {
@@ -86,8 +88,19 @@ void AreaFile::release_pages(std::uint64_t offset, std::uint64_t length) const n
   }
 }
 
-void AreaFile::exclude_from_core_dumps(std::uint64_t offset) const noexcept {
-  (void)::madvise(base_ + offset, size_ - offset, MADV_DONTDUMP);
+char* AreaFile::remap(char* address, std::uint64_t offset, std::uint64_t old_length,
+                      std::uint64_t new_length) const noexcept {
+  if (new_length == 0) {
+    if (old_length != 0) ::munmap(address, old_length);
+    return nullptr;
+  }
+  // Without MAP_NORESERVE, qemu-user tries to commit memory for the entire mapping.
+  void* const mapping =
+      old_length == 0
+          ? ::mmap(nullptr, new_length, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE,
+                   fd_.get(), static_cast<off_t>(offset))
+          : ::mremap(address, old_length, new_length, new_length > old_length ? MREMAP_MAYMOVE : 0);
+  return mapping == MAP_FAILED ? nullptr : static_cast<char*>(mapping);
 }
 
 }  // namespace vxs::daemon

@@ -3,8 +3,12 @@
 // The area consists of, in this order:
 // - the Header;
 // - one state word per slot;
-// - one 16 KiB block per slot: the Control structure, followed by the input buffer;
-// - one sparse data range per slot: the output region, followed by the log region.
+// - one 2 KiB block per slot: the Control structure, followed by small inline buffers for the
+// input,
+//   the output and the log;
+// - three sparse regions per slot, for output, log and input that exceed the inline buffers.
+//
+// The regions are mapped only while in use, so an idle ring costs no more than its block.
 //
 // The next process may be a newer binary, so any change to this format requires a new kVersion.
 #pragma once
@@ -22,23 +26,28 @@
 namespace vxs::daemon::session_layout {
 
 inline constexpr std::uint64_t kMagic = 0x6165726165726977;  // "wirearea" in little-endian ASCII
-inline constexpr std::uint32_t kVersion = 4;
+inline constexpr std::uint32_t kVersion = 5;
 /// The oldest version that can be adopted. All versions up to kVersion are accepted.
 inline constexpr std::uint32_t kOldestVersion = kVersion;
 inline constexpr std::uint64_t kPage = 4096;
 
-/// Aligns each slot's data range so that no two ranges share a page table.
-inline constexpr std::uint64_t kDataAlignment = 2 * 1024 * 1024;
-/// Number of page colours. Each slot's data is offset by (index % kColours) pages. The TLB is
-/// indexed by the low address bits, which would otherwise be identical for all slots, so that they
-/// would compete for the same 8 to 16 TLB entries.
-inline constexpr std::uint64_t kColours = 64;
+/// Regions are mapped separately, so they are aligned to the largest page size of any kernel.
+inline constexpr std::uint64_t kRegionAlignment = 64 * 1024;
 inline constexpr std::uint64_t kStatesOffset = kPage;
-inline constexpr std::uint64_t kBlockSize = 4 * kPage;
-inline constexpr std::uint64_t kControlSize = 1024;
-/// The input buffer shares a block with the Control structure, so that a mostly idle client needs
-/// only one page.
-inline constexpr std::uint64_t kInputSize = kBlockSize - kControlSize;
+/// The parts of a block, in order.
+inline constexpr std::uint64_t kControlSize = 448;
+inline constexpr std::uint64_t kInlineInputSize = 320;
+inline constexpr std::uint64_t kInlineOutputSize = 768;
+inline constexpr std::uint64_t kInlineLogSize = 512;
+inline constexpr std::uint64_t kBlockSize =
+    kControlSize + kInlineInputSize + kInlineOutputSize + kInlineLogSize;
+static_assert(2 * kBlockSize == kPage);
+/// The offset of a byte is its position minus an origin. Offsets from this value upwards refer to
+/// the inline buffer, and lower ones to the region. The store that changes an origin therefore also
+/// switches between the two. The content of a stream is never split between them.
+inline constexpr std::uint64_t kInlineOffset = std::uint64_t{1} << 40;
+/// The capacity of the input region.
+inline constexpr std::uint64_t kInputSize = 15 * 1024;
 /// Ratio of the size of an output or log region to its content limit. It guarantees that a second
 /// copy of the content always fits before or after the first.
 inline constexpr std::uint64_t kRegionFactor = 3;
@@ -61,18 +70,25 @@ struct Geometry {
   std::uint64_t output_limit;
   std::uint64_t log_limit;
 
-  /// Offset of the block of slot `index`, which holds its Control structure and input buffer.
+  [[nodiscard]] static constexpr std::uint64_t region_size(std::uint64_t limit) noexcept {
+    return round_up(limit * kRegionFactor, kRegionAlignment);
+  }
+  /// Offset of the block of slot `index`. block(slots) is the size of the permanent mapping.
   [[nodiscard]] constexpr std::uint64_t block(std::uint64_t index) const noexcept {
     return kStatesOffset + round_up(slots * sizeof(std::uint32_t), kPage) + index * kBlockSize;
   }
-  [[nodiscard]] constexpr std::uint64_t stride() const noexcept {
-    return round_up((output_limit + log_limit) * kRegionFactor + kColours * kPage, kDataAlignment);
+  /// Offsets of the three regions of slot `index`.
+  [[nodiscard]] constexpr std::uint64_t output(std::uint64_t index) const noexcept {
+    return round_up(block(slots), kRegionAlignment) +
+           index * (region_size(output_limit) + region_size(log_limit) + kRegionAlignment);
   }
-  /// Offset of the data range of slot `index`, which holds its output and log regions.
-  [[nodiscard]] constexpr std::uint64_t data(std::uint64_t index) const noexcept {
-    return round_up(block(slots), kDataAlignment) + index * stride() + index % kColours * kPage;
+  [[nodiscard]] constexpr std::uint64_t log(std::uint64_t index) const noexcept {
+    return output(index) + region_size(output_limit);
   }
-  [[nodiscard]] constexpr std::uint64_t size() const noexcept { return data(slots); }
+  [[nodiscard]] constexpr std::uint64_t input(std::uint64_t index) const noexcept {
+    return log(index) + region_size(log_limit);
+  }
+  [[nodiscard]] constexpr std::uint64_t size() const noexcept { return output(slots); }
 };
 
 struct Header {
@@ -88,7 +104,8 @@ struct Header {
   std::uint64_t hash_seed;
   std::uint64_t restarts;
   std::uint64_t published_seq;
-  std::uint64_t in_flight;  ///< encoded by in_flight(); 0 if no request is executing
+  std::uint64_t in_flight;   ///< encoded by in_flight(); 0 if no request is executing
+  std::uint64_t used_slots;  ///< slots from this index upwards have never been opened
 };
 
 /// Encoding of Header::in_flight, which identifies the executing request. From the high bits down:
@@ -105,7 +122,7 @@ constexpr std::uint64_t in_flight(std::uint64_t slot, std::uint64_t crash_count,
 
 /// Values that must change atomically. Control holds two copies, and its selector identifies the
 /// current one. A position counts bytes since the start of a stream; `position - origin` is the
-/// offset into the stream's region.
+/// offset into the stream's memory (see kInlineOffset).
 struct PositionSet {
   std::uint64_t in_begin;
   std::uint64_t handled;

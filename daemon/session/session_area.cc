@@ -1,6 +1,7 @@
 #include "daemon/session/session_area.hh"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -43,11 +44,7 @@ void set_access([[maybe_unused]] const AreaFile& file, [[maybe_unused]] const Ge
                 [[maybe_unused]] std::uint32_t index, [[maybe_unused]] bool allowed) noexcept {
 #if defined(VXS_ASAN)
   const auto set = allowed ? __asan_unpoison_memory_region : __asan_poison_memory_region;
-  // Cover only the first kMinLimit bytes of each stream, which exist for any configured limit.
-  constexpr std::uint64_t kOfStream = session_layout::kMinLimit;
   set(file.at(layout.block(index)), session_layout::kBlockSize);
-  set(file.at(layout.data(index)), kOfStream);
-  set(file.at(layout.data(index) + layout.output_limit * session_layout::kRegionFactor), kOfStream);
 #endif
 }
 
@@ -55,20 +52,28 @@ void set_access([[maybe_unused]] const AreaFile& file, [[maybe_unused]] const Ge
 /// a valid position cannot overflow.
 constexpr std::uint64_t kMaxPosition = std::uint64_t{1} << 62;
 
+/// Returns whether [begin, end) lies entirely in the inline buffer or entirely in the region. A
+/// corrupt origin yields an offset far beyond both. REQUIRES: begin <= end.
+bool is_in_bounds(std::uint64_t begin, std::uint64_t end, std::uint64_t origin,
+                  std::uint64_t inline_size, std::uint64_t region_size) noexcept {
+  const auto fits = [size = end - begin](std::uint64_t offset, std::uint64_t capacity) {
+    return size <= capacity && offset <= capacity - size;
+  };
+  return end <= kMaxPosition && (fits(begin - origin, region_size) ||
+                                 fits(begin - origin - session_layout::kInlineOffset, inline_size));
+}
+
 bool is_valid_input(const Control& control, const PositionSet& set) noexcept {
-  if (control.in_end > kMaxPosition || control.in_origin > set.in_begin ||
-      set.in_begin > control.in_end) {
-    return false;
-  }
-  return control.in_end - control.in_origin <= session_layout::kInputSize;
+  return set.in_begin <= control.in_end &&
+         is_in_bounds(set.in_begin, control.in_end, control.in_origin,
+                      session_layout::kInlineInputSize, session_layout::kInputSize);
 }
 
 bool is_valid_stream(std::uint64_t begin, std::uint64_t consumed, std::uint64_t end,
-                     std::uint64_t origin, std::uint64_t limit) noexcept {
-  // A corrupt origin yields an offset far beyond the region.
-  const std::uint64_t offset = begin - origin;
-  return end <= kMaxPosition && begin <= consumed && consumed <= end && end - begin <= limit &&
-         offset <= limit * kRegionFactor - (end - begin);
+                     std::uint64_t origin, std::uint64_t inline_size,
+                     std::uint64_t limit) noexcept {
+  return begin <= consumed && consumed <= end && end - begin <= limit &&
+         is_in_bounds(begin, end, origin, inline_size, limit * kRegionFactor);
 }
 
 /// Validates a slot. The error names the invalid part.
@@ -86,15 +91,20 @@ Result<void, const char*> check_slot(const Control& control, std::uint32_t state
       is_socket && control.send_start == control.out_sent ? control.send.msg_len : std::uint64_t{0};
   if (control.out_sent > kMaxPosition ||
       !is_valid_stream(set.out_begin, control.out_sent, set.out_end, set.out_origin,
-                       geometry.output_limit) ||
+                       session_layout::kInlineOutputSize, geometry.output_limit) ||
       uncounted_bytes > set.out_end - control.out_sent) {
     return tl::make_unexpected("invalid output positions");
   }
   if (!is_valid_stream(set.log_begin, set.log_begin, set.log_end, set.log_origin,
-                       geometry.log_limit)) {
+                       session_layout::kInlineLogSize, geometry.log_limit)) {
     return tl::make_unexpected("invalid transaction log positions");
   }
   return {};
+}
+
+Geometry geometry_of(const Header& header) noexcept {
+  return {
+      .slots = header.slots, .output_limit = header.output_limit, .log_limit = header.log_limit};
 }
 
 Result<void, const char*> check_header(const Header& header, std::uint64_t size) noexcept {
@@ -111,16 +121,17 @@ Result<void, const char*> check_header(const Header& header, std::uint64_t size)
     if (limit < session_layout::kMinLimit || limit > session_layout::kMaxLimit)
       return tl::make_unexpected("corrupt header");
   }
-  const Geometry geometry{
-      .slots = header.slots, .output_limit = header.output_limit, .log_limit = header.log_limit};
-  if (geometry.size() != size) return tl::make_unexpected("size does not match the header");
+  if (geometry_of(header).size() != size)
+    return tl::make_unexpected("size does not match the header");
   return {};
 }
 
 }  // namespace
 
 SessionArea::SessionArea(AreaFile file)
-    : file_(std::move(file)), header_(reinterpret_cast<Header*>(file_.at(0))) {}
+    : file_(std::move(file)), header_(reinterpret_cast<Header*>(file_.at(0))) {
+  pool_.spare.reserve(SessionRegion::kMaxSpare);
+}
 
 SessionArea::~SessionArea() {
   for (std::uint32_t index = 0; index < slots_.size(); ++index) {
@@ -134,10 +145,10 @@ Result<std::unique_ptr<SessionArea>> SessionArea::create(const Options& options)
       .output_limit = normalise_limit(options.output_limit),
       .log_limit = normalise_limit(options.log_limit)};
   auto file = VXS_TRY(AreaFile::create(geometry.size()));
-  if (!file.reserve(0, geometry.block(0))) {
+  VXS_TRY(file.map_front(geometry.block(geometry.slots)));
+  if (!file.reserve(0, session_layout::kStatesOffset + kPage)) {
     return io_error("cannot allocate the session area header: out of memory");
   }
-  file.exclude_from_core_dumps(geometry.data(0));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
   area->is_private_ = options.is_private;
   Header& header = area->header();
@@ -149,38 +160,43 @@ Result<std::unique_ptr<SessionArea>> SessionArea::create(const Options& options)
   header.output_limit = geometry.output_limit;
   header.log_limit = geometry.log_limit;
   header.checksum = session_layout::checksum(header);
-  area->slots_.resize(geometry.slots);
-  for (std::uint32_t index = header.slots; index-- > 0;) area->free_slots_.push_back(index);
   return area;
 }
 
-Geometry SessionArea::geometry() const noexcept {
-  return {.slots = header().slots,
-          .output_limit = header().output_limit,
-          .log_limit = header().log_limit};
-}
+Geometry SessionArea::geometry() const noexcept { return geometry_of(header()); }
 
 SessionSlot& SessionArea::slot(std::uint32_t index) {
   auto& slot = slots_[index];
-  if (!slot) {
-    const Geometry layout = geometry();
-    slot.reset(new SessionSlot(file_, index, layout.block(index), layout.data(index),
-                               layout.output_limit, layout.log_limit, is_private_));
-  }
+  if (!slot) slot.reset(new SessionSlot(pool_, geometry(), index, is_private_));
   return *slot;
+}
+
+std::optional<std::uint32_t> SessionArea::take_free_slot() {
+  if (warm_slots_.empty() && free_slots_.empty()) {
+    const auto index = static_cast<std::uint32_t>(slots_.size());
+    const std::uint64_t state = session_layout::kStatesOffset + index * sizeof(std::uint32_t);
+    if (state % kPage == 0 && !file_.reserve(state, kPage)) return std::nullopt;
+    slots_.emplace_back();
+    free_slots_.push_back(index);
+    store_word(header().used_slots, slots_.size());
+  }
+  auto& free_list = warm_slots_.empty() ? free_slots_ : warm_slots_;
+  const std::uint32_t index = free_list.back();
+  if (warm_slots_.empty() && !file_.reserve(geometry().block(index), session_layout::kBlockSize)) {
+    return std::nullopt;
+  }
+  free_list.pop_back();
+  return index;
 }
 
 Result<SessionSlot*, int> SessionArea::open_slot(const NewSlot& params) {
   const bool is_ring = params.kind == SessionKind::kRing;
   const bool is_guest = is_ring && !params.host_ring && params.peer.domid != 0;
-  auto& free_list = warm_slots_.empty() ? free_slots_ : warm_slots_;
-  if (free_list.empty() || !has_free_slot(is_guest)) return tl::make_unexpected(ENOSPC);
-  const std::uint32_t index = free_list.back();
-  if (warm_slots_.empty() && !file_.reserve(geometry().block(index), kPage)) {
-    return tl::make_unexpected(ENOMEM);
-  }
+  if (!has_free_slot(is_guest)) return tl::make_unexpected(ENOSPC);
+  const auto taken = take_free_slot();
+  if (!taken) return tl::make_unexpected(ENOMEM);
+  const std::uint32_t index = *taken;
   SessionSlot& opened = slot(index);
-  free_list.pop_back();
   set_access(file_, geometry(), index, true);
   opened.initialize();
   Control& control = *opened.control_;
@@ -211,6 +227,11 @@ void SessionArea::close_slot(SessionSlot& slot) noexcept {
   slot.release(keep_warm);
   set_access(file_, geometry(), index, false);
   (keep_warm ? warm_slots_ : free_slots_).push_back(index);
+  // Two blocks share a page.
+  const std::uint32_t other = index ^ 1U;
+  if (keep_warm || (other < slots_.size() && states()[other] != kFree)) return;
+  if (std::ranges::count(warm_slots_, other) == 0)
+    file_.release_pages(geometry().block(index & ~1U), kPage);
 }
 
 std::vector<SessionSlot*> SessionArea::open_slots() const {
@@ -251,16 +272,16 @@ void SessionArea::adopt_crash() {
 
 Result<std::unique_ptr<SessionArea>> SessionArea::adopt(Descriptor fd) {
   auto file = VXS_TRY(AreaFile::adopt(std::move(fd)));
-  const auto valid = file.size() < sizeof(Header)
-                         ? tl::make_unexpected("not a session area")
-                         : check_header(*reinterpret_cast<const Header*>(file.at(0)), file.size());
+  Header header{};
+  if (::pread(file.fd(), &header, sizeof header, 0) != sizeof header) header = {};
+  const auto valid = check_header(header, file.size());
   if (!valid) return damaged(fmt::format("invalid session area: {}", valid.error()));
+  VXS_TRY(file.map_front(geometry_of(header).block(header.slots)));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
-  area->file_.exclude_from_core_dumps(area->geometry().data(0));
-  area->slots_.resize(area->header().slots);
+  area->slots_.resize(std::min<std::uint64_t>(header.used_slots, header.slots));
   area->adopt_slots();
   area->adopt_crash();
-  area->release_free_slots();
+  area->release_unused_pages();
   session_layout::store_word(area->header().restarts, area->restarts() + 1);
   return area;
 }
@@ -268,15 +289,18 @@ Result<std::unique_ptr<SessionArea>> SessionArea::adopt(Descriptor fd) {
 void SessionArea::adopt_slots() {
   const Geometry layout = geometry();
   std::unordered_set<ConnectionId> seen;
-  for (std::uint32_t index = 0; index < header().slots; ++index) {
+  for (std::uint32_t index = 0; index < slots_.size(); ++index) {
     const std::uint32_t state = states()[index];
     if (state == kFree) continue;
     const auto& control = *reinterpret_cast<const Control*>(file_.at(layout.block(index)));
     auto valid = check_slot(control, state, layout);
     if (valid && !seen.insert(control.connection).second)
       valid = tl::make_unexpected("duplicate connection ID");
+    if (valid && !slot(index).restore()) {
+      slots_[index].reset();
+      valid = tl::make_unexpected("cannot map its buffers");
+    }
     if (valid) {
-      slot(index).restore();
       ++open_count_;
       if (slot(index).kind() == SessionKind::kRing) ++ring_count_;
     } else {
@@ -288,21 +312,26 @@ void SessionArea::adopt_slots() {
   }
 }
 
-// Releases the pages of all free slots and builds the free list. Free slots still have pages if the
-// previous process cached them for reuse or crashed while closing them.
-void SessionArea::release_free_slots() noexcept {
+// Releases all pages that the open slots do not need, and builds the free list. Such pages exist if
+// the previous process cached them for reuse or crashed while freeing them.
+void SessionArea::release_unused_pages() {
   const Geometry layout = geometry();
-  const std::uint32_t count = header().slots;
-  std::uint32_t begin = 0;
-  for (std::uint32_t index = 0; index <= count; ++index) {
-    if (index < count && states()[index] == kFree) continue;
-    if (begin < index) {
-      file_.release_pages(layout.block(begin), layout.block(index) - layout.block(begin));
-      file_.release_pages(layout.data(begin), layout.data(index) - layout.data(begin));
+  std::uint64_t unused_from = layout.block(0);
+  // Releases everything between the previous range and this one.
+  const auto keep = [&](std::uint64_t offset, std::uint64_t size) {
+    file_.release_pages(unused_from, offset - unused_from);
+    unused_from = offset + size;
+  };
+  const std::vector<SessionSlot*> open = open_slots();
+  for (const SessionSlot* slot : open)
+    keep(layout.block(slot->index()), session_layout::kBlockSize);
+  for (SessionSlot* slot : open) {
+    for (const SessionRegion* region : slot->regions()) {
+      if (region->size() != 0) keep(region->offset(), region->size());
     }
-    begin = index + 1;
   }
-  for (std::uint32_t index = count; index-- > 0;) {
+  keep(layout.size(), 0);
+  for (auto index = static_cast<std::uint32_t>(slots_.size()); index-- > 0;) {
     if (states()[index] == kFree) free_slots_.push_back(index);
   }
 }

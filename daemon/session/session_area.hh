@@ -26,10 +26,10 @@ namespace vxs::daemon {
 /// next process calls adopt() after the previous one has exited or stopped using it.
 class SessionArea {
  public:
-  /// Dimensions of a new area. Only pages in use consume memory, but address space is reserved for
-  /// the whole area: 3 * (output_limit + log_limit) + 16 KiB per slot, or 960 GiB by default.
+  /// Dimensions of a new area. Only pages in use consume memory. Each slot takes 2 KiB of address
+  /// space, and about 3 * (output_limit + log_limit) bytes of the sparse file.
   struct Options {
-    std::uint32_t slots = 8192;                     ///< at most 2^20 - 1
+    std::uint32_t slots = 65536;                    ///< at most 2^20 - 1
     std::uint64_t output_limit = 32 * 1024 * 1024;  ///< maximum output per connection, in bytes
     std::uint64_t log_limit = 8 * 1024 * 1024;      ///< maximum transaction log size, in bytes
     /// True if no other process will adopt the area. Socket I/O then uses cheaper system calls and
@@ -132,17 +132,21 @@ class SessionArea {
   }
   [[nodiscard]] session_layout::Geometry geometry() const noexcept;
   [[nodiscard]] SessionSlot& slot(std::uint32_t index);
+  /// Returns a free slot whose block and state word are allocated, or nullopt if out of memory.
+  [[nodiscard]] std::optional<std::uint32_t> take_free_slot();
   void adopt_slots();
-  void release_free_slots() noexcept;
+  void release_unused_pages();
   /// Sets `crash_` if the previous process crashed while executing a request.
   void adopt_crash();
 
   AreaFile file_;
   session_layout::Header* header_;
   bool is_private_ = false;
-  std::vector<std::unique_ptr<SessionSlot>> slots_;  ///< by index; nullptr if never used
-  std::vector<std::uint32_t> free_slots_;            ///< free slots that have no pages
-  std::vector<std::uint32_t> warm_slots_;            ///< free slots that retain a few pages
+  SessionRegion::Pool pool_{file_};
+  /// By index, up to Header::used_slots; nullptr if this process has not used the slot.
+  std::vector<std::unique_ptr<SessionSlot>> slots_;
+  std::vector<std::uint32_t> free_slots_;  ///< free slots whose pages were released
+  std::vector<std::uint32_t> warm_slots_;  ///< free slots that retain a few pages
   std::uint32_t open_count_ = 0;
   std::uint32_t ring_count_ = 0;
   std::vector<std::string> corruption_messages_;

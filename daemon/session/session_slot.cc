@@ -16,11 +16,13 @@ namespace vxs::daemon {
 namespace {
 
 using session_layout::Control;
-using session_layout::kBlockSize;
 using session_layout::kControlSize;
+using session_layout::kInlineInputSize;
+using session_layout::kInlineLogSize;
+using session_layout::kInlineOffset;
+using session_layout::kInlineOutputSize;
 using session_layout::kInputSize;
 using session_layout::kPage;
-using session_layout::kRegionFactor;
 using session_layout::PositionSet;
 using session_layout::store_word;
 
@@ -30,8 +32,8 @@ constexpr std::size_t kReceiveSize = 8192;
 /// can reach zero.
 constexpr int kInitialPeekOffset = 0x7FFFFFFF;
 constexpr std::uint64_t kPeekOffsetResetThreshold = 0x40000000;
-/// Bytes of each stream that a closed slot retains for the next connection.
-constexpr std::uint64_t kWarmBytes = kPage;
+/// Bytes of each region that a closed slot retains for the next connection.
+constexpr std::uint64_t kWarmBytes = kReceiveSize;
 
 /// Like recv(). Sets `sender` if the data carries the pid of its sender.
 ssize_t receive_with_sender(int fd, iovec buffer, std::int32_t& sender) {
@@ -60,38 +62,40 @@ ssize_t receive_with_sender(int fd, iovec buffer, std::int32_t& sender) {
 
 }  // namespace
 
-SessionSlot::SessionSlot(const AreaFile& file, std::uint32_t index, std::uint64_t block,
-                         std::uint64_t data, std::uint64_t output_limit, std::uint64_t log_limit,
-                         bool is_private) noexcept
-    : file_(&file),
-      index_(index),
-      block_offset_(block),
-      block_(file.at(block)),
+SessionSlot::SessionSlot(SessionRegion::Pool& pool, const session_layout::Geometry& geometry,
+                         std::uint32_t index, bool is_private) noexcept
+    : block_(pool.file.at(geometry.block(index))),
       control_(reinterpret_cast<Control*>(block_)),
-      output_(file, data, output_limit, *control_,
+      output_({block_ + kControlSize + kInlineInputSize, kInlineOutputSize}, pool,
+              geometry.output(index), geometry.output_limit, *control_,
               {&PositionSet::out_begin, &PositionSet::out_end, &PositionSet::out_origin,
                &Control::out_sent}),
-      log_(file, data + output_limit * kRegionFactor, log_limit, *control_,
+      log_({block_ + kControlSize + kInlineInputSize + kInlineOutputSize, kInlineLogSize}, pool,
+           geometry.log(index), geometry.log_limit, *control_,
            {&PositionSet::log_begin, &PositionSet::log_end, &PositionSet::log_origin, nullptr}),
+      input_region_(pool, geometry.input(index), session_layout::round_up(kInputSize, kPage)),
+      index_(index),
       is_private_(is_private) {}
 
 void SessionSlot::initialize() noexcept {
   *control_ = Control{};
-  for (SessionStream* stream : {&output_, &log_}) {
-    stream->begin_ = stream->end_ = stream->origin_ = 0;
-  }
+  control_->in_origin -= kInlineOffset;
   init_send_header();
   attached_ = is_private_;
 }
 
-void SessionSlot::restore() noexcept {
+bool SessionSlot::restore() noexcept {
   Control& control = *control_;
-  if (kind() == SessionKind::kSocket && control.send_start == control.out_sent) {
+  const bool is_socket = kind() == SessionKind::kSocket;
+  if (is_socket && control.send_start == control.out_sent) {
     store_word(control.out_sent, control.out_sent + control.send.msg_len);
   }
-  output_.restore();
-  log_.restore();
   init_send_header();
+  // The result of one receive() may follow the recorded input; see attach().
+  const std::uint64_t input_size =
+      control.in_end - control.in_origin + (is_socket ? kReceiveSize : 0);
+  return output_.restore() && log_.restore() &&
+         (is_input_inline() || input_region_.reserve(std::min(input_size, kInputSize)));
 }
 
 // After adoption, the header still contains the pointers of the previous process. Clearing msg_len
@@ -103,10 +107,8 @@ void SessionSlot::init_send_header() noexcept {
 }
 
 void SessionSlot::release(bool keep_warm) noexcept {
-  for (SessionStream* stream : {&output_, &log_}) stream->shrink(keep_warm ? kWarmBytes : 0);
-  if (keep_warm) return;
-  file_->release_pages(block_offset_, kBlockSize);
-  block_reserved_ = false;
+  for (SessionStream* stream : {&output_, &log_}) stream->reset(0);
+  for (SessionRegion* region : regions()) region->retire(keep_warm ? kWarmBytes : 0);
 }
 
 // --- identity ------------------------------------------------------------------
@@ -153,33 +155,48 @@ void SessionSlot::publish(const Progress& progress) noexcept {
                                       .handled = progress.handled,
                                       .out_begin = std::max(progress.out_begin, output_.begin()),
                                       .out_end = progress.out_end,
-                                      .out_origin = output_.origin_,
+                                      .out_origin = output_.encoded_origin(),
                                       .log_begin = std::max(progress.log_begin, log_.begin()),
                                       .log_end = progress.log_end,
-                                      .log_origin = log_.origin_});
+                                      .log_origin = log_.encoded_origin()});
   output_.on_published();
   log_.on_published();
-  if (log_.high_water_mark_ > 0) log_.reclaim_if_drained();
+  if (log_.uses_region()) log_.reclaim_if_drained();
+  // A socket keeps its input region, because every receive() needs it.
+  if (kind() == SessionKind::kRing && progress.in_begin == in_end()) reset_input();
 }
 
 // --- input ---------------------------------------------------------------------
 
-// Moves unhandled input to the front of the buffer if useful, and returns the free space. Source
-// and destination never overlap, so a single store to in_origin commits the move: the old copy is
-// intact before the store, and the new copy is complete after it.
-std::size_t SessionSlot::compact_input() noexcept {
+void SessionSlot::reset_input() noexcept {
+  const bool used_region = !is_input_inline();
+  store_word(control_->in_origin, control_->in_end - kInlineOffset);
+  if (used_region) input_region_.retire();
+}
+
+// Unhandled input moves to the front of the region if it outgrows the inline buffer, or to recover
+// space. Source and destination never overlap, so a single store to in_origin commits the move: the
+// old copy is intact before the store, and the new copy is complete after it.
+Result<std::span<char>, int> SessionSlot::make_input_space(std::size_t max_size) noexcept {
   Control& control = *control_;
   const std::uint64_t begin = session_layout::published(control).in_begin;
   const std::uint64_t pending = control.in_end - begin;
   const std::uint64_t offset = begin - control.in_origin;
-  if (offset > 0 && pending == 0) {
-    store_word(control.in_origin, begin);
-  } else if (offset >= pending && control.in_end - control.in_origin + kReceiveSize > kInputSize) {
-    char* input = block_ + kControlSize;
-    std::copy_n(input + offset, pending, input);
+  const bool is_inline = is_input_inline();
+  if (is_inline && max_size <= kInlineInputSize - (offset - kInlineOffset + pending)) {
+    return std::span(input_at(control.in_end), max_size);
+  }
+  const bool move = is_inline || pending == 0 ||
+                    (offset >= pending && offset + pending + kReceiveSize > kInputSize);
+  const std::uint64_t used = move ? pending : offset + pending;
+  const std::size_t size = std::min<std::uint64_t>(kInputSize - used, max_size);
+  if (size == 0) return tl::make_unexpected(ENOBUFS);
+  if (!input_region_.reserve(used + size)) return tl::make_unexpected(ENOMEM);
+  if (move) {
+    std::copy_n(input_at(begin), pending, input_region_.data());
     store_word(control.in_origin, begin);
   }
-  return kInputSize - (control.in_end - control.in_origin);
+  return std::span(input_region_.data() + used, size);
 }
 
 // The kernel subtracts every received byte from a socket's peek offset (SO_PEEK_OFF in socket(7)).
@@ -195,7 +212,10 @@ Result<void, int> SessionSlot::attach(int fd) {
     return tl::make_unexpected(errno);
   }
   const std::uint64_t position = control.peek_base - static_cast<std::uint64_t>(peek_offset);
-  const std::uint64_t capacity = kInputSize - (control.in_end - control.in_origin);
+  // receive() writes only to the region.
+  const std::uint64_t capacity = is_input_inline() ? 0
+                                                   : std::min(input_region_.size(), kInputSize) -
+                                                         (control.in_end - control.in_origin);
   if (peek_offset >= 0 && position - control.in_end <= capacity) {
     store_word(control.in_end, position);
     VXS_CRASH_POINT("start-input-counted");
@@ -228,11 +248,10 @@ Result<std::size_t, int> SessionSlot::receive(int fd, std::int32_t* sender) {
   if (!attached_) {
     VXS_TRY(attach(fd));
   }
-  const std::size_t capacity = std::min(compact_input(), kReceiveSize);
-  if (capacity == 0) return tl::make_unexpected(ENOBUFS);
-  char* dest = block_ + kControlSize + (control.in_end - control.in_origin);
-  const ssize_t count = sender != nullptr ? receive_with_sender(fd, {dest, capacity}, *sender)
-                                          : ::recv(fd, dest, capacity, MSG_DONTWAIT);
+  const std::span<char> space = VXS_TRY(make_input_space(kReceiveSize));
+  const ssize_t count = sender != nullptr
+                            ? receive_with_sender(fd, {space.data(), space.size()}, *sender)
+                            : ::recv(fd, space.data(), space.size(), MSG_DONTWAIT);
   if (count < 0) return tl::make_unexpected(errno == EFAULT ? ENOMEM : errno);
   VXS_CRASH_POINT("received");
   store_word(control.in_end, control.in_end + static_cast<std::size_t>(count));
@@ -242,14 +261,7 @@ Result<std::size_t, int> SessionSlot::receive(int fd, std::int32_t* sender) {
 }
 
 std::span<char> SessionSlot::input_buffer(std::size_t max_size) {
-  const std::size_t capacity = std::min(compact_input(), max_size);
-  const std::uint64_t offset = kControlSize + (control_->in_end - control_->in_origin);
-  // The control page is always allocated, and is sufficient for a ring with short requests.
-  if (offset + capacity > kPage && !block_reserved_) {
-    if (!file_->reserve(block_offset_, kBlockSize)) return {};
-    block_reserved_ = true;
-  }
-  return {block_ + offset, capacity};
+  return make_input_space(max_size).value_or(std::span<char>());
 }
 
 // --- output --------------------------------------------------------------------

@@ -9,13 +9,14 @@
 // 3. Published bytes are never overwritten.
 #pragma once
 
+#include <array>
 #include <cassert>
 #include <cstdint>
 #include <span>
 #include <string_view>
 
-#include "daemon/session/area_file.hh"
 #include "daemon/session/layout.hh"
+#include "daemon/session/session_region.hh"
 #include "daemon/session/session_stream.hh"
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
@@ -74,7 +75,7 @@ class SessionSlot {
   [[nodiscard]] Progress progress() const noexcept;
   /// Atomically replaces the published values. An out_begin below output().begin() is raised to
   /// that position. The log releases its memory when it is empty (log_begin == log_end ==
-  /// log().end()).
+  /// log().end()), and so does the input of a ring. Invalidates views of the handled input.
   ///
   /// REQUIRES: no value decreases, except after output().rewrite() or log().rewrite().
   /// REQUIRES: in_begin <= in_end(), out_begin <= sent() and out_end <= output().end().
@@ -107,8 +108,7 @@ class SessionSlot {
   /// REQUIRES: progress().in_begin <= from <= in_end().
   [[nodiscard]] std::string_view input(std::uint64_t from) const noexcept {
     assert(progress().in_begin <= from && from <= in_end());
-    return {block_ + session_layout::kControlSize + (from - control_->in_origin),
-            control_->in_end - from};
+    return {input_at(from), control_->in_end - from};
   }
   /// For rings: returns a buffer for up to `max_size` bytes of input. Copy n bytes into it, then
   /// call add_input(n) to commit them with a single store. Invalidates views of the input. The
@@ -196,29 +196,43 @@ class SessionSlot {
  private:
   friend class SessionArea;
 
-  SessionSlot(const AreaFile& file, std::uint32_t index, std::uint64_t block, std::uint64_t data,
-              std::uint64_t output_limit, std::uint64_t log_limit, bool is_private) noexcept;
-  /// Prepares a free slot for a new connection. The area must have allocated the control page.
+  SessionSlot(SessionRegion::Pool& pool, const session_layout::Geometry& geometry,
+              std::uint32_t index, bool is_private) noexcept;
+  /// Prepares a free slot for a new connection. The area must have allocated the block.
   void initialize() noexcept;
   /// Called by SessionArea::adopt(). Accounts for bytes that were sent but not yet recorded, and
-  /// restores the streams.
-  void restore() noexcept;
-  /// Releases the memory of a free slot. If `keep_warm` is set, a few pages are retained for the
+  /// restores the streams. Returns false if out of memory.
+  [[nodiscard]] bool restore() noexcept;
+  /// Releases the regions of a free slot. If `keep_warm` is set, a few pages are retained for the
   /// next connection.
   void release(bool keep_warm) noexcept;
+  /// Returns the slot's regions in file order.
+  [[nodiscard]] std::array<SessionRegion*, 3> regions() noexcept {
+    return {&output_.region_, &log_.region_, &input_region_};
+  }
   void init_send_header() noexcept;
-  [[nodiscard]] std::size_t compact_input() noexcept;
   [[nodiscard]] Result<void, int> reset_peek_offset(int fd);
 
-  const AreaFile* file_;
-  std::uint32_t index_;
-  std::uint64_t block_offset_;
+  [[nodiscard]] bool is_input_inline() const noexcept {
+    return control_->in_end - control_->in_origin >= session_layout::kInlineOffset;
+  }
+  [[nodiscard]] char* input_at(std::uint64_t position) const noexcept {
+    const std::uint64_t offset = position - control_->in_origin;
+    if (!is_input_inline()) return input_region_.data() + offset;
+    return block_ + session_layout::kControlSize + (offset - session_layout::kInlineOffset);
+  }
+  /// Moves the input to the front of the inline buffer. REQUIRES: all input has been handled.
+  void reset_input() noexcept;
+  /// Returns free space for up to `max_size` bytes after in_end(). Errors: ENOBUFS, ENOMEM.
+  [[nodiscard]] Result<std::span<char>, int> make_input_space(std::size_t max_size) noexcept;
+
   char* block_;
   session_layout::Control* control_;
   SessionStream output_;
   SessionStream log_;
-  bool block_reserved_ = false;  ///< the whole block is allocated, not just its control page
-  bool is_private_;              ///< SessionArea::Options::is_private
+  SessionRegion input_region_;
+  std::uint32_t index_;
+  bool is_private_;  ///< SessionArea::Options::is_private
   bool attached_ = false;
 };
 

@@ -7,33 +7,14 @@
 namespace vxs::daemon {
 namespace {
 
-using session_layout::Control;
+using session_layout::kInlineOffset;
 using session_layout::kPage;
 using session_layout::PositionSet;
 
 /// Moving the content to the front is not worthwhile if it recovers fewer bytes than this.
 constexpr std::uint64_t kMinMoveDistance = 16 * 1024;
-/// Maximum number of bytes that a large stream preallocates in one step.
-constexpr std::uint64_t kMaxGrowthStep = 1024 * 1024;
-
-constexpr std::uint64_t round_up_to_page(std::uint64_t size) noexcept {
-  return session_layout::round_up(size, kPage);
-}
 
 }  // namespace
-
-std::uint64_t SessionStream::published_end() const noexcept {
-  return session_layout::published(*control_).*fields_.end;
-}
-
-void SessionStream::on_published() noexcept {
-  begin_ = session_layout::published(*control_).*fields_.begin;
-}
-
-std::string_view SessionStream::view(std::uint64_t from, std::uint64_t to) const noexcept {
-  assert(begin() <= from && from <= to && to <= end());
-  return {memory_ + (from - origin_), to - from};
-}
 
 bool SessionStream::is_drained() const noexcept {
   const PositionSet& set = session_layout::published(*control_);
@@ -41,27 +22,30 @@ bool SessionStream::is_drained() const noexcept {
   return end_ == set.*fields_.end && end_ == used;
 }
 
-void SessionStream::restore() noexcept {
+void SessionStream::reset(std::uint64_t position) noexcept {
+  if (uses_region()) region_.retire();
+  memory_ = inline_;
+  begin_ = end_ = origin_ = position;
+}
+
+bool SessionStream::restore() noexcept {
   const PositionSet& set = session_layout::published(*control_);
+  reset(set.*fields_.end);
+  // If everything was sent, the memory may have been overwritten since.
+  if (is_drained()) return true;
   begin_ = set.*fields_.begin;
-  end_ = set.*fields_.end;
   origin_ = set.*fields_.origin;
-  // Everything was sent, and the memory may have been overwritten since.
-  if (is_drained()) begin_ = origin_ = end_;
-  // The region is backed by pages up to the end of the content. The rest is unknown.
-  reserved_ = round_up_to_page(end_ - origin_);
-  high_water_mark_ = region_size();
+  if (begin_ - origin_ < kInlineOffset) return use_region(end_ - origin_);
+  origin_ += kInlineOffset;
+  return true;
 }
 
 bool SessionStream::append(std::string_view bytes, std::string_view suffix) {
-  if (is_drained()) {
-    begin_ = end_;
-    origin_ = end_;
-  }
+  reclaim_if_drained();
   const std::size_t count = bytes.size() + suffix.size();
   if (size() + count > limit_) return false;
-  if (end_ - origin_ + count > reserved_ && !ensure_capacity(count)) return false;
-  char* const dest = memory_ + (end_ - origin_);
+  if (end_ - origin_ + count > memory_.size() && !ensure_capacity(count)) return false;
+  char* const dest = memory_.data() + (end_ - origin_);
   std::copy(suffix.begin(), suffix.end(), std::copy(bytes.begin(), bytes.end(), dest));
   end_ += count;
   return true;
@@ -76,19 +60,31 @@ bool SessionStream::rewrite(std::uint64_t from, std::string_view content,
   const std::uint64_t prefix_size = from - begin_;
   const std::uint64_t size = prefix_size + content.size();
   if (from >= this->published_end() && from + content.size() <= end_) {
-    if (!content.empty()) std::memmove(memory_ + (from - origin_), content.data(), content.size());
+    char* const dest = memory_.data() + (from - origin_);
+    if (!content.empty()) std::memmove(dest, content.data(), content.size());
     end_ = from + content.size();
     // If `from` is the published end, the caller may also publish some of the new content.
     if (published_end != this->published_end()) publish_content(published_end);
     return true;
   }
   if (size > limit_) return false;
-  const std::uint64_t old_offset = begin_ - origin_;
-  // Write the new copy before or after the old one. The region is large enough for one of the two.
-  const std::uint64_t offset = size <= old_offset ? 0 : end_ - origin_;
-  if (!reserve(offset + size)) return false;
-  char* dest = memory_ + offset;
-  std::copy_n(memory_ + old_offset, prefix_size, dest);
+  // Write the new copy before or after the old one. A region is large enough for one of the two.
+  std::uint64_t offset = size <= begin_ - origin_ ? 0 : end_ - origin_;
+  const char* prefix = view().data();
+  if (uses_region()) {
+    // The region may move in memory when it grows, and `content` may point into it.
+    const std::uint64_t content_offset = reinterpret_cast<std::uintptr_t>(content.data()) -
+                                         reinterpret_cast<std::uintptr_t>(memory_.data());
+    const bool is_aliased = content_offset < memory_.size();
+    if (!use_region(offset + size)) return false;
+    if (is_aliased) content = {memory_.data() + content_offset, content.size()};
+    prefix = view().data();
+  } else if (offset + size > inline_.size()) {
+    if (!use_region(size)) return false;
+    offset = 0;
+  }
+  char* const dest = memory_.data() + offset;
+  std::copy_n(prefix, prefix_size, dest);
   std::copy(content.begin(), content.end(), dest + prefix_size);
   origin_ = begin_ - offset;
   end_ = begin_ + size;
@@ -98,62 +94,54 @@ bool SessionStream::rewrite(std::uint64_t from, std::string_view content,
 }
 
 void SessionStream::reclaim_if_drained() noexcept {
-  if (!is_drained()) return;
-  begin_ = end_;
-  origin_ = end_;
-  shrink(kIdleBytes);
+  if (is_drained()) reset(end_);
 }
 
 bool SessionStream::ensure_capacity(std::uint64_t count) {
+  const char* const content = view().data();
+  if (!uses_region()) {
+    if (!use_region(size() + count)) return false;
+    move_to_front(content);
+    return true;
+  }
   const std::uint64_t offset = begin_ - origin_;
   // Move the content only if source and destination do not overlap, which means that at least half
   // of the used space is wasted. Each byte is therefore moved once on average. The condition always
   // holds by the time the content starts two thirds of the way into the region.
-  if (offset >= kMinMoveDistance && offset >= size()) move_to_front();
-  return reserve(end_ - origin_ + count);
-}
-
-bool SessionStream::reserve(std::uint64_t size) {
-  if (size <= reserved_) return true;
-  const std::uint64_t needed = round_up_to_page(size);
-  const std::uint64_t preferred = std::clamp(std::min(reserved_ * 2, reserved_ + kMaxGrowthStep),
-                                             needed, std::max(needed, region_size()));
-  for (const std::uint64_t target : {preferred, needed}) {
-    if (file_->reserve(offset_ + reserved_, target - reserved_)) {
-      reserved_ = target;
-      high_water_mark_ = std::max(high_water_mark_, target);
-      return true;
-    }
+  if (offset >= kMinMoveDistance && offset >= size()) {
+    move_to_front(content);
+    release_tail();
   }
-  return false;
+  return use_region(end_ - origin_ + count);
 }
 
-void SessionStream::move_to_front() noexcept {
+bool SessionStream::use_region(std::uint64_t size) noexcept {
+  if (!region_.reserve(size)) return false;
+  memory_ = {region_.data(), region_.size()};
+  return true;
+}
+
+void SessionStream::move_to_front(const char* source) noexcept {
   const std::uint64_t end = published_end();
-  std::copy_n(memory_ + (begin_ - origin_), size(), memory_);
+  std::copy_n(source, size(), memory_.data());
   origin_ = begin_;
   if (end > begin_) publish_content(end);
-  release_tail();
 }
 
 void SessionStream::publish_content(std::uint64_t published_end) noexcept {
   PositionSet next = session_layout::published(*control_);
   next.*fields_.begin = begin_;
   next.*fields_.end = published_end;
-  next.*fields_.origin = origin_;
+  next.*fields_.origin = encoded_origin();
   session_layout::publish(*control_, next);
 }
 
 void SessionStream::release_tail() noexcept {
-  const std::uint64_t used = round_up_to_page(end_ - origin_);
-  if (high_water_mark_ > std::max(kIdleBytes, 2 * used)) shrink(std::max(kIdleBytes, used));
-}
-
-void SessionStream::shrink(std::uint64_t keep) noexcept {
-  if (high_water_mark_ <= keep) return;
-  file_->release_pages(offset_ + keep, high_water_mark_ - keep);
-  high_water_mark_ = keep;
-  reserved_ = std::min(reserved_, keep);
+  constexpr std::uint64_t kMinSize = SessionRegion::kSpareBytes;
+  const std::uint64_t used = session_layout::round_up(end_ - origin_, kPage);
+  if (memory_.size() <= std::max(kMinSize, 2 * used)) return;
+  region_.shrink(std::max(kMinSize, used));
+  memory_ = {region_.data(), region_.size()};
 }
 
 }  // namespace vxs::daemon

@@ -4,14 +4,18 @@
 // memory. Published bytes, [begin(), published_end()), survive a crash; later bytes do not.
 // Published bytes are never overwritten: modified content is first written elsewhere, and a single
 // store then switches to the new copy.
+//
+// The content is in a small inline buffer if possible. It moves to a region when it outgrows that
+// buffer, and the stream returns to the inline buffer once it is empty.
 #pragma once
 
 #include <cassert>
 #include <cstdint>
+#include <span>
 #include <string_view>
 
-#include "daemon/session/area_file.hh"
 #include "daemon/session/layout.hh"
+#include "daemon/session/session_region.hh"
 
 namespace vxs::daemon {
 
@@ -26,25 +30,30 @@ class SessionStream {
     /// Bytes before this position have been sent and are no longer needed. nullptr for the log.
     std::uint64_t session_layout::Control::*sent;
   };
-  /// Uses the region at `offset` in `file`, and holds up to `limit` bytes of content. `file` and
-  /// `control` must outlive the stream.
-  SessionStream(const AreaFile& file, std::uint64_t offset, std::uint64_t limit,
-                session_layout::Control& control, Fields fields) noexcept
-      : file_(&file),
-        memory_(file.at(offset)),
-        offset_(offset),
+  /// Holds up to `limit` bytes of content, in `inline_buffer` or in the region at `offset`. `pool`
+  /// and `control` must outlive the stream.
+  SessionStream(std::span<char> inline_buffer, SessionRegion::Pool& pool, std::uint64_t offset,
+                std::uint64_t limit, session_layout::Control& control, Fields fields) noexcept
+      : inline_(inline_buffer),
+        memory_(inline_buffer),
         limit_(limit),
         control_(&control),
-        fields_(fields) {}
+        fields_(fields),
+        region_(pool, offset, limit * session_layout::kRegionFactor) {}
 
   [[nodiscard]] std::uint64_t begin() const noexcept { return begin_; }
   [[nodiscard]] std::uint64_t end() const noexcept { return end_; }
   [[nodiscard]] std::uint64_t size() const noexcept { return end_ - begin_; }
-  [[nodiscard]] std::uint64_t published_end() const noexcept;
+  [[nodiscard]] std::uint64_t published_end() const noexcept {
+    return session_layout::published(*control_).*fields_.end;
+  }
   /// Returns all content, whether published or not.
   [[nodiscard]] std::string_view view() const noexcept { return view(begin_, end_); }
   /// REQUIRES: begin() <= from <= to <= end().
-  [[nodiscard]] std::string_view view(std::uint64_t from, std::uint64_t to) const noexcept;
+  [[nodiscard]] std::string_view view(std::uint64_t from, std::uint64_t to) const noexcept {
+    assert(begin() <= from && from <= to && to <= end());
+    return {memory_.data() + (from - origin_), to - from};
+  }
 
   /// Appends `bytes` followed by `suffix`, without publishing them. Neither may point into this
   /// stream. Returns false and changes nothing if out of memory or if the limit would be exceeded.
@@ -64,53 +73,47 @@ class SessionStream {
   /// published_end <= the new end.
   [[nodiscard]] bool rewrite(std::uint64_t from, std::string_view content,
                              std::uint64_t published_end);
-  /// If all content has been sent (or, for a log, discarded), empties the stream and frees its
-  /// excess pages. append() also empties a drained stream, so only callers with nothing to append
-  /// need this.
+  /// If all content has been sent (or, for a log, discarded), empties the stream and gives up its
+  /// region. append() also does this, so only callers with nothing to append need to call it.
   void reclaim_if_drained() noexcept;
-  /// Returns whether the stream holds more pages than an idle stream should.
-  [[nodiscard]] bool has_excess_pages() const noexcept { return high_water_mark_ > kIdleBytes; }
-
-  /// Number of bytes of the region that are known to be backed by pages.
-  [[nodiscard]] std::uint64_t reserved() const noexcept { return reserved_; }
+  /// Returns whether the content is in the region rather than in the inline buffer.
+  [[nodiscard]] bool uses_region() const noexcept { return memory_.data() != inline_.data(); }
 
  private:
   friend class SessionSlot;
 
-  /// Bytes of memory that an empty stream retains. Anything above this is excess.
-  static constexpr std::uint64_t kIdleBytes = 64 * 1024;
-
-  [[nodiscard]] std::uint64_t region_size() const noexcept {
-    return limit_ * session_layout::kRegionFactor;
-  }
   [[nodiscard]] bool is_drained() const noexcept;
-  /// Resets the stream to its published content.
-  void restore() noexcept;
+  /// The origin to publish, which also encodes the location of the content.
+  [[nodiscard]] std::uint64_t encoded_origin() const noexcept {
+    return uses_region() ? origin_ : origin_ - session_layout::kInlineOffset;
+  }
+  /// Makes the stream empty and inline, starting at `position`.
+  void reset(std::uint64_t position) noexcept;
+  /// Resets a new stream to its published content. Returns false if out of memory.
+  [[nodiscard]] bool restore() noexcept;
   /// Called after the slot has published new positions.
-  void on_published() noexcept;
+  void on_published() noexcept { begin_ = session_layout::published(*control_).*fields_.begin; }
   [[nodiscard]] bool ensure_capacity(std::uint64_t count);
-  [[nodiscard]] bool reserve(std::uint64_t size);
-  void move_to_front() noexcept;
+  /// Makes the first `size` bytes of the region the stream's memory, without moving any content.
+  [[nodiscard]] bool use_region(std::uint64_t size) noexcept;
+  /// Copies the content from `source` to the front of the stream's memory, which must not overlap.
+  void move_to_front(const char* source) noexcept;
   /// Publishes [begin_, published_end), located relative to origin_, as the content.
   void publish_content(std::uint64_t published_end) noexcept;
   /// Frees the pages after the content if the stream holds far more memory than it uses.
   void release_tail() noexcept;
-  /// Frees all memory after the first `keep` bytes, including any content stored there.
-  void shrink(std::uint64_t keep) noexcept;
 
-  const AreaFile* file_;
-  char* memory_;
-  std::uint64_t offset_;
+  std::span<char> inline_;
+  std::span<char> memory_;  ///< inline_, or the mapped part of region_
   std::uint64_t limit_;
   session_layout::Control* control_;
   Fields fields_;
   std::uint64_t begin_ = 0;
   std::uint64_t end_ = 0;
-  /// Stream position of the region's first byte (modulo 2^64). It differs from the published origin
-  /// only while no published byte is still needed.
+  /// Stream position of the first byte of memory_ (modulo 2^64). encoded_origin() differs from the
+  /// published origin only while no published byte is still needed.
   std::uint64_t origin_ = 0;
-  std::uint64_t reserved_ = 0;         ///< the region is backed by pages up to this offset
-  std::uint64_t high_water_mark_ = 0;  ///< the region has no pages beyond this offset
+  SessionRegion region_;
 };
 
 }  // namespace vxs::daemon

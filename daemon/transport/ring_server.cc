@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstring>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -25,7 +27,7 @@ constexpr std::size_t kRingsPerIteration = 8;
 constexpr std::int64_t kTimeSliceUs = 200;
 /// Maximum number of pending ports read per loop iteration, so that an event storm cannot delay
 /// guests that have requests.
-constexpr int kEventsPerIteration = 64;
+constexpr std::size_t kEventsPerIteration = 64;
 /// Every ring is checked once per kScanTicks ticks (20 s), even without a notification (A27).
 constexpr std::int64_t kScanTickUs = 1'000'000;
 constexpr std::size_t kScanTicks = 20;
@@ -245,14 +247,19 @@ void RingServer::reset_ring(Ring& ring) {
   if (page.connection() == protocol::kRingReconnect) page.set_connection(protocol::kRingConnected);
 }
 
+void RingServer::unbind(Ring& ring) {
+  ring.masked = false;
+  if (!ring.port) return;
+  const Port port = *std::exchange(ring.port, std::nullopt);
+  by_port_.erase(port);
+  std::erase(unmask_list_, port);  // the next binding may get the same number
+  hypervisor_.unbind(port);
+}
+
 void RingServer::reintroduce(DomId domid, Port remote_port) {
   Ring* const ring = find(domid);
   if (ring == nullptr || ring->connection == nullptr) return;
-  if (ring->port) {
-    by_port_.erase(*ring->port);
-    hypervisor_.unbind(*std::exchange(ring->port, std::nullopt));
-  }
-  ring->masked = false;
+  unbind(*ring);
   const auto port = hypervisor_.bind_interdomain(domid, remote_port);
   if (port) {
     ring->port = *port;
@@ -284,10 +291,7 @@ void RingServer::detach(DomId domid) {
   if (ring.queued) backlog_.erase(ring.backlog_key);
   if (ring.in_notify_list) std::erase(notify_list_, &ring);
   cancel_poll(ring);
-  if (ring.port) {
-    by_port_.erase(*ring.port);
-    hypervisor_.unbind(*ring.port);
-  }
+  unbind(ring);
   if (ring.session) close_session(*ring.session);
   ring.close();
   detached_.push_back(std::move(found->second));
@@ -304,34 +308,40 @@ void RingServer::set_throttled(DomId domid, bool throttled) {
 
 // --- events ------------------------------------------------------------------
 
-bool RingServer::read_event() {
-  const auto port = hypervisor_.next_pending();
-  if (!port) return false;
-  if (port == virq_) {
-    VXS_CRASH_POINT("domain-event-pending");
-    hypervisor_.unmask(*port);
-    virq_pending_ = true;
-    return true;
+bool RingServer::read_events() {
+  std::array<Port, kEventsPerIteration> ports;
+  const std::size_t count = hypervisor_.read_pending(ports);
+  for (const Port& port : std::span(ports).first(count)) {
+    if (port == virq_) {
+      VXS_CRASH_POINT("domain-event-pending");
+      hypervisor_.unmask({&port, 1});
+      virq_pending_ = true;
+      continue;
+    }
+    const auto found = by_port_.find(port);
+    if (found == by_port_.end()) continue;  // already unbound, or not attached yet
+    VXS_CRASH_POINT("event-pending");
+    found->second->masked = true;
+    queue(*found->second);
   }
-  const auto found = by_port_.find(*port);
-  if (found == by_port_.end()) return true;  // already unbound, or not attached yet
-  VXS_CRASH_POINT("event-pending");
-  found->second->masked = true;
-  queue(*found->second);
-  return true;
+  return count == ports.size();
+}
+
+void RingServer::unmask_ports() {
+  if (unmask_list_.empty()) return;
+  hypervisor_.unmask(unmask_list_);
+  unmask_list_.clear();
 }
 
 void RingServer::on_events() {
-  for (int i = 0; i < kEventsPerIteration; ++i) {
-    if (!read_event()) break;
-  }
+  read_events();
   if (std::exchange(virq_pending_, false) && domains_changed_) domains_changed_();
 }
 
 bool RingServer::domain_exception_pending() {
   if (!virq_) return true;
   // This loop terminates because a ring's port stays masked once it has been read.
-  while (!virq_pending_ && read_event()) {
+  while (!virq_pending_ && read_events()) {
   }
   if (virq_pending_) virq_timer_.enable_after(0);
   return virq_pending_;
@@ -455,7 +465,7 @@ void RingServer::finish_turn(Ring& ring) {
   if (ring.queued || !ring.masked) return;
   VXS_CRASH_POINT("event-served");
   ring.masked = false;
-  if (ring.port) hypervisor_.unmask(*ring.port);
+  if (ring.port) unmask_list_.push_back(*ring.port);
 }
 
 void RingServer::schedule_poll(Ring& ring) {
@@ -546,7 +556,7 @@ std::optional<RingServer::Outage> RingServer::outage(DomId domid) const {
 std::vector<store::migration::LiveConnection> RingServer::hand_over(std::uint32_t features) {
   std::vector<store::migration::LiveConnection> live;
   for (const auto& [domid, ring] : rings_) {
-    if (ring->port && std::exchange(ring->masked, false)) hypervisor_.unmask(*ring->port);
+    if (ring->port && std::exchange(ring->masked, false)) unmask_list_.push_back(*ring->port);
     if (ring->connection == nullptr) continue;
     ring->page().set_features(ring->page().features() & features);
     const SessionSlot& slot = ring->session->slot();
@@ -557,6 +567,7 @@ std::vector<store::migration::LiveConnection> RingServer::hand_over(std::uint32_
                     .output = std::string(ring->connection->outbox.sendable()),
                     .partial = static_cast<std::uint16_t>(ring->frame_remaining())});
   }
+  unmask_ports();
   if (virq_) hypervisor_.unbind(*std::exchange(virq_, std::nullopt));
   return live;
 }
@@ -578,6 +589,7 @@ void RingServer::flush() {
     write(ring);
     finish_turn(ring);
   }
+  unmask_ports();
   for (Ring* ring : notify_list_) {
     ring->in_notify_list = false;
     if (std::exchange(ring->needs_notify, false)) notify(*ring);

@@ -164,9 +164,13 @@ class RingServer final : public Rings {
   [[nodiscard]] Ring* find(DomId domid) const;
   [[nodiscard]] HypervisorResult<Port> add(DomId domid, std::unique_ptr<RingPage> page,
                                            Port remote_port);
-  /// Reads one pending port and either queues its ring or records VIRQ_DOM_EXC. Returns false if no
-  /// port was pending.
-  bool read_event();
+  /// Reads a batch of pending ports, queues their rings and records VIRQ_DOM_EXC. Returns whether
+  /// more ports may be pending.
+  bool read_events();
+  /// Unbinds the port of a ring, if it has one.
+  void unbind(Ring& ring);
+  /// Unmasks the ports in unmask_list_ with one system call.
+  void unmask_ports();
   void on_events();
   /// Adds a ring to backlog_.
   void queue(Ring& ring);
@@ -174,8 +178,8 @@ class RingServer final : public Rings {
   void run_turn(Ring& ring, std::size_t budget, std::int64_t deadline_us);
   void read(Ring& ring, std::size_t budget, std::int64_t deadline_us);
   void write(Ring& ring);
-  /// Requeues the ring if it has more requests; otherwise unmasks its port to await the next
-  /// signal.
+  /// Requeues the ring if it has more requests; otherwise lists its port for unmasking, to await
+  /// the next signal.
   void finish_turn(Ring& ring);
   /// Adds a ring to poll_queue_, with exponential backoff.
   void schedule_poll(Ring& ring);
@@ -228,6 +232,7 @@ class RingServer final : public Rings {
   EventHandle poll_timer_;                         ///< armed while poll_queue_ is not empty
   std::optional<std::int64_t> poll_timer_due_us_;  ///< when poll_timer_ fires
   std::vector<Ring*> notify_list_;  ///< rings to signal at the end of the loop iteration
+  std::vector<Port> unmask_list_;   ///< ports to unmask at the end of the loop iteration
   /// Rings detached during this loop iteration. They are destroyed at its end, because a function
   /// further up the stack may still be using them (J22, XSA-233, XSA-425).
   std::vector<std::unique_ptr<Ring>> detached_;

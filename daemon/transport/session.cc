@@ -161,7 +161,7 @@ void Session::discard_output() {
 }
 
 void Session::output_sent() noexcept {
-  if (slot_.output().has_excess_pages() && connection_->outbox.empty())
+  if (slot_.output().uses_region() && connection_->outbox.empty())
     slot_.output().reclaim_if_drained();
 }
 

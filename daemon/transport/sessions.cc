@@ -24,19 +24,18 @@ constexpr unsigned kPoisonCrashes = 2;
 /// The threshold after SIGKILL. It is higher because the signal may come from the OOM killer in
 /// response to the request, but may equally be unrelated.
 constexpr unsigned kPoisonKills = 4;
-/// Preferred number of slots. It is lower under TSan, which needs much of the address space.
-#if defined(VXS_TSAN)
-constexpr std::uint32_t kSlots = 256;
-#else
-constexpr std::uint32_t kSlots = 8192;
-#endif
+/// Preferred number of slots: enough for every possible domain, and as many socket clients.
+constexpr std::uint32_t kSlots = SessionArea::Options().slots;
 constexpr std::uint32_t kMinSlots = 32;
 
 Result<std::unique_ptr<SessionArea>> create_largest_area(bool is_private) {
   for (std::uint32_t slots = kSlots;; slots /= 2) {
     auto created = SessionArea::create({.slots = slots, .is_private = is_private});
     if (created && slots < kSlots) {
-      spdlog::warn("insufficient address space: limiting the number of connections to {}", slots);
+      spdlog::warn(
+          "the address space or file size limit is too low: limiting the number of connections "
+          "to {}",
+          slots);
     }
     if (created || slots <= kMinSlots) return created;
   }

@@ -49,7 +49,7 @@ class Sessions {
   /// Returns whether a supervisor preserves the sessions. If so, it also accepts new clients.
   [[nodiscard]] bool are_preserved() const noexcept { return supervisor_ != nullptr; }
 
-  /// Creates an area with a random hash seed and as many slots as the address space allows. The
+  /// Creates an area with a random hash seed and as many slots as the resource limits allow. The
   /// error is a message for the administrator.
   [[nodiscard]] static Result<std::unique_ptr<SessionArea>> create_area(bool is_private = false);
 

@@ -119,14 +119,13 @@ constexpr std::uint32_t kDomainsPerCall = 256;
 constexpr std::size_t kPage = 4096;
 constexpr std::size_t kPages = 1 + (kDomainsPerCall * sizeof(DomainRecord) + kPage - 1) / kPage;
 
-DomainInfo to_domain_info(const DomainRecord& record) {
-  DomainInfo info;
+/// Fills in `info` in place, because find_all() does this for every domain on each VIRQ_DOM_EXC.
+void describe(const DomainRecord& record, DomainInfo& info) {
   info.domid = record.domid;
   info.handle = record.handle;
   info.shutdown = (record.flags & kShutdown) != 0;
   info.shutdown_reason = static_cast<std::uint8_t>(record.flags >> kReasonShift);
   info.dying = (record.flags & kDying) != 0;
-  return info;
 }
 
 /// Returns whether a failed domctl means that the domain does not exist, provided that the same
@@ -197,7 +196,9 @@ struct DomainList::Hypercalls {
     }
     // For a missing domain, the sysctl and the domctl of Xen 4.17 return the next one.
     if (record.domid != domid) return std::nullopt;
-    return to_domain_info(record);
+    DomainInfo found;
+    describe(record, found);
+    return found;
   }
 
   /// Queries a domain with the stable operation. REQUIRES: `domid` is not reserved.
@@ -307,6 +308,7 @@ HypervisorResult<std::optional<DomainInfo>> DomainList::find(DomId domid) const 
 HypervisorResult<std::vector<DomainInfo>> DomainList::find_all(
     std::span<const DomId> domids) const {
   std::vector<DomainInfo> domains;
+  domains.reserve(domids.size());
   const std::optional<std::uint32_t> version = hypercalls_->sysctl_version;
   if (!version) {
     for (const DomId domid : domids) {
@@ -318,11 +320,12 @@ HypervisorResult<std::vector<DomainInfo>> DomainList::find_all(
   for (auto next = domids.begin(); next != domids.end();) {
     const auto records = VXS_TRY(hypercalls_->list(*version, *next, kDomainsPerCall));
     for (const DomainRecord& record : records) {
-      if (std::ranges::binary_search(domids, record.domid))
-        domains.push_back(to_domain_info(record));
+      while (next != domids.end() && *next < record.domid) ++next;
+      if (next == domids.end() || *next != record.domid) continue;
+      describe(record, domains.emplace_back());
+      ++next;
     }
     if (records.size() < kDomainsPerCall) break;
-    next = std::upper_bound(next, domids.end(), records.back().domid);
   }
   return domains;
 }

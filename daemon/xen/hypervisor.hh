@@ -80,10 +80,11 @@ class Hypervisor {
   // --- event channels ----------------------------------------------------------
   /// A descriptor that becomes readable when a bound port is pending.
   [[nodiscard]] virtual int event_fd() const noexcept = 0;
-  /// Returns the next pending port, or nullopt if there is none. The port stays masked until
-  /// unmask().
-  [[nodiscard]] virtual std::optional<Port> next_pending() = 0;
-  virtual void unmask(Port local) = 0;
+  /// Stores pending ports in `ports` without blocking, and returns their number. If that is less
+  /// than ports.size(), no other port was pending. Each port stays masked until unmask().
+  /// REQUIRES: ports.size() <= 1024.
+  [[nodiscard]] virtual std::size_t read_pending(std::span<Port> ports) = 0;
+  virtual void unmask(std::span<const Port> ports) = 0;
   virtual void notify(Port local) = 0;
   /// Binds a channel and returns the local port. A new binding is immediately pending (A27). If a
   /// matching channel was inherited from the previous daemon, it is unmasked and reused instead.

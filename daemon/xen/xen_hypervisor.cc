@@ -100,7 +100,7 @@ Result<std::unique_ptr<XenHypervisor>> XenHypervisor::open(Paths paths, Descript
                               : xenevtchn_open(nullptr, 0));
   if (!events) return os_error("cannot open the Xen event-channel device", errno);
   (void)inherited.release();  // now owned by the handle
-  // Each loop iteration reads ports until none is pending, so the read must not block.
+  // read_pending() must not block.
   const int fd = xenevtchn_fd(events.get());
   const int flags = ::fcntl(fd, F_GETFL);
   if (flags < 0 || ::fcntl(fd, F_SETFL, flags | O_NONBLOCK) < 0) {
@@ -132,14 +132,24 @@ Result<std::unique_ptr<XenHypervisor>> XenHypervisor::open(Paths paths, Descript
 
 int XenHypervisor::event_fd() const noexcept { return xenevtchn_fd(events_.get()); }
 
-std::optional<Port> XenHypervisor::next_pending() {
-  const xenevtchn_port_or_error_t port = xenevtchn_pending(events_.get());
-  if (port < 0) return std::nullopt;
-  return static_cast<Port>(port);
+// libxenevtchn transfers one port per system call. Linux's device (drivers/xen/evtchn.c) accepts
+// arrays of up to one page in both read() and write(), so these two functions use it directly.
+std::size_t XenHypervisor::read_pending(std::span<Port> ports) {
+  const ssize_t bytes = ::read(event_fd(), ports.data(), ports.size_bytes());
+  return bytes < 0 ? 0 : static_cast<std::size_t>(bytes) / sizeof(Port);
 }
 
-// These three calls fail only if the remote end has gone away, which the domain scan detects.
-void XenHypervisor::unmask(Port local) { (void)xenevtchn_unmask(events_.get(), local); }
+// The device ignores ports that are not bound. If the kernel has no memory for the write, the ports
+// stay masked.
+void XenHypervisor::unmask(std::span<const Port> ports) {
+  while (!ports.empty()) {
+    const ssize_t bytes = ::write(event_fd(), ports.data(), ports.size_bytes());
+    if (bytes <= 0) return;
+    ports = ports.subspan(static_cast<std::size_t>(bytes) / sizeof(Port));
+  }
+}
+
+// These two calls fail only if the remote end has gone away, which the domain scan detects.
 void XenHypervisor::notify(Port local) { (void)xenevtchn_notify(events_.get(), local); }
 void XenHypervisor::unbind(Port local) { (void)xenevtchn_unbind(events_.get(), local); }
 
@@ -178,7 +188,7 @@ std::optional<Port> XenHypervisor::claim(DomId domid, const Match& match) {
     if (!match(entry->second) || !owns_port(local)) continue;
     unclaimed_.erase(entry);
     // The port is still masked if the previous daemon was killed between reading and unmasking it.
-    unmask(local);
+    unmask({&local, 1});
     return local;
   }
   return std::nullopt;

@@ -429,13 +429,12 @@ TEST_F(FullRestart, F8_UnverifiedHandleChangeIsLoggedAsNewDomain) {
 
 // --- Connection slots ---
 
-// The test limits the address space, and the sanitizers need more than that limit allows.
-#if !defined(VXS_ASAN) && !defined(VXS_TSAN)
+// The file size limit reduces the session area to 256 slots.
 TEST(SlotLimit, ServesDom0WhenGuestSlotsAreExhausted) {
   constexpr std::uint32_t kGuests = 223;  // 256 slots, minus 32 reserved and 1 for dom0's ring.
   support::FakeMachine machine;
   support::VxenstoredProcess daemon({.parent_dir = "/dev/shm",
-                                     .wrapper = {"/usr/bin/prlimit", "--as=48000000000"},
+                                     .wrapper = {"/usr/bin/prlimit", "--fsize=48000000000"},
                                      .machine = machine.dir()});
   const auto introduce = [&](WireClient& dom0, std::uint32_t domid) {
     const FakeGuest guest(machine.machine(), domid);
@@ -463,7 +462,6 @@ TEST(SlotLimit, ServesDom0WhenGuestSlotsAreExhausted) {
     daemon.restart();
   }
 }
-#endif
 
 }  // namespace
 }  // namespace vxs::test

@@ -1,8 +1,13 @@
 // Implements libxenevtchn on top of the fake machine.
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
+#include <atomic>
 #include <cerrno>
+#include <cstring>
 #include <memory>
 
 #include "tests/fakexen/current_machine.hh"
@@ -24,6 +29,16 @@ using vxs::fakexen::current_domid;
 using vxs::fakexen::current_machine;
 using vxs::fakexen::to_c_result;
 
+// The descriptors of this process's handles, each plus 1. An entry of 0 is free.
+std::array<std::atomic<int>, vxs::fakexen::kHandles> device_fds;
+
+void replace_device_entry(int from, int to) {
+  for (std::atomic<int>& entry : device_fds) {
+    int expected = from;
+    if (entry.compare_exchange_strong(expected, to)) return;
+  }
+}
+
 // Creates a handle that takes ownership of `fd`. The caller releases it with xenevtchn_close().
 xenevtchn_handle* make_handle(int fd) {
   const auto number = current_machine()->find_handle(fd);
@@ -31,6 +46,7 @@ xenevtchn_handle* make_handle(int fd) {
     errno = number.error();
     return nullptr;
   }
+  replace_device_entry(0, fd + 1);
   return std::make_unique<xenevtchn_handle>(xenevtchn_handle{*current_machine(), fd, *number})
       .release();
 }
@@ -64,6 +80,7 @@ xenevtchn_handle* xenevtchn_fdopen(xentoollog_logger*, int fd, unsigned flags) {
 int xenevtchn_close(xenevtchn_handle* handle) {
   if (handle == nullptr) return 0;
   const std::unique_ptr<xenevtchn_handle> owned(handle);
+  replace_device_entry(owned->fd + 1, 0);
   close(owned->fd);
   owned->machine.reap();
   return 0;
@@ -91,6 +108,27 @@ int xenevtchn_notify(xenevtchn_handle* handle, evtchn_port_t port) {
 int xenevtchn_unmask(xenevtchn_handle* handle, evtchn_port_t port) {
   handle->machine.unmask(handle->number, port);
   return 0;
+}
+
+// Like Linux's device, the descriptor of a handle unmasks the ports that are written to it, up to
+// one page of them per call.
+ssize_t write(int fd, const void* bytes, size_t size) {
+  using Write = ssize_t(int, const void*, size_t);
+  static std::atomic<Write*> real_write = nullptr;
+  if (fd >= 0 && std::count(device_fds.begin(), device_fds.end(), fd + 1) != 0) {
+    if (const auto handle = current_machine()->find_handle(fd)) {
+      size =
+          std::min(size, vxs::fakexen::kPageSize) / sizeof(evtchn_port_t) * sizeof(evtchn_port_t);
+      for (size_t offset = 0; offset < size; offset += sizeof(evtchn_port_t)) {
+        evtchn_port_t port = 0;
+        std::memcpy(&port, static_cast<const char*>(bytes) + offset, sizeof(port));
+        current_machine()->unmask(*handle, port);
+      }
+      return static_cast<ssize_t>(size);
+    }
+  }
+  if (real_write == nullptr) real_write = reinterpret_cast<Write*>(dlsym(RTLD_NEXT, "write"));
+  return real_write.load()(fd, bytes, size);
 }
 
 // Like the real function, this blocks unless the caller has made the descriptor non-blocking.

@@ -284,7 +284,7 @@ class Outbox {
   std::uint64_t response_end_ = 0;
   bool overflowed_ = false;
   std::unique_ptr<DeferredReply> deferred_reply_;
-  std::deque<Mark> marks_;
+  std::list<Mark> marks_;  ///< not a deque, which allocates 576 bytes even when empty
   std::deque<Message> messages_;
   std::list<Hold> holds_;
   std::shared_ptr<Account> account_;

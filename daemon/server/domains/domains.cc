@@ -2,13 +2,17 @@
 
 #include <algorithm>
 #include <cassert>
+#include <concepts>
+#include <variant>
 
 namespace vxs::daemon {
 
 void Domains::restore(store::SystemState state) {
   state_ = std::move(state);
   targets_.clear();
+  summaries_.clear();
   for (const auto& [domid, domain] : state_.domains) {
+    summarise(domid);
     if (domain.target != kDomIdInvalid) targets_.emplace(domain.target, domid);
   }
 }
@@ -24,6 +28,28 @@ void Domains::apply(const store::StateChange& change) {
   assert(applied);
   const Domain* domain = stub ? find(*stub) : nullptr;
   if (domain != nullptr && domain->target != kDomIdInvalid) targets_.emplace(domain->target, *stub);
+  std::visit(
+      [this](const auto& typed) {
+        if constexpr (requires { requires std::same_as<decltype(typed.domid), DomId>; })
+          summarise(typed.domid);
+      },
+      change);
+}
+
+void Domains::summarise(DomId domid) {
+  auto entry = std::ranges::lower_bound(summaries_, domid, {}, &Summary::domid);
+  const bool is_listed = entry != summaries_.end() && entry->domid == domid;
+  const Domain* const domain = find(domid);
+  if (domain == nullptr) {
+    if (is_listed) summaries_.erase(entry);
+    return;
+  }
+  if (!is_listed) entry = summaries_.emplace(entry);
+  *entry = {.domid = domid,
+            .introduced = domain->introduced,
+            .shutdown_seen = domain->shutdown_seen,
+            .has_unique_id = domain->unique_id != 0,
+            .handle = domain->handle};
 }
 
 const Domain* Domains::find(DomId domid) const noexcept {
@@ -32,9 +58,8 @@ const Domain* Domains::find(DomId domid) const noexcept {
 }
 
 std::vector<DomId> Domains::ids() const {
-  std::vector<DomId> ids;
-  ids.reserve(state_.domains.size());
-  for (const auto& [domid, domain] : state_.domains) ids.push_back(domid);
+  std::vector<DomId> ids(summaries_.size());
+  std::ranges::transform(summaries_, ids.begin(), &Summary::domid);
   return ids;
 }
 

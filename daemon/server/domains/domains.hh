@@ -5,6 +5,7 @@
 
 #include <optional>
 #include <set>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -59,6 +60,17 @@ class Domains {
   [[nodiscard]] const Domain* find(DomId domid) const noexcept;
   /// Returns a copy of all domids in ascending order, also for loops that remove domains.
   [[nodiscard]] std::vector<DomId> ids() const;
+  /// The fields of a domain that are compared with Xen's list on every VIRQ_DOM_EXC.
+  struct Summary {
+    DomId domid = 0;
+    bool introduced = false;
+    bool shutdown_seen = false;
+    bool has_unique_id = false;
+    decltype(Domain::handle) handle{};
+  };
+  /// Returns all domains in ascending order of domid. Iterating over this dense array is many times
+  /// faster than iterating over state(). It is valid until the next change.
+  [[nodiscard]] std::span<const Summary> summaries() const noexcept { return summaries_; }
   /// Returns the domains that have `domid` as their target, even if `domid` is unknown. Uses an
   /// index, so removing a domain does not require a scan of all the others.
   [[nodiscard]] std::vector<DomId> stub_domains_for(DomId domid) const;
@@ -88,6 +100,8 @@ class Domains {
   }
 
  private:
+  /// Adds, updates or removes the entry of `domid` in summaries_.
+  void summarise(DomId domid);
   [[nodiscard]] config::QuotaSettings with_overrides(
       const std::map<std::string, std::uint32_t>& quotas) const;
 
@@ -95,6 +109,7 @@ class Domains {
   DomId control_domid_;
   config::QuotaSettings configured_quotas_;
   store::SystemState state_;
+  std::vector<Summary> summaries_;
   const store::SystemState::ConnectionState no_session_;
   std::set<std::pair<DomId, DomId>> targets_;  ///< (target, stub domain) pairs
 };

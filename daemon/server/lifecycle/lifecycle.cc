@@ -39,6 +39,18 @@ Incarnation incarnation_from_domain_path(const store::Tree& tree, DomId domid) {
   return 0;
 }
 
+bool has_new_handle(const Domains::Summary& known, const DomainInfo& info) {
+  // Unlike the comparison of arrays, this memcmp() is inlined.
+  return info.handle &&
+         std::memcmp(info.handle->data(), known.handle.data(), known.handle.size()) != 0;
+}
+
+/// Returns whether Xen reports the recorded state and identity of a domain.
+bool matches_record(const Domains::Summary& known, const DomainInfo& info) {
+  return info.shutdown == known.shutdown_seen && !has_new_handle(known, info) &&
+         (known.has_unique_id || info.unique_id == 0);
+}
+
 }  // namespace
 
 Lifecycle::Lifecycle(const transactions::Head& head, Domains& domains,
@@ -383,16 +395,28 @@ void Lifecycle::scan(std::span<const DomainInfo> domain_list) {
   identity_.set_scan_up_to_date(false);
   // Walk both lists in parallel, as both are sorted by domid. Most domains are unchanged.
   std::vector<DomId> dead;
-  std::vector<DomainInfo> changed;
+  std::vector<const DomainInfo*> to_check;
   auto info = domain_list.begin();
-  for (const auto& [domid, domain] : domains_.state().domains) {
+  for (const Domains::Summary& known : domains_.summaries()) {
+    const DomId domid = known.domid;
     if (domains_.is_permanent(domid)) continue;
     while (info != domain_list.end() && info->domid < domid) ++info;
     if (info == domain_list.end() || info->domid != domid || info->dying ||
-        dead_domains_.contains(domid) || !identity_.confirm(*info)) {
+        dead_domains_.contains(domid)) {
       dead.push_back(domid);
-    } else if (info->shutdown != domain.shutdown_seen && domain.introduced) {
-      changed.push_back(*info);
+      continue;
+    }
+    // The mapped page of an attached ring proves the identity of its domain.
+    const bool attached = known.introduced && !unattached_domains_.contains(domid);
+    if (!attached || !matches_record(known, *info)) to_check.push_back(&*info);
+  }
+  std::vector<DomainInfo> changed;
+  for (const DomainInfo* current : to_check) {
+    const Domain& domain = *domains_.find(current->domid);
+    if (!identity_.confirm(*current)) {
+      dead.push_back(current->domid);
+    } else if (current->shutdown != domain.shutdown_seen && domain.introduced) {
+      changed.push_back(*current);
     }
   }
   for (const DomId domid : dead) mark_dead(domid);

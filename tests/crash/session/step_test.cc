@@ -63,11 +63,10 @@ class Successor {
  public:
   explicit Successor(const Fixture& fixture) : fixture_(fixture), raw_(fixture.area->fd()) {
     const auto geometry = raw_.geometry();
-    regions_ = {
-        {.offset = 0, .length = geometry.block(1)},
-        {.offset = geometry.data(0), .length = kCopiedBytes},
-        {.offset = geometry.data(0) + kSingleSlot.output_limit * session_layout::kRegionFactor,
-         .length = kCopiedBytes}};
+    regions_ = {{.offset = 0, .length = geometry.block(1)},
+                {.offset = geometry.output(0), .length = kCopiedBytes},
+                {.offset = geometry.log(0), .length = kCopiedBytes},
+                {.offset = geometry.input(0), .length = session_layout::kInputSize}};
   }
 
   /// Returns true if the area or the sockets have changed since the previous call.
@@ -96,7 +95,9 @@ class Successor {
     EXPECT_TRUE(area->corruption_messages().empty()) << area->corruption_messages().front();
     if (area->open_slots().empty()) return {};
     SessionSlot& slot = *area->open_slots().front();
-    EXPECT_TRUE(slot.attach(fixture_.pair.local.get()).has_value());
+    if (slot.kind() == SessionKind::kSocket) {
+      EXPECT_TRUE(slot.attach(fixture_.pair.local.get()).has_value());
+    }
     const auto progress = slot.progress();
     return {.open = true,
             .input = std::string(slot.input(progress.in_begin)),
@@ -357,6 +358,39 @@ TEST_F(SessionSingleStep, RewritingPublishedOutputIsAtomic) {
          ASSERT_TRUE(fixture.slot().log().append("log"));
          ASSERT_TRUE(fixture.slot().log().rewrite(0, "rewritten", 9));
        }});
+}
+
+TEST_F(SessionSingleStep, MovingOutputBetweenInlineBufferAndRegionIsCrashSafe) {
+  const auto append_and_publish = [](std::string bytes) -> Step {
+    return [bytes](const Fixture& fixture) {
+      ASSERT_TRUE(fixture.slot().output().append(bytes));
+      publish_output(fixture);
+    };
+  };
+  run(
+      [&](const Fixture& fixture) {
+        open(fixture);
+        append_and_publish(pattern(1, 500))(fixture);
+      },
+      {append_and_publish(pattern(2, 500)), send, append_and_publish(pattern(3, 500)),
+       [](const Fixture& fixture) {
+         SessionStream& output = fixture.slot().output();
+         ASSERT_FALSE(output.uses_region());
+         ASSERT_TRUE(output.rewrite(1100, output.view(1150, 1500), 1450));
+         ASSERT_TRUE(output.uses_region());
+       }});
+}
+
+TEST_F(SessionSingleStep, MovingInputBetweenInlineBufferAndRegionIsCrashSafe) {
+  const auto consume = [](std::string bytes) -> Step {
+    return [bytes](const Fixture& fixture) {
+      bytes.copy(fixture.slot().input_buffer(bytes.size()).data(), bytes.size());
+      fixture.slot().add_input(bytes.size());
+    };
+  };
+  run([](const Fixture& fixture) { test::open_slot(*fixture.area, 1, SessionKind::kRing); },
+      {consume(pattern(1, 200)), consume(pattern(2, 300)), mark_handled(500),
+       consume(pattern(3, 100))});
 }
 
 TEST_F(SessionSingleStep, FreeingBurstMemoryIsCrashSafe) {

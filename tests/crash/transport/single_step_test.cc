@@ -95,8 +95,10 @@ class SingleStepCrash : public PreservedRingTest {
     bool data_changed = false;
     for (std::uint32_t index = 0; index < raw.header().slots; ++index) {
       if (raw.state(index) == 0) continue;
-      control_changed |= update_snapshot(raw.at(geometry.block(index)), 2048);
-      data_changed |= update_snapshot(raw.at(geometry.data(index)), 4096);
+      control_changed |=
+          update_snapshot(raw.at(geometry.block(index)), daemon::session_layout::kBlockSize);
+      data_changed |= update_snapshot(raw.at(geometry.input(index)), 1024);
+      data_changed |= update_snapshot(raw.at(geometry.output(index)), 4096);
     }
     for (const DomId domid : {DomId{1}, DomId{2}}) {
       const auto& bytes = xen.at(domid).page->bytes;

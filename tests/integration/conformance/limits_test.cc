@@ -456,14 +456,9 @@ TEST_P(ResourceExhaustion, Bug_ExcessClientsWaitUntilOthersDisconnect) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Limits, ResourceExhaustion,
-                         testing::Values(
-                             ResourceLimit { "Descriptors", "--nofile=64:64", 100 }
-#if !defined(VXS_ASAN) && !defined(VXS_TSAN)
-                             // Enough address space for a session area with 256 slots.
-                             ,
-                             ResourceLimit{"Slots", "--as=48000000000", 320}
-#endif
-                             ),
+                         testing::Values(ResourceLimit{"Descriptors", "--nofile=64:64", 100},
+                                         // Allows a session area with 256 slots.
+                                         ResourceLimit{"Slots", "--fsize=48000000000", 320}),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

@@ -132,8 +132,8 @@ class MemoryHypervisor final : public daemon::Hypervisor {
 
   int map_errno = 0;
   int bind_errno = 0;
-  Port host_port = 0;  // xsd_port, the port of dom0's ring.
-  std::uint64_t unmask_count = 0;
+  Port host_port = 0;              // xsd_port, the port of dom0's ring.
+  std::uint64_t unmask_count = 0;  // Number of calls, each of which may unmask several ports.
   std::uint64_t notifications = 0;
   int mapped_pages = 0;  // Number of pages currently mapped.
   [[nodiscard]] std::size_t bound_port_count() const { return ports_.size(); }
@@ -141,7 +141,16 @@ class MemoryHypervisor final : public daemon::Hypervisor {
 
   // --- daemon::Hypervisor implementation ---
   int event_fd() const noexcept override { return event_fd_; }
-  std::optional<Port> next_pending() override {
+  std::size_t read_pending(std::span<Port> ports) override {
+    std::size_t count = 0;
+    for (; count < ports.size(); ++count) {
+      const auto port = next_pending();
+      if (!port) break;
+      ports[count] = *port;
+    }
+    return count;
+  }
+  std::optional<Port> next_pending() {
     while (!ready_.empty()) {
       const Port port = ready_.front();
       ready_.pop_front();
@@ -155,9 +164,12 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     (void)!::read(event_fd_, &count, sizeof count);
     return std::nullopt;
   }
-  void unmask(Port local) override {
-    if (on_each_call) on_each_call();
+  void unmask(std::span<const Port> ports) override {
     ++unmask_count;
+    for (const Port port : ports) unmask(port);
+  }
+  void unmask(Port local) {
+    if (on_each_call) on_each_call();
     const auto found = ports_.find(local);
     if (found == ports_.end()) return;
     found->second.masked = false;

@@ -392,10 +392,10 @@ class PreservedRingTest : public testing::Test {
       std::memcpy(to.at(0), from.at(0), geometry.block(geometry.slots));
       for (std::uint32_t index = 0; index < geometry.slots; ++index) {
         if (from.state(index) == 0) continue;
-        const auto log =
-            geometry.data(index) + kArea.output_limit * daemon::session_layout::kRegionFactor;
-        std::memcpy(to.at(geometry.data(index)), from.at(geometry.data(index)), 16384);
-        std::memcpy(to.at(log), from.at(log), 16384);
+        for (const auto region :
+             {geometry.output(index), geometry.log(index), geometry.input(index)}) {
+          std::memcpy(to.at(region), from.at(region), 16384);
+        }
       }
     }
     for (const auto& [domid, page] : pages_) {

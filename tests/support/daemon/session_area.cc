@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <utility>
@@ -56,7 +57,8 @@ SessionSlot* find_slot(const SessionArea& area, ConnectionId connection) {
 RawArea::RawArea(int fd) {
   struct stat status {};
   if (::fstat(fd, &status) != 0) fatal("fstat failed");
-  size_ = static_cast<std::uint64_t>(status.st_size);
+  // This covers a small area completely, and the blocks of the daemon's area.
+  size_ = std::min(static_cast<std::uint64_t>(status.st_size), std::uint64_t{1} << 32);
   void* base = ::mmap(nullptr, size_, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
   if (base == MAP_FAILED) fatal("mmap failed");
   base_ = static_cast<char*>(base);

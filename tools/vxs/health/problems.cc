@@ -210,7 +210,7 @@ class ProblemFinder {
                     free == 0 ? "No more domains" : "Only " + plural(free, "more domain"), rings,
                     limit, rings + free < limit ? ", and socket clients occupy further slots" : ""),
         "Without a free connection slot, INTRODUCE fails with ENOSPC. Shut down or migrate "
-        "domains, or close idle clients. An address space limit (LimitAS) on the daemon reduces "
+        "domains, or close idle clients. A low LimitAS or LimitFSIZE on the daemon reduces "
         "the number of slots.");
   }
 

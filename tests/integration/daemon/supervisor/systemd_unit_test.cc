@@ -71,7 +71,7 @@ class Unit : public ::testing::Test {
 TEST_F(Unit, ConfiguresDescriptorStoreAndRestart) {
   EXPECT_EQ(service("Environment"), std::string(kManagedVariable) + "=1");
   // The store must hold every connection in the session area, plus a few other descriptors.
-  EXPECT_GT(number("FileDescriptorStoreMax"), 8192);
+  EXPECT_GT(number("FileDescriptorStoreMax"), 49152);
   EXPECT_GE(number("LimitNOFILE"), number("FileDescriptorStoreMax"));
   EXPECT_EQ(service("Restart"), "on-abnormal") << "a failed first start must not be repeated";
   EXPECT_EQ(number("RestartForceExitStatus"), kRestartExitCode);

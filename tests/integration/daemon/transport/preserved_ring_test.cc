@@ -463,7 +463,7 @@ TEST_F(PreservedRingTest, Bug_CorruptQueuedRepliesCauseNoInvalidAccess) {
       const daemon::test::RawArea raw(area_fd());
       const auto& set = daemon::session_layout::published(raw.control(index));
       ASSERT_GT(set.out_end - set.out_begin, 3 * 1900U);
-      std::memset(raw.at(raw.geometry().data(index) + (set.out_begin - set.out_origin)),
+      std::memset(raw.at(raw.geometry().output(index) + (set.out_begin - set.out_origin)),
                   domid == 1 ? 0 : 0xFF, set.out_end - set.out_begin);
     }
     start();

@@ -306,14 +306,13 @@ TEST_F(Health, MissedEventsSurviveUpdateRestartAndCrash) {
   EXPECT_EQ(problem_message("events-missed"), last_message);
 }
 
-// The sanitizers need more address space than the limit allows.
-#if !defined(VXS_ASAN) && !defined(VXS_TSAN)
+// The file size limit reduces the session area to 256 slots.
 TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
   constexpr std::uint32_t kGuests = 223;  // 256 slots - 32 reserved slots - 1 slot for dom0.
   support::FakeMachine machine;
   support::VxenstoredProcess host(
       {.parent_dir = "/dev/shm",
-       .wrapper = {"/usr/bin/prlimit", "--as=48000000000", daemon_binary() + "-supervise", "--"},
+       .wrapper = {"/usr/bin/prlimit", "--fsize=48000000000", daemon_binary() + "-supervise", "--"},
        .machine = machine.dir()});
   const auto status = [&] {
     return run_vxs({"status", "--json"}, {{"XENSTORED_RUNDIR", host.dir()}, {"XENSTORED_PATH", ""}})
@@ -338,7 +337,6 @@ TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
   EXPECT_THAT(host.output(), ContainsRegex("cannot accept a client .*: no free connection slot"));
   EXPECT_EQ(host.terminate(), 0);
 }
-#endif
 
 TEST_F(Health, MisbehavingGuestsAreNotAHostProblem) {
   start({"-w", "watch-event=1", "--quota-soft", "memory=1000"});

@@ -38,6 +38,39 @@ TEST(SessionArea, DefaultSizeAreaIsSparse) {
   EXPECT_LT(allocated_pages(area->fd()), 25U) << "adoption must not touch free slots";
 }
 
+TEST(SessionArea, DefaultSizeAreaHasDenseSlotsForAllPossibleDomains) {
+  auto area = make_area({});
+  for (ConnectionId id = 1; id <= kDomIdFirstReserved; ++id) {
+    SessionSlot& slot = open_slot(*area, id, SessionKind::kRing);
+    ASSERT_TRUE(slot.output().append("a reply"));
+  }
+  area = restart(std::move(area));
+  EXPECT_EQ(area->ring_count(), kDomIdFirstReserved);
+  EXPECT_LT(allocated_pages(area->fd()) * session_layout::kPage / kDomIdFirstReserved, 2100U);
+}
+
+TEST(SessionArea, IdleRingsReturnMemoryOfBursts) {
+  constexpr ConnectionId kRings = 500;
+  auto area = make_area({.slots = 1024, .output_limit = 1 << 20, .log_limit = 1 << 20});
+  for (ConnectionId id = 1; id <= kRings; ++id) open_slot(*area, id, SessionKind::kRing);
+  const std::uint64_t before = allocated_pages(area->fd());
+  const std::string burst = pattern(1, 4000);
+  for (SessionSlot* slot : area->open_slots()) {
+    ASSERT_EQ(slot->input_buffer(burst.size()).size(), burst.size());
+    slot->add_input(burst.size());
+    ASSERT_TRUE(slot->output().append(burst));
+    ASSERT_TRUE(slot->log().append(burst));
+  }
+  EXPECT_GE(allocated_pages(area->fd()), before + 3 * kRings);
+  for (SessionSlot* slot : area->open_slots()) {
+    const std::uint64_t end = burst.size();
+    slot->publish({.in_begin = end, .out_end = end, .log_begin = end, .log_end = end});
+    slot->discard_sendable();
+    slot->output().reclaim_if_drained();
+  }
+  EXPECT_LE(allocated_pages(area->fd()), before + SessionRegion::kMaxSpare);
+}
+
 TEST(SessionArea, OpenSlotFailsWhenFull) {
   auto area = make_area();
   for (ConnectionId id = 1; id <= kSmallArea.slots; ++id) open_slot(*area, id);

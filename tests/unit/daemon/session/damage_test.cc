@@ -127,6 +127,10 @@ TEST_F(SessionCorruption, ValidatesEveryField) {
       {"invalid transaction log positions", [&] { set.log_end = kSmallArea.log_limit + 1; }},
       {"invalid transaction log positions", [&] { set.log_begin = set.log_end + 1; }},
       {"invalid transaction log positions", [&] { set.log_origin = 1; }},
+      {"invalid output positions", [&] { set.out_origin = -session_layout::kInlineOffset; }},
+      {"invalid input positions", [&] { control.in_origin = -session_layout::kInlineOffset; }},
+      {"invalid transaction log positions",
+       [&] { set.log_origin = -session_layout::kInlineOffset; }},
       {"duplicate connection ID", [&] { raw_.control(second).connection = 1; }},
   };
   for (std::size_t i = 0; i < corruptions.size(); ++i) {

@@ -343,6 +343,17 @@ TEST_F(RingFlowTest, A27_HandlesSignalStormInBoundedBatches) {
   EXPECT_EQ(still_pending, 200U - 64U);
 }
 
+TEST_F(RingFlowTest, UnmasksPortsOfOneIterationTogether) {
+  for (DomId domid = 1; domid <= 8; ++domid) introduce(domid);
+  run_until_idle();
+  for (const auto& [domid, guest] : guests) signal(guest);
+  const auto before = xen.unmask_count;
+  iterate();
+  EXPECT_EQ(xen.unmask_count - before, 1U);
+  for (const auto& [domid, guest] : guests)
+    EXPECT_FALSE(xen.masked(xen.at(domid).channels.at(guest.port)));
+}
+
 class HeldReplyRingTest : public RingFlowTest {
  protected:
   HeldReplyRingTest() : RingFlowTest(FakeJournal::Mode::kDeferred) {}

@@ -50,6 +50,11 @@ class XenHypervisorTest : public testing::Test {
     std::ofstream(path) << content;
     return path;
   }
+  std::optional<Port> next_pending() {
+    Port port = 0;
+    return xen->read_pending({&port, 1}) == 1 ? std::optional(port) : std::nullopt;
+  }
+  void unmask(Port port) { xen->unmask({&port, 1}); }
   bool readable() const {
     pollfd fd{.fd = xen->event_fd(), .events = POLLIN, .revents = 0};
     return ::poll(&fd, 1, 0) == 1;
@@ -181,13 +186,13 @@ TEST_F(XenHypervisorTest, A27_DeliversOneEventPerUnmaskWithoutBlocking) {
   const auto port = xen->bind_interdomain(7, domain.store_port);
   ASSERT_TRUE(port);
   EXPECT_TRUE(readable());
-  EXPECT_EQ(xen->next_pending(), *port) << "a new binding is pending";
-  EXPECT_EQ(xen->next_pending(), std::nullopt);
+  EXPECT_EQ(next_pending(), *port) << "a new binding is pending";
+  EXPECT_EQ(next_pending(), std::nullopt);
   ASSERT_TRUE(machine().machine().send(7, domain.store_port));
-  EXPECT_EQ(xen->next_pending(), std::nullopt) << "the port should be masked";
-  xen->unmask(*port);
-  EXPECT_EQ(xen->next_pending(), *port) << "an event sent while masked should stay pending";
-  xen->unmask(*port);
+  EXPECT_EQ(next_pending(), std::nullopt) << "the port should be masked";
+  unmask(*port);
+  EXPECT_EQ(next_pending(), *port) << "an event sent while masked should stay pending";
+  unmask(*port);
   EXPECT_FALSE(readable());
 
   (void)machine().machine().consume_event(7, domain.store_port);
@@ -201,13 +206,38 @@ TEST_F(XenHypervisorTest, A27_DeliversOneEventPerUnmaskWithoutBlocking) {
   machine().destroy(7);
 }
 
+TEST_F(XenHypervisorTest, ReadsAndUnmasksPortsInBatches) {
+  std::vector<Port> bound;
+  for (const DomId domid : {DomId{7}, DomId{8}}) {
+    const Port remote = machine().create_domain(domid).store_port;
+    bound.push_back(xen->bind_interdomain(domid, remote).value());
+    ASSERT_TRUE(machine().machine().send(domid, remote));  // stays pending behind the mask
+  }
+  const auto read_ports = [this] {
+    std::vector<Port> ports(64);
+    ports.resize(xen->read_pending(ports));
+    return ports;
+  };
+  EXPECT_EQ(read_ports(), bound);
+  EXPECT_EQ(read_ports(), std::vector<Port>());
+  // The device accepts 1024 ports per write(), and ignores those that are not bound.
+  std::vector<Port> many(1500, 0);
+  many.front() = bound.front();
+  many.back() = bound.back();
+  xen->unmask(many);
+  EXPECT_EQ(read_ports(), bound);
+  xen.reset();
+  machine().destroy(7);
+  machine().destroy(8);
+}
+
 TEST_F(XenHypervisorTest, F7_DomainExceptionCanBeBoundOnlyOnce) {
   const auto port = xen->bind_domain_exception();
   ASSERT_TRUE(port);
   EXPECT_EQ(xen->bind_domain_exception().error(), EEXIST);
-  EXPECT_EQ(xen->next_pending(), std::nullopt) << "earlier exceptions must not be reported";
+  EXPECT_EQ(next_pending(), std::nullopt) << "earlier exceptions must not be reported";
   machine().raise_domain_exception();
-  EXPECT_EQ(xen->next_pending(), *port);
+  EXPECT_EQ(next_pending(), *port);
 }
 
 TEST_F(XenHypervisorTest, InheritedDescriptorKeepsItsPorts) {
@@ -215,23 +245,23 @@ TEST_F(XenHypervisorTest, InheritedDescriptorKeepsItsPorts) {
   const auto ring = xen->bind_interdomain(7, domain.store_port);
   const auto virq = xen->bind_domain_exception();
   ASSERT_TRUE(ring && virq);
-  EXPECT_EQ(xen->next_pending(), *ring);
+  EXPECT_EQ(next_pending(), *ring);
   machine().raise_domain_exception();
-  EXPECT_EQ(xen->next_pending(), *virq);
+  EXPECT_EQ(next_pending(), *virq);
   // Both ports are now masked. Another event arrives while the daemon is down.
   ASSERT_TRUE(machine().machine().send(7, domain.store_port));
   restart_with_inherited_fd();
-  EXPECT_EQ(xen->next_pending(), std::nullopt);
+  EXPECT_EQ(next_pending(), std::nullopt);
   EXPECT_EQ(xen->bind_interdomain(7, domain.store_port), *ring)
       << "should reuse the inherited port";
-  EXPECT_EQ(xen->next_pending(), *ring) << "claiming should unmask the port and keep its event";
+  EXPECT_EQ(next_pending(), *ring) << "claiming should unmask the port and keep its event";
   EXPECT_EQ(xen->bind_domain_exception(), *virq) << "should reuse the inherited VIRQ binding";
   machine().raise_domain_exception();
-  EXPECT_EQ(xen->next_pending(), *virq);
+  EXPECT_EQ(next_pending(), *virq);
   xen->drop_unclaimed();
-  xen->unmask(*ring);
+  unmask(*ring);
   ASSERT_TRUE(machine().machine().send(7, domain.store_port));
-  EXPECT_EQ(xen->next_pending(), *ring) << "a claimed port must stay bound";
+  EXPECT_EQ(next_pending(), *ring) << "a claimed port must stay bound";
   EXPECT_EQ(xen->bind_domain_exception().error(), EEXIST);
   xen.reset();
   machine().destroy(7);
@@ -246,11 +276,11 @@ TEST_F(XenHypervisorTest, H8_DistinguishesEventChannelDeviceFromOtherDescriptors
   const auto domain = machine().create_domain(7);
   const auto ring = xen->bind_interdomain(7, domain.store_port);
   ASSERT_TRUE(ring);
-  EXPECT_EQ(xen->next_pending(), *ring);
+  EXPECT_EQ(next_pending(), *ring);
   EXPECT_TRUE(check_event_device(xen->event_fd()));
-  xen->unmask(*ring);
+  unmask(*ring);
   ASSERT_TRUE(machine().machine().send(7, domain.store_port));
-  EXPECT_EQ(xen->next_pending(), *ring) << "the check must not unbind ports";
+  EXPECT_EQ(next_pending(), *ring) << "the check must not unbind ports";
   int pipe[2] = {-1, -1};
   ASSERT_EQ(::pipe2(pipe, O_CLOEXEC), 0);
   const Descriptor in(pipe[0]);

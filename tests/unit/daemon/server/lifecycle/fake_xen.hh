@@ -50,8 +50,8 @@ class FakeHypervisor final : public daemon::Hypervisor {
   }
 
   int event_fd() const noexcept override { return -1; }
-  std::optional<daemon::Port> next_pending() override { return std::nullopt; }
-  void unmask(daemon::Port) override {}
+  std::size_t read_pending(std::span<daemon::Port>) override { return 0; }
+  void unmask(std::span<const daemon::Port>) override {}
   void notify(daemon::Port) override {}
   daemon::HypervisorResult<daemon::Port> bind_interdomain(DomId, daemon::Port) override {
     return tl::unexpected(ENOSYS);
