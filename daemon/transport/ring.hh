@@ -7,7 +7,6 @@
 #include <memory>
 #include <optional>
 #include <string_view>
-#include <utility>
 
 #include "daemon/server/connection/connection.hh"
 #include "daemon/server/connection/outbox.hh"
@@ -97,7 +96,6 @@ class Ring {
   std::int64_t used_us = 0;  ///< total duration of the ring's turns
   /// the last turn used at least half of the time slice, or a large commit is pending
   bool is_slow = false;
-  std::pair<std::int64_t, std::uint64_t> backlog_key{};  ///< key in RingServer::backlog_, if queued
   bool needs_notify = false;  ///< an index moved; signal the guest at the end of the loop iteration
   bool in_notify_list = false;  ///< listed in RingServer::notify_list_
   /// Monotonic time of the next poll, if the guest may make progress without signalling.

@@ -288,7 +288,10 @@ void RingServer::detach(DomId domid) {
   Ring& ring = *found->second;
   by_connection_.erase(ring.connection);
   ring.connection = nullptr;
-  if (ring.queued) backlog_.erase(ring.backlog_key);
+  if (ring.queued) {
+    std::erase_if(backlog_, [&ring](const Turn& turn) { return turn.ring == &ring; });
+    std::ranges::make_heap(backlog_, Turn::Later());
+  }
   if (ring.in_notify_list) std::erase(notify_list_, &ring);
   cancel_poll(ring);
   unbind(ring);
@@ -362,8 +365,8 @@ void RingServer::queue(Ring& ring) {
   cancel_poll(ring);
   ring.queued = true;
   ring.used_us = std::max(ring.used_us, min_used_us_);
-  ring.backlog_key = {ring.used_us, ++queue_counter_};
-  backlog_.emplace(ring.backlog_key, &ring);
+  backlog_.push_back({.order = {ring.used_us, ++queue_counter_}, .ring = &ring});
+  std::ranges::push_heap(backlog_, Turn::Later());
 }
 
 // --- turns -------------------------------------------------------------------
@@ -387,9 +390,10 @@ void RingServer::serve_backlog() {
   const std::size_t max_rings = std::min(backlog_.size(), kRingsPerIteration);
   for (std::size_t served = 0; served < max_rings && !backlog_.empty() && now < deadline;
        ++served) {
-    Ring& ring = *backlog_.begin()->second;
+    Ring& ring = *backlog_.front().ring;
     if (served > 0 && ring.is_slow) break;  // send the other rings' replies first
-    backlog_.erase(backlog_.begin());
+    std::ranges::pop_heap(backlog_, Turn::Later());
+    backlog_.pop_back();
     ring.queued = false;
     min_used_us_ = ring.used_us;
     run_turn(ring, budget, deadline);
@@ -403,7 +407,10 @@ void RingServer::serve_backlog() {
 
 void RingServer::run_turn(Ring& ring, std::size_t budget, std::int64_t deadline_us) {
   if (may_reconnect(ring)) reconnect(ring);
-  write(ring);
+  const Connection& connection = *ring.connection;
+  const bool has_output =
+      !connection.outbox.empty() || connection.outbox.has_deferred_reply() || ring.needs_space();
+  if (has_output || !connection.is_open()) write(ring);
   read(ring, budget, deadline_us);
 }
 
@@ -456,10 +463,10 @@ void RingServer::write(Ring& ring) {
 }
 
 void RingServer::finish_turn(Ring& ring) {
-  const bool needs_turn = may_reconnect(ring) || (may_read(ring) && ring.has_input());
+  const bool needs_turn = may_reconnect(ring) || (ring.has_input() && may_read(ring));
   if (needs_turn) queue(ring);
   const bool may_miss_signal =
-      (may_read(ring) && ring.has_incomplete_request()) || ring.needs_space();
+      (ring.has_incomplete_request() && may_read(ring)) || ring.needs_space();
   const bool needs_poll = may_miss_signal || ring.connection->outbox.has_deferred_reply();
   if (needs_poll && !ring.queued && !ring.connection->is_disabled()) schedule_poll(ring);
   if (ring.queued || !ring.masked) return;

@@ -93,7 +93,7 @@ class RingServer final : public Rings {
   [[nodiscard]] bool has_backlog() const noexcept { return !backlog_.empty(); }
   /// Returns whether the next turn may be slow, in which case pending replies should be sent first.
   [[nodiscard]] bool next_turn_is_slow() const {
-    return !backlog_.empty() && backlog_.begin()->second->is_slow;
+    return !backlog_.empty() && backlog_.front().ring->is_slow;
   }
   /// Gives a turn to a few of the waiting rings.
   void serve_backlog();
@@ -133,6 +133,16 @@ class RingServer final : public Rings {
   struct RingViolation {
     RingError error;
     std::string_view description;
+  };
+
+  /// A ring that is waiting for a turn. Turns are ordered by time used and then by arrival (A11).
+  struct Turn {
+    std::pair<std::int64_t, std::uint64_t> order;
+    Ring* ring = nullptr;
+
+    struct Later {
+      bool operator()(const Turn& a, const Turn& b) const noexcept { return a.order > b.order; }
+    };
   };
 
   /// A session that is not connected to a ring page yet.
@@ -219,8 +229,7 @@ class RingServer final : public Rings {
       waiting_sessions_;  ///< sessions of rings that cannot be attached yet
   std::unordered_map<Port, Ring*> by_port_;
   std::unordered_map<const Connection*, Ring*> by_connection_;
-  /// Rings that are waiting for a turn, ordered by time used and then by arrival (A11).
-  std::map<std::pair<std::int64_t, std::uint64_t>, Ring*> backlog_;
+  std::vector<Turn> backlog_;        ///< a heap, with the next turn at the front
   std::uint64_t queue_counter_ = 0;  ///< incremented whenever a ring is queued
   /// The total time used by the ring that had the most recent turn. When an idle ring is queued,
   /// its `used_us` is raised to this value, so that it cannot build up priority while idle.
