@@ -31,8 +31,16 @@
 namespace vxs::daemon {
 namespace {
 
+/// The only timer of an idle daemon. It is also the interval between the history's publications.
+constexpr std::chrono::microseconds kPeriodicInterval = std::chrono::seconds(10);
+/// Applies only while needs_housekeeping().
 constexpr std::int64_t kHousekeepingIntervalUs = 250'000;
-constexpr std::int64_t kFileCheckIntervalUs = 2'000'000;
+/// Applies only while socket clients are active or a repair is pending. The margin prevents a timer
+/// that fires early from missing Lifecycle::refresh_handles_if_due().
+constexpr std::int64_t kHostCheckIntervalUs = 2'010'000;
+/// The history process is woken before its next publication if this much is waiting for it.
+constexpr Seq kHistoryBatchRecords = 1024;
+constexpr std::uint64_t kHistoryBatchBytes = 256U << 10;
 /// Interval between rebase steps while open transactions hold too much snapshot memory.
 constexpr std::int64_t kRebaseIntervalUs = 10'000;
 /// EX_TEMPFAIL. The supervisor restarts the daemon after any status other than 0.
@@ -375,27 +383,13 @@ void Daemon::add_control_commands() {
 
 void Daemon::run(Hooks hooks) {
   hooks_ = std::move(hooks);
-  EventHandle rebase_timer;
-  rebase_timer = loop_.timer([this, &rebase_timer] {
-    if (server_->rebase_old_transactions()) rebase_timer.enable_after(kRebaseIntervalUs);
-  });
-  EventHandle housekeeping_timer;
-  housekeeping_timer = loop_.timer([this, &housekeeping_timer, &rebase_timer] {
-    housekeeping(rebase_timer);
-    housekeeping_timer.enable_after(kHousekeepingIntervalUs);
-  });
-  housekeeping_timer.enable_after(kHousekeepingIntervalUs);
-  EventHandle file_check_timer;
-  file_check_timer = loop_.timer([this, &file_check_timer] {
-    check_files();
-    file_check_timer.enable_after(kFileCheckIntervalUs);
-  });
-  file_check_timer.enable_after(kFileCheckIntervalUs);
-
+  create_timers();
   if (history_) history_->tick();
   if (supervisor_ != nullptr) start_supervisor_client();
   transports_->start();
   check_files();
+  schedule_housekeeping();
+  schedule_host_check();
   update_.log_pause(clock_.monotonic_us());
   // Do not wait for housekeeping. If each daemon were killed before its first housekeeping run, no
   // checkpoint would ever be written and every restart would replay more records.
@@ -403,6 +397,31 @@ void Daemon::run(Hooks hooks) {
   while (!stopping_) run_iteration();
   shut_down();
   if (supervisor_ != nullptr) supervisor_->release(std::string(supervisor::kConfigurationName));
+}
+
+void Daemon::create_timers() {
+  rebase_timer_ = loop_.timer([this] {
+    if (server_->rebase_old_transactions()) rebase_timer_.enable_after(kRebaseIntervalUs);
+  });
+  housekeeping_timer_ = loop_.timer([this] {
+    is_housekeeping_scheduled_ = false;
+    if (needs_history_update()) update_history();
+    housekeeping();
+  });
+  host_check_timer_ = loop_.timer([this] {
+    is_host_check_scheduled_ = false;
+    check_host();
+  });
+  const auto schedule_periodic_work = [this] {
+    const auto interval =
+        supervisor_ != nullptr ? supervisor_->max_idle_time(kPeriodicInterval) : kPeriodicInterval;
+    periodic_timer_.enable_after(interval.count());
+  };
+  periodic_timer_ = loop_.timer([this, schedule_periodic_work] {
+    schedule_periodic_work();
+    run_periodic_work();
+  });
+  schedule_periodic_work();
 }
 
 void Daemon::start_supervisor_client() {
@@ -452,6 +471,10 @@ void Daemon::run_iteration() {
     deferred_work_due_ = true;
   }
   if (deferred_work_due_) run_deferred_work();
+  if (!is_housekeeping_scheduled_ && needs_housekeeping()) schedule_housekeeping();
+  if (!is_host_check_scheduled_ && sockets_->request_count() != checked_requests_) {
+    schedule_host_check();
+  }
 }
 
 /// Advances work that spans several loop iterations: publishing a checkpoint, recreating a removed
@@ -474,14 +497,71 @@ void Daemon::update_throttling() {
     throttle_alarm_.set(*next_wake, clock_.monotonic_us());
 }
 
-void Daemon::housekeeping(EventHandle& rebase_timer) {
-  if (supervisor_ != nullptr) supervisor_->heartbeat();
-  if (server_->tick()) rebase_timer.enable_after(kRebaseIntervalUs);
-  if (!journal().failing()) journal_loss_.release_previous();
-  if (history_) {
-    history_->tick();
-    relieve_history_backlog(*history_, *server_, journal());
+bool Daemon::needs_housekeeping() const {
+  return deferred_work_due_ || server_->needs_tick() || needs_history_update() ||
+         incidents_.is_save_pending();
+}
+
+void Daemon::schedule_housekeeping() {
+  is_housekeeping_scheduled_ = true;
+  housekeeping_timer_.enable_after(kHousekeepingIntervalUs);
+}
+
+void Daemon::schedule_host_check() {
+  is_host_check_scheduled_ = true;
+  host_check_timer_.enable_after(kHostCheckIntervalUs);
+}
+
+bool Daemon::needs_history_update() const {
+  if (is_reload_unreported_ || (history_ && history_->needs_tick())) return true;
+  const Seq records = journal().last_seq() - batch_start_seq_;
+  if (records == 0) return false;
+  // A checkpoint reduces the byte count.
+  const std::uint64_t bytes = journal().bytes_since_checkpoint();
+  return records >= kHistoryBatchRecords || bytes < batch_start_bytes_ ||
+         bytes - batch_start_bytes_ >= kHistoryBatchBytes;
+}
+
+void Daemon::update_history() {
+  is_reload_unreported_ = false;
+  batch_start_seq_ = journal().last_seq();
+  batch_start_bytes_ = journal().bytes_since_checkpoint();
+  if (history_) history_->tick();
+}
+
+/// Does all timed work in one wake-up, including the checks for conditions that raise no event.
+void Daemon::run_periodic_work() {
+  if (supervisor_ != nullptr) supervisor_->heartbeat_now();
+  if (history_ && history_->is_lagging()) history_->publish_soon();
+  update_history();
+  housekeeping();
+  if (rings_) rings_->scan(server_->connection_count() / 2 + 1);  // A27
+  if (!is_host_check_scheduled_) check_host();
+}
+
+/// Files and domain handles are changed by administrators and toolstacks, so they are checked more
+/// often while socket clients are active.
+void Daemon::check_host() {
+  check_files();
+  server_->lifecycle().refresh_handles_if_due();
+  deferred_work_due_ = true;
+  const std::uint64_t requests = sockets_->request_count();
+  if (std::exchange(checked_requests_, requests) != requests || needs_repair()) {
+    schedule_host_check();
   }
+}
+
+bool Daemon::needs_repair() const {
+  // The store domain's ring may be waiting for xenfs, which AccessMonitor detects.
+  return lost_path_ || listener_.is_unreachable() || directories_.needs_repair() ||
+         !server_->lifecycle().unattached().empty();
+}
+
+void Daemon::housekeeping() {
+  if (supervisor_ != nullptr) supervisor_->heartbeat();
+  if (server_->tick()) rebase_timer_.enable_after(kRebaseIntervalUs);
+  if (!journal().failing()) journal_loss_.release_previous();
+  if (history_) relieve_history_backlog(*history_, *server_, journal());
   checkpoints_->start_if_due();
   incidents_.save_if_due(server_->delivery().backpressure().losses(), clock_.monotonic_us());
   deferred_work_due_ = true;
@@ -489,6 +569,7 @@ void Daemon::housekeeping(EventHandle& rebase_timer) {
 
 void Daemon::handle_sighup() {
   const std::string previous_file = trace_.file();
+  update_history();  // the existing records were written under the old redaction rules
   hooks_.reload_configuration();
   // If the reload changed the trace file, the new file is already open.
   if (trace_.file() == previous_file && !trace_.reopen()) {
@@ -500,6 +581,9 @@ void Daemon::handle_sighup() {
   observer_.trace_changed();
   check_files();
   if (!lost_path_) lost_path_ = access_.find_lost_configuration();
+  deferred_work_due_ = true;
+  is_reload_unreported_ = true;
+  schedule_host_check();
 }
 
 ReloadTargets Daemon::reload_targets() {
@@ -522,6 +606,10 @@ void Daemon::check_files() {
   }
   directories_.check(journal());
   lost_path_ = access_.find_lost_path();
+  // The history process detects the loss of its repository only when it is awake.
+  if (history_ && !directories_.env().exists(config_.history_dir() + "/HEAD")) {
+    history_->publish_soon();
+  }
 }
 
 /// Writes a checkpoint and starts a new journal after the journal's files were removed. Otherwise

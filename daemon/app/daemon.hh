@@ -106,11 +106,22 @@ class Daemon {
   void add_control_commands();
 
   // The main loop.
+  void create_timers();
   void start_supervisor_client();
   void run_iteration();
   void run_deferred_work();
   void update_throttling();
-  void housekeeping(EventHandle& rebase_timer);
+  /// Returns true if some work cannot wait for run_periodic_work().
+  [[nodiscard]] bool needs_housekeeping() const;
+  void schedule_housekeeping();
+  void housekeeping();
+  void run_periodic_work();
+  [[nodiscard]] bool needs_history_update() const;
+  /// Passes the new records and the configuration to the history process.
+  void update_history();
+  void schedule_host_check();
+  void check_host();
+  [[nodiscard]] bool needs_repair() const;
   void handle_sighup();
   /// Recreates the socket, the pid file and the directories if they were removed.
   void check_files();
@@ -167,6 +178,17 @@ class Daemon {
   std::unique_ptr<CheckpointScheduler> checkpoints_;
   std::unique_ptr<history::HistoryProcess> history_;  ///< null if no history is written
   std::unique_ptr<UpdatePreparation> update_preparation_;
+  EventHandle rebase_timer_;
+  EventHandle housekeeping_timer_;
+  EventHandle host_check_timer_;
+  EventHandle periodic_timer_;
+  bool is_housekeeping_scheduled_ = false;
+  bool is_host_check_scheduled_ = false;
+  bool is_reload_unreported_ = false;   ///< SIGHUP arrived after the last update_history()
+  std::uint64_t checked_requests_ = 0;  ///< socket requests at the last check_host()
+  /// The journal's position at the last update_history().
+  Seq batch_start_seq_ = 0;
+  std::uint64_t batch_start_bytes_ = 0;
   /// If set, run_deferred_work() is called at the end of the current loop iteration.
   bool deferred_work_due_ = true;
   bool stopping_ = false;

@@ -126,6 +126,12 @@ void HistoryProcess::tick() {
   send_update();
 }
 
+bool HistoryProcess::needs_tick() const {
+  if (pid() == 0) return !is_finished_;
+  return snapshot_ || running_->wants_snapshot || running_->reply || publish_requested_ ||
+         commands_.next() != nullptr;
+}
+
 void HistoryProcess::stop(std::chrono::milliseconds timeout, const std::function<void()>& pump) {
   stop_timeout_ = timeout;
   for (const auto deadline = Clock::now() + timeout; Clock::now() < deadline;) {

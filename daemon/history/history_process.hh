@@ -92,8 +92,10 @@ class HistoryProcess {
   HistoryProcess& operator=(const HistoryProcess&) = delete;
 
   /// Tells the process about new records and restarts it if necessary. Call it a few times per
-  /// second.
+  /// second while needs_tick(), and every ten seconds otherwise.
   void tick();
+  /// Returns true while a restart, a snapshot, a command or an unsent message is pending.
+  [[nodiscard]] bool needs_tick() const;
   /// Publishes all records that are currently durable and stops the process. Waits at most
   /// `timeout`, but gives up after a twentieth of that if thousands of records are still unread;
   /// the next start processes the remaining records. Calls `pump` repeatedly while waiting.
@@ -109,6 +111,8 @@ class HistoryProcess {
   /// Returns false if callers should not wait for the history, because it is not being written or
   /// has been stalled for a long time.
   [[nodiscard]] bool is_progressing() const;
+  /// Returns true if some durable records are not in the repository yet.
+  [[nodiscard]] bool is_lagging() const { return durable_seq() < deps_.journal.durable_seq(); }
   [[nodiscard]] const Status& status() const noexcept { return status_; }
   [[nodiscard]] Seq durable_seq() const noexcept { return status_.durable_seq; }
   /// Returns 0 while no process is running.
@@ -117,7 +121,6 @@ class HistoryProcess {
  private:
   struct Running;
 
-  [[nodiscard]] bool is_lagging() const { return durable_seq() < deps_.journal.durable_seq(); }
   void start();
   /// Kills the process, which tick() then reaps.
   void disconnect();

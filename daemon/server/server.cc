@@ -221,15 +221,26 @@ bool Server::tick() {
   }
   lifecycle_.retry();
   lifecycle_.refresh_handles_if_due();
-  (void)node_cleaner_.build_index();
+  is_index_complete_ = node_cleaner_.build_index();
   delivery_.backpressure().tick();
   refusals_.tick();
   request_counters_.advance(clock_.monotonic_us());
+  requests_at_tick_ = request_counters_.totals().requests;
   // Replenish the guests' credits and recompute their journal shares, so that apply_throttling()
   // can resume the guests that no longer need to wait.
   wake();
   apply_throttling();
   return rebase_old_transactions();
+}
+
+bool Server::needs_tick() {
+  // Keeps the request rates of `vxs top` current while the daemon is busy.
+  constexpr std::uint64_t kRequestsPerTick = 1024;
+  return request_counters_.totals().requests - requests_at_tick_ >= kRequestsPerTick ||
+         delivery_.backpressure().needs_tick() || transactions_.open_count() != 0 ||
+         admission_.has_held_requests() || accounts_.journal_space_low() ||
+         refusals_.needs_tick() || lifecycle_.needs_retry() || !is_index_complete_ ||
+         startup_writer_ || journal().failing();
 }
 
 void Server::apply_throttling() {

@@ -139,9 +139,11 @@ class Server {
   /// transaction or the clean-up after many domains. The loop must not sleep in that case.
   [[nodiscard]] bool has_more_work() const noexcept;
   /// Does periodic maintenance: rebases old transactions, retries a failing journal, records
-  /// delayed refusals and checks for unread events. Call this about every 250 ms. If it returns
-  /// true, call rebase_old_transactions() soon.
+  /// delayed refusals and checks for unread events. Call this every 250 ms while needs_tick(),
+  /// and every ten seconds otherwise. If it returns true, call rebase_old_transactions() soon.
   bool tick();
+  /// Returns true if tick() has work that cannot wait ten seconds. Takes constant time.
+  [[nodiscard]] bool needs_tick();
   /// See Transactions::rebase_old(). If it returns true, serve clients, then call it again.
   bool rebase_old_transactions() { return transactions_.rebase_old(); }
   /// Returns each connection that has open transactions, with the monotonic start time of its
@@ -268,6 +270,8 @@ class Server {
   Control control_;
   HandlerContext context_;
 
+  std::uint64_t requests_at_tick_ = 0;
+  bool is_index_complete_ = false;
   std::function<bool()> startup_writer_;  ///< set by start(), and cleared once it succeeds
   std::vector<store::Change> changes_;    ///< scratch buffer, reused by every request
 };

@@ -18,7 +18,6 @@ namespace {
 
 constexpr std::chrono::milliseconds kMinAcceptBackoff{10};
 constexpr std::chrono::milliseconds kMaxBackoff{1000};
-constexpr int kAcceptsPerIteration = 64;
 
 /// Used as the first client number. No earlier supervisor can have reached this number since boot,
 /// because a supervisor accepts fewer than a million connections per second. Names must be unique
@@ -46,22 +45,20 @@ void Acceptor::set_capacity(std::size_t capacity) noexcept {
   capacity_ = capacity == 0 ? max_descriptors_ : std::min(capacity, max_descriptors_);
 }
 
+// An accept4() that finds no connection still allocates a socket, and costs more than a poll().
 void Acceptor::accept(int listener, Channel& daemon) {
-  for (int i = 0; i < kAcceptsPerIteration; ++i) {
-    if (kept_.all().size() >= capacity_) return back_off("descriptor limit reached");
-    Descriptor client(::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
-    if (!client) {
-      if (errno == EAGAIN || errno == EWOULDBLOCK) return;
-      if (errno == EINTR || errno == ECONNABORTED) continue;
-      return back_off(std::strerror(errno));
-    }
-    VXS_CRASH_POINT("supervisor-accepting");
-    backoff_ = std::chrono::milliseconds(0);
-    const std::string name = client_name(next_client_++);
-    kept_.keep(name, std::move(client));
-    daemon.queue(Message{.type = MessageType::kAccepted, .name = name});
-    VXS_CRASH_POINT("supervisor-accepted");
+  if (is_full()) return back_off("descriptor limit reached");
+  Descriptor client(::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
+  if (!client) {
+    if (errno == EAGAIN || errno == EINTR || errno == ECONNABORTED) return;
+    return back_off(std::strerror(errno));
   }
+  VXS_CRASH_POINT("supervisor-accepting");
+  backoff_ = std::chrono::milliseconds(0);
+  const std::string name = client_name(next_client_++);
+  kept_.keep(name, std::move(client));
+  daemon.queue(Message{.type = MessageType::kAccepted, .name = name});
+  VXS_CRASH_POINT("supervisor-accepted");
 }
 
 void Acceptor::back_off(const char* reason) {

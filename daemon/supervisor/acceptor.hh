@@ -24,9 +24,9 @@ class Acceptor {
 
   /// Prevents reuse of the name of a connection that another program accepted.
   void reserve_name(std::string_view name) noexcept;
-  /// Accepts a batch of pending connections from `listener` and queues an ACCEPTED message on
-  /// `daemon` for each.
+  /// Accepts one pending connection from `listener` and queues an ACCEPTED message on `daemon`.
   void accept(int listener, Channel& daemon);
+  [[nodiscard]] bool is_full() const noexcept { return kept_.all().size() >= capacity_; }
   /// Sets the number of descriptors that the daemon can handle. 0 means that the daemon imposes no
   /// limit.
   void set_capacity(std::size_t capacity) noexcept;

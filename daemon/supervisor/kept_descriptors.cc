@@ -54,6 +54,7 @@ void KeptDescriptors::adopt_stored(std::vector<KeptDescriptor> passed) {
     claim_listener(name, fd.get());
     kept_.insert_or_assign(std::move(name), std::move(fd));
   }
+  find_listeners();
 }
 
 void KeptDescriptors::keep(const std::string& name, Descriptor fd) {
@@ -65,6 +66,7 @@ void KeptDescriptors::keep(const std::string& name, Descriptor fd) {
   manager_.remove(name);
   kept_.insert_or_assign(name, std::move(fd));
   manager_.store(name);
+  if (name.starts_with(kListenPrefix)) find_listeners();
 }
 
 bool KeptDescriptors::release(const std::string& name) {
@@ -73,6 +75,7 @@ bool KeptDescriptors::release(const std::string& name) {
   VXS_CRASH_POINT("supervisor-released");
   manager_.remove(name);
   if (name.starts_with(kClientPrefix)) return true;
+  find_listeners();
   // systemd ignores a descriptor that it already stores under another name. If the daemon has just
   // renamed this one, as it does with the socket after a hot swap, the store no longer contains it.
   for (const auto& [other, fd] : kept_) {
@@ -108,6 +111,7 @@ void KeptDescriptors::restore_after_exec() {
     manager_.mark_stored(name);
     unclaimed_.insert(name);
   }
+  find_listeners();
 }
 
 void KeptDescriptors::release_unclaimed() {
@@ -134,13 +138,12 @@ int KeptDescriptors::find(const std::string& name) const {
   return found == kept_.end() ? -1 : found->second.get();
 }
 
-std::vector<int> KeptDescriptors::listeners() const {
-  std::vector<int> result;
+void KeptDescriptors::find_listeners() {
+  listeners_.clear();
   for (auto it = kept_.lower_bound(std::string(kListenPrefix));
        it != kept_.end() && it->first.starts_with(kListenPrefix); ++it) {
-    if (is_listening(it->second.get())) result.push_back(it->second.get());
+    if (is_listening(it->second.get())) listeners_.push_back(it->second.get());
   }
-  return result;
 }
 
 }  // namespace vxs::supervisor

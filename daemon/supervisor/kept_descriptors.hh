@@ -49,15 +49,18 @@ class KeptDescriptors {
   /// Returns -1 if the name is unknown.
   [[nodiscard]] int find(const std::string& name) const;
   /// Returns the listening sockets on which the supervisor accepts clients.
-  [[nodiscard]] std::vector<int> listeners() const;
+  [[nodiscard]] const std::vector<int>& listeners() const noexcept { return listeners_; }
   /// The path of the daemon's listening socket, or an empty string if none is kept.
   [[nodiscard]] std::string socket_path() const;
   [[nodiscard]] const std::map<std::string, Descriptor>& all() const noexcept { return kept_; }
 
  private:
+  void find_listeners();
+
   ServiceManager& manager_;
   std::map<std::string, Descriptor> kept_;
   std::set<std::string> unclaimed_;
+  std::vector<int> listeners_;
 };
 
 }  // namespace vxs::supervisor

@@ -116,7 +116,7 @@ bool ServiceManager::notify_sync(const std::string& state) {
 }
 
 void ServiceManager::heartbeat(std::chrono::steady_clock::time_point now) {
-  if (watchdog_.count() == 0 || now < next_heartbeat_) return;
+  if (watchdog_.count() == 0 || now < next_heartbeat_ - watchdog_ / 4) return;
   notify("WATCHDOG=1");
   next_heartbeat_ = now + watchdog_ / 2;
 }

@@ -44,7 +44,8 @@ class ServiceManager {
   /// Like notify(), but blocks for up to 100 ms to send the message, for use outside the
   /// supervisor's loop. Returns false if it was not delivered.
   bool notify_sync(const std::string& state);
-  /// Queues "WATCHDOG=1" if half of the watchdog interval has passed since the last heartbeat.
+  /// Queues "WATCHDOG=1" if a quarter of the watchdog interval has passed since the last heartbeat.
+  /// It is due only after half of the interval, so it rarely needs a wake-up of its own.
   void heartbeat(std::chrono::steady_clock::time_point now);
   /// Undoes the notifications that precede a hot swap to C xenstored: restarts the watchdog, if
   /// one is configured, and clears the status text.

@@ -37,7 +37,13 @@ using namespace std::chrono_literals;
 
 constexpr auto kMinBackoff = 10ms;
 constexpr auto kBackoffResetUptime = 1s;
-constexpr auto kHousekeepingInterval = 5s;
+/// Launchers change the limits directly after the start, so the interval doubles from then on.
+constexpr auto kMinLimitCheckInterval = 5s;
+constexpr auto kMaxLimitCheckInterval = 60s;
+constexpr auto kManagerRetryDelay = 1s;
+/// See Supervisor::accept().
+constexpr auto kMaxReceiveDelay = 10ms;
+constexpr int kMaxUnreadAccepts = 32;
 constexpr int kPollErrorDelayMs = 100;
 constexpr int kMessagesPerIteration = 64;
 /// Descriptors reserved for files that the daemon and the supervisor open themselves. The daemon
@@ -138,7 +144,8 @@ Supervisor::Supervisor(const Options& options, Binary binary, Descriptor signals
       signals_(std::move(signals)),
       acceptor_(kept_, max_descriptors),
       selector_({std::move(binary), options.command}),
-      housekeeping_at_(Clock::now() + kHousekeepingInterval) {
+      limit_check_interval_(kMinLimitCheckInterval),
+      limit_check_at_(Clock::now() + kMinLimitCheckInterval) {
   std::vector<KeptDescriptor> passed;
   manager_ = ServiceManager::from_environment(passed);
   if (!passed.empty()) {
@@ -246,6 +253,8 @@ void Supervisor::send_hello() {
 }
 
 void Supervisor::receive() {
+  receive_at_.reset();
+  unread_accepts_ = 0;
   Message message;
   for (int i = 0; i < kMessagesPerIteration; ++i) {
     switch (channel_.receive(message)) {
@@ -313,6 +322,8 @@ void Supervisor::handle(Message& message) {
 
 void Supervisor::handle_ready(std::uint64_t capacity) {
   ready_since_ = Clock::now();
+  limit_check_interval_ = kMinLimitCheckInterval;
+  limit_check_at_ = std::min(limit_check_at_, *ready_since_ + kMinLimitCheckInterval);
   acceptor_.set_capacity(capacity);
   kept_.release_unclaimed();
   selector_.end_trial();
@@ -351,6 +362,7 @@ void Supervisor::handle_exit() {
   channel_ = Channel();
   VXS_CRASH_POINT("supervisor-reaped");
   watchdog_.stop();
+  receive_at_.reset();
   reexec_channel_.reset();
   kept_.claim_all();
   // The wait status of an adopted daemon is not available.
@@ -443,16 +455,19 @@ void Supervisor::check_deadlines(Clock::time_point now) {
   acceptor_.check_deadline(now);
   if (restart_at_ && now >= *restart_at_) start_child();
   manager_.heartbeat(now);
-  if (now >= housekeeping_at_) {
+  if (now >= limit_check_at_) {
     if (child_) limits_.propagate(child_.pid());
-    housekeeping_at_ = now + kHousekeepingInterval;
+    limit_check_at_ = now + limit_check_interval_;
+    limit_check_interval_ = std::min(2 * limit_check_interval_, kMaxLimitCheckInterval);
   }
 }
 
 int Supervisor::poll_timeout(Clock::time_point now) const {
-  auto next = housekeeping_at_;
-  for (const Deadline& deadline : {restart_at_, watchdog_.deadline(), acceptor_.retry_at(),
-                                   selector_.trial_deadline(), manager_.next_heartbeat()}) {
+  auto next = limit_check_at_;
+  if (manager_.has_pending()) next = std::min(next, now + kManagerRetryDelay);
+  for (const Deadline& deadline :
+       {restart_at_, watchdog_.deadline(), acceptor_.retry_at(), selector_.trial_deadline(),
+        manager_.next_heartbeat(), receive_at_}) {
     if (deadline) next = std::min(next, *deadline);
   }
   // Round up, because waking just before the deadline would cause a busy loop.
@@ -472,12 +487,12 @@ void Supervisor::run_once() {
   // Re-exec only when both the daemon and the service manager have received every client.
   if (reexec_channel_ && !channel_.has_pending() && !manager_.has_pending()) reexec();
 
-  std::vector<pollfd> watched{
-      {signals_.get(), POLLIN, 0},
-      {child_.fd(), POLLIN, 0},
-      {channel_.fd(), static_cast<short>(channel_.has_pending() ? POLLIN | POLLOUT : POLLIN), 0},
-      {manager_.has_pending() ? manager_.fd() : -1, POLLOUT, 0},
-      {can_transfer() ? transfer_listener_->fd() : -1, POLLIN, 0}};
+  const int channel_events = (receive_at_ ? 0 : POLLIN) | (channel_.has_pending() ? POLLOUT : 0);
+  std::vector<pollfd> watched{{signals_.get(), POLLIN, 0},
+                              {child_.fd(), POLLIN, 0},
+                              {channel_.fd(), static_cast<short>(channel_events), 0},
+                              {manager_.has_pending() ? manager_.fd() : -1, POLLOUT, 0},
+                              {can_transfer() ? transfer_listener_->fd() : -1, POLLIN, 0}};
   const auto first_listener = watched.size();
   if (acceptor_.is_active()) {
     for (const int fd : kept_.listeners()) watched.push_back({fd, POLLIN, 0});
@@ -488,20 +503,34 @@ void Supervisor::run_once() {
     return;
   }
   // Handle messages first, because signals are forwarded only after READY.
-  if (watched[2].revents != 0) receive();
+  const bool is_receive_due =
+      receive_at_ && (watched[0].revents != 0 || Clock::now() >= *receive_at_);
+  if (watched[2].revents != 0 || is_receive_due) receive();
   if (watched[0].revents != 0) handle_signal();
   if (watched[1].revents != 0) handle_exit();
   if (watched[4].revents != 0 && can_transfer()) begin_transfer();
   // The handlers above may have released a listener.
-  const auto listening = kept_.listeners();
+  const auto& listening = kept_.listeners();
   for (auto it = watched.begin() + static_cast<std::ptrdiff_t>(first_listener); it != watched.end();
        ++it) {
     if (it->revents != 0 && !acceptor_.is_held() &&
         std::count(listening.begin(), listening.end(), it->fd) != 0) {
-      acceptor_.accept(it->fd, channel_);
+      accept(it->fd);
     }
   }
   check_deadlines(Clock::now());
+}
+
+/// Most clients disconnect at once, and a wake-up for each RELEASE would cost as much as accepting
+/// the client. The daemon's messages are therefore left in the channel briefly and read together.
+/// Clients do not notice the delay, because the daemon shuts their sockets down itself.
+void Supervisor::accept(int listener) {
+  acceptor_.accept(listener, channel_);
+  if (!is_ready() || acceptor_.is_full() || ++unread_accepts_ >= kMaxUnreadAccepts) {
+    receive_at_.reset();
+  } else if (!receive_at_) {
+    receive_at_ = Clock::now() + kMaxReceiveDelay;
+  }
 }
 
 // --- Shutdown, hot swap and re-exec -----------------------------------------

@@ -117,6 +117,7 @@ class Supervisor {
   void check_deadlines(Clock::time_point now);
   [[nodiscard]] int poll_timeout(Clock::time_point now) const;
   void run_once();
+  void accept(int listener);
 
   // Shutdown, hot swap, transfer and re-exec.
   void handle_signal();
@@ -164,7 +165,10 @@ class Supervisor {
   std::unique_ptr<TransferListener> transfer_listener_;
   Channel successor_;  ///< Receives the descriptors when the daemon exits.
   std::optional<int> exit_code_;
-  Clock::time_point housekeeping_at_;
+  Deadline receive_at_;     ///< While set, messages from the daemon do not end a poll().
+  int unread_accepts_ = 0;  ///< Clients accepted since receive_at_ was set.
+  std::chrono::seconds limit_check_interval_;
+  Clock::time_point limit_check_at_;
 };
 
 }  // namespace vxs::supervisor

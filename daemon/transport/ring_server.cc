@@ -26,9 +26,8 @@ constexpr std::int64_t kTimeSliceUs = 200;
 /// Maximum number of pending ports read per loop iteration, so that an event storm cannot delay
 /// guests that have requests.
 constexpr int kEventsPerIteration = 64;
-/// Every ring is checked once per kScanTicks ticks (20 s), even without a notification (A27).
-constexpr std::int64_t kScanTickUs = 1'000'000;
-constexpr std::size_t kScanTicks = 20;
+/// The daemon calls scan() often enough to check every ring in this time (A27).
+constexpr int kScanSeconds = 20;
 
 /// A ring whose guest may make progress without signalling is first polled after 0.25 ms. The
 /// interval doubles after each poll without progress, up to about one second.
@@ -73,11 +72,6 @@ void RingServer::start(Server& server, const RecoveryContext& recovered) {
   started_us_ = server.clock().wall_us();
   events_ = loop_.readable(hypervisor_.event_fd(), [this] { on_events(); });
   events_.enable();
-  scan_timer_ = loop_.timer([this] {
-    scan((rings_.size() + kScanTicks - 1) / kScanTicks);
-    scan_timer_.enable_after(kScanTickUs);
-  });
-  scan_timer_.enable_after(kScanTickUs);
   poll_timer_ = loop_.timer([this] { poll_due_rings(); });
   virq_timer_ = loop_.timer([this] { on_events(); });
 }
@@ -260,7 +254,7 @@ void RingServer::reintroduce(DomId domid, Port remote_port) {
   } else {
     warn(domid, fmt::format("cannot bind event channel {}: {}; polling the ring every {} s until "
                             "the domain is reintroduced",
-                            remote_port, std::strerror(port.error()), kScanTicks));
+                            remote_port, std::strerror(port.error()), kScanSeconds));
   }
   ring->page().set_features(ring->page().features() | ring->connection->peer().features);
   reset_ring(*ring);
@@ -341,7 +335,11 @@ void RingServer::scan(std::size_t count) {
   auto ring = rings_.lower_bound(next_scan_);
   for (std::size_t remaining = std::min(count, rings_.size()); remaining > 0; --remaining) {
     if (ring == rings_.end()) ring = rings_.begin();
-    queue(*ring->second);
+    Ring& next = *ring->second;
+    if (next.connection != nullptr &&
+        (next.has_input() || !next.connection->outbox.empty() || reconnect_requested(next))) {
+      queue(next);
+    }
     ++ring;
   }
   next_scan_ = ring == rings_.end() ? DomId{0} : ring->first;

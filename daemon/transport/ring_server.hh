@@ -205,7 +205,6 @@ class RingServer final : public Rings {
   std::optional<RecoveryContext> recovered_;  ///< set by start()
   bool resumed_ = false;
   EventHandle events_;
-  EventHandle scan_timer_;
   std::function<void()> domains_changed_;
   std::optional<Port> virq_;
   bool virq_pending_ = false;  ///< VIRQ_DOM_EXC was read, but domains_changed_ has not run yet

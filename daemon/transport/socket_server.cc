@@ -330,6 +330,7 @@ void SocketServer::serve(Client& client, std::size_t budget) {
     }
     look_up_command(client, frame);
     session.handle(server_, frame);
+    ++request_count_;
     if (remaining_budget_ > 0) --remaining_budget_;
   }
 }
@@ -468,7 +469,8 @@ void SocketServer::close(Client& client) {
   server_.session_closed(*client.connection);
   // Remove the connection before freeing the slot, which holds its outbox and transaction log.
   server_.remove_connection(*client.connection);
-  sessions_.close_client(client.session.slot(), std::move(client.fd));
+  sessions_.close_client(client.session.slot(), {});  // the socket is already shut down
+  client.fd.reset();
   closed_.push_back(std::move(found->second));
   clients_.erase(found);
 }

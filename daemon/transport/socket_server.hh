@@ -61,6 +61,8 @@ class SocketServer {
 
   /// Returns whether any connection is waiting for a turn, in which case the loop must not block.
   [[nodiscard]] bool has_backlog() const noexcept { return !backlog_.empty(); }
+  /// Returns the number of requests that socket clients have made.
+  [[nodiscard]] std::uint64_t request_count() const noexcept { return request_count_; }
   /// Gives a few connections a turn of a few requests each.
   void serve_backlog();
   /// Sends the output of all connections marked dirty, and closes those that are finished.
@@ -143,6 +145,7 @@ class SocketServer {
   /// Clients closed in this loop iteration. One of their callbacks may still be running.
   std::vector<std::unique_ptr<Client>> closed_;
   std::size_t remaining_budget_;  ///< requests left in this loop iteration
+  std::uint64_t request_count_ = 0;
   bool accepts_directly_ = false;
   bool stopping_ = false;
   bool draining_ = false;

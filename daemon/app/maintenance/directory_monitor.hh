@@ -33,6 +33,10 @@ class DirectoryMonitor {
   [[nodiscard]] bool is_journal_lost(const store::Journal& journal) const {
     return journal_lost_ || !journal_.is_owned() || !journal.segment_file_exists();
   }
+  /// True if check() found that a directory is unusable or that the journal must be recreated.
+  [[nodiscard]] bool needs_repair() const {
+    return journal_lost_ || (state_lost_ && !state_.is_owned());
+  }
   /// Returns true once after each check() that found the journal lost and its directory
   /// usable. The caller must then write the state there and call on_journal_recreated().
   [[nodiscard]] bool take_recreate_request() noexcept {

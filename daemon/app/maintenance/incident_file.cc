@@ -79,6 +79,7 @@ void IncidentFile::save(const EventLosses& losses) {
 }
 
 void IncidentFile::save_if_due(const EventLosses& losses, std::int64_t now_us) {
+  is_save_pending_ = now_us < next_write_us_ && encode_incidents(losses) != saved_;
   if (now_us < next_write_us_) return;
   next_write_us_ = now_us + kWriteIntervalUs;
   save(losses);

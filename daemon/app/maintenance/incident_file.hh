@@ -24,12 +24,15 @@ class IncidentFile {
   void save(const EventLosses& losses);
   /// Like save(), but rate-limited. `now_us` is monotonic time.
   void save_if_due(const EventLosses& losses, std::int64_t now_us);
+  /// Returns true if the last save_if_due() postponed a change.
+  [[nodiscard]] bool is_save_pending() const noexcept { return is_save_pending_; }
 
  private:
   const std::string path_;
   std::string saved_;  ///< the encoding of the incidents that were last loaded or written
   std::int64_t next_write_us_ = 0;
   bool failing_ = false;
+  bool is_save_pending_ = false;
 };
 
 }  // namespace vxs::daemon

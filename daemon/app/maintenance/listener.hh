@@ -35,6 +35,8 @@ class Listener {
   /// (ListenSocket::rebind_if_needed()), logging each problem once. Returns the old socket if fd()
   /// has changed, otherwise an invalid descriptor.
   [[nodiscard]] Descriptor rebind_if_needed();
+  /// Returns true if the last rebind_if_needed() failed.
+  [[nodiscard]] bool is_unreachable() const noexcept { return reported_file_.has_value(); }
 
  private:
   [[nodiscard]] std::string descriptor_name(const process::SocketFile& file) const;

@@ -26,6 +26,7 @@ constexpr auto kInfo = pb::Log::LEVEL_INFO;
 constexpr auto kError = pb::Log::LEVEL_ERROR;
 constexpr std::chrono::milliseconds kBusyPause = 20ms;
 constexpr std::chrono::milliseconds kRetryPause = 2s;
+constexpr std::chrono::milliseconds kAggregateCheckInterval = 10s;
 constexpr int kRecordsPerBatch = 512;
 /// Number of unread records that take at least 0.1 s to process.
 constexpr Seq kLargeBacklog = 4000;
@@ -502,7 +503,9 @@ bool Follower::follow(store::HistoryWriter& writer) {
       }
       scheduler.release_memory_if_idle(writer);
     }
-    poll_daemon(scheduler.wait_time());
+    const bool may_have_aggregate = !progress_.over_quota_domains().empty();
+    const std::chrono::milliseconds wait_time = scheduler.wait_time();
+    poll_daemon(may_have_aggregate ? std::min(wait_time, kAggregateCheckInterval) : wait_time);
   }
 }
 

@@ -22,14 +22,22 @@ class PublishScheduler {
   static constexpr std::chrono::seconds kPublishInterval{10};
   /// The minimum interval between publications after request_publish().
   static constexpr std::chrono::milliseconds kMinPublishInterval{250};
-  static constexpr std::chrono::milliseconds kPollInterval{200};
-  static constexpr std::chrono::seconds kIdleAfter{1};
-  /// After this many records, an idle writer also returns free heap pages to the kernel. Trimming
-  /// is slow, so it is not done after every burst.
-  static constexpr std::uint64_t kTrimThresholdRecords = 1000;
+  /// The longest sleep. Superseded packs and commits beyond max-age expire without a message from
+  /// the daemon.
+  static constexpr std::chrono::seconds kMaxSleep{60};
+  /// Memory is released this long after a burst.
+  static constexpr std::chrono::seconds kIdleAfterBurst{1};
+  /// Otherwise it is kept for the next batch, which a quiet daemon sends after kPublishInterval.
+  static constexpr std::chrono::seconds kIdleAfter{12};
+  /// After a burst of this many records, an idle writer also returns free heap pages to the kernel,
+  /// which is slow.
+  static constexpr std::uint64_t kBurstRecords = 1000;
 
   /// Call when a record is added to the writer.
   void add_record() {
+    const bool is_new_batch =
+        !unpublished_since_ && active_at_ && Clock::now() - *active_at_ > kIdleAfterBurst;
+    if (is_new_batch && records_ < kBurstRecords) records_ = 0;
     ++records_;
     mark_unpublished();
   }
@@ -56,8 +64,9 @@ class PublishScheduler {
   [[nodiscard]] std::chrono::milliseconds wait_time() const {
     using std::chrono::ceil;
     using std::chrono::milliseconds;
-    if (!unpublished_since_) return kPollInterval;
-    return std::clamp(ceil<milliseconds>(due_at() - Clock::now()), milliseconds(1), kPollInterval);
+    if (!unpublished_since_ && !active_at_) return kMaxSleep;
+    const Clock::time_point wake_at = unpublished_since_ ? due_at() : idle_at();
+    return std::max(ceil<milliseconds>(wake_at - Clock::now()), milliseconds(1));
   }
 
   /// Call when a batch reaches the end of the journal.
@@ -75,10 +84,10 @@ class PublishScheduler {
 
   /// Releases the writer's buffers once after each burst of activity.
   void release_memory_if_idle(store::HistoryWriter& writer) {
-    if (!active_at_ || Clock::now() - *active_at_ < kIdleAfter) return;
+    if (!active_at_ || Clock::now() < idle_at()) return;
     active_at_.reset();
     writer.release_memory();
-    if (std::exchange(records_, 0) >= kTrimThresholdRecords) process::trim_heaps();
+    if (std::exchange(records_, 0) >= kBurstRecords) process::trim_heaps();
   }
 
  private:
@@ -90,6 +99,10 @@ class PublishScheduler {
                               : *unpublished_since_ + kPublishInterval;
   }
 
+  [[nodiscard]] Clock::time_point idle_at() const {
+    return *active_at_ + (records_ >= kBurstRecords ? kIdleAfterBurst : kIdleAfter);
+  }
+
   OptionalTime unpublished_since_;
   Clock::time_point published_at_{};
   /// Initially true, because the previous daemon may have crashed without publishing. This lets the
@@ -97,8 +110,8 @@ class PublishScheduler {
   bool publish_requested_ = true;
   OptionalTime behind_since_;
   OptionalTime active_at_ = Clock::now();  ///< Empty once the memory has been released.
-  /// Records added since memory was last released. Opening the writer counts as a large burst.
-  std::uint64_t records_ = kTrimThresholdRecords;
+  /// Records added since the last pause. Opening the writer counts as a burst.
+  std::uint64_t records_ = kBurstRecords;
 };
 
 }  // namespace vxs::daemon::history

@@ -1,7 +1,6 @@
 #include "daemon/host/logging/log.hh"
 
 #include <signal.h>
-#include <spdlog/async.h>
 #include <spdlog/details/log_msg_buffer.h>
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/base_sink.h>
@@ -15,11 +14,15 @@
 
 #include <array>
 #include <cerrno>
+#include <condition_variable>
 #include <cstdlib>
 #include <ctime>
+#include <deque>
 #include <memory>
 #include <mutex>
 #include <string>
+#include <thread>
+#include <utility>
 #include <vector>
 
 #include "store/base/descriptor.hh"
@@ -27,7 +30,7 @@
 namespace vxs::logging {
 namespace {
 
-constexpr std::size_t kQueuedLines = 1024;  // 400 bytes each, preallocated at start-up
+constexpr std::size_t kQueuedLines = 1024;
 constexpr const char* kIdent = "xenstored";
 
 /// Only the main thread handles signals.
@@ -107,6 +110,53 @@ class HoldingSink final : public BaseSink {
   std::vector<spdlog::details::log_msg_buffer> messages_;
 };
 
+/// Passes messages to another sink on a background thread, and drops the oldest if that sink is
+/// blocked. spdlog's own thread pool wakes up periodically and preallocates its queue.
+class BackgroundSink final : public BaseSink {
+ public:
+  explicit BackgroundSink(spdlog::sink_ptr target)
+      : target_(std::move(target)), thread_([this] { run(); }) {}
+  /// Waits until the queued messages have been written.
+  ~BackgroundSink() override {
+    {
+      const std::lock_guard lock(mutex_);
+      is_stopping_ = true;
+    }
+    changed_.notify_one();
+    thread_.join();
+  }
+
+ private:
+  void sink_it_(const spdlog::details::log_msg& message) override {
+    if (queue_.size() == kQueuedLines) queue_.pop_front();
+    queue_.emplace_back(message);
+    changed_.notify_one();
+  }
+  void flush_() override {}
+
+  void run() {
+    block_signals();
+    for (;;) {
+      std::unique_lock lock(mutex_);
+      changed_.wait(lock, [this] { return is_stopping_ || !queue_.empty(); });
+      if (queue_.empty()) return;
+      try {
+        const spdlog::details::log_msg_buffer message = std::move(queue_.front());
+        queue_.pop_front();
+        lock.unlock();
+        target_->log(message);
+      } catch (const std::exception&) {  // A message that cannot be written is dropped.
+      }
+    }
+  }
+
+  spdlog::sink_ptr target_;
+  std::deque<spdlog::details::log_msg_buffer> queue_;
+  std::condition_variable changed_;
+  bool is_stopping_ = false;
+  std::thread thread_;
+};
+
 spdlog::sink_ptr make_sink(Target target) {
   if (target == Target::kSyslog) return std::make_shared<SyslogSink>();
   auto sink = std::make_shared<spdlog::sinks::stderr_sink_mt>();
@@ -121,12 +171,8 @@ spdlog::sink_ptr make_sink(Target target) {
 }  // namespace
 
 void start(Target target) {
-  spdlog::init_thread_pool(kQueuedLines, 1, block_signals);
-  auto logger =
-      std::make_shared<spdlog::async_logger>("vxenstored", make_sink(target), spdlog::thread_pool(),
-                                             spdlog::async_overflow_policy::overrun_oldest);
-  logger->flush_on(spdlog::level::info);
-  spdlog::set_default_logger(std::move(logger));
+  spdlog::set_default_logger(std::make_shared<spdlog::logger>(
+      "vxenstored", std::make_shared<BackgroundSink>(make_sink(target))));
 }
 
 void hold(Target target) {

@@ -76,9 +76,10 @@ class RequestCounters {
   }
   void count_error(ClientCounters& client, bool is_refusal) noexcept;
 
-  /// Starts a new window if one is due. Call this several times per second.
+  /// Starts a new window if one is due. Call this at least every ten seconds.
   void advance(std::int64_t now_us) noexcept;
-  /// Returns the client's requests per second over the last 5 to 10 s.
+  /// Returns the client's requests per second over the last 5 to 10 s, or up to 20 s if advance()
+  /// is called rarely.
   [[nodiscard]] double rate(const ClientCounters& client, std::int64_t now_us) const noexcept;
 
   /// The sums over all clients, including those that no longer exist.

@@ -81,8 +81,10 @@ class Backpressure {
 
   /// Resumes the dom0 clients whose watchers have caught up. Call it once per loop iteration.
   void resume_writers();
-  /// Detects stalled watchers and expires events. Call it several times a second.
+  /// Detects stalled watchers and expires events. Call it several times a second while
+  /// needs_tick().
   void tick();
+  [[nodiscard]] bool needs_tick() const noexcept { return !backlogs_.empty(); }
   /// Must be called for each new or resumed connection.
   void add_connection(Connection& client);
   /// Must be called before a connection is destroyed.

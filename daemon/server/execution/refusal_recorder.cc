@@ -10,6 +10,8 @@ namespace {
 
 /// An upper bound on the size of a RequestRefused record.
 constexpr std::uint64_t kMaxRefusalRecordBytes = RefusalLimiter::kMaxPathBytes + 200;
+/// Covers the first two repeat intervals of a RefusalLimiter, which are 1 s and 4 s.
+constexpr unsigned kUrgentTicks = 22;
 
 /// Returns the canonical path of the request, or "" if it has no valid path. An overlong path is
 /// truncated first, so that a request that exceeds the path-max quota still has one.
@@ -41,9 +43,11 @@ void RefusalRecorder::on_error(const Request& request, protocol::ErrorCode error
   account->add_refusal({.request = request.type(), .error = error, .quota = account->quota_hit()},
                        refused_path(request, path_scratch_));
   record_due(*account);
+  urgent_ticks_ = kUrgentTicks;
 }
 
 void RefusalRecorder::tick() {
+  if (urgent_ticks_ != 0) --urgent_ticks_;
   accounts_.visit_pending_refusals([this](Account& account) { record_due(account); });
 }
 

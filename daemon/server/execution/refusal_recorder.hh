@@ -29,6 +29,8 @@ class RefusalRecorder {
   void on_error(const Request& request, protocol::ErrorCode error);
   /// Records the refusals that were delayed and are now due. Call this periodically.
   void tick();
+  /// Returns true shortly after a refusal, when its repeats become due within seconds.
+  [[nodiscard]] bool needs_tick() const noexcept { return urgent_ticks_ != 0; }
 
  private:
   /// Leaves the refusals pending while the journal is failing or has no space for this guest.
@@ -40,6 +42,7 @@ class RefusalRecorder {
   const RecordLog& log_;
   Clock& clock_;
   std::string path_scratch_;
+  unsigned urgent_ticks_ = 0;
 };
 
 }  // namespace vxs::daemon

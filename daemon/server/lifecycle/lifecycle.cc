@@ -452,10 +452,7 @@ void Lifecycle::refresh_handles_if_due() {
 }
 
 void Lifecycle::retry() {
-  if (dead_domains_.empty() && unattached_domains_.empty() && !unknown_cleanup_pending_ &&
-      !rescan_needed_)
-    return;
-  if (journal_.failing()) return;
+  if (!needs_retry() || journal_.failing()) return;
   retry_unattached();
   if (!cleanup_pending_) clean_up_batch();
   if (unknown_cleanup_pending_) clean_up_unknown_domains();

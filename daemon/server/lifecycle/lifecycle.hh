@@ -116,6 +116,10 @@ class Lifecycle {
   void clean_up_batch();
   /// Retries operations that failed because of a journal or Xen error. Cheap if there are none.
   void retry();
+  [[nodiscard]] bool needs_retry() const noexcept {
+    return !dead_domains_.empty() || !unattached_domains_.empty() || unknown_cleanup_pending_ ||
+           rescan_needed_;
+  }
 
   // --- recovery ----------------------------------------------------------------
   /// Attaches a host ring (the ring of the store domain or the control domain) and returns its

@@ -190,6 +190,15 @@ void Client::heartbeat() {
   if (!channel_.has_pending()) send(Message{.type = MessageType::kAlive});
 }
 
+void Client::heartbeat_now() {
+  next_heartbeat_ = {};
+  heartbeat();
+}
+
+std::chrono::microseconds Client::max_idle_time(std::chrono::microseconds limit) const {
+  return watchdog_timeout_.count() == 0 ? limit : std::min(limit, watchdog_timeout_ / 3);
+}
+
 void Client::send(Message message) {
   channel_.queue(std::move(message));
   send_pending();

@@ -99,9 +99,14 @@ class Client {
   /// Announces a clean shutdown. From now on the supervisor restarts the daemon only if it is
   /// killed, and only to complete the shutdown.
   void stopping();
-  /// Sends a heartbeat to the supervisor's watchdog. Call this frequently after ready(), and during
-  /// any wait at start-up. Heartbeats are rate-limited internally.
+  /// Sends a heartbeat to the supervisor's watchdog. Call this frequently during any wait.
+  /// Heartbeats are rate-limited internally.
   void heartbeat();
+  /// Like heartbeat(), but without the rate limit.
+  void heartbeat_now();
+  /// Returns the longest permitted interval between calls to heartbeat_now(), or `limit` if that is
+  /// shorter.
+  [[nodiscard]] std::chrono::microseconds max_idle_time(std::chrono::microseconds limit) const;
 
   // --- Live update -------------------------------------------------------------
   /// Asks the supervisor to open the executable file at `path` for reading, which the confined
