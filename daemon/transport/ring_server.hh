@@ -110,7 +110,7 @@ class RingServer final : public Rings {
   /// each ring's port, unhandled input and unsent output.
   [[nodiscard]] std::vector<store::migration::LiveConnection> hand_over(std::uint32_t features);
 
-  /// Checks the next `count` rings for requests, in case a notification was lost (A27). A timer
+  /// Checks the next `count` rings for requests, in case a notification was lost (A27). The daemon
   /// covers every ring once in 20 s.
   void scan(std::size_t count);
 
