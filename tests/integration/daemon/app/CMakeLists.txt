@@ -3,6 +3,7 @@ vxs_test(app_integration_test
   SOURCES
     attribution_test.cc
     hangup_test.cc
+    idle_test.cc
     listener_test.cc
     lost_directory_test.cc
     no_state_test.cc

@@ -116,7 +116,7 @@ TEST_P(SocketPathInEachMode, A1_RebindsRemovedSocket) {
   EXPECT_EQ(status.st_mode & 07777U, 0600U);
 }
 
-// Without SIGHUP, each round would wait up to two seconds for the periodic check.
+// Without SIGHUP, each round would wait two seconds or more for the periodic check.
 TEST_P(SocketPathInEachMode, A1_SighupChecksSocketImmediately) {
   const auto begin = std::chrono::steady_clock::now();
   for (int i = 0; i < 8; ++i) {
