@@ -110,7 +110,7 @@ class RingServer final : public Rings {
   /// each ring's port, unhandled input and unsent output.
   [[nodiscard]] std::vector<store::migration::LiveConnection> hand_over(std::uint32_t features);
 
-  /// Checks the next `count` rings for requests, in case a notification was lost (A27). A timer
+  /// Checks the next `count` rings for requests, in case a notification was lost (A27). The daemon
   /// covers every ring once in 20 s.
   void scan(std::size_t count);
 
@@ -219,7 +219,6 @@ class RingServer final : public Rings {
   std::optional<RecoveryContext> recovered_;  ///< set by start()
   bool resumed_ = false;
   EventHandle events_;
-  EventHandle scan_timer_;
   std::function<void()> domains_changed_;
   std::optional<Port> virq_;
   bool virq_pending_ = false;  ///< VIRQ_DOM_EXC was read, but domains_changed_ has not run yet
