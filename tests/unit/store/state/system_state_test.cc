@@ -278,9 +278,13 @@ TEST(SystemState, CopyIsIsolatedAndWatchAddressesAreStable) {
       make_valid_change(random, state, generated);
       ASSERT_TRUE(state.apply(generated.change));
     }
-    std::map<const Watch*, Watch> before;
+    const auto contents = [](const Watch& watch) {
+      return std::tuple(watch.connection, std::string(watch.path()), std::string(watch.token()),
+                        watch.depth, watch.relative(), watch.number);
+    };
+    std::map<const Watch*, decltype(contents(std::declval<const Watch&>()))> before;
     for (const auto& [id, session] : state.connections) {
-      for (const auto& watch : session.watches) before.emplace(watch, *watch);
+      for (const auto& watch : session.watches) before.emplace(watch, contents(*watch));
     }
     const SystemState copy = state;
     const std::uint64_t hash = state_hash(state);
@@ -291,7 +295,8 @@ TEST(SystemState, CopyIsIsolatedAndWatchAddressesAreStable) {
     EXPECT_EQ(state_hash(copy), hash);
     std::size_t found = 0;
     for (const auto& [id, session] : copy.connections) {
-      for (const auto& watch : session.watches) found += before.at(watch) == *watch ? 1U : 0U;
+      for (const auto& watch : session.watches)
+        found += before.at(watch) == contents(*watch) ? 1U : 0U;
     }
     EXPECT_EQ(found, before.size());
   }
