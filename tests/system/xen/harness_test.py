@@ -124,7 +124,8 @@ class ScenarioTest(unittest.TestCase):
         scripts = [script.stem for script in (HERE / "dom0/scenarios").glob("*.sh")]
         domain = run["store_domain"]
         domain_only = [name for name in domain.FULL if name.startswith(domain.PREFIX)]
-        self.assertCountEqual(["dom0", *run["FULL"], domain.START, *domain_only], scripts)
+        listed = ["dom0", *run["FULL"], *run["MEASUREMENTS"], domain.START, *domain_only]
+        self.assertCountEqual(listed, scripts)
         self.assertEqual(run["CI"], [name for name in run["FULL"] if name in run["CI"]])
 
     def test_probe_reports_checks_declared_by_guest_scenario(self):

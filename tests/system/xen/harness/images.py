@@ -95,6 +95,7 @@ def dom0(tree, boot, guest_image, daemon, scenarios):
     for path in DOM0_FROM_HOST:
         archive.add(archive.find_file(path), path, 0o755)
     add_compiled(archive, "dom0/domain.c", "xenctrl", "xenstore")
+    add_compiled(archive, "dom0/cpu-time.c")
     # glibc loads this library with dlopen() when xl cancels a thread.
     archive.library("libgcc_s.so.1")
     add_modules(archive, tree, "dom0", DOM0_MODULES)

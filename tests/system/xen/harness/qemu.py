@@ -27,6 +27,8 @@ XEN_ARGUMENTS = [
     "xsave=0",
 ]
 KERNEL_ARGUMENTS = ["console=hvc0", "quiet", "loglevel=4", "mitigations=off", "nokaslr"]
+# Derives the emulated clock from the number of executed instructions (2 ns each).
+COUNT_INSTRUCTIONS = ["-icount", "shift=1", "-rtc", "clock=vm"]
 # Console messages that indicate that the emulated machine has stopped.
 FATAL_MESSAGE = re.compile(
     r"Kernel panic|\(XEN\) Panic on CPU|Domain 0 (crashed|shutdown)|Attempted to kill"
