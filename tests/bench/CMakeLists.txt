@@ -3,53 +3,29 @@ set(VXS_TIER bench)
 
 vxs_library(vxs_bench
   SOURCES
-    block_script.cc
-    bulk.cc
-    closed_loop.cc
-    connection.cc
-    cpu_meter.cc
+    client.cc
     echo_server.cc
-    generator.cc
-    guest_host.cc
-    meter.cc
+    host.cc
     process.cc
-    ring_connection.cc
-    ring_guests.cc
-    ring_load.cc
-    ring_sessions.cc
-    runner.cc
+    results.cc
     sample_tree.cc
     server.cc
-    simple_scripts.cc
-    supervised.cc
-    thresholds.cc
-    vm_lifecycle.cc
-    vm_sessions.cc
-    wire.cc
-    workload.cc
+    usage.cc
   LINK vxs_base vxs_default_paths vxs_fake_machine Threads::Threads)
+set(measured_programs fakexen vxenstored vxenstored-history vxenstored-supervise)
 
-vxs_executable(loadgen
-  SOURCES loadgen.cc options.cc report.cc
+vxs_executable(benchmark
+  SOURCES benchmark.cc report.cc scenarios.cc workloads.cc
   LINK vxs_bench fmt::fmt CLI11::CLI11 nlohmann_json::nlohmann_json)
-
-vxs_executable(recovery
-  SOURCES recovery.cc
-  LINK vxs_bench fmt::fmt CLI11::CLI11)
-
-vxs_executable(restart
-  SOURCES restart.cc
-  LINK vxs_bench fmt::fmt CLI11::CLI11)
-
-vxs_executable(update
-  SOURCES update.cc
-  LINK vxs_bench fmt::fmt CLI11::CLI11)
+add_dependencies(benchmark ${measured_programs} vxs)
 
 vxs_executable(instructions
   SOURCES instructions.cc
   LINK vxs_bench fmt::fmt CLI11::CLI11)
+add_dependencies(instructions ${measured_programs})
 
-vxs_test(bench_test SOURCES bench_test.cc LINK vxs_bench)
+vxs_test(bench_test SOURCES bench_test.cc LINK vxs_bench RUNS ${measured_programs})
+vxs_test(footprint_test SOURCES footprint_test.cc LINK vxs_bench RUNS ${measured_programs})
 
 file(GLOB VXS_MICRO_BENCHMARKS CONFIGURE_DEPENDS micro_*.cc)
 foreach(source ${VXS_MICRO_BENCHMARKS})
@@ -58,25 +34,14 @@ foreach(source ${VXS_MICRO_BENCHMARKS})
     LINK vxs_app vxs_history_writer vxs_test_journal benchmark::benchmark benchmark::benchmark_main)
 endforeach()
 
-foreach(program instructions loadgen recovery restart update)
-  add_dependencies(${program} fakexen vxenstored vxenstored-supervise)
-endforeach()
+# The smoke test. It checks no times, because they vary too much on a shared machine.
+vxs_add_test(bench_quick COMMAND benchmark --quick --output ${CMAKE_CURRENT_BINARY_DIR}/quick)
 
-# Smoke tests. They have no time limits, because timings vary too much on a shared machine.
-# check_thresholds enforces those limits.
-vxs_add_test(bench_quick COMMAND loadgen --quick --threshold eagain=0)
-vxs_add_test(bench_rings_quick COMMAND loadgen --quick --servers c,vxs --workloads ring-)
-vxs_add_test(bench_scale_quick
-  COMMAND loadgen --quick --servers vxs --alive all
-    --workloads scale-start-10,scale-start-300,scale-write-10,scale-write-300)
-vxs_add_test(bench_restart_quick COMMAND restart --runs 3 --tail 20000)
-vxs_add_test(bench_update_quick COMMAND update --runs 3)
-
-# Verifies that the threshold checks can fail.
-vxs_add_test(bench_thresholds_reject_c_xenstored
-  COMMAND loadgen --quick --servers c,vxs --workloads write-1,siblings-8,watches-0,watches-10000
-    --default-thresholds --vxenstored ${CMAKE_CURRENT_SOURCE_DIR}/stock_as_vxenstored
-  PROPERTIES PASS_REGULAR_EXPRESSION "EXCEEDED eagain of siblings-8.*EXCEEDED watch-growth")
+# Verifies that a target can be missed.
+vxs_add_test(bench_targets_reject_c_xenstored
+  COMMAND benchmark --quick --test-c-xenstored --output ${CMAKE_CURRENT_BINARY_DIR}/rejected
+    siblings-retries watches-10000
+  PROPERTIES PASS_REGULAR_EXPRESSION "siblings-retries.*missed.*watches-10000.*missed")
 
 # The performance gate. Instruction counts depend on the processor, the compiler and its options, so
 # the baselines apply only to the settings of the release preset. Keep this condition in sync with

@@ -1,42 +1,19 @@
-// Tests the parts of the benchmarks where a bug would silently produce misleading results.
+// Tests the parts of the benchmark where a bug would silently produce misleading results.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <set>
 #include <string>
 
-#include "tests/bench/error.hh"
-#include "tests/bench/runner.hh"
+#include "tests/bench/host.hh"
+#include "tests/bench/results.hh"
 #include "tests/bench/sample_tree.hh"
-#include "tests/bench/thresholds.hh"
-#include "tests/bench/vm_lifecycle.hh"
 
 namespace vxs::bench {
 namespace {
 
-Measurement with_cpu(double main_cpu_us, std::uint64_t retries = 0) {
-  Measurement m;
-  m.main_cpu_us = main_cpu_us;
-  m.all_cpu_us = main_cpu_us;
-  m.retries = retries;
-  return m;
-}
-
-WorkloadResult make_result(const std::string& name, std::vector<Measurement> c,
-                           std::vector<Measurement> vxs) {
-  return {
-      name, name, {{ServerKind::kStockC, std::move(c)}, {ServerKind::kVxenstored, std::move(vxs)}}};
-}
-
-TEST(Bench, VmStartHas123RequestsIn6Transactions) {
-  std::size_t requests = 0;
-  const auto blocks = vm_start_blocks(7);
-  for (const Block& block : blocks) {
-    EXPECT_TRUE(block.transactional);
-    requests += block.request_count();
-  }
-  EXPECT_EQ(blocks.size(), 6U);
-  EXPECT_EQ(requests, kVmStartRequests);
+Row ratio_row(std::vector<std::string> references, double target) {
+  return {"row", "title", "µs", "ours", std::move(references), target};
 }
 
 TEST(Bench, SampleDomainHas60Nodes) {
@@ -49,70 +26,65 @@ TEST(Bench, SampleDomainHas60Nodes) {
   EXPECT_EQ(nodes.size(), kNodesPerDomain);
 }
 
-TEST(Bench, ComputesMedianOfPairwiseRatios) {
+TEST(Bench, ComputesMedianOfRatiosWithinRuns) {
   // The ratio of the medians would be 20 / 20 = 1.
-  const auto r = make_result("write-1", {with_cpu(10), with_cpu(20), with_cpu(40)},
-                             {with_cpu(20), with_cpu(10), with_cpu(80)});
-  EXPECT_DOUBLE_EQ(*ratio_to_c(r, ServerKind::kVxenstored, &Measurement::main_cpu_us), 2.0);
-  EXPECT_FALSE(ratio_to_c(r, ServerKind::kEcho, &Measurement::main_cpu_us).has_value());
+  const Samples samples{{"ours", {20, 10, 80}}, {"c", {10, 20, 40}}};
+  EXPECT_EQ(evaluate(ratio_row({"c"}, 1), samples).value, 2.0);
 }
 
 TEST(Bench, MedianHandlesOddAndEvenRunCounts) {
-  EXPECT_DOUBLE_EQ(median_of({with_cpu(3), with_cpu(1), with_cpu(9)}).main_cpu_us, 3.0);
-  EXPECT_DOUBLE_EQ(median_of({with_cpu(3), with_cpu(1)}).main_cpu_us, 2.0);
+  const Samples samples{{"odd", {3, 1, 9}}, {"even", {3, 1}}};
+  EXPECT_EQ(median(samples, "odd"), 3.0);
+  EXPECT_EQ(median(samples, "even"), 2.0);
 }
 
-TEST(Bench, ThresholdLimitsAreInclusive) {
-  const std::vector<WorkloadResult> results{
-      make_result("read-1", {with_cpu(10)}, {with_cpu(10)}),
-      make_result("write-1", {with_cpu(10)}, {with_cpu(10.1)}),
-      make_result("ring-read-16", {with_cpu(10)}, {with_cpu(11)}),
-      make_result("siblings-8", {with_cpu(10, 99)}, {with_cpu(1, 1)}),
-      make_result("watches-0", {with_cpu(10)}, {with_cpu(10)}),
-      make_result("watches-10000", {with_cpu(100)}, {with_cpu(11)}),
-  };
-  std::map<std::string, bool> outcomes;
-  for (const ThresholdCheck& check : check_thresholds(results, default_thresholds())) {
-    outcomes[check.label] = check.passed();
-  }
-  EXPECT_THAT(outcomes,
-              testing::UnorderedElementsAre(testing::Pair("cpu-ratio of read-1", true),
-                                            testing::Pair("cpu-ratio of write-1", false),
-                                            testing::Pair("cpu-ratio of ring-read-16", false),
-                                            testing::Pair("eagain of siblings-8", false),
-                                            testing::Pair("watch-growth of watches-10000", true)));
+TEST(Bench, ComparesWithBetterPeerAndTargetsAreInclusive) {
+  const Samples samples{{"ours", {12}}, {"c", {30}}, {"ocaml", {8}}};
+  EXPECT_FALSE(evaluate(ratio_row({"c", "ocaml"}, 1.5), samples).is_missed());
+  EXPECT_TRUE(evaluate(ratio_row({"c", "ocaml"}, 1.49), samples).is_missed());
 }
 
-TEST(Bench, ChecksScaleGrowthWith1000Guests) {
-  const std::vector<WorkloadResult> results{
-      make_result("scale-start-10", {with_cpu(500)}, {with_cpu(100)}),
-      make_result("scale-start-1000", {with_cpu(500)}, {with_cpu(121)}),
-      make_result("scale-read-10", {with_cpu(10)}, {with_cpu(10)}),
-      make_result("scale-read-1000", {with_cpu(99)}, {with_cpu(12)}),
-  };
-  std::map<std::string, bool> outcomes;
-  for (const ThresholdCheck& check : check_thresholds(results, {{"scale-growth", 1.2}})) {
-    outcomes[check.label] = check.passed();
-  }
-  EXPECT_THAT(outcomes,
-              testing::UnorderedElementsAre(testing::Pair("scale-growth of scale-start", false),
-                                            testing::Pair("scale-growth of scale-read", true)));
+TEST(Bench, RowHasNoValueIfSampleIsMissing) {
+  EXPECT_FALSE(evaluate(ratio_row({"c"}, 1), {{"c", {1}}}).value);
+  EXPECT_FALSE(evaluate(ratio_row({"c", "ocaml"}, 1), {{"ours", {1}}, {"c", {1}}}).value);
 }
 
-TEST(Bench, RejectsThresholdWithoutMatchingResults) {
-  EXPECT_THROW((void)check_thresholds({}, default_thresholds()), BenchError);
-  const std::vector<WorkloadResult> without_c{
-      {"read-1", "", {{ServerKind::kVxenstored, {with_cpu(1)}}}}};
-  EXPECT_THROW((void)check_thresholds(without_c, {{"cpu-ratio", 1.0}}), BenchError);
+TEST(Bench, RowNamesAreUnique) {
+  std::set<std::string> names;
+  for (const Row& row : all_rows()) EXPECT_TRUE(names.insert(row.name).second) << row.name;
 }
 
-TEST(Bench, ParsesThresholdNameAndLimit) {
-  Thresholds thresholds;
-  parse_threshold("cpu-ratio=0.5", thresholds);
-  EXPECT_EQ(thresholds, (Thresholds{{"cpu-ratio", 0.5}}));
-  for (const char* bad : {"cpu-ratio", "cpu-ratio=", "cpu-ratio=x", "cpu-ratio=-1", "speed=1"}) {
-    EXPECT_THROW(parse_threshold(bad, thresholds), BenchError) << bad;
-  }
+TEST(Bench, MeasuresSupervisorDaemonAndHistoryProcess) {
+  Host host;
+  Server& server = host.server();
+  server.settle();
+  const auto pid = [&](const char* field) { return std::stoi(server.status(field)); };
+  EXPECT_THAT(server.processes(),
+              testing::ElementsAre(pid("supervisor-pid"), pid("pid"), pid("history-pid")));
+  EXPECT_EQ(server.serving_pid(), pid("pid"));
+}
+
+TEST(Bench, SettlingWaitsForHistory) {
+  Host host;
+  Server& server = host.server();
+  server.settle();
+  const int commits = std::stoi(server.status("history-commits"));
+  for (int i = 0; i < 100; ++i) host.toolstack().call(write_request("/node", fresh_value()));
+  server.settle();
+  EXPECT_EQ(std::stoi(server.status("history-commits")), commits + 100);
+}
+
+// The published figures are comparable only while the workload stays the same.
+TEST(Bench, VmStartAndStopHaveConstantRequestCounts) {
+  Host host;
+  const auto requests = [&] { return std::stoi(host.server().status("requests")); };
+  const int initial = requests();
+  const std::uint32_t domid = host.start_vm();
+  const int started = requests();
+  host.stop_vm(domid);
+  // Each difference includes one status request.
+  EXPECT_EQ(started - initial - 1, 217);
+  EXPECT_EQ(requests() - started - 1, 30);
 }
 
 }  // namespace

@@ -6,105 +6,149 @@
 #include <unistd.h>
 
 #include <array>
-#include <cstring>
-#include <string_view>
-#include <unordered_map>
+#include <span>
+#include <vector>
 
-#include "tests/bench/wire.hh"
+#include "tests/bench/client.hh"
+#include "tests/support/guest_page.hh"
 
 namespace vxs::bench {
 
 namespace {
 
-constexpr int kExitSetupFailed = 1;
-constexpr int kBacklog = 1024;
-constexpr std::size_t kReadBufferSize = 64 * 1024;
-
-std::string_view body_for(std::uint32_t type) {
-  switch (static_cast<MessageType>(type)) {
-    case MessageType::kTransactionStart:
-      return {"1\0", 2};
-    case MessageType::kRead:
-      return "10000000";
-    case MessageType::kDirectory:
-      return {};
-    default:
-      return {"OK\0", 3};
+// The benchmark's clients write whole messages, and batches that fit into the buffer or the ring.
+// The server therefore keeps no partial input.
+class EchoServer {
+ public:
+  EchoServer(int listener, const std::string& machine_directory)
+      : machine_(machine_directory),
+        listener_(listener),
+        events_(machine_.open_handle(true).value()),
+        handle_(machine_.find_handle(events_).value()) {
+    add_to_epoll(listener_);
+    add_to_epoll(events_);
+    introduce(0);
   }
-}
 
-// Consumes all complete requests in `input` and appends their replies to `output`.
-void process_requests(std::string& input, std::string& output) {
-  std::size_t offset = 0;
-  while (input.size() - offset >= kHeaderSize) {
-    Header header;
-    std::memcpy(&header, input.data() + offset, kHeaderSize);
-    if (input.size() - offset < kHeaderSize + header.length) break;
-    offset += kHeaderSize + header.length;
-    const std::string_view body = body_for(header.type);
-    header.length = static_cast<std::uint32_t>(body.size());
-    append_message(output, header, body);
-  }
-  input.erase(0, offset);
-}
-
-int listen_on(const std::string& socket_path) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  if (socket_path.size() >= sizeof(address.sun_path)) return -1;
-  std::memcpy(address.sun_path, socket_path.c_str(), socket_path.size() + 1);
-  const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return -1;
-  if (::bind(fd, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0 ||
-      ::listen(fd, kBacklog) != 0) {
-    ::close(fd);
-    return -1;
-  }
-  return fd;
-}
-
-bool add_to_epoll(int epoll, int fd) {
-  epoll_event event{};
-  event.events = EPOLLIN;
-  event.data.fd = fd;
-  return ::epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event) == 0;
-}
-
-}  // namespace
-
-int run_echo_server(const std::string& socket_path) {
-  const int listener = listen_on(socket_path);
-  const int epoll = ::epoll_create1(EPOLL_CLOEXEC);
-  if (listener < 0 || epoll < 0 || !add_to_epoll(epoll, listener)) return kExitSetupFailed;
-  std::unordered_map<int, std::string> inputs;
-  std::string chunk(kReadBufferSize, '\0');
-  std::string output;
-  std::array<epoll_event, 64> events;
-  for (;;) {
-    const int ready = ::epoll_wait(epoll, events.data(), static_cast<int>(events.size()), -1);
-    for (int i = 0; i < ready; ++i) {
-      const int fd = events[static_cast<std::size_t>(i)].data.fd;
-      if (fd == listener) {
-        const int peer = ::accept4(listener, nullptr, nullptr, SOCK_CLOEXEC);
-        if (peer >= 0 && !add_to_epoll(epoll, peer)) ::close(peer);
-        continue;
-      }
-      const ssize_t n = ::recv(fd, chunk.data(), chunk.size(), 0);
-      if (n <= 0) {
-        inputs.erase(fd);
-        ::close(fd);
-        continue;
-      }
-      std::string& input = inputs[fd];
-      input.append(chunk, 0, static_cast<std::size_t>(n));
-      output.clear();
-      process_requests(input, output);
-      if (!output.empty() && ::send(fd, output.data(), output.size(), MSG_NOSIGNAL) < 0) {
-        inputs.erase(fd);
-        ::close(fd);
+  void serve_once() {
+    std::array<epoll_event, 64> ready;
+    const int count = ::epoll_wait(epoll_, ready.data(), static_cast<int>(ready.size()), -1);
+    for (int i = 0; i < count; ++i) {
+      const int fd = ready[static_cast<std::size_t>(i)].data.fd;
+      if (fd == listener_) {
+        add_to_epoll(::accept(listener_, nullptr, nullptr));
+      } else if (fd == events_) {
+        serve_rings();
+      } else {
+        serve_socket(fd);
       }
     }
   }
+
+ private:
+  void add_to_epoll(int fd) const {
+    epoll_event event{.events = EPOLLIN, .data = {.fd = fd}};
+    ::epoll_ctl(epoll_, EPOLL_CTL_ADD, fd, &event);
+  }
+
+  void introduce(std::uint32_t domid) {
+    const fakexen::Port remote = machine_.domain(domid).value().store_port;
+    const fakexen::Port port = machine_.bind_interdomain(handle_, domid, remote).value();
+    if (pages_.size() <= port) pages_.resize(port + 1);
+    pages_[port] = machine_.map_page(domid, false).value();
+  }
+
+  void serve_socket(int fd) {
+    const ssize_t size = ::read(fd, input_.data(), input_.size());
+    if (size <= 0) {
+      ::close(fd);
+      std::erase(watchers_, fd);
+      return;
+    }
+    answer({input_.data(), static_cast<std::size_t>(size)}, fd);
+    ::send(fd, output_.data(), output_.size(), MSG_NOSIGNAL);
+  }
+
+  // As Linux's device permits, reads all pending ports at once and unmasks them at once.
+  void serve_rings() {
+    std::array<fakexen::Port, 256> buffer;
+    const ssize_t size = ::read(events_, buffer.data(), sizeof buffer);
+    if (size <= 0) return;
+    const std::span ports(buffer.data(), static_cast<std::size_t>(size) / sizeof(fakexen::Port));
+    fakexen::simulate_system_call();
+    for (const fakexen::Port port : ports) machine_.unmask(handle_, port);
+    for (const fakexen::Port port : ports) serve_ring(port);
+  }
+
+  void serve_ring(fakexen::Port port) {
+    using enum support::GuestPage::Field;
+    support::GuestPage page(pages_[port]);
+    const std::uint32_t end = page.get(kReqProd);
+    std::size_t size = 0;
+    for (std::uint32_t i = page.get(kReqCons); i != end; ++i) {
+      input_[size++] = page.requests()[i % support::kRingSize];
+    }
+    if (size == 0) return;
+    page.set(kReqCons, end);
+    answer({input_.data(), size}, -1);
+    std::uint32_t producer = page.get(kRspProd);
+    for (const char byte : output_) page.responses()[producer++ % support::kRingSize] = byte;
+    page.set(kRspProd, producer);
+    fakexen::simulate_system_call();
+    (void)machine_.notify(handle_, port);
+  }
+
+  // Replaces output_ with the replies to the requests in `input`.
+  void answer(std::string_view input, int fd) {
+    output_.clear();
+    while (decode(input, message_)) {
+      const MessageType type = message_.type;
+      const bool is_fan_out = message_.body.starts_with(kFanOutPath);
+      if (type == MessageType::kIntroduce) {
+        introduce(static_cast<std::uint32_t>(std::stoul(message_.body)));
+      } else if (is_fan_out && type == MessageType::kWatch) {
+        watchers_.push_back(fd);
+      } else if (is_fan_out) {
+        for (const int watcher : watchers_) {
+          ::send(watcher, event_.data(), event_.size(), MSG_NOSIGNAL);
+        }
+      }
+      message_.body = type == MessageType::kRead ? "10000000" : "10";
+      encode(message_, output_);
+      if (type == MessageType::kWatch) output_ += event_;
+    }
+  }
+
+  static std::string encoded_event() {
+    std::string bytes;
+    encode(request(MessageType::kWatchEvent, {kFanOutPath, "token"}), bytes);
+    return bytes;
+  }
+
+  fakexen::Machine machine_;
+  int epoll_ = ::epoll_create1(0);
+  int listener_;
+  int events_;
+  std::uint32_t handle_;
+  std::vector<void*> pages_;  // Indexed by local port.
+  std::vector<int> watchers_;
+  std::array<char, 65536> input_{};
+  Message message_;
+  std::string output_;
+  std::string event_ = encoded_event();
+};
+
+}  // namespace
+
+int run_echo_server(const std::string& socket_path, const std::string& machine_directory) {
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+  socket_path.copy(address.sun_path, sizeof address.sun_path - 1);
+  const int listener = ::socket(AF_UNIX, SOCK_STREAM, 0);
+  if (::bind(listener, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
+      ::listen(listener, SOMAXCONN) != 0) {
+    return 1;
+  }
+  for (EchoServer server(listener, machine_directory);;) server.serve_once();
 }
 
 }  // namespace vxs::bench

@@ -1,14 +1,17 @@
 #pragma once
-// A minimal epoll server that gives a lower bound for the cost of a round trip. It chooses each
-// reply from the request type alone, with the size that a real store would send.
+// The floor: a server that makes the system calls which any Xenstore daemon needs, but has no
+// store. It acknowledges every request with a constant reply.
 
 #include <string>
+#include <string_view>
 
 namespace vxs::bench {
 
-// Serves `socket_path` in the calling process. Returns an exit code only if setup fails. The reply
-// is transaction ID 1 for TRANSACTION_START, eight bytes for READ, an empty list for DIRECTORY and
-// OK for all other requests.
-int run_echo_server(const std::string& socket_path);
+// The only path whose watches fire when it is written.
+inline constexpr std::string_view kFanOutPath = "/fan/out/node";
+
+// Serves the socket, and the rings of the fake Xen machine, until the process is killed. Returns an
+// exit status if it cannot start.
+int run_echo_server(const std::string& socket_path, const std::string& machine_directory);
 
 }  // namespace vxs::bench

@@ -27,30 +27,39 @@
 #include <thread>
 #include <vector>
 
-#include "tests/bench/bulk.hh"
 #include "tests/bench/error.hh"
 #include "tests/bench/server.hh"
-#include "tests/bench/simple_scripts.hh"
 #include "tests/support/contents.hh"
 
 namespace {
 
 using namespace vxs::bench;
 
-constexpr int kStartTimeoutMs = 300'000;
 constexpr int kDumpTimeoutMs = 60'000;
 /// Tolerated increase in system calls per operation. The daemon's timers also make system calls,
 /// which add a fraction of a call per operation. This fraction grows on a busy machine, where the
 /// run takes longer.
 constexpr double kSystemCallTolerance = 0.5;
 
+constexpr std::array kPaths{"/local/domain/1/device/vif/0/state",
+                            "/local/domain/1/device/vif/1/state",
+                            "/local/domain/1/device/vif/2/state"};
+
+void read_node(Client& client) { client.call(read_request(kPaths[0])); }
+void write_node(Client& client) { client.call(write_request(kPaths[0], fresh_value())); }
+void read_and_write_nodes(Client& client) {
+  std::vector<Message> requests;
+  for (const char* path : kPaths) requests.push_back(read_request(path));
+  for (const char* path : kPaths) requests.push_back(write_request(path, fresh_value()));
+  client.transact(requests);
+}
+
 struct Operation {
   const char* name;
-  std::unique_ptr<Script> (*script)(unsigned index);
+  void (*run)(Client&);
 };
-constexpr std::array<Operation, 3> kOperations{{{"READ", make_read_script},
-                                                {"WRITE", make_write_script},
-                                                {"transaction", make_disjoint_transaction_script}}};
+constexpr std::array<Operation, 3> kOperations{
+    {{"READ", read_node}, {"WRITE", write_node}, {"transaction", read_and_write_nodes}}};
 
 struct Cost {
   double instructions = 0;
@@ -70,9 +79,10 @@ struct ExtraSettings {
 /// A daemon running under callgrind.
 class ProfiledDaemon {
  public:
-  ProfiledDaemon(const std::filesystem::path& daemon, const ExtraSettings& extra)
-      : process_(command(daemon, extra.options)), socket_(directory_.path() / "run" / "socket") {
-    wait_until_ready(process_, socket_, directory_.path() / "log", kStartTimeoutMs);
+  ProfiledDaemon(const std::filesystem::path& build, const ExtraSettings& extra)
+      : process_(command(build, extra.options)),
+        client_(connect_when_ready(process_, directory_.path() / "run" / "socket",
+                                   directory_.path() / "log")) {
     if (extra.command.empty()) return;
     sidecar_.emplace(Command{{"/bin/sh", "-c", extra.command, "sh", directory_.path()},
                              {},
@@ -86,7 +96,7 @@ class ProfiledDaemon {
                      vxs::support::contents(directory_.path() / "sidecar"));
   }
 
-  [[nodiscard]] const std::string& socket_path() const { return socket_; }
+  [[nodiscard]] Client& client() { return client_; }
 
   /// Returns the cost incurred by the main thread since the previous call.
   Cost collect_cost() {
@@ -107,13 +117,11 @@ class ProfiledDaemon {
  private:
   [[nodiscard]] std::string profile() const { return directory_.path() / "profile"; }
 
-  Command command(const std::filesystem::path& daemon, const std::vector<std::string>& options) {
-    ServerPaths paths;
-    paths.vxenstored = daemon;
-    paths.extra_options = options;
+  Command command(const std::filesystem::path& build, const std::vector<std::string>& options) {
+    Command command = vxenstored_command(directory_.path(), build);
+    command.arguments.insert(command.arguments.end(), options.begin(), options.end());
     // The seccomp filter would also apply to valgrind. It adds no instructions in user space.
-    paths.extra_options.insert(paths.extra_options.end(), {"--confinement", "off"});
-    Command command = vxenstored_command(directory_.path(), paths);
+    command.arguments.insert(command.arguments.end(), {"--confinement", "off"});
     const std::vector<std::string> callgrind{"/usr/bin/valgrind", "--tool=callgrind",
                                              "--separate-threads=yes", "--collect-systime=yes",
                                              "--callgrind-out-file=" + profile()};
@@ -187,38 +195,20 @@ class ProfiledDaemon {
   ScratchDirectory directory_;
   // Declared after directory_, so that it is killed before the directory is removed.
   Process process_;
-  std::string socket_;
+  Client client_;
   std::optional<Process> sidecar_;
   unsigned dump_count_ = 0;
 };
 
-void run_script(Connection& connection, Script& script, unsigned operations) {
-  unsigned done = 0;
-  run_pipelined(
-      connection, [&](std::string& out) { return done < operations && script.next_request(out); },
-      [&](const Reply& reply) { done += script.on_reply(reply) == Step::kDone ? 1 : 0; }, 1);
-}
-
-void create_nodes(Connection& connection) {
-  unsigned node_index = 0;
-  run_pipelined(connection, [&](std::string& out) {
-    if (node_index == 3) return false;
-    append_request(out, MessageType::kWrite, 0,
-                   {write_body(client_path(0, node_index++), "10000000")});
-    return true;
-  });
-}
-
 Costs measure(const std::filesystem::path& build, unsigned operations, const ExtraSettings& extra) {
-  ProfiledDaemon daemon(build / "daemon" / "vxenstored", extra);
-  Connection connection(daemon.socket_path());
-  create_nodes(connection);
+  ProfiledDaemon daemon(build, extra);
+  Client& client = daemon.client();
+  for (const char* path : kPaths) client.call(write_request(path, fresh_value()));
   Costs costs;
   for (std::size_t i = 0; i < costs.size(); ++i) {
-    const auto script = kOperations[i].script(0);
-    run_script(connection, *script, operations / 10);
+    for (unsigned done = 0; done < operations / 10; ++done) kOperations[i].run(client);
     (void)daemon.collect_cost();
-    run_script(connection, *script, operations);
+    for (unsigned done = 0; done < operations; ++done) kOperations[i].run(client);
     costs[i] = daemon.collect_cost();
     costs[i].instructions /= operations;
     costs[i].system_calls /= operations;

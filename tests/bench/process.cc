@@ -20,7 +20,7 @@ namespace {
 constexpr int kExecFailed = 127;
 
 // Runs in the child. Sets the parent-death signal and unblocks all signals, because the child
-// inherits the signal mask and main() may have blocked some signals.
+// inherits the signal mask.
 void prepare_child(int parent_death_signal) {
   ::prctl(PR_SET_PDEATHSIG, parent_death_signal);
   sigset_t empty_set;
@@ -38,6 +38,10 @@ pid_t fork_or_throw() {
   const int log = ::open(command.log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0600);
   const int null = ::open("/dev/null", O_RDONLY);
   if (log < 0 || null < 0) ::_exit(kExecFailed);
+  if (!command.cgroup.empty()) {
+    const int members = ::open((command.cgroup / "cgroup.procs").c_str(), O_WRONLY | O_CLOEXEC);
+    if (::write(members, "0", 1) != 1) ::_exit(kExecFailed);
+  }
   ::dup2(null, STDIN_FILENO);
   ::dup2(log, STDOUT_FILENO);
   ::dup2(log, STDERR_FILENO);
@@ -54,9 +58,9 @@ pid_t fork_or_throw() {
 
 }  // namespace
 
-ScratchDirectory::ScratchDirectory() {
-  std::string name = "/dev/shm/vxs-bench-XXXXXX";
-  if (::mkdtemp(name.data()) == nullptr) throw BenchError("cannot create a directory in /dev/shm");
+ScratchDirectory::ScratchDirectory(const std::string& parent) {
+  std::string name = parent + "/vxs-bench-XXXXXX";
+  if (::mkdtemp(name.data()) == nullptr) throw BenchError("cannot create a directory in " + parent);
   path_ = name;
 }
 
@@ -75,7 +79,9 @@ Process::Process(const Command& command) : pid_(fork_or_throw()) {
 Process::Process(const std::function<int()>& body) : pid_(fork_or_throw()) {
   if (pid_ == 0) {
     prepare_child(SIGKILL);
-    ::_exit(body());
+    ::closefrom(STDERR_FILENO + 1);
+    // An exception must not unwind into the parent's destructors.
+    [&]() noexcept { ::_exit(body()); }();
   }
 }
 

@@ -12,11 +12,11 @@
 
 namespace vxs::bench {
 
-// A temporary directory that is removed recursively on destruction. It is created in /dev/shm, a
-// tmpfs, so that disk I/O does not affect the results.
+// A temporary directory that is removed recursively on destruction. The default parent is a tmpfs,
+// so that disk I/O does not affect the results.
 class ScratchDirectory {
  public:
-  ScratchDirectory();
+  explicit ScratchDirectory(const std::string& parent = "/dev/shm");
   ~ScratchDirectory();
   ScratchDirectory(const ScratchDirectory&) = delete;
   ScratchDirectory& operator=(const ScratchDirectory&) = delete;
@@ -32,6 +32,7 @@ struct Command {
   std::vector<std::pair<std::string, std::string>> environment;
   std::filesystem::path log;          // Receives standard output and standard error.
   int parent_death_signal = SIGKILL;  // Sent to the child when the parent exits.
+  std::filesystem::path cgroup{};     // If not empty, the cgroup directory in which the child runs.
 };
 
 // A child process. It is killed when this object is destroyed, and signalled if the parent exits.
@@ -39,7 +40,8 @@ class Process {
  public:
   // Throws BenchError if fork() fails. If exec fails, the child exits with status 127.
   explicit Process(const Command& command);
-  // Runs `body` in a forked child, which exits with the value that `body` returns.
+  // Runs `body` in a forked child, which inherits only the standard descriptors and exits with the
+  // value that `body` returns.
   explicit Process(const std::function<int()>& body);
   ~Process();
   Process(const Process&) = delete;

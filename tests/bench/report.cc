@@ -1,194 +1,183 @@
 #include "tests/bench/report.hh"
 
 #include <fmt/format.h>
-#include <sys/utsname.h>
 
 #include <algorithm>
 #include <array>
-#include <fstream>
+#include <cmath>
 #include <nlohmann/json.hpp>
-#include <string>
-#include <thread>
 
 namespace vxs::bench {
 
 namespace {
 
-using Json = nlohmann::ordered_json;
+constexpr const char* kBlue = "#0969da";
+constexpr const char* kOrange = "#bc4c00";
+constexpr const char* kGrey = "#59636e";
 
-constexpr std::size_t kColumns = 11;
-using Row = std::array<std::string, kColumns>;
-
-const Row kHeading{"workload",       "server",        "ops/s",     "requests/s", "p50 µs", "p99 µs",
-                   "CPU main µs/op", "CPU all µs/op", "EAGAIN/op", "main ÷ C",   "all ÷ C"};
-
-// Formats `value` with about three significant digits; any more would be measurement noise.
-std::string format_number(double value) {
-  if (value >= 10'000) return fmt::format("{:.0f}k", value / 1000);
-  if (value >= 1'000) return fmt::format("{:.1f}k", value / 1000);
-  if (value >= 100) return fmt::format("{:.0f}", value);
-  if (value >= 10) return fmt::format("{:.1f}", value);
-  return fmt::format("{:.2f}", value);
+// Keeps about three significant digits.
+std::string rounded(double value) {
+  return fmt::format("{:.{}f}", value, value >= 100 || value == 0 ? 0 : value >= 10 ? 1 : 2);
 }
 
-std::string format_microseconds(double value) {
-  return value >= 100 ? fmt::format("{:.0f}", value) : format_number(value);
+std::string with_unit(const std::optional<double>& value, const std::string& unit) {
+  if (!value) return "";
+  return unit.empty() ? rounded(*value) : rounded(*value) + " " + unit;
 }
 
-std::string format_ratio(const WorkloadResult& result, ServerKind server,
-                         double Measurement::*field) {
-  const auto ratio = ratio_to_c(result, server, field);
-  return ratio ? fmt::format("{:.2f}", *ratio) : "";
+const char* verdict(const Outcome& outcome) {
+  if (!outcome.value) return "not measured";
+  if (!outcome.row.target) return "";
+  return outcome.is_missed() ? "missed" : "met";
 }
 
-Row make_row(const WorkloadResult& result, ServerKind server) {
-  const Measurement m = median_of(result.runs.at(server));
-  const double retries =
-      m.operations == 0 ? 0 : static_cast<double>(m.retries) / static_cast<double>(m.operations);
-  return {result.title,
-          server_name(server),
-          format_number(m.operations_per_second),
-          format_number(m.requests_per_second),
-          format_microseconds(m.p50_us),
-          format_microseconds(m.p99_us),
-          format_microseconds(m.main_cpu_us),
-          format_microseconds(m.all_cpu_us) + (m.idle ? "" : " (busy)"),
-          m.retries == 0 ? "0" : fmt::format("{:.2f}", retries),
-          format_ratio(result, server, &Measurement::main_cpu_us),
-          format_ratio(result, server, &Measurement::all_cpu_us)};
+std::string svg(double width, double height, const std::string& body) {
+  return fmt::format(
+      "<svg xmlns='http://www.w3.org/2000/svg' width='{}' height='{}' font-family='sans-serif' "
+      "font-size='13' fill='#1f2328'>\n<rect width='100%' height='100%' fill='white'/>\n{}</svg>\n",
+      width, height, body);
 }
 
-std::vector<Row> make_rows(const std::vector<WorkloadResult>& results) {
-  std::vector<Row> rows{kHeading};
-  for (const WorkloadResult& result : results) {
-    for (const auto& [server, runs] : result.runs) rows.push_back(make_row(result, server));
+std::string text(double x, double y, const std::string& content, const char* anchor = "start",
+                 const std::string& attributes = "") {
+  return fmt::format("<text x='{:.0f}' y='{:.0f}' text-anchor='{}' {}>{}</text>\n", x, y, anchor,
+                     attributes, content);
+}
+
+std::string line(double x1, double y1, double x2, double y2, const char* colour) {
+  return fmt::format("<path d='M{:.0f} {:.0f}L{:.0f} {:.0f}' stroke='{}'/>\n", x1, y1, x2, y2,
+                     colour);
+}
+
+struct Series {
+  const char* server;
+  const char* title;
+  const char* colour;
+};
+constexpr std::array<Series, 3> kSeries{
+    {{"c", "C xenstored", kOrange}, {"ocaml", "oxenstored", kGrey}, {"ours", "vxenstored", kBlue}}};
+
+// Draws one quantity against the number of domains, on logarithmic axes.
+std::string domains_panel(const Samples& samples, double left, const std::string& title,
+                          const std::string& quantity, double factor) {
+  constexpr double kTop = 40, kBottom = 250, kWidth = 300;
+  constexpr std::array<std::pair<int, const char*>, 4> kSizes{
+      {{10, "domains-10"}, {100, "domains-100"}, {1000, "domains-1000"}, {8000, "scale"}}};
+  std::array<std::vector<std::pair<int, double>>, kSeries.size()> points;
+  double lowest = INFINITY, highest = -INFINITY;  // Exponents of the ends of the y axis.
+  for (std::size_t i = 0; i < kSeries.size(); ++i) {
+    for (const auto& [domains, scenario] : kSizes) {
+      const auto value =
+          median(samples, fmt::format("{}/{}/{}", scenario, kSeries[i].server, quantity));
+      if (!value) continue;
+      points[i].emplace_back(domains, *value * factor);
+      lowest = std::min(lowest, std::floor(std::log10(*value * factor)));
+      highest = std::max(highest, std::floor(std::log10(*value * factor)) + 1);
+    }
   }
-  return rows;
-}
-
-// Returns the width in characters rather than bytes, because µ and ÷ take two bytes in UTF-8.
-std::size_t display_width(const std::string& text) {
-  return static_cast<std::size_t>(std::count_if(text.begin(), text.end(), [](char c) {
-    return (static_cast<unsigned char>(c) & 0xC0) != 0x80;
-  }));
-}
-
-std::string describe_host() {
-  utsname name{};
-  ::uname(&name);
-  std::string model = "unknown CPU";
-  std::ifstream file("/proc/cpuinfo");
-  for (std::string line; std::getline(file, line);) {
-    if (!line.starts_with("model name")) continue;
-    model = line.substr(line.find(':') + 2);
-    break;
-  }
-  return fmt::format("{} cores, {}, Linux {}", std::thread::hardware_concurrency(), model,
-                     name.release);
-}
-
-Json make_json(const Measurement& m) {
-  return {{"operations", m.operations},
-          {"requests", m.requests},
-          {"eagain", m.retries},
-          {"operations_per_second", m.operations_per_second},
-          {"requests_per_second", m.requests_per_second},
-          {"p50_us", m.p50_us},
-          {"p99_us", m.p99_us},
-          {"main_cpu_us_per_operation", m.main_cpu_us},
-          {"all_cpu_us_per_operation", m.all_cpu_us},
-          {"idle", m.idle}};
-}
-
-Json make_ratios_json(const WorkloadResult& result, ServerKind server) {
-  Json ratios = Json::object();
-  const auto add = [&](const char* name, double Measurement::*field) {
-    if (const auto ratio = ratio_to_c(result, server, field)) ratios[name] = *ratio;
+  if (lowest > highest) return "";
+  const auto x = [&](int domains) { return left + 12 + (std::log10(domains) - 1) * 94; };
+  const auto y = [&](double value) {
+    return kBottom - (std::log10(value) - lowest) / (highest - lowest) * (kBottom - kTop);
   };
-  add("main_cpu", &Measurement::main_cpu_us);
-  add("all_cpu", &Measurement::all_cpu_us);
-  add("operations_per_second", &Measurement::operations_per_second);
-  add("p50", &Measurement::p50_us);
-  add("p99", &Measurement::p99_us);
-  return ratios;
-}
-
-Json make_json(const WorkloadResult& result) {
-  Json servers = Json::object();
-  for (const auto& [server, runs] : result.runs) {
-    Json runs_json = Json::array();
-    for (const Measurement& run : runs) runs_json.push_back(make_json(run));
-    servers[server_name(server)] = {{"median", make_json(median_of(runs))},
-                                    {"ratio_to_c", make_ratios_json(result, server)},
-                                    {"runs", std::move(runs_json)}};
+  std::string body = text(left, 22, title, "start", "font-weight='bold'");
+  for (double exponent = lowest; exponent <= highest; ++exponent) {
+    const double value = std::pow(10, exponent);
+    body += line(left, y(value), left + kWidth, y(value), "#d1d9e0") +
+            text(left - 6, y(value) + 4, fmt::format("{:g}", value), "end");
   }
-  return {{"name", result.name}, {"title", result.title}, {"servers", std::move(servers)}};
+  for (const auto& [domains, scenario] : kSizes) {
+    body += text(x(domains), kBottom + 18, std::to_string(domains), "middle");
+  }
+  body += text(left + kWidth / 2, kBottom + 36, "Running domains", "middle");
+  for (std::size_t i = 0; i < kSeries.size(); ++i) {
+    std::string path;
+    for (const auto& [domains, value] : points[i]) {
+      path += fmt::format("{:.1f},{:.1f} ", x(domains), y(value));
+      body += fmt::format("<circle cx='{:.1f}' cy='{:.1f}' r='3.5' fill='{}'/>\n", x(domains),
+                          y(value), kSeries[i].colour);
+    }
+    body += fmt::format("<polyline points='{}' fill='none' stroke='{}' stroke-width='2'/>\n", path,
+                        kSeries[i].colour);
+  }
+  return body;
 }
 
 }  // namespace
 
-void print_table(std::ostream& out, const std::vector<WorkloadResult>& results) {
-  const std::vector<Row> rows = make_rows(results);
-  std::array<std::size_t, kColumns> widths{};
-  for (const Row& row : rows) {
-    for (std::size_t i = 0; i < kColumns; ++i)
-      widths[i] = std::max(widths[i], display_width(row[i]));
+std::string markdown_table(std::span<const Outcome> outcomes) {
+  std::string table =
+      "| Row | Description | Measured | Reference | Ratio | Target | Result |\n"
+      "|---|---|--:|--:|--:|--:|---|\n";
+  for (const Outcome& outcome : outcomes) {
+    const Row& row = outcome.row;
+    table += fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", row.name, row.title,
+                         with_unit(outcome.measured, row.unit),
+                         with_unit(outcome.reference, row.unit),
+                         outcome.reference ? rounded(*outcome.value) : "",
+                         row.target ? fmt::format("{:g}", *row.target) : "",
+                         outcome.is_missed() ? "**missed**" : verdict(outcome));
   }
-  std::string title;
-  for (const Row& row : rows) {
-    for (std::size_t i = 0; i < kColumns; ++i) {
-      // Print the workload's title only in its first row.
-      const std::string& text = i == 0 && row[0] == title ? std::string() : row[i];
-      const std::string padding(widths[i] - display_width(text), ' ');
-      out << (i < 2 ? text + padding : padding + text) << (i + 1 == kColumns ? "\n" : "  ");
-    }
-    title = row[0];
-  }
+  return table;
 }
 
-void print_markdown(std::ostream& out, const Plan& plan,
-                    const std::vector<WorkloadResult>& results) {
-  out << fmt::format(
-      "{}; {} runs each, {}, interleaved, {} ms; medians, with ratios computed per pair.\n\n",
-      describe_host(), plan.pairs,
-      plan.all_alive ? "all daemons running, one under load" : "one daemon at a time",
-      plan.measure.duration.count());
-  const std::vector<Row> rows = make_rows(results);
-  for (std::size_t r = 0; r < rows.size(); ++r) {
-    for (const std::string& text : rows[r]) out << "| " << text << " ";
-    out << "|\n";
-    if (r > 0) continue;
-    for (std::size_t i = 0; i < kColumns; ++i) out << (i < 2 ? "|---" : "|--:");
-    out << "|\n";
+std::string json_report(std::span<const Outcome> outcomes, const Samples& samples) {
+  const auto number = [](const std::optional<double>& value) {
+    return value ? nlohmann::json(*value) : nlohmann::json();
+  };
+  nlohmann::json report{{"rows", nlohmann::json::array()}, {"samples", samples}};
+  for (const Outcome& outcome : outcomes) {
+    report["rows"].push_back({{"name", outcome.row.name},
+                              {"title", outcome.row.title},
+                              {"unit", outcome.row.unit},
+                              {"measured", number(outcome.measured)},
+                              {"reference", number(outcome.reference)},
+                              {"value", number(outcome.value)},
+                              {"target", number(outcome.row.target)},
+                              {"result", verdict(outcome)}});
   }
+  return report.dump(1) + "\n";
 }
 
-void print_json(std::ostream& out, const Plan& plan, const std::vector<WorkloadResult>& results,
-                const std::vector<ThresholdCheck>& checks) {
-  Json workloads = Json::array();
-  for (const WorkloadResult& result : results) workloads.push_back(make_json(result));
-  Json thresholds = Json::array();
-  for (const ThresholdCheck& check : checks) {
-    thresholds.push_back({{"name", check.label},
-                          {"value", check.value},
-                          {"limit", check.limit},
-                          {"passed", check.passed()}});
+std::string cpu_ratio_plot(std::span<const Outcome> outcomes) {
+  constexpr double kTop = 58, kRowHeight = 22, kParity = 560, kPixelsPerDoubling = 44;
+  constexpr double kMaxLeft = 270, kMaxRight = 150;  // Longer bars would cover the labels.
+  std::string body;
+  double y = kTop;
+  for (const Outcome& outcome : outcomes) {
+    const std::size_t suffix = outcome.row.title.find(", against the peer");
+    if (!outcome.value || outcome.row.unit != "µs" || suffix == std::string::npos) continue;
+    const double length =
+        std::clamp(kPixelsPerDoubling * std::log2(*outcome.value), -kMaxLeft, kMaxRight);
+    const bool is_worse = length > 0;
+    body += text(12, y + 12, outcome.row.title.substr(0, suffix));
+    body += fmt::format("<rect x='{:.0f}' y='{}' width='{:.0f}' height='15' fill='{}'/>\n",
+                        kParity + std::min(length, 0.0), y, std::abs(length),
+                        is_worse ? kOrange : kBlue);
+    body += text(kParity + length + (is_worse ? 5 : -5), y + 12, rounded(*outcome.value) + "×",
+                 is_worse ? "start" : "end");
+    y += kRowHeight;
   }
-  const Json document = {{"host", describe_host()},
-                         {"plan",
-                          {{"pairs", plan.pairs},
-                           {"all_alive", plan.all_alive},
-                           {"duration_ms", plan.measure.duration.count()}}},
-                         {"workloads", std::move(workloads)},
-                         {"thresholds", std::move(thresholds)}};
-  out << document.dump(2) << "\n";
+  if (body.empty()) return "";
+  body += text(12, 22,
+               "CPU time relative to the faster stock daemon (all processes, history enabled, log "
+               "scale)",
+               "start", "font-weight='bold'");
+  body += text(kParity - 8, 46, "less CPU", "end") + text(kParity + 8, 46, "more CPU");
+  return svg(760, y + 10, body + line(kParity, 34, kParity, y + 2, kGrey));
 }
 
-void print_threshold_checks(std::ostream& out, const std::vector<ThresholdCheck>& checks) {
-  for (const ThresholdCheck& check : checks) {
-    out << fmt::format("{} {}: {:.2f}, limit {:.2f}\n", check.passed() ? "ok      " : "EXCEEDED",
-                       check.label, check.value, check.limit);
+std::string domains_plot(const Samples& samples) {
+  std::string body = domains_panel(samples, 56, "CPU time of a VM start (ms)", "start-us", 1e-3) +
+                     domains_panel(samples, 436, "Unpageable memory (MiB)", "memory", 1);
+  if (body.empty()) return "";
+  double x = 220;
+  for (const Series& series : kSeries) {
+    body += text(x, 312, fmt::format("● {}", series.title), "start",
+                 fmt::format("fill='{}'", series.colour));
+    x += 120;
   }
+  return svg(760, 326, body);
 }
 
 }  // namespace vxs::bench

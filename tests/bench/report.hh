@@ -1,23 +1,21 @@
 #pragma once
-// Prints loadgen's results as plain text, Markdown or JSON.
+// Formats the results as Markdown, JSON and SVG.
 
-#include <ostream>
-#include <vector>
+#include <span>
+#include <string>
 
-#include "tests/bench/runner.hh"
-#include "tests/bench/thresholds.hh"
+#include "tests/bench/results.hh"
 
 namespace vxs::bench {
 
-// Prints a table with aligned columns.
-void print_table(std::ostream& out, const std::vector<WorkloadResult>& results);
-// Prints the same table in Markdown, preceded by a line that describes the host and the plan.
-void print_markdown(std::ostream& out, const Plan& plan,
-                    const std::vector<WorkloadResult>& results);
-// Prints a JSON object with the keys "host", "plan", "workloads" and "thresholds". Each workload
-// has the form {"name", "title", "servers": {NAME: {"median", "ratio_to_c", "runs"}}}.
-void print_json(std::ostream& out, const Plan& plan, const std::vector<WorkloadResult>& results,
-                const std::vector<ThresholdCheck>& checks);
-void print_threshold_checks(std::ostream& out, const std::vector<ThresholdCheck>& checks);
+[[nodiscard]] std::string markdown_table(std::span<const Outcome> outcomes);
+// Also contains every sample.
+[[nodiscard]] std::string json_report(std::span<const Outcome> outcomes, const Samples& samples);
+
+// The plots are empty strings if the run has no data for them.
+// A bar for each row that compares CPU time with the peer.
+[[nodiscard]] std::string cpu_ratio_plot(std::span<const Outcome> outcomes);
+// The CPU time of a VM start, and memory, against the number of domains.
+[[nodiscard]] std::string domains_plot(const Samples& samples);
 
 }  // namespace vxs::bench

@@ -1,26 +1,11 @@
 #include "tests/bench/sample_tree.hh"
 
-#include "tests/bench/bulk.hh"
-#include "tests/bench/error.hh"
-
 namespace vxs::bench {
-
-namespace {
-
-std::string domain_path(std::uint64_t domid) { return "/local/domain/" + std::to_string(domid); }
-
-std::string tail_path(std::uint64_t domid) { return domain_path(domid) + "/device/vif/0/state"; }
-
-void check_write_reply(const Reply& reply) {
-  if (reply.type != MessageType::kWrite) throw BenchError("WRITE failed");
-}
-
-}  // namespace
 
 // The 60 nodes are the domain path, 10 leaves under it, memory with 4 leaves, control with 5
 // leaves, device, device/vif, and 4 devices with 8 leaves each.
 std::vector<std::string> domain_leaves(std::uint64_t domid) {
-  const std::string domain = domain_path(domid);
+  const std::string domain = "/local/domain/" + std::to_string(domid);
   std::vector<std::string> leaves;
   for (const char* name : {"vm", "vss", "name", "domid", "created", "cpu", "console", "store",
                            "unique-domain-id", "action-request"}) {
@@ -42,43 +27,14 @@ std::vector<std::string> domain_leaves(std::uint64_t domid) {
   return leaves;
 }
 
-std::uint64_t write_domains(Connection& connection, std::uint64_t domains) {
-  std::vector<std::string> leaves;
-  std::size_t index = 0;
-  std::uint64_t domid = 0;
-  return run_pipelined(
-      connection,
-      [&](std::string& out) {
-        if (index == leaves.size()) {
-          if (domid == domains) return false;
-          leaves = domain_leaves(++domid);
-          index = 0;
-        }
-        const std::string value = "value-" + std::to_string(domid);
-        append_request(out, MessageType::kWrite, 0, {write_body(leaves[index++], value)});
-        return true;
-      },
-      check_write_reply);
+void write_domains(Client& client, std::uint64_t domains) {
+  for (std::uint64_t domid = 1; domid <= domains; ++domid) {
+    std::vector<Message> writes;
+    for (const std::string& leaf : domain_leaves(domid)) {
+      writes.push_back(write_request(leaf, "value-" + std::to_string(domid)));
+    }
+    client.call_all(writes);
+  }
 }
-
-void write_tail(Connection& connection, std::uint64_t domains, std::uint64_t count) {
-  std::uint64_t written = 0;
-  run_pipelined(
-      connection,
-      [&](std::string& out) {
-        if (written == count) return false;
-        ++written;
-        append_request(out, MessageType::kWrite, 0,
-                       {write_body(last_tail_path(domains, written), last_tail_value(written))});
-        return true;
-      },
-      check_write_reply);
-}
-
-std::string last_tail_path(std::uint64_t domains, std::uint64_t count) {
-  return tail_path((count - 1) % domains + 1);
-}
-
-std::string last_tail_value(std::uint64_t count) { return "tail-" + std::to_string(count); }
 
 }  // namespace vxs::bench

@@ -1,210 +1,172 @@
 #include "tests/bench/server.hh"
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstdlib>
-#include <fstream>
 #include <thread>
-#include <utility>
 
-#include "tests/bench/bulk.hh"
-#include "tests/bench/connection.hh"
 #include "tests/bench/echo_server.hh"
 #include "tests/bench/error.hh"
+#include "tests/bench/usage.hh"
 #include "tests/support/contents.hh"
 
 namespace vxs::bench {
 
 namespace {
 
-constexpr int kStartTimeoutMs = 20'000;
-// All domids that the workloads use must exist in the fake hypervisor, because C xenstored 4.17
-// does not grant permissions to domains that do not exist.
-constexpr const char* kFakeDomains = "1-4095";
+using namespace std::chrono_literals;
 
-constexpr std::array<std::pair<ServerKind, const char*>, 6> kServerNames{
-    {{ServerKind::kEcho, "echo"},
-     {ServerKind::kStockC, "c"},
-     {ServerKind::kStockOcaml, "o"},
-     {ServerKind::kVxenstored, "vxs"},
-     {ServerKind::kSupervised, "supervised"},
-     {ServerKind::kBaseline, "baseline"}}};
+constexpr std::chrono::milliseconds kServerTimeout = 5min;
 
 std::string log_tail(const std::filesystem::path& log) {
-  std::string text = support::contents(log);
   constexpr std::size_t kMaxBytes = 2000;
-  return text.size() > kMaxBytes ? text.substr(text.size() - kMaxBytes) : text;
+  const std::string text = support::contents(log);
+  return text.substr(text.size() - std::min(text.size(), kMaxBytes));
 }
 
-std::string machine_path(const std::filesystem::path& directory) { return directory / "machine"; }
-
-Command stock_command(ServerKind kind, const std::filesystem::path& directory,
-                      const ServerPaths& paths, bool guests) {
-  Command command;
-  command.arguments = {paths.run_stock, kind == ServerKind::kStockC ? "c" : "ocaml",
-                       directory / "run"};
-  command.environment = {{"FAKEXEN_LIB", paths.fakexen}};
-  command.environment.emplace_back("FAKEXEN_DOMAINS", guests ? "" : kFakeDomains);
-  if (guests) command.environment.emplace_back("FAKEXEN_DIR", machine_path(directory));
-  command.log = directory / "log";
-  return command;
-}
-
-Command command_with_guests(const std::filesystem::path& directory, const ServerPaths& paths) {
-  Command command = vxenstored_command(directory, paths);
-  std::replace(command.arguments.begin(), command.arguments.end(), std::string("off"),
-               std::string("on"));
-  command.environment.emplace_back("FAKEXEN_DIR", machine_path(directory));
-  command.environment.emplace_back("LD_PRELOAD", paths.fakexen);
-  return command;
-}
-
-Command daemon_command(const std::filesystem::path& directory, const ServerPaths& paths,
-                       bool guests) {
-  return guests ? command_with_guests(directory, paths) : vxenstored_command(directory, paths);
-}
-
-std::unique_ptr<Process> start_server(ServerKind kind, const std::filesystem::path& directory,
-                                      const std::string& socket_path, const ServerPaths& paths,
-                                      bool guests) {
-  switch (kind) {
-    case ServerKind::kEcho:
-      return std::make_unique<Process>([&] { return run_echo_server(socket_path); });
-    case ServerKind::kVxenstored:
-      return std::make_unique<Process>(daemon_command(directory, paths, guests));
-    case ServerKind::kSupervised:
-      return std::make_unique<Process>(
-          supervised_command(daemon_command(directory, paths, guests), paths));
-    case ServerKind::kBaseline: {
-      if (paths.baseline.empty()) throw BenchError("server 'baseline' requires --baseline");
-      ServerPaths baseline_paths = paths;
-      baseline_paths.vxenstored = paths.baseline;
-      return start_server(ServerKind::kSupervised, directory, socket_path, baseline_paths, guests);
+// Calls `is_done` until it returns true. The function itself must pause.
+void repeat_until(const std::string& goal, const std::function<bool()>& is_done) {
+  const auto deadline = std::chrono::steady_clock::now() + kServerTimeout;
+  while (!is_done()) {
+    if (std::chrono::steady_clock::now() > deadline) {
+      throw BenchError("timed out waiting for " + goal);
     }
-    case ServerKind::kStockC:
-    case ServerKind::kStockOcaml:
-      break;
   }
-  return std::make_unique<Process>(stock_command(kind, directory, paths, guests));
 }
 
-bool is_responding(const std::string& socket_path) {
-  try {
-    Connection connection(socket_path);
-    bool sent = false;
-    run_pipelined(connection, [&](std::string& out) {
-      if (sent) return false;
-      append_request(out, MessageType::kDirectory, 0, {path_body("/")});
-      sent = true;
-      return true;
-    });
-    return true;
-  } catch (const BenchError&) {
-    return false;  // The daemon is not listening yet.
-  }
+void set_option(Command& command, std::string_view option, const std::string& value) {
+  *std::next(std::ranges::find(command.arguments, option)) = value;
 }
 
 }  // namespace
 
-ServerPaths default_server_paths() {
-  // Set by tests/support/default_paths.c.
-  const std::filesystem::path build = std::getenv("VXS_BUILD_DIR");
-  const std::filesystem::path source = std::getenv("VXS_SOURCE_DIR");
-  ServerPaths paths;
-  paths.vxenstored = build / "daemon" / "vxenstored";
-  paths.run_stock = source / "tests" / "fakexen" / "run-stock";
-  paths.fakexen = build / "tests" / "fakexen" / "libfakexen.so";
-  return paths;
-}
+// tests/support/default_paths.c sets the variable.
+std::filesystem::path default_build() { return std::getenv("VXS_BUILD_DIR"); }
 
-std::string server_name(ServerKind kind) {
-  for (const auto& [candidate, name] : kServerNames) {
-    if (candidate == kind) return name;
-  }
-  return "?";
-}
-
-ServerKind server_kind(const std::string& name) {
-  for (const auto& [kind, candidate] : kServerNames) {
-    if (name == candidate) return kind;
-  }
-  throw BenchError("unknown server '" + name +
-                   "': expected echo, c, o, vxs, supervised or baseline");
-}
-
-Command vxenstored_command(const std::filesystem::path& directory, const ServerPaths& paths) {
+Command vxenstored_command(const std::filesystem::path& directory,
+                           const std::filesystem::path& build) {
   const std::filesystem::path run = directory / "run";
   std::filesystem::create_directories(run);
-  Command command;
-  command.arguments = {paths.vxenstored, "--no-fork",
-                       "--xen",          "off",
-                       "--state-dir",    directory / "state",
-                       "--journal-dir",  directory / "journal",
-                       "--pid-file",     run / "vxenstored.pid",
-                       "--durability",   "process",
-                       "--history",      "on"};
-  command.arguments.insert(command.arguments.end(), paths.extra_options.begin(),
-                           paths.extra_options.end());
-  command.environment = {{"XENSTORED_RUNDIR", run}};
-  command.log = directory / "log";
-  return command;
+  return {.arguments = {build / "daemon" / "vxenstored", "--no-fork", "--xen", "off", "--state-dir",
+                        directory / "state", "--journal-dir", directory / "journal", "--pid-file",
+                        run / "vxenstored.pid"},
+          .environment = {{"XENSTORED_RUNDIR", run}},
+          .log = directory / "log"};
 }
 
-Command supervised_command(Command daemon, const ServerPaths& paths) {
-  std::vector<std::string> arguments{paths.vxenstored.parent_path() / "vxenstored-supervise",
-                                     "--backoff-max", "0", "--"};
-  arguments.insert(arguments.end(), daemon.arguments.begin(), daemon.arguments.end());
-  daemon.arguments = std::move(arguments);
-  daemon.parent_death_signal = SIGTERM;
-  return daemon;
-}
-
-pid_t find_daemon_pid(pid_t supervisor) {
-  const std::string pid = std::to_string(supervisor);
-  std::ifstream children("/proc/" + pid + "/task/" + pid + "/children");
-  pid_t first = -1;
-  return children >> first ? first : -1;
-}
-
-void wait_until_ready(Process& process, const std::string& socket_path,
-                      const std::filesystem::path& log, int timeout_ms) {
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(timeout_ms);
-  while (!is_responding(socket_path)) {
-    if (!process.running()) {
-      throw BenchError("the daemon exited during start-up; its log ends with:\n" + log_tail(log));
+Client connect_when_ready(Process& process, const std::string& socket_path,
+                          const std::filesystem::path& log) {
+  const auto deadline = std::chrono::steady_clock::now() + kServerTimeout;
+  while (process.running() && std::chrono::steady_clock::now() < deadline) {
+    try {
+      Client client(socket_path);
+      client.call(request(MessageType::kDirectory, {"/"}));
+      return client;
+    } catch (const BenchError&) {
+      std::this_thread::sleep_for(2ms);  // The daemon is not listening yet.
     }
-    if (std::chrono::steady_clock::now() > deadline) {
-      throw BenchError("timed out waiting for the daemon; its log ends with:\n" + log_tail(log));
-    }
-    std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }
+  throw BenchError("cannot start the daemon; its log ends with:\n" + log_tail(log));
 }
 
-Server::Server(ServerKind kind, const ServerPaths& paths, bool guests)
-    : kind_(kind), socket_path_(directory_.path() / "run" / "socket") {
-  std::filesystem::create_directories(directory_.path() / "run");
-  std::filesystem::create_directories(machine_path(directory_.path()));
-  process_ = start_server(kind, directory_.path(), socket_path_, paths, guests);
-  try {
-    wait_until_ready(*process_, socket_path_, directory_.path() / "log", kStartTimeoutMs);
-  } catch (const BenchError& error) {
-    throw BenchError("server " + server_name(kind) + ": " + error.what());
-  }
-  pid_ = is_supervised() ? find_daemon_pid(process_->pid()) : process_->pid();
-}
+Server::Server(const ServerOptions& options)
+    : options_(options),
+      state_(options.state_parent),
+      process_(start()),
+      control_(connect_when_ready(*process_, socket_path(), directory_.path() / "log")) {}
 
 Server::~Server() {
-  if (is_supervised() && process_) process_->stop(SIGTERM, kStartTimeoutMs);
+  if (options_.kind != ServerKind::kVxenstored) return;
+  // After SIGKILL, the daemon would start a new supervisor.
+  process_->stop(SIGTERM, static_cast<int>(kServerTimeout.count()));
 }
 
-std::string Server::machine_directory() const { return machine_path(directory_.path()); }
-
-void Server::require_alive() {
-  if (!process_->running()) {
-    throw BenchError("the daemon exited unexpectedly; its log ends with:\n" +
-                     log_tail(directory_.path() / "log"));
+std::unique_ptr<Process> Server::start() const {
+  std::filesystem::create_directories(machine_directory());
+  const std::string library = default_build() / "tests" / "fakexen" / "libfakexen.so";
+  Command command = vxenstored_command(directory_.path(), options_.build);
+  command.cgroup = options_.cgroup;
+  command.environment.emplace_back("FAKEXEN_DIR", machine_directory());
+  const std::string run_stock =
+      std::filesystem::path(std::getenv("VXS_SOURCE_DIR")) / "tests" / "fakexen" / "run-stock";
+  switch (options_.kind) {
+    case ServerKind::kEcho:
+      return std::make_unique<Process>(
+          [&] { return run_echo_server(socket_path(), machine_directory()); });
+    case ServerKind::kStockC:
+      command.arguments = {run_stock, "c", directory_.path() / "run"};
+      command.environment.emplace_back("FAKEXEN_LIB", library);
+      break;
+    case ServerKind::kStockOcaml:
+      command.arguments = {run_stock, "ocaml", directory_.path() / "run", "--no-access-log"};
+      command.environment.emplace_back("FAKEXEN_LIB", library);
+      break;
+    case ServerKind::kVxenstored:
+      set_option(command, "--xen", "on");
+      set_option(command, "--state-dir", state_directory());
+      command.arguments.insert(
+          command.arguments.begin(),
+          {options_.build / "daemon" / "vxenstored-supervise", "--backoff-max", "0", "--"});
+      command.environment.emplace_back("LD_PRELOAD", library);
+      command.parent_death_signal = SIGTERM;
+      break;
   }
+  return std::make_unique<Process>(command);
+}
+
+std::string Server::log() const { return log_tail(directory_.path() / "log"); }
+
+std::vector<pid_t> Server::processes() const { return process_tree(root_pid()); }
+
+pid_t Server::serving_pid() const {
+  if (options_.kind != ServerKind::kVxenstored) return root_pid();
+  const std::vector<pid_t> tree = processes();
+  return tree.size() > 1 ? tree[1] : -1;
+}
+
+CpuTime Server::cpu() const {
+  return {main_thread_cpu_us(serving_pid()) - status_cpu_us_, cpu_us(processes()) - status_cpu_us_};
+}
+
+double Server::unpageable_bytes() const {
+  const std::vector<pid_t> tree = processes();
+  return private_bytes(tree) + memfd_bytes(tree) + file_bytes(directory_.path() / "run") +
+         journal_bytes();
+}
+
+double Server::journal_bytes() const { return file_bytes(directory_.path() / "journal"); }
+
+std::string Server::status(const std::string& field) {
+  const pid_t pid = serving_pid();
+  const double before = main_thread_cpu_us(pid);
+  const std::string text = "\n" + control_.call(request(MessageType::kControl, {"vxs-status"}));
+  std::this_thread::sleep_for(1ms);  // The kernel updates the counter when the thread sleeps.
+  status_cpu_us_ += main_thread_cpu_us(pid) - before;
+  const std::size_t position = text.find("\n" + field + ": ");
+  if (position == std::string::npos) throw BenchError("the status has no field " + field);
+  const std::size_t begin = position + field.size() + 3;
+  return text.substr(begin, text.find('\n', begin) - begin);
+}
+
+void Server::wait_until_idle() {
+  constexpr double kMaxIdleCpuUs = 300;
+  repeat_until("the daemon to become idle", [&] {
+    if (!process_->running()) throw BenchError("the daemon exited; its log ends with:\n" + log());
+    const double before = cpu_us(processes());
+    std::this_thread::sleep_for(options_.kind == ServerKind::kVxenstored ? 30ms : 2ms);
+    const std::vector<pid_t> tree = processes();
+    return cpu_us(tree) - before < kMaxIdleCpuUs && !is_busy(tree);
+  });
+}
+
+void Server::settle() {
+  repeat_until("the history to catch up", [&] {
+    const bool is_published =
+        options_.kind != ServerKind::kVxenstored || status("history-lag") == "0";
+    if (!is_published) std::this_thread::sleep_for(30ms);
+    wait_until_idle();
+    return is_published;
+  });
 }
 
 }  // namespace vxs::bench

@@ -1,80 +1,92 @@
 #pragma once
-// Starts the daemons to be compared. Each runs in a separate scratch directory and listens on a
-// socket there.
+// Runs one of the daemons that are compared, on a private fake Xen machine, and measures it.
 
 #include <filesystem>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "tests/bench/client.hh"
 #include "tests/bench/process.hh"
 
 namespace vxs::bench {
 
-// kVxenstored runs without a supervisor and does not preserve connections. kSupervised runs under
-// vxenstored-supervise and preserves them. kBaseline is like kSupervised, but uses the binary of
-// another build.
-enum class ServerKind { kEcho, kStockC, kStockOcaml, kVxenstored, kSupervised, kBaseline };
+// Returns the build directory that this program belongs to.
+[[nodiscard]] std::filesystem::path default_build();
 
-// Locations of the programs. default_server_paths() returns those of the current build.
-struct ServerPaths {
-  std::filesystem::path vxenstored;
-  std::filesystem::path baseline;          // The vxenstored binary for kBaseline.
-  std::filesystem::path run_stock;         // tests/fakexen/run-stock
-  std::filesystem::path fakexen;           // libfakexen.so
-  std::vector<std::string> extra_options;  // Appended to vxenstored's command line.
+enum class ServerKind { kEcho, kStockC, kStockOcaml, kVxenstored };
+
+struct ServerOptions {
+  ServerKind kind = ServerKind::kVxenstored;
+  std::filesystem::path build = default_build();  // Contains vxenstored and vxs.
+  std::string state_parent = "/var/tmp";          // Holds the state directory, with the history.
+  std::filesystem::path cgroup{};                 // See Command::cgroup.
 };
-[[nodiscard]] ServerPaths default_server_paths();
 
-[[nodiscard]] std::string server_name(ServerKind kind);
-// Throws BenchError unless `name` is echo, c, o, vxs, supervised or baseline.
-[[nodiscard]] ServerKind server_kind(const std::string& name);
+struct CpuTime {
+  double main_us = 0;  // The thread that serves requests.
+  double all_us = 0;   // All threads of all processes.
 
+  CpuTime operator-(const CpuTime& other) const {
+    return {main_us - other.main_us, all_us - other.all_us};
+  }
+};
+
+// vxenstored runs as shipped: below its supervisor, confined, and with its history process. All
+// methods throw BenchError on failure.
 class Server {
  public:
-  // Starts the daemon and waits until it replies to a request. If it does not within 20 s, throws
-  // BenchError with the end of its log. If `guests` is set, the daemon uses the fake Xen library,
-  // whose machine initially has only dom0.
-  Server(ServerKind kind, const ServerPaths& paths, bool guests = false);
+  // Starts the daemon and waits until it replies to a request.
+  explicit Server(const ServerOptions& options);
   ~Server();
-  Server(const Server&) = delete;
-  Server& operator=(const Server&) = delete;
 
-  [[nodiscard]] ServerKind kind() const { return kind_; }
-  [[nodiscard]] bool is_supervised() const {
-    return kind_ == ServerKind::kSupervised || kind_ == ServerKind::kBaseline;
-  }
-  // Returns the PID of the daemon itself, not that of its supervisor.
-  [[nodiscard]] pid_t pid() const { return pid_; }
-  [[nodiscard]] const std::string& socket_path() const { return socket_path_; }
-  // Returns the directory of the fake Xen machine (FAKEXEN_DIR), if guests are enabled.
-  [[nodiscard]] std::string machine_directory() const;
-  // Throws BenchError if the daemon has exited.
-  void require_alive();
+  [[nodiscard]] const ServerOptions& options() const { return options_; }
+  [[nodiscard]] std::string socket_path() const { return directory_.path() / "run" / "socket"; }
+  [[nodiscard]] std::string machine_directory() const { return directory_.path() / "machine"; }
+  [[nodiscard]] std::string state_directory() const { return state_.path(); }
+  // Returns the end of the daemon's log.
+  [[nodiscard]] std::string log() const;
+
+  // Returns the ancestor of all the daemon's processes.
+  [[nodiscard]] pid_t root_pid() const { return process_->pid(); }
+  // Returns the process that serves requests, or -1 while the supervisor restarts it.
+  [[nodiscard]] pid_t serving_pid() const;
+  [[nodiscard]] std::vector<pid_t> processes() const;
+
+  // Returns the CPU time so far, without the main thread's time in status().
+  [[nodiscard]] CpuTime cpu() const;
+  // Returns the memory that the host cannot reclaim without swap: anonymous memory, page tables,
+  // memfds, and the files that are in /run on a real host.
+  [[nodiscard]] double unpageable_bytes() const;
+  // Returns the part of unpageable_bytes() that is in the journal and its checkpoints.
+  [[nodiscard]] double journal_bytes() const;
+
+  // Returns a field of vxenstored's status. Also makes the history publish its commits.
+  [[nodiscard]] std::string status(const std::string& field);
+  // Waits until no thread is active.
+  void wait_until_idle();
+  // Waits until all deferred work is done: the history is published, and no thread is active.
+  void settle();
 
  private:
-  ServerKind kind_;
+  [[nodiscard]] std::unique_ptr<Process> start() const;
+
+  ServerOptions options_;
   ScratchDirectory directory_;
-  std::string socket_path_;
-  // Declared after directory_, so that it is killed before the directory is removed.
-  std::unique_ptr<Process> process_;
-  pid_t pid_ = -1;
+  ScratchDirectory state_;
+  std::unique_ptr<Process> process_;  // Stopped before the directories are removed.
+  Client control_;
+  double status_cpu_us_ = 0;
 };
 
-// Returns the command that runs vxenstored with all its files under `directory`.
+// Returns the command that runs vxenstored without Xen and without a supervisor, with all its files
+// below `directory`. The socket is run/socket.
 [[nodiscard]] Command vxenstored_command(const std::filesystem::path& directory,
-                                         const ServerPaths& paths);
+                                         const std::filesystem::path& build);
 
-// Wraps `daemon` in vxenstored-supervise. The parent-death signal is SIGTERM, so that both
-// processes stop when the benchmark exits. If the supervisor received SIGKILL instead, the daemon
-// would survive.
-[[nodiscard]] Command supervised_command(Command daemon, const ServerPaths& paths);
-// Returns the PID of the supervisor's daemon, or -1 if no daemon is running.
-[[nodiscard]] pid_t find_daemon_pid(pid_t supervisor);
-
-// Waits until a DIRECTORY request for / gets a reply on `socket_path`. Throws BenchError with the
-// end of `log` if the process exits or the timeout expires.
-void wait_until_ready(Process& process, const std::string& socket_path,
-                      const std::filesystem::path& log, int timeout_ms);
+// Waits until the daemon replies to a request. Throws BenchError with the end of `log` if the
+// process exits or takes five minutes.
+[[nodiscard]] Client connect_when_ready(Process& process, const std::string& socket_path,
+                                        const std::filesystem::path& log);
 
 }  // namespace vxs::bench

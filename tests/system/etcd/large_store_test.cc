@@ -32,13 +32,11 @@ std::uint64_t domain_count() {
 void bootstrap_store(const EtcdCluster& etcd, std::uint64_t count) {
   const bench::ScratchDirectory directory;
   const bench::Command command =
-      bench::vxenstored_command(directory.path(), bench::default_server_paths());
+      bench::vxenstored_command(directory.path(), bench::default_build());
   bench::Process daemon(command);
   const std::string socket = directory.path() / "run" / "socket";
-  bench::wait_until_ready(daemon, socket, command.log,
-                          static_cast<int>(support::kDefaultTimeout.count()));
-  bench::Connection connection(socket);
-  bench::write_domains(connection, count);
+  bench::Client client = bench::connect_when_ready(daemon, socket, command.log);
+  bench::write_domains(client, count);
   daemon.stop(SIGTERM, static_cast<int>(support::kDefaultTimeout.count()));
   const CompletedProcess result = run_program(replicate_command(
       etcd.addresses(), "a",

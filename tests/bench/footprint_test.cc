@@ -1,0 +1,262 @@
+// Regression tests for the memory and the wake-ups of all of vxenstored's processes.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cmath>
+#include <cstdlib>
+#include <deque>
+#include <fstream>
+#include <random>
+#include <sstream>
+#include <thread>
+
+#include "tests/bench/error.hh"
+#include "tests/bench/host.hh"
+#include "tests/bench/usage.hh"
+#include "tests/support/contents.hh"
+
+namespace vxs::bench {
+namespace {
+
+using namespace std::chrono_literals;
+
+// The limits. Give the reason for an increase in the commit message.
+constexpr double kMaxKibPerVm = 35;
+constexpr double kMaxIdleWakeUpsPerSecond = 0.5;
+constexpr double kMaxGrowthUnderChurn = 1.1;
+
+// Deferred work can take arbitrarily long on a busy machine, and only ever raises a measurement.
+// Returns the first measurement within `limit`, or else the lowest.
+double best_of(int attempts, double limit, const std::function<double()>& measure) {
+  double best = INFINITY;
+  for (int i = 0; i < attempts && best > limit; ++i) best = std::min(best, measure());
+  return best;
+}
+
+// Leaves out the journal, whose size depends on the timing of the checkpoints.
+double process_bytes(const Server& server) {
+  const std::vector<pid_t> processes = server.processes();
+  return private_bytes(processes) + memfd_bytes(processes);
+}
+
+std::uint64_t from_environment(const char* name, std::uint64_t otherwise) {
+  const char* const value = std::getenv(name);
+  return value == nullptr ? otherwise : std::stoull(value);
+}
+
+class Footprint : public testing::Test {
+ protected:
+  void SetUp() override {
+    if (::sysconf(_SC_PAGESIZE) != 4096) GTEST_SKIP() << "the limits assume 4 KiB pages";
+    // The daemon inherits this, which makes its memory independent of the machine's settings.
+    ASSERT_EQ(::prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0), 0);
+    std::signal(SIGPIPE, SIG_IGN);
+  }
+
+  // Returns the memory that each VM adds to an empty daemon.
+  static double kib_per_vm(unsigned vms, unsigned extra_kib, int attempts) {
+    Host host({.state_parent = "/dev/shm"});
+    host.server().settle();
+    const double empty = process_bytes(host.server());
+    host.populate(vms);
+    for (unsigned i = 0; i < vms * extra_kib; ++i) {
+      const std::string value = fresh_value() + std::string(1016, 'x');
+      host.toolstack().call(write_request("/ballast/" + std::to_string(i), value));
+    }
+    host.server().settle();
+    return best_of(attempts, kMaxKibPerVm, [&] {
+      std::this_thread::sleep_for(500ms);
+      return (process_bytes(host.server()) - empty) / kKib / vms;
+    });
+  }
+
+  static double wake_ups_per_second(pid_t root, std::chrono::seconds window) {
+    const auto start = std::chrono::steady_clock::now();
+    const WakeUpCounter counter(root);
+    std::this_thread::sleep_for(window);
+    const double count = counter.count();
+    return count / std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
+  }
+};
+
+TEST_F(Footprint, MemoryPerVmIsWithinLimit) {
+  const double kib = kib_per_vm(1000, 0, 40);
+  fmt::print("{:.1f} KiB per VM\n", kib);
+  EXPECT_LE(kib, kMaxKibPerVm);
+}
+
+TEST_F(Footprint, MemoryCheckDetectsLargerVms) {
+  EXPECT_GT(kib_per_vm(100, static_cast<unsigned>(kMaxKibPerVm) + 1, 1), kMaxKibPerVm);
+}
+
+TEST_F(Footprint, IdleWakeUpsAreWithinLimit) {
+  Host host({.state_parent = "/dev/shm"});
+  host.populate(10);
+  host.stop_vm(host.start_vm());
+  host.server().settle();
+  const double rate = best_of(8, kMaxIdleWakeUpsPerSecond, [&] {
+    return wake_ups_per_second(host.server().root_pid(), 4s);
+  });
+  fmt::print("{:.2f} wake-ups per second\n", rate);
+  EXPECT_LE(rate, kMaxIdleWakeUpsPerSecond);
+}
+
+TEST_F(Footprint, WakeUpCheckDetectsTimerInThreadOfChild) {
+  const Process parent([] {
+    const Process child([] {
+      std::thread([] {
+        for (;;) std::this_thread::sleep_for(100ms);
+      }).join();
+      return 0;
+    });
+    return ::pause();
+  });
+  while (process_tree(parent.pid()).size() < 2) std::this_thread::sleep_for(10ms);
+  std::this_thread::sleep_for(200ms);
+  EXPECT_GT(wake_ups_per_second(parent.pid(), 2s), kMaxIdleWakeUpsPerSecond);
+}
+
+// Replaces the oldest VM, and then sends reads, writes, removals, transactions and watches from
+// random guests and from the toolstack. Returns the approximate number of requests.
+std::uint64_t churn(Host& host, std::deque<std::uint32_t>& domids, std::mt19937& random) {
+  constexpr std::uint64_t kVmRequests = 250, kRounds = 100, kRequestsPerRound = 19;
+  host.stop_vm(domids.front());
+  domids.pop_front();
+  domids.push_back(host.start_vm());
+  for (std::uint64_t round = 0; round < kRounds; ++round) {
+    const std::uint32_t domid = domids[random() % domids.size()];
+    Client& client = round % 2 == 0 ? host.toolstack() : host.guests().at(domid);
+    const std::string home = "/local/domain/" + std::to_string(domid);
+    const std::string node = home + "/data/" + fresh_value(), token = fresh_value();
+    client.watch(node, token);
+    client.call(write_request(node, fresh_value()));
+    client.transact(
+        std::array{read_request(node), write_request(home + "/data/value", fresh_value())});
+    for (int i = 0; i < 10; ++i) client.call(read_request(home + "/name"));
+    client.call(request(MessageType::kDirectory, {home + "/data"}));
+    client.call(request(MessageType::kRm, {node}));
+    client.call(request(MessageType::kUnwatch, {node, token}));
+  }
+  return kVmRequests + kRounds * kRequestsPerRound;
+}
+
+// `tests/long churn` sets VXS_REQUESTS. In a short run the caches are still filling, so only the
+// daemon's counters are checked.
+TEST_F(Footprint, MemoryStaysFlatUnderChurn) {
+  constexpr std::size_t kPhases = 20;
+  constexpr std::uint64_t kShortRun = 40'000;
+  const std::uint64_t requests = from_environment("VXS_REQUESTS", kShortRun);
+  Host host;
+  Server& server = host.server();
+  std::deque<std::uint32_t> domids;
+  while (domids.size() < 50) domids.push_back(host.start_vm());
+  const std::string watches = server.status("watches"), connections = server.status("connections");
+
+  std::mt19937 random(1);
+  std::vector<double> mib;
+  for (std::uint64_t sent = 0; mib.size() < kPhases;) {
+    while (sent < requests * (mib.size() + 1) / kPhases) sent += churn(host, domids, random);
+    if (requests > kShortRun) server.settle();
+    mib.push_back(process_bytes(server) / kMib);
+    fmt::print("{:>9} requests: {:.1f} MiB, and {:.1f} MiB of journal\n", sent, mib.back(),
+               server.journal_bytes() / kMib);
+    (void)std::fflush(stdout);
+  }
+  server.settle();
+  EXPECT_EQ(server.status("restarts"), "0");
+  EXPECT_EQ(server.status("watches"), watches);
+  EXPECT_LE(std::stoi(server.status("connections")), std::stoi(connections));
+  EXPECT_EQ(server.status("transactions"), "0");
+  if (requests <= kShortRun) return;
+  // Memory rises and falls with the history's packs and epochs, so compare the maxima.
+  const auto middle = mib.begin() + kPhases / 2;
+  EXPECT_LE(*std::max_element(middle, mib.end()),
+            *std::max_element(mib.begin(), middle) * kMaxGrowthUnderChurn);
+}
+
+// A temporary memory cgroup without swap. With cgroup v1, it is a child of this process's cgroup.
+// With v2 it is a sibling, because a cgroup that has processes cannot have limited children.
+class MemoryCgroup {
+ public:
+  explicit MemoryCgroup(std::uint64_t limit_bytes) {
+    std::istringstream lines(support::contents("/proc/self/cgroup"));
+    for (std::string line; !is_v1_ && std::getline(lines, line);) {
+      const std::string own = line.substr(line.rfind(':') + 1);
+      is_v1_ = line.find(":memory:") != std::string::npos;
+      if (is_v1_) path_ = "/sys/fs/cgroup/memory" + own;
+      if (line.starts_with("0::")) path_ = "/sys/fs/cgroup" + own.substr(0, own.rfind('/'));
+    }
+    path_ /= "vxs-test-" + std::to_string(::getpid());
+    std::filesystem::create_directory(path_);
+    if (!set(is_v1_ ? "memory.limit_in_bytes" : "memory.max", limit_bytes)) {
+      ::rmdir(path_.c_str());
+      throw BenchError("cannot limit the memory of " + path_.string());
+    }
+    // These files are missing if the kernel does not account for swap.
+    is_v1_ ? set("memory.memsw.limit_in_bytes", limit_bytes) : set("memory.swap.max", 0);
+  }
+  ~MemoryCgroup() {
+    // The last processes may still be exiting.
+    for (int i = 0; i < 100 && ::rmdir(path_.c_str()) != 0; ++i) std::this_thread::sleep_for(50ms);
+  }
+  MemoryCgroup(const MemoryCgroup&) = delete;
+  MemoryCgroup& operator=(const MemoryCgroup&) = delete;
+
+  [[nodiscard]] const std::filesystem::path& path() const { return path_; }
+  [[nodiscard]] bool had_oom_kill() const {
+    return support::contents(path_ / (is_v1_ ? "memory.oom_control" : "memory.events"))
+               .find("oom_kill 0\n") == std::string::npos;
+  }
+  // Includes the page cache, which the kernel reclaims only at the limit.
+  [[nodiscard]] double peak_mib() const {
+    const auto file = path_ / (is_v1_ ? "memory.max_usage_in_bytes" : "memory.peak");
+    return std::strtod(support::contents(file).c_str(), nullptr) / kMib;
+  }
+
+ private:
+  bool set(const char* file, std::uint64_t value) const {
+    return static_cast<bool>(std::ofstream(path_ / file) << value << std::flush);
+  }
+
+  std::filesystem::path path_;
+  bool is_v1_ = false;
+};
+
+// `tests/long memory-limit` sets VXS_MEMORY_LIMIT_MIB. The limit covers all processes, the journal
+// in its tmpfs, the page cache and the kernel's memory for them.
+TEST_F(Footprint, Serves500LargeVmsWithinMemoryLimit) {
+  const std::uint64_t limit_mib = from_environment("VXS_MEMORY_LIMIT_MIB", 0);
+  if (limit_mib == 0) GTEST_SKIP() << "creates a cgroup; run tests/long memory-limit as root";
+  const MemoryCgroup cgroup(limit_mib << 20U);
+  Host host({.cgroup = cgroup.path()});
+  Server& server = host.server();
+  ASSERT_NE(support::contents(cgroup.path() / "cgroup.procs"), "");
+  const auto vms = static_cast<unsigned>(from_environment("VXS_DOMAINS", 500));
+  for (unsigned i = 0; i < vms; ++i) {
+    host.add_large_vms(1);
+    ASSERT_FALSE(cgroup.had_oom_kill()) << "after " << i << " VMs";
+  }
+  std::deque<std::uint32_t> domids{host.start_vm()};
+  std::mt19937 random(1);
+  for (unsigned i = 0; i < vms / 10; ++i) churn(host, domids, random);
+  server.settle();
+  EXPECT_EQ(server.status("restarts"), "0");
+
+  // Recovery must also fit.
+  ASSERT_EQ(::kill(std::stoi(server.status("pid")), SIGKILL), 0);
+  for (auto& [domid, guest] : host.guests()) guest.watch("data", "still-served");
+  server.settle();
+  EXPECT_EQ(server.status("restarts"), "1");
+  EXPECT_EQ(server.status("history"), "ok");
+  EXPECT_FALSE(cgroup.had_oom_kill()) << server.log();
+  fmt::print("{:.1f} MiB unpageable; the cgroup's peak with the page cache was {:.1f} MiB\n",
+             server.unpageable_bytes() / kMib, cgroup.peak_mib());
+}
+
+}  // namespace
+}  // namespace vxs::bench

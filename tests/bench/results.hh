@@ -1,0 +1,42 @@
+#pragma once
+// The measurements, and the rows of the table that are computed from them.
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace vxs::bench {
+
+// One value for each run, by the key "SCENARIO/SERVER/QUANTITY". SERVER is ours (the daemon under
+// test), floor, c, ocaml or baseline.
+using Samples = std::map<std::string, std::vector<double>>;
+
+struct Row {
+  std::string name;  // Selects the row on the command line.
+  std::string title;
+  std::string unit;  // Of the samples.
+  std::string key;
+  // If not empty, the row is the ratio of `key` to whichever of these has the lowest median.
+  std::vector<std::string> references{};
+  std::optional<double> target{};  // The highest acceptable value.
+  bool is_exact = false;           // The target also applies to a quick run on a busy machine.
+};
+
+// Returns all rows, with the project's targets.
+[[nodiscard]] std::vector<Row> all_rows();
+
+struct Outcome {
+  Row row;
+  // These are medians, and empty if a sample is missing.
+  std::optional<double> measured{};
+  std::optional<double> reference{};
+  std::optional<double> value{};  // The median of the ratios within each run, or `measured`.
+
+  [[nodiscard]] bool is_missed() const { return value && row.target && *value > *row.target; }
+};
+
+[[nodiscard]] Outcome evaluate(const Row& row, const Samples& samples);
+[[nodiscard]] std::optional<double> median(const Samples& samples, const std::string& key);
+
+}  // namespace vxs::bench

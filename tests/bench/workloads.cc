@@ -1,0 +1,201 @@
+#include "tests/bench/workloads.hh"
+
+#include <fmt/format.h>
+
+#include <deque>
+#include <memory>
+
+#include "tests/bench/echo_server.hh"
+#include "tests/bench/error.hh"
+
+namespace vxs::bench {
+
+namespace {
+
+// A client that has one request outstanding at a time.
+struct LoopClient {
+  std::shared_ptr<Client> connection;
+  std::string directory;  // Contains the client's own nodes.
+  unsigned number = 0;
+  unsigned completed = 0;           // Operations so far.
+  std::vector<Message> requests{};  // The current operation.
+  std::size_t step = 0;
+  std::uint32_t transaction = 0;
+};
+
+// Returns the requests of the client's next operation.
+using Script = std::vector<Message> (*)(const LoopClient&);
+
+constexpr const char* kSiblings = "/local/domain/0/siblings";
+
+std::vector<Message> read_script(const LoopClient& client) {
+  return {read_request(client.directory + "/r1")};
+}
+
+std::vector<Message> write_script(const LoopClient& client) {
+  return {write_request(client.directory + "/w1", fresh_value())};
+}
+
+// Returns a transaction with three READs, followed by change(1) to change(3).
+std::vector<Message> make_transaction(const LoopClient& client,
+                                      const std::function<Message(int)>& change) {
+  std::vector<Message> requests{request(MessageType::kTransactionStart, {""})};
+  for (const char* name : {"/r1", "/r2", "/r3"}) {
+    requests.push_back(read_request(client.directory + name));
+  }
+  for (int i = 1; i <= 3; ++i) requests.push_back(change(i));
+  requests.push_back(request(MessageType::kTransactionEnd, {"T"}));
+  return requests;
+}
+
+std::vector<Message> transaction_script(const LoopClient& client) {
+  return make_transaction(client, [&](int i) {
+    return write_request(fmt::format("{}/w{}", client.directory, i), fresh_value());
+  });
+}
+
+// All clients create and remove nodes in the same directory.
+std::vector<Message> siblings_script(const LoopClient& client) {
+  return make_transaction(client, [&](int i) {
+    const std::string path = fmt::format("{}/{}-{}", kSiblings, client.number, i);
+    return client.completed % 2 == 0 ? write_request(path, fresh_value())
+                                     : request(MessageType::kRm, {path});
+  });
+}
+
+// Serves the clients in turn, so that the daemon has a request from each of them.
+unsigned run_closed_loop(std::vector<LoopClient>& clients, Script script, unsigned operations) {
+  unsigned retries = 0;
+  std::deque<LoopClient*> waiting;
+  const auto send = [&](LoopClient& client) {
+    client.connection->send(client.requests[client.step], client.step == 0 ? 0 : client.transaction);
+    waiting.push_back(&client);
+  };
+  const auto begin_operation = [&](LoopClient& client) {
+    if (operations == 0) return;
+    --operations;
+    client.requests = script(client);
+    client.step = 0;
+    send(client);
+  };
+  for (LoopClient& client : clients) begin_operation(client);
+  for (; !waiting.empty(); waiting.pop_front()) {
+    LoopClient& client = *waiting.front();
+    const Message reply = client.connection->receive_reply();
+    if (reply.type == MessageType::kTransactionStart) {
+      client.transaction = static_cast<std::uint32_t>(std::stoul(reply.body));
+    }
+    if (reply.is_error("EAGAIN")) {
+      ++retries;
+      client.step = 0;
+      send(client);
+    } else if (reply.type != client.requests[client.step].type) {
+      throw BenchError(fmt::format("request failed: {}", reply.body.c_str()));
+    } else if (++client.step < client.requests.size()) {
+      send(client);
+    } else {
+      ++client.completed;
+      begin_operation(client);
+    }
+  }
+  return retries;
+}
+
+// Creates a directory that is as large and as deep as that of a backend.
+std::string create_backend(Client& client, unsigned number) {
+  std::string directory = fmt::format("/local/domain/0/backend/vif/{}/0", 20'000 + number);
+  for (const char* name : {"r1", "r2", "r3", "w1", "w2", "w3", "frontend", "state", "online", "mac"}) {
+    client.call(write_request(directory + "/" + name, fresh_value()));
+  }
+  return directory;
+}
+
+Load closed_loop(std::vector<LoopClient> clients, Script script) {
+  return [clients = std::move(clients), script](unsigned operations) mutable {
+    return run_closed_loop(clients, script, operations);
+  };
+}
+
+Load socket_loop(Host& host, unsigned count, Script script) {
+  host.toolstack().call(request(MessageType::kMkdir, {kSiblings}));
+  std::vector<LoopClient> clients;
+  for (unsigned number = 0; number < count; ++number) {
+    clients.push_back({std::make_shared<Client>(host.server().socket_path()),
+                       create_backend(host.toolstack(), number), number});
+  }
+  return closed_loop(std::move(clients), script);
+}
+
+Load ring_loop(Host& host, unsigned count, Script script) {
+  host.populate(count);
+  std::vector<LoopClient> clients;
+  for (auto& [domid, guest] : host.guests()) {
+    for (const char* path : {"data/r1", "data/w1"}) guest.call(write_request(path, fresh_value()));
+    clients.push_back({std::shared_ptr<Client>(&guest, [](Client*) {}), "data", domid});
+  }
+  return closed_loop(std::move(clients), script);
+}
+
+// Connects once for each request, as the xenstore-* tools do.
+Load short_connections(Host& host, unsigned, Script script) {
+  const LoopClient client{nullptr, create_backend(host.toolstack(), 0)};
+  return [&host, client, script](unsigned operations) {
+    for (; operations > 0; --operations) Client(host.server().socket_path()).call(script(client)[0]);
+    return 0U;
+  };
+}
+
+// Writes a node that `count` clients watch.
+Load fan_out(Host& host, unsigned count, Script) {
+  host.toolstack().call(write_request(kFanOutPath, fresh_value()));
+  const auto watchers = std::make_shared<std::vector<Client>>();
+  while (watchers->size() < count) {
+    watchers->emplace_back(host.server().socket_path()).watch(kFanOutPath, "token");
+  }
+  return [&host, watchers](unsigned operations) {
+    for (; operations > 0; --operations) {
+      host.toolstack().call(write_request(kFanOutPath, fresh_value()));
+      for (Client& watcher : *watchers) watcher.wait_for_event(watcher.events());
+    }
+    return 0U;
+  };
+}
+
+// Runs the script with one client, next to `count` watches that do not fire.
+Load unrelated_watches(Host& host, unsigned count, Script script) {
+  std::vector<Message> watches;
+  for (unsigned i = 0; i < count; ++i) {
+    const std::string path = fmt::format("/local/domain/{}/device/vif/{}", i / 10 + 1, i % 10);
+    watches.push_back(request(MessageType::kWatch, {path, "token"}));
+  }
+  host.toolstack().call_all(watches);
+  return socket_loop(host, 1, script);
+}
+
+}  // namespace
+
+std::vector<Workload> workloads() {
+  const auto with = [](Load (*prepare)(Host&, unsigned, Script), unsigned count, Script script) {
+    return [=](Host& host) { return prepare(host, count, script); };
+  };
+  // A guest's writes must stay within its history quota, or they would be aggregated.
+  return {
+      {"read-1", 8000, with(socket_loop, 1, read_script)},
+      {"read-16", 16'000, with(socket_loop, 16, read_script)},
+      {"write-1", 8000, with(socket_loop, 1, write_script)},
+      {"write-16", 12'000, with(socket_loop, 16, write_script)},
+      {"transaction-1", 1000, with(socket_loop, 1, transaction_script)},
+      {"transaction-16", 2000, with(socket_loop, 16, transaction_script)},
+      {"siblings-8", 800, with(socket_loop, 8, siblings_script)},
+      {"connect-read", 2000, with(short_connections, 1, read_script)},
+      {"connect-write", 2000, with(short_connections, 1, write_script)},
+      {"fan-out", 200, with(fan_out, 100, nullptr)},
+      {"ring-read-1", 8000, with(ring_loop, 1, read_script)},
+      {"ring-read-16", 16'000, with(ring_loop, 16, read_script)},
+      {"ring-write-1", 6000, with(ring_loop, 1, write_script)},
+      {"ring-write-16", 12'000, with(ring_loop, 16, write_script)},
+      {"watches", 8000, with(unrelated_watches, 10'000, write_script), false},
+  };
+}
+
+}  // namespace vxs::bench

@@ -1,0 +1,26 @@
+#pragma once
+// The workloads that repeat one operation, such as a READ or a transaction.
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "tests/bench/host.hh"
+
+namespace vxs::bench {
+
+// Executes the given number of operations, and returns how many transactions had to be retried.
+// Must not outlive its host.
+using Load = std::function<unsigned(unsigned operations)>;
+
+struct Workload {
+  std::string name;
+  unsigned operations;  // In one run.
+  // Creates the nodes and the clients.
+  std::function<Load(Host&)> prepare;
+  bool compared = true;  // If false, only the daemon under test runs the workload.
+};
+
+[[nodiscard]] std::vector<Workload> workloads();
+
+}  // namespace vxs::bench
