@@ -93,7 +93,7 @@ class RingServer final : public Rings {
   [[nodiscard]] bool has_backlog() const noexcept { return !backlog_.empty(); }
   /// Returns whether the next turn may be slow, in which case pending replies should be sent first.
   [[nodiscard]] bool next_turn_is_slow() const {
-    return !backlog_.empty() && backlog_.begin()->second->is_slow;
+    return !backlog_.empty() && backlog_.front().ring->is_slow;
   }
   /// Gives a turn to a few of the waiting rings.
   void serve_backlog();
@@ -135,6 +135,16 @@ class RingServer final : public Rings {
     std::string_view description;
   };
 
+  /// A ring that is waiting for a turn. Turns are ordered by time used and then by arrival (A11).
+  struct Turn {
+    std::pair<std::int64_t, std::uint64_t> order;
+    Ring* ring = nullptr;
+
+    struct Later {
+      bool operator()(const Turn& a, const Turn& b) const noexcept { return a.order > b.order; }
+    };
+  };
+
   /// A session that is not connected to a ring page yet.
   struct WaitingSession {
     Connection* connection = nullptr;
@@ -164,9 +174,13 @@ class RingServer final : public Rings {
   [[nodiscard]] Ring* find(DomId domid) const;
   [[nodiscard]] HypervisorResult<Port> add(DomId domid, std::unique_ptr<RingPage> page,
                                            Port remote_port);
-  /// Reads one pending port and either queues its ring or records VIRQ_DOM_EXC. Returns false if no
-  /// port was pending.
-  bool read_event();
+  /// Reads a batch of pending ports, queues their rings and records VIRQ_DOM_EXC. Returns whether
+  /// more ports may be pending.
+  bool read_events();
+  /// Unbinds the port of a ring, if it has one.
+  void unbind(Ring& ring);
+  /// Unmasks the ports in unmask_list_ with one system call.
+  void unmask_ports();
   void on_events();
   /// Adds a ring to backlog_.
   void queue(Ring& ring);
@@ -174,8 +188,8 @@ class RingServer final : public Rings {
   void run_turn(Ring& ring, std::size_t budget, std::int64_t deadline_us);
   void read(Ring& ring, std::size_t budget, std::int64_t deadline_us);
   void write(Ring& ring);
-  /// Requeues the ring if it has more requests; otherwise unmasks its port to await the next
-  /// signal.
+  /// Requeues the ring if it has more requests; otherwise lists its port for unmasking, to await
+  /// the next signal.
   void finish_turn(Ring& ring);
   /// Adds a ring to poll_queue_, with exponential backoff.
   void schedule_poll(Ring& ring);
@@ -215,8 +229,7 @@ class RingServer final : public Rings {
       waiting_sessions_;  ///< sessions of rings that cannot be attached yet
   std::unordered_map<Port, Ring*> by_port_;
   std::unordered_map<const Connection*, Ring*> by_connection_;
-  /// Rings that are waiting for a turn, ordered by time used and then by arrival (A11).
-  std::map<std::pair<std::int64_t, std::uint64_t>, Ring*> backlog_;
+  std::vector<Turn> backlog_;        ///< a heap, with the next turn at the front
   std::uint64_t queue_counter_ = 0;  ///< incremented whenever a ring is queued
   /// The total time used by the ring that had the most recent turn. When an idle ring is queued,
   /// its `used_us` is raised to this value, so that it cannot build up priority while idle.
@@ -228,6 +241,7 @@ class RingServer final : public Rings {
   EventHandle poll_timer_;                         ///< armed while poll_queue_ is not empty
   std::optional<std::int64_t> poll_timer_due_us_;  ///< when poll_timer_ fires
   std::vector<Ring*> notify_list_;  ///< rings to signal at the end of the loop iteration
+  std::vector<Port> unmask_list_;   ///< ports to unmask at the end of the loop iteration
   /// Rings detached during this loop iteration. They are destroyed at its end, because a function
   /// further up the stack may still be using them (J22, XSA-233, XSA-425).
   std::vector<std::unique_ptr<Ring>> detached_;
