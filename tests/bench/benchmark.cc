@@ -103,8 +103,10 @@ int main(int argc, char** argv) {
       ->check(CLI::Range(1, 100));
   app.add_flag("--quick", settings.quick,
                "Run once with small counts, and check only the targets that do not depend on them");
-  app.add_option("--output", output, "Write the results to this directory (default BUILD/benchmark)");
-  app.add_option("--build", settings.subject.build, "Measure the vxenstored in this build directory")
+  app.add_option("--output", output,
+                 "Write the results to this directory (default BUILD/benchmark)");
+  app.add_option("--build", settings.subject.build,
+                 "Measure the vxenstored in this build directory")
       ->check(CLI::ExistingDirectory);
   app.add_option("--baseline", settings.baseline, "Compare restarts with this build directory")
       ->check(CLI::ExistingDirectory);
@@ -115,7 +117,8 @@ int main(int argc, char** argv) {
     if (settings.quick) settings.runs = 1;
     if (test_c) settings.subject.kind = ServerKind::kStockC;
     settings.subject.build = std::filesystem::absolute(settings.subject.build);
-    if (!settings.baseline.empty()) settings.baseline = std::filesystem::absolute(settings.baseline);
+    if (!settings.baseline.empty())
+      settings.baseline = std::filesystem::absolute(settings.baseline);
     const std::vector<Row> rows = select_rows(names);
     if (list) {
       for (const Row& row : rows) fmt::print("{:<22} {}\n", row.name, row.title);

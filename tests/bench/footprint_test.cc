@@ -99,9 +99,8 @@ TEST_F(Footprint, IdleWakeUpsAreWithinLimit) {
   host.populate(10);
   host.stop_vm(host.start_vm());
   host.server().settle();
-  const double rate = best_of(8, kMaxIdleWakeUpsPerSecond, [&] {
-    return wake_ups_per_second(host.server().root_pid(), 4s);
-  });
+  const double rate = best_of(8, kMaxIdleWakeUpsPerSecond,
+                              [&] { return wake_ups_per_second(host.server().root_pid(), 4s); });
   fmt::print("{:.2f} wake-ups per second\n", rate);
   EXPECT_LE(rate, kMaxIdleWakeUpsPerSecond);
 }

@@ -182,9 +182,9 @@ std::vector<std::string> large_vm_directories(const Vm& vm) {
     directories.push_back(vm.home + "/" + name);
   }
   const std::string xapi = "/xapi/" + vm.uuid + "/private";
-  directories.insert(directories.end(), {vm.backends("vif") + "/0", vm.backends("vbd3") + "/768",
-                                         vm.backends("vbd3") + "/832", xapi + "/vif/0",
-                                         xapi + "/vbd3/768", vm.vm});
+  directories.insert(directories.end(),
+                     {vm.backends("vif") + "/0", vm.backends("vbd3") + "/768",
+                      vm.backends("vbd3") + "/832", xapi + "/vif/0", xapi + "/vbd3/768", vm.vm});
   return directories;
 }
 

@@ -111,12 +111,12 @@ std::string markdown_table(std::span<const Outcome> outcomes) {
       "|---|---|--:|--:|--:|--:|---|\n";
   for (const Outcome& outcome : outcomes) {
     const Row& row = outcome.row;
-    table += fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", row.name, row.title,
-                         with_unit(outcome.measured, row.unit),
-                         with_unit(outcome.reference, row.unit),
-                         outcome.reference ? rounded(*outcome.value) : "",
-                         row.target ? fmt::format("{:g}", *row.target) : "",
-                         outcome.is_missed() ? "**missed**" : verdict(outcome));
+    table +=
+        fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", row.name, row.title,
+                    with_unit(outcome.measured, row.unit), with_unit(outcome.reference, row.unit),
+                    outcome.reference ? rounded(*outcome.value) : "",
+                    row.target ? fmt::format("{:g}", *row.target) : "",
+                    outcome.is_missed() ? "**missed**" : verdict(outcome));
   }
   return table;
 }

@@ -57,8 +57,12 @@ void add_cpu_rows(std::vector<Row>& rows) {
        against_peer("paced-5", "One change at 5 per second", "quiet", "rate-5-us", 1.0),
        against_peer("paced-50", "One change at 50 per second", "quiet", "rate-50-us", 0.5)});
   for (const auto& [scenario, title, peer, floor] : requests) {
-    rows.push_back({"floor-" + scenario, title + ": main thread, against the floor", "µs",
-                    scenario + "/ours/main-us", {scenario + "/floor/main-us"}, floor});
+    rows.push_back({"floor-" + scenario,
+                    title + ": main thread, against the floor",
+                    "µs",
+                    scenario + "/ours/main-us",
+                    {scenario + "/floor/main-us"},
+                    floor});
   }
 }
 

@@ -1,6 +1,6 @@
 #pragma once
-// Builds a large store without guests, for the failover test. Each domain has 60 nodes, modelled on a VM with
-// four network devices.
+// Builds a large store without guests, for the failover test. Each domain has 60 nodes, modelled on
+// a VM with four network devices.
 
 #include <cstdint>
 #include <string>

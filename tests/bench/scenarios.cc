@@ -161,11 +161,11 @@ double vxs_cpu_ms(const Server& server, const std::string& command, const std::s
   const Descriptor null(::open("/dev/null", O_WRONLY | O_CLOEXEC));
   const double before = children_ms();
   for (int i = 0; i < kRepeats; ++i) {
-    auto vxs = Subprocess::start({.arguments = {server.options().build / "tools" / "vxs",
-                                                "--state-dir", server.state_directory(), command,
-                                                argument},
-                                  .environment = {{"XENSTORED_PATH", server.socket_path()}},
-                                  .descriptors = {{1, null.get()}}});
+    auto vxs =
+        Subprocess::start({.arguments = {server.options().build / "tools" / "vxs", "--state-dir",
+                                         server.state_directory(), command, argument},
+                           .environment = {{"XENSTORED_PATH", server.socket_path()}},
+                           .descriptors = {{1, null.get()}}});
     if (!vxs || vxs->wait() != 0) throw BenchError("vxs " + command + " failed");
   }
   return (children_ms() - before) / kRepeats;
@@ -498,7 +498,8 @@ std::vector<std::string> run_scenarios(const std::set<std::string>& names, const
     steps.push_back({workload.name, runs, [&, workload] { scenarios.requests(workload); }});
   }
   for (const unsigned count : {10U, 100U, 1000U}) {
-    steps.push_back({fmt::format("domains-{}", count), runs, [&, count] { scenarios.domains(count); }});
+    steps.push_back(
+        {fmt::format("domains-{}", count), runs, [&, count] { scenarios.domains(count); }});
   }
   steps.insert(steps.end(), {{"peak", runs, [&] { scenarios.peak(); }},
                              {"restart", runs, [&] { scenarios.restart(); }},

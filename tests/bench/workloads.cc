@@ -68,7 +68,8 @@ unsigned run_closed_loop(std::vector<LoopClient>& clients, Script script, unsign
   unsigned retries = 0;
   std::deque<LoopClient*> waiting;
   const auto send = [&](LoopClient& client) {
-    client.connection->send(client.requests[client.step], client.step == 0 ? 0 : client.transaction);
+    client.connection->send(client.requests[client.step],
+                            client.step == 0 ? 0 : client.transaction);
     waiting.push_back(&client);
   };
   const auto begin_operation = [&](LoopClient& client) {
@@ -104,7 +105,8 @@ unsigned run_closed_loop(std::vector<LoopClient>& clients, Script script, unsign
 // Creates a directory that is as large and as deep as that of a backend.
 std::string create_backend(Client& client, unsigned number) {
   std::string directory = fmt::format("/local/domain/0/backend/vif/{}/0", 20'000 + number);
-  for (const char* name : {"r1", "r2", "r3", "w1", "w2", "w3", "frontend", "state", "online", "mac"}) {
+  for (const char* name :
+       {"r1", "r2", "r3", "w1", "w2", "w3", "frontend", "state", "online", "mac"}) {
     client.call(write_request(directory + "/" + name, fresh_value()));
   }
   return directory;
@@ -140,7 +142,8 @@ Load ring_loop(Host& host, unsigned count, Script script) {
 Load short_connections(Host& host, unsigned, Script script) {
   const LoopClient client{nullptr, create_backend(host.toolstack(), 0)};
   return [&host, client, script](unsigned operations) {
-    for (; operations > 0; --operations) Client(host.server().socket_path()).call(script(client)[0]);
+    for (; operations > 0; --operations)
+      Client(host.server().socket_path()).call(script(client)[0]);
     return 0U;
   };
 }

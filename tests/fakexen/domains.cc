@@ -74,4 +74,17 @@ std::optional<Domain> next_domain(uint32_t first) {
   return domain;
 }
 
+std::vector<Domain> next_domains(uint32_t first, size_t max) {
+  // Benchmarks list thousands of domains, so avoid taking the machine's lock for each of them.
+  if (current_machine() != nullptr && !next_bare_domid(std::max(first, 1U))) {
+    return current_machine()->next_domains(first, max);
+  }
+  std::vector<Domain> domains;
+  for (auto domain = next_domain(first); domain && domains.size() < max;
+       domain = next_domain(domain->domid + 1)) {
+    domains.push_back(*domain);
+  }
+  return domains;
+}
+
 }  // namespace vxs::fakexen

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <vector>
 
 #include "tests/fakexen/machine.hh"
 
@@ -16,5 +17,7 @@ namespace vxs::fakexen {
 // call. A domain of the machine takes precedence over a bare domid with the same number. An invalid
 // list is a bug in the test, so it terminates the process with a message on stderr.
 std::optional<Domain> next_domain(uint32_t first);
+/// Returns up to `max` such domains, in ascending order.
+std::vector<Domain> next_domains(uint32_t first, size_t max);
 
 }  // namespace vxs::fakexen

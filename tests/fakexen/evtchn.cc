@@ -27,6 +27,7 @@ namespace {
 
 using vxs::fakexen::current_domid;
 using vxs::fakexen::current_machine;
+using vxs::fakexen::simulate_system_call;
 using vxs::fakexen::to_c_result;
 
 // The descriptors of this process's handles, each plus 1. An entry of 0 is free.
@@ -102,10 +103,12 @@ int xenevtchn_unbind(xenevtchn_handle* handle, evtchn_port_t port) {
 }
 
 int xenevtchn_notify(xenevtchn_handle* handle, evtchn_port_t port) {
+  simulate_system_call();
   return to_c_result(handle->machine.notify(handle->number, port));
 }
 
 int xenevtchn_unmask(xenevtchn_handle* handle, evtchn_port_t port) {
+  simulate_system_call();
   handle->machine.unmask(handle->number, port);
   return 0;
 }

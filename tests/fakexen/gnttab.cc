@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 
 #include "tests/fakexen/current_machine.hh"
 
@@ -18,21 +19,10 @@ constexpr uint32_t kXenstoreGrant = 1;  // GNTTAB_RESERVED_XENSTORE
 struct xengntdev_handle {
   std::mutex mutex;
   std::map<void*, uint32_t> pages;  // mapped address -> domid
+  std::multiset<uint32_t> domids;   // the values of `pages`
 };
 
-namespace {
-
 using vxs::fakexen::current_machine;
-
-// Returns whether `handle` has a mapping of the domain's page.
-bool has_mapping(const xengnttab_handle& handle, uint32_t domid) {
-  for (const auto& [page, owner] : handle.pages) {
-    if (owner == domid) return true;
-  }
-  return false;
-}
-
-}  // namespace
 
 extern "C" {
 
@@ -63,6 +53,7 @@ void* xengnttab_map_grant_ref(xengnttab_handle* handle, uint32_t domid, uint32_t
     return nullptr;
   }
   handle->pages[*page] = domid;
+  handle->domids.insert(domid);
   return *page;
 }
 
@@ -75,7 +66,8 @@ int xengnttab_unmap(xengnttab_handle* handle, void* start, uint32_t count) {
   }
   const uint32_t domid = found->second;
   handle->pages.erase(found);
-  if (has_mapping(*handle, domid)) {
+  handle->domids.erase(handle->domids.find(domid));
+  if (handle->domids.contains(domid)) {
     current_machine()->unmap_page(start, std::nullopt);
   } else {
     current_machine()->unmap_page(start, domid);

@@ -57,6 +57,8 @@ Domain make_snapshot(const DomainState& domain) {
 
 }  // namespace
 
+void simulate_system_call() { getppid(); }
+
 Machine::Machine(const std::string& directory) : directory_(directory) {
   const int fd = open((directory + "/machine").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
   if (fd < 0) throw_errno(directory + "/machine");
@@ -125,7 +127,7 @@ Result<Domain> Machine::create_domain(uint32_t domid, const Uuid& handle, bool h
   domain.shutdown = domain.reason = domain.dying = 0;
   domain.has_ring = has_ring ? 1 : 0;
   domain.mappers = {};
-  domain.ports = {};
+  state_->guest_ports[index] = {};
   domain.used = 1;
   state_->slot_by_domid[domid] = index + 1;
   state_->changed[domid] = true;
@@ -284,6 +286,16 @@ std::optional<Domain> Machine::next_domain(uint32_t first) {
     if (const DomainState* domain = find(domid)) return make_snapshot(*domain);
   }
   return std::nullopt;
+}
+
+std::vector<Domain> Machine::next_domains(uint32_t first, size_t max) {
+  std::vector<Domain> domains;
+  const Lock lock(*state_);
+  domains.reserve(std::min<size_t>(max, state_->slots_used));
+  for (uint32_t domid = first; domid <= state_->highest_domid && domains.size() < max; ++domid) {
+    if (const DomainState* domain = find(domid)) domains.push_back(make_snapshot(*domain));
+  }
+  return domains;
 }
 
 std::optional<Domain> Machine::domain(uint32_t domid) {

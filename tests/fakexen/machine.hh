@@ -16,6 +16,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "tests/fakexen/machine_state.hh"
 
@@ -58,6 +59,10 @@ struct PortStatus {
   uint32_t handle;
 };
 
+/// Makes a system call that does nothing. It stands for an ioctl or a write() of the real Xen
+/// libraries, so that benchmarks count the cost of entering the kernel.
+void simulate_system_call();
+
 class Machine {
  public:
   /// Opens the machine in `directory`. If there is none, creates one that contains only dom0.
@@ -97,6 +102,8 @@ class Machine {
   Result<Port> move_store_port(uint32_t domid);
   /// Returns the domain with the smallest domid >= `first`, including dying domains.
   std::optional<Domain> next_domain(uint32_t first);
+  /// Returns up to `max` such domains, in ascending order.
+  std::vector<Domain> next_domains(uint32_t first, size_t max);
   std::optional<Domain> domain(uint32_t domid);
   void raise_virq(uint32_t virq);
   /// Makes a newly created, unused domain run the Xenstore daemon instead of dom0. It becomes the

@@ -14,7 +14,7 @@ namespace vxs::fakexen {
 
 std::span<PortState> Machine::ports(DomainState& domain) {
   if (&domain == state_->domains.data()) return state_->dom0_ports;
-  return domain.ports;
+  return state_->guest_ports[static_cast<size_t>(&domain - state_->domains.data())];
 }
 
 // Returns nullptr if `port` is out of range. Port 0 is never valid.

@@ -13,7 +13,7 @@
 namespace vxs::fakexen {
 
 constexpr uint32_t kFirstReservedDomid = 0x7FF0;
-constexpr uint32_t kSlots = 4096;       // maximum number of domains, including dom0
+constexpr uint32_t kSlots = 16000;      // maximum number of domains, including dom0
 constexpr uint32_t kGuestPorts = 32;    // event channels per guest
 constexpr uint32_t kDom0Ports = 16384;  // event channels in dom0
 constexpr uint32_t kHandles = 64;       // maximum number of open event channel handles
@@ -50,7 +50,6 @@ struct DomainState {
   std::array<int32_t, kMappers> mappers;  // PIDs that map the page; 0 marks a free entry
   std::atomic<uint32_t> doorbell;         // futex that counts events sent to the kernel
   std::atomic<uint32_t> waiters;
-  std::array<PortState, kGuestPorts> ports;  // unused for dom0; see `dom0_ports`
 };
 
 struct HandleState {
@@ -78,6 +77,8 @@ struct MachineState {
   std::array<HandleState, kHandles> handles;
   std::array<PortState, kDom0Ports> dom0_ports;
   std::array<DomainState, kSlots> domains;  // slot 0 is dom0
+  /// By slot. Separate from `domains`, so that listing the domains reads little memory.
+  std::array<std::array<PortState, kGuestPorts>, kSlots> guest_ports;
 };
 
 static_assert(std::atomic<uint32_t>::is_always_lock_free);

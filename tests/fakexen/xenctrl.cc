@@ -16,17 +16,17 @@ namespace {
 using vxs::fakexen::current_domid;
 using vxs::fakexen::current_machine;
 using vxs::fakexen::Domain;
-using vxs::fakexen::next_domain;
+using vxs::fakexen::next_domains;
 
 // Calls fill(domain, slot) for up to `max` domains with a domid >= `first`. Returns the number of
 // slots filled.
 template <typename Info, typename Fill>
 int list_domains(uint32_t first, unsigned int max, Info* info, Fill fill) {
+  vxs::fakexen::simulate_system_call();
   unsigned int count = 0;
-  for (auto domain = next_domain(first); domain && count < max;
-       domain = next_domain(domain->domid + 1)) {
+  for (const Domain& domain : next_domains(first, max)) {
     info[count] = Info{};
-    fill(*domain, info[count]);
+    fill(domain, info[count]);
     ++count;
   }
   return static_cast<int>(count);
