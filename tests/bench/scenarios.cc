@@ -166,7 +166,11 @@ double vxs_cpu_ms(const Server& server, const std::string& command, const std::s
                                          server.state_directory(), command, argument},
                            .environment = {{"XENSTORED_PATH", server.socket_path()}},
                            .descriptors = {{1, null.get()}}});
-    if (!vxs || vxs->wait() != 0) throw BenchError("vxs " + command + " failed");
+    if (!vxs) throw BenchError("cannot start vxs: " + vxs.error().message);
+    // `vxs why` exits with 4, because the devices of a populated VM never connect.
+    if (const int status = vxs->wait(); status != 0 && WEXITSTATUS(status) != 4) {
+      throw BenchError(fmt::format("vxs {} failed with wait status {:#x}", command, status));
+    }
   }
   return (children_ms() - before) / kRepeats;
 }
