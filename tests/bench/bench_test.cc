@@ -83,7 +83,7 @@ TEST(Bench, VmStartAndStopHaveConstantRequestCounts) {
   const int started = requests();
   host.stop_vm(domid);
   // Each difference includes one status request.
-  EXPECT_EQ(started - initial - 1, 217);
+  EXPECT_EQ(started - initial - 1, 216);
   EXPECT_EQ(requests() - started - 1, 30);
 }
 

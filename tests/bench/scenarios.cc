@@ -5,6 +5,7 @@
 #include <sched.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -158,17 +159,21 @@ double vxs_cpu_ms(const Server& server, const std::string& command, const std::s
     return static_cast<double>(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * 1e3 +
            static_cast<double>(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e3;
   };
-  const Descriptor null(::open("/dev/null", O_WRONLY | O_CLOEXEC));
+  const Descriptor output(::open("/dev/shm", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600));
   const double before = children_ms();
   for (int i = 0; i < kRepeats; ++i) {
     auto vxs =
         Subprocess::start({.arguments = {server.options().build / "tools" / "vxs", "--state-dir",
                                          server.state_directory(), command, argument},
                            .environment = {{"XENSTORED_PATH", server.socket_path()}},
-                           .descriptors = {{1, null.get()}}});
+                           .descriptors = {{1, output.get()}}});
     if (!vxs) throw BenchError("cannot start vxs: " + vxs.error().message);
-    // `vxs why` exits with 4, because the devices of a populated VM never connect.
-    if (const int status = vxs->wait(); status != 0 && WEXITSTATUS(status) != 4) {
+    // The devices of a populated VM never connect. `vxs why` reports this as a start in progress
+    // (4) and, after libxl's timeout, as a failed start (1).
+    const int status = vxs->wait();
+    const bool is_diagnosis =
+        command == "why" && (WEXITSTATUS(status) == 1 || WEXITSTATUS(status) == 4);
+    if ((status != 0 && !is_diagnosis) || ::lseek(output.get(), 0, SEEK_END) == 0) {
       throw BenchError(fmt::format("vxs {} failed with wait status {:#x}", command, status));
     }
   }
@@ -287,6 +292,7 @@ class Scenarios {
       record("scale", contender, "write-us", cpu.main_us / kWrites);
     }
 
+    if (samples_.contains("scale/ours/unserved")) return;  // The result does not vary.
     settings_.progress("  10000 domains");
     try {
       large.host.populate(scaled(10'000));
