@@ -171,7 +171,7 @@ void Proxy::serve(Client& client) {
   ProxySession& session = client.session;
   const Time now = steady_now();
   if (!client.upstream && !leader_.empty() && now >= client.connect_at) connect(client, now);
-  // Sending may make room for the reply to another request.
+  // Draining the output buffer can unblock the session, so advance it again in that case.
   for (bool was_blocked = true; was_blocked;) {
     session.advance(now);
     was_blocked = !session.wants_daemon_input();

@@ -67,7 +67,7 @@ void LoadGenerator::run_connection(const std::string& socket, bool is_resident,
       const auto reply =
           send_request(client, support::kWrite,
                        support::zstrings({path}) + std::to_string(operation.value), is_resident);
-      if (reply.error() == "EBUSY") history.pop_back();  // nobody may ever read this value
+      if (reply.error() == "EBUSY") history.pop_back();  // the write was not applied
       if (reply.is_error()) continue;
       history.back().end = steady_ns();
       std::int64_t latest = last_acked_write_start_;
