@@ -256,7 +256,9 @@ void Daemon::create_checkpoint_scheduler() {
               },
           .on_idle =
               [this] {
-                if (!stopping_ && checkpoints_->start()) deferred_work_due_ = true;
+                // A hot swap or live update stops the sockets first.
+                if (stopping_ || sockets_->is_stopping()) return;
+                if (checkpoints_->start()) deferred_work_due_ = true;
               }},
       store::CheckpointMeta{
           .boot_id = boot_id(), .start_count = start_number(), .history = recovered_.history_mark},
@@ -416,16 +418,12 @@ void Daemon::create_timers() {
     is_host_check_scheduled_ = false;
     check_host();
   });
-  const auto schedule_periodic_work = [this] {
-    const auto interval =
-        supervisor_ != nullptr ? supervisor_->max_idle_time(kPeriodicInterval) : kPeriodicInterval;
-    periodic_timer_.enable_after(interval.count());
-  };
-  periodic_timer_ = loop_.timer([this, schedule_periodic_work] {
-    schedule_periodic_work();
-    run_periodic_work();
-  });
-  schedule_periodic_work();
+  periodic_timer_ = loop_.timer([this] { run_periodic_work(); });
+  periodic_timer_.enable_after(periodic_interval().count());
+}
+
+std::chrono::microseconds Daemon::periodic_interval() const {
+  return supervisor_ != nullptr ? supervisor_->max_idle_time(kPeriodicInterval) : kPeriodicInterval;
 }
 
 void Daemon::start_supervisor_client() {
@@ -517,7 +515,7 @@ void Daemon::schedule_host_check() {
 }
 
 bool Daemon::needs_history_update() const {
-  if (is_reload_unreported_ || (history_ && history_->needs_tick())) return true;
+  if (history_ && history_->needs_tick()) return true;
   const Seq records = journal().last_seq() - batch_start_seq_;
   if (records == 0) return false;
   // A checkpoint reduces the byte count.
@@ -527,7 +525,6 @@ bool Daemon::needs_history_update() const {
 }
 
 void Daemon::update_history() {
-  is_reload_unreported_ = false;
   batch_start_seq_ = journal().last_seq();
   batch_start_bytes_ = journal().bytes_since_checkpoint();
   if (history_) history_->tick();
@@ -535,8 +532,15 @@ void Daemon::update_history() {
 
 /// Does all timed work in one wake-up, including the checks for conditions that raise no event.
 void Daemon::run_periodic_work() {
+  const std::chrono::microseconds interval = periodic_interval();
+  periodic_timer_.enable_after(interval.count());
   if (supervisor_ != nullptr) supervisor_->heartbeat_now();
-  if (history_ && history_->is_lagging()) history_->publish_soon();
+  // A short watchdog timeout shortens the interval, but must not multiply the disk writes.
+  since_publication_ += interval;
+  if (since_publication_ + interval > kPeriodicInterval) {
+    since_publication_ = {};
+    if (history_ && history_->is_lagging()) history_->publish_soon();
+  }
   update_history();
   housekeeping();
   if (rings_) rings_->scan(server_->connection_count() / 2 + 1);  // A27
@@ -573,8 +577,8 @@ void Daemon::housekeeping() {
 
 void Daemon::handle_sighup() {
   const std::string previous_file = trace_.file();
-  update_history();  // the existing records were written under the old redaction rules
   hooks_.reload_configuration();
+  update_history();
   // If the reload changed the trace file, the new file is already open.
   if (trace_.file() == previous_file && !trace_.reopen()) {
     spdlog::warn(
@@ -586,7 +590,6 @@ void Daemon::handle_sighup() {
   check_files();
   if (!lost_path_) lost_path_ = access_.find_lost_configuration();
   deferred_work_due_ = true;
-  is_reload_unreported_ = true;
   schedule_host_check();
 }
 
@@ -610,10 +613,6 @@ void Daemon::check_files() {
   }
   directories_.check(journal());
   lost_path_ = access_.find_lost_path();
-  // The history process detects the loss of its repository only when it is awake.
-  if (history_ && !directories_.env().exists(config_.history_dir() + "/HEAD")) {
-    history_->publish_soon();
-  }
 }
 
 /// Writes a checkpoint and starts a new journal after the journal's files were removed. Otherwise

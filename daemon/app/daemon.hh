@@ -107,6 +107,7 @@ class Daemon {
 
   // The main loop.
   void create_timers();
+  [[nodiscard]] std::chrono::microseconds periodic_interval() const;
   void start_supervisor_client();
   void run_iteration();
   void run_deferred_work();
@@ -184,7 +185,8 @@ class Daemon {
   EventHandle periodic_timer_;
   bool is_housekeeping_scheduled_ = false;
   bool is_host_check_scheduled_ = false;
-  bool is_reload_unreported_ = false;   ///< SIGHUP arrived after the last update_history()
+  /// The time covered by run_periodic_work() since it last made the history publish.
+  std::chrono::microseconds since_publication_{0};
   std::uint64_t checked_requests_ = 0;  ///< socket requests at the last check_host()
   /// The journal's position at the last update_history().
   Seq batch_start_seq_ = 0;

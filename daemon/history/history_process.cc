@@ -76,7 +76,9 @@ HistoryProcess::HistoryProcess(Dependencies deps, HistoryStartInfo start_info)
       max_size_(deps_.config.history_max_bytes(
           deps_.env.space(history_location(deps_.config, deps_.env)))),
       shares_file_system_with_journal_(on_same_file_system(
-          deps_.config.journal_dir, history_location(deps_.config, deps_.env))) {}
+          deps_.config.journal_dir, history_location(deps_.config, deps_.env))) {
+  update_redaction_rules();
+}
 
 HistoryProcess::~HistoryProcess() {
   if (!running_) return;
@@ -96,6 +98,11 @@ bool HistoryProcess::is_progressing() const {
 void HistoryProcess::publish_soon() {
   publish_requested_ = true;
   send_update();
+}
+
+void HistoryProcess::publish_for_reader() {
+  awaited_seq_ = deps_.journal.durable_seq() + 1;
+  publish_soon();
 }
 
 std::uint64_t HistoryProcess::add_command(std::vector<std::string> args) {
@@ -129,7 +136,11 @@ void HistoryProcess::tick() {
 bool HistoryProcess::needs_tick() const {
   if (pid() == 0) return !is_finished_;
   return snapshot_ || running_->wants_snapshot || running_->reply || publish_requested_ ||
-         commands_.next() != nullptr;
+         commands_.next() != nullptr || has_awaited_record();
+}
+
+bool HistoryProcess::has_awaited_record() const {
+  return awaited_seq_ && deps_.journal.durable_seq() >= *awaited_seq_;
 }
 
 void HistoryProcess::stop(std::chrono::milliseconds timeout, const std::function<void()>& pump) {
@@ -319,12 +330,25 @@ void HistoryProcess::advance_snapshot() {
   if (!snapshot_ && pid() != 0 && running_->wants_snapshot) start_snapshot();
 }
 
+void HistoryProcess::update_redaction_rules() {
+  if (auto rules = deps_.config.redaction_rules(); rules != configured_rules_) {
+    configured_rules_ = rules;
+    for (std::string& rule : active_rules_) {
+      if (std::ranges::find(rules, rule) == rules.end()) rules.push_back(std::move(rule));
+    }
+    active_rules_ = std::move(rules);
+    rules_changed_seq_ = deps_.journal.last_seq();
+    if (active_rules_ != configured_rules_) publish_requested_ = true;
+  }
+  if (durable_seq() >= rules_changed_seq_) active_rules_.resize(configured_rules_.size());
+}
+
 pb::Update HistoryProcess::make_update() const {
   const config::Config& config = deps_.config;
   pb::Update update;
   update.set_durable_seq(deps_.journal.durable_seq());
   if (!deps_.journal.damaged()) update.set_last_seq(deps_.journal.last_seq());
-  for (const std::string& rule : config.redaction_rules()) update.add_redact(rule);
+  for (const std::string& rule : active_rules_) update.add_redact(rule);
   update.set_keep_free_percent(config.keep_free.percent);
   update.set_keep_free_mib(config.keep_free.mib);
   if (shares_file_system_with_journal_) {
@@ -341,7 +365,12 @@ pb::Update HistoryProcess::make_update() const {
 }
 
 void HistoryProcess::send_update() {
+  update_redaction_rules();
   if (pid() == 0) return;
+  if (has_awaited_record()) {
+    awaited_seq_.reset();
+    publish_requested_ = true;
+  }
   pb::Update update = make_update();
   std::string state = update.SerializeAsString();
   if (state == running_->last_update && !publish_requested_ && !running_->reply) return;

@@ -49,7 +49,8 @@ class HistoryProcess {
 
   /// The referenced objects must outlive the process.
   struct Dependencies {
-    /// Changes to keep-free and the redaction rules take effect without a call.
+    /// Changes to keep-free and the redaction rules take effect without a call. A removed rule
+    /// still applies until the records that precede its removal are in the repository.
     const config::Config& config;
     const HistoryProgram& program;
     Env& env;  ///< Must refuse to create the state directory if another daemon owns it.
@@ -101,9 +102,10 @@ class HistoryProcess {
   /// the next start processes the remaining records. Calls `pump` repeatedly while waiting.
   void stop(std::chrono::milliseconds timeout, const std::function<void()>& pump);
   /// Requests that all currently durable records be published promptly instead of within ten
-  /// seconds. Used when a client is about to read the history or a guest is waiting for journal
-  /// space.
+  /// seconds.
   void publish_soon();
+  /// Like publish_soon(), and also covers the next record, which the reader may be waiting for.
+  void publish_for_reader();
   /// See CommandQueue.
   [[nodiscard]] std::uint64_t add_command(std::vector<std::string> args);
   [[nodiscard]] std::string command_status(std::uint64_t id) const { return commands_.status(id); }
@@ -133,6 +135,8 @@ class HistoryProcess {
   void start_snapshot();
   /// Turns a finished snapshot into a reply, and starts one that has been requested.
   void advance_snapshot();
+  [[nodiscard]] bool has_awaited_record() const;
+  void update_redaction_rules();
   [[nodiscard]] pb::Update make_update() const;
   /// Sends the current state and any pending reply, unless the process already has them. If the
   /// socket is full, a later call tries again.
@@ -145,6 +149,12 @@ class HistoryProcess {
   Status status_;
   CommandQueue commands_;
   bool publish_requested_ = false;
+  /// The first record after the last publish_for_reader(), until the process has been told of it.
+  std::optional<Seq> awaited_seq_;
+  std::vector<std::string> configured_rules_;
+  /// The configured redaction rules, followed by the removed ones that still apply.
+  std::vector<std::string> active_rules_;
+  Seq rules_changed_seq_ = 0;  ///< The last record that may precede configured_rules_.
   std::optional<std::chrono::milliseconds> stop_timeout_;  ///< Set by stop().
   bool is_finished_ = false;                               ///< The process has obeyed stop().
   Clock::time_point last_progress_at_ = Clock::now();

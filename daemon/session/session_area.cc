@@ -270,7 +270,7 @@ void SessionArea::adopt_crash() {
 // A crashing process may have corrupted the area, so it is validated, but only far enough to rule
 // out out-of-bounds accesses. Other corruption cannot be detected.
 
-Result<std::unique_ptr<SessionArea>> SessionArea::adopt(Descriptor fd) {
+Result<std::unique_ptr<SessionArea>> SessionArea::adopt(Descriptor fd, bool requires_all) {
   auto file = VXS_TRY(AreaFile::adopt(std::move(fd)));
   Header header{};
   if (::pread(file.fd(), &header, sizeof header, 0) != sizeof header) header = {};
@@ -279,14 +279,14 @@ Result<std::unique_ptr<SessionArea>> SessionArea::adopt(Descriptor fd) {
   VXS_TRY(file.map_front(geometry_of(header).block(header.slots)));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
   area->slots_.resize(std::min<std::uint64_t>(header.used_slots, header.slots));
-  area->adopt_slots();
+  VXS_TRY(area->adopt_slots(requires_all));
   area->adopt_crash();
   area->release_unused_pages();
   session_layout::store_word(area->header().restarts, area->restarts() + 1);
   return area;
 }
 
-void SessionArea::adopt_slots() {
+Result<void> SessionArea::adopt_slots(bool requires_all) {
   const Geometry layout = geometry();
   std::unordered_set<ConnectionId> seen;
   for (std::uint32_t index = 0; index < slots_.size(); ++index) {
@@ -307,9 +307,12 @@ void SessionArea::adopt_slots() {
       corruption_messages_.push_back(
           fmt::format("slot {} (connection {}, descriptor client-{}): {}", index,
                       control.connection, control.descriptor, valid.error()));
+      if (requires_all)
+        return damaged("cannot restore the session area: " + corruption_messages_.back());
       session_layout::store_word(states()[index], kFree);
     }
   }
+  return {};
 }
 
 // Releases all pages that the open slots do not need, and builds the free list. Such pages exist if

@@ -41,8 +41,10 @@ class SessionArea {
   /// Adopts the area of the previous process, and accounts for bytes that it had sent but not yet
   /// recorded. SessionSlot::attach() does the same for received bytes. Corrupt slots are freed and
   /// reported by corruption_messages(). Fails if `fd` is not a session area, has an unsupported
-  /// layout or has a corrupt header.
-  [[nodiscard]] static Result<std::unique_ptr<SessionArea>> adopt(Descriptor fd);
+  /// layout or has a corrupt header. If `requires_all`, it also fails instead of freeing a slot, so
+  /// that another process can still adopt that slot.
+  [[nodiscard]] static Result<std::unique_ptr<SessionArea>> adopt(Descriptor fd,
+                                                                  bool requires_all = false);
 
   SessionArea(const SessionArea&) = delete;
   SessionArea& operator=(const SessionArea&) = delete;
@@ -134,7 +136,7 @@ class SessionArea {
   [[nodiscard]] SessionSlot& slot(std::uint32_t index);
   /// Returns a free slot whose block and state word are allocated, or nullopt if out of memory.
   [[nodiscard]] std::optional<std::uint32_t> take_free_slot();
-  void adopt_slots();
+  [[nodiscard]] Result<void> adopt_slots(bool requires_all);
   void release_unused_pages();
   /// Sets `crash_` if the previous process crashed while executing a request.
   void adopt_crash();

@@ -218,8 +218,6 @@ void RingServer::serve(DomId domid, Connection& connection, StartMode mode) {
     const bool violation_reported = connection.has_feature(kFeatureError) &&
                                     (error == RingError::kIndex || error == RingError::kProtocol);
     if (violation_reported) server_->disable_ring(connection);
-    // The port is still masked if the previous daemon crashed between reading and unmasking it.
-    ring->masked = true;
     if (resumed_) resume(*ring);
   }
   notify(*ring);
@@ -307,21 +305,28 @@ void RingServer::set_throttled(DomId domid, bool throttled) {
 
 bool RingServer::read_events() {
   std::array<Port, kEventsPerIteration> ports;
-  const std::size_t count = hypervisor_.read_pending(ports);
-  for (const Port& port : std::span(ports).first(count)) {
-    if (port == virq_) {
-      VXS_CRASH_POINT("domain-event-pending");
-      hypervisor_.unmask({&port, 1});
-      virq_pending_ = true;
-      continue;
-    }
-    const auto found = by_port_.find(port);
-    if (found == by_port_.end()) continue;  // already unbound, or not attached yet
-    VXS_CRASH_POINT("event-pending");
-    found->second->masked = true;
-    queue(*found->second);
+  const auto count = hypervisor_.read_pending(ports);
+  if (!count) {  // events were lost
+    if (virq_) handle_event(*virq_);
+    for (const auto& [port, ring] : by_port_) handle_event(port);
+    return false;
   }
+  for (const Port port : std::span(ports).first(*count)) handle_event(port);
   return count == ports.size();
+}
+
+void RingServer::handle_event(Port port) {
+  if (port == virq_) {
+    VXS_CRASH_POINT("domain-event-pending");
+    hypervisor_.unmask({&port, 1});
+    virq_pending_ = true;
+    return;
+  }
+  const auto found = by_port_.find(port);
+  if (found == by_port_.end()) return;  // already unbound, or not attached yet
+  VXS_CRASH_POINT("event-pending");
+  found->second->masked = true;
+  queue(*found->second);
 }
 
 void RingServer::unmask_ports() {

@@ -177,6 +177,7 @@ class RingServer final : public Rings {
   /// Reads a batch of pending ports, queues their rings and records VIRQ_DOM_EXC. Returns whether
   /// more ports may be pending.
   bool read_events();
+  void handle_event(Port port);
   /// Unbinds the port of a ring, if it has one.
   void unbind(Ring& ring);
   /// Unmasks the ports in unmask_list_ with one system call.

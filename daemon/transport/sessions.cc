@@ -52,7 +52,7 @@ Result<std::unique_ptr<Sessions>> Sessions::open(supervisor::Client* supervisor,
   }
   std::unique_ptr<SessionArea> area;
   if (area_fd) {
-    auto adopted = SessionArea::adopt(std::move(area_fd));
+    auto adopted = SessionArea::adopt(std::move(area_fd), adopt_only);
     if (adopted) {
       area = std::move(*adopted);
       for (const auto& damage : area->corruption_messages()) {
@@ -64,10 +64,7 @@ Result<std::unique_ptr<Sessions>> Sessions::open(supervisor::Client* supervisor,
       spdlog::error("cannot restore connections: {}; closing all of them", adopted.error().message);
     }
   }
-  if (adopt_only && (!area || !area->corruption_messages().empty())) {
-    return damaged(fmt::format("cannot restore the session area: {}",
-                               area ? area->corruption_messages().front() : "not found"));
-  }
+  if (adopt_only && !area) return damaged("cannot restore the session area: not found");
   if (!area) area = VXS_TRY(create_area(supervisor == nullptr));
   std::unique_ptr<Sessions> sessions(new Sessions(supervisor, std::move(area)));
   const int status = inherited_state.previous_status;

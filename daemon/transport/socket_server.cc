@@ -17,7 +17,7 @@
 namespace vxs::daemon {
 namespace {
 
-constexpr std::int64_t kAcceptPauseUs = 100'000;
+constexpr std::int64_t kRetryPauseUs = 100'000;
 /// Requests per loop iteration, shared by all pipelining clients. Once this budget is used up, each
 /// client gets one request, which keeps iterations short for clients that send one request at a
 /// time.
@@ -54,6 +54,11 @@ SocketServer::SocketServer(EventLoop& loop, Server& server, int listen_fd, Sessi
   accepting_ = loop_.readable(listen_fd_, [this] { accept_clients(); });
   set_pass_credentials(listen_fd_, true);
   accept_retry_timer_ = loop_.timer([this] { accepting_.enable(); });
+  receive_retry_timer_ = loop_.timer([this] {
+    for (auto& [connection, client] : clients_) {
+      if (std::exchange(client->lacks_memory, false)) update_polling(*client);
+    }
+  });
 }
 
 SocketServer::~SocketServer() {
@@ -136,9 +141,9 @@ void SocketServer::accept_clients() {
   // the listen queue.
   warn(WarningKind::kAcceptFailed,
        fmt::format("cannot accept a client: {} (connected clients: {}); retrying every {} ms",
-                   std::strerror(error), clients_.size(), kAcceptPauseUs / 1000));
+                   std::strerror(error), clients_.size(), kRetryPauseUs / 1000));
   accepting_.disable();
-  accept_retry_timer_.enable_after(kAcceptPauseUs);
+  accept_retry_timer_.enable_after(kRetryPauseUs);
 }
 
 void SocketServer::add_client(Descriptor fd, std::uint64_t number) {
@@ -275,7 +280,7 @@ void SocketServer::warn(WarningKind kind, std::string_view message) {
 bool SocketServer::may_read(const Client& client) const {
   return !stopping_ && !client.input_closed && !client.broken && !client.connection->is_closing() &&
          has_output_capacity(client) && !client.session.has_request() &&
-         !client.connection->pending_seq;
+         !client.connection->pending_seq && !client.lacks_memory;
 }
 
 bool SocketServer::has_output_capacity(const Client& client) const {
@@ -310,6 +315,13 @@ void SocketServer::receive(Client& client) {
     queue(client);
   } else if (count) {
     client.input_closed = true;
+  } else if (count.error() == ENOMEM) {
+    warn(WarningKind::kNoMemory,
+         fmt::format("cannot read from a client (pid {}): out of memory; retrying every {} ms. "
+                     "hint: check LimitAS and vm.max_map_count",
+                     client.connection->peer().pid, kRetryPauseUs / 1000));
+    client.lacks_memory = true;
+    receive_retry_timer_.enable_after(kRetryPauseUs);
   } else if (const int error = count.error(); error != EINTR && error != ECONNRESET) {
     // ECONNRESET is followed by end of file on the next read (A12).
     client.broken = !is_transient_error(error);

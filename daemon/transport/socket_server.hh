@@ -72,7 +72,7 @@ class SocketServer {
 
  private:
   /// Warnings that clients can trigger repeatedly. Each kind is logged at most once in ten seconds.
-  enum class WarningKind : std::uint8_t { kAcceptFailed, kNoSlot };
+  enum class WarningKind : std::uint8_t { kAcceptFailed, kNoSlot, kNoMemory };
   void warn(WarningKind kind, std::string_view message);
 
   struct Client {
@@ -92,7 +92,8 @@ class SocketServer {
     bool broken = false;        ///< protocol violation or read error
     /// The client no longer accepts replies. Its remaining requests are still executed (A12).
     bool output_closed = false;
-    bool queued = false;  ///< in backlog_
+    bool lacks_memory = false;  ///< not read until receive_retry_timer_ fires
+    bool queued = false;        ///< in backlog_
     /// The client had unhandled requests after the last read. Its socket is then read only from the
     /// backlog, so that clients that send one request at a time do not wait behind flooding ones.
     bool is_pipelining = false;
@@ -139,6 +140,7 @@ class SocketServer {
   const Lease* lease_;
   EventHandle accepting_;
   EventHandle accept_retry_timer_;
+  EventHandle receive_retry_timer_;
   std::unordered_map<Connection*, std::unique_ptr<Client>> clients_;
   std::deque<Client*> backlog_;
   std::vector<Connection*> dirty_;  ///< reused by flush()

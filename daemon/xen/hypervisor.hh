@@ -82,8 +82,9 @@ class Hypervisor {
   [[nodiscard]] virtual int event_fd() const noexcept = 0;
   /// Stores pending ports in `ports` without blocking, and returns their number. If that is less
   /// than ports.size(), no other port was pending. Each port stays masked until unmask().
-  /// REQUIRES: ports.size() <= 1024.
-  [[nodiscard]] virtual std::size_t read_pending(std::span<Port> ports) = 0;
+  /// Returns nullopt if the kernel's queue has overflowed and is now empty again. Any port may then
+  /// be masked without having been reported. REQUIRES: ports.size() <= 1024.
+  [[nodiscard]] virtual std::optional<std::size_t> read_pending(std::span<Port> ports) = 0;
   virtual void unmask(std::span<const Port> ports) = 0;
   virtual void notify(Port local) = 0;
   /// Binds a channel and returns the local port. A new binding is immediately pending (A27). If a

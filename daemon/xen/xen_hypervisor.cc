@@ -1,6 +1,7 @@
 #include "daemon/xen/xen_hypervisor.hh"
 
 #include <fcntl.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -17,6 +18,7 @@
 
 extern "C" {
 #include <xen/grant_table.h>
+#include <xen/sys/evtchn.h>
 #include <xenevtchn.h>
 #include <xengnttab.h>
 }
@@ -125,6 +127,10 @@ Result<std::unique_ptr<XenHypervisor>> XenHypervisor::open(Paths paths, Descript
   std::unique_ptr<XenHypervisor> xen(new XenHypervisor(std::move(paths), std::move(events),
                                                        std::move(grants_handle), std::move(list)));
   xen->unclaimed_ = std::move(channels);
+  // The device's queue has room for each port only once, so claim() must not unmask a port that is
+  // still queued. Nothing is lost, because the daemon checks all rings and domains at start-up.
+  std::array<Port, 1024> queued{};
+  while (xen->read_pending(queued) == queued.size()) continue;
   return xen;
 }
 
@@ -134,9 +140,13 @@ int XenHypervisor::event_fd() const noexcept { return xenevtchn_fd(events_.get()
 
 // libxenevtchn transfers one port per system call. Linux's device (drivers/xen/evtchn.c) accepts
 // arrays of up to one page in both read() and write(), so these two functions use it directly.
-std::size_t XenHypervisor::read_pending(std::span<Port> ports) {
+std::optional<std::size_t> XenHypervisor::read_pending(std::span<Port> ports) {
   const ssize_t bytes = ::read(event_fd(), ports.data(), ports.size_bytes());
-  return bytes < 0 ? 0 : static_cast<std::size_t>(bytes) / sizeof(Port);
+  if (bytes >= 0) return static_cast<std::size_t>(bytes) / sizeof(Port);
+  if (errno != EFBIG) return 0;
+  // After an overflow, every read() fails until the queue is reset.
+  (void)::ioctl(event_fd(), IOCTL_EVTCHN_RESET);
+  return std::nullopt;
 }
 
 // The device ignores ports that are not bound. If the kernel has no memory for the write, the ports

@@ -44,7 +44,7 @@ class XenHypervisor final : public Hypervisor {
   [[nodiscard]] bool reports_handles() const noexcept { return list_.reports_handles(); }
 
   [[nodiscard]] int event_fd() const noexcept override;
-  [[nodiscard]] std::size_t read_pending(std::span<Port> ports) override;
+  [[nodiscard]] std::optional<std::size_t> read_pending(std::span<Port> ports) override;
   void unmask(std::span<const Port> ports) override;
   void notify(Port local) override;
   [[nodiscard]] HypervisorResult<Port> bind_interdomain(DomId domid, Port remote) override;

@@ -239,6 +239,9 @@ class Importer {
       return {};
     }
     if (out_.nodes >= kMaxImportedNodes) return invalid("too many nodes");
+    if (node.path.size() - node.path.rfind('/') - 1 > kMaxNameBytes) {
+      return invalid("the name of node " + protocol::escaped(node.path) + " is too long");
+    }
     if (node.path == "/" && std::exchange(has_root_, true)) return invalid("duplicate node /");
     if (!tree_.load(node.path, node.value, std::move(list), options_.seq)) {
       return invalid("node " + protocol::escaped(node.path) +

@@ -21,6 +21,8 @@ constexpr std::uint64_t kTriggerBytes = 16U << 20;
 /// growth then triggers a checkpoint.
 constexpr std::int64_t kIdleIntervalUs = 100'000;
 constexpr std::uint64_t kIdleRecords = 2;
+/// A guest can appear idle and still write a lot, with a few large transactions.
+constexpr std::int64_t kMinIdleCheckpointIntervalUs = 60'000'000;
 constexpr std::uint64_t kTriggerRecords = 8'192;
 /// The record threshold grows by one for every 8 nodes, because a larger tree takes longer to
 /// write.
@@ -82,20 +84,22 @@ void CheckpointScheduler::start_if_due() {
 }
 
 std::uint64_t CheckpointScheduler::trigger_bytes() const {
-  // Every checkpoint of a replicated journal is uploaded to etcd, so write as few as possible.
-  if (is_replicated()) return kTriggerBytes;
+  if (is_expensive()) return kTriggerBytes;
   return std::clamp<std::uint64_t>(deps_.server.head().tree().bytes() / 4, kMinTriggerBytes,
                                    kTriggerBytes);
 }
 
-bool CheckpointScheduler::is_replicated() const noexcept {
-  return deps_.config.replicate_journal || deps_.config.durability == store::Durability::kQuorum;
+bool CheckpointScheduler::is_expensive() const noexcept {
+  const store::Durability durability = deps_.config.durability;
+  return deps_.config.replicate_journal || durability == store::Durability::kQuorum ||
+         durability == store::Durability::kDisk;
 }
 
 void CheckpointScheduler::schedule_idle_check() {
   const store::Journal& journal = deps_.journal;
-  if (idle_check_seq_ || is_replicated() || journal.bytes_since_checkpoint() < trigger_bytes() / 4)
+  if (idle_check_seq_ || is_expensive() || journal.bytes_since_checkpoint() < trigger_bytes() / 4)
     return;
+  if (deps_.server.clock().monotonic_us() < next_idle_checkpoint_us_) return;
   idle_check_seq_ = journal.last_seq();
   idle_timer_.enable_after(kIdleIntervalUs);
 }
@@ -106,7 +110,9 @@ void CheckpointScheduler::start_if_idle() {
       journal.last_seq() - std::exchange(idle_check_seq_, std::nullopt).value_or(0);
   if (busy() || journal.failing()) return;
   if (appended > kIdleRecords) return schedule_idle_check();
-  if (journal.bytes_since_checkpoint() >= trigger_bytes() / 4) deps_.on_idle();
+  if (journal.bytes_since_checkpoint() < trigger_bytes() / 4) return;
+  next_idle_checkpoint_us_ = deps_.server.clock().monotonic_us() + kMinIdleCheckpointIntervalUs;
+  deps_.on_idle();
 }
 
 bool CheckpointScheduler::should_reclaim_space() const {

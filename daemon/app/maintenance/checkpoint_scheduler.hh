@@ -65,7 +65,8 @@ class CheckpointScheduler {
 
  private:
   [[nodiscard]] bool is_due() const;
-  [[nodiscard]] bool is_replicated() const noexcept;
+  /// Returns true if each checkpoint is written to disk or uploaded to etcd.
+  [[nodiscard]] bool is_expensive() const noexcept;
   [[nodiscard]] std::uint64_t trigger_bytes() const;
   /// Starts the timer if a checkpoint is worthwhile. An idle daemon therefore has no timer.
   void schedule_idle_check();
@@ -81,6 +82,7 @@ class CheckpointScheduler {
   std::size_t old_segments_;
   EventHandle idle_timer_;
   std::optional<Seq> idle_check_seq_;  ///< the last record when idle_timer_ was started
+  std::int64_t next_idle_checkpoint_us_ = 0;
 };
 
 }  // namespace vxs::daemon

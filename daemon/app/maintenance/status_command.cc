@@ -143,7 +143,7 @@ ControlResult handle_status_command(const StatusSources& sources, ControlArgs ar
         unserved_ring_status(*sources.rings, server.lifecycle(), sources.domains);
     add_ring_slots(sources.session_area, status);
   }
-  if (sources.history != nullptr) sources.history->publish_soon();
+  if (sources.history != nullptr) sources.history->publish_for_reader();
   status.history = history_status(sources, server.journal().last_seq());
   return client::to_text(status);
 }

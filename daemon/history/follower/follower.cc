@@ -316,32 +316,33 @@ Follower::Gap Follower::explain_gap(Seq from, std::uint64_t missing) const {
 }
 
 bool Follower::write_gap_commit(store::HistoryWriter& writer, Seq from) {
-  const auto received = daemon_.get_snapshot(tree_stats_, perms_);
+  auto received = daemon_.get_snapshot(tree_stats_, perms_);
   if (!received) return fail(received.error());
-  const Snapshot& snapshot = *received;
+  std::optional<Snapshot> snapshot = *std::move(received);
+  const Seq seq = snapshot->seq;
   const bool is_repair = writer.needs_snapshot();
-  if (!is_repair && !skip_reason_.empty() && snapshot.seq < from) return true;  // Nothing to skip.
+  if (!is_repair && !skip_reason_.empty() && seq < from) return true;  // Nothing to skip.
   update_redaction_rules(writer);
   const bool is_first_commit = writer.durable_seq() == 0;
   const Seq gap_from = is_first_commit ? 1 : from;
-  const std::uint64_t missing =
-      snapshot.seq >= gap_from ? (snapshot.seq - gap_from + 1) % store::kSeqJump : 0;
-  const bool is_import = !is_repair && snapshot.seq == task_.follow().imported_seq();
+  const std::uint64_t missing = seq >= gap_from ? (seq - gap_from + 1) % store::kSeqJump : 0;
+  const bool is_import = !is_repair && seq == task_.follow().imported_seq();
   const Gap gap = is_import   ? Gap{"state imported from another Xenstore daemon", 0}
                   : is_repair ? Gap{"the repository was damaged", 0}
                               : explain_gap(from, missing);
   // A history that begins with an import has no gap.
   const bool has_gap = !is_import || !is_first_commit;
   const auto added =
-      writer.add_snapshot(snapshot.tree, snapshot.seq, snapshot.time_us, has_gap ? gap_from : 0,
-                          snapshot.seq, gap.records, gap.reason, domain_instances(snapshot.system));
+      writer.add_snapshot(snapshot->tree, seq, snapshot->time_us, has_gap ? gap_from : 0, seq,
+                          gap.records, gap.reason, domain_instances(snapshot->system));
   if (!added) return fail(added.error());
+  snapshot.reset();  // Publishing needs memory too.
   if (!publish(writer)) return false;
   daemon_.log(kInfo, is_import || is_repair
                          ? fmt::format("history: recorded the {} state at #{}",
-                                       is_import ? "imported" : "current", snapshot.seq)
+                                       is_import ? "imported" : "current", seq)
                          : fmt::format("history: recorded #{}..#{} as a single gap commit ({})",
-                                       gap_from, snapshot.seq, gap.reason));
+                                       gap_from, seq, gap.reason));
   resync_from_ = 0;
   report_progress(writer);
   return true;

@@ -24,6 +24,7 @@ bool describes_record(TrailerKey key) noexcept {
 /// Extracts the paths from the Request lines, for use in the subject.
 std::vector<FormattedChange> parse_changes(std::string_view lines) {
   std::vector<FormattedChange> changes;
+  changes.reserve(static_cast<std::size_t>(std::ranges::count(lines, '\n')));
   while (!lines.empty()) {
     const Trailer trailer = consume_trailer(lines);
     if (trailer.key != TrailerKey::kRequest) continue;

@@ -58,7 +58,9 @@ Result<void> ObjectStore::read(const ObjectId& id, ObjectType type, std::string&
   const auto in_open_pack = pack_->find(id);
   if (location != nullptr) *location = in_open_pack.value_or(PackLocation{});
   if (in_open_pack) {
-    if (pack_->read(id, out) == type) return {};
+    const auto found = pack_->read(id, out);
+    if (!found) return io_error("cannot read object " + id.hex() + " from the open pack", EIO);
+    if (found == type) return {};
     return damaged("cannot read object " + id.hex() + ": unexpected object type");
   }
   const auto found = VXS_TRY(read_any(id, out));

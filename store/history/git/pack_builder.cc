@@ -7,6 +7,7 @@
 #include <bit>
 #include <cassert>
 #include <cstring>
+#include <memory>
 #include <numeric>
 
 #include "store/base/bytes.hh"
@@ -45,14 +46,14 @@ void append_copy(std::string& out, std::uint64_t offset, std::uint64_t size) {
 }
 
 void append_compressed(std::string& out, std::string_view data) {
-  const std::size_t pos = out.size();
   uLongf size = compressBound(data.size());
-  out.resize(pos + size);
+  // Most of this buffer is never touched, and therefore takes no memory.
+  const auto buffer = std::make_unique_for_overwrite<char[]>(size);  // NOLINT(*-c-arrays)
   // compress2() fails only if memory runs out, which terminates the process anyway, or if the
   // buffer is too small, which compressBound() rules out.
-  (void)compress2(reinterpret_cast<Bytef*>(out.data() + pos), &size,
+  (void)compress2(reinterpret_cast<Bytef*>(buffer.get()), &size,
                   reinterpret_cast<const Bytef*>(data.data()), data.size(), Z_BEST_SPEED);
-  out.resize(pos + size);
+  out.append(buffer.get(), size);
 }
 
 void append_insert(std::string& out, std::string_view data) {

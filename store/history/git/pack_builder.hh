@@ -123,7 +123,8 @@ class PackBuilder {
   /// pack and the delta is sufficiently smaller.
   PackLocation add(const ObjectId& id, ObjectType type, std::string_view data,
                    const DeltaBase* base = nullptr);
-  /// Reads an object into `out` and returns its type, or nullopt if it is not in this pack.
+  /// Reads an object into `out` and returns its type, or nullopt if it is not in this pack or the
+  /// spool file cannot be read.
   [[nodiscard]] std::optional<ObjectType> read(const ObjectId& id, std::string& out) const;
 
   /// Returns the pack and its index. The pack's bytes are valid until add() or reset(). The builder

@@ -67,6 +67,7 @@ Result<void> PackStream::spill() {
   VXS_TRY(file_->write_at(tail_offset_, tail_));
   tail_offset_ += tail_.size();
   tail_.clear();
+  if (tail_.capacity() > 2 * spool_.memory) tail_.shrink_to_fit();  // after a large object
   return {};
 }
 

@@ -48,7 +48,7 @@ class ChainWriter {
                                                    const ObjectId& parent,
                                                    const ObjectId& parent_tree);
   /// Publishes the commits written so far as a pack and returns their IDs. Does not update any ref.
-  /// Error: kIo, after which the call can be retried.
+  /// Error: kIo, after which the writer must be discarded.
   [[nodiscard]] Result<std::vector<ObjectId>> flush();
   /// Calls flush() if the open pack has reached `max_bytes`.
   [[nodiscard]] Result<void> flush_at(std::uint64_t max_bytes);

@@ -370,7 +370,8 @@ Result<bool> ShadowTree::split(std::string_view path) {
 
 void ShadowTree::evict(UseLink& list, const std::size_t& bytes, std::size_t limit) {
   if (bytes <= limit) return;
-  cursor_ = nullptr;  // make the next lookup start at the root and mark its whole path as used
+  // Lookups mark a path from the top, and skip the ancestors of the cursor. Keep the current path.
+  for (; cursor_ != nullptr; cursor_ = cursor_->parent) mark_used(*cursor_);
   while (bytes > limit - limit / 8 && list.newer != &list) {
     const auto& oldest = static_cast<const ShadowDir&>(*list.newer);
     drop_child(*oldest.parent, oldest.name);

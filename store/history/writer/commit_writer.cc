@@ -183,6 +183,12 @@ Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
   parts.conflict = &record;
   parts.boot_id = main_.boot_id();
   parts.lookup_vm_name = &lookup_vm_name_;
+  // The branch copies cached directories but does not fill the cache. Load them here, or a guest
+  // could make the writer read a deep path from the packs again for each conflict.
+  for (const Change& change : record.changes) {
+    if (change.path != "/" && !protocol::is_special(change.path))
+      VXS_TRY(shadow_.locate(change.path));
+  }
   const auto branch = VXS_TRY(write_branch(base, record.changes, parts));
   conflicts_.add(record.seq, quota_.vm_key(payer.domid), branch.commit);
   charge(payer);

@@ -130,6 +130,8 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   // Called once, at the start of the next map_ring() of a guest.
   std::function<void()> before_map;
 
+  bool overflows =
+      false;  // The next read_pending() masks the pending ports without reporting them.
   int map_errno = 0;
   int bind_errno = 0;
   Port host_port = 0;              // xsd_port, the port of dom0's ring.
@@ -141,7 +143,11 @@ class MemoryHypervisor final : public daemon::Hypervisor {
 
   // --- daemon::Hypervisor implementation ---
   int event_fd() const noexcept override { return event_fd_; }
-  std::size_t read_pending(std::span<Port> ports) override {
+  std::optional<std::size_t> read_pending(std::span<Port> ports) override {
+    if (std::exchange(overflows, false)) {
+      while (next_pending()) continue;
+      return std::nullopt;
+    }
     std::size_t count = 0;
     for (; count < ports.size(); ++count) {
       const auto port = next_pending();

@@ -52,6 +52,17 @@ Result<std::map<DomId, Seq>> list_domain_paths(const reader::TreeView& tree,
   return created;
 }
 
+/// The KeyPruner of a search for VM names and the nodes /local/domain/DOMID/name.
+std::optional<std::size_t> prune_all_but_names(const CommitKey& key) {
+  constexpr std::string_view kDomains = "/local/domain";
+  if (key.kind == CommitKey::Kind::kVmName) return std::nullopt;
+  if (const auto size = store::prune_outside(key, kDomains)) return size;
+  const std::size_t slash = key.text.find('/', kDomains.size() + 1);
+  if (slash == std::string_view::npos) return std::nullopt;
+  const auto size = store::prune_outside({key.kind, key.text.substr(slash)}, "/name");
+  return size ? std::optional(slash + *size) : std::nullopt;
+}
+
 class InstanceScanner {
  public:
   InstanceScanner(const reader::Repository& repository, const InstanceQuery& query,
@@ -121,7 +132,7 @@ class InstanceScanner {
     };
     VXS_TRY(reader::walk_index_parts(
         repository_, newest.id, [&](const store::IndexPart& part, std::size_t, const auto&) {
-          const auto found = part.find(is_name_key);
+          const auto found = part.find(is_name_key, prune_all_but_names);
           std::set<std::uint32_t> naming_commits;
           for (const auto& match : found.matches) {
             if (found.key(match).kind == CommitKey::Kind::kVmName)

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <filesystem>
 #include <string>
@@ -59,6 +60,36 @@ TEST_F(IdleDaemon, PublishesSingleChangeWithoutReader) {
   WireClient dom0(daemon_.socket_path());
   ASSERT_EQ(write(dom0, "/a", "1"), "");
   EXPECT_TRUE(eventually([&] { return contents(main_ref) != before; }));
+}
+
+TEST_F(IdleDaemon, WritesOneEarlyCheckpointAndThenWaitsForFullTrigger) {
+  const auto newest_checkpoint = [this] {
+    std::string newest;
+    for (const auto& file : std::filesystem::directory_iterator(daemon_.journal_dir())) {
+      const std::string name = file.path().filename();
+      if (name.starts_with("checkpoint-") && !name.ends_with(".tmp"))
+        newest = std::max(newest, name);
+    }
+    return newest;
+  };
+  WireClient dom0(daemon_.socket_path());
+  const auto write_kib = [&dom0](int kib) {
+    for (int i = 0; i < kib; ++i) {
+      ASSERT_EQ(write(dom0, "/a", std::to_string(i) + std::string(1024, 'x')), "");
+    }
+  };
+  const std::string initial = newest_checkpoint();
+  const auto start = std::chrono::steady_clock::now();
+  write_kib(300);
+  ASSERT_TRUE(eventually([&] { return newest_checkpoint() != initial; }));
+  const std::string early = newest_checkpoint();
+  write_kib(300);
+  std::this_thread::sleep_for(kWatchdog / 2);
+  if (std::chrono::steady_clock::now() - start < std::chrono::seconds(50)) {
+    EXPECT_EQ(newest_checkpoint(), early);
+  }
+  write_kib(800);
+  EXPECT_TRUE(eventually([&] { return newest_checkpoint() != early; }));
 }
 
 TEST_F(IdleDaemon, FeedsWatchdogAndRestoresSocket) {

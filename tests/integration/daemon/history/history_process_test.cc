@@ -162,6 +162,39 @@ TEST_F(HistoryProcessTest, RedactionRuleAppliesToAllLaterRecords) {
   }
 }
 
+TEST_F(HistoryProcessTest, Bug_RemovedRedactionRuleStillAppliesToEarlierRecords) {
+  config_.redact = {"/*"};
+  write(1, 1);
+  auto history = start();
+  ASSERT_TRUE(history.run_until_durable(journal_->last_seq()));
+  const std::string secret = std::to_string(journal_->last_seq()) + "x";
+  write(1, 1);
+  config_.redact = {};
+  ASSERT_TRUE(history.run_until_durable(journal_->last_seq()));
+  history->tick();
+  const std::string later = std::to_string(journal_->last_seq()) + "x";
+  write(1, 1);
+  history.stop();
+  const std::string objects = history_test::git_ok(
+      config_.history_dir(), "cat-file --batch --batch-all-objects --unordered");
+  EXPECT_EQ(objects.find("\n" + secret), std::string::npos);
+  EXPECT_NE(objects.find("\n" + later), std::string::npos);
+}
+
+// `vxs log --follow` makes one status query and then waits for the repository to change.
+TEST_F(HistoryProcessTest, Bug_FirstRecordAfterReaderRequestNeedsTick) {
+  commit(1);
+  auto history = start();
+  ASSERT_TRUE(history.run_until_durable(1));
+  history->publish_for_reader();
+  EXPECT_FALSE(history->needs_tick());
+  commit(1);
+  EXPECT_TRUE(history->needs_tick());
+  history->tick();
+  commit(1);
+  EXPECT_FALSE(history->needs_tick());
+}
+
 // Regression test, seen with emulated Xen on a busy machine: a stall caused all changes that
 // created a VM to be squashed into one commit.
 TEST_F(HistoryProcessTest, Bug_StallDoesNotCauseSquashing) { expect_no_squashing_after_stall(20); }

@@ -168,6 +168,31 @@ TEST_F(HistoryIndexTest, ResultsMatchUnindexedQueries) {
   expect_same_results_without_index();
 }
 
+TEST_F(HistoryIndexTest, PruningKeepsEveryKeyThatMayTouchPath) {
+  add_random_records(400);
+  reopen();
+  run_maintenance(*writer);
+  ASSERT_FALSE(index_files().empty());
+  for (const std::string& name : index_files()) {
+    const std::string bytes = *env->read_file(index_directory() + '/' + name);
+    const auto part = store::IndexPart::parse(bytes);
+    std::set<std::string> paths{"/", "/many/n", "/many/n8", "/nowhere"};
+    for (const std::string& key : part->find(&store::CommitKey::is_node).keys)
+      paths.insert(key.substr(1));
+    for (const std::string& path : paths) {
+      const auto touches = [&](const auto& key) { return key.is_node() && may_touch(key, path); };
+      const auto prune = [&](const auto& key) { return prune_outside(key, path); };
+      ASSERT_EQ(part->find(touches, prune).keys, part->find(touches).keys) << path;
+    }
+  }
+}
+
+// A snapshot has only this key, and creates the special nodes too.
+TEST(KeyPruning, Bug_KeepsRootForSpecialNodes) {
+  EXPECT_EQ(store::prune_outside({store::CommitKey::Kind::kSubtree, "/"}, "@releaseDomain"),
+            std::nullopt);
+}
+
 TEST_F(HistoryIndexTest, FindsChangesNotListedInCommitMessage) {
   const std::string path = "/many/n88";
   touch_many(1);

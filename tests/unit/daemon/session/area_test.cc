@@ -3,9 +3,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <fstream>
 
 #include "tests/support/daemon/session_area.hh"
 
@@ -70,6 +72,36 @@ TEST(SessionArea, IdleRingsReturnMemoryOfBursts) {
   }
   EXPECT_LE(allocated_pages(area->fd()), before + SessionRegion::kMaxSpare);
 }
+
+#if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // they do not work under an address space limit
+// The daemon that takes over after a failed live update must find every session intact.
+TEST(SessionArea, Bug_FailedAdoptionKeepsSessionThatCannotBeMapped) {
+  constexpr std::uint64_t kOutputBytes = 16 << 20;
+  auto area = make_area({.slots = 16});
+  const std::string output = pattern(1, kOutputBytes);
+  SessionSlot& slot = open_slot(*area, 1, SessionKind::kRing);
+  ASSERT_TRUE(slot.output().append(output));
+  slot.publish({.out_end = kOutputBytes});
+  Descriptor first(::dup(area->fd())), second(::dup(area->fd()));
+  area.reset();
+
+  std::uint64_t mapped_pages = 0;
+  std::ifstream("/proc/self/statm") >> mapped_pages;
+  rlimit original{};
+  ASSERT_EQ(::getrlimit(RLIMIT_AS, &original), 0);
+  const rlimit low{mapped_pages * static_cast<std::uint64_t>(::getpagesize()) + kOutputBytes / 2,
+                   original.rlim_max};
+  ASSERT_EQ(::setrlimit(RLIMIT_AS, &low), 0);
+  const auto failed = SessionArea::adopt(std::move(first), true);
+  ASSERT_EQ(::setrlimit(RLIMIT_AS, &original), 0);
+  if (failed) GTEST_SKIP() << "RLIMIT_AS is not enforced, as under qemu-user";
+  EXPECT_THAT(failed.error().message, HasSubstr("cannot map its buffers"));
+
+  area = SessionArea::adopt(std::move(second)).value();
+  ASSERT_NE(find_slot(*area, 1), nullptr);
+  EXPECT_TRUE(find_slot(*area, 1)->sendable() == output);
+}
+#endif
 
 TEST(SessionArea, OpenSlotFailsWhenFull) {
   auto area = make_area();

@@ -75,6 +75,20 @@ TEST_F(RingFlowTest, A10_MessagesOfAnySizeArriveIntactAndInOrder) {
   }
 }
 
+TEST_F(RingFlowTest, ServesAndUnmasksRingsAfterEventQueueOverflow) {
+  const std::array guests{&introduce(1), &introduce(2)};
+  run_until_idle();
+  for (const bool overflows : {true, false}) {
+    for (Guest* guest : guests) {
+      guest->ring->write_to_ring(request(wire::kWrite, zstrings({"/a"})));
+      signal(*guest);
+    }
+    xen.overflows = overflows;
+    run_until_idle();
+    for (Guest* guest : guests) EXPECT_EQ(take_messages(*guest).size(), 1U) << overflows;
+  }
+}
+
 TEST_F(RingFlowTest, A15_IndicesWrapAround32BitsWithinMessage) {
   Guest& guest = create(1);
   for (const auto offset : {protocol::kRingReqCons, protocol::kRingReqProd, protocol::kRingRspCons,

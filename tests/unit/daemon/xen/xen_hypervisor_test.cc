@@ -215,7 +215,7 @@ TEST_F(XenHypervisorTest, ReadsAndUnmasksPortsInBatches) {
   }
   const auto read_ports = [this] {
     std::vector<Port> ports(64);
-    ports.resize(xen->read_pending(ports));
+    ports.resize(xen->read_pending(ports).value());
     return ports;
   };
   EXPECT_EQ(read_ports(), bound);
@@ -302,6 +302,20 @@ TEST_F(XenHypervisorTest, UnbindsUnclaimedInheritedPorts) {
   EXPECT_EQ(machine().machine().port_status(7, domain.store_port)->kind, fakexen::kUnbound);
   EXPECT_TRUE(xen->bind_interdomain(7, domain.store_port));
   EXPECT_TRUE(xen->bind_domain_exception());
+  xen.reset();
+  machine().destroy(7);
+}
+
+// Linux's queue has one entry per bound port, and stops working if it overflows.
+TEST_F(XenHypervisorTest, Bug_RestartDoesNotQueuePortTwice) {
+  const auto domain = machine().create_domain(7);
+  const auto port = xen->bind_interdomain(7, domain.store_port);  // queues the port
+  ASSERT_TRUE(port);
+  ASSERT_TRUE(machine().machine().send(7, domain.store_port));  // stays pending in Xen
+  restart_with_inherited_fd();
+  EXPECT_EQ(xen->bind_interdomain(7, domain.store_port), *port);
+  EXPECT_EQ(next_pending(), *port);
+  EXPECT_EQ(next_pending(), std::nullopt);
   xen.reset();
   machine().destroy(7);
 }

@@ -2,6 +2,7 @@ vxs_test(vxs_test
   SOURCES
     diagnosis/device_rules_test.cc
     diagnosis/healthy_test.cc
+    diagnosis/node_role_test.cc
     diagnosis/scenario.cc
     diagnosis/vm_rules_test.cc
     web/server_test.cc

@@ -50,7 +50,7 @@ class FakeHypervisor final : public daemon::Hypervisor {
   }
 
   int event_fd() const noexcept override { return -1; }
-  std::size_t read_pending(std::span<daemon::Port>) override { return 0; }
+  std::optional<std::size_t> read_pending(std::span<daemon::Port>) override { return 0; }
   void unmask(std::span<const daemon::Port>) override {}
   void notify(daemon::Port) override {}
   daemon::HypervisorResult<daemon::Port> bind_interdomain(DomId, daemon::Port) override {
