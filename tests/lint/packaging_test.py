@@ -18,7 +18,8 @@ COPYRIGHT = "tools/packaging/debian/copyright"
 OWN = {"LICENSE", COPYRIGHT, "tests/lint/packaging_test.py",
        *(f"tools/vxs/web/third_party/{name}" for name in ("README.md", "bundle", "jsconfig.json"))}
 
-OWN_PATTERN = "tests/recordings/*.xz"  # recorded by tests/system/host/record
+# Archives that tests/system/host/record and the `run` script in that directory create.
+OWN_PATTERNS = ("tests/recordings/*.xz", "tests/integration/daemon/update/releases/*.tar.gz")
 
 NOTICE = re.compile(
     r"copyright\s+(\(c\)|©|\d{4})|©\s*\d{4}|spdx-(license|filecopyright)|@license|licensed under the"
@@ -60,7 +61,8 @@ def check():
             yield f"{COPYRIGHT}: no file matches {pattern}"
         if pattern != "*":
             declared.update(matches)
-    for name in sorted(names - declared - OWN - set(fnmatch.filter(names, OWN_PATTERN))):
+    own = OWN.union(*(fnmatch.filter(names, pattern) for pattern in OWN_PATTERNS))
+    for name in sorted(names - declared - own):
         if sign := third_party_sign(name):
             yield f"{name}: {sign} suggests third-party code: add a paragraph to {COPYRIGHT}"
 

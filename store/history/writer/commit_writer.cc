@@ -1,4 +1,5 @@
 #include "store/history/writer/commit_writer.hh"
+#include "protocol/path.hh"
 
 #include <array>
 #include <numeric>

@@ -26,7 +26,10 @@ std::optional<ResourceUsage> read_resource_usage(pid_t pid) {
     count(usage.descriptors, std::filesystem::read_symlink(descriptor.path(), ignored).string());
   }
   std::ifstream maps(root + "/maps");
-  for (std::string line; std::getline(maps, line);) count(usage.mappings, line);
+  for (std::string line; std::getline(maps, line);) {
+    const bool is_session = line.find("vxenstored-wire-area") != std::string::npos;
+    count(is_session ? usage.session_mappings : usage.mappings, line);
+  }
   std::ifstream statm(root + "/statm");
   std::int64_t size = 0, resident = 0;
   if (!(statm >> size >> resident)) return std::nullopt;
@@ -89,6 +92,8 @@ std::string LeakDetector::add(ResourceUsage usage, std::size_t clients) {
        {check_growth("descriptors", first.descriptors, usage.descriptors, slack_.descriptors),
         check_growth("mappings", first.mappings, usage.mappings, slack_.mappings),
         check_growth("pack descriptors and mappings", 0, usage.pack_handles, kMaxPackHandles),
+        check_growth("session mappings", 0, usage.session_mappings,
+                     kMaxSessionMappings + 3 * static_cast<std::int64_t>(clients)),
         check_growth("RSS (KiB)", first.resident_kb, usage.resident_kb, slack_.resident_kb)}) {
     if (!error.empty()) return error;
   }

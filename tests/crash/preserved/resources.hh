@@ -16,12 +16,16 @@ struct ResourceUsage {
   std::int64_t resident_kb = 0;
   // Proportional set size (PSS).
   std::int64_t proportional_kb = 0;
-  std::int64_t pack_handles = 0;  ///< Descriptors and mappings of the history's pack files.
+  std::int64_t pack_handles = 0;      ///< Descriptors and mappings of the history's pack files.
+  std::int64_t session_mappings = 0;  ///< They vary with the load, and are not part of `mappings`.
 };
 
 // The history has at most 64 packs awaiting compaction. Each uses a descriptor, a mapping, and a
 // mapping of its index.
 inline constexpr std::int64_t kMaxPackHandles = 3 * 64;
+// The front of the session area, the spare regions, and three regions for each of 33 rings. Each
+// socket client may add three.
+inline constexpr std::int64_t kMaxSessionMappings = 1 + 64 + 3 * 33;
 
 // Counts the descriptors and mappings of the process whose path contains `substring`.
 std::size_t count_open_files(pid_t pid, const std::string& substring);

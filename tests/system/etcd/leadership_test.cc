@@ -377,6 +377,8 @@ TEST_F(Leadership, AcceptedLossReachesWatchersAndTheFormerLeadersHistory) {
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(write(std::to_string(i)));
   hosts_["a"]->start();
   ASSERT_TRUE(eventually([&] { return fleet({"transfer", "a"}).exit_code == 0; }));
+  // An earlier write could become part of the gap commit.
+  ASSERT_TRUE(logs_eventually("a", "as a single gap commit"));
   ASSERT_TRUE(call(support::kWrite, support::zstrings({"/after"})));
   EXPECT_TRUE(history_has("/after"));
   const std::string repository = hosts_["a"]->state_dir() + "/history.git";

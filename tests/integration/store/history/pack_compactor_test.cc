@@ -40,7 +40,7 @@ TEST_F(PackCompactionTest, Bug_NoProcessExtendsGracePeriod) {
 // Compaction copies each byte once per size tier. A flood of writes can pass through all tiers
 // within one grace period, so the total size of the superseded packs must be limited.
 TEST_F(PackCompactionTest, LimitsSizeOfSupersededPacks) {
-  make_packs(14, 512U << 10U, 8);
+  make_packs(14, 256U << 10U, 16);
   StandaloneCompactor packs(*env, repository);
   while (*packs.compactor.step()) continue;
   EXPECT_EQ(packs.compactor.pack_count(), 1U);
