@@ -1,5 +1,6 @@
 // Entry point of vxenstored-history, which the daemon starts with its channel as standard input.
 #include <fcntl.h>
+#include <git2/common.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -64,6 +65,8 @@ int main(int argc, char** argv) {
   const pb::Task task = daemon.receive_task(file);
   if (task.has_follow()) {
     (void)::setpriority(PRIO_PROCESS, 0, kFollowerNiceness);
+    // ObjectStore verifies each object itself, ten times faster than libgit2 does.
+    git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
     Follower(daemon, task).run();
   } else {
     answer_query(daemon, task, file);

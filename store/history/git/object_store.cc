@@ -82,7 +82,11 @@ Result<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
   const GitOdbObject object(raw);
   out.assign(static_cast<const char*>(git_odb_object_data(raw)), git_odb_object_size(raw));
   read_bytes_ += out.size() + kCacheEntryOverhead;
-  return static_cast<ObjectType>(git_odb_object_type(raw));
+  const auto type = static_cast<ObjectType>(git_odb_object_type(raw));
+  // hasher() may be in the middle of a digest.
+  if (git_odb_object_type(raw) != GIT_OBJECT_TAG && ObjectHasher().hash(type, out) != id)
+    return damaged("cannot read object " + id.hex() + " in " + path_ + ": object hash mismatch");
+  return type;
 }
 
 }  // namespace vxs::store

@@ -29,7 +29,8 @@ class ObjectStore {
   /// corrupt or has another type.
   [[nodiscard]] Result<void> read(const ObjectId& id, ObjectType type, std::string& out,
                                   PackLocation* location = nullptr);
-  /// Reads an object of any type from the repository, ignoring the open pack. Error: kDamaged.
+  /// Reads an object of any type from the repository, ignoring the open pack, and verifies its
+  /// hash. Error: kDamaged.
   [[nodiscard]] Result<ObjectType> read_any(const ObjectId& id, std::string& out);
   /// Rescans the pack directory and closes deleted packs. Error: kDamaged.
   [[nodiscard]] Result<void> reopen();

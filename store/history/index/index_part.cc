@@ -15,7 +15,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::string_view kMagic = "vxsindx1";
+constexpr std::string_view kMagic = "vxsindx2";
 constexpr std::size_t kChecksumOffset = kMagic.size();
 constexpr std::size_t kParentOffset = kChecksumOffset + 4;
 constexpr std::size_t kIdsChecksumOffset = kParentOffset + ObjectId::kSize;
@@ -23,6 +23,8 @@ constexpr std::size_t kFieldsOffset = kIdsChecksumOffset + 4;
 /// Sorting the pending keys rewrites all sorted keys, so they are collected up to this size. An
 /// idle builder retains an eighth of it.
 constexpr std::size_t kMaxPendingBytes = 384U << 10U;
+/// The number of keys that a search can skip at once.
+constexpr std::size_t kKeysPerBlock = 64;
 
 /// Zigzag encoding, which gives numbers of small magnitude a short varint regardless of sign.
 std::uint64_t zigzag_encode(std::int64_t number) noexcept {
@@ -76,6 +78,24 @@ std::uint64_t consume_commit(std::string_view& commits) noexcept {
   return number;
 }
 
+/// Returns the `blocks` field for the `keys` field.
+std::string describe_key_blocks(std::string_view keys) {
+  std::string blocks;
+  const char* begin = keys.data();
+  for (VarintReader entries(keys); !entries.done();) {
+    const char* end = begin;
+    std::uint64_t min_shared = UINT64_MAX;
+    KeyEntry entry;
+    for (std::size_t i = 0; i < kKeysPerBlock && entry.read(entries); ++i) {
+      min_shared = std::min(min_shared, entry.shared);
+      end = entry.commits.data() + entry.commits.size();
+    }
+    append_varint(blocks, static_cast<std::uint64_t>(end - std::exchange(begin, end)));
+    append_varint(blocks, min_shared);
+  }
+  return blocks;
+}
+
 }  // namespace
 
 std::optional<IndexPart> IndexPart::parse(std::string_view bytes,
@@ -90,7 +110,8 @@ std::optional<IndexPart> IndexPart::parse(std::string_view bytes,
   const bool parsed = fields.varint(part.epoch_) && fields.varint(time) && fields.varint(count) &&
                       fields.varint(part.newest_seq_) && fields.varint(part.oldest_seq_) &&
                       fields.varint(earliest) && fields.bytes(part.stamps_) &&
-                      fields.bytes(part.keys_) && fields.bytes(part.ids_);
+                      fields.bytes(part.keys_) && fields.bytes(part.blocks_) &&
+                      fields.bytes(part.ids_);
   if (!parsed || count == 0 || part.ids_.size() / ObjectId::kSize != count) return std::nullopt;
   const std::string_view without_ids = bytes.substr(0, bytes.size() - part.ids_.size());
   if (be32(bytes, kChecksumOffset) != crc32c(0, without_ids.substr(kParentOffset)))
@@ -130,10 +151,18 @@ IndexPart::SearchResult IndexPart::find(const KeyPredicate& predicate,
                                         const KeyPruner& prune) const {
   SearchResult found;
   std::string key;
-  std::optional<std::size_t>
-      pruned;  // Keys that share more bytes than this with `key` are skipped.
-  VarintReader entries(keys_);
-  while (!entries.done()) {
+  // Keys that share more bytes than this with `key` are skipped.
+  std::optional<std::size_t> pruned;
+  std::string_view unread = keys_;
+  VarintReader blocks(blocks_), entries({});
+  while (!entries.done() || !unread.empty()) {
+    if (entries.done()) {
+      std::uint64_t size = 0, min_shared = 0;
+      if (!blocks.varint(size) || !blocks.varint(min_shared) || size > unread.size()) break;
+      if (!pruned || min_shared <= *pruned) entries = VarintReader(unread.substr(0, size));
+      unread.remove_prefix(size);
+      continue;
+    }
     std::uint64_t shared = 0;
     std::string_view suffix, commits;
     const bool parsed = entries.varint(shared) && entries.bytes(suffix) && entries.bytes(commits);
@@ -325,9 +354,10 @@ std::string IndexBuilder::encode() const {
     used = static_cast<std::size_t>(end - keys.data());
   }
   keys.resize(used);
+  std::string blocks = describe_key_blocks(keys);
 
   std::string out(kParentOffset, '\0');
-  out.reserve(stamps.size() + keys.size() + ids.size() + 200);
+  out.reserve(stamps.size() + keys.size() + blocks.size() + ids.size() + 200);
   out += oldest().parent.raw();
   append_be32(out, crc32c(0, ids));
   append_varint(out, newest().epoch);
@@ -336,7 +366,7 @@ std::string IndexBuilder::encode() const {
   append_varint(out, newest().seq);
   append_varint(out, oldest().seq);
   append_varint(out, zigzag_encode(std::ranges::min(commits_, {}, &Commit::time_us).time_us));
-  for (const std::string* const field : {&stamps, &keys, &ids}) append_field(out, *field);
+  for (const std::string* const field : {&stamps, &keys, &blocks, &ids}) append_field(out, *field);
   const std::string_view without_ids = std::string_view(out).substr(0, out.size() - ids.size());
   std::string checksum;
   append_be32(checksum, crc32c(0, without_ids.substr(kParentOffset)));

@@ -80,7 +80,7 @@ class IndexPart {
   IndexPart() = default;
 
   std::shared_ptr<const void> owner_;
-  std::string_view stamps_, keys_, ids_;
+  std::string_view stamps_, keys_, blocks_, ids_;
   std::size_t count_ = 0;
   std::uint32_t ids_checksum_ = 0;
   mutable std::optional<bool> ids_valid_;  ///< nullopt until verify_ids() is called

@@ -171,10 +171,8 @@ class InstanceScanner {
 
   /// Excludes the keys that is_relevant() rejects because they are about other domains.
   [[nodiscard]] std::optional<std::size_t> prune(const CommitKey& key) const {
-    if (key.kind == CommitKey::Kind::kDomainEvent || key.kind == CommitKey::Kind::kDomain ||
-        key.kind == CommitKey::Kind::kSubtree) {
+    if (key.kind == CommitKey::Kind::kDomainEvent || key.kind == CommitKey::Kind::kDomain)
       return std::nullopt;
-    }
     if (!key.is_node()) return 0;
     const auto owner = diagnosis::owner_prefix(key.text);
     if (!owner || (owner->domid && selects(*owner->domid))) return std::nullopt;
