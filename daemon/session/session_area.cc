@@ -279,7 +279,9 @@ Result<std::unique_ptr<SessionArea>> SessionArea::adopt(Descriptor fd, bool requ
   VXS_TRY(file.map_front(geometry_of(header).block(header.slots)));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
   area->slots_.resize(std::min<std::uint64_t>(header.used_slots, header.slots));
+  area->pool_.is_adopting = true;
   VXS_TRY(area->adopt_slots(requires_all));
+  area->pool_.is_adopting = false;
   area->adopt_crash();
   area->release_unused_pages();
   session_layout::store_word(area->header().restarts, area->restarts() + 1);

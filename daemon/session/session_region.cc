@@ -33,8 +33,7 @@ bool SessionRegion::grow(std::uint64_t size) noexcept {
   if (!file.reserve(offset_ + size_, size - size_)) return false;
   char* const data = file.remap(data_, offset_, size_, size);
   if (data == nullptr) {
-    // During an adoption, the pages of a region that is not mapped yet contain its data.
-    if (size_ != 0) file.release_pages(offset_ + size_, size - size_);
+    if (!pool_.is_adopting) file.release_pages(offset_ + size_, size - size_);
     return false;
   }
   data_ = data;

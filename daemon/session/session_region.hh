@@ -19,6 +19,7 @@ class SessionRegion {
     /// Unused regions that retain pages, oldest first. A connection with repeated bursts thus needs
     /// no system calls, and the memory of idle connections is bounded for the whole area.
     std::vector<SessionRegion*> spare{};
+    bool is_adopting = false;  ///< Regions that are not mapped yet may contain data.
   };
   /// The maximum number of spare regions in a pool, and the maximum size of each.
   static constexpr std::size_t kMaxSpare = 64;

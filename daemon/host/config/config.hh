@@ -31,6 +31,8 @@ enum class HistoryStorage : std::uint8_t {
 
 /// Maximum number of patterns in Config::redact. Every change is matched against each pattern.
 inline constexpr std::size_t kMaxRedactPatterns = 100;
+/// Several sets of rules must fit into one message to the history process.
+inline constexpr std::size_t kMaxRedactBytes = 16U << 10U;
 
 /// Patterns for nodes in which toolstacks and guest tools store secrets: VNC passwords (libxl
 /// stores each one in the backend, in its own copy of the backend and under /vm) and the clipboard

@@ -261,6 +261,7 @@ class ConfigReader {
       return report_invalid_value(
           node, "an array of at most " + std::to_string(kMaxRedactPatterns) + " path patterns");
     }
+    std::size_t bytes = 0;
     for (const toml::node& element : *globs) {
       const auto text = element.value_exact<std::string>();
       if (!text || !protocol::is_path_glob(*text)) {
@@ -269,6 +270,9 @@ class ConfigReader {
             "an absolute path, where * matches within a component and ** matches any "
             "number of components");
       }
+      bytes += text->size();
+      if (bytes > kMaxRedactBytes)
+        return report_invalid_value(element, "patterns of at most 16 KiB in total");
       config_.redact.push_back(*text);
     }
   }

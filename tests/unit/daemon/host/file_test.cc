@@ -108,6 +108,9 @@ TEST_F(File, RedactAcceptsOnlyPathPatterns) {
   std::string many = "[history]\nredact = [";
   for (int i = 0; i < 101; ++i) many += "'/a',";
   EXPECT_THAT(file_error(many + "]\n"), HasSubstr("at most 100"));
+  std::string large = "[history]\nredact = [";
+  for (int i = 0; i < 17; ++i) large += "'/" + std::string(1000, 'a') + "',";
+  EXPECT_THAT(file_error(large + "]\n"), HasSubstr("at most 16 KiB"));
 }
 
 // The example configuration and the man page must both list the default patterns.
