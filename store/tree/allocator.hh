@@ -100,8 +100,9 @@ class DeadNodes {
   /// Removes a node from the list, or returns nullptr if the list is empty.
   [[nodiscard]] NodeBlock* pop() noexcept {
     NodeBlock* const node = first_;
-    if (node != nullptr)
-      first_ = reinterpret_cast<NodeBlock*>(static_cast<std::uintptr_t>(node->generation));
+    if (node == nullptr) return nullptr;
+    // NOLINTNEXTLINE(performance-no-int-to-ptr): drop() stored a pointer
+    first_ = reinterpret_cast<NodeBlock*>(static_cast<std::uintptr_t>(node->generation));
     return node;
   }
   [[nodiscard]] TreeStats& stats() noexcept { return stats_; }
