@@ -223,6 +223,11 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsF
 TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
   start_on_tmpfs("journal", 40 * kMiB, GetParam());
   ASSERT_NO_FATAL_FAILURE(write_and_lose_journal());
+  // The killed daemon's history process keeps a deleted segment open until it exits.
+  ASSERT_TRUE(support::eventually([this] {
+    const fs::space_info space = fs::space(daemon_->journal_dir());
+    return space.free == space.capacity;
+  }));
   mount_->fill();
   restart();
   EXPECT_TRUE(wait_for_log("read-only until the journal is writable again")) << daemon_->output();

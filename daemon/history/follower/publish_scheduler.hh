@@ -32,6 +32,10 @@ class PublishScheduler {
   /// After a burst of this many records, an idle writer also returns free heap pages to the kernel,
   /// which is slow.
   static constexpr std::uint64_t kBurstRecords = 1000;
+  /// A backlog counts as lag only after this many records, or this many batches. A full pack ends a
+  /// batch early.
+  static constexpr std::uint64_t kRecordsBeforeLag = 512;
+  static constexpr unsigned kBatchesBeforeLag = 8;
 
   /// Call when a record is added to the writer.
   void add_record() {
@@ -39,6 +43,7 @@ class PublishScheduler {
         !unpublished_since_ && active_at_ && Clock::now() - *active_at_ > kIdleAfterBurst;
     if (is_new_batch && records_ < kBurstRecords) records_ = 0;
     ++records_;
+    ++backlog_records_;
     mark_unpublished();
   }
   /// Call when the writer gets unpublished data other than a record.
@@ -70,11 +75,16 @@ class PublishScheduler {
   }
 
   /// Call when a batch reaches the end of the journal.
-  void mark_caught_up() noexcept { behind_since_.reset(); }
-  /// Call when a batch does not reach the end of the journal. Lag is measured from the first such
-  /// batch, so a backlog that fits into one batch never counts as lag, even on a slow machine.
+  void mark_caught_up() noexcept {
+    behind_since_.reset();
+    backlog_records_ = backlog_batches_ = 0;
+  }
+  /// Call when a batch does not reach the end of the journal. A small backlog never counts as lag,
+  /// even on a slow machine.
   void mark_behind() {
-    if (!behind_since_) behind_since_ = Clock::now();
+    if (behind_since_) return;
+    if (backlog_records_ >= kRecordsBeforeLag || ++backlog_batches_ >= kBatchesBeforeLag)
+      behind_since_ = Clock::now();
   }
   [[nodiscard]] std::chrono::microseconds lag() const {
     using std::chrono::duration_cast;
@@ -109,6 +119,7 @@ class PublishScheduler {
   /// history advance even if every daemon runs for less than kPublishInterval.
   bool publish_requested_ = true;
   OptionalTime behind_since_;
+  std::uint64_t backlog_records_ = 0, backlog_batches_ = 0;  ///< Since mark_caught_up().
   OptionalTime active_at_ = Clock::now();  ///< Empty once the memory has been released.
   /// Records added since the last pause. Opening the writer counts as a burst.
   std::uint64_t records_ = kBurstRecords;

@@ -279,10 +279,9 @@ bool is_indexed_value(std::string_view formatted) noexcept {
 
 std::optional<std::size_t> prune_outside(const CommitKey& key, std::string_view path) noexcept {
   if (!key.is_node()) return 0;
-  if (key.text == "/") return std::nullopt;  // Snapshots cover the special nodes too.
+  if (key.text == "/" || path == "/") return std::nullopt;  // The root covers special nodes too.
   const auto [in_key, in_path] = std::ranges::mismatch(key.text, path);
-  const bool is_below =
-      in_key != key.text.end() && in_path == path.end() && (*in_key == '/' || path == "/");
+  const bool is_below = in_key != key.text.end() && in_path == path.end() && *in_key == '/';
   if (in_key == key.text.end() || is_below) return std::nullopt;
   return static_cast<std::size_t>(in_key - key.text.begin()) + 1;
 }
