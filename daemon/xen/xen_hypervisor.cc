@@ -127,8 +127,8 @@ Result<std::unique_ptr<XenHypervisor>> XenHypervisor::open(Paths paths, Descript
   std::unique_ptr<XenHypervisor> xen(new XenHypervisor(std::move(paths), std::move(events),
                                                        std::move(grants_handle), std::move(list)));
   xen->unclaimed_ = std::move(channels);
-  // The device's queue has room for each port only once, but claim() would queue a pending port
-  // again. Discarding the queue loses nothing, because start-up checks all rings and domains.
+  // Drain the device's queue, which is sized for one entry per port, so that claim() does not add
+  // duplicates. No request is missed, because start-up checks all rings and domains.
   std::array<Port, 1024> queued{};
   while (xen->read_pending(queued) == queued.size()) continue;
   return xen;

@@ -15,7 +15,7 @@ using Samples = std::map<std::string, std::vector<double>>;
 struct Row {
   std::string name;  // Selects the row on the command line.
   std::string title;
-  std::string unit;  // Of the samples.
+  std::string unit;  // The unit of the samples, such as "ms".
   std::string key;
   // If not empty, the row is the ratio of `key` to whichever of these has the lowest median.
   std::vector<std::string> references{};

@@ -321,7 +321,8 @@ bool Follower::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   std::optional<Snapshot> snapshot = *std::move(received);
   const Seq seq = snapshot->seq;
   const bool is_repair = writer.needs_snapshot();
-  if (!is_repair && !skip_reason_.empty() && seq < from) return true;  // Nothing to skip.
+  // The snapshot precedes the first record to be skipped, so no gap commit is needed.
+  if (!is_repair && !skip_reason_.empty() && seq < from) return true;
   update_redaction_rules(writer);
   const bool is_first_commit = writer.durable_seq() == 0;
   const Seq gap_from = is_first_commit ? 1 : from;

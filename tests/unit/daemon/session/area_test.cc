@@ -94,7 +94,9 @@ TEST(SessionArea, Bug_FailedAdoptionKeepsSessionThatCannotBeMapped) {
   ASSERT_EQ(::setrlimit(RLIMIT_AS, &low), 0);
   const auto failed = SessionArea::adopt(std::move(first), true);
   ASSERT_EQ(::setrlimit(RLIMIT_AS, &original), 0);
-  if (failed) GTEST_SKIP() << "RLIMIT_AS is not enforced, as under qemu-user";
+  if (failed && find_slot(**failed, 1) != nullptr)
+    GTEST_SKIP() << "RLIMIT_AS is not enforced, as under qemu-user";
+  ASSERT_FALSE(failed) << "the adoption succeeded without the session";
   EXPECT_THAT(failed.error().message, HasSubstr("cannot map its buffers"));
 
   area = SessionArea::adopt(std::move(second)).value();
