@@ -2,384 +2,402 @@
 
 #include <algorithm>
 #include <cstring>
-
-#include "transactions/replay.hh"
+#include <utility>
 
 namespace vxs::transactions {
 namespace {
 
-bool is_write(OperationKind kind) noexcept {
-  return kind == OperationKind::kWrite || kind == OperationKind::kMkdir ||
-         kind == OperationKind::kRm || kind == OperationKind::kSetPerms;
+using protocol::ErrorCode;
+
+constexpr std::size_t kTypicalOperations = 8;
+/// Each request is stored twice: in the branch, and in the log that survives a restart.
+constexpr std::size_t kLogCopies = 2;
+/// The size of an element of Branch::touched_.
+constexpr std::size_t kTouchedBytes = 48;
+/// The cost of blame(), which searches all recent changes.
+constexpr std::size_t kBlameSteps = 20;
+
+std::size_t size_in_log(const Operation& operation) noexcept {
+  const std::size_t perms =
+      operation.perms ? sizeof(store::PermSet) + operation.perms->entries().size_bytes() : 0;
+  return sizeof(LoggedOperation) + operation.path.size() + operation.value.size() + perms;
 }
 
-/// The memory charged per change in addition to its path and value. It approximates the node in the
-/// working tree, using the node-size formula with a typical permission list.
-constexpr std::size_t kChangeCost = 64;
-constexpr std::size_t kTypicalOperations = 8;
+/// The cost of looking up the path of `operation`.
+std::size_t lookup_steps(const Operation& operation) noexcept {
+  return 1 + operation.path.size() / 32;
+}
 
-/// Calls `touch` for each node that a request accesses (E10): the node at `path` and, if it is
-/// missing, its ancestors up to the nearest existing one. Stops and returns false if `touch`
-/// returns false.
-template <typename Touch>
-bool touch_request_nodes(std::string_view path, std::size_t ancestor_length, const Touch& touch) {
-  std::vector<PathHash> touched;
+/// Returns the nodes that a request accesses (E10): the node at `path` and, if it is missing, its
+/// ancestors up to the nearest existing one, in that order.
+std::vector<PathHash> accessed_nodes(std::string_view path, std::size_t ancestor_length) {
+  std::vector<PathHash> nodes;
   PathHash::for_each_prefix(path, [&](PathHash hash, std::size_t length) {
-    if (length >= ancestor_length) touched.push_back(hash);
+    if (length >= ancestor_length) nodes.push_back(hash);
   });
-  return std::all_of(touched.rbegin(), touched.rend(), touch);
+  std::ranges::reverse(nodes);
+  return nodes;
 }
 
 }  // namespace
 
-Branch::Branch(TxId id, const Head& head, const Caller& caller, std::int64_t started_us)
+Branch::Branch(TxId id, const Head& head, const Caller& caller, const BranchOptions& options)
     : id_(id),
-      started_us_(started_us),
       caller_(caller),
+      limits_(options.limits),
+      key_(options.key),
+      started_us_(options.started_us),
       base_seq_(head.seq()),
-      base_(head.tree()),
-      work_(head.tree()),
-      change_tracking_(head.track_changes()) {
+      change_tracking_(head.track_changes()),
+      work_(new_working_tree(head)) {
   log_.reserve(kTypicalOperations);
 }
 
-std::string_view Branch::copy_to_arena(std::string_view bytes) {
-  if (bytes.empty()) return {};
-  auto* copy = static_cast<char*>(arena_.allocate(bytes.size(), 1));
-  std::memcpy(copy, bytes.data(), bytes.size());
-  return {copy, bytes.size()};
+std::unique_ptr<WorkingTree> Branch::new_working_tree(const Head& base) const {
+  return std::make_unique<WorkingTree>(base, limits_ != nullptr);
 }
 
-bool Branch::touch(PathHash path, Limits& limits) {
-  const std::uint64_t hash = path.value();
-  const std::uint64_t limit = limits.transaction_nodes();
-  if (limit != 0 && touched_.size() >= limit) {
-    if (touched_.contains(hash)) return true;
-    limits.record_exceeded(Resource::kTransactionNodes, self());
-    poisoned_ = true;
-    return false;
-  }
-  touched_.insert(hash);
-  return true;
+// --- requests ----------------------------------------------------------------------
+
+Operation Branch::retain(const Operation& operation) {
+  const auto copy = [this](std::string_view bytes) -> std::string_view {
+    if (bytes.empty()) return {};
+    auto* memory = static_cast<char*>(arena_.allocate(bytes.size(), 1));
+    std::memcpy(memory, bytes.data(), bytes.size());
+    return {memory, bytes.size()};
+  };
+  request_bytes_ += size_in_log(operation);
+  Operation retained = operation;
+  retained.path = copy(operation.path);
+  retained.value = copy(operation.value);
+  return retained;
 }
 
-/// Checks the changes of the current request against the quotas. Returns the error if a quota is
-/// exceeded, and otherwise adds the memory cost of the changes to `cost`.
-std::optional<protocol::ErrorCode> Branch::check_request_quotas(
-    Limits& limits, std::span<const store::Change> new_changes, std::size_t& cost) {
-  if (new_changes.empty()) return std::nullopt;
-  bool within_quota = true;
-  if (new_changes.front().kind == store::ChangeKind::kRemove) {
-    HashCache hashes;
-    work_->walk_from(new_changes.front().path,
-                     [&](std::string_view descendant, const store::Node&) {
-                       return within_quota = touch(hashes.of(descendant), limits);
-                     });
-  }
-  if (!within_quota) return protocol::ErrorCode::kNospc;
-  if (const auto refused =
-          check_request_limits(limits, caller_, *work_, new_changes, &usage_delta_))
-    return refused;
-  std::size_t changes_cost = 0;
-  for (const auto& change : new_changes) changes_cost += change.path.size() + kChangeCost;
-  if (!limits.has_memory(self(), cost + changes_cost)) {
-    limits.record_exceeded(Resource::kMemory, self());
-    return protocol::ErrorCode::kNomem;
-  }
-  cost += changes_cost;
-  return std::nullopt;
+void Branch::make_entry(BranchLogEntry::Kind kind, const LoggedOperation& logged) {
+  update_charge();
+  entry_ = BranchLogEntry{.tx_id = id_,
+                          .kind = kind,
+                          .poisoned = poisoned_,
+                          .doomed = logged.doomed,
+                          .operation = logged.operation,
+                          .ancestor_length = logged.ancestor_length,
+                          .reply_hash = logged.reply_hash,
+                          .charged_bytes = charged_bytes_};
 }
 
-LoggedOperation Branch::make_logged_operation(const Operation& operation,
-                                              std::size_t ancestor_length) {
-  LoggedOperation logged{.operation = operation, .ancestor_length = ancestor_length};
-  logged.operation.path = copy_to_arena(operation.path);
-  logged.operation.value = copy_to_arena(operation.value);
-  return logged;
-}
-
-OperationReply Branch::execute(store::PermTable& table, const Operation& operation,
-                               std::string& scratch, Limits* limits) {
-  const store::Tree::Lookup found = work_->lookup(operation.path);
-  const std::size_t ancestor_length = found.ancestor_length;
-  std::size_t cost = sizeof(LoggedOperation) + operation.path.size() + operation.value.size();
-  const bool was_poisoned = poisoned_;
+OperationReply Branch::execute(const Operation& operation, std::string& scratch) {
+  using Kind = BranchLogEntry::Kind;
+  catch_up();
   entry_.reset();
-  if (limits != nullptr) {
-    has_quotas_ = true;
-    if (!limits->has_memory(self(), cost)) {
-      limits->record_exceeded(Resource::kMemory, self());
-      return OperationReply{.ok = false, .error = protocol::ErrorCode::kNomem, .data = {}};
+  const store::Tree::Lookup found = work_->tree().lookup(operation.path);
+  const std::size_t ancestor_length = found.ancestor_length;
+  if (const auto exhausted = admit(operation, ancestor_length)) {
+    const bool was_poisoned = poisoned_;
+    const ErrorCode error = refuse(*exhausted);
+    if (poisoned_ != was_poisoned) {
+      make_entry(Kind::kNotRun,
+                 {.operation = retain(operation), .ancestor_length = ancestor_length});
     }
-    const auto touch_path = [&](PathHash path) { return touch(path, *limits); };
-    if (!touch_request_nodes(operation.path, ancestor_length, touch_path)) {
-      if (key_ && !was_poisoned) {
-        entry_ =
-            BranchLogEntry{.tx_id = id_,
-                           .kind = BranchLogEntry::Kind::kNotRun,
-                           .poisoned = true,
-                           .operation = make_logged_operation(operation, ancestor_length).operation,
-                           .ancestor_length = ancestor_length};
-      }
-      return OperationReply{.ok = false, .error = protocol::ErrorCode::kNospc, .data = {}};
-    }
+    update_charge();
+    return {.ok = false, .error = error, .data = {}};
   }
-  LoggedOperation logged = make_logged_operation(operation, ancestor_length);
 
-  const std::size_t first_new = changes_.size();
-  OperationReply reply = evaluate(found, table, caller_, logged.operation, changes_, scratch);
+  LoggedOperation& logged = log_.emplace_back(LoggedOperation{
+      .operation = retain(operation), .ancestor_length = ancestor_length, .doomed = doomed()});
+  OperationReply reply = work_->stage(found, caller_, logged.operation, scratch);
   if (operation.kind == OperationKind::kDirectoryPart && reply.ok) {
     logged.operation.names_capacity = kMaxReply - reply.generation_length - 1;
   }
-  const std::uint64_t hash = key_ ? hash_reply(*key_, operation.kind, reply) : 0;
-  if (limits != nullptr) {
-    const auto new_changes = std::span<const store::Change>(changes_).subspan(first_new);
-    if (const auto refused = check_request_quotas(*limits, new_changes, cost)) {
-      changes_.resize(first_new);
-      logged.refused = true;
-      reply = OperationReply{.ok = false, .error = *refused, .data = {}};
-    }
+  logged.reply_hash = hash_reply(key_, operation.kind, reply);
+  if (const auto error = check_staged_request()) {
+    logged.refused = true;
+    reply = {.ok = false, .error = *error, .data = {}};
+    work_->skip();
+  } else {
+    work_->apply();
   }
-  for (auto rest = std::span<const store::Change>(changes_).subspan(first_new); !rest.empty();) {
-    const auto run = store::pop_run(rest);
-    if (limits != nullptr) usage_delta_.record_request(*work_, run);
-    (void)work_->apply_run(run, reserve_generations(run.size()), 1);
-  }
-  log_bytes_ += cost + (changes_.size() - first_new) * sizeof(store::Change);
-  if (limits != nullptr) {
-    limits->record_peak(Resource::kTransactionNodes, touched_.size());
-    deduplicator_.add(changes_, first_new);
-  }
-  if (key_) {
-    entry_ = BranchLogEntry{
-        .tx_id = id_,
-        .kind = logged.refused ? BranchLogEntry::Kind::kRefused : BranchLogEntry::Kind::kExecuted,
-        .poisoned = poisoned_,
-        .operation = logged.operation,
-        .ancestor_length = ancestor_length,
-        .reply_hash = hash};
+  if (limits_ != nullptr) {
+    limits_->record_peak(Resource::kTransactionNodes, touched_.size());
+    limits_->record_peak(Resource::kTransactionRequests, log_.size());
   }
   validated_seq_ = 0;
-  // A doomed branch is replayed only to reapply its writes, so its reads need not be logged.
-  if (!doomed_ || is_write(operation.kind)) log_.push_back(std::move(logged));
+  make_entry(logged.refused ? Kind::kRefused : Kind::kExecuted, logged);
   return reply;
 }
 
-bool Branch::reads_unchanged_in(const Head& head) {
-  if (validated_seq_ == head.seq() || base_seq_ == head.seq()) return true;
+std::size_t Branch::load(const BranchLogEntry& entry) {
+  poisoned_ = poisoned_ || entry.poisoned;
+  if (entry.kind == BranchLogEntry::Kind::kNotRun) return 1;
+  log_.push_back({.operation = retain(entry.operation),
+                  .ancestor_length = entry.ancestor_length,
+                  .reply_hash = entry.reply_hash,
+                  .refused = entry.kind == BranchLogEntry::Kind::kRefused,
+                  .doomed = entry.doomed});
+  if (limits_ == nullptr) return lookup_steps(entry.operation);
+  const auto nodes = accessed_nodes(entry.operation.path, entry.ancestor_length);
+  // doom() restarts the count, so there is no bound on the total for a doomed transaction.
+  if (!entry.doomed) {
+    for (const PathHash node : nodes) touched_.insert(node.value());
+  }
+  // The replay may use what the previous process had granted, even if the caller has since been
+  // pushed over its quota, for example by unread events.
+  charged_bytes_ = std::max({charged_bytes_, entry.charged_bytes, held_bytes(*work_)});
+  return lookup_steps(entry.operation) + nodes.size() / 16;
+}
+
+// --- quotas ------------------------------------------------------------------------
+
+std::size_t Branch::log_bytes() const noexcept {
+  const std::size_t attempted = outcome_ ? std::span(outcome_->changes).size_bytes() : 0;
+  return request_bytes_ + work_->change_bytes() + attempted;
+}
+
+std::size_t Branch::held_bytes(const WorkingTree& work, std::size_t extra) const noexcept {
+  const std::size_t attempted = outcome_ ? std::span(outcome_->changes).size_bytes() : 0;
+  const std::size_t total = kInitialBytes + kLogCopies * request_bytes_ +
+                            touched_.size() * kTouchedBytes + work.bytes() + attempted + extra;
+  return (total + kChargeUnit - 1) / kChargeUnit * kChargeUnit;
+}
+
+bool Branch::has_memory(const WorkingTree& work, std::size_t extra) const noexcept {
+  const std::size_t needed = held_bytes(work, extra);
+  return needed <= charged_bytes_ || limits_->has_memory(self(), needed - charged_bytes_);
+}
+
+void Branch::update_charge() {
+  if (limits_ == nullptr) return;
+  const std::size_t held = held_bytes(*work_);
+  if (held > charged_bytes_)
+    limits_->charge_transaction(held - std::exchange(charged_bytes_, held));
+}
+
+std::optional<Resource> Branch::touch(const WorkingTree& work, PathHash path,
+                                      std::size_t reserved) {
+  const auto position = touched_.lower_bound(path.value());
+  if (position != touched_.end() && *position == path.value()) return std::nullopt;
+  const std::uint64_t limit = limits_->transaction_nodes();
+  if (limit != 0 && touched_.size() >= limit) return Resource::kTransactionNodes;
+  if (!has_memory(work, reserved + kTouchedBytes)) return Resource::kMemory;
+  touched_.insert(position, path.value());
+  return std::nullopt;
+}
+
+std::optional<Resource> Branch::admit(const Operation& operation, std::size_t ancestor_length) {
+  if (limits_ == nullptr) return std::nullopt;
+  const std::uint64_t limit = limits_->transaction_requests();
+  if (limit != 0 && log_.size() >= limit) return Resource::kTransactionRequests;
+  const std::size_t bytes = kLogCopies * size_in_log(operation);
+  if (!has_memory(*work_, bytes)) return Resource::kMemory;
+  for (const PathHash node : accessed_nodes(operation.path, ancestor_length)) {
+    if (const auto exhausted = touch(*work_, node, bytes)) return exhausted;
+  }
+  return std::nullopt;
+}
+
+std::optional<Resource> Branch::touch_staged(const WorkingTree& work, std::size_t& steps_taken) {
+  const store::Change& first = work.staged().front();
+  std::optional<Resource> exhausted;
+  if (first.kind == store::ChangeKind::kRemove) {
+    HashCache hashes;
+    work.tree().walk_from(first.path, [&](std::string_view descendant, const store::Node&) {
+      ++steps_taken;
+      exhausted = touch(work, hashes.of(descendant), 0);
+      return !exhausted;
+    });
+  } else if (first.kind == store::ChangeKind::kCreate) {
+    PathHash::for_each_prefix(work.staged().back().path, [&](PathHash node, std::size_t length) {
+      if (length >= first.path.size() && !exhausted) exhausted = touch(work, node, 0);
+    });
+  }
+  return exhausted;
+}
+
+ErrorCode Branch::refuse(Resource resource) {
+  limits_->record_exceeded(resource, self());
+  if (resource == Resource::kTransactionNodes) poisoned_ = true;
+  return resource == Resource::kMemory ? ErrorCode::kNomem : ErrorCode::kNospc;
+}
+
+std::optional<ErrorCode> Branch::check_staged_request() {
+  const WorkingTree& work = *work_;
+  if (limits_ == nullptr || work.staged().empty()) return std::nullopt;
+  std::size_t steps_taken = 0;
+  if (const auto exhausted = touch_staged(work, steps_taken)) return refuse(*exhausted);
+  if (const auto error =
+          check_request_limits(*limits_, caller_, work.tree(), work.staged(), &work.usage_delta()))
+    return error;
+  if (has_memory(work, work.estimate_growth()) || has_memory(work, work.measure_growth()))
+    return std::nullopt;
+  return refuse(Resource::kMemory);
+}
+
+std::optional<ErrorCode> Branch::check_commit_quotas(const Head& head,
+                                                     std::span<const store::Change> changes) const {
+  if (limits_ == nullptr) return std::nullopt;
+  if (base_seq_ != head.seq()) return check_merge_limits(*limits_, caller_, head.tree(), changes);
+  if (!exceeds_node_quota(*limits_, caller_, work_->usage_delta()))
+    return check_other_owners_memory(*limits_, caller_, work_->usage_delta());
+  limits_->record_exceeded(Resource::kNodes, self());
+  return ErrorCode::kNospc;
+}
+
+// --- replay ------------------------------------------------------------------------
+
+const Operation* Branch::find_changed_input(const Head& head) {
+  if (validated_seq_ == head.seq() || base_seq_ == head.seq()) return nullptr;
   constexpr std::size_t kLongPath = 256;
   // Compare each long path only once.
   std::set<std::pair<OperationKind, std::string_view>> compared;
   std::string_view shared_subtree;
-  const bool valid = std::all_of(log_.begin(), log_.end(), [&](const auto& logged) {
+  for (const LoggedOperation& logged : log_) {
     const Operation& operation = logged.operation;
-    if (!shared_subtree.empty() && operation.path.starts_with(shared_subtree)) return true;
+    if (!shared_subtree.empty() && operation.path.starts_with(shared_subtree)) continue;
     if (operation.path.size() > kLongPath &&
         !compared.emplace(operation.kind, operation.path).second) {
-      return true;
+      continue;
     }
-    return inputs_unchanged(*base_, head.tree(), operation, &shared_subtree);
-  });
-  if (valid) validated_seq_ = head.seq();
-  return valid;
-}
-
-std::optional<protocol::ErrorCode> Branch::check_commit_quotas(const Head& head, Limits& limits,
-                                                               bool is_merge) const {
-  if (!is_merge) {
-    if (!exceeds_node_quota(limits, caller_, usage_delta_))
-      return check_other_owners_memory(limits, caller_, usage_delta_);
-    limits.record_exceeded(Resource::kNodes, self());
-    return protocol::ErrorCode::kNospc;
+    if (!inputs_unchanged(work_->base().tree(), head.tree(), operation, &shared_subtree))
+      return &operation;
   }
-  return check_merge_limits(limits, caller_, head.tree(), changes_);
+  validated_seq_ = head.seq();
+  return nullptr;
 }
 
-Decision Branch::decide(const Head& head, Limits* limits) {
-  if (poisoned_) {
-    return Decision{.kind = Decision::Kind::kRefused, .error = protocol::ErrorCode::kNomem};
+bool Branch::replay_request(WorkingTree& work, const LoggedOperation& logged, std::string& scratch,
+                            std::size_t& steps_taken) {
+  const Operation& operation = logged.operation;
+  // A doomed branch only reapplies its writes, for the client to read back.
+  if (doomed() && (logged.refused || operation.kind < OperationKind::kWrite)) {
+    ++steps_taken;
+    work.skip();
+    return true;
   }
-  if (doomed_) {
-    return Decision{.kind = Decision::Kind::kConflict,
-                    .base_seq = doomed_base_seq_,
-                    .changes = doomed_changes_,
-                    .conflict = &*doomed_};
+  const OperationReply reply =
+      work.stage(work.tree().lookup(operation.path), caller_, operation, scratch);
+  steps_taken += lookup_steps(operation) + reply.data.size() / 256 + work.staged().size() / 4;
+  const bool is_same = hash_reply(key_, operation.kind, reply) == logged.reply_hash;
+  if (!doomed() && (!is_same || logged.doomed)) return false;
+  if (!is_same || logged.refused || work.staged().empty()) {
+    work.skip();
+  } else {
+    if (limits_ != nullptr && touch_staged(work, steps_taken)) return false;
+    const std::size_t bytes_before = work.bytes();
+    work.apply();
+    steps_taken += (std::max(work.bytes(), bytes_before) - bytes_before) / 4096;
   }
-  if (!has_changes()) return Decision{.kind = Decision::Kind::kNoChanges, .base_seq = base_seq_};
+  return limits_ == nullptr || has_memory(work, 0);
+}
 
-  Decision commit{.kind = Decision::Kind::kCommit,
-                  .commit = store::CommitKind::kMerge,
-                  .base_seq = base_seq_,
-                  .changes = {}};
-  if (base_seq_ == head.seq()) {
-    commit.commit = store::CommitKind::kTransaction;
-  } else if (!reads_unchanged_in(head)) {
-    Replay replay(*base_, base_seq_, head.tree(), head.seq());
-    std::size_t steps = ~std::size_t{0};
-    (void)replay.advance(head.perm_table(), caller_, log_, steps);
-    if (replay.differs()) {
-      doomed_ = blame(*base_, base_seq_, head, log_[replay.position()].operation);
-      return Decision{.kind = Decision::Kind::kConflict,
-                      .base_seq = base_seq_,
-                      .changes = changes_,
-                      .conflict = &*doomed_};
-    }
-    changes_ = replay.finish().changes;
-    if (changes_.empty()) {
-      return Decision{.kind = Decision::Kind::kAlreadyApplied, .base_seq = base_seq_};
-    }
+const Operation* Branch::replay(WorkingTree& work, std::size_t& steps) {
+  std::string scratch;
+  while (steps != 0 && !is_complete(work)) {
+    const LoggedOperation& logged = log_[work.position()];
+    std::size_t steps_taken = 0;
+    const bool succeeded = replay_request(work, logged, scratch, steps_taken);
+    steps -= std::min(steps, steps_taken + (succeeded ? 0 : kBlameSteps));
+    if (!succeeded) return &logged.operation;
   }
-  if (limits != nullptr) {
-    const bool is_merge = commit.commit == store::CommitKind::kMerge;
-    if (const auto refused = check_commit_quotas(head, *limits, is_merge)) {
-      return Decision{.kind = Decision::Kind::kRefused, .base_seq = base_seq_, .error = *refused};
-    }
+  return nullptr;
+}
+
+void Branch::doom(const Head& base, const Operation& operation) {
+  const store::Tree& old_base = work_->base().tree();
+  if (doomed()) {
+    // Not even the writes fit in the quotas, so continue without them.
+    for (LoggedOperation& logged : log_) logged.refused = true;
+  } else if (&base != &work_->base() && is_complete(*work_)) {
+    conflict_ = blame(old_base, base_seq_, base, operation);
+    outcome_ = {.base_seq = base_seq_, .changes = work_->take_changes()};
+  } else if (inputs_unchanged(old_base, base.tree(), operation)) {
+    // The cause precedes the restart.
+    conflict_ = {.path = std::string(operation.path), .request = operation.kind};
+  } else {
+    conflict_ = blame(old_base, base_seq_, base, operation);
   }
-  commit.changes = changes_;
-  return commit;
+  // Otherwise, the nodes of the failed replay could poison the transaction and prevent its retry.
+  touched_.clear();
+  set_working_tree(new_working_tree(base));
 }
 
-void Branch::release_trees() noexcept {
-  rebase_state_.reset();
-  base_.reset();
-  work_.reset();
-  change_tracking_.reset();
+void Branch::doom_unless_unchanged_in(const Head& head) {
+  // Keep the base, because the owner of the branch tracks it.
+  if (const Operation* changed = doomed() ? nullptr : find_changed_input(head))
+    conflict_ = blame(work_->base().tree(), base_seq_, head, *changed);
 }
 
-void Branch::doom(Conflict conflict) {
-  doomed_ = std::move(conflict);
-  doomed_changes_ = changes_;
-  doomed_base_seq_ = base_seq_;
+void Branch::set_working_tree(std::unique_ptr<WorkingTree> work) {
+  work_ = std::move(work);
+  rebased_.reset();
+  base_seq_ = work_->base().seq();
+  validated_seq_ = 0;
+  update_charge();
 }
 
-/// Removes the reads from the log. Once a branch is doomed, only its writes matter.
-void Branch::drop_reads() {
-  std::erase_if(log_,
-                [](const LoggedOperation& logged) { return !is_write(logged.operation.kind); });
+bool Branch::catch_up(std::size_t steps) {
+  if (is_complete(*work_)) return true;
+  while (const Operation* failed = replay(*work_, steps)) doom(work_->base(), *failed);
+  if (!is_complete(*work_)) return false;
+  update_charge();
+  return true;
 }
-
-/// The progress of an incremental rebase onto the tree `target`.
-struct Branch::RebaseState {
-  store::Tree target;
-  Seq seq;
-  std::size_t compared = 0;  ///< operations validated so far (branches without changes only)
-  std::optional<Replay> replay{};
-};
-
-Branch::~Branch() = default;
 
 std::size_t Branch::rebase(const Head& head, std::size_t steps) {
-  if (!rebase_state_) {
+  if (!rebased_) {
     if (base_seq_ == head.seq()) return steps;
-    rebase_state_ =
-        std::make_unique<RebaseState>(RebaseState{.target = head.tree(), .seq = head.seq()});
+    rebased_ = new_working_tree(head);
   }
-  RebaseState& state = *rebase_state_;
-  // If there are no changes to reapply, it is enough to compare the state that the replies depend
-  // on.
-  bool valid = !state.replay && !doomed_ && !has_changes();
-  for (; valid && state.compared < log_.size(); ++state.compared) {
-    if (steps == 0) return steps;
-    const Operation& operation = log_[state.compared].operation;
-    valid = inputs_unchanged(*base_, state.target, operation);
-    steps -= std::min(steps, step_cost(operation));
-  }
-  Replay::Outcome outcome{.work = state.target};
-  while (!valid) {
-    if (!state.replay) {
-      state.replay = doomed_ ? Replay(state.target, state.seq)
-                             : Replay(*base_, base_seq_, state.target, state.seq);
-      if (has_quotas_) state.replay->enable_usage_tracking();
+  // A doomed branch needs no working tree until its client sends another request.
+  if (!doomed() || work_->position() != 0) {
+    if (const Operation* failed = replay(*rebased_, steps)) {
+      doom(rebased_->base(), *failed);
+      return steps;
     }
-    if (!state.replay->advance(head.perm_table(), caller_, log_, steps)) return steps;
-    valid = !state.replay->differs();
-    if (valid) {
-      outcome = state.replay->finish();
-    } else {
-      doom(blame(*base_, base_seq_, head, log_[state.replay->position()].operation));
-      drop_reads();
-      state.replay.reset();
-    }
+    if (!is_complete(*rebased_)) return steps;
   }
-  base_ = std::move(state.target);
-  base_seq_ = state.seq;
-  work_ = std::move(outcome.work);
-  changes_ = std::move(outcome.changes);
-  generations_used_ = outcome.generations_used;
-  validated_seq_ = 0;
-  usage_delta_ = std::move(outcome.usage_delta);
-  deduplicator_ = std::move(outcome.deduplicator);
-  rebase_state_.reset();
+  set_working_tree(std::move(rebased_));
   return steps;
 }
 
-std::unique_ptr<Branch> Branch::resume(const Head& head, const Caller& caller, TxId id,
-                                       std::span<const BranchLogEntry> entries, const HashKey& key,
-                                       Limits* limits) {
-  auto branch = std::make_unique<Branch>(id, head, caller);
-  branch->enable_log(key);
-  branch->replay_entries(head.perm_table(), entries, limits);
-  return branch;
+// --- commit ------------------------------------------------------------------------
+
+Decision Branch::decide(const Head& head) {
+  using Kind = Decision::Kind;
+  if (poisoned_) return {.kind = Kind::kRefused, .error = ErrorCode::kNomem};
+  if (!doomed()) outcome_.reset();
+  if (!outcome_) catch_up();
+  if (!doomed() && !has_changes()) return {.kind = Kind::kNoChanges, .base_seq = base_seq_};
+
+  if (!doomed() && !reads_unchanged_in(head)) {
+    rebased_.reset();
+    WorkingTree merged(head, limits_ != nullptr);
+    std::size_t steps = kUnlimitedSteps;
+    if (const Operation* failed = replay(merged, steps)) {
+      conflict_ = blame(work_->base().tree(), base_seq_, head, *failed);
+    } else {
+      outcome_ = {.base_seq = base_seq_, .changes = merged.take_changes()};
+    }
+  }
+  const Seq base_seq = outcome_ ? outcome_->base_seq : base_seq_;
+  const std::span<const store::Change> changes = outcome_ ? outcome_->changes : work_->changes();
+  if (conflict_) {
+    return {
+        .kind = Kind::kConflict, .base_seq = base_seq, .changes = changes, .conflict = &*conflict_};
+  }
+  if (changes.empty()) return {.kind = Kind::kAlreadyApplied, .base_seq = base_seq};
+  if (const auto error = check_commit_quotas(head, changes))
+    return {.kind = Kind::kRefused, .base_seq = base_seq, .error = *error};
+  return {.kind = Kind::kCommit,
+          .commit =
+              base_seq == head.seq() ? store::CommitKind::kTransaction : store::CommitKind::kMerge,
+          .base_seq = base_seq,
+          .changes = changes};
 }
 
-void Branch::replay_entries(store::PermTable& table, std::span<const BranchLogEntry> entries,
-                            const Limits* limits) {
-  has_quotas_ = limits != nullptr;
-  std::optional<Conflict> first_conflict;
-  std::string scratch;
-  for (const auto& entry : entries) {
-    if (!entry.has_operation()) continue;
-    poisoned_ = poisoned_ || entry.poisoned;
-    LoggedOperation logged = make_logged_operation(entry.operation, entry.ancestor_length);
-    const Operation& operation = logged.operation;
-    const auto touch_path = [&](PathHash path) { return touch_on_resume(path, *limits); };
-    const bool within_quota =
-        limits != nullptr &&
-        touch_request_nodes(operation.path, logged.ancestor_length, touch_path);
-    if (entry.kind == BranchLogEntry::Kind::kNotRun) continue;
-    logged.refused = entry.kind == BranchLogEntry::Kind::kRefused;
-
-    const std::size_t first_new = changes_.size();
-    const OperationReply reply = evaluate(*work_, table, caller_, operation, changes_, scratch);
-    if (!first_conflict && hash_reply(*key_, operation.kind, reply) != entry.reply_hash) {
-      // Keep replaying: a doomed branch must still see its own writes on top of this head.
-      first_conflict = Conflict{.path = std::string(operation.path), .request = operation.kind};
-    }
-    const bool removes = changes_.size() != first_new && operation.kind == OperationKind::kRm;
-    if (within_quota && removes) {
-      HashCache hashes;
-      work_->walk_from(operation.path, [&](std::string_view descendant, const store::Node&) {
-        return touch_path(hashes.of(descendant));
-      });
-    }
-    if (logged.refused) changes_.resize(first_new);
-    for (auto rest = std::span<const store::Change>(changes_).subspan(first_new); !rest.empty();) {
-      const auto run = store::pop_run(rest);
-      if (has_quotas_) usage_delta_.record_request(*work_, run);
-      (void)work_->apply_run(run, reserve_generations(run.size()), 1);
-    }
-    log_bytes_ += sizeof(LoggedOperation) + operation.path.size() + operation.value.size();
-    for (std::size_t i = first_new; i < changes_.size(); ++i) {
-      log_bytes_ += sizeof(store::Change);
-      if (has_quotas_) log_bytes_ += changes_[i].path.size() + kChangeCost;
-    }
-    if (has_quotas_) deduplicator_.add(changes_, first_new);
-    log_.push_back(std::move(logged));
-  }
-  if (first_conflict) {
-    doom(std::move(*first_conflict));
-    drop_reads();
-  }
-}
-
-/// Like touch(), but does not report an exceeded quota or poison the branch, because the previous
-/// process has already done so (E10).
-bool Branch::touch_on_resume(PathHash path, const Limits& limits) {
-  const std::uint64_t hash = path.value();
-  const std::uint64_t limit = limits.transaction_nodes();
-  if (limit != 0 && touched_.size() >= limit) return touched_.contains(hash);
-  touched_.insert(hash);
-  return true;
+void Branch::release_trees() noexcept {
+  if (!outcome_) outcome_ = {.base_seq = base_seq_, .changes = work_->take_changes()};
+  rebased_.reset();
+  work_.reset();
+  change_tracking_.reset();
 }
 
 }  // namespace vxs::transactions

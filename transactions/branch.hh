@@ -5,6 +5,10 @@
 // the tree. It commits on top of the current head, and conflicts if and only if replaying its
 // requests there would change a reply. A transaction that changed nothing always succeeds.
 //
+// A replay stops at the first reply that differs, and never applies a request that failed. A
+// request can do more work in a replay and still get the same reply: a MKDIR of an existing path
+// may now create a thousand nodes. Replays are therefore subject to the caller's quotas too.
+//
 // The classes in this file are not thread-safe.
 #pragma once
 
@@ -24,14 +28,14 @@
 #include "store/state/record.hh"
 #include "store/tree/tree.hh"
 #include "transactions/branch_log.hh"
+#include "transactions/conflict.hh"
 #include "transactions/head.hh"
 #include "transactions/limits.hh"
 #include "transactions/node_usage.hh"
 #include "transactions/operation.hh"
 #include "transactions/path_hash.hh"
-#include "transactions/replay.hh"
 #include "transactions/reply_hash.hh"
-#include "transactions/write_deduplicator.hh"
+#include "transactions/working_tree.hh"
 
 namespace vxs::transactions {
 
@@ -57,139 +61,167 @@ struct Decision {
   protocol::ErrorCode error = protocol::ErrorCode::kNospc;
 };
 
+/// Replays are split into batches, whose size is given in steps of roughly a microsecond.
+inline constexpr std::size_t kUnlimitedSteps = ~std::size_t{0};
+
+struct BranchOptions {
+  Limits* limits = nullptr;  ///< the caller's quotas, if any; must outlive every call
+  HashKey key{};             ///< the key for hashing replies
+  std::int64_t started_us = 0;
+};
+
 class Branch {
  public:
+  /// The value of charged_bytes() for a new branch.
+  static constexpr std::size_t kInitialBytes = 2048;
+
   /// Starts a branch for `caller` from the current version of `head`.
-  Branch(TxId id, const Head& head, const Caller& caller, std::int64_t started_us = 0);
-  /// Restores a branch from a previous daemon process by replaying its log (see enable_log()) on
-  /// `head`. `entries` come from OpenTransaction, `caller` must be the original caller, and
-  /// `limits` holds the caller's quotas, if any. Logging stays enabled with the same key.
-  ///
-  /// If every operation produces the logged reply, `head` becomes the base, even if the branch was
-  /// doomed in the previous process. Otherwise the branch is doomed, as in rebase(). `head` must
-  /// not be older than the newest head that the branch has seen.
-  [[nodiscard]] static std::unique_ptr<Branch> resume(const Head& head, const Caller& caller,
-                                                      TxId id,
-                                                      std::span<const BranchLogEntry> entries,
-                                                      const HashKey& key, Limits* limits = nullptr);
-  ~Branch();
+  Branch(TxId id, const Head& head, const Caller& caller, const BranchOptions& options = {});
   Branch(const Branch&) = delete;
   Branch& operator=(const Branch&) = delete;
 
   [[nodiscard]] TxId id() const noexcept { return id_; }
+  [[nodiscard]] const Caller& caller() const noexcept { return caller_; }
   /// The start time of the transaction, as passed to the constructor.
   [[nodiscard]] std::int64_t started_us() const noexcept { return started_us_; }
   /// The version of the tree that the branch is based on. rebase() advances it.
   [[nodiscard]] Seq base_seq() const noexcept { return base_seq_; }
   /// True if a conflict was detected, so that TRANSACTION_END will fail with EAGAIN.
-  [[nodiscard]] bool doomed() const noexcept { return doomed_.has_value(); }
-  [[nodiscard]] bool has_changes() const noexcept { return !changes_.empty(); }
+  [[nodiscard]] bool doomed() const noexcept { return conflict_.has_value(); }
+  /// Conclusive only after catch_up().
+  [[nodiscard]] bool has_changes() const noexcept { return !work_->changes().empty(); }
   /// True if the transaction-nodes quota was exceeded, so that TRANSACTION_END will fail (E10).
   [[nodiscard]] bool poisoned() const noexcept { return poisoned_; }
   /// The number of distinct nodes accessed. Only counted for callers with quotas (E10).
   [[nodiscard]] std::size_t touched_nodes() const noexcept { return touched_.size(); }
-  /// The memory charged to the owner for the log, its strings and the changes (G6). It is never
-  /// less than the memory that the created nodes will use after the commit.
-  [[nodiscard]] std::size_t log_bytes() const noexcept { return log_bytes_; }
   [[nodiscard]] std::span<const LoggedOperation> log() const noexcept { return log_; }
+  /// The size of the requests and their changes. It is an upper bound on the size of the journal
+  /// record, and a measure of the cost of a replay.
+  [[nodiscard]] std::size_t log_bytes() const noexcept;
+  /// The most memory that the branch has held at once, excluding its base (G6). Whoever opens the
+  /// transaction charges this amount to the caller, and refunds it at the end. In between, the
+  /// branch reports each increase through Limits::charge_transaction().
+  [[nodiscard]] std::size_t charged_bytes() const noexcept { return charged_bytes_; }
 
   /// Evaluates a request on the branch and logs it. The reply's data is valid until the next call.
-  /// If `limits` is set, the request can also fail with kNospc (node-size, nodes or
-  /// transaction-nodes quota) or kNomem (the owner's memory quota). Exceeding transaction-nodes
-  /// also makes TRANSACTION_END fail; see poisoned().
-  [[nodiscard]] OperationReply execute(store::PermTable& table, const Operation& operation,
-                                       std::string& scratch, Limits* limits = nullptr);
+  /// With quotas, the request can also fail with kNospc (node-size, nodes, transaction-nodes or
+  /// transaction-requests) or kNomem (memory). Exceeding transaction-nodes also makes
+  /// TRANSACTION_END fail; see poisoned().
+  [[nodiscard]] OperationReply execute(const Operation& operation, std::string& scratch);
 
-  /// Makes execute() produce entries for last_entry(). `key` is used to hash replies.
-  void enable_log(const HashKey& key) noexcept { key_ = key; }
   /// Returns the persistent log entry for the last execute() call, or nullptr if the call needs no
-  /// entry or enable_log() was not called. Valid until the next execute().
+  /// entry. Valid until the next execute().
   [[nodiscard]] const BranchLogEntry* last_entry() const noexcept {
     return entry_ ? &*entry_ : nullptr;
   }
+  /// Appends a request of a previous daemon process to the log of a new branch, without evaluating
+  /// it. Returns the number of steps taken. See BranchLoader.
+  std::size_t load(const BranchLogEntry& entry);
 
-  /// Computes the outcome of a TRANSACTION_END that requests a commit ("T"). Returns kConflict only
-  /// for a real conflict. A quota violation returns kRefused, because a client would retry
-  /// indefinitely after EAGAIN. After kCommit, call release_trees() before committing, so that the
-  /// head can be modified in place.
-  [[nodiscard]] Decision decide(const Head& head, Limits* limits = nullptr);
+  /// Builds the working tree of a branch that was loaded or doomed, and returns false if `steps`
+  /// ran out first. A loaded branch is doomed if a reply differs on its base. execute() and
+  /// decide() finish this work themselves, so call it only to divide the work into batches.
+  bool catch_up(std::size_t steps = kUnlimitedSteps);
+
+  /// Computes the outcome of a TRANSACTION_END that requests a commit ("T"). If every request
+  /// succeeds but the commit as a whole exceeds a quota, returns kRefused, because a client would
+  /// retry indefinitely after EAGAIN. After kCommit, call release_trees() before committing, so
+  /// that the head can be modified in place.
+  [[nodiscard]] Decision decide(const Head& head);
 
   /// Returns true if everything that the branch has read is unchanged in `head`, in which case
   /// decide() needs no replay. A positive result is cached for this version of the head.
-  [[nodiscard]] bool reads_unchanged_in(const Head& head);
+  [[nodiscard]] bool reads_unchanged_in(const Head& head) { return !find_changed_input(head); }
+  /// Dooms the branch unless reads_unchanged_in(head), although a replay might still succeed.
+  void doom_unless_unchanged_in(const Head& head);
 
-  /// Releases the base and the working tree. Afterwards, the branch may only be destroyed.
-  /// Decision::changes remains valid.
+  /// Releases the base and the working tree. Afterwards, only id(), base_seq(), log() and
+  /// charged_bytes() may be called. Decision::changes remains valid.
   void release_trees() noexcept;
 
   /// Advances the base to `head`, so that the old version of the tree can be freed. If a request's
-  /// reply would differ there, the branch is doomed: TRANSACTION_END will return EAGAIN, and until
-  /// then the client sees the head with its own changes applied.
+  /// reply would differ there, or it would now exceed a quota, the branch is doomed:
+  /// TRANSACTION_END will return EAGAIN. Until then, the client sees the new base with its own
+  /// successful writes, or without them if they no longer fit in its quotas.
   ///
-  /// `steps` bounds the work (see step_cost()). If the budget runs out, is_rebasing() becomes true
-  /// and the next call continues towards the head that was passed to the first call. The branch
-  /// remains usable in the meantime. Returns the number of unused steps.
-  std::size_t rebase(const Head& head, std::size_t steps = ~std::size_t{0});
-  [[nodiscard]] bool is_rebasing() const noexcept { return rebase_state_ != nullptr; }
+  /// If `steps` run out, is_rebasing() becomes true and the next call continues towards the head
+  /// that was passed to the first call. The branch remains usable in the meantime. Returns the
+  /// number of unused steps.
+  std::size_t rebase(const Head& head, std::size_t steps = kUnlimitedSteps);
+  [[nodiscard]] bool is_rebasing() const noexcept { return rebased_ != nullptr; }
 
  private:
-  struct RebaseState;
-  std::string_view copy_to_arena(std::string_view bytes);
-  /// Reserves `count` consecutive generation numbers and returns the first.
-  Seq reserve_generations(std::size_t count) noexcept {
-    const Seq first = base_seq_ + generations_used_ + 1;
-    generations_used_ += count;
-    return first;
-  }
-  void doom(Conflict conflict);
-  void drop_reads();
   /// The domain instance that started the transaction.
   [[nodiscard]] Owner self() const noexcept { return {caller_.domid, caller_.incarnation}; }
-  LoggedOperation make_logged_operation(const Operation& operation, std::size_t ancestor_length);
-  void replay_entries(store::PermTable& table, std::span<const BranchLogEntry> entries,
-                      const Limits* limits);
-  bool touch_on_resume(PathHash path, const Limits& limits);
-  /// Counts `path` as accessed. If that exceeds the transaction-nodes quota, poisons the branch and
-  /// returns false.
-  bool touch(PathHash path, Limits& limits);
-  std::optional<protocol::ErrorCode> check_request_quotas(
-      Limits& limits, std::span<const store::Change> new_changes, std::size_t& cost);
-  std::optional<protocol::ErrorCode> check_commit_quotas(const Head& head, Limits& limits,
-                                                         bool is_merge) const;
+  [[nodiscard]] bool is_complete(const WorkingTree& work) const noexcept {
+    return work.position() == log_.size();
+  }
+  [[nodiscard]] std::unique_ptr<WorkingTree> new_working_tree(const Head& base) const;
+  /// Returns a copy of `operation` whose strings the branch owns, and counts its memory.
+  Operation retain(const Operation& operation);
+  void make_entry(BranchLogEntry::Kind kind, const LoggedOperation& logged);
+
+  // Quotas. A returned Resource is the one that is exhausted.
+  /// The charge for the branch with `work` as its working tree and `extra` more bytes.
+  [[nodiscard]] std::size_t held_bytes(const WorkingTree& work,
+                                       std::size_t extra = 0) const noexcept;
+  [[nodiscard]] bool has_memory(const WorkingTree& work, std::size_t extra) const noexcept;
+  void update_charge();
+  /// Counts a node as accessed, provided that `reserved` bytes of memory remain.
+  std::optional<Resource> touch(const WorkingTree& work, PathHash path, std::size_t reserved);
+  /// Checks that a new request may be evaluated and logged.
+  std::optional<Resource> admit(const Operation& operation, std::size_t ancestor_length);
+  /// Counts the nodes that the staged changes create or remove as accessed.
+  std::optional<Resource> touch_staged(const WorkingTree& work, std::size_t& steps_taken);
+  /// Reports an exhausted resource and returns the error for the request.
+  protocol::ErrorCode refuse(Resource resource);
+  std::optional<protocol::ErrorCode> check_staged_request();
+  [[nodiscard]] std::optional<protocol::ErrorCode> check_commit_quotas(
+      const Head& head, std::span<const store::Change> changes) const;
+
+  // Replay.
+  /// Returns the first request whose reply may differ on `head`, or nullptr.
+  const Operation* find_changed_input(const Head& head);
+  /// Applies the rest of the log to `work`, until `steps` run out. If a request has a different
+  /// reply or exceeds a quota, returns that request, and `work` must be discarded.
+  const Operation* replay(WorkingTree& work, std::size_t& steps);
+  bool replay_request(WorkingTree& work, const LoggedOperation& logged, std::string& scratch,
+                      std::size_t& steps_taken);
+  /// Dooms the branch because `operation` cannot be replayed on `base`, and moves it to that base.
+  void doom(const Head& base, const Operation& operation);
+  void set_working_tree(std::unique_ptr<WorkingTree> work);
 
   TxId id_;
-  std::int64_t started_us_;
   Caller caller_;
+  Limits* limits_;
+  HashKey key_;
+  std::int64_t started_us_;
   Seq base_seq_;
-  /// The number of generations that reserve_generations() has returned. They need not match the
-  /// generations assigned at commit, because a node's generation only has to change on every write
-  /// (B6).
-  Seq generations_used_ = 0;
-  /// The base snapshot and the working tree. Both are set until release_trees().
-  std::optional<store::Tree> base_;
-  std::optional<store::Tree> work_;
   std::shared_ptr<const RecentChanges> change_tracking_;  ///< see Head::track_changes()
-  std::array<std::byte, 512> first_arena_block_;          ///< enough for a small transaction
+
+  std::array<std::byte, 512> first_arena_block_;  ///< enough for a small transaction
   std::pmr::monotonic_buffer_resource arena_{first_arena_block_.data(), first_arena_block_.size()};
   std::vector<LoggedOperation> log_;
-  std::vector<store::Change> changes_;
-  std::size_t log_bytes_ = 0;
-  /// Tracked only for callers with quotas: the hashes of the accessed paths, and the change in
-  /// usage per owner. Paths whose hashes collide count as one. The set is ordered because guests
-  /// choose the paths and could flood a hash table with collisions.
-  std::set<std::uint64_t> touched_;
-  NodeUsage usage_delta_;
-  WriteDeduplicator deduplicator_;
-  bool has_quotas_ = false;
-  bool poisoned_ = false;
-  std::optional<HashKey> key_;
   std::optional<BranchLogEntry> entry_;
-  std::optional<Conflict> doomed_;
-  /// The changes and the base at the time the branch was doomed, used to record the conflict.
-  std::vector<store::Change> doomed_changes_;
-  Seq doomed_base_seq_ = 0;
+
+  std::unique_ptr<WorkingTree> work_;     ///< set until release_trees()
+  std::unique_ptr<WorkingTree> rebased_;  ///< its replacement, while a rebase is in progress
   Seq validated_seq_ = 0;  ///< the latest head for which reads_unchanged_in() returned true
-  std::unique_ptr<RebaseState> rebase_state_;  ///< set while a rebase() is in progress
+
+  std::size_t request_bytes_ = 0;  ///< the size of `log_` and its strings
+  std::size_t charged_bytes_ = kInitialBytes;
+  /// The hashes of the accessed paths. Paths whose hashes collide count as one. The set is ordered
+  /// because guests choose the paths and could flood a hash table with collisions.
+  std::set<std::uint64_t> touched_;
+  bool poisoned_ = false;
+
+  std::optional<Conflict> conflict_;
+  /// Changes that outlive their working tree, for the record of a conflict or a commit.
+  struct Outcome {
+    Seq base_seq = 0;
+    std::vector<store::Change> changes;
+  };
+  std::optional<Outcome> outcome_;
 };
 
 }  // namespace vxs::transactions

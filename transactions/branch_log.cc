@@ -1,13 +1,15 @@
 #include "transactions/branch_log.hh"
 
+#include <algorithm>
 #include <bit>
 #include <cassert>
 #include <cstring>
 #include <limits>
+#include <map>
 #include <span>
 #include <string>
-#include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "protocol/path.hh"
 #include "protocol/wire.hh"
@@ -22,6 +24,7 @@ constexpr std::size_t kEntryHeaderSize = 12;
 constexpr std::size_t kOperationHeaderSize = 40;
 constexpr std::size_t kPermEntrySize = 12;
 constexpr std::uint8_t kPoisoned = 1;
+constexpr std::uint8_t kDoomed = 2;
 
 // Upper bounds for a valid request. A relative path gains the prefix "/local/domain/<id>/".
 constexpr std::size_t kMaxPath = protocol::kMaxPayload + 20;
@@ -98,7 +101,7 @@ const char* decode_operation(Reader& in, std::uint8_t kind, store::PermTable& ta
   const std::size_t path_size = in.number<std::uint16_t>();
   const std::size_t value_size = in.number<std::uint16_t>();
   const std::size_t perm_count = in.number<std::uint16_t>();
-  if (in.number<std::uint16_t>() != 0) return "reserved field is not zero";
+  out.charged_bytes = in.number<std::uint16_t>() * kChargeUnit;
   if (path_size > kMaxPath || value_size > kMaxValue || perm_count > kMaxPerms) {
     return "operation exceeds the maximum request size";
   }
@@ -151,11 +154,12 @@ const char* decode_fields(std::string_view bytes, store::PermTable& table, Branc
       kind > static_cast<std::uint8_t>(Kind::kEnded)) {
     return "unknown entry kind";
   }
-  if (flags > kPoisoned) return "unknown flags";
+  if (flags > (kPoisoned | kDoomed)) return "unknown flags";
   out.kind = static_cast<Kind>(kind);
-  out.poisoned = flags == kPoisoned;
+  out.poisoned = (flags & kPoisoned) != 0;
+  out.doomed = (flags & kDoomed) != 0;
   if (!out.has_operation()) {
-    if (bytes.size() != kEntryHeaderSize || operation != 0 || out.poisoned)
+    if (bytes.size() != kEntryHeaderSize || operation != 0 || flags != 0)
       return "unexpected data in a start or end entry";
     return nullptr;
   }
@@ -188,7 +192,8 @@ void encode(const BranchLogEntry& entry, char* out) noexcept {
   writer.number(static_cast<std::uint32_t>(encoded_size(entry)));
   writer.number(entry.tx_id);
   writer.number(static_cast<std::uint8_t>(entry.kind));
-  writer.number(static_cast<std::uint8_t>(has_operation && entry.poisoned ? kPoisoned : 0));
+  const int flags = (entry.poisoned ? kPoisoned : 0) | (entry.doomed ? kDoomed : 0);
+  writer.number(static_cast<std::uint8_t>(has_operation ? flags : 0));
   writer.number(static_cast<std::uint8_t>(has_operation ? operation.kind : OperationKind::kRead));
   writer.number(std::uint8_t{0});
   if (!has_operation) return;
@@ -202,7 +207,8 @@ void encode(const BranchLogEntry& entry, char* out) noexcept {
   writer.number(static_cast<std::uint16_t>(operation.path.size()));
   writer.number(static_cast<std::uint16_t>(value.size()));
   writer.number(static_cast<std::uint16_t>(perms.size()));
-  writer.number(std::uint16_t{0});
+  writer.number(
+      static_cast<std::uint16_t>(std::min<std::size_t>(entry.charged_bytes / kChargeUnit, 0xFFFF)));
   writer.bytes(operation.path);
   writer.bytes(value);
   for (const auto& perm : perms) {
@@ -226,33 +232,27 @@ Result<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
   return entry;
 }
 
-Result<std::vector<OpenTransaction>, BranchLogError> read_branch_log(std::string_view bytes,
-                                                                     store::PermTable& table) {
-  std::vector<OpenTransaction> transactions;  // ended transactions are marked with ID 0
-  std::unordered_map<TxId, std::size_t> open;
-  const std::size_t total = bytes.size();
-  while (!bytes.empty()) {
-    const std::size_t offset = total - bytes.size();
-    auto entry = decode_entry(bytes, table);
-    if (!entry) return failure(offset, entry.error().reason);
-    const auto found = open.find(entry->tx_id);
-    if (entry->kind == Kind::kStarted) {
-      if (found != open.end()) return failure(offset, "transaction is already open");
-      open.emplace(entry->tx_id, transactions.size());
-      transactions.push_back(OpenTransaction{.id = entry->tx_id, .entries = {}});
-      continue;
-    }
-    if (found == open.end()) return failure(offset, "transaction is not open");
-    OpenTransaction& transaction = transactions[found->second];
-    if (entry->kind == Kind::kEnded) {
-      transaction = {};
-      open.erase(found);
+Result<std::string, BranchLogError> without_ended(std::string_view log) {
+  std::map<TxId, std::vector<std::string_view>> open;
+  for (std::string_view rest = log; !rest.empty();) {
+    Reader in(rest);
+    const std::size_t size = rest.size() < kEntryHeaderSize ? 0 : in.number<std::uint32_t>();
+    if (size < kEntryHeaderSize || size > rest.size())
+      return failure(log.size() - rest.size(), "invalid entry size");
+    const TxId id = in.number<std::uint32_t>();
+    if (in.number<std::uint8_t>() == static_cast<std::uint8_t>(Kind::kEnded)) {
+      open.erase(id);
     } else {
-      transaction.entries.push_back(std::move(*entry));
+      open[id].push_back(rest.substr(0, size));
     }
+    rest.remove_prefix(size);
   }
-  std::erase_if(transactions, [](const OpenTransaction& candidate) { return candidate.id == 0; });
-  return transactions;
+  std::string compacted;
+  compacted.reserve(log.size());
+  for (const auto& [id, entries] : open) {
+    for (const std::string_view entry : entries) compacted += entry;
+  }
+  return compacted;
 }
 
 }  // namespace vxs::transactions

@@ -1,5 +1,5 @@
 // Serialises the requests of open transactions so that they survive a daemon restart.
-// Branch::resume() restores a transaction from these entries.
+// BranchLoader restores the transactions from these entries.
 //
 // A log holds the transactions of one connection, interleaved in arrival order. There is one entry
 // for the start of a transaction, one for each operation and one for the end. The log does not
@@ -11,7 +11,7 @@
 //   0  4  size of the entry
 //   4  4  transaction ID, nonzero
 //   8  1  kind (BranchLogEntry::Kind)
-//   9  1  flags: bit 0 is set if the transaction is poisoned as of this entry
+//   9  1  flags: bit 0 is set if the transaction is poisoned as of this entry, bit 1 if doomed
 //  10  1  operation (OperationKind); 0 in start and end entries
 //  11  1  0
 //
@@ -24,14 +24,14 @@
 //  32  2  size of the path
 //  34  2  size of the value
 //  36  2  number of permission entries
-//  38  2  0
+//  38  2  memory charged for the transaction so far, in units of 256 bytes
 //  40     path, value, permission entries (2 bytes domid, 1 access, 1 zero, 8 incarnation)
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <string_view>
-#include <vector>
 
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
@@ -53,16 +53,21 @@ struct BranchLogEntry {
   Kind kind = Kind::kStarted;
   /// True if the transaction is poisoned as of this entry (Branch::poisoned()).
   bool poisoned = false;
+  bool doomed = false;  ///< see LoggedOperation
   /// Set for kExecuted, kRefused and kNotRun. The views point into memory that the entry's creator
   /// owns.
   Operation operation{};
   std::size_t ancestor_length = 0;  ///< see LoggedOperation
   std::uint64_t reply_hash = 0;     ///< result of hash_reply(); 0 for kNotRun
+  std::size_t charged_bytes = 0;    ///< see Branch::charged_bytes(); at most 16 MiB are stored
 
   [[nodiscard]] bool has_operation() const noexcept {
     return kind != Kind::kStarted && kind != Kind::kEnded;
   }
 };
+
+/// Transactions are charged in multiples of this size, so that the log can store the exact amount.
+inline constexpr std::size_t kChargeUnit = 256;
 
 /// Returns the number of bytes that encode() writes, or 0 if the operation is larger than any valid
 /// request and cannot be encoded.
@@ -84,16 +89,8 @@ struct BranchLogError {
 [[nodiscard]] Result<BranchLogEntry, BranchLogError> decode_entry(std::string_view& bytes,
                                                                   store::PermTable& table);
 
-/// A transaction that is still open at the end of a log.
-struct OpenTransaction {
-  TxId id = 0;
-  std::vector<BranchLogEntry> entries;  ///< its operation entries, in order
-};
-
-/// Returns the transactions that are still open at the end of a log, in the order in which they
-/// started. Views point into `bytes`. Fails if decode_entry() fails, if an open transaction is
-/// started again, or if an operation or end entry refers to a transaction that is not open.
-[[nodiscard]] Result<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
-    std::string_view bytes, store::PermTable& table);
+/// Returns a copy of a log without the entries of the transactions that have ended. Reads only the
+/// common fields of each entry, and fails only if an entry has an invalid size.
+[[nodiscard]] Result<std::string, BranchLogError> without_ended(std::string_view log);
 
 }  // namespace vxs::transactions

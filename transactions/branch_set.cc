@@ -33,29 +33,19 @@ std::size_t BranchSet::rebase(Branch& branch, const Head& head, std::size_t step
   return steps;
 }
 
-bool BranchSet::exceeds_memory_limit(const Head& head) const noexcept {
-  return head.snapshot_bytes() > baseline_bytes_ + limits_.bytes;
-}
-
 bool BranchSet::needs_rebase(const Head& head, std::int64_t now_us) const {
-  if (groups_.empty() || groups_.begin()->first >= head.seq()) return false;
+  if (!has_base_before(head.seq())) return false;
   return groups_.size() > limits_.bases ||
          groups_.begin()->second.opened_us + limits_.age_us <= now_us || exceeds_memory_limit(head);
 }
 
 bool BranchSet::enforce(const Head& head, std::int64_t now_us) {
   std::size_t steps = limits_.steps;
-  bool rebased = false;
   while (rebasing_ != nullptr || needs_rebase(head, now_us)) {
     if (steps == 0) return true;
     Branch& branch = rebasing_ != nullptr ? *rebasing_ : **groups_.begin()->second.branches.begin();
     steps = rebase(branch, head, steps - 1, now_us);
     rebasing_ = branch.is_rebasing() ? &branch : nullptr;
-    rebased = true;
-  }
-  if (rebased || groups_.empty()) {
-    const bool all_at_head = groups_.empty() || groups_.begin()->first == head.seq();
-    baseline_bytes_ = all_at_head ? head.snapshot_bytes() : baseline_bytes_;
   }
   return false;
 }

@@ -20,7 +20,7 @@ struct SnapshotLimits {
   std::size_t bases = 64;           ///< maximum number of distinct base versions
   std::size_t bytes = 16u << 20;    ///< maximum memory retained by old versions
   std::int64_t age_us = 5'000'000;  ///< maximum age of a base
-  std::size_t steps = 250;          ///< work budget per enforce() call; see step_cost()
+  std::size_t steps = 250;          ///< work budget per enforce() call; see kUnlimitedSteps
 };
 
 /// The daemon's open branches, grouped by base. The set does not own them: remove a branch before
@@ -34,6 +34,13 @@ class BranchSet {
 
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
   [[nodiscard]] std::size_t bases() const noexcept { return groups_.size(); }
+  /// Returns true if any branch is based on a version before `seq`.
+  [[nodiscard]] bool has_base_before(Seq seq) const noexcept {
+    return !groups_.empty() && groups_.begin()->first < seq;
+  }
+  [[nodiscard]] bool exceeds_memory_limit(const Head& head) const noexcept {
+    return head.old_version_bytes() > limits_.bytes;
+  }
 
   /// Rebases branches until the limits are met or the work budget is used up. Returns true if work
   /// remains; the caller should then serve other clients and call it again.
@@ -47,17 +54,12 @@ class BranchSet {
     std::unordered_set<Branch*> branches;
   };
   void remove_from_group(Branch& branch, Seq base);
-  [[nodiscard]] bool exceeds_memory_limit(const Head& head) const noexcept;
   [[nodiscard]] bool needs_rebase(const Head& head, std::int64_t now_us) const;
 
   SnapshotLimits limits_;
   std::map<Seq, Group> groups_;
   std::size_t size_ = 0;
   Branch* rebasing_ = nullptr;  ///< the branch whose rebase() is in progress
-  /// Snapshot memory, including the branches' own changes, measured the last time that all bases
-  /// were at the head. Rebasing cannot free it, so SnapshotLimits::bytes applies only to later
-  /// growth.
-  std::size_t baseline_bytes_ = 0;
 };
 
 }  // namespace vxs::transactions

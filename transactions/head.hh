@@ -12,7 +12,7 @@
 
 namespace vxs::transactions {
 
-/// Owns the current version of the tree. Not thread-safe.
+/// Owns the current version of the tree. A const copy is a snapshot. Not thread-safe.
 class Head {
  public:
   /// `tree` is the initial version and `seq` the sequence number of its last commit, or 0 if there
@@ -37,7 +37,9 @@ class Head {
   /// Wraps an earlier version in a separate Head, for use as a rebase target. The result has no
   /// recent changes.
   [[nodiscard]] Head at_version(store::Tree tree, Seq seq) const {
-    return {stats_, table_, std::move(tree), seq};
+    Head version(stats_, table_, std::move(tree), seq);
+    version.working_bytes_ = working_bytes_;
+    return version;
   }
 
   /// Changes are added to recent_changes() only while a copy of the result exists. Every branch
@@ -51,13 +53,22 @@ class Head {
   /// Returns the size in bytes of the nodes that only snapshots keep alive: the bases and working
   /// trees of branches, and any checkpoint in progress.
   [[nodiscard]] std::size_t snapshot_bytes() const noexcept;
+  /// Like snapshot_bytes(), but without the branches' own changes, which no rebase can free.
+  [[nodiscard]] std::size_t old_version_bytes() const noexcept {
+    const std::size_t in_use = tree_.bytes() + *working_bytes_;
+    return stats_.total_bytes > in_use ? stats_.total_bytes - in_use : 0;
+  }
 
  private:
+  friend class WorkingTree;
+
   store::TreeStats& stats_;
   store::PermTable& table_;
   store::Tree tree_;
   Seq seq_;
   std::shared_ptr<RecentChanges> recent_ = std::make_shared<RecentChanges>();
+  /// The size of the private nodes of all WorkingTrees, on any version.
+  std::shared_ptr<std::size_t> working_bytes_ = std::make_shared<std::size_t>(0);
   NodeLedger* ledger_ = nullptr;
 };
 

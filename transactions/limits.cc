@@ -13,29 +13,23 @@ bool exceeds(std::uint64_t value, std::uint64_t limit) noexcept {
   return limit != 0 && value > limit;
 }
 
-/// Returns the size of the largest node that a request writes, including the parent of a new node
-/// (G3). Returns 0 if the node-size quota does not apply.
+/// Returns the size of the largest node that a run of changes writes (G3), or 0 if it writes none.
 std::size_t largest_node_size(const store::Tree::Lookup& found, std::span<const Change> changes) {
   const Change& first = changes.front();
   if (found.node == nullptr && first.kind != ChangeKind::kCreate) return 0;
   switch (first.kind) {
     case ChangeKind::kRemove:
-      return 0;  // B4: a removal must succeed regardless of the parent's size
+      return 0;
     case ChangeKind::kWrite:
-      return node_size(found.node->perms()->entries().size(), first.value.size(),
-                       found.node->child_names_bytes());
+      return node_size(found.node->perms()->entries().size(), first.value.size());
     case ChangeKind::kSetPerms:
-      return node_size(first.perms->entries().size(), found.node->value().size(),
-                       found.node->child_names_bytes());
+      return node_size(first.perms->entries().size(), found.node->value().size());
     case ChangeKind::kCreate:
       break;
   }
-  std::size_t largest = node_size(*found.ancestor) + name_size(first.path);
-  for (std::size_t i = 0; i < changes.size(); ++i) {
-    const std::size_t names = i + 1 < changes.size() ? name_size(changes[i + 1].path) : 0;
-    largest = std::max(
-        largest, node_size(changes[i].perms->entries().size(), changes[i].value.size(), names));
-  }
+  std::size_t largest = 0;
+  for (const Change& change : changes)
+    largest = std::max(largest, node_size(change.perms->entries().size(), change.value.size()));
   return largest;
 }
 

@@ -14,7 +14,13 @@
 namespace vxs::transactions {
 
 /// The resources that these quotas limit.
-enum class Resource : std::uint8_t { kNodes, kNodeSize, kTransactionNodes, kMemory };
+enum class Resource : std::uint8_t {
+  kNodes,
+  kNodeSize,
+  kTransactionNodes,
+  kTransactionRequests,
+  kMemory
+};
 
 /// The interface to a caller's quotas and current usage. Limits are inclusive (G2), and 0 means
 /// unlimited. Callers that are exempt from quotas (G1) have no Limits object.
@@ -24,10 +30,13 @@ class Limits {
   [[nodiscard]] virtual std::uint64_t nodes() const noexcept = 0;
   [[nodiscard]] virtual std::uint64_t node_size() const noexcept = 0;
   [[nodiscard]] virtual std::uint64_t transaction_nodes() const noexcept = 0;
+  [[nodiscard]] virtual std::uint64_t transaction_requests() const noexcept = 0;
   /// The number of nodes that the caller owns in the head.
   [[nodiscard]] virtual std::uint64_t nodes_owned() const noexcept = 0;
   /// Returns true if `bytes` more bytes can be charged to `owner`, which may be another domain.
   [[nodiscard]] virtual bool has_memory(const Owner& owner, std::uint64_t bytes) const noexcept = 0;
+  /// Adds `bytes` to the memory that the caller's open transactions use.
+  virtual void charge_transaction(std::uint64_t bytes) = 0;
   /// Records the usage of a per-request or per-transaction resource, to track its peak.
   virtual void record_peak(Resource resource, std::uint64_t value) noexcept = 0;
   /// Records that a quota was exceeded. For kMemory, `owner` is the domain that would have been

@@ -1,7 +1,5 @@
 #include "transactions/node_usage.hh"
 
-#include "protocol/path.hh"
-
 namespace vxs::transactions {
 namespace {
 
@@ -19,14 +17,13 @@ Owner owner_of(const store::PermSet& perms) noexcept {
 }
 
 std::size_t node_size(const store::Node& node) noexcept {
-  return node_size(node.perms()->entries().size(), node.value().size(), node.child_names_bytes());
+  return node_size(node.perms()->entries().size(), node.value().size());
 }
 
 void NodeLedger::record_creation(const store::Change& change) {
-  adjust(
-      owner_of(*change.perms), 1,
-      static_cast<std::int64_t>(node_size(change.perms->entries().size(), change.value.size(), 0) +
-                                change.path.size()));
+  adjust(owner_of(*change.perms), 1,
+         static_cast<std::int64_t>(node_size(change.perms->entries().size(), change.value.size()) +
+                                   change.path.size()));
 }
 
 void NodeLedger::record_removal(const store::Tree& before, std::string_view path) {
@@ -43,8 +40,6 @@ void NodeLedger::record_change(const store::Tree& before, const store::Change& c
       const auto found = before.lookup(change.path);
       const std::size_t slash = change.path.rfind('/');
       if (found.node != nullptr || found.ancestor_length != (slash == 0 ? 1 : slash)) return;
-      adjust(owner_of(*found.ancestor->perms()), 0,
-             static_cast<std::int64_t>(name_size(change.path)));
       record_creation(change);
       return;
     }
@@ -57,8 +52,6 @@ void NodeLedger::record_change(const store::Tree& before, const store::Change& c
     case store::ChangeKind::kRemove: {
       if (change.path.size() == 1 || before.find(change.path) == nullptr) return;
       record_removal(before, change.path);
-      const store::Node* parent = before.find(protocol::parent_path(change.path));
-      adjust(owner_of(*parent->perms()), 0, -static_cast<std::int64_t>(name_size(change.path)));
       return;
     }
     case store::ChangeKind::kSetPerms: {
@@ -79,11 +72,7 @@ void NodeLedger::record_request(const store::Tree& before, std::span<const store
   if (changes.empty()) return;
   record_change(before, changes.front());
   // A request with several changes creates a chain of nodes, each the parent of the next (B2).
-  for (std::size_t i = 1; i < changes.size(); ++i) {
-    adjust(owner_of(*changes[i - 1].perms), 0,
-           static_cast<std::int64_t>(name_size(changes[i].path)));
-    record_creation(changes[i]);
-  }
+  for (const store::Change& change : changes.subspan(1)) record_creation(change);
 }
 
 void NodeLedger::record_write(const store::Tree::Overwritten& old, std::size_t value_size) {

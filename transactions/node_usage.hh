@@ -23,17 +23,12 @@ struct Owner {
 [[nodiscard]] Owner owner_of(const store::PermSet& perms) noexcept;
 
 /// Returns the size that the node-size quota limits (conformance section G). `perms` is the number
-/// of permission entries, `value` the length of the value, and `child_names` the total length of
-/// the children's names including their NULs.
-[[nodiscard]] constexpr std::size_t node_size(std::size_t perms, std::size_t value,
-                                              std::size_t child_names) noexcept {
-  return 16 + 8 * perms + value + child_names;
+/// of permission entries and `value` the length of the value. Unlike in C xenstored, the children's
+/// names do not count: each is charged to the child's owner, as part of its path.
+[[nodiscard]] constexpr std::size_t node_size(std::size_t perms, std::size_t value) noexcept {
+  return 16 + 8 * perms + value;
 }
 [[nodiscard]] std::size_t node_size(const store::Node& node) noexcept;
-/// Returns the number of bytes that a node adds to its parent's size: its name and a NUL.
-[[nodiscard]] constexpr std::size_t name_size(std::string_view path) noexcept {
-  return path.size() - path.rfind('/');
-}
 
 /// Converts tree changes into per-owner usage deltas, which subclasses receive through adjust().
 /// Special nodes are not charged to any owner.

@@ -87,10 +87,12 @@ struct LoggedOperation {
   Operation operation;
   /// If the node did not exist, the path length of its nearest existing ancestor.
   std::size_t ancestor_length = 0;
+  std::uint64_t reply_hash = 0;  ///< see hash_reply()
   /// True if a quota denied the operation. It then has no effect, originally or on replay. A replay
   /// compares the reply that the operation would have had without quotas, so quotas never cause a
   /// conflict.
   bool refused = false;
+  bool doomed = false;  ///< the transaction was already doomed
 };
 
 }  // namespace vxs::transactions

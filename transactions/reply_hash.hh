@@ -1,5 +1,5 @@
-// 64-bit hashes of replies. A restarted daemon uses them to check that replaying a transaction
-// produces the replies that the client has already received.
+// 64-bit hashes of replies, which show whether replaying a transaction produces the replies that
+// the client has already received.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ struct HashKey {
 [[nodiscard]] std::uint64_t keyed_hash(const HashKey& key, std::string_view bytes,
                                        char last) noexcept;
 
-/// Hashes the part of a reply that a replay compares (replay.hh): the whole reply, except for the
+/// Hashes the part of a reply that a replay compares: the whole reply, except for the
 /// generation in a DIRECTORY_PART reply.
 [[nodiscard]] std::uint64_t hash_reply(const HashKey& key, OperationKind kind,
                                        const OperationReply& reply) noexcept;

@@ -82,7 +82,7 @@ Server::~Server() { head_.set_ledger(nullptr); }
 // --- request path --------------------------------------------------------------
 
 void Server::handle(Connection& connection, const Header& header, std::string_view payload) {
-  assert(connection.ready());
+  assert(connection.ready() && !connection.branch_loader);
   ++connection.ordinal;
   if (!connection.counters) [[unlikely]] {
     connection.counters = request_counters_.open(connection.peer());
@@ -175,7 +175,7 @@ void Server::execute_held() {
     const Admission::Verdict verdict = admission_.admit_held(*connection, now);
     if (verdict == Admission::Verdict::kWait) continue;
     const Connection::HeldRequest& held = connection->held;
-    if (held.record_bytes != 0 && !prepare(*connection, held.header, held.payload)) continue;
+    if (!prepare(*connection, held.header, held.payload)) continue;
     const Connection::HeldRequest request = admission_.take(*connection);
     execute(*connection, request.header, request.payload, verdict);
   }
@@ -261,8 +261,9 @@ void Server::wake() { accounts_.advance(journal().bytes()); }
 std::vector<std::pair<const Connection*, std::int64_t>> Server::open_transactions() const {
   std::vector<std::pair<const Connection*, std::int64_t>> open;
   for (const auto& [id, connection] : connections_) {
-    if (connection->branches.empty()) continue;
-    std::int64_t oldest_us = clock_.monotonic_us();
+    if (!connection->has_transactions()) continue;
+    // The start times do not survive a restart.
+    std::int64_t oldest_us = connection->branch_loader ? 0 : clock_.monotonic_us();
     for (const auto& [tx, branch] : connection->branches) {
       oldest_us = std::min(oldest_us, branch->started_us());
     }
@@ -294,8 +295,8 @@ Connection& Server::resume_connection(Connection::Peer peer, const PreservedSess
 void Server::resume_session(Connection& connection, const PreservedSession& session) {
   connection.ordinal = session.handled;
   connection.next_tx = session.next_tx;
-  connection.log = session.log_writer;
-  transactions_.resume(connection, session.log);
+  connection.log = session.log;
+  transactions_.resume(connection);
 }
 
 void Server::reply_to_executed(Connection& connection, const Header& header,

@@ -101,8 +101,8 @@ class Server {
   /// Handles one request, and queues the resulting output in the outboxes.
   /// REQUIRES: connection.ready().
   void handle(Connection& connection, const protocol::Header& header, std::string_view payload);
-  /// Call this before handle() for every guest request. If the request commits a large transaction,
-  /// each call does part of the work of rebasing it onto the head, so that handle() is fast.
+  /// Call this before handle() for every guest request. Each call does part of the slow
+  /// work that must precede the request (see Transactions::prepare()), so that handle() is fast.
   ///
   /// If this returns false, call it again with the same request in the next loop iteration, and
   /// handle no other request from the connection until then. If Connection::large_commit_pending is
@@ -174,8 +174,7 @@ class Server {
   struct PreservedSession {
     std::uint64_t handled = 0;  ///< the number of completed requests
     TxId next_tx = 1;
-    std::string_view log{};  ///< the log of open transactions (transactions/branch_log.hh)
-    TransactionLog* log_writer = nullptr;  ///< where further transaction requests are logged
+    TransactionLog* log = nullptr;  ///< holds the open transactions
   };
   /// Restores a connection from the previous process, with its watches and open transactions. Call
   /// this after recover().

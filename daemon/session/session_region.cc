@@ -30,7 +30,9 @@ bool SessionRegion::acquire(std::uint64_t size) noexcept {
 
 bool SessionRegion::grow(std::uint64_t size) noexcept {
   const AreaFile& file = pool_.file;
-  if (!file.reserve(offset_ + size_, size - size_)) return false;
+  // A large adopted region is full of data, and visiting its pages would delay the restart.
+  const bool is_allocated = pool_.is_adopting && size > kSpareBytes;
+  if (!is_allocated && !file.reserve(offset_ + size_, size - size_)) return false;
   char* const data = file.remap(data_, offset_, size_, size);
   if (data == nullptr) {
     if (!pool_.is_adopting) file.release_pages(offset_ + size_, size - size_);

@@ -26,10 +26,7 @@ Session::Session(Sessions& sessions, SessionSlot& slot)
 
 Server::PreservedSession Session::preserved_state() noexcept {
   const auto progress = slot_.progress();
-  return {.handled = progress.handled,
-          .next_tx = slot_.next_tx(),
-          .log = slot_.log().view(progress.log_begin, progress.log_end),
-          .log_writer = &log_};
+  return {.handled = progress.handled, .next_tx = slot_.next_tx(), .log = &log_};
 }
 
 void Session::attach(Connection& connection, std::int64_t now_us) {
@@ -71,9 +68,7 @@ std::size_t Session::partial_message_remaining() const noexcept {
 }
 
 bool Session::prepare(Server& server, const protocol::DecodeResult& frame) {
-  if (frame.header.type != static_cast<std::uint32_t>(protocol::MessageType::kTransactionEnd)) {
-    return true;
-  }
+  if (!Transactions::needs_preparation(*connection_, frame.header)) return true;
   const std::uint64_t ordinal = connection_->ordinal + 1;
   if (ordinal == poison_ordinal_) return true;
   area_.begin_request(slot_, ordinal);
@@ -119,7 +114,7 @@ void Session::reply_to_executed(Server& server,
   handled_published_ = false;
 }
 
-void Session::publish(Server& server) {
+void Session::publish(Server& /*server*/) {
   Connection& connection = *connection_;
   // Fast path for the call before send(): handle() has usually published everything already.
   if (handled_published_ && slot_.output().published_end() == connection.outbox.sendable_end())
@@ -138,14 +133,14 @@ void Session::publish(Server& server) {
     progress.handled = connection.ordinal;
     if (connection.log != nullptr) {
       progress.log_end = slot_.log().end();
-      progress.log_begin = log_.begin(progress.log_begin, !connection.branches.empty());
+      progress.log_begin = log_.begin(progress.log_begin, connection.has_transactions());
     }
     slot_.set_next_tx(connection.next_tx);
   }
   progress.out_begin = connection.outbox.frame_begin();
   progress.out_end = connection.outbox.sendable_end();
   slot_.publish(progress);
-  if (released && connection.log != nullptr) log_.compact(server.head().perm_table());
+  if (released && connection.log != nullptr && !connection.branch_loader) log_.compact();
   handled_published_ = released;
 }
 

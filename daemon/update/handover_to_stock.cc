@@ -63,6 +63,8 @@ void add_quota(config::Quota quota, std::uint32_t value, std::vector<std::string
       return add("-A");
     case Quota::kPathMax:
       return add("-M");
+    case Quota::kTransactionRequests:
+      return;  // C xenstored has no such limit
     case Quota::kSoftMemory:
       return add("-q", "memory");
     default:

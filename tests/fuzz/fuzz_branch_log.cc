@@ -9,7 +9,7 @@
 #include "tests/fuzz/check.hh"
 #include "tests/fuzz/small_tree.hh"
 #include "transactions/branch.hh"
-#include "transactions/branch_log.hh"
+#include "transactions/branch_loader.hh"
 #include "transactions/head.hh"
 
 namespace {
@@ -39,33 +39,37 @@ void check_entries(std::string_view rest, vxs::store::PermTable& table) {
   }
 }
 
-/// Resumes a transaction, rebases it across another commit and ends it.
-void check_resumed(const OpenTransaction& open, const Caller& caller) {
+/// Loads the transactions, rebases them across another commit and ends them. Returns their number.
+std::size_t check_loaded(std::string_view log, const Caller& caller) {
   vxs::fuzz::SmallTree fixture;
   Head head(fixture.stats, fixture.perms, fixture.tree, 1);
-  // Decode the entries again, because their permission lists are interned in a different table.
-  std::string bytes = encoded({.tx_id = open.id, .kind = BranchLogEntry::Kind::kStarted});
-  for (const auto& entry : open.entries) bytes += encoded(entry);
-  const auto decoded = read_branch_log(bytes, fixture.perms);
-  check(decoded && decoded->size() == 1 && decoded->front().entries.size() == open.entries.size(),
-        "the log must round-trip");
-  const auto branch =
-      Branch::resume(head, caller, open.id, decoded->front().entries, HashKey{1, 2});
-  check(branch->base_seq() == 1, "a resumed branch must be based on the head");
+  BranchLoader loader(head, caller, {.key = HashKey{1, 2}});
+  if (const auto loaded = loader.advance(log, kUnlimitedSteps); !loaded) {
+    check(loaded.error().offset < log.size() && !loaded.error().reason.empty(),
+          "an error must have a valid offset and a reason");
+    return 0;
+  }
   const vxs::store::Change change{.kind = vxs::store::ChangeKind::kWrite,
                                   .implicit = false,
                                   .path = "/a",
                                   .value = "other",
                                   .perms = {}};
   check(head.commit({&change, 1}, 2, 0), "the concurrent commit must succeed");
-  const bool was_doomed = branch->doomed();
-  branch->rebase(head);
-  check(branch->doomed() || !was_doomed, "a doomed branch must stay doomed");
-  const Decision decision = branch->decide(head);
-  if (decision.kind != Decision::Kind::kCommit) return;
-  branch->release_trees();
-  check(head.commit(decision.changes, 3, 0), "the changes from decide() must apply to the head");
-  vxs::fuzz::check_tree(head.tree());
+  const auto branches = loader.take();
+  for (const auto& [id, branch] : branches) {
+    check(branch->base_seq() == 1, "a loaded branch must be based on the recovered tree");
+    branch->catch_up(id);
+    const bool was_doomed = branch->doomed();
+    branch->rebase(head);
+    check(branch->doomed() || !was_doomed, "a doomed branch must stay doomed");
+    const Decision decision = branch->decide(head);
+    if (decision.kind != Decision::Kind::kCommit) continue;
+    branch->release_trees();
+    check(head.commit(decision.changes, head.seq() + 1, 0),
+          "the changes from decide() must apply to the head");
+    vxs::fuzz::check_tree(head.tree());
+  }
+  return branches.size();
 }
 
 }  // namespace
@@ -74,15 +78,11 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   vxs::store::PermTable table;
   check_entries(bytes, table);
-  const auto open = read_branch_log(bytes, table);
-  if (!open) {
-    check(open.error().offset < size && !open.error().reason.empty(),
-          "an error must have a valid offset and a reason");
-    return 0;
-  }
-  for (const auto& transaction : *open) {
-    check_resumed(transaction, Caller{});
-    check_resumed(transaction, Caller{.domid = 5, .incarnation = 7, .privileged = false});
-  }
+  const std::size_t open = check_loaded(bytes, Caller{});
+  const auto compacted = without_ended(bytes);
+  if (open == 0) return 0;
+  const Caller guest{.domid = 5, .incarnation = 7, .privileged = false};
+  check(compacted && check_loaded(*compacted, guest) == open,
+        "compaction must keep the open transactions");
   return 0;
 }

@@ -4,12 +4,12 @@ namespace vxs::config {
 namespace {
 
 constexpr std::array<QuotaInfo, kQuotaCount> kInfos{{
-    {Quota::kNodes, "nodes", "", 1000, "nodes owned per domain", false},
-    {Quota::kWatches, "watches", "", 128, "watches per domain", false},
+    {Quota::kNodes, "nodes", "", 8192, "nodes owned per domain", false},
+    {Quota::kWatches, "watches", "", 512, "watches per domain", false},
     {Quota::kOutstanding, "outstanding", "", 20,
      "requests per domain whose reply or watch events are undelivered", false},
-    {Quota::kMemory, "memory", "", 2621440, "bytes of accounted memory per domain", false},
-    {Quota::kTransactions, "transactions", "transaction", 10, "open transactions per domain",
+    {Quota::kMemory, "memory", "", 8388608, "bytes of accounted memory per domain", false},
+    {Quota::kTransactions, "transactions", "transaction", 64, "open transactions per domain",
      false},
     {Quota::kTransactionNodes, "transaction-nodes", "", 1024, "nodes accessed per transaction",
      false},
@@ -17,7 +17,9 @@ constexpr std::array<QuotaInfo, kQuotaCount> kInfos{{
      false},
     {Quota::kPathMax, "path-max", "path-length", 2048, "length of a relative path in bytes", false},
     {Quota::kNodeSize, "node-size", "", 2048, "size of a node in bytes", false},
-    {Quota::kSoftMemory, "soft-memory", "", 2097152,
+    {Quota::kTransactionRequests, "transaction-requests", "", 4096, "requests per transaction",
+     false},
+    {Quota::kSoftMemory, "soft-memory", "", 6291456,
      "bytes of memory above which a warning is logged", true},
 }};
 

@@ -12,18 +12,19 @@ namespace vxs::config {
 
 /// A resource that is limited per domain. CONTROL quota and GET_QUOTA list them in this order.
 enum class Quota : std::uint8_t {
-  kNodes,             ///< number of nodes owned
-  kWatches,           ///< number of watches on a connection
-  kOutstanding,       ///< number of requests whose reply or watch events are undelivered (G5)
-  kMemory,            ///< bytes of memory accounted to a domain (G6)
-  kTransactions,      ///< number of open transactions
-  kTransactionNodes,  ///< number of distinct nodes accessed by a transaction
-  kNodePermissions,   ///< number of entries in one SET_PERMS request
-  kPathMax,           ///< bytes in a path, excluding /local/domain/<n>/ (C5)
-  kNodeSize,          ///< bytes in one node, by the formula in conformance table G
-  kSoftMemory,        ///< like kMemory, but exceeding it only logs a warning
+  kNodes,                ///< number of nodes owned
+  kWatches,              ///< number of watches on a connection
+  kOutstanding,          ///< number of requests whose reply or watch events are undelivered (G5)
+  kMemory,               ///< bytes of memory accounted to a domain (G6)
+  kTransactions,         ///< number of open transactions
+  kTransactionNodes,     ///< number of distinct nodes accessed by a transaction
+  kNodePermissions,      ///< number of entries in one SET_PERMS request
+  kPathMax,              ///< bytes in a path, excluding /local/domain/<n>/ (C5)
+  kNodeSize,             ///< bytes in one node; see transactions::node_size()
+  kTransactionRequests,  ///< number of requests in a transaction
+  kSoftMemory,           ///< like kMemory, but exceeding it only logs a warning
 };
-inline constexpr std::size_t kQuotaCount = 10;
+inline constexpr std::size_t kQuotaCount = 11;
 
 /// The maximum value of a quota. C xenstored stores quotas in an int.
 inline constexpr std::uint32_t kQuotaValueMax = 0x7FFFFFFF;
@@ -53,7 +54,7 @@ struct QuotaInfo {
 struct QuotaSettings {
   std::array<std::uint32_t, kQuotaCount> values;
 
-  /// Initialises each quota to its default from conformance table G.
+  /// Initialises each quota to its default.
   QuotaSettings() noexcept;
   [[nodiscard]] std::uint32_t operator[](Quota quota) const noexcept {
     return values[static_cast<std::size_t>(quota)];

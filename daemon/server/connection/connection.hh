@@ -26,6 +26,7 @@
 #include "store/base/result.hh"
 #include "store/state/record.hh"
 #include "transactions/branch.hh"
+#include "transactions/branch_loader.hh"
 
 namespace vxs::daemon {
 
@@ -173,6 +174,9 @@ class Connection {
   [[nodiscard]] bool may_reset() const noexcept {
     return account == nullptr || (account->throttle_reasons() & kThrottleJournal) == 0;
   }
+  [[nodiscard]] bool has_transactions() const noexcept {
+    return !branches.empty() || branch_loader != nullptr;
+  }
   [[nodiscard]] std::string describe() const { return peer_.describe(); }
 
   Outbox outbox;
@@ -184,6 +188,9 @@ class Connection {
   std::shared_ptr<ClientCounters> counters;
   /// The open transactions. Each one is a branch of the tree.
   std::map<TxId, std::unique_ptr<transactions::Branch>> branches;
+  /// Set after a restart until the transactions have been read from `log`. Until then, `branches`
+  /// is empty and no request is executed.
+  std::unique_ptr<transactions::BranchLoader> branch_loader;
   /// Logs open transactions so that they survive a restart. If nullptr, they are not preserved.
   TransactionLog* log = nullptr;
   TxId next_tx = 1;

@@ -27,7 +27,7 @@ void check_connections(const ControlContext& context,
       memory.watches += static_cast<std::int64_t>(watch->path().size() + watch->token().size());
     }
     for (const auto& [tx, branch] : connection->branches) {
-      memory.transactions += static_cast<std::int64_t>(branch->log_bytes());
+      memory.transactions += static_cast<std::int64_t>(branch->charged_bytes());
     }
     memory.queue = static_cast<std::int64_t>(connection->outbox.charged_bytes());
     if (memory != account.memory() ||

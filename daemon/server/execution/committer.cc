@@ -74,9 +74,14 @@ void Committer::apply(const store::CommitRecord& record, transactions::Branch* b
   if (observer_.wants(logging::TraceSwitch::kTdb)) {
     for (const auto& change : record.changes) observer_.node_changed(record.seq, change);
   }
+  const Connection* guest = delivery_.requesting_guest();
+  Account* const payer = guest != nullptr ? guest->account.get() : nullptr;
+  const std::size_t old_bytes = payer != nullptr ? head_.old_version_bytes() : 0;
   [[maybe_unused]] const bool applied =
       head_.commit(record.changes, record.seq, record.origin.domid);
   assert(applied);  // the changes were evaluated on this version of the tree
+  if (payer != nullptr && head_.old_version_bytes() > old_bytes)
+    payer->add_superseded(head_.old_version_bytes() - old_bytes, record.seq);
   if (node_index_ != nullptr) node_index_->apply(record.changes);
   ++commit_count_;
   if (has_watches) delivery_.fire(record, before, branch != nullptr);

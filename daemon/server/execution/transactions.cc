@@ -17,12 +17,23 @@ namespace {
 /// The log size, in bytes, from which a transaction counts as large. Smaller transactions commit in
 /// less than 0.5 ms.
 constexpr std::size_t kLargeLogBytes = 32 * 1024;
-/// Rebase steps (transactions::step_cost()) per call of prepare(). This takes about 0.25 ms.
-constexpr std::size_t kRebaseStepsPerCall = 250;
+/// The largest log that is replayed without a pause, which takes up to 5 ms.
+constexpr std::size_t kMaxAtomicReplayBytes = 256 * 1024;
+/// Replay steps per call of prepare(). This takes about 0.25 ms.
+constexpr std::size_t kStepsPerCall = 250;
+/// The steps for loading a guest's log at start-up. They suffice for a driver's transaction.
+constexpr std::size_t kStartupSteps = 16;
 constexpr unsigned kMaxRebases = 4;
 /// For this long after a guest's transaction starts, other guests are charged for conflicting with
 /// it (E13).
 constexpr std::int64_t kConflictChargeWindowUs = 50'000;
+
+transactions::BranchOptions branch_options(const Connection& connection, std::int64_t started_us) {
+  // Every ring has a log, so the key is secret whenever the client is a guest.
+  return {.limits = connection.account.get(),
+          .key = connection.log != nullptr ? connection.log->key() : transactions::HashKey(),
+          .started_us = started_us};
+}
 
 }  // namespace
 
@@ -47,15 +58,18 @@ Reply Transactions::start(Connection& connection) {
       connection.account->record_exceeded(config::Quota::kTransactions);
       return reply_error(ErrorCode::kNospc);
     }
-    connection.account->add_transactions(1, 0);
+    if (!connection.account->fits(config::Quota::kMemory, transactions::Branch::kInitialBytes)) {
+      connection.account->record_exceeded(config::Quota::kMemory);
+      return reply_error(ErrorCode::kNomem);
+    }
   }
   TxId id = connection.next_tx;
   while (id == 0 || connection.branches.contains(id)) ++id;
   connection.next_tx = id + 1;
   const std::int64_t now = clock_.monotonic_us();
-  auto branch = std::make_unique<transactions::Branch>(id, head_, connection.caller(), now);
+  auto branch = std::make_unique<transactions::Branch>(id, head_, connection.caller(),
+                                                       branch_options(connection, now));
   if (connection.log != nullptr) {
-    branch->enable_log(connection.log->key());
     connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kStarted});
   }
   add(connection, std::move(branch));
@@ -73,10 +87,7 @@ Reply Transactions::start(Connection& connection) {
 transactions::OperationReply Transactions::execute(const Request& request,
                                                    const transactions::Operation& operation) {
   transactions::Branch& branch = *request.branch;
-  const auto& account = request.connection.account;
-  const std::size_t before = branch.log_bytes();
-  const auto result = branch.execute(head_.perm_table(), operation, scratch_, account.get());
-  if (account) account->add_transactions(0, static_cast<std::int64_t>(branch.log_bytes() - before));
+  const auto result = branch.execute(operation, scratch_);
   if (request.connection.log != nullptr && branch.last_entry() != nullptr) {
     request.connection.log->add(*branch.last_entry());
   }
@@ -84,13 +95,21 @@ transactions::OperationReply Transactions::execute(const Request& request,
 }
 
 void Transactions::add(Connection& connection, std::unique_ptr<transactions::Branch> branch) {
+  if (connection.account)
+    connection.account->add_transactions(1, static_cast<std::int64_t>(branch->charged_bytes()));
   branches_.add(*branch, clock_.monotonic_us());
   observer_.object_event(true, "transaction", branch.get());
   const TxId id = branch->id();
   connection.branches.emplace(id, std::move(branch));
 }
 
-void Transactions::drop(Connection& connection, TxId id) { (void)take(connection, id); }
+void Transactions::drop(Connection& connection, TxId id) {
+  if (connection.branch_loader && connection.log != nullptr) {
+    // The loader discards the transaction when it reaches this entry.
+    connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kEnded});
+  }
+  (void)take(connection, id);
+}
 
 std::unique_ptr<transactions::Branch> Transactions::take(Connection& connection, TxId id) {
   const auto found = connection.branches.find(id);
@@ -101,28 +120,48 @@ std::unique_ptr<transactions::Branch> Transactions::take(Connection& connection,
   branches_.remove(*found->second);
   if (!guards_.empty()) guards_.end(connection.id(), id);
   if (connection.account) {
-    connection.account->add_transactions(-1,
-                                         -static_cast<std::int64_t>(found->second->log_bytes()));
+    connection.account->add_transactions(
+        -1, -static_cast<std::int64_t>(found->second->charged_bytes()));
   }
   observer_.object_event(false, "transaction", found->second.get());
   return std::move(connection.branches.extract(found).mapped());
 }
 
 void Transactions::drop_all(Connection& connection) {
+  if (std::exchange(connection.branch_loader, nullptr)) loading_.erase(connection.id());
   while (!connection.branches.empty()) drop(connection, connection.branches.begin()->first);
 }
 
 bool Transactions::prepare(Connection& connection, const protocol::Header& header,
                            std::string_view payload) {
-  const bool was_deferred = std::exchange(connection.large_commit_pending, false);
-  const auto type = static_cast<protocol::MessageType>(header.type);
-  if (connection.account == nullptr || type != protocol::MessageType::kTransactionEnd ||
-      !payload.starts_with('T')) {
-    return true;
+  if (!needs_preparation(connection, header)) return true;
+  if (connection.branch_loader) {
+    load(connection, kStepsPerCall);
+    return false;
   }
+  if (!free_superseded(*connection.account)) return false;
   const auto found = connection.branches.find(header.tx_id);
   if (found == connection.branches.end()) return true;
   transactions::Branch& branch = *found->second;
+  if (static_cast<protocol::MessageType>(header.type) != protocol::MessageType::kTransactionEnd)
+    return branch.catch_up(kStepsPerCall);
+  if (!payload.starts_with('T')) return true;
+  return branch.catch_up(kStepsPerCall) && prepare_commit(connection, branch);
+}
+
+// One write can supersede megabytes, because every ancestor of the node is copied. A guest that
+// alternates such writes with TRANSACTION_START would outrun the rebases in the background.
+bool Transactions::free_superseded(Account& account) {
+  if (account.superseded().bytes <= kMaxSupersededBytes) return true;
+  if (!branches_.has_base_before(account.superseded().last_seq)) {
+    account.clear_superseded();
+    return true;
+  }
+  return !branches_.exceeds_memory_limit(head_) || !rebase_old();
+}
+
+bool Transactions::prepare_commit(Connection& connection, transactions::Branch& branch) {
+  const bool was_deferred = std::exchange(connection.large_commit_pending, false);
   if (!branch.has_changes() || branch.doomed() || branch.poisoned()) {
     connection.rebase_count = 0;
     return true;
@@ -135,6 +174,7 @@ bool Transactions::prepare(Connection& connection, const protocol::Header& heade
       // Defer a large commit to the next loop iteration, so that it does not delay other replies.
       connection.large_commit_pending = is_large && !was_deferred;
       if (connection.large_commit_pending) return false;
+      if (branch.log_bytes() > kMaxAtomicReplayBytes) branch.doom_unless_unchanged_in(head_);
       connection.rebase_count = 0;
       return true;
     }
@@ -144,7 +184,7 @@ bool Transactions::prepare(Connection& connection, const protocol::Header& heade
                     clock_.monotonic_us());
     }
   }
-  (void)branches_.rebase(branch, head_, kRebaseStepsPerCall, clock_.monotonic_us());
+  (void)branches_.rebase(branch, head_, kStepsPerCall, clock_.monotonic_us());
   return false;
 }
 
@@ -158,7 +198,7 @@ Reply Transactions::end(const Request& request, bool commit) {
     return reply;
   }
 
-  const Decision decision = branch.decide(head_, connection.account.get());
+  const Decision decision = branch.decide(head_);
   switch (decision.kind) {
     case Decision::Kind::kNoChanges:
     case Decision::Kind::kAlreadyApplied:
@@ -237,32 +277,41 @@ void Transactions::charge_for_conflict(Connection& connection, const transaction
   rings_.save_credit_deficit(blocker->owner().domid, blocker->credits_full_ms());
 }
 
-void Transactions::resume(Connection& connection, std::string_view log) {
-  const auto parsed = transactions::read_branch_log(log, head_.perm_table());
-  if (!parsed) {
+void Transactions::resume(Connection& connection) {
+  if (connection.log == nullptr || connection.log->entries().empty()) return;
+  connection.branch_loader = std::make_unique<transactions::BranchLoader>(
+      head_, connection.caller(), branch_options(connection, 0));
+  loading_.emplace(connection.id(), &connection);
+  load(connection, connection.account ? kStartupSteps : transactions::kUnlimitedSteps);
+}
+
+void Transactions::load(Connection& connection, std::size_t steps) {
+  if (connection.log == nullptr) return drop_all(connection);  // the ring has been detached
+  const auto finished = connection.branch_loader->advance(connection.log->entries(), steps);
+  if (finished && !*finished) return;
+  const auto loader = std::move(connection.branch_loader);
+  loading_.erase(connection.id());
+  if (finished) {
+    for (auto& [id, branch] : loader->take()) add(connection, std::move(branch));
+  } else {
     observer_.error(
         fmt::format("cannot restore the open transactions of {}: invalid log at offset {}: {}",
-                    connection.describe(), parsed.error().offset, parsed.error().reason));
-    return;
-  }
-  for (const auto& transaction : *parsed) {
-    auto branch = transactions::Branch::resume(head_, connection.caller(), transaction.id,
-                                               transaction.entries, connection.log->key(),
-                                               connection.account.get());
-    if (connection.account) {
-      connection.account->add_transactions(1, static_cast<std::int64_t>(branch->log_bytes()));
-    }
-    add(connection, std::move(branch));
+                    connection.describe(), finished.error().offset, finished.error().reason));
+    connection.log->discard();
   }
 }
 
 bool Transactions::rebase_old() {
-  const std::int64_t now = clock_.monotonic_us();
+  // A loader keeps the recovered tree alive, so it must finish even if its guest stays silent.
+  if (!loading_.empty()) load(*loading_.begin()->second, kStepsPerCall);
+  const auto enforce = [this](const transactions::Head& target) {
+    return branches_.enforce(target, clock_.monotonic_us()) || !loading_.empty();
+  };
   if (branches_.size() == 0 || log_.journal().durable_seq() == log_.journal().last_seq())
-    return branches_.enforce(head_, now);
+    return enforce(head_);
   // Rebase only onto a durable version, because replies to reads within a transaction are not held.
   RecordLog::Version version = log_.durable_version();
-  return branches_.enforce(head_.at_version(std::move(version.tree), version.head_seq), now);
+  return enforce(head_.at_version(std::move(version.tree), version.head_seq));
 }
 
 }  // namespace vxs::daemon

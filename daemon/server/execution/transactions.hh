@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -42,8 +43,16 @@ class Transactions {
   /// Executes an operation within a transaction. REQUIRES: request.branch is set.
   [[nodiscard]] transactions::OperationReply execute(const Request& request,
                                                      const transactions::Operation& operation);
-  /// If the request commits a guest's large transaction, does part of the work of rebasing it onto
-  /// the head. Returns whether the request may be executed now. See Server::prepare().
+  /// A cheap test. If it returns false, prepare() has nothing to do.
+  [[nodiscard]] static bool needs_preparation(const Connection& connection,
+                                              const protocol::Header& header) noexcept {
+    return connection.account && (header.tx_id != 0 || connection.branch_loader ||
+                                  connection.account->superseded().bytes > kMaxSupersededBytes);
+  }
+  /// Does a batch of the work that must precede a guest's request, and returns whether the request
+  /// may be executed now. The guest thus uses its own turns to restore its transactions after a
+  /// restart, to free the old versions that its writes have left behind, and to rebase a large
+  /// transaction before the commit. See Server::prepare().
   [[nodiscard]] bool prepare(Connection& connection, const protocol::Header& header,
                              std::string_view payload);
   /// Implements TRANSACTION_END (B13). REQUIRES: request.branch is set.
@@ -53,22 +62,35 @@ class Transactions {
   void drop(Connection& connection, TxId id);
   /// Discards all of the connection's transactions. Must be called before it is destroyed.
   void drop_all(Connection& connection);
-  /// Reopens the transactions in `log`, which the previous process wrote through Connection::log.
-  /// If the log is invalid, logs an error and reopens none.
-  void resume(Connection& connection, std::string_view log);
+  /// Reopens the transactions that the previous process wrote to Connection::log, on the current
+  /// version of the tree. For a guest this takes constant time, and prepare() or rebase_old() does
+  /// the rest. If the log is invalid, logs an error and reopens none.
+  void resume(Connection& connection);
 
   /// Rebases open transactions so that they do not keep old versions of the tree in memory (see
   /// BranchSet). Runs for about 0.25 ms. If it returns true, there is more to do: serve clients,
   /// then call it again.
   bool rebase_old();
 
-  [[nodiscard]] std::size_t open_count() const noexcept { return branches_.size(); }
+  /// A guest whose transactions are still being loaded counts as having one.
+  [[nodiscard]] std::size_t open_count() const noexcept {
+    return branches_.size() + loading_.size();
+  }
   /// The number of transactions, since the process started, that were committed as merges.
   [[nodiscard]] std::uint64_t merge_count() const noexcept { return merge_count_; }
   /// The number of transactions, since the process started, that failed with EAGAIN.
   [[nodiscard]] std::uint64_t conflict_count() const noexcept { return conflict_count_; }
 
  private:
+  /// A guest that has added more than this to old versions of the tree waits while they exceed
+  /// their limit.
+  static constexpr std::uint64_t kMaxSupersededBytes = 1U << 20;
+
+  /// Continues Connection::branch_loader, and opens the transactions if it finishes.
+  void load(Connection& connection, std::size_t steps);
+  /// Parts of prepare(), with the same result.
+  bool free_superseded(Account& account);
+  bool prepare_commit(Connection& connection, transactions::Branch& branch);
   void add(Connection& connection, std::unique_ptr<transactions::Branch> branch);
   /// Like drop(), but returns the branch, or nullptr if there is none.
   std::unique_ptr<transactions::Branch> take(Connection& connection, TxId id);
@@ -87,6 +109,7 @@ class Transactions {
   Clock& clock_;
   Observer& observer_;
   transactions::BranchSet branches_;
+  std::map<ConnectionId, Connection*> loading_;  ///< the connections that have a branch_loader
   std::uint64_t merge_count_ = 0;
   std::uint64_t conflict_count_ = 0;
   std::string scratch_;  ///< holds the data of the latest reply

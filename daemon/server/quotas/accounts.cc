@@ -50,6 +50,8 @@ Quota to_quota(transactions::Resource resource) noexcept {
       return Quota::kNodeSize;
     case transactions::Resource::kTransactionNodes:
       return Quota::kTransactionNodes;
+    case transactions::Resource::kTransactionRequests:
+      return Quota::kTransactionRequests;
     case transactions::Resource::kMemory:
       break;
   }

@@ -147,6 +147,18 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   /// Records that the guest appended `bytes` to the journal, whose size is now `journal_bytes`.
   void record_write(std::uint64_t bytes, std::uint64_t journal_bytes);
 
+  /// The nodes that the guest's commits have replaced while snapshots kept them alive. They are
+  /// freed once no transaction has a base before `last_seq`. See Transactions::prepare().
+  struct Superseded {
+    std::uint64_t bytes = 0;
+    Seq last_seq = 0;
+  };
+  [[nodiscard]] const Superseded& superseded() const noexcept { return superseded_; }
+  void add_superseded(std::uint64_t bytes, Seq seq) noexcept {
+    superseded_ = {.bytes = superseded_.bytes + bytes, .last_seq = seq};
+  }
+  void clear_superseded() noexcept { superseded_ = {}; }
+
   // --- transactions::Limits ----------------------------------------------------
   [[nodiscard]] std::uint64_t nodes() const noexcept override {
     return limit(config::Quota::kNodes);
@@ -157,11 +169,17 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   [[nodiscard]] std::uint64_t transaction_nodes() const noexcept override {
     return limit(config::Quota::kTransactionNodes);
   }
+  [[nodiscard]] std::uint64_t transaction_requests() const noexcept override {
+    return limit(config::Quota::kTransactionRequests);
+  }
   [[nodiscard]] std::uint64_t nodes_owned() const noexcept override {
     return usage(config::Quota::kNodes).used;
   }
   [[nodiscard]] bool has_memory(const transactions::Owner& owner,
                                 std::uint64_t bytes) const noexcept override;
+  void charge_transaction(std::uint64_t bytes) override {
+    add_transactions(0, static_cast<std::int64_t>(bytes));
+  }
   void record_peak(transactions::Resource resource, std::uint64_t value) noexcept override;
   void record_exceeded(transactions::Resource resource, const transactions::Owner& owner) override;
 
@@ -184,6 +202,7 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   std::optional<config::QuotaSettings> limits_;
   std::array<Usage, config::kQuotaCount> usage_{};
   Memory memory_;
+  Superseded superseded_;
   std::int64_t credits_ = kMaxCredits;
   std::int64_t last_refill_us_ = 0;
   Seq last_charged_seq_ = 0;  ///< the latest commit that was charged a credit

@@ -19,6 +19,16 @@ vxs_test(abuse_test
     # The flood must end before the driver domain's unread events expire, after 20 s.
     */Backend.*/7)
 
+vxs_test(collusion_test
+  SOURCES
+    collusion_test.cc
+    requests.cc
+  LINK vxs_test_history
+  RUNS fakexen vxenstored vxenstored-supervise
+  LABELS sanitize
+  SANITIZERS_SKIP Collusion.Bug_*
+  SANITIZERS_ENV VXS_COLLUSION_STEPS=40)
+
 vxs_test(history_limits_test
   SOURCES
     history_limits_test.cc

@@ -14,8 +14,7 @@ namespace {
 
 constexpr int kWriters = 8;
 
-/// Returns one of 800 paths. They are spread over several directories because the names of a node's
-/// children count towards its size limit.
+/// Returns one of 800 paths.
 std::string node_path(int number) {
   return "w/" + std::to_string(number / 100 % 8) + "/" + std::to_string(number % 100);
 }

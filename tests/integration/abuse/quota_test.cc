@@ -23,8 +23,7 @@ class Quota : public Abuse {
   /// Creates nodes until a request fails, and returns the number created.
   static int fill_node_quota(FakeGuest& guest, const std::string& prefix) {
     int created = 0;
-    while (created < 3000) {
-      // Use several directories, because the names of a node's children count towards its size.
+    while (created < 10000) {
       const std::string directory = prefix + std::to_string(created / 100);
       const std::string reply = created % 100 == 0
                                     ? mkdir(guest, directory)
@@ -91,7 +90,7 @@ TEST_F(Quota, J3_XSA206_Dom0TransactionCommitsDespiteSixteenConflictingGuests) {
 
 TEST_F(Quota, J5_XSA272_AllNodeCreationIsCounted) {
   const int created = fill_node_quota(bad_guest(), "n");
-  EXPECT_EQ(created, 999) << "the domain path also counts towards the limit of 1000";
+  EXPECT_EQ(created, 8191) << "the domain path also counts towards the limit of 8192";
   EXPECT_EQ(write(bad_guest(), "more", "v"), "!ENOSPC");
   EXPECT_EQ(mkdir(bad_guest(), "more/and/more"), "!ENOSPC");
   const std::uint32_t tx = start_tx(bad_guest());
@@ -173,7 +172,7 @@ TEST_F(Quota, J14_XSA326_UnreadRepliesThrottleRing) {
 TEST_F(Quota, J14_XSA326_LimitsTransactionSizeAndCount) {
   std::vector<std::uint32_t> open_txs;
   while (const std::uint32_t tx = start_tx(bad_guest())) open_txs.push_back(tx);
-  EXPECT_EQ(open_txs.size(), 10U);
+  EXPECT_EQ(open_txs.size(), 64U);
   int accepted = 0;
   std::string reply = kOk;
   for (; accepted < 2000 && reply != "!ENOSPC"; ++accepted) {
@@ -206,8 +205,8 @@ TEST_F(Quota, J14_XSA326_MemoryQuotaReturnsEnomem) {
 
 TEST_F(Quota, J24_XSA483_ReusedDomidStartsWithZeroUsage) {
   for (int instance = 0; instance < 3; ++instance) {
-    EXPECT_EQ(fill_node_quota(bad_guest(), "n"), 999) << instance;
-    for (int i = 0; i < 128; ++i) {
+    EXPECT_EQ(fill_node_quota(bad_guest(), "n"), 8191) << instance;
+    for (int i = 0; i < 512; ++i) {
       ASSERT_EQ(watch(bad_guest(), "w", std::to_string(i)), kOk) << instance << ' ' << i;
     }
     destroy(kBadDomid);
@@ -217,9 +216,9 @@ TEST_F(Quota, J24_XSA483_ReusedDomidStartsWithZeroUsage) {
 }
 
 TEST_F(Quota, G2_AllowsExactlyTheLimit) {
-  for (int i = 0; i < 128; ++i) ASSERT_EQ(watch(bad_guest(), "w", std::to_string(i)), kOk) << i;
+  for (int i = 0; i < 512; ++i) ASSERT_EQ(watch(bad_guest(), "w", std::to_string(i)), kOk) << i;
   EXPECT_EQ(watch(bad_guest(), "w", "one more"), "!ENOSPC");
-  for (int i = 0; i < 10; ++i) ASSERT_NE(start_tx(bad_guest()), 0U) << i;
+  for (int i = 0; i < 64; ++i) ASSERT_NE(start_tx(bad_guest()), 0U) << i;
   EXPECT_EQ(call(bad_guest(), kTransactionStart, {""}), "!ENOSPC");
   EXPECT_EQ(call(bad_guest(), kResetWatches, {""}), kOk);
   ASSERT_EQ(write(bad_guest(), "p", "v"), kOk);

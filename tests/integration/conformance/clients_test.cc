@@ -140,9 +140,9 @@ TEST_F(Clients, H2_XenstoreControl) {
   EXPECT_EQ(control({"log", "off"}), "OK\n");
   EXPECT_EQ(control({"memreport", daemon().dir() + "/memory"}), "OK\n");
   EXPECT_EQ(control({"print", "hello"}), "OK\n");
-  EXPECT_THAT(control({"quota"}), HasSubstr("Quota settings:\nnodes            :     1000 "));
+  EXPECT_THAT(control({"quota"}), HasSubstr("Quota settings:\nnodes            :     8192 "));
   EXPECT_EQ(control({"quota", "set", "watches", "129"}), "OK\n");
-  EXPECT_EQ(control({"quota", "set", "watches", "128"}), "OK\n");
+  EXPECT_EQ(control({"quota", "set", "watches", "512"}), "OK\n");
   EXPECT_THAT(control({"quota", "999"}),
               HasSubstr("Domain 999:\nnodes            :        0 (max "));
   EXPECT_THAT(control({"quota", "max"}), HasSubstr("Max. seen accounting values:"));

@@ -124,12 +124,12 @@ TEST_F(Control, H2_PrintLogsEscapedText) {
 TEST_F(Control, H2_QuotaListsAndSetsLimitsAndShowsDomainUsage) {
   const std::string text = client_.control({"quota"});
   EXPECT_TRUE(text.starts_with("Quota settings:\n"));
-  EXPECT_THAT(text, HasSubstr("\nnodes            :     1000 "));
+  EXPECT_THAT(text, HasSubstr("\nnodes            :     8192 "));
   EXPECT_THAT(text, HasSubstr("\ntransaction-nodes:     1024 "));
   ASSERT_EQ(client_.control({"quota", "set", "nodes", "2000"}), "OK");
   EXPECT_THAT(client_.control({"quota"}), HasSubstr("\nnodes            :     2000 "));
   EXPECT_EQ(client_.request(kGetQuota, {"nodes"}), "2000\0"s);
-  ASSERT_EQ(client_.control({"quota", "set", "nodes", "1000"}), "OK");
+  ASSERT_EQ(client_.control({"quota", "set", "nodes", "8192"}), "OK");
   for (const char* bad : {"0", "-1", "x", ""}) {
     EXPECT_EQ(client_.control({"quota", "set", "nodes", bad}), "!EINVAL") << bad;
   }
@@ -155,7 +155,7 @@ TEST_F(Control, H2_QuotaSoftAcceptsOnlySoftQuotas) {
   EXPECT_THAT(client_.control({"quota-soft"}), HasSubstr("memory"));
   EXPECT_EQ(client_.control({"quota-soft", "set", "memory", "3000000"}), "OK");
   EXPECT_EQ(client_.request(kGetQuota, {"soft-memory"}), "3000000\0"s);
-  EXPECT_EQ(client_.control({"quota-soft", "set", "memory", "2097152"}), "OK");
+  EXPECT_EQ(client_.control({"quota-soft", "set", "memory", "6291456"}), "OK");
   EXPECT_EQ(client_.control({"quota-soft", "set", "nodes", "1"}), "!EINVAL");
 }
 

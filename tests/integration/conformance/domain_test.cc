@@ -98,9 +98,9 @@ TEST_F(Domain, B20_SetFeatureChecksInOrder) {
 TEST_F(Domain, B21_L9_GetQuotaReturnsNamesAndGlobalAndDomainValues) {
   EXPECT_EQ(client_.request(kGetQuota, ""),
             "nodes watches outstanding memory transactions transaction-nodes node-permissions "
-            "path-max node-size soft-memory\0"s);
-  EXPECT_EQ(client_.request(kGetQuota, {"watches"}), "128\0"s);
-  EXPECT_EQ(client_.request(kGetQuota, {"5", "watches"}), "128\0"s);
+            "path-max node-size transaction-requests soft-memory\0"s);
+  EXPECT_EQ(client_.request(kGetQuota, {"watches"}), "512\0"s);
+  EXPECT_EQ(client_.request(kGetQuota, {"5", "watches"}), "512\0"s);
   EXPECT_EQ(client_.request(kGetQuota, {"permissions"}), "5\0"s) << "alias of node-permissions";
   EXPECT_EQ(client_.request(kGetQuota, {"node-permissions"}), "5\0"s);
   EXPECT_EQ(client_.request(kGetQuota, {"5", "nodes", "x"}), "!EINVAL");
@@ -111,25 +111,25 @@ TEST_F(Domain, B21_L9_GetQuotaReturnsNamesAndGlobalAndDomainValues) {
 
 TEST_F(Domain, G1_DefaultQuotasMatchCXenstored) {
   const std::vector<std::pair<const char*, const char*>> table = {
-      {"nodes", "1000"},         {"watches", "128"},     {"outstanding", "20"},
-      {"memory", "2621440"},     {"transactions", "10"}, {"transaction-nodes", "1024"},
+      {"nodes", "8192"},         {"watches", "512"},     {"outstanding", "20"},
+      {"memory", "8388608"},     {"transactions", "64"}, {"transaction-nodes", "1024"},
       {"node-permissions", "5"}, {"path-max", "2048"},   {"node-size", "2048"},
-      {"soft-memory", "2097152"}};
+      {"soft-memory", "6291456"}};
   for (const auto& [name, value] : table) {
     EXPECT_EQ(client_.request(kGetQuota, {"9", name}), zstrings({value})) << name;
   }
 }
 
 TEST_F(Domain, B22_G8_GlobalQuotaAppliesOnlyToNewDomains) {
-  ASSERT_EQ(client_.request(kGetQuota, {"51", "watches"}), "128\0"s);
+  ASSERT_EQ(client_.request(kGetQuota, {"51", "watches"}), "512\0"s);
   ASSERT_EQ(client_.request(kSetQuota, {"watches", "200"}), kOk);
-  EXPECT_EQ(client_.request(kGetQuota, {"51", "watches"}), "128\0"s);
+  EXPECT_EQ(client_.request(kGetQuota, {"51", "watches"}), "512\0"s);
   EXPECT_EQ(client_.request(kGetQuota, {"52", "watches"}), "200\0"s);
   ASSERT_EQ(client_.request(kSetQuota, {"51", "watches", "0"}), kOk);
   EXPECT_EQ(client_.request(kGetQuota, {"51", "watches"}), "0\0"s);
   EXPECT_EQ(client_.request(kSetQuota, {"soft-memory", "1000000"}), kOk);
-  EXPECT_EQ(client_.request(kSetQuota, {"watches", "128"}), kOk);
-  EXPECT_EQ(client_.request(kSetQuota, {"soft-memory", "2097152"}), kOk);
+  EXPECT_EQ(client_.request(kSetQuota, {"watches", "512"}), kOk);
+  EXPECT_EQ(client_.request(kSetQuota, {"soft-memory", "6291456"}), kOk);
 }
 
 TEST_F(Domain, B22_BadArgumentsAreEinvalAndUnknownDomainsEnoent) {
@@ -140,7 +140,7 @@ TEST_F(Domain, B22_BadArgumentsAreEinvalAndUnknownDomainsEnoent) {
     EXPECT_EQ(client_.request(kSetQuota, strings), "!EINVAL");
   }
   EXPECT_EQ(client_.request(kSetQuota, {"40000", "watches", "1"}), "!ENOENT");
-  EXPECT_EQ(client_.request(kGetQuota, {"watches"}), "128\0"s);
+  EXPECT_EQ(client_.request(kGetQuota, {"watches"}), "512\0"s);
 }
 
 TEST_F(Domain, F1_SettingsAreAcceptedBeforeIntroduction) {

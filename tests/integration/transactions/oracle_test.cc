@@ -101,8 +101,7 @@ class Harness {
     const OracleRequest request = make_request(step);
     std::string scratch;
     const Operation operation = make_operation(request, table_);
-    const auto actual =
-        to_oracle_reply(request.kind, slot.branch->execute(table_, operation, scratch));
+    const auto actual = to_oracle_reply(request.kind, slot.branch->execute(operation, scratch));
     bool wrote = false;
     const auto expected = slot.view.run(slot.caller, request, wrote);
     RC_ASSERT(actual == expected);
@@ -112,11 +111,14 @@ class Harness {
   }
 
   /// Replays the slot's log on a copy of a tree. Returns the resulting tree and whether all replies
-  /// were unchanged.
+  /// were unchanged. A request with a different reply has no effect.
   static std::pair<OracleTree, bool> replay_log(const Slot& slot, OracleTree view, bool& wrote) {
     bool same = true;
     for (std::size_t i = 0; i < slot.log.size(); ++i) {
-      same = view.run(slot.caller, slot.log[i], wrote) == slot.replies[i] && same;
+      const bool had_failed = !slot.replies[i].starts_with('=');
+      const OracleReply reply = had_failed ? OracleTree(view).run(slot.caller, slot.log[i], wrote)
+                                           : view.run(slot.caller, slot.log[i], wrote);
+      same = same && reply == slot.replies[i];
     }
     return {std::move(view), same};
   }
@@ -129,13 +131,7 @@ class Harness {
     slot->branch->rebase(head_, steps == 0 ? ~std::size_t{0} : steps);
     bool wrote = false;
     auto [view, same] = replay_log(*slot, slot->target->first, wrote);
-    if (slot->branch->is_rebasing()) {
-      // The branch may be doomed before the rebase finishes, as soon as a conflict is found.
-      if (!slot->branch->doomed()) return;
-      RC_ASSERT(slot->doomed || !same);
-      slot->doomed = true;
-      return;
-    }
+    if (slot->branch->is_rebasing()) return;
     slot->doomed = slot->doomed || !same;
     RC_ASSERT(slot->branch->doomed() == slot->doomed);
     slot->view = std::move(view);

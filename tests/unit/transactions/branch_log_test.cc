@@ -12,6 +12,8 @@
 #include "protocol/wire.hh"
 #include "transactions/reply_hash.hh"
 
+#include "transactions/branch_loader.hh"
+
 namespace vxs::transactions {
 namespace {
 
@@ -171,7 +173,21 @@ TEST_F(BranchLogTest, RandomEntriesRoundTrip) {
   }
 }
 
-TEST_F(BranchLogTest, ReturnsOnlyOpenTransactions) {
+class BranchLoaderTest : public BranchLogTest {
+ protected:
+  Result<BranchLoader::Branches, BranchLogError> load(std::string_view log) {
+    BranchLoader loader(head_, Caller{}, {});
+    EXPECT_TRUE(loader.advance("", 0).value());
+    VXS_TRY(loader.advance(log, kUnlimitedSteps));
+    return loader.take();
+  }
+
+  store::TreeStats stats_;
+  store::PermRef perms_ = table_.intern(std::vector<protocol::PermEntry>{{}});
+  Head head_{stats_, table_, store::Tree(stats_, perms_, perms_, perms_), 0};
+};
+
+TEST_F(BranchLoaderTest, ReturnsOnlyOpenTransactions) {
   std::string bytes;
   const auto add = [&](const BranchLogEntry& entry) { bytes += encoded(entry); };
   add({.tx_id = 3, .kind = Kind::kStarted});
@@ -182,27 +198,28 @@ TEST_F(BranchLogTest, ReturnsOnlyOpenTransactions) {
   add(write_entry(2, "/tx2/child", "x"));
   add({.tx_id = 3, .kind = Kind::kEnded});
   add({.tx_id = 3, .kind = Kind::kStarted});
-  const auto open = read_branch_log(bytes, table_);
-  ASSERT_TRUE(open.has_value());
-  ASSERT_EQ(open->size(), 3U);
-  EXPECT_EQ((*open)[0].id, 2U);
-  ASSERT_EQ((*open)[0].entries.size(), 2U);
-  EXPECT_EQ((*open)[0].entries[1].operation.path, "/tx2/child");
-  EXPECT_EQ((*open)[1].id, 9U);
-  EXPECT_TRUE((*open)[1].entries.empty());
-  EXPECT_EQ((*open)[2].id, 3U);
-  EXPECT_TRUE((*open)[2].entries.empty()) << "the entries of the ended transaction must be dropped";
-  EXPECT_TRUE(read_branch_log("", table_)->empty());
+  const std::string compacted = without_ended(bytes).value();
+  EXPECT_EQ(compacted.find("/tx3"), std::string::npos);
+  for (const std::string& log : {bytes, compacted}) {
+    const auto open = load(log).value();
+    ASSERT_EQ(open.size(), 3U);
+    ASSERT_EQ(open.at(2)->log().size(), 2U);
+    EXPECT_EQ(open.at(2)->log()[1].operation.path, "/tx2/child");
+    EXPECT_TRUE(open.at(9)->log().empty());
+    EXPECT_TRUE(open.at(3)->log().empty())
+        << "the entries of the ended transaction must be dropped";
+  }
+  EXPECT_FALSE(without_ended(bytes + "x").has_value());
 }
 
-TEST_F(BranchLogTest, ReportsInconsistentEntrySequences) {
+TEST_F(BranchLoaderTest, ReportsInconsistentEntrySequences) {
   const std::string started = encoded({.tx_id = 1, .kind = Kind::kStarted});
   const std::string ended = encoded({.tx_id = 1, .kind = Kind::kEnded});
   const std::string tx1_write = encoded(write_entry(1, "/a", "x"));
   const std::string other = encoded(write_entry(2, "/a", "x"));
   for (const std::string& tail :
        {started, other, ended + ended, ended + tx1_write, tx1_write.substr(1)}) {
-    const auto open = read_branch_log(started + tail, table_);
+    const auto open = load(started + tail);
     ASSERT_FALSE(open.has_value());
     EXPECT_GE(open.error().offset, started.size());
     EXPECT_FALSE(open.error().reason.empty());
@@ -225,7 +242,7 @@ TEST_F(BranchLogTest, RejectsInvalidFields) {
   EXPECT_NE(error_with_byte(8, 6), "no error");
   EXPECT_NE(error_with_byte(8, 4), "no error") << "kNotRun without the poisoned flag";
   EXPECT_NE(error_with_byte(8, 1), "no error") << "a start entry with an operation";
-  EXPECT_NE(error_with_byte(9, 2), "no error");
+  EXPECT_NE(error_with_byte(9, 4), "no error");
   EXPECT_NE(error_with_byte(10, 8), "no error") << "an unknown operation";
   EXPECT_NE(error_with_byte(10, 0), "no error") << "a READ with a value";
   EXPECT_NE(error_with_byte(10, 7), "no error") << "SET_PERMS without permissions";
@@ -236,7 +253,6 @@ TEST_F(BranchLogTest, RejectsInvalidFields) {
   EXPECT_NE(error_with_byte(32, 3), "no error");
   EXPECT_NE(error_with_byte(35, 17), "no error");
   EXPECT_NE(error_with_byte(36, 1), "no error");
-  EXPECT_NE(error_with_byte(38, 1), "no error");
   EXPECT_NE(error_with_byte(40, 'a'), "no error") << "a relative path";
   EXPECT_NE(error_with_byte(40, '@'), "no error") << "a WRITE to a special node";
   EXPECT_NE(error_with_byte(41, '/'), "no error");
@@ -250,27 +266,24 @@ TEST_F(BranchLogTest, RejectsInvalidFields) {
   EXPECT_EQ(encoded_size(big), 0U);
 }
 
-TEST_F(BranchLogTest, HandlesTruncationAndBitFlipsAtEveryOffset) {
+TEST_F(BranchLoaderTest, HandlesTruncationAndBitFlipsAtEveryOffset) {
   std::mt19937_64 random(2);
   std::string good;
   std::vector<std::string> strings;
   strings.reserve(40);
   for (TxId id = 1; id <= 5; ++id) good += encoded({.tx_id = id, .kind = Kind::kStarted});
   for (int i = 0; i < 20; ++i) good += encoded(random_entry(random, table_, strings));
-  ASSERT_TRUE(read_branch_log(good, table_).has_value());
+  ASSERT_TRUE(load(good).has_value());
   std::size_t valid_prefixes = 0;
   for (std::size_t i = 0; i < good.size(); ++i) {
-    if (read_branch_log(good.substr(0, i), table_)) ++valid_prefixes;
+    if (load(good.substr(0, i))) ++valid_prefixes;
     std::string flipped = good;
     flipped[i] = static_cast<char>(flipped[i] ^ (1 << random() % 8));
-    const auto open = read_branch_log(flipped, table_);
-    if (!open) continue;
-    for (const auto& transaction : *open) {
-      for (const auto& entry : transaction.entries) {
-        ASSERT_NE(flipped.find(encoded(entry)), std::string::npos)
-            << "an accepted entry must re-encode to its input bytes";
-      }
-    }
+    if (!load(flipped)) continue;
+    std::string again;
+    for (std::string_view rest = flipped; !rest.empty();)
+      again += encoded(decode_entry(rest, table_).value());
+    ASSERT_EQ(again, flipped) << "an accepted log must re-encode to its input bytes";
   }
   EXPECT_EQ(valid_prefixes, 25U) << "only truncation at an entry boundary leaves a valid log";
 }

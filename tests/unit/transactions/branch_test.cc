@@ -27,7 +27,7 @@ class BranchTest : public ::testing::Test {
   std::string run_in(Branch& branch, OperationKind kind, const std::string& path,
                      const std::string& value = "v") {
     const Operation operation{.kind = kind, .path = path, .value = value, .perms = {}};
-    const OperationReply reply = branch.execute(table_, operation, scratch_);
+    const OperationReply reply = branch.execute(operation, scratch_);
     return reply.ok ? std::string(reply.data) : std::string(protocol::error_name(reply.error));
   }
   void run_outside(OperationKind kind, const std::string& path, const std::string& value = "v",
@@ -250,6 +250,30 @@ TEST_F(BranchTest, Rebase_DoomedBranchFailsEvenIfChangeIsReverted) {
   EXPECT_EQ(last_decision_.conflict->path, "/a");
 }
 
+// libxl, xenopsd and Linux retry only if TRANSACTION_END fails, and give up on any earlier error.
+TEST_F(BranchTest, Rebase_ClientReachesItsRetryWheneverTheBranchIsDoomed) {
+  using K = OperationKind;
+  const std::string ok("OK\0", 3);
+  const std::vector<std::tuple<K, std::string, std::string>> add_device{
+      {K::kMkdir, "/device/vif", ok},
+      {K::kRm, "/device/vif/0", ok},
+      {K::kMkdir, "/device/vif/0", ok},
+      {K::kGetPerms, "/device/vif/0", std::string("n0\0", 3)},
+      {K::kWrite, "/device/vif/0/state", ok},
+      {K::kRead, "/device/vif/0/state", "v"},
+      {K::kDirectory, "/device/vif/0", std::string("state\0", 6)}};
+  for (std::size_t doomed_at = 0; doomed_at < add_device.size(); ++doomed_at) {
+    Branch branch(1, head_, Caller{});
+    (void)run_in(branch, K::kRead, "/input");
+    for (std::size_t i = 0; const auto& [kind, path, reply] : add_device) {
+      if (i++ >= doomed_at) run_outside(K::kWrite, "/input", std::to_string(seq_));
+      branch.rebase(head_);
+      EXPECT_EQ(run_in(branch, kind, path), reply) << path << ", doomed at " << doomed_at;
+    }
+    EXPECT_EQ(end_transaction(branch), Decision::Kind::kConflict);
+  }
+}
+
 TEST_F(BranchTest, Snapshots_MemoryIsBoundedWithThousandOpenTransactions) {
   constexpr int kNodes = 2000;
   constexpr std::size_t kLimit = 1U << 20;
@@ -385,7 +409,7 @@ TEST_F(BranchTest, InheritedPermissionListMayBeTooLongForAReply) {
   Branch branch(1, head_, Caller{});
   const Operation set_perms{
       .kind = OperationKind::kSetPerms, .path = "/", .value = {}, .perms = table_.intern(longest)};
-  ASSERT_TRUE(branch.execute(table_, set_perms, scratch_).ok);
+  ASSERT_TRUE(branch.execute(set_perms, scratch_).ok);
   ASSERT_EQ(end_transaction(branch), Decision::Kind::kCommit);
   const auto reply_for = [&](DomId domid) {
     Branch guest(2, head_, Caller{.domid = domid, .privileged = false});

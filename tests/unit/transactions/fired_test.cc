@@ -31,7 +31,7 @@ class FiredTest : public ::testing::Test {
   void run_in(Branch& branch, OperationKind kind, std::string path) {
     Operation operation{.kind = kind, .path = path, .value = "v", .perms = {}};
     if (kind == OperationKind::kSetPerms) operation.perms = perms();
-    (void)branch.execute(table_, operation, scratch_);
+    (void)branch.execute(operation, scratch_);
   }
   /// Returns the paths that fire watches, in order. A removal has the suffix "-".
   std::vector<std::string> fired_paths(Branch& branch) {

@@ -74,13 +74,12 @@ class LimitsTest : public testing::Test {
   OperationReply run_in(Branch& branch, OperationKind kind, std::string_view path,
                         std::string_view value = {}) {
     limits_.owned_nodes = static_cast<std::uint64_t>(usage_.totals_for(kGuest).nodes);
-    return branch.execute(table_,
-                          Operation{.kind = kind, .path = path, .value = value, .perms = {}},
-                          scratch_, &limits_);
+    return branch.execute(Operation{.kind = kind, .path = path, .value = value, .perms = {}},
+                          scratch_);
   }
   Decision decide(Branch& branch) {
     limits_.owned_nodes = static_cast<std::uint64_t>(usage_.totals_for(kGuest).nodes);
-    return branch.decide(head_, &limits_);
+    return branch.decide(head_);
   }
   void expect_usage_matches_recount() {
     NodeUsage recount;
@@ -135,18 +134,15 @@ TEST_F(LimitsTest, NodeSize_G2_G3_LimitIsInclusive) {
   EXPECT_EQ(as_guest(kWrite, "/g/b", std::string(2048 - 16 - 8 + 1, 'x')), ErrorCode::kNospc);
 }
 
-TEST_F(LimitsTest, NodeSize_G3_ChildNamesCountTowardsParent) {
-  limits_.max_node_size = 64;  // the header (16) and one permission (8) leave 40 bytes for names
-  for (char name = 'a'; name < 'a' + 20; ++name) {
-    EXPECT_EQ(as_guest(kWrite, "/g/" + std::string(1, name)), std::nullopt);
+TEST_F(LimitsTest, NodeSize_G3_ChildNamesDoNotCountTowardsParent) {
+  limits_.max_node_size = 64;  // the header (16) and one permission (8) leave 40 bytes
+  for (int i = 0; i < 1000; ++i) {
+    ASSERT_EQ(as_guest(kWrite, "/g/" + std::string(100, 'n') + std::to_string(i)), std::nullopt);
   }
-  EXPECT_EQ(as_guest(kWrite, "/g/z"), ErrorCode::kNospc);
-  EXPECT_EQ(as_guest(kWrite, "/g", "v"), ErrorCode::kNospc);  // the parent's value counts too
+  EXPECT_EQ(as_guest(kWrite, "/g", std::string(40, 'v')), std::nullopt);
   EXPECT_EQ(as_guest(OperationKind::kSetPerms, "/g", {},
                      intern_perms({{.domid = 5, .incarnation = 7}, {.domid = 1}})),
             ErrorCode::kNospc);
-  EXPECT_EQ(as_guest(kRm, "/g/a"), std::nullopt);
-  EXPECT_EQ(as_guest(kWrite, "/g/z"), std::nullopt);
   expect_usage_matches_recount();
 }
 
@@ -158,14 +154,14 @@ TEST_F(LimitsTest, NodeSize_B4_AllowsRemovingChildOfOversizedNode) {
 }
 
 TEST_F(LimitsTest, Memory_G6_G7_LimitIsInclusiveAndExcessIsEnomem) {
-  // A new node costs 16 + 8 bytes plus its value, its path and its name in the parent.
-  const std::uint64_t node_bytes = 16 + 8 + 10 + 4 + 2;
+  // A new node costs 16 + 8 bytes plus its value and its path.
+  const std::uint64_t node_bytes = 16 + 8 + 10 + 4;
   limits_.used_memory = 1000;
   limits_.max_memory = 1000 + node_bytes - 1;
   EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(10, 'x')), ErrorCode::kNomem);
   limits_.max_memory = 1000 + node_bytes;
   EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(10, 'x')), std::nullopt);
-  EXPECT_EQ(usage_.totals_for(kGuest).bytes, 16 + 8 + 2 + 2 + 16 + 8 + 10 + 4);
+  EXPECT_EQ(usage_.totals_for(kGuest).bytes, 16 + 8 + 2 + 16 + 8 + 10 + 4);
   limits_.max_memory = 1;  // the guest is now over quota
   EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(10, 'y')), std::nullopt);
   EXPECT_EQ(as_guest(kWrite, "/g/a", std::string(11, 'y')), ErrorCode::kNomem);
@@ -175,7 +171,7 @@ TEST_F(LimitsTest, Memory_G6_G7_LimitIsInclusiveAndExcessIsEnomem) {
 
 TEST_F(LimitsTest, Transaction_E10_AccessingTooManyNodesIsEnospcAndPoisons) {
   limits_.max_transaction_nodes = 4;
-  Branch branch(1, head_, guest_);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(branch, kWrite, "/g/a").ok);  // also accesses /g for the permission check
   EXPECT_TRUE(run_in(branch, kWrite, "/g/b").ok);
   EXPECT_TRUE(run_in(branch, kRead, "/g/a").ok);  // already counted
@@ -198,18 +194,18 @@ TEST_F(LimitsTest, Transaction_E10_CountsRemovedNodesUnlessRemovalIsDenied) {
   set_owner("/g/t", kGuest);
   limits_.max_transaction_nodes = 4;
   {
-    Branch branch(1, head_, guest_);
+    Branch branch(1, head_, guest_, {.limits = &limits_});
     EXPECT_TRUE(run_in(branch, kRm, "/g/t").ok);
     EXPECT_EQ(branch.touched_nodes(), 4U);
     EXPECT_EQ(decide(branch).kind, Decision::Kind::kCommit);
   }
   limits_.max_transaction_nodes = 3;
   {
-    Branch branch(2, head_, guest_);
+    Branch branch(2, head_, guest_, {.limits = &limits_});
     EXPECT_EQ(run_in(branch, kRm, "/dom0").error, ErrorCode::kAcces);
     EXPECT_FALSE(branch.poisoned());
   }
-  Branch branch(3, head_, guest_);
+  Branch branch(3, head_, guest_, {.limits = &limits_});
   EXPECT_EQ(run_in(branch, kRm, "/g/t").error, ErrorCode::kNospc);
   EXPECT_TRUE(branch.poisoned());
 }
@@ -217,7 +213,7 @@ TEST_F(LimitsTest, Transaction_E10_CountsRemovedNodesUnlessRemovalIsDenied) {
 TEST_F(LimitsTest, Transaction_E9_NodeQuotaIncludesCommittedAndPendingNodes) {
   limits_.max_nodes = 4;
   EXPECT_EQ(as_guest(kWrite, "/g/a"), std::nullopt);
-  Branch branch(1, head_, guest_);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(branch, kWrite, "/g/b").ok);
   EXPECT_TRUE(run_in(branch, kWrite, "/g/c").ok);
   EXPECT_EQ(run_in(branch, kWrite, "/g/d").error, ErrorCode::kNospc);
@@ -229,8 +225,8 @@ TEST_F(LimitsTest, Transaction_E9_NodeQuotaIncludesCommittedAndPendingNodes) {
 
 TEST_F(LimitsTest, Transaction_B13_ExceedingNodeQuotaAtCommitIsEnospcNotEagain) {
   limits_.max_nodes = 3;
-  Branch first(1, head_, guest_);
-  Branch second(2, head_, guest_);
+  Branch first(1, head_, guest_, {.limits = &limits_});
+  Branch second(2, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(first, kWrite, "/g/a").ok);
   EXPECT_TRUE(run_in(first, kWrite, "/g/b").ok);
   EXPECT_TRUE(run_in(second, kWrite, "/g/c").ok);
@@ -249,7 +245,7 @@ TEST_F(LimitsTest, Transaction_B13_OverQuotaGuestCanCommitWithoutCreatingNodes) 
   EXPECT_EQ(as_guest(kWrite, "/g/a"), std::nullopt);
   EXPECT_EQ(as_guest(kWrite, "/g/b"), std::nullopt);
   limits_.max_nodes = 1;
-  Branch branch(1, head_, guest_);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(branch, kWrite, "/g/a", "v").ok);
   EXPECT_TRUE(run_in(branch, kRm, "/g/b").ok);
   EXPECT_EQ(decide(branch).kind, Decision::Kind::kCommit);
@@ -257,12 +253,12 @@ TEST_F(LimitsTest, Transaction_B13_OverQuotaGuestCanCommitWithoutCreatingNodes) 
 
 TEST_F(LimitsTest, Transaction_B13_MergeExceedingNodeSizeIsEnospc) {
   limits_.max_node_size = 64;
-  Branch branch(1, head_, guest_);
-  EXPECT_TRUE(run_in(branch, kWrite, "/g/" + std::string(20, 'x')).ok);
-  EXPECT_EQ(as_guest(kWrite, "/g/" + std::string(18, 'y')), std::nullopt);
-  EXPECT_EQ(decide(branch).kind, Decision::Kind::kCommit);  // 16 + 8 + 21 + 19 is 64
-  EXPECT_EQ(as_guest(kRm, "/g/" + std::string(18, 'y')), std::nullopt);
-  EXPECT_EQ(as_guest(kWrite, "/g/" + std::string(19, 'y')), std::nullopt);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
+  EXPECT_TRUE(run_in(branch, kWrite, "/g", std::string(40, 'v')).ok);
+  as_dom0(kWrite, "/elsewhere");
+  EXPECT_EQ(decide(branch).kind, Decision::Kind::kCommit);  // 16 + 8 + 40 is 64
+  as_dom0(OperationKind::kSetPerms, "/g", {},
+          intern_perms({{.domid = 5, .incarnation = 7}, {.domid = 1}}));
   const Decision denied = decide(branch);
   EXPECT_EQ(denied.kind, Decision::Kind::kRefused);
   EXPECT_EQ(denied.error, ErrorCode::kNospc);
@@ -271,11 +267,9 @@ TEST_F(LimitsTest, Transaction_B13_MergeExceedingNodeSizeIsEnospc) {
 TEST_F(LimitsTest, Transaction_B13_MergeChecksAndCountsEachImplicitNodeOnce) {
   limits_.max_node_size = 16 + 8 + 40;
   limits_.max_nodes = 6;  // including /g
-  Branch fits(1, head_, guest_);
+  Branch fits(1, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(fits, kWrite, "/g/a/b/c", std::string(40, 'v')).ok);
-  Branch parent_too_large(2, head_, guest_);
-  EXPECT_TRUE(run_in(parent_too_large, kWrite, "/g/d/" + std::string(10, 'x') + "/y").ok);
-  Branch too_many(3, head_, guest_);
+  Branch too_many(3, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(too_many, kWrite, "/g/e/f/h").ok);
   as_dom0(kWrite, "/elsewhere");
   EXPECT_EQ(decide(too_many).kind, Decision::Kind::kCommit);  // the others are not committed yet
@@ -288,13 +282,11 @@ TEST_F(LimitsTest, Transaction_B13_MergeChecksAndCountsEachImplicitNodeOnce) {
   const Decision denied = decide(too_many);
   EXPECT_EQ(denied.kind, Decision::Kind::kRefused);
   EXPECT_EQ(denied.error, ErrorCode::kNospc);
-  limits_.max_node_size = 16 + 8 + 10;  // /g/d needs 16 + 8 + 11
-  EXPECT_EQ(decide(parent_too_large).error, ErrorCode::kNospc);
 }
 
 TEST_F(LimitsTest, Transaction_DeniedRequestHasNoEffectAndCausesNoConflict) {
   limits_.max_nodes = 2;
-  Branch branch(1, head_, guest_);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(branch, kWrite, "/g/a").ok);
   EXPECT_EQ(run_in(branch, kWrite, "/g/b").error, ErrorCode::kNospc);
   limits_.max_nodes = 100;  // the denied write would now succeed on replay
@@ -311,7 +303,7 @@ TEST_F(LimitsTest, Transaction_DeniedRequestHasNoEffectAndCausesNoConflict) {
 TEST_F(LimitsTest, Transaction_ConflictTakesPrecedenceOverQuota) {
   as_dom0(kWrite, "/g/read", "1");
   set_owner("/g/read", kGuest);
-  Branch branch(1, head_, guest_);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(branch, kRead, "/g/read").ok);
   EXPECT_TRUE(run_in(branch, kWrite, "/g/a").ok);
   as_dom0(kWrite, "/g/read", "2");
@@ -320,27 +312,92 @@ TEST_F(LimitsTest, Transaction_ConflictTakesPrecedenceOverQuota) {
 }
 
 TEST_F(LimitsTest, Transaction_G6_LogCountsTowardsMemoryQuota) {
-  Branch branch(1, head_, guest_);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(branch, kWrite, "/g/a", std::string(1000, 'x')).ok);
-  const std::size_t charged = branch.log_bytes();
-  EXPECT_GE(charged, 1000U + 16 + 8 + 4 + 2);
-  limits_.used_memory = charged;
-  limits_.max_memory = charged + 50;
-  EXPECT_EQ(run_in(branch, kRead, "/g/a").error, ErrorCode::kNomem);  // reads are logged too
-  EXPECT_EQ(branch.log_bytes(), charged);
-  limits_.max_memory = charged + sizeof(LoggedOperation) + 4;
-  EXPECT_TRUE(run_in(branch, kRead, "/g/a").ok);
-  EXPECT_EQ(branch.log_bytes(), limits_.max_memory);
-  limits_.used_memory = branch.log_bytes();
-  limits_.max_memory = limits_.used_memory + sizeof(LoggedOperation) + 4;
-  EXPECT_EQ(run_in(branch, kWrite, "/g/b").error,
-            ErrorCode::kNomem);  // no memory left for the node
+  const std::size_t charged = branch.charged_bytes();
+  EXPECT_GE(charged, Branch::kInitialBytes + 3 * 1000) << "two logs and the node hold the value";
+  EXPECT_EQ(limits_.used_memory, charged - Branch::kInitialBytes);
+  limits_.max_memory = limits_.used_memory + 2560;
+  EXPECT_EQ(run_in(branch, kWrite, "/g/b", std::string(1000, 'x')).error, ErrorCode::kNomem)
+      << "no memory is left for the node";
+  int reads = 0;
+  while (run_in(branch, kRead, "/g/a").ok) ASSERT_LT(++reads, 10) << "reads are logged too";
+  EXPECT_EQ(limits_.used_memory, limits_.max_memory);
   EXPECT_EQ(decide(branch).changes.size(), 1U);
+}
+
+TEST_F(LimitsTest, Transaction_G6_CopiesOfAncestorsAreCharged) {
+  std::string path = "/g";
+  for (int i = 0; i < 100; ++i) as_dom0(kWrite, path += "/a", std::string(2000, 'v'));
+  limits_.max_memory = 300'000;
+  Branch first(1, head_, guest_, {.limits = &limits_});
+  Branch second(2, head_, guest_, {.limits = &limits_});
+  EXPECT_TRUE(run_in(first, kWrite, path).ok);
+  EXPECT_EQ(run_in(second, kWrite, path).error, ErrorCode::kNomem);
+  EXPECT_LE(head_.snapshot_bytes(), limits_.used_memory);
+  EXPECT_EQ(head_.old_version_bytes(), 0U);
+}
+
+TEST_F(LimitsTest, Transaction_RequestLimitCountsFailedRequestsAndIsEnospc) {
+  limits_.max_requests = 2;
+  Branch branch(1, head_, guest_, {.limits = &limits_});
+  EXPECT_EQ(run_in(branch, kWrite, "/denied").error, ErrorCode::kAcces);
+  EXPECT_TRUE(run_in(branch, kWrite, "/g/a").ok);
+  EXPECT_EQ(run_in(branch, kWrite, "/g/b").error, ErrorCode::kNospc);
+  EXPECT_EQ(branch.last_entry(), nullptr);
+  EXPECT_EQ(decide(branch).changes.size(), 1U);
+}
+
+TEST_F(LimitsTest, Replay_StopsAtAChangedErrorAndNeverAppliesTheRequest) {
+  as_dom0(kWrite, "/other");
+  Branch branch(1, head_, guest_, {.limits = &limits_});
+  for (int i = 0; i < 1000; ++i) ASSERT_FALSE(run_in(branch, kWrite, "/other/a").ok);
+  EXPECT_TRUE(run_in(branch, kWrite, "/g/mine", "v").ok);
+  set_owner("/other", kGuest);
+  EXPECT_GT(branch.rebase(head_, 100), 0U);
+  EXPECT_TRUE(branch.doomed());
+  EXPECT_EQ(head_.snapshot_bytes(), 0U);
+  EXPECT_EQ(run_in(branch, kRead, "/other/a").error, ErrorCode::kNoent);
+  EXPECT_EQ(run_in(branch, kRead, "/g/mine").data, "v");
+  EXPECT_EQ(decide(branch).kind, Decision::Kind::kConflict);
+}
+
+TEST_F(LimitsTest, Replay_GrowthWithTheSameRepliesIsChargedOrConflicts) {
+  std::string path = "/g";
+  for (int i = 0; i < 500; ++i) path += "/a";
+  as_dom0(OperationKind::kMkdir, path);
+  limits_.max_memory = 600'000;
+  Branch fits(1, head_, guest_, {.limits = &limits_});
+  Branch rebased(2, head_, guest_, {.limits = &limits_});
+  Branch merged(3, head_, guest_, {.limits = &limits_});
+  for (Branch* branch : {&fits, &rebased, &merged}) {
+    EXPECT_TRUE(run_in(*branch, OperationKind::kMkdir, path).ok);
+    EXPECT_TRUE(run_in(*branch, kWrite, "/g/b").ok);
+  }
+  as_dom0(kRm, "/g/a");
+  fits.rebase(head_);
+  EXPECT_GT(fits.charged_bytes(), 300'000U);
+  rebased.rebase(head_);
+  EXPECT_TRUE(run_in(rebased, kWrite, "/g/c").ok) << "the client must reach its retry";
+  EXPECT_LE(limits_.used_memory, limits_.max_memory);
+  EXPECT_EQ(decide(fits).kind, Decision::Kind::kCommit);
+  EXPECT_EQ(decide(rebased).kind, Decision::Kind::kConflict);
+  EXPECT_EQ(decide(merged).kind, Decision::Kind::kConflict);
+}
+
+TEST_F(LimitsTest, Replay_RemovalOfASubtreeThatHasGrownIsBounded) {
+  limits_.max_transaction_nodes = 10;
+  Branch branch(1, head_, guest_, {.limits = &limits_});
+  EXPECT_TRUE(run_in(branch, kRm, "/g/a").ok);
+  for (int i = 0; i < 1000; ++i) as_dom0(kWrite, "/g/a/" + std::to_string(i));
+  EXPECT_GT(branch.rebase(head_, 100), 0U);
+  EXPECT_TRUE(run_in(branch, kWrite, "/g/b").ok);
+  EXPECT_EQ(decide(branch).kind, Decision::Kind::kConflict);
 }
 
 TEST_F(LimitsTest, Transaction_RebasePreservesPendingNodeCount) {
   limits_.max_nodes = 4;
-  Branch branch(1, head_, guest_);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(branch, kWrite, "/g/a").ok);
   EXPECT_TRUE(run_in(branch, kWrite, "/g/b").ok);
   as_dom0(kWrite, "/elsewhere");
@@ -361,9 +418,9 @@ TEST_F(LimitsTest, Bug_G6_CommitChecksMemoryQuotaOfOtherOwners) {
   limits_.exhausted_owner = Owner{6, 1};
   EXPECT_EQ(as_guest(kWrite, "/shared", value), ErrorCode::kNomem);
   const int before = limits_.exceeded_count;
-  Branch direct(1, head_, guest_);
-  Branch merged(2, head_, guest_);
-  Branch shrinking(3, head_, guest_);
+  Branch direct(1, head_, guest_, {.limits = &limits_});
+  Branch merged(2, head_, guest_, {.limits = &limits_});
+  Branch shrinking(3, head_, guest_, {.limits = &limits_});
   EXPECT_TRUE(run_in(direct, kWrite, "/shared", value).ok);
   EXPECT_TRUE(run_in(merged, kWrite, "/shared", value).ok);
   EXPECT_TRUE(run_in(shrinking, kWrite, "/shared", value).ok);
@@ -382,7 +439,7 @@ TEST_F(LimitsTest, Bug_G6_CommitChecksMemoryQuotaOfOtherOwners) {
 }
 
 TEST_F(LimitsTest, Zero_G1_MeansUnlimited) {
-  Branch branch(1, head_, guest_);
+  Branch branch(1, head_, guest_, {.limits = &limits_});
   for (int i = 0; i < 2000; ++i) {
     ASSERT_TRUE(run_in(branch, kWrite, "/g/n" + std::to_string(i), std::string(3000, 'x')).ok);
   }

@@ -93,8 +93,8 @@ TEST(NodeUsage, G3_G6_ComputesSizeOfSingleNode) {
   usage.record_change(tree, child);
   ASSERT_TRUE(tree.apply(child, 2));
   EXPECT_EQ(usage.totals_for({3, 0}).nodes, 1);
-  EXPECT_EQ(usage.totals_for({3, 0}).bytes, 16 + 2 * 8 + 3 + 6 + 4);
-  EXPECT_EQ(node_size(*tree.find("/dir")), 16U + 2 * 8 + 3 + 6);
+  EXPECT_EQ(usage.totals_for({3, 0}).bytes, 16 + 2 * 8 + 3 + 4);
+  EXPECT_EQ(node_size(*tree.find("/dir")), 16U + 2 * 8 + 3);
 }
 
 TEST(NodeUsage, IgnoresInapplicableChanges) {

@@ -1,9 +1,9 @@
-// Helpers for building a branch log, shared by the tests of Branch::resume().
+// Helpers for building a branch log, shared by the tests of BranchLoader.
 #pragma once
 
 #include <string>
 
-#include "transactions/branch_log.hh"
+#include "transactions/branch_loader.hh"
 #include "transactions/operation.hh"
 #include "transactions/reply_hash.hh"
 
@@ -27,6 +27,16 @@ inline std::string encoded(const BranchLogEntry& entry) {
 /// Returns the encoded start entry for transaction kTxId, with which every log begins.
 inline std::string start_entry() {
   return encoded({.tx_id = kTxId, .kind = BranchLogEntry::Kind::kStarted});
+}
+
+/// Loads and replays transaction kTxId in the smallest possible batches. Throws if it is not open.
+inline std::unique_ptr<Branch> restore(std::string_view log, const Head& head, const Caller& caller,
+                                       const BranchOptions& options) {
+  BranchLoader loader(head, caller, options);
+  while (!loader.advance(log, 1).value()) continue;
+  auto branch = std::move(loader.take().at(kTxId));
+  while (!branch->catch_up(1)) continue;
+  return branch;
 }
 
 }  // namespace vxs::transactions::test

@@ -35,8 +35,8 @@ class BranchPair {
         limits->max_node_size = seed[3] % 2 == 0 ? 0 : 20 + seed[3] % 40;
       }
     }
-    original_ = std::make_unique<Branch>(kTxId, head_, caller_);
-    original_->enable_log(kHashKey);
+    original_ = std::make_unique<Branch>(kTxId, head_, caller_,
+                                         BranchOptions{limits(original_limits_), kHashKey});
     log_ = start_entry();
   }
   ~BranchPair() {
@@ -62,8 +62,8 @@ class BranchPair {
 
   void finish() {
     restart();
-    const Decision a = original_->decide(head_, limits(original_limits_));
-    const Decision b = resumed_->decide(head_, limits(resumed_limits_));
+    const Decision a = original_->decide(head_);
+    const Decision b = resumed_->decide(head_);
     if (same_doomed_state()) {
       RC_ASSERT(a.kind == b.kind);
       if (a.kind == Decision::Kind::kCommit) RC_ASSERT(a.commit == b.commit);
@@ -112,18 +112,20 @@ class BranchPair {
   void run_inside(const Step& step) {
     const OracleRequest request = make_request(step);
     const Operation operation = make_operation(request, table_);
-    const std::string expected_reply =
-        format_reply(original_->execute(table_, operation, scratch_, limits(original_limits_)));
+    const std::string expected_reply = format_reply(original_->execute(operation, scratch_));
     const auto* entry = original_->last_entry();
     RC_ASSERT(entry != nullptr);
     const std::string bytes = encoded(*entry);
     if (entry->kind == BranchLogEntry::Kind::kRefused) ++denied_count;
     log_ += bytes;
     if (!resumed_) return;
-    RC_ASSERT(format_reply(resumed_->execute(table_, operation, scratch_,
-                                             limits(resumed_limits_))) == expected_reply);
+    RC_ASSERT(format_reply(resumed_->execute(operation, scratch_)) == expected_reply);
     RC_ASSERT(resumed_->last_entry() != nullptr);
-    RC_ASSERT(encoded(*resumed_->last_entry()) == bytes);
+    // The charge is a high-water mark, which depends on the bases that a branch has had.
+    BranchLogEntry resumed_entry = *resumed_->last_entry();
+    resumed_entry.charged_bytes = entry->charged_bytes;
+    if (!same_doomed_state()) resumed_entry.doomed = entry->doomed;
+    RC_ASSERT(encoded(resumed_entry) == bytes);
   }
 
   void rebase(const Step& step) {
@@ -139,11 +141,8 @@ class BranchPair {
     doomed_before_restart_ = doomed_before_restart_ || was_doomed;
     original_->rebase(head_);
     const std::string log = log_;  // the new process has its own copy of the log
-    const auto open = read_branch_log(log, table_);
-    RC_ASSERT(open.has_value());
-    RC_ASSERT(open->size() == 1U);
-    resumed_ = Branch::resume(head_, caller_, kTxId, open->front().entries, kHashKey,
-                              limits(resumed_limits_));
+    resumed_ = restore(log, head_, caller_, {limits(resumed_limits_), kHashKey});
+    original_->catch_up();
     RC_ASSERT(resumed_->base_seq() == head_.seq());
     if (resumed_->doomed()) RC_ASSERT(original_->doomed());
     if (original_->doomed() && !was_doomed) {

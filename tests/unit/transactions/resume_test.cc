@@ -1,4 +1,4 @@
-// Tests Branch::resume(). A branch that is resumed from its log on a later head must behave as if
+// Tests BranchLoader. A branch that is resumed from its log on a later head must behave as if
 // it had stayed open and been rebased onto that head. resume_property_test.cc checks the same
 // property on random histories.
 //
@@ -32,15 +32,14 @@ class ResumeTest : public testing::Test {
   void start_transaction(const Caller& caller, FakeLimits* limits = nullptr) {
     caller_ = caller;
     limits_ = limits;
-    branch_ = std::make_unique<Branch>(kTxId, *head_, caller);
-    branch_->enable_log(kHashKey);
+    branch_ = std::make_unique<Branch>(kTxId, *head_, caller, BranchOptions{limits, kHashKey});
     log_ = start_entry();
   }
   OperationReply run_in(OperationKind kind, std::string_view path, std::string_view value = {},
                         std::uint64_t offset = 0) {
     const Operation operation{
         .kind = kind, .path = path, .value = value, .perms = {}, .offset = offset};
-    const OperationReply reply = branch_->execute(state_->table, operation, scratch_, limits_);
+    const OperationReply reply = branch_->execute(operation, scratch_);
     if (const auto* entry = branch_->last_entry()) log_ += encoded(*entry);
     return reply;
   }
@@ -68,17 +67,10 @@ class ResumeTest : public testing::Test {
     head_.reset();
     state_ = std::move(next);
     head_.emplace(state_->stats, state_->table, state_->tree, seq);
-    resume();
-  }
-  void resume() {
-    const auto open = read_branch_log(log_, state_->table);
-    ASSERT_TRUE(open.has_value()) << open.error().reason;
-    ASSERT_EQ(open->size(), 1U);
-    branch_ =
-        Branch::resume(*head_, caller_, open->front().id, open->front().entries, kHashKey, limits_);
+    branch_ = restore(log_, *head_, caller_, {limits_, kHashKey});
   }
   Decision end_transaction() {
-    const Decision decision = branch_->decide(*head_, limits_);
+    const Decision decision = branch_->decide(*head_);
     if (decision.kind == Decision::Kind::kCommit) {
       branch_->release_trees();
       EXPECT_TRUE(head_->commit(decision.changes, head_->seq() + 1, 0));
@@ -165,7 +157,7 @@ TEST_F(ResumeTest, ChangedReplyDoomsBranchAndReportsFirstMismatch) {
   EXPECT_EQ(decision.conflict->blocking_domid, kDomIdInvalid);
   // The changes that the history records for the failed transaction are relative to its base.
   EXPECT_EQ(decision.base_seq, head_->seq());
-  ASSERT_EQ(decision.changes.size(), 1U);
+  ASSERT_EQ(decision.changes.size(), 2U);
   EXPECT_EQ(decision.changes.front().path, "/mine");
   EXPECT_EQ(value("/mine"), "missing");
 }
@@ -223,16 +215,29 @@ TEST_F(ResumeTest, B6_LongerGenerationDoesNotChangeDirectoryPartReply) {
 
 TEST_F(ResumeTest, DifferentHashKeyDoomsBranch) {
   (void)run_in(kRead, "/");
-  const auto open = read_branch_log(log_, state_->table);
-  ASSERT_TRUE(open.has_value());
-  EXPECT_TRUE(Branch::resume(*head_, caller_, kTxId, open->front().entries, HashKey{})->doomed());
+  EXPECT_TRUE(restore(log_, *head_, caller_, {})->doomed());
 }
 
-TEST_F(ResumeTest, ProducesNoEntriesWhenLoggingIsDisabled) {
-  Branch unlogged(kTxId, *head_, Caller{});
-  (void)unlogged.execute(state_->table,
-                         Operation{.kind = kRead, .path = "/", .value = {}, .perms = {}}, scratch_);
-  EXPECT_EQ(unlogged.last_entry(), nullptr);
+TEST_F(ResumeTest, DoomedBranchNeverCommitsEvenIfEveryReplyMatchesAgain) {
+  (void)run_in(kRead, "/a");
+  run_outside(kWrite, "/a", "1");
+  branch_->rebase(*head_);
+  EXPECT_TRUE(run_in(kWrite, "/b", "1").ok);
+  run_outside(kRm, "/a");
+  restart();
+  EXPECT_EQ(end_transaction().kind, Decision::Kind::kConflict);
+}
+
+TEST_F(ResumeTest, ChangesAfterTheRestartCauseNoConflictHoweverLateTheReplay) {
+  run_outside(kWrite, "/a", "1");
+  start_transaction({});
+  (void)run_in(kRead, "/a");
+  BranchLoader loader(*head_, caller_, {.key = kHashKey});
+  run_outside(kWrite, "/a", "2");
+  ASSERT_TRUE(loader.advance(log_, kUnlimitedSteps).value());
+  branch_ = std::move(loader.take().at(kTxId));
+  EXPECT_EQ(format_reply(run_in(kRead, "/a")), "=1");
+  EXPECT_EQ(end_transaction().kind, Decision::Kind::kNoChanges);
 }
 
 // --- Guests with quotas ---
@@ -308,20 +313,21 @@ TEST_F(ResumeLimitsTest, E10_PoisonFromOversizedRemovalSurvivesRestart) {
   start_transaction(caller_, &guest_limits_);
   EXPECT_EQ(format_reply(run_in(kRm, "/g/a")), "ENOSPC");
   EXPECT_TRUE(branch_->poisoned());
-  const std::size_t touched = branch_->touched_nodes();
   restart();
   EXPECT_TRUE(branch_->poisoned());
   EXPECT_FALSE(branch_->doomed());
-  EXPECT_EQ(branch_->touched_nodes(), touched);
+  EXPECT_EQ(branch_->touched_nodes(), 1U) << "the replay must not walk the refused subtree";
   EXPECT_EQ(format_reply(run_in(kRead, "/g/a")), "=x");
 }
 
 TEST_F(ResumeLimitsTest, G6_MemoryChargeSurvivesRestart) {
   EXPECT_TRUE(run_in(kWrite, "/g/a/b", std::string(100, 'v')).ok);
   (void)run_in(kRead, "/g");
-  const std::size_t bytes = branch_->log_bytes();
+  const std::size_t bytes = branch_->charged_bytes();
+  guest_limits_.max_memory = 1;  // what was granted remains available
   restart();
-  EXPECT_EQ(branch_->log_bytes(), bytes);
+  EXPECT_EQ(branch_->charged_bytes(), bytes);
+  EXPECT_EQ(end_transaction().kind, Decision::Kind::kCommit);
 }
 
 }  // namespace

@@ -119,7 +119,7 @@ TEST_F(Hangup, I9_ReloadedQuotasApplyImmediatelyAndSurviveCrash) {
   const std::string messages =
       reload("[quota]\nwatches = 2\n[quota-soft]\nmemory = 9\n", "quota-soft.memory");
   EXPECT_THAT(messages, HasSubstr("quota.watches: 1 -> 2\n"));
-  EXPECT_THAT(messages, HasSubstr("quota-soft.memory: 2097152 -> 9\n"));
+  EXPECT_THAT(messages, HasSubstr("quota-soft.memory: 6291456 -> 9\n"));
   EXPECT_EQ(watch(guest1, "2"), "");
   for (int i = 0; i < 2; ++i) {
     EXPECT_EQ(watch(guest1, "3"), "ENOSPC");
@@ -189,7 +189,7 @@ TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
   const std::string other_socket = dir_.path() + "/socket";
   const std::string messages =
       reload("socket = '" + other_socket + "'\ndurability = 'disk'\n[quota]\nnodes = 7\n",
-             "quota.nodes: 1000 -> 7");
+             "quota.nodes: 8192 -> 7");
   EXPECT_THAT(messages, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" +
                                   other_socket + "\" requires a restart\n"));
   EXPECT_THAT(messages, HasSubstr("durability: process -> disk requires a restart\n"));
@@ -237,7 +237,7 @@ TEST_F(Hangup, Bug_CrashDoesNotApplyRestartOnlySettings) {
 
 TEST_F(Hangup, Bug_ReloadedValuesSurviveCrashDespitePendingRestartOnlySetting) {
   start("");
-  (void)reload("on-reboot = 'reset'\n[quota]\nnodes = 5000\n", "quota.nodes: 1000 -> 5000");
+  (void)reload("on-reboot = 'reset'\n[quota]\nnodes = 5000\n", "quota.nodes: 8192 -> 5000");
   write_file("bogus = 3\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
@@ -252,14 +252,14 @@ TEST_F(Hangup, Bug_UnopenableTraceFileDoesNotPreventRestartAfterCrash) {
   start("[trace]\nfile = '" + logs + "/trace'\n");
   std::filesystem::remove_all(logs);
   daemon_->kill_daemon();
-  EXPECT_EQ(daemon_quota("nodes"), "1000") << daemon_->output();
+  EXPECT_EQ(daemon_quota("nodes"), "8192") << daemon_->output();
   EXPECT_TRUE(eventually([&] {
     return daemon_->output().find("cannot open trace file " + logs +
                                   "/trace; tracing is disabled") != std::string::npos;
   })) << daemon_->output();
   write_file("");
   daemon_->kill_daemon();
-  EXPECT_EQ(daemon_quota("nodes"), "1000") << daemon_->output();
+  EXPECT_EQ(daemon_quota("nodes"), "8192") << daemon_->output();
 }
 
 // Unlike a crash, a clean shutdown followed by a start is an intentional restart.

@@ -51,6 +51,7 @@ TEST_F(File, AppliesEveryKey) {
       "[trace]\nfile = '/t'\ncontrol = ['+acc', '-obj']\n"
       "[quota]\nnodes = 1\nwatches = 2\noutstanding = 3\nmemory = 4\ntransactions = 5\n"
       "transaction-nodes = 6\nnode-permissions = 7\npath-max = 8\nnode-size = 9\n"
+      "transaction-requests = 12\n"
       "[quota-soft]\nmemory = 10\n[timeout]\nwatch-event = 11\n");
   const Config config = parse_valid({"--config", file});
   EXPECT_EQ(config.config_file, file);
@@ -69,7 +70,7 @@ TEST_F(File, AppliesEveryKey) {
   EXPECT_EQ(config.journal_max_bytes, 300ULL << 20);
   EXPECT_EQ(config.trace_file, "/t");
   EXPECT_THAT(config.trace_control, ElementsAre("+acc", "-obj"));
-  const std::array<std::uint32_t, kQuotaCount> quotas{1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
+  const std::array<std::uint32_t, kQuotaCount> quotas{1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 10};
   EXPECT_EQ(config.quotas.values, quotas);
   EXPECT_EQ(config.watch_event_timeout, std::chrono::seconds(11));
 }

@@ -36,12 +36,12 @@ TEST_F(Options, DefaultsMatchDocumentation) {
 
 TEST_F(Options, G1_QuotaDefaultsMatchDocumentation) {
   const QuotaSettings quotas;
-  EXPECT_EQ(quotas[Quota::kNodes], 1000U);
-  EXPECT_EQ(quotas[Quota::kWatches], 128U);
+  EXPECT_EQ(quotas[Quota::kNodes], 8192U);
+  EXPECT_EQ(quotas[Quota::kWatches], 512U);
   EXPECT_EQ(quotas[Quota::kOutstanding], 20U);
-  EXPECT_EQ(quotas[Quota::kMemory], 2621440U);
-  EXPECT_EQ(quotas[Quota::kSoftMemory], 2097152U);
-  EXPECT_EQ(quotas[Quota::kTransactions], 10U);
+  EXPECT_EQ(quotas[Quota::kMemory], 8388608U);
+  EXPECT_EQ(quotas[Quota::kSoftMemory], 6291456U);
+  EXPECT_EQ(quotas[Quota::kTransactions], 64U);
   EXPECT_EQ(quotas[Quota::kTransactionNodes], 1024U);
   EXPECT_EQ(quotas[Quota::kNodePermissions], 5U);
   EXPECT_EQ(quotas[Quota::kPathMax], 2048U);

@@ -100,7 +100,7 @@ TEST_F(Restart, A25_RestoresRingsWatchesAndTargets) {
   EXPECT_THAT(take_events(ring(5)), ElementsAre("data relative", "/local/domain/5/data absolute",
                                                 "/local/domain/5/data deep"));
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"5", "watches"}), "7");
-  EXPECT_EQ(call(*dom0, wire::kGetQuota, {"5", "nodes"}), "1000");
+  EXPECT_EQ(call(*dom0, wire::kGetQuota, {"5", "nodes"}), "8192");
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "55");
   expect_index_matches();
 }

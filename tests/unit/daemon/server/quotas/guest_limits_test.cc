@@ -16,21 +16,21 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-TEST_F(QuotaTest, G2_NodeQuotaAllows1000Nodes) {
-  for (int i = 1; i < 1000; ++i) {  // the domain path is the first node
-    const bool allowed = quota_usage(guest, Quota::kNodes).used < 1000;
+TEST_F(QuotaTest, G2_NodeQuotaAllows8192Nodes) {
+  for (int i = 1; i < 8192; ++i) {  // the domain path is the first node
+    const bool allowed = quota_usage(guest, Quota::kNodes).used < 8192;
     ASSERT_EQ(mkdir(guest, "d" + std::to_string(i % 10) + "/" + std::to_string(i / 10)),
               allowed ? "OK" : "ENOSPC");
-    if (quota_usage(guest, Quota::kNodes).used == 1000) break;
+    if (quota_usage(guest, Quota::kNodes).used == 8192) break;
   }
-  EXPECT_EQ(quota_usage(guest, Quota::kNodes).used, 1000U);
+  EXPECT_EQ(quota_usage(guest, Quota::kNodes).used, 8192U);
   EXPECT_EQ(mkdir(guest, "more"), "ENOSPC");
   EXPECT_EQ(quota_usage(guest, Quota::kNodes).exceeded, 1U);
   EXPECT_EQ(write(guest, "d1/0", "overwritten value"), "OK");  // G4
   EXPECT_EQ(call(guest, wire::kRm, zstrings({"d1/0"})), "OK");
   EXPECT_EQ(mkdir(guest, "more"), "OK");
   EXPECT_EQ(write(dom0, "/local/domain/5/d2/by-dom0", ""), "OK");  // counted, but not rejected
-  EXPECT_EQ(quota_usage(guest, Quota::kNodes).used, 1001U);
+  EXPECT_EQ(quota_usage(guest, Quota::kNodes).used, 8193U);
   check_accounting();
 }
 
@@ -60,21 +60,21 @@ TEST_F(QuotaTest, G10_J5_J24_NodeCountStaysCorrectAfterErrorsAbortsChownAndRelea
   check_accounting();
 }
 
-TEST_F(QuotaTest, G2_L20_WatchQuotaAllows128Watches) {
-  for (int i = 0; i < 128; ++i) ASSERT_EQ(watch(guest, "w", std::to_string(i)), "OK");
-  EXPECT_EQ(watch(guest, "w", "128"), "ENOSPC");
+TEST_F(QuotaTest, G2_L20_WatchQuotaAllows512Watches) {
+  for (int i = 0; i < 512; ++i) ASSERT_EQ(watch(guest, "w", std::to_string(i)), "OK");
+  EXPECT_EQ(watch(guest, "w", "512"), "ENOSPC");
   EXPECT_EQ(watch(guest, "w", "127"), "EEXIST");  // B9: duplicates are checked before the quota
   EXPECT_EQ(call(guest, wire::kUnwatch, zstrings({"w", "0"})), "OK");
-  EXPECT_EQ(watch(guest, "w", "128"), "OK");
-  EXPECT_EQ(quota_usage(guest, Quota::kWatches).peak, 128U);
+  EXPECT_EQ(watch(guest, "w", "512"), "OK");
+  EXPECT_EQ(quota_usage(guest, Quota::kWatches).peak, 512U);
   EXPECT_EQ(call(guest, wire::kResetWatches, std::string(1, '\0')), "OK");
   EXPECT_EQ(quota_usage(guest, Quota::kWatches).used, 0U);
   check_accounting();
 }
 
-TEST_F(QuotaTest, G2_E10_TransactionQuotaAllows10Transactions) {
+TEST_F(QuotaTest, G2_E10_TransactionQuotaAllows64Transactions) {
   std::uint32_t last = 0;
-  for (int i = 0; i < 10; ++i) last = start(guest);
+  for (int i = 0; i < 64; ++i) last = start(guest);
   EXPECT_EQ(call(guest, wire::kTransactionStart, zstrings({""})), "ENOSPC");
   EXPECT_EQ(end(guest, last, "F"), "OK");
   EXPECT_NE(call(guest, wire::kTransactionStart, zstrings({""})), "ENOSPC");
@@ -97,6 +97,36 @@ TEST_F(QuotaTest, G2_E10_Accessing1025NodesPoisonsTransaction) {
   check_accounting();
 }
 
+TEST_F(QuotaTest, G2_RequestQuotaAllows4096RequestsPerTransaction) {
+  const auto id = start(guest);
+  for (int i = 0; i < 4096; ++i) ASSERT_EQ(read(guest, "/", id), "EACCES");
+  EXPECT_EQ(read(guest, "/", id), "ENOSPC");
+  EXPECT_EQ(quota_usage(guest, Quota::kTransactionRequests).exceeded, 1U);
+  EXPECT_EQ(end(guest, id), "OK");
+}
+
+// netback watches up to four nodes per interface, and its directory has about 25 entries.
+TEST_F(QuotaTest, G1_NetworkDriverDomainServes100GuestsWithTheDefaults) {
+  std::vector<std::uint32_t> open;
+  for (int domid = 100; domid < 200; ++domid) {
+    const std::string backend = fmt::format("/local/domain/5/backend/vif/{}/0", domid);
+    const std::string frontend = fmt::format("/local/domain/{}/device/vif/0", domid);
+    for (int i = 0; i < 15; ++i)
+      ASSERT_EQ(write(dom0, fmt::format("{}/setting-{}", backend, i), frontend), "OK");
+    open.push_back(start(guest));
+    for (int i = 0; i < 15; ++i)
+      ASSERT_EQ(write(guest, fmt::format("{}/feature-{}", backend, i), "1", open.back()), "OK");
+    for (const std::string& path : {frontend + "/state", frontend + "/request-multicast-control",
+                                    backend + "/rate", backend + "/hotplug-status"}) {
+      ASSERT_EQ(watch(guest, path, "FFFF888003A4C2C8"), "OK");
+    }
+    if (open.size() < 50) continue;
+    for (const auto id : std::exchange(open, {})) ASSERT_EQ(end(guest, id), "OK");
+  }
+  EXPECT_THAT(observer.warnings, IsEmpty());
+  check_accounting();
+}
+
 TEST_F(QuotaTest, G2_B8_2_PermissionQuotaAllows5Entries) {
   ASSERT_EQ(mkdir(guest, "a"), "OK");
   EXPECT_EQ(set_perms(guest, "a", {"n5", "r1", "r2", "r3", "r4"}), "OK");
@@ -111,9 +141,7 @@ TEST_F(QuotaTest, G2_G3_NodeSizeQuotaAllows2048Bytes) {
   EXPECT_EQ(write(dom0, "/local/domain/5/a", std::string(4000, 'x')), "OK");
   EXPECT_EQ(write(guest, "a", "shorter"), "OK");
   ASSERT_EQ(mkdir(guest, "dir"), "OK");
-  int children = 0;
-  while (mkdir(guest, "dir/c" + std::to_string(1000 + children)) == "OK") ++children;
-  EXPECT_EQ(children, (2048 - 24) / 6);
+  for (int i = 0; i < 1000; ++i) ASSERT_EQ(mkdir(guest, fmt::format("dir/{:036}", i)), "OK");
   EXPECT_EQ(quota_usage(guest, Quota::kNodeSize).peak, 2048U);
   check_accounting();
 }
@@ -130,9 +158,9 @@ TEST_F(QuotaTest, G1_C5_PathMaxIsPerDomain) {
 TEST_F(QuotaTest, G6_G7_WriteAndWatchFailOneByteAboveMemoryQuota) {
   const auto used = quota_usage(guest, Quota::kMemory).used;
   const std::uint64_t path = std::string("/local/domain/5/a").size();
-  // Allow for the new node and its name in the parent. Earlier replies have been sent and are no
+  // Allow for the new node. Earlier replies have been sent and are no
   // longer charged.
-  set_quota(5, "memory", used + 24 + 10 + path + 2);
+  set_quota(5, "memory", used + 24 + 10 + path);
   EXPECT_EQ(write(guest, "a", std::string(11, 'x')), "ENOMEM");
   EXPECT_EQ(write(guest, "a", std::string(10, 'x')), "OK");
   EXPECT_EQ(watch(guest, "w", "t"), "ENOMEM");
@@ -214,7 +242,7 @@ TEST_F(QuotaTest, G1_SocketsAndPrivilegedRingsAreUnlimited) {
   auto& kernel = with_output(server.add_connection(std::move(peer)));
   for (auto* connection : {&dom0, &kernel}) {
     EXPECT_EQ(connection->account, nullptr);
-    for (int i = 0; i < 200; ++i) {
+    for (int i = 0; i < 600; ++i) {
       ASSERT_EQ(watch(*connection, "/w", std::to_string(i)), "OK");
       (void)start(*connection);
     }
@@ -227,8 +255,8 @@ TEST_F(QuotaTest, G1_ZeroIsUnlimited) {
                            "node-permissions", "node-size", "outstanding"}) {
     set_quota(5, name, 0);
   }
-  for (int i = 0; i < 1100; ++i) ASSERT_EQ(mkdir(guest, "n" + std::to_string(i)), "OK");
-  for (int i = 0; i < 200; ++i) {
+  for (int i = 0; i < 8200; ++i) ASSERT_EQ(mkdir(guest, "n" + std::to_string(i)), "OK");
+  for (int i = 0; i < 600; ++i) {
     ASSERT_EQ(watch(guest, "w", std::to_string(i)), "OK");
     (void)start(guest);
   }

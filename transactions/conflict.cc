@@ -1,7 +1,5 @@
-#include "transactions/replay.hh"
+#include "transactions/conflict.hh"
 
-#include <algorithm>
-#include <cassert>
 #include <string>
 
 #include "store/base/text.hh"
@@ -60,15 +58,6 @@ bool node_unchanged_for(OperationKind kind, const Node& base, const Node& head) 
   }
 }
 
-bool same_reply(OperationKind kind, const OperationReply& a, const OperationReply& b) {
-  if (a.ok != b.ok) return false;
-  if (!a.ok) return a.error == b.error;
-  if (kind == OperationKind::kDirectoryPart) {
-    return a.data.substr(a.generation_length) == b.data.substr(b.generation_length);
-  }
-  return a.data == b.data;
-}
-
 }  // namespace
 
 bool inputs_unchanged(const Tree& base, const Tree& head, const Operation& operation,
@@ -118,47 +107,6 @@ Conflict blame(const Tree& base, Seq base_seq, const Head& head, const Operation
     conflict.blocking_seq = cursor.head()->generation();
   }
   return conflict;
-}
-
-OperationReply Replay::Side::evaluate_on(store::PermTable& table, const Caller& caller,
-                                         const Operation& operation) {
-  first_new_ = outcome_.changes.size();
-  return evaluate(outcome_.work, table, caller, operation, outcome_.changes, scratch_);
-}
-
-void Replay::Side::apply(bool refused) {
-  if (refused) outcome_.changes.resize(first_new_);
-  auto rest = std::span<const store::Change>(outcome_.changes).subspan(first_new_);
-  while (!rest.empty()) {
-    const auto run = store::pop_run(rest);
-    if (tracks_usage_) outcome_.usage_delta.record_request(outcome_.work, run);
-    (void)outcome_.work.apply_run(run, seq_ + outcome_.generations_used + 1, 1);
-    outcome_.generations_used += run.size();
-  }
-  if (tracks_usage_) outcome_.deduplicator.add(outcome_.changes, first_new_);
-}
-
-bool Replay::advance(store::PermTable& table, const Caller& caller,
-                     std::span<const LoggedOperation> log, std::size_t& steps) {
-  for (; position_ < log.size() && !differs_; ++position_) {
-    if (steps == 0) return false;
-    const LoggedOperation& logged = log[position_];
-    const OperationReply head_reply = head_side_.evaluate_on(table, caller, logged.operation);
-    steps -= std::min(steps, step_cost(logged.operation, head_reply.data.size()));
-    if (base_side_) {
-      const OperationReply base_reply = base_side_->evaluate_on(table, caller, logged.operation);
-      differs_ = !same_reply(logged.operation.kind, base_reply, head_reply);
-      if (differs_) break;
-      base_side_->apply(logged.refused);
-    }
-    head_side_.apply(logged.refused);
-  }
-  return true;
-}
-
-Replay::Outcome Replay::finish() noexcept {
-  assert(!differs_);
-  return std::move(head_side_.outcome_);
 }
 
 }  // namespace vxs::transactions

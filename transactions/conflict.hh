@@ -1,0 +1,38 @@
+// Compares two versions of the tree along the path of a request, to rule out a transaction conflict
+// or to find its cause.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "protocol/ids.hh"
+#include "store/tree/tree.hh"
+#include "transactions/head.hh"
+#include "transactions/operation.hh"
+
+namespace vxs::transactions {
+
+/// Describes why a transaction cannot commit: the request whose reply would change, its path, and
+/// the commit that caused the change.
+struct Conflict {
+  std::string path;
+  OperationKind request = OperationKind::kRead;
+  Seq blocking_seq = 0;  ///< 0 if unknown (detected while restoring after a restart)
+  DomId blocking_domid = kDomIdInvalid;  ///< author of that commit; kDomIdInvalid if unknown
+};
+
+/// A fast check, in O(path components), that avoids a replay. Returns true if all state that can
+/// affect the reply to `operation` is equal in both versions. A false result is inconclusive and
+/// requires a replay. `base` and `head` must be versions of the same store.
+///
+/// If both versions share an ancestor of the node, sets `*shared_subtree` to its path with a
+/// trailing slash. The result is then also true for every other path with that prefix.
+[[nodiscard]] bool inputs_unchanged(const store::Tree& base, const store::Tree& head,
+                                    const Operation& operation,
+                                    std::string_view* shared_subtree = nullptr);
+
+/// Identifies the commit since `base` that changed the reply to `operation` on the head.
+[[nodiscard]] Conflict blame(const store::Tree& base, Seq base_seq, const Head& head,
+                             const Operation& operation);
+
+}  // namespace vxs::transactions
