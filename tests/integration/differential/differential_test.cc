@@ -140,7 +140,7 @@ TEST_F(CompareWithXen417, VxenstoredMatchesStock) {
 }
 
 // Additional outcomes that a run with guests must produce.
-constexpr std::array<const char*, 34> kRequiredGuestOutcomes = {"(create) OK",
+constexpr std::array<const char*, 33> kRequiredGuestOutcomes = {"(create) OK",
                                                                 "(shutdown) OK",
                                                                 "(resume) OK",
                                                                 "(soft reset) OK",
@@ -170,7 +170,6 @@ constexpr std::array<const char*, 34> kRequiredGuestOutcomes = {"(create) OK",
                                                                 "SET_PERMS EACCES",
                                                                 "SET_PERMS EPERM",
                                                                 "SET_PERMS ENOENT",
-                                                                "WRITE ENOSPC",
                                                                 "TRANSACTION_START OK",
                                                                 "TRANSACTION_END OK",
                                                                 "WATCH EEXIST"};

@@ -13,29 +13,31 @@ namespace {
 using StartStock =
     std::function<support::StockDaemon(const std::string&, const std::string&, const std::string&)>;
 
-// C xenstored 4.17 counts 24 bytes per node header instead of 16 and rejects a size equal to the
-// limit (G1, G2). Raising its limit by 9 bytes makes both daemons accept the same nodes.
+// C xenstored counts the children's names towards the size of a node, and vxenstored does not (G3).
+// Their trees would diverge at that limit, so it is out of reach in both.
+constexpr const char* kNodeSize = "65536";
+
 support::StockDaemon start_c(const std::string& rundir, const std::string& domains,
                              const std::string& machine) {
-  return support::StockDaemon::start_c(rundir, domains, machine, {"--entry-size", "2057"});
+  return support::StockDaemon::start_c(rundir, domains, machine, {"--entry-size", kNodeSize});
 }
 
 support::StockDaemon start_keeping_orphans(const std::string& rundir, const std::string& domains,
                                            const std::string& machine) {
   return support::StockDaemon::start_c(rundir, domains, machine,
-                                       {"--entry-size", "2057", "--keep-orphans"});
+                                       {"--entry-size", kNodeSize, "--keep-orphans"});
 }
 
 // 4.17 allows one more watch and one more transaction than configured (G2).
 support::StockDaemon start_with_small_quotas(const std::string& rundir, const std::string& domains,
                                              const std::string& machine) {
   return support::StockDaemon::start_c(rundir, domains, machine,
-                                       {"--entry-nb", "60", "--entry-size", "409", "--watch-nb",
+                                       {"--entry-nb", "6", "--entry-size", kNodeSize, "--watch-nb",
                                         "7", "--transaction", "0", "--perm-nb", "3"});
 }
 
-const std::vector<std::string> kVxenstoredQuotaArgs{"--entry-nb", "60", "--entry-size",  "400",
-                                                    "--watch-nb", "8",  "--transaction", "1",
+const std::vector<std::string> kVxenstoredQuotaArgs{"--entry-nb", "6", "--entry-size",  kNodeSize,
+                                                    "--watch-nb", "8", "--transaction", "1",
                                                     "--perm-nb",  "3"};
 
 class StockServer : public Server {
@@ -78,7 +80,7 @@ class StockOnMachine : public Server {
 
 class VxenstoredOnMachine : public Server {
  public:
-  explicit VxenstoredOnMachine(std::vector<std::string> args = {})
+  explicit VxenstoredOnMachine(std::vector<std::string> args = {"--entry-size", kNodeSize})
       : process_({.args = std::move(args), .parent_dir = "/dev/shm", .machine = machine_.dir()}) {}
   [[nodiscard]] std::string socket_path() const override { return process_.socket_path(); }
   [[nodiscard]] std::string output() const override { return process_.output(); }

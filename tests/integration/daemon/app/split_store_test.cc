@@ -116,9 +116,9 @@ void expect_no_privilege(FrameClient& client) {
   EXPECT_EQ(request(client, kSetPerms, {"@releaseDomain", "b0"}), "EACCES");
 }
 
-/// Checks that `client` can exceed the guest quotas of 128 watches and 2,000-byte values (G1).
+/// Checks that `client` can exceed the guest quotas of 512 watches and 2,000-byte values (G1).
 void expect_no_quota(FrameClient& client) {
-  for (int i = 0; i < 130; ++i) {
+  for (int i = 0; i < 514; ++i) {
     ASSERT_EQ(request(client, kWatch, {"w/" + std::to_string(i), "t"}), "OK") << i;
   }
   EXPECT_EQ(write_reply(client, "large", std::string(3000, 'x')), "OK");

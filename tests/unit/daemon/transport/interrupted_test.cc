@@ -202,7 +202,7 @@ TEST_F(InterruptedGuest, TransactionThatOverflowsItsLogIsNotResumedInPart) {
 
 TEST_F(InterruptedGuest, RequestRefusedForMemoryIsNotLogged) {
   const auto id = start_transaction();
-  ASSERT_EQ(call(0, wire::kSetQuota, zstrings({"1", "memory", "1000"})), "OK");
+  ASSERT_EQ(call(0, wire::kSetQuota, zstrings({"1", "memory", "5000"})), "OK");
   ASSERT_EQ(write(1, "/refused", std::string(1900, 'v'), id), "ENOMEM");
   ASSERT_EQ(write(1, "/kept", "1", id), "OK");
   restart();

@@ -120,11 +120,11 @@ TEST_F(Restart, ReloadedQuotaAppliesToDomainsWithoutOverride) {
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "700");
   EXPECT_EQ(quota("5"), "700");
   EXPECT_EQ(quota("6"), "55") << "dom6 was created with the run-time value";
-  ASSERT_TRUE(server().lifecycle().configure_quota(Quota::kNodes, 1000));
+  ASSERT_TRUE(server().lifecycle().configure_quota(Quota::kNodes, 8192));
   for (int i = 0; i < 2; ++i) {
-    EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "1000");
+    EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "8192");
     EXPECT_EQ(call(*dom0, wire::kGetQuota, {"watches"}), "7") << "not changed by the reload";
-    EXPECT_EQ(quota("5"), "1000");
+    EXPECT_EQ(quota("5"), "8192");
     EXPECT_EQ(quota("6"), "55");
     restart();
     EXPECT_TRUE(replayed_state_ == state_before_restart_);
