@@ -28,7 +28,17 @@ elseif(VXS_SANITIZE STREQUAL "thread")
     TSAN_OPTIONS=halt_on_error=1:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp)
 endif()
 
+# vxs_compile_quickly(TARGET): optimising test code takes longer than it saves when the tests run.
+# Unoptimised code also gains from a precompiled header with g++ (see VxsCompiler.cmake).
+function(vxs_compile_quickly name)
+  target_compile_options(${name} PRIVATE -O0)
+  if(CMAKE_UNITY_BUILD)
+    set_target_properties(${name} PROPERTIES DISABLE_PRECOMPILE_HEADERS OFF)
+  endif()
+endfunction()
+
 add_library(vxs_test_precompiled STATIC ${CMAKE_CURRENT_LIST_DIR}/precompiled.cc)
+vxs_compile_quickly(vxs_test_precompiled)
 target_link_libraries(vxs_test_precompiled PRIVATE vxs_flags GTest::gmock)
 target_precompile_headers(vxs_test_precompiled PRIVATE
   ${PROJECT_SOURCE_DIR}/tools/cmake/precompiled.hh <random> <regex> <gmock/gmock.h>)
@@ -41,6 +51,7 @@ function(vxs_test_library name)
   add_library(${name} STATIC ${arg_SOURCES})
   target_link_libraries(${name} PUBLIC vxs_flags ${arg_LINK} GTest::gmock)
   target_precompile_headers(${name} REUSE_FROM vxs_test_precompiled)
+  vxs_compile_quickly(${name})
 endfunction()
 
 # vxs_test_program(NAME SOURCES file... LINK library... [RUNS target...])
@@ -52,6 +63,7 @@ function(vxs_test_program name)
   add_executable(${name} ${arg_SOURCES})
   target_link_libraries(${name} PRIVATE vxs_flags ${arg_LINK} GTest::gmock)
   target_precompile_headers(${name} REUSE_FROM vxs_test_precompiled)
+  vxs_compile_quickly(${name})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${VXS_TEST_BIN})
   if(arg_RUNS)
     add_dependencies(${name} ${arg_RUNS})
