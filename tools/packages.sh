@@ -16,9 +16,10 @@ build_packages=(
   libseccomp-dev libxen-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev
   xenstore-utils python3 python3-pyxs)
 
-# For tools/check: the stock daemons for comparison, manual page checks, packet traces and shell
-# completion.
-check_packages=("xen-utils-$xen" e2fsprogs mold mandoc tshark fish zsh python3-jsonschema curl)
+# For tools/check: the stock daemons for comparison, manual page checks, packet traces, shell
+# completion and a file system that can be made to hang.
+check_packages=("xen-utils-$xen" e2fsprogs mold mandoc tshark fish zsh python3-jsonschema curl
+  bindfs)
 
 # For the sanitizers, the fuzzers, tools/lint and the instruction counts.
 analysis_packages=(

@@ -51,17 +51,18 @@ constexpr std::chrono::seconds kHistoryStopTimeout{5};
 
 // --- Start-up ---------------------------------------------------------------
 
-Daemon::Daemon(const config::Config& config, Listener& listener,
+Daemon::Daemon(const config::Config& config, const process::Instance& instance, Listener& listener,
                const history::HistoryProgram& history_program,
                JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor)
     : config_(config),
+      instance_(instance),
       listener_(listener),
       history_program_(history_program),
       supervisor_(supervisor),
-      directories_(config, supervisor),
+      directories_(config, instance, supervisor),
       trace_(config.log_dir),
       observer_(trace_, clock_),
-      poison_reports_(directories_.env(), config.guest_data_dir() + "/poison"),
+      poison_reports_(directories_.env(), config.runtime_dir() + "/poison"),
       incidents_(config.socket_path),
       domains_(config.store_domid, config.quotas, config.control_domid),
       throttle_alarm_(loop_, [this] { server_->wake(); }),
@@ -70,19 +71,22 @@ Daemon::Daemon(const config::Config& config, Listener& listener,
   observer_.on_records_lost([this](const auto& cause) { exit_after_journal_loss(cause); });
 }
 
-Result<std::unique_ptr<Daemon>> Daemon::create(const config::Config& config,
-                                               const process::XenPresence& xen, Listener& listener,
-                                               const history::HistoryProgram& history_program,
-                                               StartTimes& times,
-                                               JournalLossHandler::ExitFunction exit_process,
-                                               supervisor::Client* supervisor,
-                                               supervisor::InheritedState inherited) {
+Result<std::unique_ptr<Daemon>> Daemon::create(
+    const config::Config& config, const process::XenPresence& xen,
+    const process::Instance& instance, Listener& listener,
+    const history::HistoryProgram& history_program, StartTimes& times,
+    JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor,
+    supervisor::InheritedState inherited) {
   std::unique_ptr<Daemon> daemon(
-      new Daemon(config, listener, history_program, std::move(exit_process), supervisor));
+      new Daemon(config, instance, listener, history_program, std::move(exit_process), supervisor));
+  // The replicator of an HA store must find every record in the journal directory.
+  if (supervisor != nullptr && config.durability == store::Durability::kProcess) {
+    daemon->directories_.enable_overflow(inherited.take(kOverflowAreaName));
+  }
   VXS_TRY(daemon->confine(xen.present));
   times.mark("confinement");
   VXS_TRY(daemon->recover(xen, inherited, times));
-  VXS_TRY(daemon->start_services(times));
+  VXS_TRY(daemon->start_services(inherited.update == supervisor::UpdateRole::kTrial, times));
   return daemon;
 }
 
@@ -96,7 +100,7 @@ Result<void> Daemon::confine(bool xen) {
   if (const int fd = history_program_.fd(); fd >= 0) {
     programs.push_back(fmt::format("/proc/self/fd/{}", fd));
   }
-  confinement_ = confine_self(config_, xen, programs);
+  confinement_ = confine_self(config_, instance_, xen, programs);
   logging::release();
   if (confinement_.landlock) access_ = AccessMonitor(config_, xen);
   return {};
@@ -116,10 +120,11 @@ Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::Inheri
   report_poison_requests(describe_previous_exit(inherited));
   times.mark("sessions");
 
-  VXS_TRY(restore_rescued_state(directories_.env(), config_));
+  VXS_TRY(restore_rescued_state(directories_.env(), config_, instance_.is_state_inherited()));
   Recovery recovery(
       {.config = config_,
        .env = directories_.env(),
+       .instance = instance_,
        .history_program = history_program_,
        .perms = perms_,
        .stats = stats_,
@@ -136,7 +141,7 @@ Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::Inheri
   return {};
 }
 
-Result<void> Daemon::start_services(StartTimes& times) {
+Result<void> Daemon::start_services(bool was_on_trial, StartTimes& times) {
   // Install the handlers before the pid is published, so that a signal cannot terminate the process
   // partway through start-up.
   handle_signals();
@@ -173,7 +178,9 @@ Result<void> Daemon::start_services(StartTimes& times) {
   transports_->flush();
   times.mark("clients");
 
-  prepare_history_storage(config_, directories_.env(), clock_.wall_us() / 1'000'000);
+  if (!recovered_.is_restart || was_on_trial) {
+    prepare_history_storage(config_, directories_.env(), clock_.wall_us() / 1'000'000);
+  }
   if (recovered_.writes_history) {
     create_history_process(std::move(imported));
   } else {
@@ -309,11 +316,20 @@ void Daemon::create_history_process(std::optional<history::Snapshot> imported) {
     journal().history_done(seq);
     server_->accounts().trim_history_backlog(seq);
   };
+  const auto state_directory = [this](bool is_suspect) -> Result<int> {
+    if (config_.history_storage == config::HistoryStorage::kMemory) return -1;
+    if (is_suspect) {
+      if (!is_host_check_scheduled_) schedule_host_check();
+      VXS_TRY(directories_.check_state_directory());
+    }
+    return directories_.state_directory_fd();
+  };
   history_ = std::make_unique<history::HistoryProcess>(
       history::HistoryProcess::Dependencies{
           .config = config_,
           .program = history_program_,
-          .env = directories_.env(),
+          .overflow = directories_.overflow(),
+          .state_directory = state_directory,
           .loop = loop_,
           .journal = journal(),
           .tree = recovered_.head->tree(),
@@ -345,7 +361,7 @@ void Daemon::set_up_live_update() {
   if (!sessions_->are_preserved()) return;
   updater_->set_hot_swap(std::make_unique<StockUpdate>(StockUpdate::Dependencies{
       .config = config_,
-      .env = directories_.env(),
+      .env = directories_.env_without_overflow(),
       .server = *server_,
       .sessions = *sessions_,
       .supervisor = *supervisor_,
@@ -367,7 +383,7 @@ void Daemon::add_control_commands() {
       control, trace_, [this] { observer_.trace_changed(); }, stats_);
   const auto report_status = [this](ControlArgs args) {
     return handle_status_command({.config = config_,
-                                  .env = directories_.env(),
+                                  .overflow = directories_.overflow(),
                                   .server = *server_,
                                   .domains = domains_,
                                   .session_area = sessions_->area(),
@@ -402,7 +418,9 @@ void Daemon::run(Hooks hooks) {
   checkpoints_->start_if_due();
   while (!stopping_) run_iteration();
   shut_down();
-  if (supervisor_ != nullptr) supervisor_->release(std::string(supervisor::kConfigurationName));
+  if (supervisor_ == nullptr) return;
+  supervisor_->release(std::string(supervisor::kConfigurationName));
+  supervisor_->release(kOverflowAreaName);
 }
 
 void Daemon::create_timers() {
@@ -484,7 +502,7 @@ void Daemon::run_iteration() {
 void Daemon::run_deferred_work() {
   checkpoints_->set_published_seq(sessions_->published_seq());
   if (!checkpoints_->busy() && directories_.take_recreate_request()) recreate_journal();
-  if (!checkpoints_->busy() && lost_path_) restart_to_regain_access(*std::exchange(lost_path_, {}));
+  if (!checkpoints_->busy() && restart_reason_) restart(*std::exchange(restart_reason_, {}));
   deferred_work_due_ = updater_->step() || checkpoints_->busy();
   transports_->flush();  // the updater may have queued its reply
 }
@@ -551,6 +569,7 @@ void Daemon::run_periodic_work() {
 /// often while socket clients are active.
 void Daemon::check_host() {
   check_files();
+  if (!checkpoints_->busy()) directories_.end_overflow_if_possible(journal());
   server_->lifecycle().refresh_handles_if_due();
   deferred_work_due_ = true;
   const std::uint64_t requests = sockets_->request_count();
@@ -561,7 +580,7 @@ void Daemon::check_host() {
 
 bool Daemon::needs_repair() const {
   // The store domain's ring may be waiting for xenfs, which AccessMonitor detects.
-  return lost_path_ || listener_.is_unreachable() || directories_.needs_repair() ||
+  return restart_reason_ || listener_.is_unreachable() || directories_.needs_repair() ||
          !server_->lifecycle().unattached().empty();
 }
 
@@ -577,8 +596,13 @@ void Daemon::housekeeping() {
 
 void Daemon::handle_sighup() {
   const std::string previous_file = trace_.file();
-  hooks_.reload_configuration();
+  if (hooks_.reload_configuration()) {
+    restart_reason_ = "to apply the new settings";
+  } else if (config_.history_enabled && !history_) {
+    restart_reason_ = "to try the history again";
+  }
   update_history();
+  if (history_) history_->publish_soon();  // makes the process check its directory
   // If the reload changed the trace file, the new file is already open.
   if (trace_.file() == previous_file && !trace_.reopen()) {
     spdlog::warn(
@@ -588,7 +612,7 @@ void Daemon::handle_sighup() {
   }
   observer_.trace_changed();
   check_files();
-  if (!lost_path_) lost_path_ = access_.find_lost_configuration();
+  request_restart_for(access_.find_lost_configuration());
   deferred_work_due_ = true;
   schedule_host_check();
 }
@@ -598,7 +622,8 @@ ReloadTargets Daemon::reload_targets() {
           .server = *server_,
           .journal = journal(),
           .trace = trace_,
-          .updater = *updater_};
+          .updater = *updater_,
+          .has_landlock = confinement_.landlock};
 }
 
 void Daemon::check_files() {
@@ -612,7 +637,7 @@ void Daemon::check_files() {
     publish_pid();
   }
   directories_.check(journal());
-  lost_path_ = access_.find_lost_path();
+  request_restart_for(access_.find_lost_path(directories_.is_state_directory_lost()));
 }
 
 /// Writes a checkpoint and starts a new journal after the journal's files were removed. Otherwise
@@ -624,9 +649,15 @@ void Daemon::recreate_journal() {
   directories_.on_journal_recreated(written, journal().last_seq());
 }
 
-/// Exits so that the supervisor starts a daemon that can use `path`. Returns if that would lose
-/// connections or state, in which case the next check_files() causes another attempt.
-void Daemon::restart_to_regain_access(const std::string& path) {
+void Daemon::request_restart_for(const std::optional<std::string>& lost_path) {
+  if (!lost_path) return;
+  restart_reason_ = "to regain access to " + *lost_path + ", which changed after confinement";
+}
+
+/// Exits so that the supervisor starts a new daemon. Returns if that would lose connections or
+/// state.
+void Daemon::restart(const std::string& reason) {
+  if (sockets_->is_stopping()) return;  // a hot swap is replacing this process
   const auto prepare = [this]() -> Result<void> {
     if (!sessions_->are_preserved() || !supervisor_->await_supervisor()) {
       return rejected("no supervisor preserves the connections");
@@ -638,13 +669,12 @@ void Daemon::restart_to_regain_access(const std::string& path) {
                         server_->domains().state());
   };
   if (const auto prepared = prepare(); !prepared) {
-    if (std::exchange(lost_path_logged_, true)) return;
-    return spdlog::error(
-        "cannot use {} until the daemon is restarted, because it was removed or replaced after "
-        "confinement; not restarting automatically: {}",
-        path, prepared.error().message);
+    if (std::exchange(restart_failure_logged_, true)) return;
+    return spdlog::error("cannot restart the daemon {}: {}", reason, prepared.error().message);
   }
-  spdlog::error("{} was removed or replaced after confinement; restarting to regain access", path);
+  // Make the next daemon open the state directory itself.
+  if (directories_.is_state_directory_lost()) supervisor_->release(process::kStateLock);
+  spdlog::warn("restarting the daemon {}; clients stay connected", reason);
   logging::stop();
   ::_exit(kRestartStatus);
 }
@@ -679,7 +709,17 @@ void Daemon::shut_down() {
   server_->lifecycle().refresh_handles();
   (void)sync_and_flush();
   if (sockets_->dismiss_forwarded_clients()) (void)sync_and_flush();
-  if (history_) stop_history();
+  const auto marker = history_ ? stop_history() : std::nullopt;
+  write_final_state();
+  // This comes last, because the state directory may not be responding.
+  if (const auto written =
+          marker ? marker->write(directories_.env(), config_.state_dir) : Result<void>();
+      !written) {
+    spdlog::warn("cannot record the clean shutdown: {}", written.error().message);
+  }
+}
+
+void Daemon::write_final_state() {
   if (journal().damaged()) return;  // never modify a damaged journal's directory
   if (journal().durable_seq() != journal().last_seq()) {
     spdlog::error(
@@ -693,7 +733,21 @@ void Daemon::shut_down() {
   }
   std::string rings = transports_->save_rings();
   const bool has_rings = !rings.empty();
-  const auto written = checkpoints_->write_final(std::move(rings));
+  const auto written = checkpoints_->write_final(rings);
+  directories_.end_overflow_if_possible(journal());
+  if (directories_.overflow().bytes() != 0) {
+    // The overflow area ends with the supervisor.
+    if (config_.history_storage == config::HistoryStorage::kMemory) {
+      return spdlog::error("the final state is lost: the file system of {} is full",
+                           config_.journal_dir);
+    }
+    store::CheckpointMeta meta = checkpoints_->meta(journal().last_seq(), true);
+    meta.rings = std::move(rings);
+    const auto rescued = rescue_state(directories_.env(), config_, meta, server_->head().tree(),
+                                      server_->domains().state());
+    if (!rescued) spdlog::error("the final state is lost: {}", rescued.error().message);
+    return;
+  }
   if (written) return;
   if (directories_.is_journal_lost(journal())) {
     spdlog::error("the final state is lost: {}", written.error().message);
@@ -705,7 +759,7 @@ void Daemon::shut_down() {
       has_rings ? " except guests' open transactions and unread replies and watch events" : "");
 }
 
-void Daemon::stop_history() {
+std::optional<ShutdownMarker> Daemon::stop_history() {
   history_->stop(kHistoryStopTimeout, [this] {
     // Domains may be destroyed during the wait. Their watch events are sent either here or by the
     // next daemon.
@@ -720,10 +774,8 @@ void Daemon::stop_history() {
   }
   const ShutdownMarker marker{.last_seq = history_->durable_seq(), .boot_id = boot_id()};
   history_.reset();
-  if (marker.last_seq != journal().last_seq()) return;
-  if (const auto written = marker.write(directories_.env(), config_.state_dir); !written) {
-    spdlog::warn("cannot record the clean shutdown: {}", written.error().message);
-  }
+  if (marker.last_seq != journal().last_seq()) return std::nullopt;
+  return marker;
 }
 
 }  // namespace vxs::daemon

@@ -56,11 +56,12 @@ class Daemon {
   /// `xen` determines whether guests are served. `times` records the duration of each step.
   /// `exit_process` is called if the journal loses records. `inherited` is the state received from
   /// `supervisor`. If `supervisor` is nullptr, connections are not preserved when the process
-  /// exits. `supervisor`, `listener` and `history_program` must outlive the daemon.
+  /// exits. `supervisor`, `instance`, `listener` and `history_program` must outlive the daemon.
   ///
   /// On failure, returns a message for the administrator; the caller exits with status 1.
   [[nodiscard]] static Result<std::unique_ptr<Daemon>> create(
-      const config::Config& config, const process::XenPresence& xen, Listener& listener,
+      const config::Config& config, const process::XenPresence& xen,
+      const process::Instance& instance, Listener& listener,
       const history::HistoryProgram& history_program, StartTimes& times,
       JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor = nullptr,
       supervisor::InheritedState inherited = {});
@@ -75,14 +76,15 @@ class Daemon {
     /// Called if the pid file was lost, or if the supervisor has exited. The file contains the
     /// pid of the process to which signals must be sent, which is normally the supervisor.
     std::function<void(pid_t)> write_pid_file;
-    std::function<void()> reload_configuration;  ///< called on SIGHUP
+    /// Called on SIGHUP. Returns true if some changes need a new daemon process.
+    std::function<bool()> reload_configuration;
   };
   /// Serves requests until SIGTERM or SIGINT. Then sends the pending replies, lets the history
   /// catch up and writes a final checkpoint.
   void run(Hooks hooks);
 
  private:
-  Daemon(const config::Config& config, Listener& listener,
+  Daemon(const config::Config& config, const process::Instance& instance, Listener& listener,
          const history::HistoryProgram& history_program,
          JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor);
 
@@ -94,7 +96,7 @@ class Daemon {
   /// `crash_cause` describes how the previous daemon exited.
   void report_poison_requests(std::string crash_cause);
   /// Assembles the parts that serve the recovered store, and resumes the preserved connections.
-  Result<void> start_services(StartTimes& times);
+  Result<void> start_services(bool was_on_trial, StartTimes& times);
   void handle_signals();
   void create_server();
   void create_checkpoint_scheduler();
@@ -127,7 +129,8 @@ class Daemon {
   /// Recreates the socket, the pid file and the directories if they were removed.
   void check_files();
   void recreate_journal();
-  void restart_to_regain_access(const std::string& path);
+  void request_restart_for(const std::optional<std::string>& lost_path);
+  void restart(const std::string& reason);
   void publish_pid();
   /// Calls Transports::sync_and_flush() and saves the incident file.
   [[nodiscard]] bool sync_and_flush();
@@ -135,7 +138,9 @@ class Daemon {
 
   // Shutdown.
   void shut_down();
-  void stop_history();
+  void write_final_state();
+  /// Returns the marker to write if the history is complete.
+  [[nodiscard]] std::optional<ShutdownMarker> stop_history();
 
   /// The number of this start, counted from 1 across all daemons that have used this state.
   [[nodiscard]] std::uint64_t start_number() const noexcept {
@@ -145,6 +150,7 @@ class Daemon {
 
   // Declaration order matters: a member may depend on the members above it.
   config::Config config_;
+  const process::Instance& instance_;
   Listener& listener_;
   const history::HistoryProgram& history_program_;
   supervisor::Client* supervisor_;
@@ -165,8 +171,8 @@ class Daemon {
   Hooks hooks_;
   confinement::Status confinement_;
   AccessMonitor access_;
-  std::optional<std::string> lost_path_;  ///< found by access_, and not handled yet
-  bool lost_path_logged_ = false;
+  std::optional<std::string> restart_reason_;  ///< why this process must be replaced
+  bool restart_failure_logged_ = false;
   std::unique_ptr<Sessions> sessions_;
   RecoveredState recovered_;
   std::unique_ptr<Lease> lease_;            ///< null unless durability is quorum

@@ -10,6 +10,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <exception>
+#include <filesystem>
 #include <memory>
 #include <optional>
 #include <string>
@@ -45,12 +46,23 @@ namespace {
 
 using namespace vxs;
 
-process::InheritedLocks take_inherited_locks(supervisor::InheritedState& inherited) {
+process::InheritedLocks take_inherited_locks(const config::Config& config,
+                                             supervisor::InheritedState& inherited) {
   process::InheritedLocks locks;
-  for (const char* name :
-       {process::kStateLock, process::kJournalLock, process::kPidFileLock, process::kSocketLock}) {
+  for (const char* name : {process::kStateLock, process::kJournalLock, process::kPidFileLock,
+                           process::kSocketLock, process::kLinkedRepository}) {
     for (auto& entry : inherited.descriptors) {
       if (entry.name == name) locks[name] = std::move(entry.fd);
+    }
+  }
+  // The new daemon of a live update may have another state directory.
+  if (Descriptor& state = locks[process::kStateLock];
+      state && inherited.update == supervisor::UpdateRole::kTrial) {
+    std::error_code ignored;
+    const auto path =
+        std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(state.get()), ignored);
+    if (path / "" != std::filesystem::path(config.state_dir) / "") {
+      locks[process::kUncheckedStateLock] = std::move(state);
     }
   }
   return locks;
@@ -169,7 +181,7 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   }
   daemon::Listener listener(config, supervisor);
   auto instance = process::Instance::acquire(config, listener.take_inherited(inherited),
-                                             take_inherited_locks(inherited));
+                                             take_inherited_locks(config, inherited));
   // A restarted daemon has inherited clients, so it must not exit in favour of another daemon.
   if (!instance && inherited.descriptors.empty()) {
     auto second_start = process::resolve_start_conflict(config, std::move(instance).error());
@@ -182,11 +194,6 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
     instance = std::get<process::Instance>(*std::move(second_start));
   }
   if (!instance) return fail(instance.error().message);
-  if (!instance->state_lock() && config.history_enabled) {
-    config.history_enabled = false;
-    spdlog::error("{}; history is disabled until the next start",
-                  instance->state_lock().error().message);
-  }
   spdlog::info("{}", xen.message);
   for (const auto& lock_error : instance->lock_errors()) {
     spdlog::error("{}; continuing without it", lock_error);
@@ -210,9 +217,10 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
     if (!marker_saved && marker_fd >= 0) daemon::reexec_self(marker_fd);
     ::_exit(supervisor::kJournalFailureExitCode);
   };
+  const bool is_restart = !inherited.descriptors.empty();
   if (manager.active()) (void)manager.connect();  // not possible after confinement
-  auto daemon = daemon::Daemon::create(config, xen, listener, history_program, times, exit_process,
-                                       supervisor, std::move(inherited));
+  auto daemon = daemon::Daemon::create(config, xen, *instance, listener, history_program, times,
+                                       exit_process, supervisor, std::move(inherited));
   if (!daemon) {
     // With quorum durability the replicator decides whether to retry, because it may have to
     // restore the state first.
@@ -223,11 +231,12 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   }
   const auto publish = [&](pid_t pid) { return instance->publish_pid(pid); };
   const auto published = publish(supervisor != nullptr ? supervisor->supervisor_pid() : ::getpid());
-  if (!published) return fail(published.error().message);
+  if (!published && !is_restart) return fail(published.error().message);
+  if (!published) spdlog::warn("{}", published.error().message);
   const auto write_pid_file = [&](pid_t pid) {
     if (const auto result = publish(pid); !result) spdlog::warn("{}", result.error().message);
   };
-  const auto reload = [&] { loader.reload((*daemon)->reload_targets(), supervisor); };
+  const auto reload = [&] { return loader.reload((*daemon)->reload_targets(), supervisor); };
   loader.save((*daemon)->reload_targets().config, supervisor);
   // If the file differs from the one in effect, reload it to log which changes were not applied and
   // why.

@@ -8,4 +8,4 @@ vxs_library(vxs_client
     owned_subtree.cc
     status.cc
     watcher.cc
-  LINK vxs_base vxs_protocol)
+  LINK vxs_base vxs_host_config vxs_protocol)

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <type_traits>
 
+#include "daemon/host/config/runtime_directory.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
@@ -62,6 +63,7 @@ void visit_daemon_fields(auto& status, const auto& field) {
   field("state-dir", status.state_dir);
   field("journal-dir", status.journal_dir);
   field("journal-limit-bytes", status.journal_limit_bytes);
+  field("journal-overflow-bytes", status.journal_overflow_bytes);
   field("durability", status.durability);
   field("supervisor", status.supervisor);
   field("supervisor-pid", status.supervisor_pid);
@@ -270,7 +272,7 @@ ReplicatorStatus parse_replicator_status(std::string_view text) {
 std::optional<ReplicatorStatus> read_replicator_status(const std::string& socket) {
   namespace fs = std::filesystem;
   constexpr std::chrono::seconds kStaleAfter{10};
-  const fs::path path = fs::path(socket).replace_filename(kReplicatorStatusName);
+  const fs::path path = replicator_status_path(fs::path(socket).parent_path());
   const auto text = read_text(path);
   std::error_code error;
   const auto modified = fs::last_write_time(path, error);
@@ -284,6 +286,10 @@ std::optional<ReplicatorStatus> read_replicator_status(const std::string& socket
   stale.error =
       fmt::format("vxenstored-replicate has not updated its status for {} s", age.count());
   return stale;
+}
+
+std::string replicator_status_path(const std::string& run_directory) {
+  return config::runtime_directory(run_directory) + "/replicator-status";
 }
 
 }  // namespace vxs::client

@@ -124,6 +124,8 @@ struct Status {
   std::optional<JournalState> journal;
   std::optional<std::string> journal_dir;
   std::optional<std::uint64_t> journal_bytes, journal_limit_bytes;
+  /// The part of the journal that the supervisor holds in memory, because `journal_dir` is full.
+  std::optional<std::uint64_t> journal_overflow_bytes;
   std::optional<std::string> durability;           ///< As in the configuration.
   std::optional<std::int64_t> lease_remaining_ms;  ///< Only with quorum durability.
 
@@ -154,9 +156,9 @@ struct Status {
   friend bool operator==(const Status&, const Status&) = default;
 };
 
-/// The name of the file to which the replicator writes its status every second, in the directory of
+/// Returns the file to which the replicator writes its status every second. `run_directory` holds
 /// the store's socket.
-inline constexpr const char* kReplicatorStatusName = "replicator-status";
+[[nodiscard]] std::string replicator_status_path(const std::string& run_directory);
 
 struct ReplicatorStatus {
   static constexpr const char* kEtcdOk = "ok";

@@ -13,6 +13,7 @@
 #include <new>
 #include <system_error>
 #include <thread>
+#include <tuple>
 #include <utility>
 
 #include "daemon/host/host_info.hh"
@@ -42,16 +43,22 @@ constexpr std::chrono::seconds kStartRetryDelay = 2s;
 /// An idle process that has run for this long is not part of a series of failures.
 constexpr std::chrono::seconds kStableAfter = 10s;
 
-/// Returns a directory on the history's file system. The repository may be a separate mount point.
-std::string history_location(const config::Config& config, Env& env) {
-  return env.exists(config.history_dir()) ? config.history_dir() : config.guest_data_dir();
+/// The settings that a process keeps until it exits.
+using FixedSettings = std::tuple<KeepFree, std::chrono::seconds, std::uint64_t, std::uint64_t>;
+
+FixedSettings fixed_settings(const config::Config& config) {
+  return {config.history_max_size, config.history_max_age, config.guest_burst_bytes,
+          config.guest_bytes_per_day};
 }
 
-Descriptor open_read_only(const store::LocatedSegment& segment) {
+store::OverflowEnv::Extent open_read_only(const store::LocatedSegment& segment,
+                                          const store::OverflowEnv& overflow) {
   if (segment.path.empty()) {
-    return Descriptor(::fcntl(segment.mapping->descriptor(), F_DUPFD_CLOEXEC, 0));
+    return {Descriptor(::fcntl(segment.mapping->descriptor(), F_DUPFD_CLOEXEC, 0))};
   }
-  return Descriptor(::open(std::string(segment.path).c_str(), O_RDONLY | O_CLOEXEC));
+  const std::string path(segment.path);
+  if (auto extent = overflow.share(path)) return *std::move(extent);
+  return {Descriptor(::open(path.c_str(), O_RDONLY | O_CLOEXEC))};
 }
 
 }  // namespace
@@ -60,6 +67,9 @@ Descriptor open_read_only(const store::LocatedSegment& segment) {
 struct HistoryProcess::Running {
   Subprocess process;
   Channel channel;  ///< Closed once the process has exited or been killed.
+  FixedSettings settings;
+  /// The process has been told to publish and exit, so that the next one has the new settings.
+  bool is_outdated = false;
   EventHandle readable{};
   Clock::time_point started_at = Clock::now();
   Clock::time_point last_heard_at = started_at;
@@ -71,12 +81,7 @@ struct HistoryProcess::Running {
 };
 
 HistoryProcess::HistoryProcess(Dependencies deps, HistoryStartInfo start_info)
-    : deps_(std::move(deps)),
-      start_info_(start_info),
-      max_size_(deps_.config.history_max_bytes(
-          deps_.env.space(history_location(deps_.config, deps_.env)))),
-      shares_file_system_with_journal_(on_same_file_system(
-          deps_.config.journal_dir, history_location(deps_.config, deps_.env))) {
+    : deps_(std::move(deps)), start_info_(start_info) {
   update_redaction_rules();
 }
 
@@ -117,7 +122,10 @@ void HistoryProcess::tick() {
   const Clock::time_point now = Clock::now();
   if (!is_lagging()) last_progress_at_ = now;
   if (pid() != 0) {
-    if (!is_lagging() && commands_.next() == nullptr) running_->last_heard_at = now;
+    if (!is_lagging() && commands_.next() == nullptr && !running_->is_outdated) {
+      running_->last_heard_at = now;
+    }
+    if (running_->settings != fixed_settings(deps_.config)) running_->is_outdated = true;
     // Allow more time after each failure, because repairing a large repository can take long.
     const auto timeout = deps_.hang_timeout * (1U << std::min(failures_, kMaxHangDoublings));
     if (now - running_->last_heard_at > timeout) {
@@ -136,7 +144,7 @@ void HistoryProcess::tick() {
 bool HistoryProcess::needs_tick() const {
   if (pid() == 0) return !is_finished_;
   return snapshot_ || running_->wants_snapshot || running_->reply || publish_requested_ ||
-         commands_.next() != nullptr || has_awaited_record();
+         commands_.next() != nullptr || has_awaited_record() || running_->is_outdated;
 }
 
 bool HistoryProcess::has_awaited_record() const {
@@ -166,7 +174,10 @@ void HistoryProcess::start() {
   follow.add_exempt_domains(config.store_domid);
   follow.set_guest_burst_bytes(config.guest_burst_bytes);
   follow.set_guest_bytes_per_day(config.guest_bytes_per_day);
-  follow.set_max_size(max_size_);
+  follow.set_max_size_percent(config.history_max_size.percent);
+  follow.set_max_size_mib(config.history_max_size.mib);
+  follow.set_in_memory(config.history_storage == config::HistoryStorage::kMemory);
+  follow.set_journal_directory(config.journal_dir);
   follow.set_max_age_seconds(config.history_max_age.count());
   follow.set_restored_seq(start_info_.restored_seq);
   follow.set_resync_from(start_info_.resync_from);
@@ -174,8 +185,9 @@ void HistoryProcess::start() {
   follow.set_imported_seq(start_info_.imported_seq);
   follow.set_skip_pending(skip_pending_);
 
-  auto child = deps_.env.make_directories(config.guest_data_dir()).and_then([&] {
-    return deps_.program.start(std::move(task));
+  auto child = deps_.state_directory(is_directory_suspect_).and_then([&](int directory) {
+    is_directory_suspect_ = false;
+    return deps_.program.start(std::move(task), directory);
   });
   if (!child) {
     if (!std::exchange(start_failed_, true)) {
@@ -189,8 +201,9 @@ void HistoryProcess::start() {
     return;
   }
   if (std::exchange(start_failed_, false)) spdlog::info("history resumed");
-  running_ = std::make_unique<Running>(
-      Running{.process = std::move(child->process), .channel = std::move(child->channel)});
+  running_ = std::make_unique<Running>(Running{.process = std::move(child->process),
+                                               .channel = std::move(child->channel),
+                                               .settings = fixed_settings(config)});
   running_->readable = deps_.loop.readable(running_->channel.fd(), [this] { receive(); });
   running_->readable.enable();
 }
@@ -203,11 +216,14 @@ void HistoryProcess::disconnect() {
 
 void HistoryProcess::handle_exit(int wait_status) {
   const bool was_stable = Clock::now() - running_->started_at > kStableAfter;
+  const bool was_outdated = running_->is_outdated;
   running_.reset();
   if (wait_status == 0 && stop_timeout_) {
     is_finished_ = true;
     return;
   }
+  if (wait_status == 0 && was_outdated) return;
+  is_directory_suspect_ = wait_status == 0;
   const bool was_killed = WIFSIGNALED(wait_status) && WTERMSIG(wait_status) == SIGKILL;
   if (was_stable) short_runs_ = 0;
   if (!was_stable && !was_killed) ++short_runs_;
@@ -258,6 +274,7 @@ void HistoryProcess::handle(const pb::Report& report) {
 
 void HistoryProcess::handle_progress(const pb::Progress& progress) {
   status_.confinement = progress.confinement();
+  status_.file_system_bytes = progress.file_system_bytes();
   if (progress.has_durable_seq()) {
     if (std::exchange(status_.durable_seq, progress.durable_seq()) != progress.durable_seq()) {
       last_progress_at_ = Clock::now();
@@ -290,8 +307,11 @@ void HistoryProcess::reply_with_segment(Seq seq) {
   pb::Reply& reply = running_->reply.emplace();
   reply.set_next_reset(deps_.journal.next_reset(seq));
   const auto segment = deps_.journal.find_segment(seq);
-  running_->reply_file = segment ? open_read_only(*segment) : Descriptor();
+  running_->reply_file.reset();
   if (!segment) return;
+  auto [file, offset] = open_read_only(*segment, deps_.overflow);
+  running_->reply_file = std::move(file);
+  reply.set_offset(offset);
   reply.set_number(segment->info.number);
   reply.set_seed(segment->info.seed);
   reply.set_is_batched(segment->info.is_batched);
@@ -351,15 +371,14 @@ pb::Update HistoryProcess::make_update() const {
   for (const std::string& rule : active_rules_) update.add_redact(rule);
   update.set_keep_free_percent(config.keep_free.percent);
   update.set_keep_free_mib(config.keep_free.mib);
-  if (shares_file_system_with_journal_) {
-    update.set_journal_reserve(config.journal_max_bytes -
-                               std::min(config.journal_max_bytes, deps_.journal.bytes()));
-  }
+  update.set_journal_reserve(config.journal_max_bytes -
+                             std::min(config.journal_max_bytes, deps_.journal.bytes()));
   update.set_tree_bytes(deps_.tree.bytes());
   if (const CommandQueue::Command* command = commands_.next()) {
     update.mutable_command()->set_id(command->id);
     for (const std::string& arg : command->args) update.mutable_command()->add_args(arg);
   }
+  if (running_->is_outdated) update.set_stop_ms(0);
   if (stop_timeout_) update.set_stop_ms(static_cast<std::uint64_t>(stop_timeout_->count() / 20));
   return update;
 }

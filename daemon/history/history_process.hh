@@ -1,6 +1,7 @@
 // The daemon's side of the history (docs/explanation/architecture.md, "History"). It runs
 // vxenstored-history, gives it access to the journal's segments, and restarts it if it exits or
-// hangs. Except in stop(), it never waits for that process.
+// hangs. Except in stop(), it never waits for that process, and it leaves all access to the
+// repository's file system to it.
 #pragma once
 
 #include <chrono>
@@ -17,8 +18,8 @@
 #include "daemon/history/protocol/snapshot.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/event_loop.hh"
-#include "store/base/env.hh"
 #include "store/journal/journal.hh"
+#include "store/journal/writer/overflow_env.hh"
 
 namespace vxs::daemon::history {
 
@@ -30,8 +31,8 @@ class Update;
 /// Describes changes that are missing from the repository at start-up for a reason other than lost
 /// journal records.
 struct HistoryStartInfo {
-  /// If the tree was restored from this repository, the sequence number that it was given. No
-  /// records are missing up to that number.
+  /// If the tree may have been restored from this repository, the sequence number that it was
+  /// given. No records are missing up to that number if the repository ends kSeqJump before it.
   Seq restored_seq = 0;
   /// Non-zero if the history was disabled for a while. The existing commits, which end just before
   /// this sequence number, do not lead to the current state, so a snapshot commit is written next.
@@ -49,11 +50,14 @@ class HistoryProcess {
 
   /// The referenced objects must outlive the process.
   struct Dependencies {
-    /// Changes to keep-free and the redaction rules take effect without a call. A removed rule
-    /// still applies until the records that precede its removal are in the repository.
+    /// Changed settings take effect at the next tick(). A removed redaction rule still applies
+    /// until the records that precede its removal are in the repository.
     const config::Config& config;
     const HistoryProgram& program;
-    Env& env;  ///< Must refuse to create the state directory if another daemon owns it.
+    const store::OverflowEnv& overflow;
+    /// Returns the locked directory that must contain the repository, or -1. If the argument is
+    /// true, the last process has found a directory replaced, so check the lock first.
+    std::function<Result<int>(bool)> state_directory;
     EventLoop& loop;
     const store::Journal& journal;
     const store::Tree& tree;  ///< The current tree.
@@ -80,6 +84,7 @@ class HistoryProcess {
     State state = State::kWriting;
     Seq durable_seq = 0;  ///< The newest record in the repository.
     std::uint64_t commits = 0, packs = 0;
+    std::uint64_t file_system_bytes = 0;  ///< Size of the repository's file system.
     std::vector<DomId> over_quota_domains;
     std::uint64_t redact_written_bytes = 0, redact_total_bytes = 0;
     std::optional<std::uint32_t> confinement;  ///< Unknown until the first report.
@@ -144,8 +149,6 @@ class HistoryProcess {
 
   Dependencies deps_;
   HistoryStartInfo start_info_;
-  std::uint64_t max_size_;
-  bool shares_file_system_with_journal_;
   Status status_;
   CommandQueue commands_;
   bool publish_requested_ = false;
@@ -167,6 +170,7 @@ class HistoryProcess {
   unsigned short_runs_ = 0;
   bool skip_pending_ = false;
   bool start_failed_ = false;
+  bool is_directory_suspect_ = false;  ///< See Dependencies::state_directory.
 
   std::optional<Snapshot> snapshot_;  ///< Read by the thread that produces snapshot_file_.
   std::future<Result<Descriptor>> snapshot_file_;

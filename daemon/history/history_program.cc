@@ -104,10 +104,10 @@ Result<HistoryProgram::Child> HistoryProgram::start(pb::Task task, int file) con
   return Child{std::move(process), std::move(channel)};
 }
 
-Result<pb::Answer> HistoryProgram::query(const pb::Task& task, int file) const {
+Result<pb::Answer> HistoryProgram::query(const pb::Task& task, std::chrono::seconds timeout,
+                                         int file) const {
   Child child = VXS_TRY(start(task, file));
-  auto answer =
-      await_answer(child.channel, task.has_restore() ? kRestoreTimeout : kReadHeadTimeout);
+  auto answer = await_answer(child.channel, timeout);
   if (answer && answer->has_error()) return io_error(printable(answer->error()));
   child.process.signal(SIGKILL);
   if (answer) return answer;
@@ -135,9 +135,13 @@ auto with_retries(const Query& query) {
 
 Result<Seq> HistoryProgram::newest_seq() const {
   if (::access((repository_ + "/HEAD").c_str(), F_OK) != 0) return Seq{0};
+  return newest_seq_within(kReadHeadTimeout);
+}
+
+Result<Seq> HistoryProgram::newest_seq_within(std::chrono::seconds timeout) const {
   pb::Task task;
   task.mutable_read_head();
-  const Seq seq = VXS_TRY(with_retries([&] { return query(task); })).seq();
+  const Seq seq = VXS_TRY(with_retries([&] { return query(task, timeout); })).seq();
   if (seq > kMaxSeq) return damaged(fmt::format("invalid sequence number {}", seq));
   return seq;
 }
@@ -145,9 +149,8 @@ Result<Seq> HistoryProgram::newest_seq() const {
 Result<std::string> HistoryProgram::newest_boot_id() const {
   pb::Task task;
   task.mutable_read_head()->set_with_boot_id(true);
-  return with_retries([&] { return query(task); }).map([](const pb::Answer& answer) {
-    return answer.boot_id();
-  });
+  return with_retries([&] { return query(task, kReadHeadTimeout); })
+      .map([](const pb::Answer& answer) { return answer.boot_id(); });
 }
 
 Result<Snapshot> HistoryProgram::restore(const Snapshot& older, store::TreeStats& stats,
@@ -157,7 +160,7 @@ Result<Snapshot> HistoryProgram::restore(const Snapshot& older, store::TreeStats
   task.mutable_restore();
   Snapshot restored = VXS_TRY(with_retries([&]() -> Result<Snapshot> {
     const Descriptor file = VXS_TRY(create_snapshot_file(older));
-    VXS_TRY(query(task, file.get()));
+    VXS_TRY(query(task, kRestoreTimeout, file.get()));
     return read_snapshot(file, stats, perms);
   }));
   VXS_TRY(validate_restored(restored, history_seq));

@@ -2,6 +2,7 @@
 // daemon itself never parses the repository.
 #pragma once
 
+#include <chrono>
 #include <string>
 
 #include "daemon/history/protocol/channel.hh"
@@ -48,6 +49,8 @@ class HistoryProgram {
 
   /// Returns the newest sequence number in the repository, or 0 if it is missing or empty.
   [[nodiscard]] Result<Seq> newest_seq() const;
+  /// Like newest_seq(), but this process does not access the repository's file system at all.
+  [[nodiscard]] Result<Seq> newest_seq_within(std::chrono::seconds timeout) const;
   /// Returns the boot ID of the newest commit.
   [[nodiscard]] Result<std::string> newest_boot_id() const;
   /// Returns the validated tree of the newest commit, numbered kSeqJump after that commit. Values
@@ -58,7 +61,8 @@ class HistoryProgram {
 
  private:
   [[nodiscard]] static std::string own_directory();
-  [[nodiscard]] Result<pb::Answer> query(const pb::Task& task, int file = -1) const;
+  [[nodiscard]] Result<pb::Answer> query(const pb::Task& task, std::chrono::seconds timeout,
+                                         int file = -1) const;
 
   std::string repository_;
   bool confine_;

@@ -1,6 +1,5 @@
 #include "daemon/host/host_info.hh"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <string_view>
@@ -26,12 +25,5 @@ std::string host_name() {
 }
 
 int process_id() { return ::getpid(); }
-
-bool on_same_file_system(const std::string& path, const std::string& other) {
-  struct stat path_stat {};
-  struct stat other_stat {};
-  return ::stat(path.c_str(), &path_stat) == 0 && ::stat(other.c_str(), &other_stat) == 0 &&
-         path_stat.st_dev == other_stat.st_dev;
-}
 
 }  // namespace vxs::daemon

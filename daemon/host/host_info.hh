@@ -10,7 +10,5 @@ namespace vxs::daemon {
 /// Returns the result of gethostname(), or "localhost" if there is none.
 [[nodiscard]] std::string host_name();
 [[nodiscard]] int process_id();
-/// Returns false if the paths are on different file systems or either cannot be examined.
-[[nodiscard]] bool on_same_file_system(const std::string& path, const std::string& other);
 
 }  // namespace vxs::daemon

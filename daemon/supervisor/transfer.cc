@@ -1,5 +1,6 @@
 #include "daemon/supervisor/transfer.hh"
 
+#include "daemon/host/config/runtime_directory.hh"
 #include "store/base/unix_socket.hh"
 
 #include <poll.h>
@@ -22,7 +23,9 @@ constexpr std::chrono::seconds kSendTimeout{10};
 constexpr std::chrono::seconds kReceiveTimeout{60};
 constexpr std::chrono::seconds kStoreTimeout{5};
 
-std::string transfer_path(const std::string& store_socket) { return store_socket + ".supervisor"; }
+std::string transfer_path(const std::string& store_socket) {
+  return config::runtime_file(store_socket, ".supervisor");
+}
 
 bool is_same_user(int socket) {
   ucred peer{};

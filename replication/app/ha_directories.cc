@@ -12,9 +12,11 @@
 namespace vxs::replication {
 
 Result<void> wait_for_daemon_exit(const HaDirectories& directories, Time timeout) {
-  for (const std::string& directory : {directories.state, directories.journal()}) {
+  for (const auto& [directory, kind] :
+       {std::pair(directories.state, process::DirectoryKind::kState),
+        std::pair(directories.journal(), process::DirectoryKind::kJournal)}) {
     VXS_TRY(process::make_directory(directory, process::kPrivateDirectoryMode));
-    const std::string path = directory + "/" + process::kLockName;
+    const std::string path = process::lock_path(directory, kind);
     for (const Time deadline = now() + timeout;;) {
       const auto lock = process::FileLock::try_acquire(path, "HA store lock file");
       if (lock) break;

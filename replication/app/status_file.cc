@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <filesystem>
 #include <fstream>
 
 #include "replication/app/os.hh"
@@ -39,7 +40,11 @@ const char* role_name(const Leader& leader) {
 }  // namespace
 
 StatusFile::StatusFile(const std::string& directory)
-    : path_(directory.empty() ? "" : directory + "/" + client::kReplicatorStatusName) {}
+    : path_(directory.empty() ? "" : client::replicator_status_path(directory)) {
+  // An HA member may never have run a daemon, which would have created this directory.
+  std::error_code ignored;
+  std::filesystem::create_directory(std::filesystem::path(path_).parent_path(), ignored);
+}
 
 StatusFile::~StatusFile() {
   if (path_.empty()) return;

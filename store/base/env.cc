@@ -1,14 +1,8 @@
 #include "store/base/env.hh"
 
-#include <cerrno>
-
 #include "store/base/result.hh"
 
 namespace vxs {
-
-Result<void> Env::link_file(const std::string& /*target*/, const std::string& path) {
-  return os_error("link", path, ENOTSUP);
-}
 
 Result<void> write_file(Env& env, const std::string& path, std::string_view bytes) {
   if (env.exists(path)) (void)env.remove_file(path);

@@ -81,10 +81,6 @@ class Env {
   /// Returns the names in a directory, excluding "." and "..", in unspecified order.
   [[nodiscard]] virtual Result<std::vector<std::string>> list_directory(
       const std::string& path) = 0;
-  /// Creates `path` as a symbolic link to `target`, which need not exist yet.
-  [[nodiscard]] virtual Result<void> link_file(const std::string& target, const std::string& path);
-  /// Returns the target of a symbolic link, or an empty string if `path` is not a link.
-  [[nodiscard]] virtual std::string link_target(const std::string& /*path*/) { return {}; }
   /// Like mkdir -p, with mode 0700. Syncs the parent of each directory that it creates.
   [[nodiscard]] virtual Result<void> make_directories(const std::string& path) = 0;
   /// Calls fsync() on a directory. Use it after creating, renaming or removing entries.

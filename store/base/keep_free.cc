@@ -37,7 +37,7 @@ class KeepFreeFile final : public EnvFile {
 }  // namespace
 
 DiskSpace KeepFreeEnv::space(const std::string& path) {
-  DiskSpace space = env_.space(path);
+  DiskSpace space = target().space(path);
   if (space.total != 0) space.free -= std::min(space.free, min_free_bytes(space));
   return space;
 }
@@ -49,13 +49,13 @@ Result<void> KeepFreeEnv::check(const std::string& path, std::uint64_t bytes) {
 }
 
 Result<std::unique_ptr<EnvFile>> KeepFreeEnv::create_file(const std::string& path) {
-  auto file = env_.create_file(path);
+  auto file = target().create_file(path);
   if (!file) return file;
   return std::make_unique<KeepFreeFile>(*this, path, *std::move(file));
 }
 
 Result<std::unique_ptr<EnvFile>> KeepFreeEnv::open_file(const std::string& path, bool writable) {
-  auto file = env_.open_file(path, writable);
+  auto file = target().open_file(path, writable);
   if (!file || !writable) return file;
   return std::make_unique<KeepFreeFile>(*this, path, *std::move(file));
 }
@@ -63,7 +63,7 @@ Result<std::unique_ptr<EnvFile>> KeepFreeEnv::open_file(const std::string& path,
 Result<std::unique_ptr<EnvMapping>> KeepFreeEnv::create_mapping(const std::string& path,
                                                                 std::size_t size) {
   VXS_TRY(check(path.substr(0, path.rfind('/')), size));
-  return env_.create_mapping(path, size);
+  return target().create_mapping(path, size);
 }
 
 }  // namespace vxs

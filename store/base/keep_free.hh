@@ -9,9 +9,8 @@
 #include <memory>
 #include <string>
 #include <utility>
-#include <vector>
 
-#include "store/base/env.hh"
+#include "store/base/env_wrapper.hh"
 #include "store/base/result.hh"
 
 namespace vxs {
@@ -31,9 +30,9 @@ struct KeepFree {
 /// Forwards to another Env, but fails a write with ENOSPC if it would leave less free space than
 /// KeepFree requires. Removing, renaming and reading are unaffected. Free space is checked before
 /// every write, so even a single large write cannot cross the limit.
-class KeepFreeEnv final : public Env {
+class KeepFreeEnv final : public EnvWrapper {
  public:
-  explicit KeepFreeEnv(Env& env) : env_(env) {}
+  explicit KeepFreeEnv(Env& env) : EnvWrapper(env) {}
 
   /// Changes the limit, starting with the next write. Thread-safe.
   void set_limit(KeepFree limit) noexcept { limit_.store(limit, std::memory_order_relaxed); }
@@ -56,37 +55,10 @@ class KeepFreeEnv final : public Env {
   Result<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override;
   Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
                                                      std::size_t size) override;
-  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
-    return env_.create_anonymous(size);
-  }
-  Result<std::string> read_file(const std::string& path) override { return env_.read_file(path); }
-  Result<void> rename_file(const std::string& from, const std::string& to) override {
-    return env_.rename_file(from, to);
-  }
-  Result<void> remove_file(const std::string& path) override { return env_.remove_file(path); }
-  Result<void> link_file(const std::string& target, const std::string& path) override {
-    return env_.link_file(target, path);
-  }
-  std::string link_target(const std::string& path) override { return env_.link_target(path); }
-  Result<std::vector<std::string>> list_directory(const std::string& path) override {
-    return env_.list_directory(path);
-  }
-  Result<void> make_directories(const std::string& path) override {
-    return env_.make_directories(path);
-  }
-  Result<void> sync_directory(const std::string& path) override {
-    return env_.sync_directory(path);
-  }
-  bool exists(const std::string& path) override { return env_.exists(path); }
-  bool is_memory_file_system(const std::string& path) override {
-    return env_.is_memory_file_system(path);
-  }
   /// The returned `free` value excludes the space that is kept free.
   DiskSpace space(const std::string& path) override;
-  std::uint64_t random_bits() override { return env_.random_bits(); }
 
  private:
-  Env& env_;
   std::atomic<KeepFree> limit_{KeepFree{}};
   std::function<std::uint64_t()> reserved_;
   std::uint64_t last_rejected_bytes_ = 0;

@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <climits>
 #include <random>
 #include <utility>
 
@@ -196,18 +195,6 @@ class PosixEnv final : public Env {
   Result<void> remove_file(const std::string& path) override {
     if (::unlink(path.c_str()) < 0) return io_failure(errno, "remove", path);
     return {};
-  }
-
-  Result<void> link_file(const std::string& target, const std::string& path) override {
-    if (::symlink(target.c_str(), path.c_str()) < 0) return io_failure(errno, "link", path);
-    return {};
-  }
-
-  std::string link_target(const std::string& path) override {
-    std::string target(PATH_MAX, '\0');
-    const ssize_t size = ::readlink(path.c_str(), target.data(), target.size());
-    target.resize(size < 0 ? 0 : static_cast<std::size_t>(size));
-    return target;
   }
 
   Result<std::vector<std::string>> list_directory(const std::string& path) override {

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <filesystem>
@@ -30,15 +31,16 @@ bool is_out_of_reach(std::filesystem::path path) {
 }
 
 std::array<std::string, 2> rescue_directories(const config::Config& config) {
-  return {config.state_dir + "/rescued", config.run_dir + "/rescued"};
+  return {config.state_dir + "/rescued", config.runtime_dir() + "/rescued"};
 }
 
 }  // namespace
 
 AccessMonitor::AccessMonitor(const config::Config& config, bool xen)
-    : own_paths_{config.journal_dir, config.state_dir,
-                 std::filesystem::path(config.socket_path).parent_path(), config.pid_file},
+    : own_paths_{config.journal_dir, std::filesystem::path(config.socket_path).parent_path(),
+                 config.pid_file},
       journal_dir_(config.journal_dir),
+      state_dir_(config.state_dir),
       ring_file_(xen ? "/proc/xen/xsd_kva" : ""),
       config_file_(config.config_file.empty() ? config::Environment().default_config_file
                                               : config.config_file) {
@@ -47,7 +49,7 @@ AccessMonitor::AccessMonitor(const config::Config& config, bool xen)
   if (try_open(config_file_) == EACCES) config_file_.clear();
 }
 
-std::optional<std::string> AccessMonitor::find_lost_path() const {
+std::optional<std::string> AccessMonitor::find_lost_path(bool is_state_directory_lost) const {
   std::optional<std::string> lost;
   for (const std::string& path : own_paths_) {
     if (!is_out_of_reach(path)) continue;
@@ -55,6 +57,9 @@ std::optional<std::string> AccessMonitor::find_lost_path() const {
       return std::nullopt;
     }
     if (!lost) lost = path;
+  }
+  if (!lost && is_state_directory_lost && !state_dir_.empty() && is_out_of_reach(state_dir_)) {
+    return state_dir_;
   }
   if (!lost && !ring_file_.empty() && try_open(ring_file_, O_RDWR) == EACCES) return ring_file_;
   return lost;
@@ -78,7 +83,14 @@ Result<void> rescue_state(Env& env, const config::Config& config, const store::C
   return written;
 }
 
-Result<void> restore_rescued_state(Env& env, const config::Config& config) {
+Result<void> restore_rescued_state(Env& env, const config::Config& config, bool is_restart) {
+  const auto is_segment = [](const auto& name) {
+    return store::parse_segment_name(name).has_value();
+  };
+  if (const auto names = env.list_directory(config.journal_dir);
+      is_restart && names && std::ranges::any_of(*names, is_segment)) {
+    return {};
+  }
   for (const std::string& directory : rescue_directories(config)) {
     const auto names = env.list_directory(directory);
     if (!names) continue;

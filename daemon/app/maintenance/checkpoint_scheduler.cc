@@ -7,8 +7,6 @@
 #include <cstdint>
 #include <utility>
 
-#include "daemon/host/host_info.hh"
-
 namespace vxs::daemon {
 namespace {
 
@@ -32,34 +30,11 @@ constexpr std::size_t kTriggerSegments = 32;
 
 }  // namespace
 
-store::CheckpointLocation checkpoint_location(const config::Config& config) {
-  store::CheckpointLocation location(config.journal_dir);
-  // A host that keeps its history in memory must not write guest data to the state directory.
-  if (config.history_storage == config::HistoryStorage::kDisk &&
-      !on_same_file_system(config.journal_dir, config.state_dir)) {
-    location.overflow_directory = config.state_dir + "/checkpoints";
-  }
-  return location;
-}
-
-namespace {
-
-store::CheckpointLocation location_for_journal(const store::Journal& journal,
-                                               const config::Config& config) {
-  store::CheckpointLocation location = checkpoint_location(config);
-  location.segment_reserve = [&journal, max_bytes = config.journal_max_bytes] {
-    return max_bytes - std::min(max_bytes, journal.bytes());
-  };
-  return location;
-}
-
-}  // namespace
-
 CheckpointScheduler::CheckpointScheduler(Dependencies deps, store::CheckpointMeta base_meta,
                                          const store::RecoveryReport& report)
     : deps_(std::move(deps)),
       base_meta_(std::move(base_meta)),
-      checkpointer_(deps_.env, location_for_journal(deps_.journal, deps_.config),
+      checkpointer_(deps_.env, deps_.config.journal_dir,
                     {.post = [this](auto task) { deps_.loop.post(std::move(task)); },
                      .done = [this](Seq seq, const auto& result) { on_finished(seq, result); },
                      .now_us = [this] { return deps_.server.clock().monotonic_us(); }}),

@@ -18,10 +18,6 @@
 
 namespace vxs::daemon {
 
-/// Returns where checkpoints are stored: in the journal directory, with the state directory as a
-/// fallback for low disk space if it is on a different file system.
-[[nodiscard]] store::CheckpointLocation checkpoint_location(const config::Config& config);
-
 /// Main thread only.
 class CheckpointScheduler {
  public:

@@ -13,8 +13,8 @@
 
 namespace vxs::daemon {
 
-Checkpointer::Checkpointer(Env& env, store::CheckpointLocation location, Hooks hooks)
-    : env_(env), location_(std::move(location)), hooks_(std::move(hooks)) {}
+Checkpointer::Checkpointer(Env& env, std::string directory, Hooks hooks)
+    : env_(env), directory_(std::move(directory)), hooks_(std::move(hooks)) {}
 
 Checkpointer::~Checkpointer() { join(); }
 
@@ -59,22 +59,22 @@ Result<void> Checkpointer::try_write(const store::CheckpointMeta& meta) {
   } catch (const std::bad_alloc&) {
   }
   try {
-    store::discard_checkpoint(env_, location_, meta.seq);
+    store::discard_checkpoint(env_, directory_, meta.seq);
   } catch (const std::bad_alloc&) {  // the next start-up removes the partial file
   }
   return io_error("out of memory", ENOMEM);
 }
 
 Result<void> Checkpointer::write(const store::CheckpointMeta& meta) {
-  auto prepared = store::prepare_checkpoint(env_, location_, meta, *snapshot_, system_);
+  auto prepared = store::prepare_checkpoint(env_, directory_, meta, *snapshot_, system_);
   if (!prepared) return prepared;
   std::unique_lock lock(mutex_);
   decided_.wait(lock, [this] { return decision_ != Decision::kPending; });
   if (decision_ == Decision::kPublish) {
     lock.unlock();
-    return store::publish_checkpoint(env_, location_, meta.seq);
+    return store::publish_checkpoint(env_, directory_, meta.seq);
   }
-  store::discard_checkpoint(env_, location_, meta.seq);
+  store::discard_checkpoint(env_, directory_, meta.seq);
   return io_error("superseded by a newer checkpoint", ECANCELED);
 }
 
@@ -92,7 +92,7 @@ void Checkpointer::set_durable_seq(Seq durable) {
 Result<void> Checkpointer::write_now(const store::CheckpointMeta& meta, const store::Tree& tree,
                                      const store::SystemState& system) {
   join();
-  return store::write_checkpoint(env_, location_, meta, tree, system);
+  return store::write_checkpoint(env_, directory_, meta, tree, system);
 }
 
 }  // namespace vxs::daemon

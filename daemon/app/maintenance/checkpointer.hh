@@ -36,7 +36,7 @@ class Checkpointer {
   /// to a fixed binary.
   static constexpr std::int64_t kBackoffUs = 10'000'000;
 
-  Checkpointer(Env& env, store::CheckpointLocation location, Hooks hooks);
+  Checkpointer(Env& env, std::string directory, Hooks hooks);
   ~Checkpointer();
   Checkpointer(const Checkpointer&) = delete;
   Checkpointer& operator=(const Checkpointer&) = delete;
@@ -70,7 +70,7 @@ class Checkpointer {
   void join();
 
   Env& env_;
-  const store::CheckpointLocation location_;
+  const std::string directory_;
   Hooks hooks_;
   std::optional<store::Tree> snapshot_;  ///< the writer thread reads this and system_
   store::SystemState system_;

@@ -13,49 +13,44 @@ Result<void> GuardedEnv::check_ownership(const std::string& path) const {
     const std::string& root = directory->path();
     const bool inside =
         path.starts_with(root) && (path.size() == root.size() || path[root.size()] == '/');
-    if (inside && !directory->is_owned()) {
-      return io_error(fmt::format("{}: directory {} was removed or replaced", path, root), ESTALE);
-    }
+    if (!inside) continue;
+    if (directory->is_owned()) break;
+    return io_error(fmt::format("{}: directory {} was removed or replaced", path, root), ESTALE);
   }
   return {};
 }
 
 Result<std::unique_ptr<EnvFile>> GuardedEnv::create_file(const std::string& path) {
   VXS_TRY(check_ownership(path));
-  return env_->create_file(path);
+  return target().create_file(path);
 }
 
 Result<std::unique_ptr<EnvFile>> GuardedEnv::open_file(const std::string& path, bool writable) {
   if (writable) {
     VXS_TRY(check_ownership(path));
   }
-  return env_->open_file(path, writable);
+  return target().open_file(path, writable);
 }
 
 Result<std::unique_ptr<EnvMapping>> GuardedEnv::create_mapping(const std::string& path,
                                                                std::size_t size) {
   VXS_TRY(check_ownership(path));
-  return env_->create_mapping(path, size);
+  return target().create_mapping(path, size);
 }
 
 Result<void> GuardedEnv::rename_file(const std::string& from, const std::string& to) {
   VXS_TRY(check_ownership(to));
-  return env_->rename_file(from, to);
+  return target().rename_file(from, to);
 }
 
 Result<void> GuardedEnv::remove_file(const std::string& path) {
   VXS_TRY(check_ownership(path));
-  return env_->remove_file(path);
-}
-
-Result<void> GuardedEnv::link_file(const std::string& target, const std::string& path) {
-  VXS_TRY(check_ownership(path));
-  return env_->link_file(target, path);
+  return target().remove_file(path);
 }
 
 Result<void> GuardedEnv::make_directories(const std::string& path) {
   VXS_TRY(check_ownership(path));
-  return env_->make_directories(path);
+  return target().make_directories(path);
 }
 
 }  // namespace vxs::daemon

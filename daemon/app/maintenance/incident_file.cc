@@ -9,6 +9,7 @@
 #include <optional>
 #include <utility>
 
+#include "daemon/host/config/runtime_directory.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"
@@ -57,7 +58,7 @@ std::optional<EventLosses> decode_incidents(const std::string& text) {
 }  // namespace
 
 IncidentFile::IncidentFile(const std::string& socket)
-    : path_(socket + ".incidents"), saved_(encode_incidents({})) {}
+    : path_(config::runtime_file(socket, ".incidents")), saved_(encode_incidents({})) {}
 
 EventLosses IncidentFile::load() {
   EventLosses losses = decode_incidents(read_text(path_).value_or("")).value_or(EventLosses());

@@ -2,10 +2,13 @@
 
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
+#include <unistd.h>
 
+#include <cerrno>
 #include <chrono>
 #include <concepts>
 #include <cstdint>
+#include <filesystem>
 #include <string_view>
 
 #include "daemon/host/config/values.hh"
@@ -47,6 +50,13 @@ std::string format_value(const std::vector<std::string>& values) {
 
 // --- Applying values ---------------------------------------------------------
 
+Result<void> restart() { return io_error("a new daemon process is needed", ERESTART); }
+
+Result<void> apply_log_dir(const ReloadTargets& targets, const Config& next) {
+  targets.trace.set_log_dir(next.log_dir);
+  return targets.has_landlock ? restart() : Result<void>();
+}
+
 Result<void> apply_trace_file(const ReloadTargets& targets, const Config& next) {
   logging::TraceFile& trace = targets.trace;
   const std::string previous_file = trace.is_open() ? trace.file() : std::string();
@@ -54,10 +64,16 @@ Result<void> apply_trace_file(const ReloadTargets& targets, const Config& next) 
   const bool result = next.trace_file.empty() ? trace.control("off").has_value()
                                               : trace.set_file(next.trace_file).has_value();
   if (result) return {};
-  if (!previous_file.empty() && !trace.set_file(previous_file, limits)) {
-    return rejected("cannot open the new or the previous file; tracing is disabled");
+  const bool is_reopened = previous_file.empty() || trace.set_file(previous_file, limits);
+  // Landlock does not affect access(), so it shows whether another process could create the file.
+  const std::filesystem::path file = next.trace_file;
+  std::error_code ignored;
+  if (targets.has_landlock && ::access(file.parent_path().c_str(), W_OK) == 0 &&
+      !std::filesystem::is_directory(file, ignored)) {
+    return restart();
   }
-  return rejected("cannot open the file");
+  return rejected(is_reopened ? "cannot open the file"
+                              : "cannot open the new or the previous file; tracing is disabled");
 }
 
 std::uint8_t trace_switch_mask(const std::vector<std::string>& control) {
@@ -87,7 +103,7 @@ Result<void> apply_trace_control(const ReloadTargets& targets, const Config& nex
 
 Result<void> apply_journal_max_size(const ReloadTargets& targets, const Config& next) {
   if (next.journal_max_bytes < targets.config.journal_max_bytes) {
-    return rejected("reducing it requires a restart");
+    return rejected("a lower value takes effect at the next boot");
   }
   targets.journal.raise_budget(next.journal_max_bytes);
   targets.server.accounts().set_journal_budget(next.journal_max_bytes);
@@ -97,7 +113,7 @@ Result<void> apply_journal_max_size(const ReloadTargets& targets, const Config& 
 // --- The table of settings ---------------------------------------------------
 
 template <typename T>
-Setting needs_restart(std::string_view name, T Config::*field) {
+Setting needs_reboot(std::string_view name, T Config::*field) {
   return {.name = std::string(name),
           .format = [field](const Config& config) { return format_value(config.*field); },
           .apply = {}};
@@ -105,7 +121,7 @@ Setting needs_restart(std::string_view name, T Config::*field) {
 
 template <typename T, typename Apply>
 Setting reloadable(std::string_view name, T Config::*field, Apply apply) {
-  Setting setting = needs_restart(name, field);
+  Setting setting = needs_reboot(name, field);
   setting.apply = [field, apply](const ReloadTargets& targets, const Config& next) -> Result<void> {
     if (Result<void> result = apply(targets, next); !result) return result;
     targets.config.*field = next.*field;
@@ -130,6 +146,20 @@ Setting reloadable_with_setter(std::string_view name, T Config::*field, Setter s
         setter(targets, next.*field);
         return {};
       });
+}
+
+/// A setting that a new daemon process can apply while the clients stay connected.
+template <typename T>
+Setting needs_restart(std::string_view name, T Config::*field) {
+  return reloadable(name, field, [](const ReloadTargets&, const Config&) { return restart(); });
+}
+
+Setting max_age_setting() {
+  Setting setting = reloadable("history.max-age", &Config::history_max_age);
+  setting.format = [](const Config& config) {
+    return config::format_max_age(config.history_max_age);
+  };
+  return setting;
 }
 
 /// Displays the value of `setting` as a size.
@@ -176,18 +206,18 @@ void set_log_level(config::LogLevel level) {
 std::vector<Setting> settings() {
   using Targets = const ReloadTargets&;
   std::vector<Setting> all{
-      needs_restart("run-dir", &Config::run_dir),
-      needs_restart("socket", &Config::socket_path),
-      needs_restart("pid-file", &Config::pid_file),
-      needs_restart("state-dir", &Config::state_dir),
-      needs_restart("journal-dir", &Config::journal_dir),
-      needs_restart("durability", &Config::durability),
+      needs_reboot("run-dir", &Config::run_dir),
+      needs_reboot("socket", &Config::socket_path),
+      needs_reboot("pid-file", &Config::pid_file),
+      needs_reboot("state-dir", &Config::state_dir),
+      needs_reboot("journal-dir", &Config::journal_dir),
+      needs_reboot("durability", &Config::durability),
       as_size(reloadable("journal-max-size", &Config::journal_max_bytes, apply_journal_max_size),
               &Config::journal_max_bytes),
-      needs_restart("on-reboot", &Config::on_reboot),
-      needs_restart("preserve-connections", &Config::preserve_connections),
+      reloadable("on-reboot", &Config::on_reboot),
+      needs_reboot("preserve-connections", &Config::preserve_connections),
       needs_restart("confinement", &Config::confinement),
-      needs_restart("xen", &Config::xen),
+      needs_reboot("xen", &Config::xen),
       needs_restart("replication.journal", &Config::replicate_journal),
       reloadable_with_setter(
           "keep-orphans", &Config::keep_orphans,
@@ -196,21 +226,16 @@ std::vector<Setting> settings() {
                              [](Targets targets, bool allowed) {
                                targets.server.delivery().set_large_directory_replies(allowed);
                              }),
-      reloadable_with_setter(
-          "log-dir", &Config::log_dir,
-          [](Targets targets, const std::string& dir) { targets.trace.set_log_dir(dir); }),
+      reloadable("log-dir", &Config::log_dir, apply_log_dir),
       reloadable_with_setter("log-level", &Config::log_level,
                              [](Targets, config::LogLevel level) { set_log_level(level); }),
       needs_restart("history.enabled", &Config::history_enabled),
-      needs_restart("history.storage", &Config::history_storage),
-      {.name = "history.max-age",
-       .format =
-           [](const Config& config) { return config::format_max_age(config.history_max_age); },
-       .apply = {}},
-      needs_restart("history.max-size", &Config::history_max_size),
-      as_size(needs_restart("history.guest-burst", &Config::guest_burst_bytes),
+      needs_reboot("history.storage", &Config::history_storage),
+      max_age_setting(),
+      reloadable("history.max-size", &Config::history_max_size),
+      as_size(reloadable("history.guest-burst", &Config::guest_burst_bytes),
               &Config::guest_burst_bytes),
-      as_size(needs_restart("history.guest-rate", &Config::guest_bytes_per_day),
+      as_size(reloadable("history.guest-rate", &Config::guest_bytes_per_day),
               &Config::guest_bytes_per_day, "/day"),
       reloadable("history.keep-free", &Config::keep_free),
       reloadable("history.redact", &Config::redact),
@@ -231,23 +256,33 @@ std::vector<Setting> settings() {
   return all;
 }
 
-void reconfigure(const ReloadTargets& targets, const Config& next) {
+bool reconfigure(const ReloadTargets& targets, const Config& next) {
   bool changed = false;
+  bool is_incomplete = false;
   for (const Setting& setting : settings()) {
     const std::string before = setting.format(targets.config);
     const std::string after = setting.format(next);
     if (before == after) continue;
     changed = true;
     if (!setting.apply) {
-      spdlog::warn("configuration: {}: {} -> {} requires a restart", setting.name, before, after);
-    } else if (const Result<void> result = setting.apply(targets, next); !result) {
+      spdlog::warn("configuration: {}: {} -> {} takes effect at the next boot", setting.name,
+                   before, after);
+      continue;
+    }
+    const Result<void> result = setting.apply(targets, next);
+    if (result) {
+      spdlog::info("configuration: {}: {} -> {}", setting.name, before, after);
+    } else if (result.error().code == ERESTART) {
+      is_incomplete = true;
+      spdlog::info("configuration: {}: {} -> {} needs a new daemon process", setting.name, before,
+                   after);
+    } else {
       spdlog::error("configuration: cannot change {} from {} to {}: {}", setting.name, before,
                     after, result.error().message);
-    } else {
-      spdlog::info("configuration: {}: {} -> {}", setting.name, before, after);
     }
   }
   if (!changed) spdlog::info("configuration: no changes in {}", next.config_file);
+  return is_incomplete;
 }
 
 }  // namespace vxs::daemon

@@ -28,6 +28,7 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
   status.state_dir = config.state_dir;
   status.journal_dir = config.journal_dir;
   status.journal_limit_bytes = config.journal_max_bytes;
+  status.journal_overflow_bytes = sources.overflow.bytes();
   status.durability = config::durability_name(config.durability);
   if (sources.supervisor != nullptr && sources.supervisor->connected()) {
     status.supervisor = SupervisorState::kRunning;
@@ -121,7 +122,7 @@ client::Status::History history_status(const StatusSources& sources, Seq last_se
   status.commits = stats.commits;
   status.packs = stats.packs;
   status.over_quota_domains = client::DomainList{stats.over_quota_domains};
-  status.min_free_bytes = config.keep_free.bytes(sources.env.space(config.history_dir()));
+  status.min_free_bytes = config.keep_free.bytes({.total = stats.file_system_bytes});
   if (stats.redact_total_bytes != 0) {
     status.redact_written_bytes = stats.redact_written_bytes;
     status.redact_total_bytes = stats.redact_total_bytes;

@@ -15,14 +15,14 @@
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/lease.hh"
 #include "daemon/transport/ring_server.hh"
-#include "store/base/env.hh"
+#include "store/journal/writer/overflow_env.hh"
 
 namespace vxs::daemon {
 
 /// The components that the status describes.
 struct StatusSources {
   const config::Config& config;
-  Env& env;
+  const store::OverflowEnv& overflow;
   Server& server;
   const Domains& domains;
   const SessionArea& session_area;

@@ -34,21 +34,21 @@ void ConfigLoader::save(const config::Config& config, supervisor::Client* superv
   if (auto fd = save_configuration(*supervisor, config)) saved_fd_ = std::move(fd);
 }
 
-void ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client* supervisor) {
+bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client* supervisor) {
   const auto next = config::reparse_config(argc_, argv_, environment_, targets.config.config_file);
   if (!next) {
     spdlog::error(
         "configuration: reload failed, keeping the previous settings until the file is fixed and "
         "reloaded (SIGHUP): {}",
         next.error().message);
-    return;
+    return false;
   }
-  if (next->config_file.empty()) return;  // there is no configuration file
+  if (next->config_file.empty()) return false;  // there is no configuration file
   targets.config.config_file = next->config_file;
   targets.config.config_text = next->config_text;
   // Save before applying, so that a value that is logged as changed survives a crash.
   save(targets.config, supervisor);
-  reconfigure(targets, *next);
+  return reconfigure(targets, *next);
 }
 
 }  // namespace vxs::daemon

@@ -38,7 +38,8 @@ class ConfigLoader {
   /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.
   void save(const config::Config& config, supervisor::Client* supervisor);
   /// Rereads the configuration file and applies it. Must not be called during a request.
-  void reload(const ReloadTargets& targets, supervisor::Client* supervisor);
+  /// Returns true if some changes need a new daemon process.
+  bool reload(const ReloadTargets& targets, supervisor::Client* supervisor);
 
  private:
   int argc_;

@@ -8,9 +8,8 @@ namespace vxs::daemon {
 
 void prepare_history_storage(const config::Config& config, Env& env, std::int64_t now) {
   if (config.history_storage != config::HistoryStorage::kMemory) return;
-  if (!env.is_memory_file_system(config.run_dir)) {
-    spdlog::warn("history.storage is \"memory\", but the run directory {} is not on a tmpfs",
-                 config.run_dir);
+  if (!env.is_memory_file_system(config.runtime_dir())) {
+    spdlog::warn("history.storage is \"memory\", but {} is not on a tmpfs", config.runtime_dir());
   }
   config::Config on_disk = config;
   on_disk.history_storage = config::HistoryStorage::kDisk;
@@ -18,7 +17,7 @@ void prepare_history_storage(const config::Config& config, Env& env, std::int64_
   if (repository == config.history_dir() || !env.exists(repository)) return;
   const std::string target = repository + ".before-" + std::to_string(now);
   auto moved = env.rename_file(repository, target);
-  if (moved) moved = env.sync_directory(on_disk.guest_data_dir());
+  if (moved) moved = env.sync_directory(config.state_dir);
   if (moved) {
     spdlog::warn(
         "the history is now kept in memory. The earlier history remains on disk in {}; delete it "

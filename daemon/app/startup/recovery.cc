@@ -6,13 +6,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "daemon/app/maintenance/checkpoint_scheduler.hh"
 #include "daemon/app/startup/initial_tree.hh"
 #include "daemon/host/host_info.hh"
 #include "daemon/update/inherited_files.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
+#include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/segment_format.hh"
 #include "store/journal/writer/open_journal.hh"
 #include "store/state/seq_jump.hh"
@@ -22,6 +22,8 @@ namespace {
 
 /// Maximum segment size if the journal is replicated.
 constexpr std::uint64_t kReplicatedSegmentBytes = 1U << 20;
+/// The longest that preserved clients wait for the history.
+constexpr std::chrono::seconds kRestartQueryTimeout{2};
 
 }  // namespace
 
@@ -49,8 +51,17 @@ store::JournalOptions journal_options(const config::Config& config, bool has_xen
 
 Result<RecoveredState> Recovery::run() {
   state_.writes_history = deps_.config.history_enabled;
-  shutdown_marker_ = ShutdownMarker::take(deps_.env, deps_.config.state_dir);
+  if (const auto& lock = deps_.instance.state_lock(); !lock && state_.writes_history) {
+    state_.writes_history = false;
+    spdlog::error("{}; history is disabled until the next reload", lock.error().message);
+  }
   VXS_TRY(open_journal());
+  const bool is_hot_swap =
+      state_.report.is_imported && state_.report.last_seq == state_.report.checkpoint_seq;
+  state_.is_restart = deps_.instance.is_state_inherited() && !is_hot_swap;
+  if (!state_.is_restart) {
+    shutdown_marker_ = ShutdownMarker::take(deps_.env, deps_.config.state_dir);
+  }
   if (state_.journal->last_seq() < deps_.config.min_seq) {
     VXS_TRY(renumber(deps_.config.min_seq));
     VXS_TRY(open_journal());
@@ -148,7 +159,7 @@ Result<void> Recovery::open_journal() {
 
 /// Describes what a restart will do once the damaged journal directory has been moved away.
 std::string_view Recovery::describe_restart_without_journal() const {
-  if (!deps_.config.history_enabled || !deps_.env.exists(deps_.config.history_dir())) {
+  if (!state_.writes_history || !deps_.env.exists(deps_.config.history_dir())) {
     return "the store will start empty because there is no history to restore it from, so save any "
            "data you need first";
   }
@@ -158,18 +169,32 @@ std::string_view Recovery::describe_restart_without_journal() const {
   return "the state will be restored from the history";
 }
 
+bool Recovery::is_confirmed_by_sessions() const {
+  const Seq published = deps_.sessions.published_seq();
+  return published != 0 && published <= state_.journal->last_seq() &&
+         options_.durability != store::Durability::kQuorum;
+}
+
 /// Returns kAhead if the state must be restored from the history. That is the case if there is no
 /// journal or checkpoint, or if they end before the history does (after a power failure, or a kill
 /// with --durability memory). Every change in the history was acknowledged to a client.
 std::optional<HistoryContinuity> Recovery::compare_with_history() {
   const store::RecoveryReport& report = state_.report;
-  if (!deps_.config.history_enabled || !report.damage.empty())
-    return HistoryContinuity::kContinuous;
+  if (!state_.writes_history || !report.damage.empty()) return HistoryContinuity::kContinuous;
   if (report.is_fresh) {
     return deps_.env.exists(deps_.config.history_dir()) ? HistoryContinuity::kAhead
                                                         : HistoryContinuity::kContinuous;
   }
   const Seq journal_seq = state_.journal->last_seq();
+  if (is_confirmed_by_sessions()) {
+    // Clients are waiting, and the history's file system may not be responding. The previous daemon
+    // has already compared the two, and the history process refuses a repository that is ahead.
+    if (report.history == store::HistoryMark{}) {
+      state_.history.restored_seq = report.checkpoint_seq;
+      return HistoryContinuity::kContinuous;
+    }
+    last_history_seq_ = deps_.history_program.newest_seq_within(kRestartQueryTimeout);
+  }
   const auto& history_seq = last_history_seq();
   if (!history_seq) {
     // The history contains only durable records, so it can be ahead of the journal only if the
@@ -183,7 +208,7 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
     state_.writes_history = false;
     spdlog::error(
         "cannot read the history in {} ({}), which may be ahead of the journal; history is "
-        "disabled until the next start. Fix the error or move it away, then restart",
+        "disabled. Fix the error or move it away, then reload vxenstored",
         deps_.config.history_dir(), history_seq.error().message);
     return std::nullopt;
   }
@@ -197,15 +222,13 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   }
   const HistoryContinuity continuity = check_continuity(report.history, *history_seq, journal_seq);
   if (continuity == HistoryContinuity::kAhead) {
-    // The sessions show that the journal has every acknowledged change, so the history is foreign
-    // or forged. Restoring it would let the history process choose the contents of the store.
-    const Seq published = deps_.sessions.published_seq();
-    if (published != 0 && published <= journal_seq &&
-        options_.durability != store::Durability::kQuorum) {
+    // The history is foreign or forged. Restoring it would let the history process choose the
+    // contents of the store.
+    if (is_confirmed_by_sessions()) {
       state_.writes_history = false;
       spdlog::error(
           "the history in {} ends at #{}, but the journal is complete and ends at #{}; keeping the "
-          "state. History is disabled. To enable it, move the repository aside and restart "
+          "state. History is disabled. To enable it, move the repository aside and reload "
           "vxenstored",
           deps_.config.history_dir(), *history_seq, journal_seq);
       return std::nullopt;
@@ -235,6 +258,16 @@ Result<void> Recovery::renumber(Seq seq) {
 Result<void> Recovery::continue_diverged_history() {
   const Seq journal_seq = state_.journal->last_seq();
   const Seq history_seq = state_.history.resync_from - 1;
+  if (history_seq >= journal_seq && is_confirmed_by_sessions() &&
+      deps_.sessions.open_count() != 0) {
+    state_.writes_history = false;  // Renumbering the state would disconnect the clients.
+    spdlog::error(
+        "history is disabled until the next boot, because the history in {} (at #{}) is ahead of "
+        "the current state (at #{}). To start a new history now, move the repository aside and "
+        "reload vxenstored",
+        deps_.config.history_dir(), history_seq, journal_seq);
+    return {};
+  }
   spdlog::warn(
       "the history (at #{}) has diverged from the current state (at #{}), which was written with "
       "history disabled; keeping the state and continuing the history from it",
@@ -346,8 +379,8 @@ void Recovery::continue_without_history(std::string_view fallback, std::string_v
   if (history_seq && *history_seq == 0) return;  // the history is merely empty
   state_.writes_history = false;
   spdlog::error(
-      "{}, and the history in {} is unreadable ({}): {}; history is disabled until the next start. "
-      "Fix the error or move it away, then restart",
+      "{}, and the history in {} is unreadable ({}): {}; history is disabled. "
+      "Fix the error or move it away, then reload vxenstored",
       describe_loss(), deps_.config.history_dir(), error, fallback);
 }
 
@@ -376,8 +409,7 @@ Result<void> Recovery::write_checkpoint(Seq seq, const store::Tree& tree,
                                    .start_count = state_.report.start_count,
                                    .last_connection = state_.report.last_connection,
                                    .history = mark};
-  return store::write_checkpoint(deps_.env, checkpoint_location(deps_.config), meta, tree,
-                                 state_.report.system);
+  return store::write_checkpoint(deps_.env, options_.directory, meta, tree, state_.report.system);
 }
 
 }  // namespace vxs::daemon

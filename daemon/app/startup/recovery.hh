@@ -13,6 +13,7 @@
 #include "daemon/app/startup/shutdown_marker.hh"
 #include "daemon/history/history_process.hh"
 #include "daemon/host/config/config.hh"
+#include "daemon/host/process/instance.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/watches/replayed_events.hh"
 #include "daemon/transport/ring_resets.hh"
@@ -30,6 +31,8 @@ struct RecoveredState {
   std::unique_ptr<store::Journal> journal;
   std::unique_ptr<transactions::Head> head;
   store::RecoveryReport report;
+  /// True if this daemon succeeds another one, and so must not wait for the state directory.
+  bool is_restart = false;
   /// True if this is the state that the previous daemon's clients last saw, so that their
   /// connections can be resumed.
   bool can_resume_connections = false;
@@ -57,6 +60,7 @@ class Recovery {
   struct Dependencies {
     const config::Config& config;
     Env& env;
+    const process::Instance& instance;
     const history::HistoryProgram& history_program;
     store::PermTable& perms;
     store::TreeStats& stats;
@@ -75,6 +79,8 @@ class Recovery {
  private:
   Result<void> open_journal();
   [[nodiscard]] std::string_view describe_restart_without_journal() const;
+  /// Returns true if the preserved sessions show that the journal has every acknowledged change.
+  [[nodiscard]] bool is_confirmed_by_sessions() const;
   /// Returns nullopt if the history cannot be read or trusted.
   [[nodiscard]] std::optional<HistoryContinuity> compare_with_history();
   /// Keeps the journal's state and continues a diverged history from it.

@@ -49,8 +49,8 @@ void allow_traces(const config::Config& config, confinement::DaemonPolicy& polic
 
 }  // namespace
 
-confinement::Status confine_self(const config::Config& config, bool xen,
-                                 std::vector<std::string> programs) {
+confinement::Status confine_self(const config::Config& config, const process::Instance& instance,
+                                 bool xen, std::vector<std::string> programs) {
   if (!config.confinement || !confinement::kAvailable) {
     spdlog::info("confinement is off");
     return {};
@@ -59,10 +59,10 @@ confinement::Status confine_self(const config::Config& config, bool xen,
   policy.xen = xen;
   policy.programs = std::move(programs);
   policy.programs.emplace_back("/proc/self/exe");  // for reexec_self()
-  // The repository is listed separately because it may be a symbolic link or a mount point.
-  policy.directories = {config.run_dir,       directory_of(config.socket_path),
-                        config.state_dir,     config.journal_dir,
-                        config.history_dir(), directory_of(config.history_dir())};
+  policy.directories = {config.run_dir, config.runtime_dir(), directory_of(config.socket_path),
+                        directory_of(process::socket_lock_path(config.socket_path)),
+                        config.journal_dir};
+  policy.open_directories = {instance.state_fd(), instance.linked_repository()};
   policy.writable = {config.pid_file};
   if (xen) policy.writable.push_back(directory_of(swap::stream_path()));  // for a hot swap
   allow_reload(config, policy);

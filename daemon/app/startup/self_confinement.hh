@@ -6,6 +6,7 @@
 
 #include "daemon/host/config/config.hh"
 #include "daemon/host/confinement/confinement.hh"
+#include "daemon/host/process/instance.hh"
 
 namespace vxs::daemon {
 
@@ -14,7 +15,8 @@ namespace vxs::daemon {
 /// guests.
 ///
 /// REQUIRES: the run, state and journal directories have been created, and no other thread exists.
-[[nodiscard]] confinement::Status confine_self(const config::Config& config, bool xen,
+[[nodiscard]] confinement::Status confine_self(const config::Config& config,
+                                               const process::Instance& instance, bool xen,
                                                std::vector<std::string> programs);
 
 }  // namespace vxs::daemon

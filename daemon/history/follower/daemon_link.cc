@@ -4,6 +4,8 @@
 #include <cstdlib>
 #include <string>
 
+#include "store/journal/writer/overflow_env.hh"
+
 namespace vxs::daemon::history {
 namespace {
 
@@ -87,7 +89,8 @@ std::optional<store::SegmentInfo> DaemonLink::find_segment(Seq seq) {
 Seq DaemonLink::next_reset(Seq from) { return request_segment(from).next_reset(); }
 
 std::unique_ptr<EnvFile> DaemonLink::open() {
-  return reply_file_ ? make_posix_file(std::move(reply_file_), "journal segment") : nullptr;
+  if (!reply_file_) return nullptr;
+  return store::read_extent({.file = std::move(reply_file_), .offset = reply_->offset()});
 }
 
 }  // namespace vxs::daemon::history

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "daemon/history/follower/publish_scheduler.hh"
+#include "daemon/host/config/history_size.hh"
 #include "daemon/host/confinement/confinement.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/version.hh"
@@ -51,7 +52,6 @@ store::HistoryOptions writer_options(const pb::Task& task) {
   }
   options.guest_burst_bytes = follow.guest_burst_bytes();
   options.guest_bytes_per_day = follow.guest_bytes_per_day();
-  options.max_size = follow.max_size();
   options.max_age_seconds = follow.max_age_seconds();
   return options;
 }
@@ -67,6 +67,22 @@ std::vector<store::DomainSnapshot> domain_instances(const store::SystemState& st
                          .is_shut_down = domain.shutdown_seen});
   }
   return instances;
+}
+
+/// Returns true if `directory` is open, and `path` no longer refers to it.
+bool is_replaced(const Descriptor& directory, const std::string& path) {
+  struct stat opened {};
+  struct stat current {};
+  if (!directory || ::fstat(directory.get(), &opened) != 0) return false;
+  if (::stat(path.c_str(), &current) != 0) return errno == ENOENT;
+  return opened.st_dev != current.st_dev || opened.st_ino != current.st_ino;
+}
+
+bool on_same_file_system(const std::string& path, const std::string& other) {
+  struct stat path_stat {};
+  struct stat other_stat {};
+  return ::stat(path.c_str(), &path_stat) == 0 && ::stat(other.c_str(), &other_stat) == 0 &&
+         path_stat.st_dev == other_stat.st_dev;
 }
 
 Result<void> execute(store::HistoryWriter& writer, const std::vector<std::string>& args) {
@@ -89,13 +105,15 @@ Result<void> execute(store::HistoryWriter& writer, const std::vector<std::string
 
 }  // namespace
 
-Follower::Follower(DaemonLink& daemon, const pb::Task& task)
+Follower::Follower(DaemonLink& daemon, const pb::Task& task, Descriptor state_directory)
     : daemon_(daemon),
       task_(task),
       options_(writer_options(task)),
+      state_directory_(std::move(state_directory)),
       resync_from_(task.follow().resync_from()) {
   options_.stopping = &stopping_;
-  keep_free_env_.reserve([this] { return daemon_.state().journal_reserve(); });
+  keep_free_env_.reserve(
+      [this] { return shares_file_system_with_journal_ ? daemon_.state().journal_reserve() : 0; });
   if (task.follow().skip_pending()) skip_reason_ = "the history process crashed on these records";
 }
 
@@ -118,6 +136,15 @@ Result<void> Follower::acquire_directory() {
   // A killed predecessor may still be in a system call. NFS cannot lock directories.
   (void)::flock(directory.get(), LOCK_EX);
   directory_ = std::move(directory);
+  state_directory_.reset();
+  const pb::Follow& follow = task_.follow();
+  const DiskSpace space = env_->space(options_.repository);
+  progress_.set_file_system_bytes(space.total);
+  options_.max_size = config::history_max_bytes(
+      {.percent = follow.max_size_percent(), .mib = follow.max_size_mib()}, follow.in_memory(),
+      space);
+  shares_file_system_with_journal_ =
+      on_same_file_system(options_.repository, follow.journal_directory());
   if (task_.confine()) {
     progress_.set_confinement(confinement::confine_history(options_.repository, true).to_bits());
   }
@@ -125,11 +152,9 @@ Result<void> Follower::acquire_directory() {
 }
 
 bool Follower::is_directory_replaced() const {
-  struct stat opened {};
-  struct stat current {};
-  if (!directory_ || ::fstat(directory_.get(), &opened) != 0) return false;
-  if (::stat(options_.repository.c_str(), &current) != 0) return errno == ENOENT;
-  return opened.st_dev != current.st_dev || opened.st_ino != current.st_ino;
+  if (directory_) return is_replaced(directory_, options_.repository);
+  return is_replaced(state_directory_,
+                     options_.repository.substr(0, options_.repository.rfind('/')));
 }
 
 // --- The daemon -------------------------------------------------------------
@@ -306,7 +331,7 @@ bool Follower::write_reset_commit(store::HistoryWriter& writer, Seq from, Seq re
 }
 
 Follower::Gap Follower::explain_gap(Seq from, std::uint64_t missing) const {
-  if (from <= task_.follow().restored_seq()) {
+  if (from + store::kSeqJump / 2 <= task_.follow().restored_seq()) {
     return {"journal and checkpoints were lost; state restored from the history", 0};
   }
   if (from == resync_from_) return {"history was disabled", task_.follow().missing_records()};
@@ -374,7 +399,7 @@ bool Follower::recover_lost_aggregate(store::HistoryWriter& writer, const store:
 // --- The main loop ----------------------------------------------------------
 
 bool Follower::run_writer() {
-  if (!directory_) {
+  if (!directory_ && !is_directory_replaced()) {
     if (const auto acquired = acquire_directory(); !acquired) return fail(acquired.error());
   }
   if (is_directory_replaced()) return true;

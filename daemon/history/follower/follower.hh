@@ -26,8 +26,9 @@ class PublishScheduler;
 /// The main loop of the history process. Not thread-safe.
 class Follower {
  public:
-  /// `task` must be a Follow task. Both arguments must outlive the follower.
-  Follower(DaemonLink& daemon, const pb::Task& task);
+  /// `task` must be a Follow task. `daemon` and `task` must outlive the follower.
+  /// `state_directory` is the file that was attached to the task.
+  Follower(DaemonLink& daemon, const pb::Task& task, Descriptor state_directory);
 
   /// Follows the journal, and retries after errors. Returns when the daemon stops, or if the
   /// repository's directory has been removed or replaced; only a new process can use the new one.
@@ -111,6 +112,8 @@ class Follower {
   std::unique_ptr<Env> env_ = make_posix_env();
   KeepFreeEnv keep_free_env_{*env_};  ///< Enforces keep-free; used for all history writes.
   store::HistoryOptions options_;
+  Descriptor state_directory_;  ///< Closed once the repository has been found in it.
+  bool shares_file_system_with_journal_ = false;
   Descriptor directory_;  ///< Locked, so that there is only one writer.
   store::PermTable perms_;
   store::TreeStats tree_stats_;

@@ -9,6 +9,7 @@
 #include <csignal>
 #include <cstdio>
 #include <string_view>
+#include <utility>
 
 #include "daemon/history/follower/daemon_link.hh"
 #include "daemon/history/follower/follower.hh"
@@ -67,7 +68,7 @@ int main(int argc, char** argv) {
     (void)::setpriority(PRIO_PROCESS, 0, kFollowerNiceness);
     // ObjectStore verifies each object itself, ten times faster than libgit2 does.
     git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
-    Follower(daemon, task).run();
+    Follower(daemon, task, std::move(file)).run();
   } else {
     answer_query(daemon, task, file);
   }

@@ -14,6 +14,7 @@ namespace {
 
 Result<void> read_head(const pb::Task& task, pb::Answer& answer) {
   const auto env = make_posix_env();
+  if (!env->exists(task.repository() + "/HEAD")) return {};
   answer.set_seq(VXS_TRY(store::newest_history_seq(*env, task.repository())));
   if (!task.read_head().with_boot_id()) return {};
   answer.set_boot_id(VXS_TRY(store::newest_history_boot_id(*env, task.repository())));

@@ -1,7 +1,7 @@
 #include "daemon/host/config/config.hh"
 
-#include <algorithm>
-
+#include "daemon/host/config/history_size.hh"
+#include "daemon/host/config/runtime_directory.hh"
 #include "protocol/credentials.hh"
 
 namespace vxs::config {
@@ -15,14 +15,15 @@ std::vector<std::string> Config::redaction_rules() const {
   return globs;
 }
 
+std::string Config::runtime_dir() const { return runtime_directory(run_dir); }
+
+std::string Config::history_dir() const {
+  return (history_storage == HistoryStorage::kMemory ? runtime_dir() : state_dir) + "/history.git";
+}
+
 std::uint64_t Config::history_max_bytes(const DiskSpace& space) const noexcept {
-  constexpr std::uint64_t kMinBytes = std::uint64_t{64} << 20U;
-  const std::uint64_t configured = history_max_size.bytes(space);
-  const std::uint64_t bytes = configured == 0 ? 0 : std::max(configured, kMinBytes);
-  if (history_storage == HistoryStorage::kDisk) return bytes;
-  // The size of ramfs, and of a tmpfs without a limit, is reported as 0.
-  const std::uint64_t ceiling = space.total == 0 ? kMinBytes : space.total / 4;
-  return bytes == 0 ? ceiling : std::min(bytes, ceiling);
+  return config::history_max_bytes(history_max_size, history_storage == HistoryStorage::kMemory,
+                                   space);
 }
 
 bool Config::restore_on_reboot(bool xen_present) const noexcept {

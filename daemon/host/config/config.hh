@@ -26,7 +26,7 @@ enum class OnReboot : std::uint8_t {
 /// Where the history is stored (`storage` in [history]).
 enum class HistoryStorage : std::uint8_t {
   kDisk,    ///< in the state directory (default)
-  kMemory,  ///< in the run directory, until the host reboots
+  kMemory,  ///< in the runtime directory, until the host reboots
 };
 
 /// Maximum number of patterns in Config::redact. Every change is matched against each pattern.
@@ -69,10 +69,10 @@ struct Config {
   /// Path of the pid file. Empty (the default) if none is written.
   std::string pid_file;
   /// Directory for persistent state (Git history and locks): --state-dir, then `state-dir` in the
-  /// file, then $XENSTORED_RUNDIR/state if that variable is set, then /var/lib/vxenstored.
+  /// file, then $XENSTORED_RUNDIR/state for a private run directory, then /var/lib/vxenstored.
   std::string state_dir;
   /// Directory for the journal and checkpoints: --journal-dir, then `journal-dir` in the file.
-  /// Defaults to <state_dir>/journal with durability disk, and otherwise to <run_dir>/journal.
+  /// Defaults to <state_dir>/journal with durability disk, and otherwise to runtime_dir()/journal.
   std::string journal_dir;
   /// Base directory for relative trace file names (-T, CONTROL logfile). Defaults to
   /// /var/lib/xen/xenstore.
@@ -147,15 +147,11 @@ struct Config {
 
   /// Returns all redaction rules: `redact`, plus the built-in ones if `redact_secrets` is set.
   [[nodiscard]] std::vector<std::string> redaction_rules() const;
-  /// Returns the directory for the history and the poison reports, both of which hold guest data.
-  [[nodiscard]] const std::string& guest_data_dir() const noexcept {
-    return history_storage == HistoryStorage::kMemory ? run_dir : state_dir;
-  }
+  /// Returns the directory for our own files that last until a reboot (runtime_directory.hh).
+  [[nodiscard]] std::string runtime_dir() const;
   /// Returns the path of the bare Git repository.
-  [[nodiscard]] std::string history_dir() const { return guest_data_dir() + "/history.git"; }
-  /// Returns `history_max_size` in bytes for a file system of the given size, or 0 if unlimited.
-  /// The minimum is 64 MiB, which is about one day of history on a quiet host. A history in memory
-  /// is never unlimited: it gets at most a quarter of the file system.
+  [[nodiscard]] std::string history_dir() const;
+  /// Returns `history_max_size` in bytes (history_size.hh).
   [[nodiscard]] std::uint64_t history_max_bytes(const DiskSpace& space) const noexcept;
   /// Returns whether to restore the state of a previous boot. `xen_present`, the result of probing
   /// for the event channel device, resolves OnReboot::kAuto.

@@ -7,6 +7,7 @@
 #include <system_error>
 #include <utility>
 
+#include "daemon/host/config/runtime_directory.hh"
 #include "store/base/read_text.hh"
 #include "store/base/result.hh"
 
@@ -36,14 +37,15 @@ void set_default_paths(const Environment& environment, Config& config) {
   const auto set_if_empty = [](std::string& path, const std::string& fallback) {
     if (path.empty()) path = fallback;
   };
-  set_if_empty(config.run_dir, "/var/run/xenstored");
+  set_if_empty(config.run_dir, kXenRunDirectory);
   set_if_empty(config.socket_path, config.run_dir + "/socket");
-  const std::string rundir = environment.xenstored_rundir.value_or("");
-  set_if_empty(config.state_dir, rundir.empty()
-                                     ? "/var/lib/vxenstored"
-                                     : absolute(rundir, environment.working_directory) + "/state");
+  const std::string variable = environment.xenstored_rundir.value_or("");
+  const std::string rundir = absolute(variable, environment.working_directory);
+  const bool is_private = !variable.empty() && !is_xen_run_directory(rundir);
+  set_if_empty(config.state_dir, is_private ? rundir + "/state" : "/var/lib/vxenstored");
   const bool on_disk = config.durability == store::Durability::kDisk;
-  set_if_empty(config.journal_dir, (on_disk ? config.state_dir : config.run_dir) + "/journal");
+  set_if_empty(config.journal_dir,
+               (on_disk ? config.state_dir : config.runtime_dir()) + "/journal");
   set_if_empty(config.log_dir, "/var/lib/xen/xenstore");
   // Unlike the other paths, a relative trace file is resolved against the log directory (I12).
   if (!config.trace_file.empty()) config.trace_file = absolute(config.trace_file, config.log_dir);
@@ -97,17 +99,9 @@ Config merge_after_crash(Config current, const Config& startup) {
   current.journal_dir = startup.journal_dir;
   current.durability = startup.durability;
   current.journal_max_bytes = std::max(current.journal_max_bytes, startup.journal_max_bytes);
-  current.on_reboot = startup.on_reboot;
   current.preserve_connections = startup.preserve_connections;
   current.xen = startup.xen;
-  current.confinement = startup.confinement;
-  current.replicate_journal = startup.replicate_journal;
-  current.history_enabled = startup.history_enabled;
   current.history_storage = startup.history_storage;
-  current.history_max_age = startup.history_max_age;
-  current.history_max_size = startup.history_max_size;
-  current.guest_burst_bytes = startup.guest_burst_bytes;
-  current.guest_bytes_per_day = startup.guest_bytes_per_day;
   current.startup_config_file = startup.startup_config_file;
   current.startup_config_text = startup.startup_config_text;
   return current;

@@ -41,7 +41,7 @@ struct Environment {
                                       Config& config);
 
 /// Returns the configuration for a daemon that is restarted after a crash: `current`, except that
-/// the settings that require a clean restart are taken from `startup`, and journal-max-size is at
+/// the settings that wait for the next boot are taken from `startup`, and journal-max-size is at
 /// least its value in `startup`.
 [[nodiscard]] Config merge_after_crash(Config current, const Config& startup);
 

@@ -110,6 +110,9 @@ Status confine_daemon(const DaemonPolicy& policy) {
     for (const std::string& path : paths) grants.push_back({path, access});
   };
   add(policy.directories, Access::kOwnWithSockets);
+  for (const int fd : policy.open_directories) {
+    grants.push_back({.path = {}, .access = Access::kOwnWithSockets, .directory = fd});
+  }
   add(policy.writable, Access::kWrite);
   add(policy.readable, Access::kRead);
   add(policy.programs, Access::kExecute);

@@ -44,8 +44,10 @@ struct Status {
 /// A permission belongs to the inode that the path names when confine_daemon() is called, and for a
 /// directory it covers everything below. Paths that do not exist are ignored.
 struct DaemonPolicy {
-  /// The daemon may read, create and remove files, directories, sockets and symbolic links here.
+  /// The daemon may read, create and remove files, directories and sockets here.
   std::vector<std::string> directories;
+  /// More of those, as descriptors. Their file systems are not accessed. -1 is ignored.
+  std::vector<int> open_directories;
   /// Files that may be read and written, and directories in which regular files may also be created
   /// and removed.
   std::vector<std::string> writable;

@@ -36,7 +36,6 @@ constexpr std::uint64_t kRemoveFile = 1U << 5U;
 constexpr std::uint64_t kMakeDirectory = 1U << 7U;
 constexpr std::uint64_t kMakeFile = 1U << 8U;
 constexpr std::uint64_t kMakeSocket = 1U << 9U;
-constexpr std::uint64_t kMakeSymlink = 1U << 12U;
 constexpr std::uint64_t kReparent = 1U << 13U;
 constexpr std::uint64_t kTruncate = 1U << 14U;
 constexpr std::uint64_t kDeviceIoctl = 1U << 15U;
@@ -73,7 +72,7 @@ std::uint64_t rights_of(Access access) {
     case Access::kOwn:
       return kOwn;
     case Access::kOwnWithSockets:
-      return kOwn | kMakeSocket | kMakeSymlink;
+      return kOwn | kMakeSocket;
   }
   return kReadFile;
 }
@@ -88,11 +87,16 @@ LandlockResult restrict_files(const std::vector<Grant>& grants) {
       static_cast<int>(::syscall(kCreateRuleset, &attributes, sizeof attributes, 0UL)));
   if (!ruleset) return {};
   for (const Grant& grant : grants) {
-    const Descriptor file(::open(grant.path.c_str(), O_PATH | O_CLOEXEC));
+    Descriptor file;
     struct stat status {};
-    if (!file || ::fstat(file.get(), &status) != 0) continue;
-    const std::uint64_t valid = attributes.files & (S_ISDIR(status.st_mode) ? ~0ULL : kFileRights);
-    const PathRule rule{.rights = rights_of(grant.access) & valid, .fd = file.get()};
+    if (grant.directory < 0) {
+      file.reset(::open(grant.path.c_str(), O_PATH | O_CLOEXEC));
+      if (!file || ::fstat(file.get(), &status) != 0) continue;
+    }
+    const bool is_directory = !file || S_ISDIR(status.st_mode);
+    const std::uint64_t valid = attributes.files & (is_directory ? ~0ULL : kFileRights);
+    const PathRule rule{.rights = rights_of(grant.access) & valid,
+                        .fd = file ? file.get() : grant.directory};
     // This fails for pipes and memfds, which Landlock does not restrict.
     (void)::syscall(kAddRule, long{ruleset.get()}, kRulePathBeneath, &rule, 0UL);
   }

@@ -15,13 +15,14 @@ enum class Access : std::uint8_t {
   kDevice,          ///< Write to files, and use ioctl() on devices.
   kWrite,           ///< Write, create and remove regular files.
   kOwn,             ///< kList and kWrite, and create, remove and move files and directories.
-  kOwnWithSockets,  ///< kOwn, and create sockets and symbolic links.
+  kOwnWithSockets,  ///< kOwn, and create sockets.
 };
 
 /// Access to one file, or to everything below a directory.
 struct Grant {
   std::string path;
   Access access;
+  int directory = -1;  ///< An open directory to use instead of `path`. It is not accessed.
 };
 
 struct LandlockResult {

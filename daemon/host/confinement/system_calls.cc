@@ -131,8 +131,7 @@ void allow_serving(AllowList& list) {
   list.allow_values("socketpair", 0, {AF_UNIX});
   list.allow({"bind", "listen", "accept4", "getsockname", "getsockopt", "setsockopt", "sendmmsg"});
   list.allow({"epoll_create1", "epoll_ctl", "epoll_wait", "epoll_pwait", "epoll_pwait2",
-              "signalfd4", "timerfd_create", "timerfd_settime", "memfd_create", "symlink",
-              "symlinkat"});
+              "signalfd4", "timerfd_create", "timerfd_settime", "memfd_create"});
 }
 
 /// The ioctls of libxenevtchn ('E') and libxengnttab ('G'), and the hypercall of libxencall. The

@@ -4,6 +4,7 @@
 
 #include <cerrno>
 
+#include "daemon/host/config/runtime_directory.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"
@@ -11,7 +12,9 @@
 
 namespace vxs::process {
 
-std::string crash_record_path(const std::string& socket) { return socket + ".crashes"; }
+std::string crash_record_path(const std::string& socket) {
+  return config::runtime_file(socket, ".crashes");
+}
 
 // The file is one line: TOTAL SERIES FIRST_US LAST_US CAUSE.
 Result<CrashRecord, int> read_crash_record(const std::string& path) {

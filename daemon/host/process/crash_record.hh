@@ -1,5 +1,5 @@
-// The record of daemon crashes: a small file next to the socket. The supervisor writes it and vxs
-// reads it, so it outlives both processes and is available while the daemon is down.
+// The record of daemon crashes: a small file in the runtime directory. The supervisor writes it and
+// vxs reads it, so it outlives both processes and is available while the daemon is down.
 #pragma once
 
 #include <cstdint>

@@ -18,9 +18,10 @@ inline constexpr mode_t kPrivateDirectoryMode = 0700;
 /// directory.
 [[nodiscard]] Result<void> make_directory(const std::string& path, mode_t mode);
 
-/// Creates the run directory and the parent directories of the socket and pid file with mode 0755
-/// (A3). The state and journal directories are created when they are locked (instance.hh), and the
-/// log directory when the trace file is opened. Fails as make_directory() does.
+/// Creates the run and runtime directories, and the parent directories of the socket and pid file,
+/// with mode 0755 (A3). The state and journal directories are created when they are locked
+/// (instance.hh), and the log directory when the trace file is opened. Fails as make_directory()
+/// does.
 [[nodiscard]] Result<void> prepare_directories(const config::Config& config);
 
 }  // namespace vxs::process

@@ -1,6 +1,7 @@
 #include "daemon/host/process/file_lock.hh"
 
 #include <fcntl.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 
 #include <cerrno>
@@ -18,17 +19,17 @@ struct flock whole_file_lock(int fd) {
   return lock;
 }
 
-/// Returns true if `path` still refers to the open file. The previous holder may have unlinked the
-/// file between our open() and fcntl() calls, and a lock on an unlinked file excludes no other
-/// process.
-bool is_same_file(int fd, const std::string& path) {
-  struct stat opened {};
-  struct stat named {};
-  return ::fstat(fd, &opened) == 0 && ::stat(path.c_str(), &named) == 0 &&
-         opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+/// Sets errno on failure.
+bool try_lock(int fd) {
+  if (struct stat status{}; ::fstat(fd, &status) == 0 && S_ISDIR(status.st_mode)) {
+    return ::flock(fd, LOCK_EX | LOCK_NB) == 0;
+  }
+  struct flock lock = whole_file_lock(fd);
+  return ::fcntl(fd, F_OFD_SETLK, &lock) == 0;
 }
 
 Descriptor open_file(const std::string& path) {
+  if (path.ends_with('/')) return Descriptor(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   Descriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
   // The state can still be served from a read-only file system. A read lock is enough to exclude
   // writers.
@@ -41,11 +42,20 @@ Descriptor open_file(const std::string& path) {
 
 }  // namespace
 
+bool is_same_file(int fd, const std::string& path) noexcept {
+  struct stat opened {};
+  struct stat named {};
+  return ::fstat(fd, &opened) == 0 && ::stat(path.c_str(), &named) == 0 &&
+         opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+}
+
 void FileLock::release(int fd) noexcept {
   struct flock lock {};
   lock.l_type = F_UNLCK;
   lock.l_whence = SEEK_SET;
-  if (fd >= 0) (void)::fcntl(fd, F_OFD_SETLK, &lock);
+  if (fd < 0) return;
+  (void)::fcntl(fd, F_OFD_SETLK, &lock);
+  (void)::flock(fd, LOCK_UN);
 }
 
 bool FileLock::is_at(const std::string& path) const noexcept {
@@ -68,8 +78,9 @@ Result<FileLock> FileLock::acquire(const std::string& path, const std::string& r
     Descriptor file =
         inherited && is_same_file(inherited.get(), path) ? std::move(inherited) : open_file(path);
     if (!file) return os_error("cannot open " + resource + " " + path, errno);
-    struct flock lock = whole_file_lock(file.get());
-    if (::fcntl(file.get(), F_OFD_SETLK, &lock) == 0) {
+    if (try_lock(file.get())) {
+      // The previous holder may have unlinked the file since we opened it, and a lock on an
+      // unlinked file excludes no other process.
       if (is_same_file(file.get(), path)) return FileLock(std::move(file));
     } else if (errno != EACCES && errno != EAGAIN) {
       return os_error("cannot lock " + resource + " " + path, errno);

@@ -1,5 +1,8 @@
 #include "daemon/host/process/instance.hh"
 
+#include <fcntl.h>
+
+#include <filesystem>
 #include <utility>
 
 #include "daemon/host/process/directories.hh"
@@ -8,10 +11,20 @@
 namespace vxs::process {
 namespace {
 
-Result<FileLock> lock_directory(const std::string& directory, const std::string& resource,
-                                Descriptor inherited) {
+Result<FileLock> lock_directory(const std::string& directory, DirectoryKind kind,
+                                Descriptor inherited = {}) {
   VXS_TRY(make_directory(directory, kPrivateDirectoryMode));
-  return FileLock::acquire(directory + "/" + kLockName, resource + " lock", std::move(inherited));
+  return FileLock::acquire(
+      lock_path(directory, kind),
+      kind == DirectoryKind::kState ? "state directory" : "journal directory lock",
+      std::move(inherited));
+}
+
+Descriptor open_linked_repository(const config::Config& config) {
+  const std::string path = config.history_dir();
+  std::error_code ignored;
+  if (!std::filesystem::is_symlink(path, ignored)) return {};
+  return Descriptor(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
 }
 
 }  // namespace
@@ -19,15 +32,21 @@ Result<FileLock> lock_directory(const std::string& directory, const std::string&
 Result<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config,
                                                InheritedLocks& inherited) {
   const bool restarted = static_cast<bool>(inherited[kJournalLock]);
-  auto state =
-      lock_directory(config.state_dir, "state directory", std::move(inherited[kStateLock]));
+  // The history process checks that an inherited lock still belongs to the state directory.
+  const bool is_state_inherited = static_cast<bool>(inherited[kStateLock]);
+  auto state = is_state_inherited
+                   ? Result<FileLock>(FileLock::adopt(std::move(inherited[kStateLock])))
+                   : lock_directory(config.state_dir, DirectoryKind::kState,
+                                    std::move(inherited[kUncheckedStateLock]));
   // A code of 0 means that another process holds the lock, as opposed to an I/O error.
   if (!state && state.error().code == 0 && !restarted) {
     return tl::make_unexpected(std::move(state).error());
   }
-  auto journal = VXS_TRY(
-      lock_directory(config.journal_dir, "journal directory", std::move(inherited[kJournalLock])));
-  return DirectoryLocks{.state = std::move(state), .journal = std::move(journal)};
+  auto journal = VXS_TRY(lock_directory(config.journal_dir, DirectoryKind::kJournal,
+                                        std::move(inherited[kJournalLock])));
+  return DirectoryLocks{.state = std::move(state),
+                        .journal = std::move(journal),
+                        .is_state_inherited = is_state_inherited};
 }
 
 Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inherited,
@@ -57,13 +76,17 @@ Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inh
     VXS_TRY(pid_file->clear());
   }
   if (!socket->lock()) lock_errors.push_back(socket->lock().error().message);
-  return Instance(std::move(directories), std::move(pid_file), *std::move(socket),
-                  std::move(lock_errors));
+  Instance instance(std::move(directories), std::move(pid_file), *std::move(socket),
+                    std::move(lock_errors));
+  instance.linked_repository_ = instance.is_state_inherited() ? std::move(locks[kLinkedRepository])
+                                                              : open_linked_repository(config);
+  return instance;
 }
 
 std::map<std::string, int> Instance::locks() const {
-  return {{kStateLock, directories_.state ? directories_.state->fd() : -1},
-          {kJournalLock, directories_.journal.fd()},
+  return {{kStateLock, state_fd()},
+          {kLinkedRepository, linked_repository_.get()},
+          {kJournalLock, journal_lock_fd()},
           {kPidFileLock, pid_file_ ? pid_file_->fd() : -1},
           {kSocketLock, socket_.lock() ? socket_.lock()->fd() : -1}};
 }

@@ -2,6 +2,7 @@
 // and the socket.
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
@@ -15,8 +16,16 @@
 
 namespace vxs::process {
 
-/// Name of the lock file in the state and journal directories.
+/// Name of the lock file in the journal directory.
 inline constexpr const char* kLockName = ".lock";
+
+enum class DirectoryKind : std::uint8_t { kState, kJournal };
+
+/// Returns the path that FileLock locks for `directory`. The state directory has no lock file,
+/// because closing that file would block while its file system is not responding.
+[[nodiscard]] inline std::string lock_path(const std::string& directory, DirectoryKind kind) {
+  return directory + '/' + (kind == DirectoryKind::kJournal ? kLockName : "");
+}
 
 /// Names under which the supervisor stores the lock descriptors. The supervisor shares the locks
 /// with the daemon, so that no other instance can take them during a restart.
@@ -24,6 +33,10 @@ inline constexpr const char* kStateLock = "lock-state";
 inline constexpr const char* kJournalLock = "lock-journal";
 inline constexpr const char* kPidFileLock = "lock-pid-file";
 inline constexpr const char* kSocketLock = "lock-socket";
+/// Not a lock, but kept in the same way: see Instance::linked_repository().
+inline constexpr const char* kLinkedRepository = "linked-repository";
+/// Replaces kStateLock in InheritedLocks if that lock may belong to another directory.
+inline constexpr const char* kUncheckedStateLock = "lock-state-unchecked";
 
 /// Lock descriptors received from the supervisor, keyed by the names above.
 using InheritedLocks = std::map<std::string, Descriptor>;
@@ -32,6 +45,8 @@ using InheritedLocks = std::map<std::string, Descriptor>;
 struct DirectoryLocks {
   Result<FileLock> state;  ///< holds an error if the state directory is unusable
   FileLock journal;
+  /// True if the state directory was not accessed, because its lock was inherited.
+  bool is_state_inherited = false;
 
   /// Creates and locks both directories. Fails if another process has locked either of them, or if
   /// the journal directory cannot be created or written. After a crash, when `inherited` contains
@@ -63,8 +78,17 @@ class Instance {
   /// remain owned by this object.
   [[nodiscard]] std::map<std::string, int> locks() const;
 
-  /// Holds an error if the state directory cannot be written.
+  /// Holds an error if the state directory cannot be locked.
   [[nodiscard]] const Result<FileLock>& state_lock() const noexcept { return directories_.state; }
+
+  /// Returns the locked state directory, or -1.
+  [[nodiscard]] int state_fd() const noexcept { return state_lock() ? state_lock()->fd() : -1; }
+  [[nodiscard]] int journal_lock_fd() const noexcept { return directories_.journal.fd(); }
+  /// Returns true if the previous daemon has passed on the state directory. This daemon then starts
+  /// without accessing that file system, which may not be responding.
+  [[nodiscard]] bool is_state_inherited() const noexcept { return directories_.is_state_inherited; }
+  /// If the repository is a symbolic link, returns the directory that it refers to; otherwise -1.
+  [[nodiscard]] int linked_repository() const noexcept { return linked_repository_.get(); }
 
   /// Error messages for the pid file and socket locks that could not be reacquired after a crash.
   /// This happens if the file was deleted and another process created and locked a new one.
@@ -94,6 +118,7 @@ class Instance {
   std::optional<PidFile> pid_file_;
   ListenSocket socket_;
   std::vector<std::string> lock_errors_;
+  Descriptor linked_repository_;
 };
 
 }  // namespace vxs::process

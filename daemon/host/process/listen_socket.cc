@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "daemon/host/config/runtime_directory.hh"
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/lock_holder.hh"
 #include "store/base/result.hh"
@@ -139,7 +140,21 @@ Result<BoundSocket> listen_at(const std::string& path, HolderWaiter* waiter) {
   return BoundSocket{.fd = std::move(socket), .file = file};
 }
 
+Result<void> make_parent_directory(const std::string& path) {
+  return make_directory(std::filesystem::path(path).parent_path(), kDirectoryMode);
+}
+
+Result<FileLock> lock_socket(const std::string& socket, Descriptor inherited) {
+  const std::string path = socket_lock_path(socket);
+  VXS_TRY(make_parent_directory(path));
+  return FileLock::acquire(path, "socket lock", std::move(inherited));
+}
+
 }  // namespace
+
+std::string socket_lock_path(const std::string& socket) {
+  return config::runtime_file(socket, ".lock");
+}
 
 SocketFile SocketFile::at(const std::string& path) noexcept {
   struct stat status {};
@@ -155,22 +170,20 @@ bool is_reachable_at(const std::string& path, int fd) {
 }
 
 Result<ListenSocket> ListenSocket::open(const std::string& path, Descriptor inherited_lock) {
-  auto lock = VXS_TRY(FileLock::acquire(path + ".lock", "socket lock", std::move(inherited_lock)));
+  auto lock = VXS_TRY(lock_socket(path, std::move(inherited_lock)));
   HolderWaiter waiter;
   auto socket = VXS_TRY(listen_at(path, &waiter));
   return ListenSocket(path, std::move(lock), std::move(socket));
 }
 
 ListenSocket ListenSocket::adopt(const std::string& path, BoundSocket inherited, Descriptor lock) {
-  return ListenSocket(path, FileLock::acquire(path + ".lock", "socket lock", std::move(lock)),
-                      std::move(inherited));
+  return ListenSocket(path, lock_socket(path, std::move(lock)), std::move(inherited));
 }
 
 Result<Descriptor> ListenSocket::rebind_if_needed() {
   const SocketFile current = SocketFile::at(path_);
   if (current == socket_.file && current.inode != 0) return Descriptor();
-  const auto directory = std::filesystem::path(path_).parent_path().string();
-  VXS_TRY(make_directory(directory, kDirectoryMode));
+  VXS_TRY(make_parent_directory(path_));
   auto next = VXS_TRY(listen_at(path_, nullptr));
   return std::exchange(socket_, std::move(next)).fd;
 }

@@ -29,6 +29,8 @@ struct SocketFile {
 /// connection and compares the pids of the processes that called listen().
 [[nodiscard]] bool is_reachable_at(const std::string& path, int fd);
 
+[[nodiscard]] std::string socket_lock_path(const std::string& socket);
+
 /// A listening socket and the file to which it is bound. The supervisor preserves it across
 /// restarts.
 struct BoundSocket {
@@ -72,7 +74,7 @@ class ListenSocket {
   ListenSocket(std::string path, Result<FileLock> lock, BoundSocket socket)
       : path_(std::move(path)), lock_(std::move(lock)), socket_(std::move(socket)) {}
   std::string path_;
-  Result<FileLock> lock_;  ///< lock on "<path>.lock", which is never removed
+  Result<FileLock> lock_;  ///< lock on socket_lock_path(), which is never removed
   BoundSocket socket_;
 };
 

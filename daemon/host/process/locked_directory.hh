@@ -2,48 +2,38 @@
 // daemon may then have created and locked a new directory at the same path.
 #pragma once
 
-#include <cstdint>
 #include <mutex>
 #include <optional>
 #include <string>
 
 #include "daemon/host/process/file_lock.hh"
+#include "daemon/host/process/instance.hh"
 #include "store/base/result.hh"
 
 namespace vxs::process {
 
 class LockedDirectory {
  public:
-  /// `path` is a directory that this process has already locked (instance.hh), or one that cannot
-  /// be locked.
-  explicit LockedDirectory(std::string path);
+  /// `lock_fd` is this process's lock on the directory (instance.hh), or -1 if it has none. It must
+  /// stay open. Does not access the directory.
+  LockedDirectory(std::string path, DirectoryKind kind, int lock_fd)
+      : path_(std::move(path)), kind_(kind), lock_fd_(lock_fd) {}
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
-  /// Returns true if the path still refers to the locked directory. Thread-safe; makes one system
-  /// call.
+  /// Returns true if the path still refers to the locked directory. Thread-safe.
   [[nodiscard]] bool is_owned() const;
   /// Creates the directory if it is missing and locks it. The contents of the removed directory are
-  /// not restored. Never blocks. Fails if another process holds the lock or a system call fails.
+  /// not restored. Fails if another process holds the lock or a system call fails.
   [[nodiscard]] Result<void> reacquire();
-  /// The descriptor of the lock taken by reacquire(), to be stored by the supervisor, or -1 if
-  /// reacquire() has not taken one.
-  [[nodiscard]] int lock_fd() const noexcept { return lock_ ? lock_->fd() : -1; }
+  /// The descriptor of the newest lock, or -1. Thread-safe.
+  [[nodiscard]] int lock_fd() const;
 
  private:
-  /// Identifies the lock file, whose inode cannot be reused while it is open. All zeros if the file
-  /// does not exist.
-  struct FileId {
-    std::uint64_t device = 0;
-    std::uint64_t inode = 0;
-    friend bool operator==(const FileId&, const FileId&) = default;
-  };
-  [[nodiscard]] FileId stat_lock_file() const;
-
   const std::string path_;
-  const std::string lock_path_;
-  std::optional<FileLock> lock_;
+  const DirectoryKind kind_;
   mutable std::mutex mutex_;
-  FileId file_id_;  ///< guarded by mutex_
+  std::optional<FileLock> lock_;  ///< taken by reacquire(); guarded by mutex_
+  int lock_fd_;                   ///< guarded by mutex_
 };
 
 }  // namespace vxs::process

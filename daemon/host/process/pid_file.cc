@@ -39,10 +39,13 @@ Result<void> PidFile::publish(pid_t pid) {
   }
   const std::string text = std::to_string(pid) + "\n";
   if (content_equals(lock_.fd(), text)) return {};
-  VXS_TRY(clear());
+  // Overwrite before truncating, so that a full file system cannot take the file's block.
   const ssize_t written = ::pwrite(lock_.fd(), text.data(), text.size(), 0);
   if (written != static_cast<ssize_t>(text.size())) {
     return os_error("cannot write pid file " + path_, written < 0 ? errno : ENOSPC);
+  }
+  if (::ftruncate(lock_.fd(), written) != 0) {
+    return os_error("cannot truncate pid file " + path_, errno);
   }
   return {};
 }

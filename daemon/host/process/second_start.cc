@@ -71,14 +71,14 @@ bool poll_probe(Probe& probe) {
   return false;
 }
 
-std::string directory_lock_path(const std::string& directory) {
-  return directory + "/" + kLockName;
+std::string journal_lock_path(const config::Config& config) {
+  return lock_path(config.journal_dir, DirectoryKind::kJournal);
 }
-std::string socket_lock_path(const std::string& socket) { return socket + ".lock"; }
 
 bool contains_file(const std::vector<std::string>& locked, const std::string& file) {
   std::error_code error;
-  const std::string name = std::filesystem::weakly_canonical(file, error).string();
+  std::string name = std::filesystem::weakly_canonical(file, error).string();
+  if (name.ends_with('/')) name.pop_back();
   return std::find(locked.begin(), locked.end(), error ? file : name) != locked.end();
 }
 
@@ -86,23 +86,21 @@ bool contains_file(const std::vector<std::string>& locked, const std::string& fi
 bool matches_config(pid_t pid, const config::Config& config) {
   if (pid <= 0) return false;
   auto locked = locked_files(pid);
-  if (!contains_file(locked, directory_lock_path(config.journal_dir))) return false;
+  if (!contains_file(locked, journal_lock_path(config))) return false;
   if (!config.pid_file.empty() && !contains_file(locked, config.pid_file)) return false;
-  if (contains_file(locked, directory_lock_path(config.state_dir))) return true;
-  // A daemon whose state directory is not writable holds no lock on it. That still matches,
-  // provided that it has not locked a different directory.
-  std::erase_if(locked, [&](const std::string& file) {
-    return !file.ends_with(directory_lock_path("")) ||
-           contains_file({file}, directory_lock_path(config.journal_dir));
+  if (contains_file(locked, config.state_dir)) return true;
+  // A daemon whose state directory is unusable holds no lock on it. That still matches, provided
+  // that it has not locked a different directory.
+  return std::ranges::none_of(locked, [](const std::string& file) {
+    std::error_code ignored;
+    return std::filesystem::is_directory(file, ignored);
   });
-  return locked.empty();
 }
 
 /// Tries every lock file, because some of them may have been deleted.
 pid_t find_holder(const config::Config& config) {
-  for (const auto& file :
-       {directory_lock_path(config.journal_dir), directory_lock_path(config.state_dir),
-        config.pid_file, socket_lock_path(config.socket_path)}) {
+  for (const auto& file : {journal_lock_path(config), config.state_dir, config.pid_file,
+                           socket_lock_path(config.socket_path)}) {
     if (const pid_t holder = lock_holder(file); holder > 0) return holder;
   }
   return start_probe(config.socket_path).listener;

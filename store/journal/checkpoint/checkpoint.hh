@@ -8,7 +8,6 @@
 #include "protocol/ids.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
-#include "store/journal/checkpoint/checkpoint_location.hh"
 #include "store/journal/format/checkpoint_meta.hh"
 #include "store/journal/journal.hh"
 #include "store/state/system_state.hh"
@@ -17,11 +16,10 @@
 
 namespace vxs::store {
 
-/// First phase of a checkpoint: writes and syncs `<location.directory>/checkpoint-<seq>.tmp`, which
-/// recovery never loads. If that directory is short of space, the name is a symbolic link to a file
-/// in `location.overflow_directory`. `snapshot` and `system` must both be the state immediately
-/// after record meta.seq. May be called from any thread. Leaves no file behind on error.
-[[nodiscard]] Result<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
+/// First phase of a checkpoint: writes and syncs `<directory>/checkpoint-<seq>.tmp`, which recovery
+/// never loads. `snapshot` and `system` must both be the state immediately after record meta.seq.
+/// May be called from any thread. Leaves no file behind on error.
+[[nodiscard]] Result<void> prepare_checkpoint(Env& env, const std::string& directory,
                                               const CheckpointMeta& meta, const Tree& snapshot,
                                               const SystemState& system);
 /// Second phase: renames the file to its final name and removes all older checkpoints except the
@@ -30,13 +28,12 @@ namespace vxs::store {
 ///
 /// REQUIRES: record `seq` is durable (Journal::durable_seq()), because a checkpoint must never be
 /// ahead of the journal.
-[[nodiscard]] Result<void> publish_checkpoint(Env& env, const CheckpointLocation& location,
-                                              Seq seq);
+[[nodiscard]] Result<void> publish_checkpoint(Env& env, const std::string& directory, Seq seq);
 /// Removes the prepared file instead of publishing it.
-void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq);
+void discard_checkpoint(Env& env, const std::string& directory, Seq seq);
 
 /// Prepares and publishes a checkpoint. REQUIRES: the state is already durable.
-[[nodiscard]] Result<void> write_checkpoint(Env& env, const CheckpointLocation& location,
+[[nodiscard]] Result<void> write_checkpoint(Env& env, const std::string& directory,
                                             const CheckpointMeta& meta, const Tree& snapshot,
                                             const SystemState& system = {});
 

@@ -215,9 +215,6 @@ Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path, PermTa
 Result<CheckpointMeta> load_checkpoint(Env& env, const std::string& path, PermTable& perms,
                                        Tree& tree, SystemState& system) {
   auto file = env.open_file(path, false);
-  if (!file && file.error().code == ENOENT && !env.link_target(path).empty()) {
-    return damaged_at(path, 0, "the target of the symbolic link does not exist");
-  }
   if (!file) return read_error(path, 0, file.error());
   return load_checkpoint(**file, path, perms, tree, system);
 }

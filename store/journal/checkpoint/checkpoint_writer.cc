@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <cassert>
-#include <cerrno>
 #include <unordered_map>
 #include <utility>
 
@@ -176,20 +175,6 @@ std::string temporary_name(const std::string& directory, Seq seq) {
   return directory + "/" + checkpoint_name(seq) + ".tmp";
 }
 
-/// Writes the checkpoint to the overflow directory. The link is created first, so that the next
-/// start can detect an unfinished checkpoint.
-Result<void> write_to_overflow(Env& env, const CheckpointLocation& location,
-                               const std::string& link, const CheckpointMeta& meta,
-                               const Tree& snapshot, const SystemState& system) {
-  VXS_TRY(env.make_directories(location.overflow_directory));
-  // Use a unique name, because a valid checkpoint with the same sequence number may exist.
-  const std::string file = location.overflow_directory + "/" + checkpoint_name(meta.seq) + "-" +
-                           std::to_string(env.random_bits());
-  VXS_TRY(env.link_file(file, link));
-  VXS_TRY(write_file(env, file, meta, snapshot, system));
-  return env.sync_directory(location.overflow_directory);
-}
-
 }  // namespace
 
 Result<void> write_checkpoint(EnvFile& file, const CheckpointMeta& meta, const Tree& snapshot,
@@ -212,53 +197,37 @@ Result<void> write_checkpoint(EnvFile& file, const CheckpointMeta& meta, const T
   return writer.finish();
 }
 
-Result<void> prepare_checkpoint(Env& env, const CheckpointLocation& location,
-                                const CheckpointMeta& meta, const Tree& snapshot,
-                                const SystemState& system) {
-  const std::string temporary = temporary_name(location.directory, meta.seq);
+Result<void> prepare_checkpoint(Env& env, const std::string& directory, const CheckpointMeta& meta,
+                                const Tree& snapshot, const SystemState& system) {
+  const std::string temporary = temporary_name(directory, meta.seq);
   if (env.exists(temporary)) (void)env.remove_file(temporary);  // Left behind by a crash.
-  // The tree's size in memory is an upper bound for its size in the file.
-  const bool has_overflow = !location.overflow_directory.empty();
-  const bool use_journal_directory =
-      !has_overflow || has_space_for_checkpoints(env, location, snapshot.bytes());
-  Result<void> written;
-  if (use_journal_directory) written = write_file(env, temporary, meta, snapshot, system);
-  // The write can run out of space despite the check above, because other processes may have filled
-  // the filesystem in the meantime.
-  const bool full = !written && (written.error().code == ENOSPC || written.error().code == EDQUOT);
-  if (!use_journal_directory || (full && has_overflow)) {
-    (void)env.remove_file(temporary);
-    written = write_to_overflow(env, location, temporary, meta, snapshot, system);
-  }
-  if (!written) discard_checkpoint(env, location, meta.seq);
+  auto written = write_file(env, temporary, meta, snapshot, system);
+  if (!written) discard_checkpoint(env, directory, meta.seq);
   VXS_CRASH_POINT("checkpoint-written");
   return written;
 }
 
-void discard_checkpoint(Env& env, const CheckpointLocation& location, Seq seq) {
-  (void)env.remove_file(temporary_name(location.directory, seq));
-  remove_unreferenced_checkpoints(env, location);
+void discard_checkpoint(Env& env, const std::string& directory, Seq seq) {
+  (void)env.remove_file(temporary_name(directory, seq));
 }
 
-Result<void> publish_checkpoint(Env& env, const CheckpointLocation& location, Seq seq) {
-  const std::string path = location.directory + "/" + checkpoint_name(seq);
-  const std::string temporary = temporary_name(location.directory, seq);
+Result<void> publish_checkpoint(Env& env, const std::string& directory, Seq seq) {
+  const std::string path = directory + "/" + checkpoint_name(seq);
+  const std::string temporary = temporary_name(directory, seq);
   if (auto renamed = env.rename_file(temporary, path); !renamed) {
     (void)env.remove_file(temporary);
     return renamed;
   }
   VXS_CRASH_POINT("checkpoint-renamed");
-  VXS_TRY(env.sync_directory(location.directory));
-  remove_superseded(env, location.directory, seq);
-  remove_unreferenced_checkpoints(env, location);
+  VXS_TRY(env.sync_directory(directory));
+  remove_superseded(env, directory, seq);
   return {};
 }
 
-Result<void> write_checkpoint(Env& env, const CheckpointLocation& location,
-                              const CheckpointMeta& meta, const Tree& snapshot,
-                              const SystemState& system) {
-  VXS_TRY(prepare_checkpoint(env, location, meta, snapshot, system));
-  return publish_checkpoint(env, location, meta.seq);
+Result<void> write_checkpoint(Env& env, const std::string& directory, const CheckpointMeta& meta,
+                              const Tree& snapshot, const SystemState& system) {
+  VXS_TRY(prepare_checkpoint(env, directory, meta, snapshot, system));
+  return publish_checkpoint(env, directory, meta.seq);
 }
 
 }  // namespace vxs::store

@@ -7,6 +7,7 @@ vxs_library(vxs_journal_writer
     local_source.cc
     mapped_journal.cc
     open_journal.cc
+    overflow_env.cc
     segment_preparer.cc
     segment_store.cc
     tail.cc

@@ -23,7 +23,13 @@ JournalTail::Next JournalTail::next(const std::function<void(const Record&)>& vi
     if (position_ > source_.durable_seq()) return Next::kEnd;
     if (!enter_segment()) return Next::kLost;
     if (std::exchange(reset_pending_, false)) return Next::kReset;
-    const auto frame = find_frame();
+    auto frame = find_frame();
+    if (!frame) {
+      // The segment may have been moved out of the overflow area since it was opened.
+      file_.reset();
+      if (enter_segment()) frame = find_frame();
+      reset_pending_ = false;
+    }
     if (!frame) {
       file_.reset();  // Reopen the file next time, in case it has been repaired.
       return Next::kLost;

@@ -5,6 +5,8 @@
 #include <cstdlib>
 #include <fstream>
 
+#include "tests/support/daemon_ready.hh"
+
 namespace vxs::abuse {
 namespace {
 
@@ -45,15 +47,18 @@ SchedStat read_schedstat(const std::string& task) {
 
 }  // namespace
 
-Abuse::Abuse(std::vector<std::string> args) : args_(std::move(args)) {}
+Abuse::Abuse(std::vector<std::string> args, bool is_supervised) : args_(std::move(args)) {
+  if (is_supervised)
+    wrapper_ = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise", "--"};
+}
 
 std::string Abuse::domain_path(std::uint32_t domid, const std::string& suffix) {
   return "/local/domain/" + std::to_string(domid) + suffix;
 }
 
 void Abuse::SetUp() {
-  daemon_.emplace(
-      VxenstoredOptions{.args = args_, .parent_dir = "/dev/shm", .machine = machine_.dir()});
+  daemon_.emplace(VxenstoredOptions{
+      .args = args_, .parent_dir = "/dev/shm", .wrapper = wrapper_, .machine = machine_.dir()});
   reconnect_dom0();
   ASSERT_EQ(mkdir(dom0(), "/local/domain"), kOk);
   nodes_before_ = status(dom0(), "nodes");

@@ -201,7 +201,9 @@ class SmallRunMount {
 
 class SmallRun : private SmallRunMount, public JournalSpace {
  protected:
-  SmallRun() : JournalSpace({"--journal-dir", temp_dir_.path() + "/run/journal"}) {}
+  SmallRun()
+      : JournalSpace({"--journal-dir", temp_dir_.path() + "/run/journal"}, /*is_supervised=*/true) {
+  }
 };
 
 TEST_F(SmallRun, G4_Dom0WritesSucceedWithSixteenGuestsAtQuota) {
@@ -249,7 +251,7 @@ TEST_F(SmallRun, G4_Dom0WritesSucceedWithSixteenGuestsAtQuota) {
   // The state is 30 MB, so a second checkpoint does not fit in /run.
   const std::string last_value = read(dom0(), kCounterPath);
   EXPECT_EQ(daemon().terminate(), 0);
-  EXPECT_FALSE(std::filesystem::is_empty(daemon().state_dir() + "/checkpoints"));
+  EXPECT_FALSE(std::filesystem::is_empty(daemon().state_dir() + "/rescued"));
   daemon().restart();
   reconnect_dom0();
   EXPECT_EQ(read(dom0(), kCounterPath), last_value);

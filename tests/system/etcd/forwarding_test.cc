@@ -278,8 +278,8 @@ TEST_F(ForwardingWithTls, MemberAcceptsOnlyLeadersOwnCertificate) {
   WireClient client(socket);
   EXPECT_EQ(get(client, "/ready"), "EBUSY");
   EXPECT_TRUE(eventually([&] {
-    return support::contents(file("b", ".run/replicator-status")).find("leader-unreachable") !=
-           std::string::npos;
+    return support::contents(file("b", ".run/.vxenstored/replicator-status"))
+               .find("leader-unreachable") != std::string::npos;
   }));
 }
 

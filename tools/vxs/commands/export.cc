@@ -98,6 +98,9 @@ int run(Context& context, const ExportOptions& options) {
   if (directory.empty()) {
     const auto daemon = client::query_daemon_status(location->socket);
     directory = journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
+    if (const auto complete = check_journal_is_complete(daemon, directory); !complete) {
+      return report(context, complete.error());
+    }
     if (daemon && daemon->journal_dir == directory) daemon_seq = daemon->durable_seq.value_or(0);
   }
   StateTree state(location->control_domid);

@@ -71,11 +71,13 @@ class ProblemReporter {
   std::uint64_t problem_count_ = 0;
 };
 
-std::string select_journal_dir(const CommonOptions& common, const Location& location,
-                               const FsckOptions& options) {
+Result<std::string> select_journal_dir(const CommonOptions& common, const Location& location,
+                                       const FsckOptions& options) {
   if (!options.journal_dir.empty()) return options.journal_dir;
   const auto daemon = client::query_daemon_status(location.socket);
-  return journal_directory(common, location, daemon ? &*daemon : nullptr);
+  std::string directory = journal_directory(common, location, daemon ? &*daemon : nullptr);
+  VXS_TRY(check_journal_is_complete(daemon, directory));
+  return directory;
 }
 
 /// Loads the journal as the daemon would at start-up, and returns whether a journal exists. A
@@ -111,8 +113,10 @@ int run(Context& context, const FsckOptions& options) {
   bool has_journal = false;
   if (context.common.repository.empty() || !context.common.state_dir.empty() ||
       !options.journal_dir.empty()) {
-    const auto checked =
-        check_journal(select_journal_dir(context.common, *location, options), *location, reporter);
+    const auto checked = select_journal_dir(context.common, *location, options)
+                             .and_then([&](const std::string& directory) {
+                               return check_journal(directory, *location, reporter);
+                             });
     if (!checked) return report(context, checked.error());
     has_journal = *checked;
   }

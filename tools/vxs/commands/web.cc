@@ -19,7 +19,7 @@ namespace vxs::tools {
 namespace {
 
 struct WebOptions {
-  std::string listen;  ///< default: a socket in the daemon's run directory
+  std::string listen;  ///< default: a socket in the daemon's runtime directory
 };
 
 /// Local port of the suggested SSH tunnel if the server listens on a Unix socket.
@@ -73,7 +73,7 @@ int run(Context& context, const WebOptions& options) {
   // that error.
   if (const auto history = open_history(context); !history) return report(context, history.error());
   const std::string listen_address =
-      options.listen.empty() ? location->run_dir + "/web.socket" : options.listen;
+      options.listen.empty() ? location->runtime_dir + "/web.socket" : options.listen;
   auto listener = web::listen_on(listen_address);
   if (!listener) return report(context, listener.error());
   const std::string token = web::make_token();
@@ -100,7 +100,7 @@ Command web_command() {
   command
       .add("--listen", &options.listen,
            "Listen on this port of 127.0.0.1 (0: any free port) or on this Unix socket "
-           "(default: web.socket in the run directory)")
+           "(default: web.socket in /run/vxenstored)")
       .takes("PORT|SOCKET")
       .normalised_by(web::with_loopback_host);
   command.examples = {"vxs web", "vxs web --listen 8080"};

@@ -58,4 +58,14 @@ std::string current_boot_id() {
   return std::string(trim(read_text("/proc/sys/kernel/random/boot_id").value_or("")));
 }
 
+Result<void> check_journal_is_complete(const Result<client::Status>& daemon,
+                                       const std::string& directory) {
+  if (!daemon || daemon->journal_dir != directory) return {};
+  if (daemon->journal_overflow_bytes.value_or(0) == 0) return {};
+  return io_error(
+      "cannot read the journal in " + directory +
+      ": its filesystem is full, so the daemon holds a part of it in memory. hint: free "
+      "some space and try again");
+}
+
 }  // namespace vxs::tools

@@ -47,4 +47,9 @@ class StateTree {
 /// Returns the kernel's boot ID, or "" if it cannot be read.
 [[nodiscard]] std::string current_boot_id();
 
+/// Fails if `daemon` holds a part of the journal in `directory` in memory, where vxs cannot read
+/// it.
+[[nodiscard]] Result<void> check_journal_is_complete(const Result<client::Status>& daemon,
+                                                     const std::string& directory);
+
 }  // namespace vxs::tools

@@ -25,7 +25,7 @@ std::optional<client::ReplicatorStatus> read_ha_member(const std::string& socket
   auto status = client::read_replicator_status(socket);
   if (status && status->is_ha_member()) return status;
   if (!is_default_ha_socket(socket)) return std::nullopt;
-  const auto file = std::filesystem::path(socket).replace_filename(client::kReplicatorStatusName);
+  const auto file = client::replicator_status_path(std::filesystem::path(socket).parent_path());
   status.emplace();
   status->role = client::ReplicatorStatus::kStandby;
   status->error = read_permission_error(file).value_or("vxenstored-replicate is not running");

@@ -74,7 +74,7 @@ Result<Location> resolve_location(const CommonOptions& common) {
       config->history_max_bytes(make_posix_env()->space(location.history_dir));
   location.history_max_age = config->history_max_age;
   location.journal_dir = config->journal_dir;
-  location.run_dir = config->run_dir;
+  location.runtime_dir = config->runtime_dir();
   location.socket = config->socket_path;
   location.store_domid = config->store_domid;
   location.control_domid = config->control_domid;

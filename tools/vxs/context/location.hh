@@ -24,7 +24,7 @@ struct CommonOptions {
 
 /// The daemon's paths and the settings that vxs needs from its configuration.
 struct Location {
-  std::string state_dir, history_dir, journal_dir, run_dir, socket;
+  std::string state_dir, history_dir, journal_dir, runtime_dir, socket;
   std::uint64_t history_max_bytes = 0;      ///< Size limit of the history; 0 means unlimited.
   std::chrono::seconds history_max_age{0};  ///< 0 means unlimited.
   bool is_own_history = true;  ///< False if `history_dir` is not the configured repository.

@@ -40,6 +40,8 @@ std::vector<StatusMetric> status_gauges(const client::Status& daemon) {
        "Memory used by the snapshots of open transactions in bytes."},
       {daemon.journal_bytes, "journal_bytes", "Size of the journal in bytes."},
       {daemon.journal_limit_bytes, "journal_limit_bytes", "Maximum size of the journal in bytes."},
+      {daemon.journal_overflow_bytes, "journal_overflow_bytes",
+       "Bytes of the journal that are held in memory because its filesystem is full."},
       {daemon.poison_requests, "poison_requests",
        "Number of saved requests that repeatedly crashed the daemon."},
       {daemon.unserved_rings.count, "unserved_guest_rings",

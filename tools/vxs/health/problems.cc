@@ -266,12 +266,19 @@ class ProblemFinder {
           "Reads still work. If the filesystem is full, free some space. If 'vxs fsck' reports "
           "corruption, see 'journalctl -t xenstored' for recovery instructions.");
     }
-    if (space.total != 0 && space.free + bytes < limit) {
+    if (const std::uint64_t overflow = daemon.journal_overflow_bytes.value_or(0); overflow != 0) {
+      add("journal-disk-low",
+          fmt::format(
+              "The filesystem of {} is full. The supervisor holds {} of the journal in memory.",
+              health_.journal_dir, format_size(overflow)),
+          "Xenstore is unaffected, but 'vxs export', a rollback and the journal mirror do not "
+          "work. "
+          "Free some space; the journal then moves back automatically.");
+    } else if (space.total != 0 && space.free + bytes < limit) {
       add("journal-disk-low",
           fmt::format("Low disk space for the journal: {} free in {}.", format_size(space.free),
                       health_.journal_dir),
-          fmt::format("The journal may grow by another {}, and all writes are rejected if the "
-                      "filesystem fills up. Free some disk space.",
+          fmt::format("The journal may grow by another {}. Free some disk space.",
                       format_size(limit - bytes)));
     }
     if (limit != 0 && bytes > limit / 4 * 3) {

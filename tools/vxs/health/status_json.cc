@@ -57,6 +57,7 @@ Json daemon_status_json(const client::Status& status) {
   json["journal_dir"] = text_json(status.journal_dir);
   json["journal_bytes"] = or_null(status.journal_bytes);
   json["journal_limit_bytes"] = or_null(status.journal_limit_bytes);
+  json["journal_overflow_bytes"] = or_null(status.journal_overflow_bytes);
   json["connections"] = or_null(status.connections);
   json["watches"] = or_null(status.watches);
   json["open_transactions"] = or_null(status.transactions);

@@ -21,6 +21,12 @@ vxs_test(app_integration_test
   SHARDS 4
   LABELS sanitize_long)
 
+vxs_test(outage_test
+  SOURCES outage_test.cc
+  LINK vxs_client vxs_test_support
+  RUNS vxenstored vxenstored-supervise vxs
+  LABELS sanitize)
+
 vxs_preload_library(confinement_probe confinement_probe.cc)
 vxs_test(confinement_test
   SOURCES confinement_test.cc

@@ -15,6 +15,7 @@
 #include <system_error>
 
 #include "daemon/host/process/file_lock.hh"
+#include "daemon/host/process/instance.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
@@ -58,10 +59,11 @@ class LostDirectory : public testing::TestWithParam<JournalSetup> {
   }
   /// Simulates another daemon by atomically replacing `directory` with a new, locked one.
   [[nodiscard]] static process::FileLock replace_with_locked_directory(
-      const std::string& directory) {
+      const std::string& directory,
+      process::DirectoryKind kind = process::DirectoryKind::kJournal) {
     const std::string other = directory + ".other";
     fs::create_directory(other);
-    auto lock = process::FileLock::acquire(other + "/.lock", "test");
+    auto lock = process::FileLock::acquire(process::lock_path(other, kind), "test");
     if (::renameat2(AT_FDCWD, other.c_str(), AT_FDCWD, directory.c_str(), RENAME_EXCHANGE) != 0) {
       throw std::system_error(errno, std::generic_category(), "renameat2");
     }
@@ -100,10 +102,10 @@ TEST_P(LostDirectory, RecreatesStateDirectoryAndPidFile) {
   const std::string pid_file = daemon_->dir() + "/pid";
   fs::remove(pid_file);
   support::remove_busy_directory(daemon_->state_dir());
-  ASSERT_TRUE(eventually([&] {
-    return fs::exists(pid_file) && fs::file_size(pid_file) > 0 &&
-           fs::exists(daemon_->state_dir() + "/.lock");
-  }));
+  request_history_publish(*client_);  // Only the history process accesses the state directory.
+  ASSERT_TRUE(wait_for_log("locked the new directory"));
+  EXPECT_FALSE(process::FileLock::try_acquire(daemon_->state_dir() + '/', "test"));
+  ASSERT_TRUE(eventually([&] { return fs::exists(pid_file) && fs::file_size(pid_file) > 0; }));
   int pid = 0;
   std::ifstream(pid_file) >> pid;
   EXPECT_EQ(pid, daemon_->pid());
@@ -149,7 +151,8 @@ TEST_P(LostDirectory, ShutdownLeavesFilesOfNewOwnerUntouched) {
   start("on");
   ASSERT_TRUE(eventually([&] { return fs::exists(daemon_->history_dir() + "/refs/heads/main"); }));
   const process::FileLock journal = replace_with_locked_directory(daemon_->journal_dir());
-  const process::FileLock state = replace_with_locked_directory(daemon_->state_dir());
+  const process::FileLock state =
+      replace_with_locked_directory(daemon_->state_dir(), process::DirectoryKind::kState);
   const std::string pid_file = daemon_->dir() + "/pid";
   fs::remove(pid_file);
   std::ofstream(pid_file) << "1\n";

@@ -158,7 +158,7 @@ TEST_F(SecondStart, Bug_I8_TakesOverFromDaemonThatIsShuttingDown) {
 // A clean-up job can delete the files of a running daemon.
 TEST_F(SecondStart, Bug_I8_SucceedsAfterDaemonFilesWereRemoved) {
   const std::vector<std::vector<std::string>> removed{
-      {"pid"}, {"journal", "socket", "socket.lock"}, {"state"}};
+      {"pid"}, {"journal", "socket", ".vxenstored/socket.lock"}, {"state"}};
   for (const auto& files : removed) {
     SCOPED_TRACE(files.front());
     for (const auto& file : files) support::remove_busy_directory(first_.dir() + "/" + file);
@@ -263,7 +263,7 @@ TEST_F(SecondStart, Bug_CannotTakeLocksOfRestartingDaemon) {
 TEST_F(SecondStart, Bug_TakingOverRemovedFilesDoesNotBlockRestart) {
   ASSERT_EQ(client_.call(support::kWrite, zstrings({"/data"}) + "1").error(), "");
   first_.kill_and_hold();
-  for (const char* file : {"/pid", "/state", "/socket", "/socket.lock"}) {
+  for (const char* file : {"/pid", "/state", "/socket", "/.vxenstored/socket.lock"}) {
     std::filesystem::remove_all(first_.dir() + file);
   }
   const support::TempDir scratch("/dev/shm");

@@ -26,7 +26,8 @@ class HistoryDriver {
       : program_(config, {}, std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon"),
         process_({.config = config,
                   .program = program_,
-                  .env = *env_,
+                  .overflow = overflow_,
+                  .state_directory = [](bool) { return Result<int>(-1); },
                   .loop = loop_,
                   .journal = journal,
                   .tree = tree,
@@ -88,6 +89,7 @@ class HistoryDriver {
   std::shared_ptr<spdlog::logger> previous_logger_ = spdlog::default_logger();
   std::ostringstream log_;
   std::unique_ptr<Env> env_ = make_posix_env();
+  store::OverflowEnv overflow_{*env_, ""};
   EventLoop loop_;
   Seq released_seq_ = 0;
   int snapshot_count_ = 0;

@@ -144,7 +144,7 @@ TEST_F(Directories, A3_I12_AreCreatedWithTheirModes) {
   EXPECT_EQ(file_mode("run/socket"), 0600U);
   EXPECT_EQ(file_mode("pids/deep"), 0755U);
   EXPECT_EQ(file_mode("run/state"), 0700U);
-  EXPECT_EQ(file_mode("run/journal"), 0700U);
+  EXPECT_EQ(file_mode("run/.vxenstored/journal"), 0700U);
 }
 
 TEST_F(Directories, CreationErrorIncludesPath) {

@@ -4,16 +4,20 @@
 #include <poll.h>
 #include <signal.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cerrno>
 #include <filesystem>
+#include <optional>
 #include <random>
 #include <string>
 
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/segment_format.hh"
+#include "store/journal/writer/overflow_env.hh"
 #include "tests/support/store/local_tail.hh"
 #include "tests/support/store/workload.hh"
 #include "tests/support/temp_dir.hh"
@@ -73,55 +77,70 @@ TEST_P(PosixJournal, RecoversAndKeepsFilesPrivate) {
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(3000));
 }
 
-TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
-  Workload w(*env, options(), 1);
-  ASSERT_TRUE(w.open()) << w.error.message;
-  CheckpointLocation location(w.options.directory);
-  location.overflow_directory = directory.path() + "/disk/checkpoints";
-  location.segment_reserve = [] {
-    return ~std::uint64_t{0} / 2;
-  };  // never enough space for a checkpoint
-  const auto on_disk = [&] { return env->list_directory(location.overflow_directory)->size(); };
-  for (int i = 1; i <= 900; ++i) {
-    ASSERT_TRUE(w.commit());
-    if (i % 300 != 0) continue;
-    ASSERT_TRUE(w.wait_durable());
-    const CheckpointMeta meta{.seq = w.journal->last_seq(), .boot_id = kBoot, .start_count = 1};
-    // Write twice, so that the second checkpoint replaces a valid one with the same sequence
-    // number.
-    for (int attempt = 0; attempt < 2; ++attempt) {
-      const auto written = write_checkpoint(*env, location, meta, w.store->tree, w.system);
-      ASSERT_TRUE(written) << written.error().message;
-    }
-    w.journal->checkpoint_done(meta.seq);
+/// Reports no free space while `is_full` is set.
+class FullEnv final : public EnvWrapper {
+ public:
+  using EnvWrapper::EnvWrapper;
+  DiskSpace space(const std::string& path) override {
+    return is_full ? DiskSpace{.free = 0, .total = 1U << 30} : target().space(path);
   }
-  EXPECT_EQ(on_disk(), 2U) << "older checkpoints should be deleted";
-  EXPECT_FALSE(has_dangling_checkpoint(*env, w.options.directory));
-  ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_EQ(w.report.checkpoint_seq, 900U);
-  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(900));
+  std::atomic<bool> is_full = false;
+};
 
-  // If the newest checkpoint is deleted from the disk, recovery uses the previous one and the
-  // journal records.
-  const std::string newest = w.options.directory + "/" + checkpoint_name(900);
-  ASSERT_TRUE(env->remove_file(env->link_target(newest)));
-  EXPECT_TRUE(has_dangling_checkpoint(*env, w.options.directory));
+TEST(JournalOverflow, G4_FilesMoveBetweenDirectoryAndAreaWithoutLoss) {
+  const support::TempDir directory("/dev/shm");
+  const auto posix = make_posix_env();
+  FullEnv full(*posix);
+  JournalOptions options = small_options(Durability::kProcess);
+  options.directory = directory.path();
+  options.segment_bytes = 16384;
+  options.budget_bytes = 64U << 20;
+  std::optional<OverflowEnv> overflow(std::in_place, full, options.directory);
+  ASSERT_TRUE(overflow->attach({}));
+  Workload w(*overflow, options, 1);
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_EQ(w.report.checkpoint_seq, 600U);
-  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(900));
-
-  // If a reboot wipes the journal directory, the checkpoints on disk are ignored. The next
-  // checkpoint deletes them.
-  w.journal.reset();
-  std::filesystem::remove_all(w.options.directory);
-  ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_TRUE(w.report.is_fresh);
-  EXPECT_EQ(on_disk(), 1U);
-  const CheckpointMeta meta{.seq = 1, .boot_id = kBoot, .start_count = 1};
-  location.segment_reserve = {};
-  ASSERT_TRUE(write_checkpoint(*env, location, meta, w.store->tree, w.system));
-  EXPECT_EQ(on_disk(), 0U);
-  EXPECT_TRUE(env->link_target(w.options.directory + "/" + checkpoint_name(1)).empty());
+  std::uint64_t peak = 0;
+  for (int step = 0; step < 400; ++step) {
+    for (int i = 0; i < 40; ++i) ASSERT_TRUE(w.commit());
+    const Seq seq = w.journal->last_seq();
+    peak = std::max(peak, overflow->bytes());
+    switch (w.random() % 5) {
+      case 0:
+        full.is_full = !full.is_full;
+        break;
+      case 1:  // The second checkpoint replaces the first, which may be in the other place.
+        ASSERT_TRUE(w.checkpoint());
+        full.is_full = w.random() % 2 == 0;
+        ASSERT_TRUE(w.checkpoint());
+        w.journal->history_done(seq);
+        break;
+      case 2: {  // A new daemon inherits only the descriptor.
+        w.close_journal();
+        Descriptor area(::dup(overflow->descriptor()));
+        overflow.emplace(full, options.directory);
+        ASSERT_TRUE(overflow->attach(std::move(area)));
+        ASSERT_TRUE(w.open()) << w.error.message;
+        ASSERT_EQ(w.journal->last_seq(), seq);
+        ASSERT_EQ(w.store->tree.state_hash(), w.hash_at(seq));
+        break;
+      }
+      case 3:
+        if (!overflow->can_move_back()) break;
+        for (const auto files = overflow->files(); const std::string& file : files) {
+          ASSERT_TRUE(w.journal->reopen());
+          ASSERT_TRUE(overflow->move_back(file));
+        }
+        break;
+      default:
+        break;
+    }
+  }
+  EXPECT_GT(peak, 0U);
+  w.close_journal();
+  for (const std::string& file : overflow->files()) ASSERT_TRUE(overflow->move_back(file));
+  struct stat area {};
+  ASSERT_EQ(::fstat(overflow->descriptor(), &area), 0);
+  EXPECT_LE(area.st_blocks * 512, 65536) << "only the table may remain";
 }
 
 // The child process reports each durable sequence number through a pipe, as the daemon would in a

@@ -127,7 +127,9 @@ TEST_F(StatusTest, JsonValuesAreTyped) {
       socket_path(), 0,
       "version: 1\nnodes: many\ntrace: off\nevent-flood-time-us: 1700000000000000\n"
       "unserved-rings-domains: dom5 dom7 and 3 more\nquota-exceeded-domains: none\n\0"s);
-  std::ofstream(dir_.path() + "/run/replicator-status") << "etcd: ok\nseq: 0\nlag-seconds: 0.2\n";
+  std::filesystem::create_directories(dir_.path() + "/run/.vxenstored");
+  std::ofstream(dir_.path() + "/run/.vxenstored/replicator-status")
+      << "etcd: ok\nseq: 0\nlag-seconds: 0.2\n";
   const auto status = parse_json_lines(vxs({"status", "--json"}).out).at(0);
   const auto& fields = status.at("daemon");
   EXPECT_EQ(fields.at("version"), "1");

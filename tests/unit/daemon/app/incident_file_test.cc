@@ -6,6 +6,7 @@
 #include <fstream>
 #include <string>
 
+#include "daemon/host/config/runtime_directory.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -14,11 +15,12 @@ namespace {
 
 class IncidentFileTest : public testing::Test {
  protected:
+  IncidentFileTest() { std::filesystem::create_directory(config::runtime_directory(dir_.path())); }
   [[nodiscard]] EventLosses reload() const { return IncidentFile(socket_).load(); }
 
   support::TempDir dir_;
   const std::string socket_ = dir_.path() + "/socket";
-  const std::string path_ = socket_ + ".incidents";
+  const std::string path_ = config::runtime_file(socket_, ".incidents");
   IncidentFile file_{socket_};
   EventLosses losses_{.dropped = 7,
                       .missed = {1, 10, 0, "dom0 connection 7 (pid 12 a b)"},

@@ -125,9 +125,9 @@ TEST_F(Reconfigure, CrashDoesNotReduceJournalMaxSize) {
   EXPECT_EQ(config::merge_after_crash(small, large).journal_max_bytes, large.journal_max_bytes);
 }
 
-TEST_F(Reconfigure, ManPageListsSettingsThatRequireRestart) {
+TEST_F(Reconfigure, ManPageListsSettingsThatWaitForNextBoot) {
   const std::string page = source_file("tools/man/vxenstored.toml.5");
-  const auto from = page.find("need a restart:");
+  const auto from = page.find("wait for the next boot:");
   ASSERT_NE(from, std::string::npos);
   const std::string list = page.substr(from, page.find(".Pp", from) - from);
   std::set<std::string> man_page_keys;

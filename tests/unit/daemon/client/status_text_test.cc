@@ -50,6 +50,7 @@ restarts: 30
 state-dir: /state
 journal-dir: /journal
 journal-limit-bytes: 31
+journal-overflow-bytes: 5
 durability: quorum
 supervisor: running
 supervisor-pid: 32

@@ -17,7 +17,7 @@ TEST_F(Locations, A1_UsesCompiledInPathsByDefault) {
   EXPECT_EQ(config.run_dir, "/var/run/xenstored");
   EXPECT_EQ(config.socket_path, "/var/run/xenstored/socket");
   EXPECT_EQ(config.state_dir, "/var/lib/vxenstored");
-  EXPECT_EQ(config.journal_dir, "/var/run/xenstored/journal");
+  EXPECT_EQ(config.journal_dir, "/run/vxenstored/journal");
 }
 
 TEST_F(Locations, A1_RundirVariableMovesSocketStateAndJournal) {
@@ -26,7 +26,7 @@ TEST_F(Locations, A1_RundirVariableMovesSocketStateAndJournal) {
   EXPECT_EQ(config.run_dir, "/r");
   EXPECT_EQ(config.socket_path, "/r/socket");
   EXPECT_EQ(config.state_dir, "/r/state");
-  EXPECT_EQ(config.journal_dir, "/r/journal");
+  EXPECT_EQ(config.journal_dir, "/r/.vxenstored/journal");
 }
 
 TEST_F(Locations, A1_PathVariableMovesTheSocketOnly) {
@@ -49,8 +49,10 @@ TEST_F(Locations, A1_EmptyVariablesCountAsUnset) {
 TEST_F(Locations, JournalIsOnDiskForDurabilityDiskAndInRundirOtherwise) {
   environment_.xenstored_rundir = "/r";
   EXPECT_EQ(parse_valid({"--state-dir=/s", "--durability=disk"}).journal_dir, "/s/journal");
-  EXPECT_EQ(parse_valid({"--state-dir=/s", "--durability=process"}).journal_dir, "/r/journal");
-  EXPECT_EQ(parse_valid({"--state-dir=/s", "--durability=memory"}).journal_dir, "/r/journal");
+  EXPECT_EQ(parse_valid({"--state-dir=/s", "--durability=process"}).journal_dir,
+            "/r/.vxenstored/journal");
+  EXPECT_EQ(parse_valid({"--state-dir=/s", "--durability=memory"}).journal_dir,
+            "/r/.vxenstored/journal");
   const std::string file = write_file("durability = \"disk\"\n");
   EXPECT_EQ(parse_valid({"--state-dir=/s", "--config", file}).journal_dir, "/s/journal");
 }
@@ -83,7 +85,7 @@ TEST_F(Locations, OptionsOverrideEnvironmentWhichOverridesFile) {
   EXPECT_EQ(config.run_dir, "/file/run");
   EXPECT_EQ(config.socket_path, "/file/socket");
   EXPECT_EQ(config.state_dir, "/file/state");
-  EXPECT_EQ(config.journal_dir, "/file/run/journal");
+  EXPECT_EQ(config.journal_dir, "/file/run/.vxenstored/journal");
   EXPECT_FALSE(config.history_enabled);
 
   environment_.xenstored_rundir = "/env/run";
@@ -116,7 +118,7 @@ TEST_F(Locations, DefaultJournalLimitScalesWithMemoryAndDisk) {
   EXPECT_EQ(parse_valid({}).journal_max_bytes, 64 * kMib);
   // Regression test: the journal could fill /run, which other services need to start and stop.
   environment_.file_system_bytes = [](const std::string& directory) {
-    return directory == "/var/run/xenstored/journal" ? 100 * kMib : 0;
+    return directory == "/run/vxenstored/journal" ? 100 * kMib : 0;
   };
   EXPECT_EQ(parse_valid({}).journal_max_bytes, 25 * kMib);
   environment_.file_system_bytes = [](const std::string&) { return kMib; };

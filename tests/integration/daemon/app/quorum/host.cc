@@ -21,7 +21,7 @@ void Host::become_leader() {
 
 /// Waits for the state lock, which a previous daemon on this host may hold until it has exited.
 void Host::await_lock() const {
-  const std::string lock = dir() + "/state/.lock";
+  const std::string lock = dir() + "/state/";
   const bool is_free = !std::filesystem::exists(lock) || support::eventually([&] {
     return process::FileLock::try_acquire(lock, "state").has_value();
   });

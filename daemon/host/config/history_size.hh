@@ -1,0 +1,25 @@
+// Converts `max-size` in [history] to bytes.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "store/base/keep_free.hh"
+
+namespace vxs::config {
+
+/// Returns the limit on a file system of the given size, or 0 if unlimited. The minimum is 64 MiB,
+/// which is about one day of history on a quiet host. A history in memory is never unlimited: it
+/// gets at most a quarter of the file system.
+[[nodiscard]] inline std::uint64_t history_max_bytes(KeepFree max_size, bool in_memory,
+                                                     const DiskSpace& space) noexcept {
+  constexpr std::uint64_t kMinBytes = std::uint64_t{64} << 20U;
+  const std::uint64_t configured = max_size.bytes(space);
+  const std::uint64_t bytes = configured == 0 ? 0 : std::max(configured, kMinBytes);
+  if (!in_memory) return bytes;
+  // The size of ramfs, and of a tmpfs without a limit, is reported as 0.
+  const std::uint64_t ceiling = space.total == 0 ? kMinBytes : space.total / 4;
+  return bytes == 0 ? ceiling : std::min(bytes, ceiling);
+}
+
+}  // namespace vxs::config

@@ -1,0 +1,37 @@
+// The location of the files that last until the host reboots: the journal, locks, records of
+// crashes and the sockets of our own services.
+//
+// Xen's run directory holds only what the stock daemons put there, because boot scripts assume
+// that. Qubes OS, for example, runs `chmod 660 /var/run/xenstored/*`.
+#pragma once
+
+#include <filesystem>
+#include <string>
+#include <string_view>
+
+namespace vxs::config {
+
+inline constexpr const char* kXenRunDirectory = "/var/run/xenstored";
+inline constexpr const char* kHostRuntimeDirectory = "/run/vxenstored";
+
+/// `directory` must be absolute and lexically normal.
+[[nodiscard]] inline bool is_xen_run_directory(std::string_view directory) {
+  if (directory.ends_with('/')) directory.remove_suffix(1);
+  return directory == kXenRunDirectory || directory == "/run/xenstored";
+}
+
+/// Returns our directory for the instance that uses `run_directory`. A private instance stays
+/// inside its run directory, under a name that `*` does not match.
+[[nodiscard]] inline std::string runtime_directory(const std::string& run_directory) {
+  if (is_xen_run_directory(run_directory)) return kHostRuntimeDirectory;
+  return std::filesystem::path(run_directory) / ".vxenstored";
+}
+
+/// Returns the path of a file that belongs to the daemon on `socket`, such as
+/// /run/vxenstored/socket.crashes for the suffix ".crashes".
+[[nodiscard]] inline std::string runtime_file(const std::string& socket, std::string_view suffix) {
+  const std::filesystem::path path = std::filesystem::path(socket).lexically_normal();
+  return (runtime_directory(path.parent_path()) + '/' + path.filename().string()).append(suffix);
+}
+
+}  // namespace vxs::config
