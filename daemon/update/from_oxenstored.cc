@@ -81,18 +81,21 @@ std::string listening_socket() {
 
 // --- oxenstored configuration ------------------------------------------------
 
-/// Maps an oxenstored quota to the equivalent vxenstored quota.
+/// Maps an oxenstored quota to the equivalent vxenstored quota. vxenstored-enable has the same
+/// table.
 struct QuotaMapping {
   std::string_view key;
   std::uint32_t packaged_default;  ///< The value in the oxenstored.conf that Xen installs.
   config::Quota quota;
+  bool optional;  ///< "quota-activate = false" disables it.
 };
-constexpr std::array<QuotaMapping, 5> kQuotaMappings{
-    {{"quota-maxentity", 1000, config::Quota::kNodes},
-     {"quota-maxsize", 2048, config::Quota::kNodeSize},
-     {"quota-maxwatch", 100, config::Quota::kWatches},
-     {"quota-transaction", 10, config::Quota::kTransactions},
-     {"quota-path-max", 1024, config::Quota::kPathMax}}};
+constexpr std::array<QuotaMapping, 6> kQuotaMappings{
+    {{"quota-maxentity", 1000, config::Quota::kNodes, true},
+     {"quota-maxsize", 2048, config::Quota::kNodeSize, true},
+     {"quota-maxwatch", 100, config::Quota::kWatches, true},
+     {"quota-transaction", 10, config::Quota::kTransactions, false},
+     {"quota-maxrequests", 1024, config::Quota::kTransactionRequests, false},
+     {"quota-path-max", 1024, config::Quota::kPathMax, false}}};
 
 /// Returns the value of the last "key = value" line for `key`, or an empty string.
 std::string_view find_setting(std::string_view text, std::string_view key) {
@@ -256,14 +259,17 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
   const std::string text = env->read_file(invocation.config_file).value_or("");
   for (const QuotaMapping& mapping : kQuotaMappings) {
     const config::QuotaInfo& info = config::quota_info(mapping.quota);
-    const std::string_view value = find_setting(text, mapping.key);
-    const auto number = config::parse_number(value, config::kQuotaValueMax);
+    const bool deactivated = mapping.optional && find_setting(text, "quota-activate") == "false";
+    const std::string_view key = deactivated ? "quota-activate" : mapping.key;
+    const std::string_view value = find_setting(text, key);
+    const auto number = config::parse_number(deactivated || value.starts_with('-') ? "0" : value,
+                                             config::kQuotaValueMax);
     const bool overridden = config.quotas[mapping.quota] != info.default_value;
     if (!number || *number == mapping.packaged_default || overridden) continue;
-    const std::string setting = std::string(info.name) + "=" + std::string(value);
+    const std::string setting = std::string(info.name) + "=" + std::to_string(*number);
     options.insert(options.end(), {"-Q", setting});
     warnings.push_back(
-        std::string(mapping.key) + " = " + std::string(value) + " from " + invocation.config_file +
+        std::string(key) + " = " + std::string(value) + " from " + invocation.config_file +
         " remains in effect; to keep it after a reboot, set " + std::string(info.name) + " = " +
         std::to_string(*number) + " in the [quota] table of vxenstored.toml");
   }

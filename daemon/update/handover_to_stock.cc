@@ -15,6 +15,7 @@
 #include "daemon/update/inherited_files.hh"
 #include "store/base/crash_point.hh"
 #include "store/journal/format/segment_format.hh"
+#include "store/migration/import_state.hh"
 
 namespace vxs::swap {
 
@@ -63,8 +64,6 @@ void add_quota(config::Quota quota, std::uint32_t value, std::vector<std::string
       return add("-A");
     case Quota::kPathMax:
       return add("-M");
-    case Quota::kTransactionRequests:
-      return;  // C xenstored has no such limit
     case Quota::kSoftMemory:
       return add("-q", "memory");
     default:
@@ -85,10 +84,17 @@ std::vector<std::string> split_args(std::string_view text, std::string_view sepa
   return args;
 }
 
-std::vector<std::string> stock_command(const config::Config& config, bool in_foreground,
+std::vector<std::string> stock_command(const config::Config& config,
+                                       const config::QuotaSettings& quotas, bool in_foreground,
                                        const std::string& file,
                                        const std::optional<std::string>& command_line) {
   std::vector<std::string> args{file};
+  for (const auto& [name, stock_default] : store::migration::stock_default_quotas()) {
+    const config::Quota quota = *config::quota_from_name(name);
+    // Xen 4.17 enforces some limits of 0, instead of treating them as unlimited.
+    const std::uint32_t value = quotas[quota] == 0 ? config::kQuotaValueMax : quotas[quota];
+    if (value != stock_default) add_quota(quota, value, args);
+  }
   if (command_line) {
     for (auto& arg : split_args(*command_line)) args.push_back(std::move(arg));
     const bool has_flag = std::find(args.begin() + 1, args.end(), kLiveUpdateFlag) != args.end();
@@ -109,10 +115,6 @@ std::vector<std::string> stock_command(const config::Config& config, bool in_for
   const config::Config defaults;
   if (config.watch_event_timeout != defaults.watch_event_timeout) {
     add("-w", "watch-event=" + std::to_string(config.watch_event_timeout.count()));
-  }
-  for (const auto& info : config::quota_infos()) {
-    const auto value = config.quotas[info.quota];
-    if (value != info.default_value) add_quota(info.quota, value, args);
   }
   args.emplace_back(kLiveUpdateFlag);
   return args;

@@ -22,12 +22,12 @@
 
 namespace vxs::swap {
 
-/// Returns a C xenstored command line that matches `config` as closely as possible. It contains the
-/// settings that differ from the defaults, followed by -U. If `command_line` (from -c) is given, it
-/// replaces everything except argv[0], and -U is appended if it is missing.
+/// Returns a C xenstored command line that matches `config` and `quotas` as closely as possible. It
+/// contains the settings that differ from C xenstored's defaults, followed by -U. If `command_line`
+/// (from -c) is given, it replaces all settings but the quotas, which it can override.
 [[nodiscard]] std::vector<std::string> stock_command(
-    const config::Config& config, bool in_foreground, const std::string& file,
-    const std::optional<std::string>& command_line);
+    const config::Config& config, const config::QuotaSettings& quotas, bool in_foreground,
+    const std::string& file, const std::optional<std::string>& command_line);
 
 /// Returns true if the executable in `fd` supports version 2 state streams. The test is whether it
 /// contains the unsupported-version message, which was added together with version 2 in Xen 4.21.

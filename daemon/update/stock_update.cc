@@ -17,6 +17,7 @@
 #include "daemon/update/handover_to_stock.hh"
 #include "daemon/update/inherited_files.hh"
 #include "daemon/update/slot_stream.hh"
+#include "daemon/update/stock_quotas.hh"
 #include "daemon/update/update_marker.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/crash_point.hh"
@@ -157,11 +158,14 @@ std::string StockUpdate::hand_over() {
 }
 
 Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_numbers) {
+  const swap::StockQuotas quotas = swap::stock_quotas(
+      deps_.server.head().tree(), deps_.server.domains(), deps_.server.accounts());
+  for (const std::string& warning : quotas.warnings) spdlog::warn("live update: {}", warning);
   supervisor::HandoverPlan plan{
       .file = request_->file,
       .identity = identity_,
-      .arguments = swap::stock_command(deps_.config, !process::is_daemon_mode(), request_->file,
-                                       request_->command_line),
+      .arguments = swap::stock_command(deps_.config, quotas.global, !process::is_daemon_mode(),
+                                       request_->file, request_->command_line),
       .descriptors = {},
       .renames = {}};
   const auto pass_descriptor = [&](const std::string& name) {
@@ -181,7 +185,7 @@ Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_nu
       .config = deps_.config,
       .env = deps_.env,
       .tree = deps_.server.head().tree(),
-      .system = deps_.server.domains().state(),
+      .system = quotas.system,
       .connections = {},
       .descriptors = {.socket_fd =
                           listener == fd_numbers.end() ? -1 : pass_descriptor(listener->first)},
@@ -211,7 +215,11 @@ Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_nu
     const auto& request = deps_.server.live_update().parked_header();
     if (entry.id == request_->connection && request) swap::append_ok_reply(*request, entry);
   }
-  const auto exported = VXS_TRY(swap::write_stream(state));
+  auto exported = VXS_TRY(swap::write_stream(state));
+  // The command line carries the global quotas.
+  std::erase_if(exported.losses, [](const store::migration::Loss& loss) {
+    return loss.kind == store::migration::Loss::Kind::kGlobalQuota;
+  });
   for (const auto& loss : exported.losses) {
     spdlog::warn("live update: not transferred: {}", store::migration::describe(loss));
   }

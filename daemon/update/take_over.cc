@@ -118,8 +118,8 @@ class Takeover {
     options.control_domid = config_.control_domid;
     options.offered_features = daemon::kOfferedFeatures;
     options.first_connection = meta_.last_connection + 1;
+    options.default_quotas = store::migration::stock_default_quotas();
     for (const auto& info : config::quota_infos()) {
-      options.default_quotas.push_back({.name = info.name, .value = info.default_value});
       options.default_quotas.push_back({.name = info.name, .value = config_.quotas[info.quota]});
     }
     if (initial_.xen) {

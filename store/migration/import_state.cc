@@ -294,13 +294,13 @@ class Importer {
     auto& globals = out_.system.global_quotas;
     for (const stream::QuotaValue& default_quota : options_.default_quotas) {
       const auto global = globals.find(std::string(default_quota.name));
-      if (global == globals.end() || global->second != default_quota.value) continue;
+      if (global == globals.end()) continue;
       for (auto& [domid, state] : out_.system.domains) {
         const auto domain_quota = state.quotas.find(global->first);
-        if (domain_quota != state.quotas.end() && domain_quota->second == default_quota.value)
+        if (domain_quota != state.quotas.end() && domain_quota->second == global->second)
           state.quotas.erase(domain_quota);
       }
-      globals.erase(global);
+      if (global->second == default_quota.value) globals.erase(global);
     }
   }
 
@@ -332,6 +332,13 @@ class Importer {
 };
 
 }  // namespace
+
+std::vector<stream::QuotaValue> stock_default_quotas() {
+  return {{"nodes", 1000},         {"watches", 128},     {"outstanding", 20},
+          {"memory", 2621440},     {"transactions", 10}, {"transaction-nodes", 1024},
+          {"node-permissions", 5}, {"path-max", 2048},   {"node-size", 2048},
+          {"soft-memory", 2097152}};
+}
 
 Result<ImportResult, ImportError> import_state(std::string_view stream,
                                                const ImportOptions& options, PermTable& perms,

@@ -24,6 +24,9 @@ inline constexpr std::size_t kMaxImportedWatches = 1U << 24;
 inline constexpr std::size_t kMaxImportedNodes = 1U << 26;
 inline constexpr std::size_t kMaxImportNotes = 1000;
 
+/// Returns the quotas that C xenstored has, with their default values.
+[[nodiscard]] std::vector<stream::QuotaValue> stock_default_quotas();
+
 struct ImportOptions {
   /// Used as the generation of all nodes, and as the incarnation of domains that have no unique ID
   /// in the stream. Later records get higher sequence numbers. Must not be 0.
@@ -36,8 +39,8 @@ struct ImportOptions {
   std::set<DomId> live_domains{};     ///< Domains that exist in Xen, if Xen was queried.
   /// Default quota values; a name may appear more than once. C xenstored 4.22 writes every quota,
   /// both globally and for each domain, whether or not it was set explicitly. A global quota with
-  /// one of these values is treated as unset, as are per-domain quotas equal to it, so that the
-  /// configuration still applies.
+  /// one of these values is treated as unset, so that the configuration still applies. So is a
+  /// per-domain quota with one of these names that equals the global quota.
   std::vector<stream::QuotaValue> default_quotas{};
 };
 

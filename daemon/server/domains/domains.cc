@@ -100,9 +100,8 @@ std::optional<ConnectionId> Domains::session_ended_by(
   return removed_domain->connection;
 }
 
-config::QuotaSettings Domains::with_overrides(
-    const std::map<std::string, std::uint32_t>& quotas) const {
-  config::QuotaSettings settings = configured_quotas_;
+config::QuotaSettings Domains::with_overrides(config::QuotaSettings settings,
+                                              const std::map<std::string, std::uint32_t>& quotas) {
   for (const auto& [name, value] : quotas) {
     if (const auto quota = config::quota_from_name(name)) settings[*quota] = value;
   }

@@ -91,19 +91,19 @@ class Domains {
   void configure(config::Quota quota, std::uint32_t value) noexcept {
     configured_quotas_[quota] = value;
   }
-  /// The global quotas. A change affects only domains that are created afterwards (B22).
+  /// The global quotas: the configured values, unless they were changed at run time.
   [[nodiscard]] config::QuotaSettings global_quotas() const {
-    return with_overrides(state_.global_quotas);
+    return with_overrides(configured_quotas_, state_.global_quotas);
   }
   [[nodiscard]] config::QuotaSettings quotas_of(const Domain& domain) const {
-    return with_overrides(domain.quotas);
+    return with_overrides(global_quotas(), domain.quotas);
   }
 
  private:
   /// Adds, updates or removes the entry of `domid` in summaries_.
   void summarise(DomId domid);
-  [[nodiscard]] config::QuotaSettings with_overrides(
-      const std::map<std::string, std::uint32_t>& quotas) const;
+  [[nodiscard]] static config::QuotaSettings with_overrides(
+      config::QuotaSettings settings, const std::map<std::string, std::uint32_t>& quotas);
 
   DomId store_domid_;
   DomId control_domid_;

@@ -175,7 +175,8 @@ Reply handle_set_quota(HandlerContext& context, const Request& request) {
   if (!quota) return held_until_durable(reply_error(ErrorCode::kInval));
   const auto value = parse_quota_value(strings.items[strings.count - 1]);
   if (!value) return held_until_durable(reply_error(value.error()));
-  return change_reply(context.lifecycle.set_quota(domid, *quota, *value));
+  return change_reply(domid ? context.lifecycle.set_quota(domid, *quota, *value)
+                            : context.lifecycle.set_quota_for_new_domains(*quota, *value));
 }
 
 Reply handle_control(HandlerContext& context, const Request& request) {

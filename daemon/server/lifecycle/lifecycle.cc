@@ -130,15 +130,6 @@ Result<const Domain*, ErrorCode> Lifecycle::add_domain(const DomainInfo& info) {
     discovery.incarnation = journal_.last_seq() + 1;
   }
   VXS_TRY(record_step(discovery));
-  // Copy the global quotas that were set at run time to the domain, so that they survive a restart.
-  // Quotas from the configuration are not copied, because they may change across a restart.
-  const auto& runtime_quotas = domains_.state().global_quotas;
-  for (const auto& quota : config::quota_infos()) {
-    const auto value = runtime_quotas.find(std::string(quota.name));
-    if (value == runtime_quotas.end()) continue;
-    recorder_.force_record(
-        store::QuotaSet{.domid = info.domid, .name = quota.name, .value = value->second});
-  }
   return domains_.find(info.domid);
 }
 
@@ -374,10 +365,24 @@ void Lifecycle::apply_quotas(DomId domid) {
 
 Result<void, ErrorCode> Lifecycle::set_quota(std::optional<DomId> domid, config::Quota quota,
                                              std::uint32_t value) {
-  const auto recorded = record(
-      store::QuotaSet{.domid = domid, .name = config::quota_info(quota).name, .value = value});
-  if (recorded && domid) apply_quotas(*domid);
-  return recorded;
+  VXS_TRY(record(
+      store::QuotaSet{.domid = domid, .name = config::quota_info(quota).name, .value = value}));
+  for (const DomId affected : domid ? std::vector{*domid} : domains_.ids()) apply_quotas(affected);
+  return {};
+}
+
+Result<void, ErrorCode> Lifecycle::set_quota_for_new_domains(config::Quota quota,
+                                                             std::uint32_t value) {
+  const std::string name(config::quota_info(quota).name);
+  const std::uint32_t current = domains_.global_quotas()[quota];
+  for (const DomId domid : domains_.ids()) {
+    if (value == current || domains_.is_permanent(domid) ||
+        domains_.find(domid)->quotas.contains(name)) {
+      continue;
+    }
+    VXS_TRY(record_step(store::QuotaSet{.domid = domid, .name = name, .value = current}));
+  }
+  return set_quota({}, quota, value);
 }
 
 Result<void, ErrorCode> Lifecycle::configure_quota(config::Quota quota, std::uint32_t value) {

@@ -88,10 +88,15 @@ class Lifecycle {
   [[nodiscard]] Result<void, protocol::ErrorCode> set_target(DomId domid, DomId target);
   /// Implements SET_FEATURE (B20). The caller validates the request.
   [[nodiscard]] Result<void, protocol::ErrorCode> set_features(DomId domid, std::uint32_t features);
-  /// Implements SET_QUOTA (B22). Sets the global value if `domid` is empty.
+  /// Sets a domain's individual quota or, if `domid` is empty, the global quota, which applies to
+  /// every domain that has no individual one.
   [[nodiscard]] Result<void, protocol::ErrorCode> set_quota(std::optional<DomId> domid,
                                                             config::Quota quota,
                                                             std::uint32_t value);
+  /// Implements SET_QUOTA without a domid (B22), which must not affect existing domains. They
+  /// therefore receive the previous value as an individual quota.
+  [[nodiscard]] Result<void, protocol::ErrorCode> set_quota_for_new_domains(config::Quota quota,
+                                                                            std::uint32_t value);
   /// Applies a quota value that changed in a configuration reload. See Domains::configure().
   [[nodiscard]] Result<void, protocol::ErrorCode> configure_quota(config::Quota quota,
                                                                   std::uint32_t value);

@@ -154,7 +154,7 @@ TEST_F(History, DeepPathsDoNotDelayOthers) {
 TEST_F(History, OpenTransactionsDoNotPinOldTrees) {
   std::vector<std::uint32_t> open_txs;
   while (const std::uint32_t tx = start_tx(bad_guest())) open_txs.push_back(tx);
-  ASSERT_EQ(open_txs.size(), 10U);
+  ASSERT_EQ(open_txs.size(), 64U);
   for (const std::uint32_t tx : open_txs) {
     for (int i = 0; i < 1000; ++i) (void)read(bad_guest(), "no/" + std::to_string(i), tx);
   }

@@ -109,7 +109,7 @@ TEST_F(Domain, B21_L9_GetQuotaReturnsNamesAndGlobalAndDomainValues) {
   EXPECT_EQ(client_.request(kGetQuota, {"40000", "nodes"}), "!ENOENT");
 }
 
-TEST_F(Domain, G1_DefaultQuotasMatchCXenstored) {
+TEST_F(Domain, G1_ReportsDefaultQuotas) {
   const std::vector<std::pair<const char*, const char*>> table = {
       {"nodes", "8192"},         {"watches", "512"},     {"outstanding", "20"},
       {"memory", "8388608"},     {"transactions", "64"}, {"transaction-nodes", "1024"},

@@ -172,6 +172,7 @@ int run(Context& context, const ImportOptions& options) {
   import_options.store_domid = location->store_domid;
   import_options.control_domid = location->control_domid;
   import_options.offered_features = protocol::kAllRingFeatures;
+  import_options.default_quotas = store::migration::stock_default_quotas();
   for (const auto& info : config::quota_infos()) {
     import_options.default_quotas.push_back({.name = info.name, .value = info.default_value});
   }

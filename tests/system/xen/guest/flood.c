@@ -4,7 +4,7 @@
 // usage: flood PATH
 //
 // In emulation a guest sends requests much more slowly than dom0 reads events. The program
-// therefore fills as many transactions as its quota allows and then commits them one after
+// therefore fills ten transactions, which every daemon allows, and then commits them one after
 // the other. It uses long paths, so that a few events fill the watcher's ring.
 //
 // dom0 controls it through two nodes:

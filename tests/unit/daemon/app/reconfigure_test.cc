@@ -151,8 +151,8 @@ TEST_F(Reconfigure, QuotaChangeRejectedByJournalAppliesOnNextReload) {
   const std::string file = "[quota]\nwatches = 1\n";
   journal.append_errno = ENOSPC;
   reload(file);
-  EXPECT_EQ(config_.quotas[Quota::kWatches], 128U);
-  EXPECT_EQ(domains.global_quotas()[Quota::kWatches], 128U);
+  EXPECT_EQ(config_.quotas[Quota::kWatches], 512U);
+  EXPECT_EQ(domains.global_quotas()[Quota::kWatches], 512U);
   journal.append_errno = 0;
   (void)server.tick();
   reload(file);

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "store/base/descriptor.hh"
+#include "store/migration/import_state.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::swap {
@@ -18,9 +19,17 @@ namespace {
 
 using testing::ElementsAre;
 
-TEST(StockCommand, H7_DefaultConfigPassesOnlyLiveUpdateOption) {
-  EXPECT_THAT(stock_command(config::Config(), false, "/x/xenstored", {}),
-              ElementsAre("/x/xenstored", "-U"));
+config::QuotaSettings stock_defaults() {
+  config::QuotaSettings quotas;
+  for (const auto& [name, value] : store::migration::stock_default_quotas())
+    quotas[config::quota_from_name(name).value()] = value;
+  return quotas;
+}
+
+TEST(StockCommand, H7_DefaultConfigPassesOnlyTheHigherDefaultQuotas) {
+  EXPECT_THAT(stock_command(config::Config(), {}, false, "/x/xenstored", {}),
+              ElementsAre("/x/xenstored", "-E", "8192", "-W", "512", "-Q", "memory=8388608", "-t",
+                          "64", "-q", "memory=6291456", "-U"));
 }
 
 TEST(StockCommand, I1_TranslatesNonDefaultSettings) {
@@ -28,22 +37,27 @@ TEST(StockCommand, I1_TranslatesNonDefaultSettings) {
   config.pid_file = "/run/pid";
   config.keep_orphans = true;
   config.watch_event_timeout = std::chrono::seconds(5);
-  config.quotas[config::Quota::kNodes] = 7;
-  config.quotas[config::Quota::kOutstanding] = 8;
-  config.quotas[config::Quota::kSoftMemory] = 9;
+  config::QuotaSettings quotas = stock_defaults();
+  quotas[config::Quota::kNodes] = 7;
+  quotas[config::Quota::kOutstanding] = 8;
+  quotas[config::Quota::kNodeSize] = 0;
+  quotas[config::Quota::kTransactionRequests] = 1;
+  quotas[config::Quota::kSoftMemory] = 9;
   EXPECT_THAT(
-      stock_command(config, true, "/x/xenstored", {}),
-      ElementsAre("/x/xenstored", "-N", "--pid-file", "/run/pid", "-K", "-w", "watch-event=5", "-E",
-                  "7", "-Q", "outstanding=8", "-q", "memory=9", "-U"));
+      stock_command(config, quotas, true, "/x/xenstored", {}),
+      ElementsAre("/x/xenstored", "-E", "7", "-Q", "outstanding=8", "-S", "2147483647", "-q",
+                  "memory=9", "-N", "--pid-file", "/run/pid", "-K", "-w", "watch-event=5", "-U"));
 }
 
-TEST(StockCommand, H4_ExplicitCommandLineOverridesConfig) {
+TEST(StockCommand, H4_ExplicitCommandLineOverridesConfigAndFollowsQuotas) {
   config::Config config;
   config.pid_file = "/run/pid";
-  EXPECT_THAT(stock_command(config, true, "/x/xenstored", " -E  5\t-K "),
-              ElementsAre("/x/xenstored", "-E", "5", "-K", "-U"));
-  EXPECT_THAT(stock_command(config, true, "/x/xenstored", "-U -K"),
+  config::QuotaSettings quotas = stock_defaults();
+  EXPECT_THAT(stock_command(config, quotas, true, "/x/xenstored", "-U -K"),
               ElementsAre("/x/xenstored", "-U", "-K"));
+  quotas[config::Quota::kWatches] = 512;
+  EXPECT_THAT(stock_command(config, quotas, true, "/x/xenstored", " -E  5\t-K "),
+              ElementsAre("/x/xenstored", "-W", "512", "-E", "5", "-K", "-U"));
 }
 
 TEST(SupportsStreamV2, H8_SearchesBinaryForMarkerString) {

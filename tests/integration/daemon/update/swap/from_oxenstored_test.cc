@@ -247,6 +247,16 @@ TEST_F(FromOxenstored, H13_PreservesQuotasAndLargeDirectoryReplies) {
   EXPECT_TRUE(wait_for_log("quota-maxentity = 1500"));
 }
 
+TEST_F(FromOxenstored, H13_PreservesDisabledQuotas) {
+  WireClient dom0 = client();
+  std::ofstream(dir() + "/oxenstored.conf", std::ios::app)
+      << "quota-activate = false\nquota-maxrequests = -1\n";
+  swap();
+  for (const char* name : {"nodes", "watches", "node-size", "transaction-requests"})
+    EXPECT_STREQ(dom0.call(support::kGetQuota, zstrings({name})).payload.c_str(), "0") << name;
+  EXPECT_STREQ(dom0.call(support::kGetQuota, zstrings({"transactions"})).payload.c_str(), "64");
+}
+
 // --- Refused updates ---------------------------------------------------------
 
 TEST_F(FromOxenstored, H13_FailedProbeLeavesOxenstoredRunning) {

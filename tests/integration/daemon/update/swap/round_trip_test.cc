@@ -345,7 +345,7 @@ TEST_F(SwapRoundTrip, H8_LogsUntransferredStateByConnectionAndDomain) {
   ASSERT_EQ(dom3.call(support::kWatch, zstrings({"device", "deep"})).error(), "");
   (void)dom3.drain();
   ASSERT_EQ(dom0.call(support::kSetQuota, zstrings({"3", "nodes", "7"})).error(), "");
-  ASSERT_EQ(dom0.call(support::kSetQuota, zstrings({"watches", "50"})).error(), "");
+  ASSERT_EQ(dom0.call(support::kControl, zstrings({"quota", "set", "watches", "50"})).error(), "");
   swap_to_stock();
   std::vector<std::string> lines;
   std::istringstream log_stream(output());
@@ -367,16 +367,40 @@ TEST_F(SwapRoundTrip, H8_LogsUntransferredStateByConnectionAndDomain) {
           testing::MatchesRegex("not transferred: connection [0-9]+: the watch on /tool \\(token "
                                 "dom0\\) loses its depth limit \\(2\\) and will fire at any depth"),
           "not transferred: dom3: the quota nodes = 7 requires C xenstored 4.22 or later",
-          "not transferred: all domains: the quota watches = 50 requires C xenstored 4.22 or later",
           "not transferred: dom4: the feature setting (6) is lost",
           "not transferred: dom5: feature and quota settings are lost because the domain has no "
           "ring "
           "and owns no nodes"));
-  EXPECT_THAT(output(), HasSubstr(", not transferred: " + std::to_string(6 + dom0_warnings) + ")"));
+  EXPECT_THAT(output(), HasSubstr(", not transferred: " + std::to_string(5 + dom0_warnings) + ")"));
   // Check that the watch has indeed lost its depth.
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif/0", ""), "");
   EXPECT_THAT(dom3.drain(50ms), testing::UnorderedElementsAre(Event{"device/vif/0", "d"},
                                                               Event{"device/vif/0", "deep"}));
+}
+
+TEST_F(SwapRoundTrip, H10_GuestsKeepTheirCapacityUnderCXenstored) {
+  swap_to_vxenstored();
+  WireClient dom0 = client();
+  FakeGuest dom3 = guest(3);
+  FakeGuest dom4 = guest(4);
+  ASSERT_EQ(control(dom0, {"quota", "set", "transactions", "70"}), "OK");
+  ASSERT_EQ(dom0.call(support::kSetQuota, zstrings({"4", "watches", "600"})).error(), "");
+  ASSERT_EQ(write(dom0, "/shared", ""), "");
+  ASSERT_EQ(dom0.call(support::kSetPerms, zstrings({"/shared", "n0", "b3"})).error(), "");
+  const auto key = [](int i) { return "/shared/" + std::string(32, 'u') + std::to_string(i); };
+  const auto watch = [&](int i) {
+    return dom4.call(support::kWatch, zstrings({"w", std::to_string(i)})).error();
+  };
+  // These exceed C xenstored's defaults for nodes, memory, node-size and watches.
+  for (int i = 0; i < 1400; ++i) ASSERT_EQ(write(dom3, key(i), std::string(2000, 'v')), "");
+  for (int i = 0; i < 599; ++i) ASSERT_EQ(watch(i), "");
+  swap_to_stock();
+  EXPECT_EQ(write(dom3, key(1400), "v"), "");
+  EXPECT_EQ(watch(599), "");
+  for (int i = 0; i < 70; ++i)
+    ASSERT_EQ(dom3.call(support::kTransactionStart, zstrings({""})).error(), "");
+  EXPECT_THAT(output(), HasSubstr("the watches quota of all guests to 600, which dom4 needs"));
+  EXPECT_THAT(output(), testing::ContainsRegex("the node-size quota .* which dom3 needs"));
 }
 
 TEST_F(SwapRoundTrip, LaterStartDoesNotRecoverHandedOverState) {

@@ -14,6 +14,7 @@
 #include <optional>
 
 #include "daemon/host/config/quota.hh"
+#include "store/migration/import_state.hh"
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/integration/daemon/update/swap/synthetic_stream.hh"
 #include "tests/support/daemon_ready.hh"
@@ -155,10 +156,8 @@ class From422 : public SyntheticStream {};
 TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
   machine_.create_domain(3);
   FakeGuest dom3(machine_.machine(), 3);
-  std::vector<migration::QuotaValue> defaults;
-  for (const auto& info : config::quota_infos()) {
-    defaults.push_back({.name = info.name, .value = info.default_value});
-  }
+  std::vector<migration::QuotaValue> defaults = store::migration::stock_default_quotas();
+  defaults[static_cast<std::size_t>(config::Quota::kTransactions)].value = 30;
   std::vector<migration::QuotaValue> dom3_quotas = defaults;
   dom3_quotas[static_cast<std::size_t>(config::Quota::kWatches)].value = 7;
   begin(migration::Version::k2, events_.get());
@@ -172,6 +171,11 @@ TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
   EXPECT_EQ(quota(dom0, {"nodes"}), "500");
   EXPECT_EQ(quota(dom0, {"3", "nodes"}), "500");
   EXPECT_EQ(quota(dom0, {"3", "watches"}), "7") << "this quota was set explicitly";
+  EXPECT_EQ(quota(dom0, {"3", "memory"}), "8388608");
+  EXPECT_EQ(quota(dom0, {"3", "transactions"}), "30");
+  EXPECT_EQ(dom0.call(support::kControl, zstrings({"quota", "set", "transactions", "40"})).error(),
+            "");
+  EXPECT_EQ(quota(dom0, {"3", "transactions"}), "40");
   const std::string file = dir_.path() + "/exported";
   support::Command command;
   command.argv = {support::required_env("VXS_BUILD_DIR") + "/tools/vxs", "export",
@@ -184,7 +188,8 @@ TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
   for (std::string line; std::getline(losses, line);) {
     if (line.find("quota") != std::string::npos) lines.push_back(line);
   }
-  EXPECT_THAT(lines, ElementsAre(HasSubstr("dom3: the quota watches = 7")));
+  EXPECT_THAT(lines, ElementsAre(HasSubstr("all domains: the quota transactions = 40"),
+                                 HasSubstr("dom3: the quota watches = 7")));
 }
 
 // --- Swap to C xenstored -----------------------------------------------------
@@ -214,7 +219,7 @@ TEST_F(ToVersion2, J28_H11_TransfersFeaturesAndQuotasButDropsWatchDepth) {
   ASSERT_EQ(watch(dom0, {"/tool", "t", "0"}), "");
   ASSERT_EQ(watch(dom0, {"/tool", "any"}), "");
   ASSERT_EQ(dom0.call(support::kSetQuota, zstrings({"3", "nodes", "4"})).error(), "");
-  ASSERT_EQ(dom0.call(support::kSetQuota, zstrings({"watches", "50"})).error(), "");
+  ASSERT_EQ(dom0.call(support::kControl, zstrings({"quota", "set", "watches", "50"})).error(), "");
   (void)dom3.drain();
   (void)dom0.drain();
 

@@ -108,8 +108,10 @@ TEST_F(Restart, A25_RestoresRingsWatchesAndTargets) {
 TEST_F(Restart, ReloadedQuotaAppliesToDomainsWithoutOverride) {
   using config::Quota;
   (void)guest(5);
+  EXPECT_EQ(call(*dom0, wire::kSetQuota, {"5", "nodes", "99"}), "OK");
   EXPECT_EQ(call(*dom0, wire::kSetQuota, {"nodes", "55"}), "OK");
   (void)guest(6, 2);
+  EXPECT_EQ(call(*dom0, wire::kGetQuota, {"6", "nodes"}), "55");
   EXPECT_EQ(call(*dom0, wire::kSetQuota, {"watches", "7"}), "OK");
   const auto quota = [this](const char* domid) {
     return call(*dom0, wire::kGetQuota, {domid, "nodes"});
@@ -118,17 +120,40 @@ TEST_F(Restart, ReloadedQuotaAppliesToDomainsWithoutOverride) {
   // also uses as the configured value.
   ASSERT_TRUE(server().lifecycle().configure_quota(Quota::kNodes, 700));
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "700");
-  EXPECT_EQ(quota("5"), "700");
-  EXPECT_EQ(quota("6"), "55") << "dom6 was created with the run-time value";
+  EXPECT_EQ(quota("5"), "99");
+  EXPECT_EQ(quota("6"), "700");
   ASSERT_TRUE(server().lifecycle().configure_quota(Quota::kNodes, 8192));
   for (int i = 0; i < 2; ++i) {
     EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "8192");
     EXPECT_EQ(call(*dom0, wire::kGetQuota, {"watches"}), "7") << "not changed by the reload";
-    EXPECT_EQ(quota("5"), "8192");
-    EXPECT_EQ(quota("6"), "55");
+    EXPECT_EQ(quota("5"), "99");
+    EXPECT_EQ(quota("6"), "8192");
     restart();
     EXPECT_TRUE(replayed_state_ == state_before_restart_);
   }
+}
+
+TEST_F(Restart, H2_G8_QuotaSetReachesRunningGuestsWithoutIndividualQuota) {
+  const auto set_watches = [this](const char* value) {
+    EXPECT_EQ(call(*dom0, wire::kControl, {"quota", "set", "watches", value}), "OK");
+  };
+  (void)guest(5);
+  set_watches("1");
+  (void)guest(6, 2);
+  (void)guest(7, 3);
+  EXPECT_EQ(call(*dom0, wire::kSetQuota, {"7", "watches", "1"}), "OK");
+  for (const DomId domid : std::initializer_list<DomId>{5, 6, 7}) {
+    EXPECT_EQ(watch(ring(domid), "w", "1"), "OK");
+    EXPECT_EQ(watch(ring(domid), "w", "2"), "ENOSPC");
+  }
+  set_watches("2");
+  EXPECT_EQ(watch(ring(5), "w", "2"), "OK");
+  EXPECT_EQ(watch(ring(6), "w", "2"), "OK");
+  EXPECT_EQ(watch(ring(7), "w", "2"), "ENOSPC");
+  restart();
+  EXPECT_EQ(watch(ring(5), "w", "3"), "ENOSPC");
+  EXPECT_EQ(call(*dom0, wire::kGetQuota, {"6", "watches"}), "2");
+  EXPECT_EQ(call(*dom0, wire::kGetQuota, {"7", "watches"}), "1");
 }
 
 TEST_F(Restart, Dom0KernelKeepsBackendWatch) {
