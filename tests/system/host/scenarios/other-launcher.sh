@@ -1,7 +1,7 @@
 # On a host with Xen's own xenstored.service, such as Fedora, the unit owns the daemon after a boot
 # after: install
-# Imitate such a host: no dpkg-divert, no Debian init script, and a Type=notify unit whose launcher
-# exits at once if the pid file exists.
+# Imitate such a host: no dpkg-divert, no Debian init script, and two Type=notify units whose
+# launcher exits at once if the pid file exists.
 xl destroy keep
 systemctl reset-failed
 systemctl --quiet mask xen xendomains
@@ -21,10 +21,11 @@ NotifyAccess=all
 RemainAfterExit=true
 ExecStart=/usr/local/sbin/launch-xenstore
 END
+cp /usr/lib/systemd/system/{,o}xenstored.service
 cat >/etc/systemd/system/xen-init-dom0.service <<END
 [Unit]
-Requires=xenstored.service
-After=xenstored.service
+Requires=xenstored.service oxenstored.service
+After=xenstored.service oxenstored.service
 [Service]
 Type=oneshot
 RemainAfterExit=true
@@ -51,6 +52,6 @@ check 'the alias of earlier versions is removed' test ! -L /etc/systemd/system/x
 supervisor_pid() { cat /run/xen/xenstored.pid; }
 check_no_failed_units
 check_unit_owns_daemon
-check "Xen's units are active" systemctl is-active xenstored xen-init-dom0
+check "Xen's units are active" systemctl is-active xenstored oxenstored xen-init-dom0
 check 'dom0 is initialised' has_value /local/domain/0/name Domain-0
 check 'XENSTORED_ARGS apply' matches "$(ps -o args= "$(daemon_pid)")" 'quota nodes=1234 '

@@ -1,6 +1,9 @@
 # Quotas, denied requests and a guest that reads in a loop
 # daemons: vxenstored
 
+# The emulated guests would take too long to exhaust the default.
+xenstore-control quota set nodes 1000
+
 # check_write_failed VM: the guest's kernel has logged that a driver could not write to Xenstore.
 check_write_failed() {
   guest "$1" "dmesg | grep -E 'Error writing|(vif|vbd)-[0-9-]+[^:]*: [0-9]+ '"
