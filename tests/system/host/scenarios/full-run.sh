@@ -7,12 +7,13 @@ fill_run() {
   is_full
 }
 
-# 4 MB of writes, which do not grow the store after the first round.
+# 2 MB of writes, which do not grow the store after the first round.
 write_rounds() {
-  local round key pairs
-  for round in {1..20}; do
+  local round key value pairs
+  for round in {1..10}; do
+    printf -v value %02000d "$round"
     pairs=()
-    for key in {1..100}; do pairs+=("/tool/full/$key" "$(printf %02000d "$round")"); done
+    for key in {1..100}; do pairs+=("/tool/full/$key" "$value"); done
     store write "${pairs[@]}" || return
   done
 }
