@@ -383,7 +383,8 @@ TEST_F(SwapRoundTrip, H10_GuestsKeepTheirCapacityUnderCXenstored) {
   WireClient dom0 = client();
   FakeGuest dom3 = guest(3);
   FakeGuest dom4 = guest(4);
-  ASSERT_EQ(control(dom0, {"quota", "set", "transactions", "70"}), "OK");
+  ASSERT_EQ(dom0.call(support::kControl, zstrings({"quota", "set", "transactions", "70"})).error(),
+            "");
   ASSERT_EQ(dom0.call(support::kSetQuota, zstrings({"4", "watches", "600"})).error(), "");
   ASSERT_EQ(write(dom0, "/shared", ""), "");
   ASSERT_EQ(dom0.call(support::kSetPerms, zstrings({"/shared", "n0", "b3"})).error(), "");

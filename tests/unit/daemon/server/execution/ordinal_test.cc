@@ -62,12 +62,13 @@ TEST_F(Ordinals, OnlyLastRecordMarksRequestAsExecuted) {
   // The first record adds the domain, and the second sets the permissions.
   EXPECT_EQ(set_perms(*dom0, "/a", {"n5"}), "OK");
   EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, last_request_id(*dom0)));
+  // Two records: keep the existing domain's quota, set the global one.
   EXPECT_EQ(call(*dom0, wire::kSetQuota, {"nodes", "55"}), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(last_request_id(*dom0)));
-  // Three records: add the domain, copy the global quota override, introduce the domain.
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, last_request_id(*dom0)));
+  // Two records: add the domain, introduce it.
   hypervisor.create_domain(6, 1);
   EXPECT_EQ(introduce(6), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, kNoRequest, last_request_id(*dom0)));
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, last_request_id(*dom0)));
   // Two records: rebind the port, then reset the session.
   EXPECT_EQ(introduce(6), "OK");
   EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, last_request_id(*dom0)));
