@@ -265,7 +265,7 @@ TEST_F(DaemonTest, QuotaReportsUsagePerDomain) {
   EXPECT_EQ(json["resources"][0]["used"], 1);
   EXPECT_TRUE(json["resources"][0]["limit"].is_null());
   EXPECT_TRUE(json["resources"][0].at("last_exceeded_time").is_null());
-  EXPECT_THAT(vxs({"quota", "7"}).out, HasSubstr("  nodes                       1          -"));
+  EXPECT_THAT(vxs({"quota", "7"}).out, HasSubstr("  nodes                         1          -"));
   EXPECT_EQ(vxs({"quota", "4711"}).exit_code, 1);
   daemon_->kill9();
   EXPECT_EQ(vxs({"quota"}).exit_code, 3);
