@@ -39,11 +39,13 @@ bool BranchSet::needs_rebase(const Head& head, std::int64_t now_us) const {
          groups_.begin()->second.opened_us + limits_.age_us <= now_us || exceeds_memory_limit(head);
 }
 
-bool BranchSet::enforce(const Head& head, std::int64_t now_us) {
+bool BranchSet::enforce(const Head& head, std::int64_t now_us,
+                        const std::function<void(const Branch&)>& on_rebase) {
   std::size_t steps = limits_.steps;
   while (rebasing_ != nullptr || needs_rebase(head, now_us)) {
     if (steps == 0) return true;
     Branch& branch = rebasing_ != nullptr ? *rebasing_ : **groups_.begin()->second.branches.begin();
+    if (on_rebase) on_rebase(branch);
     steps = rebase(branch, head, steps - 1, now_us);
     rebasing_ = branch.is_rebasing() ? &branch : nullptr;
   }

@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <unordered_set>
 
@@ -43,8 +44,10 @@ class BranchSet {
   }
 
   /// Rebases branches until the limits are met or the work budget is used up. Returns true if work
-  /// remains; the caller should then serve other clients and call it again.
-  bool enforce(const Head& head, std::int64_t now_us);
+  /// remains; the caller should then serve other clients and call it again. `on_rebase` is called
+  /// before each batch of work on a branch.
+  bool enforce(const Head& head, std::int64_t now_us,
+               const std::function<void(const Branch&)>& on_rebase = {});
   /// Calls Branch::rebase() on a branch in this set and moves it to the group of its new base.
   std::size_t rebase(Branch& branch, const Head& head, std::size_t steps, std::int64_t now_us);
 

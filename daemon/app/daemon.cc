@@ -22,6 +22,7 @@
 #include "daemon/client/status.hh"
 #include "daemon/host/host_info.hh"
 #include "daemon/host/logging/log.hh"
+#include "daemon/host/process/crash_record.hh"
 #include "daemon/transport/quorum.hh"
 #include "daemon/update/stock_update.hh"
 #include "store/base/crash_point.hh"
@@ -43,8 +44,6 @@ constexpr Seq kHistoryBatchRecords = 1024;
 constexpr std::uint64_t kHistoryBatchBytes = 256U << 10;
 /// Interval between rebase steps while open transactions hold too much snapshot memory.
 constexpr std::int64_t kRebaseIntervalUs = 10'000;
-/// EX_TEMPFAIL. The supervisor restarts the daemon after any status other than 0.
-constexpr int kRestartStatus = 75;
 constexpr std::chrono::seconds kHistoryStopTimeout{5};
 
 }  // namespace
@@ -113,6 +112,7 @@ Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::Inheri
   times.mark("xen");
 
   sessions_ = VXS_TRY(open_sessions(config_, supervisor_, inherited, update_.on_trial()));
+  fault_detector_.emplace(sessions_->area().crash_ledger().fault_flag());
   report_poison_requests(describe_previous_exit(inherited));
   times.mark("sessions");
 
@@ -171,6 +171,7 @@ Result<void> Daemon::start_services(StartTimes& times) {
   create_transports();
   resume_connections(recovered_, *sessions_, *server_, *sockets_, rings_.get());
   transports_->flush();
+  server_->crashes().forget(CrashLedger::kHost);  // its abandoned work has been skipped
   times.mark("clients");
 
   prepare_history_storage(config_, directories_.env(), clock_.wall_us() / 1'000'000);
@@ -221,6 +222,7 @@ void Daemon::create_server() {
   ServerOptions options;
   options.first_connection = recovered_.report.last_connection + 1;
   options.start_count = start_number();
+  options.crashes = sessions_->area().crash_ledger();
   options.lifecycle.keep_orphans = config_.keep_orphans;
   if (domains_.is_split()) options.lifecycle.control_port = config_.event_port;
   options.watch_event_timeout_us =
@@ -402,6 +404,8 @@ void Daemon::run(Hooks hooks) {
   checkpoints_->start_if_due();
   while (!stopping_) run_iteration();
   shut_down();
+  if (supervisor_ != nullptr && !supervisor_->connected() && !supervisor_->managed())
+    process::clear_running_marker(config_.socket_path);  // in place of the supervisor
   if (supervisor_ != nullptr) supervisor_->release(std::string(supervisor::kConfigurationName));
 }
 
@@ -433,7 +437,10 @@ void Daemon::start_supervisor_client() {
     if (client_id) sockets_->on_accepted(*client_id, std::move(fd));
   };
   const auto on_exited = [this] {
-    if (supervisor_->managed()) return;    // The service manager restarts both processes.
+    if (supervisor_->managed()) return;  // The service manager restarts both processes.
+    // In an HA store, the replicator kills the supervisor in order to step down.
+    if (!lease_)
+      (void)process::record_crash_now(config_.socket_path, process::kSupervisorCrashCause);
     listener_.register_with_supervisor();  // shows this process's pid to new clients
     sockets_->accept_directly();
     publish_pid();
@@ -646,7 +653,7 @@ void Daemon::restart_to_regain_access(const std::string& path) {
   }
   spdlog::error("{} was removed or replaced after confinement; restarting to regain access", path);
   logging::stop();
-  ::_exit(kRestartStatus);
+  ::_exit(supervisor::kPlannedRestartExitCode);
 }
 
 bool Daemon::sync_and_flush() {

@@ -20,6 +20,7 @@
 #include "daemon/app/maintenance/poison_reports.hh"
 #include "daemon/app/maintenance/reconfigure.hh"
 #include "daemon/app/maintenance/update_preparation.hh"
+#include "daemon/app/startup/fault_detector.hh"
 #include "daemon/app/startup/recovery.hh"
 #include "daemon/app/startup/start_times.hh"
 #include "daemon/history/history_process.hh"
@@ -168,6 +169,7 @@ class Daemon {
   std::optional<std::string> lost_path_;  ///< found by access_, and not handled yet
   bool lost_path_logged_ = false;
   std::unique_ptr<Sessions> sessions_;
+  std::optional<FaultDetector> fault_detector_;
   RecoveredState recovered_;
   std::unique_ptr<Lease> lease_;            ///< null unless durability is quorum
   std::unique_ptr<Hypervisor> hypervisor_;  ///< null without Xen

@@ -75,6 +75,7 @@ void visit_daemon_fields(auto& status, const auto& field) {
   field("unserved-rings-domains", status.unserved_rings.domains);
   field("unserved-rings-time-us", status.unserved_rings.time_us);
   field("unserved-rings-cause", status.unserved_rings.cause);
+  field("disabled-guests", status.disabled_guests);
   field("rings", status.rings);
   field("ring-limit", status.ring_limit);
   field("free-ring-slots", status.free_ring_slots);

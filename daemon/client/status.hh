@@ -146,6 +146,8 @@ struct Status {
   // Rings. Not set without Xen.
   HostRing host_ring;
   UnservedRings unserved_rings;
+  /// Guests whose rings are disabled because they caused crashes of the daemon.
+  std::optional<DomainList> disabled_guests;
   std::optional<std::uint64_t> rings, ring_limit, free_ring_slots;
 
   History history;

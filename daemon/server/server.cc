@@ -31,29 +31,30 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       domains_(domains),
       observer_(observer),
       rings_(rings_or_null(xen.rings)),
+      crashes_(options.crashes.value_or(CrashLedger(private_crash_table_))),
       log_(journal, head, clock, observer, options.journal_retry_delay_us),
       request_counters_(clock.monotonic_us()),
       accounts_(clock, observer, domains, options.journal_budget_bytes),
       node_index_(domains, head.tree()),
       watches_(connections_, observer),
-      delivery_(connections_, watches_, domains, head, log_, clock, observer,
+      delivery_(connections_, watches_, domains, head, log_, clock, observer, crashes_,
                 options.max_event_bytes, options.watch_event_timeout_us),
       admission_(head, accounts_, journal, clock, observer),
       committer_(head, domains, log_, accounts_, delivery_,
                  xen.hypervisor != nullptr ? &node_index_ : nullptr, clock, observer),
       recorder_(domains, watches_, connections_, log_, committer_, delivery_, rings_, clock),
-      refusals_(accounts_, request_counters_, recorder_, log_, clock),
+      refusals_(accounts_, request_counters_, recorder_, log_, clock, crashes_),
       transactions_(head, log_, committer_, delivery_, accounts_, admission_.guards(), rings_,
-                    clock, observer, options.snapshot_limits),
+                    clock, observer, crashes_, options.snapshot_limits),
       live_update_(connections_, delivery_),
       connection_manager_(connections_, domains, accounts_, watches_, delivery_, admission_,
-                          transactions_, recorder_, live_update_, observer,
+                          transactions_, recorder_, live_update_, observer, crashes_,
                           options.first_connection, options.start_count),
       node_cleaner_(head, domains, node_index_, committer_, options.lifecycle.keep_orphans),
       identity_checker_(domains, connections_, recorder_, xen.hypervisor, rings_, observer),
       lifecycle_(head, domains, journal, accounts_, connection_manager_, recorder_, delivery_,
                  node_cleaner_, identity_checker_, xen.hypervisor, rings_, clock, observer,
-                 options.lifecycle.control_port),
+                 crashes_, options.lifecycle.control_port),
       control_({.head = head,
                 .domains = domains,
                 .connections = connections_,
@@ -172,12 +173,14 @@ void Server::execute_held() {
   for (const ConnectionId id : admission_.due_connections(now)) {
     Connection* connection = find_connection(id);
     if (connection == nullptr) continue;
-    const Admission::Verdict verdict = admission_.admit_held(*connection, now);
-    if (verdict == Admission::Verdict::kWait) continue;
-    const Connection::HeldRequest& held = connection->held;
-    if (!prepare(*connection, held.header, held.payload)) continue;
-    const Connection::HeldRequest request = admission_.take(*connection);
-    execute(*connection, request.header, request.payload, verdict);
+    crashes_.run(connection->responsible_domain(), Work::kServing, [&] {
+      const Admission::Verdict verdict = admission_.admit_held(*connection, now);
+      if (verdict == Admission::Verdict::kWait) return;
+      const Connection::HeldRequest& held = connection->held;
+      if (!prepare(*connection, held.header, held.payload)) return;
+      const Connection::HeldRequest request = admission_.take(*connection);
+      execute(*connection, request.header, request.payload, verdict);
+    });
   }
 }
 

@@ -68,6 +68,8 @@ struct ServerOptions {
   /// The journal's size limit. 0 means unknown, in which case guests' use of the journal is
   /// unlimited.
   std::uint64_t journal_budget_bytes = 0;
+  /// The session area's ledger. Without it, crashes are not attributed.
+  std::optional<CrashLedger> crashes = {};
 };
 
 /// The interfaces to Xen and the guests' rings. Both are nullptr without Xen, and must otherwise
@@ -119,6 +121,9 @@ class Server {
     return connection_manager_.find(id);
   }
   void disable_ring(Connection& connection) { connection_manager_.disable_ring(connection); }
+  [[nodiscard]] bool is_disabled_for_crashes(const Connection& connection) const noexcept {
+    return connection_manager_.is_disabled_for_crashes(connection);
+  }
   void reset_ring(Connection& connection) { connection_manager_.reset_ring(connection); }
   void session_closed(Connection& connection) { connection_manager_.session_closed(connection); }
   void close_lost_sessions() { connection_manager_.close_lost_sessions(); }
@@ -219,6 +224,7 @@ class Server {
   [[nodiscard]] Admission& admission() noexcept { return admission_; }
   [[nodiscard]] Delivery& delivery() noexcept { return delivery_; }
   [[nodiscard]] Watches& watches() noexcept { return watches_; }
+  [[nodiscard]] CrashLedger& crashes() noexcept { return crashes_; }
   [[nodiscard]] Clock& clock() noexcept { return clock_; }
   [[nodiscard]] Observer& observer() noexcept { return observer_; }
   [[nodiscard]] const store::Journal& journal() const noexcept { return log_.journal(); }
@@ -247,6 +253,8 @@ class Server {
   Domains& domains_;
   Observer& observer_;
   Rings& rings_;
+  session_layout::CrashTable private_crash_table_{};  ///< used without ServerOptions::crashes
+  CrashLedger crashes_;
 
   // Each component refers only to those above it.
   RecordLog log_;

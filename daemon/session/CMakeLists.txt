@@ -3,6 +3,7 @@
 vxs_library(vxs_session
   SOURCES
     area_file.cc
+    crash_ledger.cc
     session_area.cc
     session_region.cc
     session_slot.cc

@@ -91,6 +91,19 @@ struct Geometry {
   [[nodiscard]] constexpr std::uint64_t size() const noexcept { return output(slots); }
 };
 
+/// The state of CrashLedger. A table of zeros is empty.
+struct CrashTable {
+  struct Entry {
+    std::uint16_t domid;
+    std::uint8_t count;      ///< 0 if the entry is free
+    std::uint8_t abandoned;  ///< a set of Work bits
+  };
+  std::uint32_t current;  ///< the Work in bits 16 to 23 and its domid below; 0 between jobs
+  std::uint32_t faulted;  ///< see CrashLedger::fault_flag()
+  std::uint32_t used;     ///< entries from this index upwards are free
+  Entry entries[1001];
+};
+
 struct Header {
   std::uint64_t magic;
   std::uint32_t version;
@@ -106,6 +119,7 @@ struct Header {
   std::uint64_t published_seq;
   std::uint64_t in_flight;   ///< encoded by in_flight(); 0 if no request is executing
   std::uint64_t used_slots;  ///< slots from this index upwards have never been opened
+  CrashTable crashes;
 };
 
 /// Encoding of Header::in_flight, which identifies the executing request. From the high bits down:

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "daemon/session/area_file.hh"
+#include "daemon/session/crash_ledger.hh"
 #include "daemon/session/layout.hh"
 #include "daemon/session/session_slot.hh"
 #include "protocol/ids.hh"
@@ -124,6 +125,13 @@ class SessionArea {
   /// After adopt(), returns the request that the previous process was executing when it crashed, if
   /// any. A process that crashes before its first begin_request() is not counted.
   [[nodiscard]] const std::optional<Crash>& crash() const noexcept { return crash_; }
+  /// Clears crash(), because the request was not the cause.
+  void acquit_request() noexcept {
+    crash_.reset();
+    end_request();
+  }
+  /// The crashes per domain. Valid for the lifetime of this object.
+  [[nodiscard]] CrashLedger crash_ledger() noexcept { return CrashLedger(header().crashes); }
 
  private:
   explicit SessionArea(AreaFile file);

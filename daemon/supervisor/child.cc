@@ -1,6 +1,7 @@
 #include "daemon/supervisor/child.hh"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -12,6 +13,7 @@
 
 #include "daemon/supervisor/protocol/message.hh"
 #include "store/base/process_exit.hh"
+#include "store/base/read_text.hh"
 #include "store/base/subprocess.hh"
 
 namespace vxs::supervisor {
@@ -90,6 +92,16 @@ Result<Child> Child::adopt(pid_t pid) {
 
 void Child::signal(int number) const noexcept {
   if (exit_fd_) send_signal(exit_fd_, pid_, number);
+}
+
+bool Child::has_exited() const noexcept {
+  pollfd exited{fd(), POLLIN, 0};
+  return ::poll(&exited, 1, 0) == 1;
+}
+
+bool Child::is_stopped_by_debugger() const {
+  const std::string status = read_text("/proc/" + std::to_string(pid_) + "/status").value_or("");
+  return status.find("\nState:\tt") != std::string::npos;
 }
 
 std::optional<int> Child::reap() {

@@ -58,6 +58,10 @@ class Child {
   /// Returns a descriptor that becomes readable when the process exits.
   [[nodiscard]] int fd() const noexcept { return exit_fd_.get(); }
   void signal(int number) const noexcept;
+  /// Returns true if fd() is readable.
+  [[nodiscard]] bool has_exited() const noexcept;
+  /// Returns true if a debugger has stopped the process. SIGSTOP alone does not count.
+  [[nodiscard]] bool is_stopped_by_debugger() const;
 
   /// Returns the wait status and resets this handle. Call it once fd() is readable. Returns nullopt
   /// for an adopted process, because only the parent can obtain the status.

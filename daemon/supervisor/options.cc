@@ -18,8 +18,7 @@ Result<CommandLine, UsageExit> parse_command_line(int argc, char** argv) {
   app.set_help_flag("-H,--help", "Print this help and exit");
   app.set_version_flag("-V,--version",
                        "vxenstored-supervise " + std::string(vxs::version()) + "\n");
-  const auto add_duration = [&](const char* names, const char* help,
-                                std::chrono::milliseconds& duration) {
+  const auto add_duration = [&](const char* names, const char* help, auto& duration) {
     app.add_option_function<std::uint64_t>(
            names, [&duration](std::uint64_t value) { duration = std::chrono::milliseconds(value); },
            help)
@@ -30,8 +29,8 @@ Result<CommandLine, UsageExit> parse_command_line(int argc, char** argv) {
                "Limit the delay before a restart to MS milliseconds (default: 5000)",
                options.backoff_max);
   add_duration("-w,--watchdog",
-               "Kill the daemon if it is unresponsive for MS milliseconds (default: 0, which uses "
-               "systemd's WatchdogSec= if set)",
+               "Kill the daemon if it is unresponsive for MS milliseconds (default: systemd's "
+               "WatchdogSec=, or 30000; 0 disables the watchdog)",
                options.watchdog);
   add_duration(
       "-t,--start-timeout",

@@ -22,6 +22,7 @@
 
 #include "daemon/host/process/crash_record.hh"
 #include "daemon/host/process/instance.hh"
+#include "daemon/host/process/lock_holder.hh"
 #include "daemon/host/process/pid_file.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/base/crash_point.hh"
@@ -37,6 +38,11 @@ using namespace std::chrono_literals;
 
 constexpr auto kMinBackoff = 10ms;
 constexpr auto kBackoffResetUptime = 1s;
+/// See kPlannedRestartExitCode.
+constexpr int kMaxQuickRestarts = 10;
+constexpr auto kQuickRestartDelay = 100ms;
+/// As in vxenstored.service. An idle daemon sends a heartbeat every ten seconds anyway.
+constexpr auto kDefaultWatchdog = 30'000ms;
 /// Launchers change the limits directly after the start, so the interval doubles from then on.
 constexpr auto kMinLimitCheckInterval = 5s;
 constexpr auto kMaxLimitCheckInterval = 60s;
@@ -160,8 +166,9 @@ Supervisor::Supervisor(const Options& options, Binary binary, Descriptor signals
   has_predecessor_ = !kept_.all().empty();
   // Restart the watchdog, which an earlier hot swap to C xenstored may have disabled.
   if (!options_.inherited.empty()) manager_.resume_monitoring();
-  if (options_.watchdog == 0ms) {
-    options_.watchdog = std::chrono::duration_cast<std::chrono::milliseconds>(manager_.watchdog());
+  if (!options_.watchdog) {
+    const auto managed = std::chrono::duration_cast<std::chrono::milliseconds>(manager_.watchdog());
+    options_.watchdog = managed != 0ms ? managed : kDefaultWatchdog;
   }
 }
 
@@ -174,6 +181,7 @@ Result<void> Supervisor::adopt(int channel) {
   child_ = VXS_TRY(Child::adopt(peer.pid));
   channel_ = Channel(Descriptor(channel));
   kept_.restore_after_exec();
+  marked_socket_ = kept_.socket_path();
   starts_ = 1;
   ever_ready_ = true;
   options_.on_ready = nullptr;
@@ -191,14 +199,17 @@ Result<void> Supervisor::request_transfer() {
   selector_.set_arguments(std::move(arguments));
   for (const auto& [name, fd] : kept_.all()) acceptor_.reserve_name(name);
   has_predecessor_ = true;
+  marked_socket_ = kept_.socket_path();  // The previous supervisor leaves the marker in place.
   spdlog::info("supervisor: received {} from the previous supervisor; clients stay connected",
                plural(kept_.all().size(), "descriptor"));
   return {};
 }
 
 int Supervisor::run() {
+  mark_running();
   if (!child_) start_child();
   while (!exit_code_) run_once();
+  clear_running_marker();
   process::remove_emptied_pid_file(kept_.find(process::kPidFileLock));  // after a failed start
   // Make a final attempt to send the queued notifications. Descriptors that are already in the
   // service manager's store remain there.
@@ -243,7 +254,7 @@ void Supervisor::start_child() {
 }
 
 void Supervisor::send_hello() {
-  const auto interval = std::chrono::duration_cast<std::chrono::microseconds>(options_.watchdog);
+  const auto interval = std::chrono::duration_cast<std::chrono::microseconds>(*options_.watchdog);
   channel_.queue(Message{.type = MessageType::kHello,
                          .flags = manager_.is_managed() ? kManagedFlag : std::uint16_t{0},
                          .value = static_cast<std::uint64_t>(::getpid()),
@@ -268,6 +279,7 @@ void Supervisor::receive() {
         return;
       case Channel::ReceiveResult::kClosed:
         channel_ = Channel();
+        watchdog_.expect_exit();
         return;
     }
   }
@@ -289,6 +301,7 @@ void Supervisor::handle(Message& message) {
       }
       VXS_CRASH_POINT("supervisor-keep-read");
       kept_.keep(message.name, std::move(message.fd));
+      if (!message.name.starts_with(kClientPrefix)) mark_running();
       VXS_CRASH_POINT("supervisor-kept");
       return;
     case MessageType::kRelease:
@@ -297,6 +310,9 @@ void Supervisor::handle(Message& message) {
       child_stopping_ = true;
       reset_watchdog();
       return begin_shutdown();
+    case MessageType::kCrashAttributed:
+      backoff_ = 0ms;
+      return;
     case MessageType::kHold:
       return hold(message.value != 0);
     case MessageType::kHandover:
@@ -341,15 +357,33 @@ void Supervisor::notify_ready() {
 }
 
 void Supervisor::reset_watchdog() {
-  auto timeout = is_ready() ? options_.watchdog : ever_ready_ ? options_.start_timeout : 0ms;
+  auto timeout = is_ready()           ? *options_.watchdog
+                 : may_have_clients() ? options_.start_timeout
+                                      : 0ms;
   // During shutdown the daemon waits for disk I/O without sending heartbeats.
   if (child_stopping_ && timeout != 0ms) timeout = std::max(timeout, options_.start_timeout);
   watchdog_.feed(timeout);
 }
 
-void Supervisor::handle_exit() {
+void Supervisor::handle_silence(Clock::time_point now) {
   const pid_t pid = child_.pid();
-  const auto known_status = child_.reap();
+  // An uninterruptible wait, as for a hung file system, prevents a process from exiting. It will
+  // never execute its own code again, so it cannot interfere with its successor.
+  if (process::is_exiting(pid)) {
+    if (child_.has_exited()) return handle_exit(pid, child_.reap());
+    spdlog::error("supervisor: the daemon (pid {}) is blocked in the kernel and cannot exit", pid);
+    stuck_children_.push_back(std::exchange(child_, Child()));
+    return handle_exit(pid, watchdog_.has_aborted() ? std::optional<int>(SIGKILL) : std::nullopt);
+  }
+  if (!watchdog_.has_aborted() && child_.is_stopped_by_debugger()) return reset_watchdog();
+  if (const int signal = watchdog_.expire(now); signal != 0) {
+    spdlog::error("supervisor: the daemon is not responding; sending {} to restart it",
+                  signal == SIGKILL ? "SIGKILL" : "SIGABRT");
+    child_.signal(signal);
+  }
+}
+
+void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
   // Process the remaining messages first, because they may include EXEC or HANDOVER.
   while (channel_) {
     Message message;
@@ -365,7 +399,7 @@ void Supervisor::handle_exit() {
   receive_at_.reset();
   reexec_channel_.reset();
   kept_.claim_all();
-  // The wait status of an adopted daemon is not available.
+  // The wait status of an adopted or stuck daemon is not available.
   const int status = known_status.value_or(stopping_ ? 0 : SIGKILL);
   // A live update, hot swap or shutdown that the daemon had already begun takes precedence.
   if (handover_plan_ || selector_.update_pending() || stopping_) successor_ = Channel();
@@ -388,7 +422,13 @@ void Supervisor::handle_exit() {
   // process stops waiting.
   if (status == 0 && !ever_ready_ && !stopping_) notify_ready();
   const bool restartable = may_have_clients() || is_journal_failure(status);
-  if (status != 0 && restartable) record_crash(known_status);
+  // A shutdown that arrives during a planned restart is completed by the next daemon.
+  if (is_planned_restart(status) && consume_restart() && schedule_planned_restart()) {
+    previous_status_ = status;
+    return;
+  }
+  if (status != 0 && (restartable || WIFSIGNALED(status)))
+    record_crash((watchdog_.has_aborted() ? "not responding, " : "") + crash_cause(known_status));
   if (!must_resume_shutdown(status) &&
       (stopping_ || !restartable || (status == 0 && !handover_invalid_))) {
     exit_code_ = to_exit_code(status);
@@ -404,21 +444,44 @@ void Supervisor::handle_exit() {
   schedule_restart();
 }
 
-void Supervisor::record_crash(std::optional<int> status) const {
+bool Supervisor::schedule_planned_restart() {
+  if (is_ready() && Clock::now() - *ready_since_ >= kBackoffResetUptime) quick_restarts_ = 0;
+  const bool is_spinning = quick_restarts_ == kMaxQuickRestarts;
+  if (is_spinning && !is_ready()) return false;
+  if (!is_spinning) ++quick_restarts_;
+  spdlog::info("supervisor: restarting the daemon at its request; clients stay connected");
+  ready_since_.reset();
+  restart_at_ = Clock::now() + (is_spinning ? kQuickRestartDelay : 0ms);
+  return true;
+}
+
+void Supervisor::record_crash(std::string_view cause) const {
+  if (marked_socket_.empty()) return;
+  if (const auto recorded = process::record_crash_now(marked_socket_, cause); !recorded)
+    spdlog::warn("supervisor: {}", recorded.error().message);
+}
+
+void Supervisor::mark_running() {
   const std::string socket = kept_.socket_path();
   if (socket.empty()) return;
-  const std::string path = process::crash_record_path(socket);
-  const auto now = std::chrono::duration_cast<std::chrono::microseconds>(
-      std::chrono::system_clock::now().time_since_epoch());
-  if (const auto recorded = process::record_crash(path, now.count(), crash_cause(status));
-      !recorded) {
-    spdlog::warn("supervisor: cannot record the crash in {}: {}", path,
-                 std::strerror(recorded.error()));
+  const bool is_first = marked_socket_.empty();
+  if (socket != marked_socket_) clear_running_marker();
+  marked_socket_ = socket;
+  if (process::set_running_marker(socket) && is_first) {
+    spdlog::error("supervisor: the previous supervisor or its daemon did not shut down cleanly");
+    record_crash(process::kSupervisorCrashCause);
   }
+}
+
+void Supervisor::clear_running_marker() {
+  if (!marked_socket_.empty()) process::clear_running_marker(std::exchange(marked_socket_, {}));
 }
 
 void Supervisor::roll_back_update(int status) {
   selector_.roll_back(status);
+  // An error status only means that the new binary has refused the update.
+  if (WIFSIGNALED(status) && (selector_.start_flags() & kUpdateTimedOut) == 0)
+    record_crash(crash_cause(status) + ", in a live update");
   previous_status_ = status;
   restart_now();
 }
@@ -443,11 +506,11 @@ void Supervisor::release(const std::string& name) {
 // --- Timers and main loop ----------------------------------------------------
 
 void Supervisor::check_deadlines(Clock::time_point now) {
-  if (const int signal = watchdog_.due_signal(now); signal != 0) {
-    spdlog::error("supervisor: the daemon is not responding; sending {} to restart it",
-                  signal == SIGKILL ? "SIGKILL" : "SIGABRT");
-    child_.signal(signal);
+  if (const auto deadline = watchdog_.deadline(); deadline && now >= *deadline) handle_silence(now);
+  for (Child& stuck : stuck_children_) {
+    if (stuck.has_exited()) (void)stuck.reap();
   }
+  std::erase_if(stuck_children_, [](const Child& stuck) { return !stuck; });
   if (selector_.check_deadline(now)) {
     if (!child_) return roll_back_update(previous_status_);  // The new binary could not be forked.
     child_.signal(SIGKILL);
@@ -507,7 +570,7 @@ void Supervisor::run_once() {
       receive_at_ && (watched[0].revents != 0 || Clock::now() >= *receive_at_);
   if (watched[2].revents != 0 || is_receive_due) receive();
   if (watched[0].revents != 0) handle_signal();
-  if (watched[1].revents != 0) handle_exit();
+  if (const pid_t pid = child_.pid(); watched[1].revents != 0) handle_exit(pid, child_.reap());
   if (watched[4].revents != 0 && can_transfer()) begin_transfer();
   // The handlers above may have released a listener.
   const auto& listening = kept_.listeners();
@@ -549,7 +612,8 @@ void Supervisor::handle_signal() {
     // If every restart fails with an error status, SIGHUP probably means that the administrator has
     // corrected the configuration file.
     if (number == SIGHUP && !is_ready() && ever_ready_ && WIFEXITED(previous_status_) &&
-        WEXITSTATUS(previous_status_) != 0 && !is_journal_failure(previous_status_)) {
+        WEXITSTATUS(previous_status_) != 0 && !is_journal_failure(previous_status_) &&
+        !is_planned_restart(previous_status_)) {
       spdlog::info("supervisor: the configuration file will be reloaded at the next restart");
       release(std::string(kConfigurationName));
     }
@@ -643,8 +707,10 @@ void Supervisor::hand_over() {
   handle_signal();
   // Pass the service manager's address on, for a later hot swap back to vxenstored.
   auto variables = manager_.is_managed() ? manager_.environment() : std::vector<std::string>();
+  clear_running_marker();
   const auto error = stopping_ ? Error{.message = "hot swap cancelled by a shutdown request"}
                                : exec_handover(plan, find_kept, std::move(variables));
+  mark_running();
   remove_staged_files(plan);
   VXS_CRASH_POINT("supervisor-exec-failed");
   spdlog::error("supervisor: {}; restarting the daemon", error.message);
@@ -688,6 +754,7 @@ void Supervisor::finish_transfer() {
   }
   spdlog::info("supervisor: transferred {} to a new supervisor; exiting",
                plural(kept_.all().size(), "descriptor"));
+  marked_socket_.clear();  // The running marker now belongs to the new supervisor.
   exit_code_ = 0;
 }
 

@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -35,11 +36,11 @@ struct Options {
   /// from 10 ms. It is reset once a daemon has been ready for one second.
   std::chrono::milliseconds backoff_max{5000};
   /// A daemon that sends no message for this long receives SIGABRT, and SIGKILL two seconds later.
-  /// Zero selects the service manager's interval (WatchdogSec=), or disables the watchdog if there
-  /// is none.
-  std::chrono::milliseconds watchdog{0};
+  /// The default is the service manager's interval (WatchdogSec=), or 30 s if there is none. Zero
+  /// disables the watchdog.
+  std::optional<std::chrono::milliseconds> watchdog;
   /// The watchdog timeout for a restarted daemon that is not ready yet, and for a daemon that is
-  /// shutting down. It does not apply to the first start, which the caller monitors.
+  /// shutting down. It does not apply to a first start without clients, which the caller monitors.
   std::chrono::milliseconds start_timeout{300'000};
   /// Descriptors inherited from another daemon in a hot swap. run() takes ownership of them. If
   /// there are any, the daemon is restarted even if it fails before it is first ready, because
@@ -105,9 +106,18 @@ class Supervisor {
   void handle_ready(std::uint64_t capacity);
   void notify_ready();
   void reset_watchdog();
-  void handle_exit();
-  /// Updates the crash record next to the socket. `status` is the wait status, if it is known.
-  void record_crash(std::optional<int> status) const;
+  /// Acts on a daemon that has been silent until the watchdog's deadline.
+  void handle_silence(Clock::time_point now);
+  /// `known_status` is the daemon's wait status, if it is available.
+  void handle_exit(pid_t pid, std::optional<int> known_status);
+  /// Schedules the restart that the daemon has requested. Returns false if it counts as a crash.
+  [[nodiscard]] bool schedule_planned_restart();
+  /// Updates the crash record, once the socket is known.
+  void record_crash(std::string_view cause) const;
+  /// Sets the running marker (daemon/host/process/crash_record.hh), once the socket is known.
+  /// Records a crash if the previous supervisor left it behind.
+  void mark_running();
+  void clear_running_marker();
   /// Rolls back a live update whose new binary exited with wait status `status`.
   void roll_back_update(int status);
   void restart_now();
@@ -153,6 +163,12 @@ class Supervisor {
   int previous_status_ = 0;  ///< Wait status of the previous daemon.
   Deadline restart_at_;
   std::chrono::milliseconds backoff_{0};  ///< Delay before the next restart.
+  /// Consecutive planned restarts of daemons that had been ready for less than a second.
+  int quick_restarts_ = 0;
+  std::vector<Child> stuck_children_;  ///< Replaced daemons that are blocked in the kernel.
+  /// The socket whose running marker this supervisor must clear. It stays known after the daemon
+  /// has released the descriptor.
+  std::string marked_socket_;
 
   bool has_predecessor_ = false;  ///< Descriptors were received before the first daemon started.
   bool ever_ready_ = false;       ///< At least one daemon has become ready.

@@ -3,6 +3,7 @@
 
 #include <signal.h>
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <utility>
@@ -11,6 +12,9 @@ namespace vxs::supervisor {
 
 /// Determines when to kill a daemon that has stopped sending messages: first with SIGABRT, and two
 /// seconds later with SIGKILL. The caller sends the signals. Not thread-safe.
+///
+/// The last third of the timeout starts only when the caller notices that the first two have
+/// passed. If both processes were paused, the daemon therefore still has time to send a heartbeat.
 class Watchdog {
  public:
   using Clock = std::chrono::steady_clock;
@@ -22,23 +26,32 @@ class Watchdog {
   /// no effect once SIGABRT has been issued.
   void feed(std::chrono::milliseconds timeout) {
     if (has_aborted_) return;
-    deadline_ = Clock::now() + timeout;
+    last_third_ = timeout / 3;
+    deadline_ = Clock::now() + timeout - *last_third_;
     if (timeout.count() == 0) deadline_.reset();
+  }
+  /// Brings the next deadline forward, because the daemon should be about to exit.
+  void expect_exit() {
+    if (deadline_) deadline_ = std::min(*deadline_, Clock::now() + kKillDelay);
   }
   /// Stops the timer after the daemon has exited.
   void stop() noexcept { deadline_.reset(); }
 
   [[nodiscard]] std::optional<Clock::time_point> deadline() const noexcept { return deadline_; }
   [[nodiscard]] bool has_aborted() const noexcept { return has_aborted_; }
-  /// Returns the signal to send to the daemon now, or 0 if none is due.
-  [[nodiscard]] int due_signal(Clock::time_point now) {
-    if (!deadline_ || now < *deadline_) return 0;
+  /// Call this at the deadline. Sets the next one, and returns the signal to send now, or 0.
+  [[nodiscard]] int expire(Clock::time_point now) {
+    if (const auto remaining = std::exchange(last_third_, std::nullopt)) {
+      deadline_ = now + *remaining;
+      return 0;
+    }
     deadline_ = now + kKillDelay;
     return std::exchange(has_aborted_, true) ? SIGKILL : SIGABRT;
   }
 
  private:
   std::optional<Clock::time_point> deadline_;
+  std::optional<std::chrono::milliseconds> last_third_;  ///< unset once it has started
   bool has_aborted_ = false;
 };
 

@@ -210,7 +210,9 @@ void RingServer::serve(DomId domid, Connection& connection, StartMode mode) {
   const auto page = ring->page();
   const std::uint32_t features = connection.peer().features;
   page.set_features(mode == StartMode::kFresh ? features : page.features() | features);
-  if (*needs_reset) {
+  if (server_->is_disabled_for_crashes(connection)) {
+    disable_for_crashes(*ring);
+  } else if (*needs_reset) {
     reset_ring(*ring);
   } else {
     // If the page already reports a ring violation to the guest, keep the ring disabled (A17).
@@ -261,6 +263,14 @@ void RingServer::reintroduce(DomId domid, Port remote_port) {
                             "the domain is reintroduced",
                             remote_port, std::strerror(port.error()), kScanSeconds));
   }
+  if (!ring->connection->is_disabled()) reset(domid);
+}
+
+void RingServer::reset(DomId domid) {
+  if (const auto waiting = waiting_sessions_.find(domid); waiting != waiting_sessions_.end())
+    waiting->second.needs_reset = true;
+  Ring* const ring = find(domid);
+  if (ring == nullptr || ring->connection == nullptr) return;
   ring->page().set_features(ring->page().features() | ring->connection->peer().features);
   reset_ring(*ring);
   notify(*ring);
@@ -399,7 +409,7 @@ void RingServer::serve_backlog() {
     backlog_.pop_back();
     ring.queued = false;
     min_used_us_ = ring.used_us;
-    run_turn(ring, budget, deadline);
+    work_for(*ring.connection, Work::kServing, [&] { run_turn(ring, budget, deadline); });
     const std::int64_t turn_start = std::exchange(now, server_->clock().monotonic_us());
     ring.used_us += std::max<std::int64_t>(now - turn_start, 1);
     ring.is_slow = now - turn_start >= kTimeSliceUs / 2 ||
@@ -521,7 +531,8 @@ bool RingServer::reconnect_requested(const Ring& ring) const {
 }
 
 bool RingServer::may_reconnect(const Ring& ring) const {
-  return reconnect_requested(ring) && ring.connection->may_reset();
+  return reconnect_requested(ring) && ring.connection->may_reset() &&
+         !server_->is_disabled_for_crashes(*ring.connection);
 }
 
 void RingServer::reconnect(Ring& ring) {
@@ -542,6 +553,26 @@ void RingServer::disable_ring(Ring& ring, const RingViolation& violation) {
   notify(ring);
   warn(ring.domid(), fmt::format("{}; ring disabled until the domain reconnects or is reintroduced",
                                  violation.description));
+}
+
+void RingServer::disable_for_crashes(Ring& ring) {
+  Connection& connection = *ring.connection;
+  Session& session = *ring.session;
+  // Beyond the limit, this attempt to reply may have caused the last crash.
+  const bool may_reply = connection.is_open() && !ring.restore_failed &&
+                         server_->crashes().count(ring.domid()) == CrashLedger::kLimit;
+  if (std::exchange(ring.needs_resume, false) && may_reply) {
+    session.reply_to_executed(*server_, recovered_->report.executed_requests);
+    if (session.has_poison_request()) session.handle(*server_, session.next_frame());
+    session.publish(*server_);
+    (void)ring.send(connection.outbox);
+  }
+  if (connection.has_feature(kFeatureError))
+    ring.page().set_error(static_cast<std::uint32_t>(RingError::kProtocol));
+  server_->disable_ring(connection);
+  connection.outbox.clear();
+  session.reset_state(*server_);
+  ring.restore_failed = false;
 }
 
 void RingServer::record_attach_failure(DomId domid, std::string cause) {
@@ -596,7 +627,7 @@ void RingServer::flush() {
       continue;
     }
     Ring& ring = *found->second;
-    write(ring);
+    work_for(*connection, Work::kServing, [&] { write(ring); });
     finish_turn(ring);
   }
   unmask_ports();
@@ -643,6 +674,10 @@ std::optional<RingServer::WaitingSession> RingServer::take_session(Connection& c
                                                                    StartMode mode) {
   Sessions& sessions = recovered_->sessions;
   SessionSlot* slot = sessions.take_ring(connection.id(), connection.caller().domid);
+  if (slot != nullptr && server_->is_disabled_for_crashes(connection) &&
+      server_->crashes().is_abandoned(connection.caller().domid, Work::kSession)) {
+    sessions.close_ring(*std::exchange(slot, nullptr));
+  }
   const bool inherited = slot != nullptr;
   const Seq reset_seq = recovered_->resets.take(connection.id());
   const bool reset =
@@ -756,7 +791,8 @@ void RingServer::resume(Ring& ring) {
 }
 
 void RingServer::resume_session(Connection& connection, Session& session) {
-  if (session.slot().ring_reset_seq() > recovered_->report.last_seq) {
+  if (session.slot().ring_reset_seq() > recovered_->report.last_seq &&
+      !server_->is_disabled_for_crashes(connection)) {
     // The ring was reset, but the journal record of the reset was not durable and has been lost.
     // The contents of the slot date from after the reset.
     if (connection.is_disabled()) connection.reopen();
@@ -768,9 +804,11 @@ void RingServer::resume_session(Connection& connection, Session& session) {
     connection.outbox.clear();
     session.reset_state(*server_);
   } else {
-    server_->resume_session(connection, session.preserved_state());
-    session.reply_to_executed(*server_, recovered_->report.executed_requests);
-    session.publish(*server_);
+    work_for(connection, Work::kSession, [&] {
+      server_->resume_session(connection, session.preserved_state());
+      session.reply_to_executed(*server_, recovered_->report.executed_requests);
+      session.publish(*server_);
+    });
   }
 }
 

@@ -78,6 +78,7 @@ class RingServer final : public Rings {
   void serve(DomId domid, Connection& connection, StartMode mode) override;
   void buffer_output(DomId domid, Connection& connection) override;
   void reintroduce(DomId domid, Port remote_port) override;
+  void reset(DomId domid) override;
   void detach(DomId domid) override;
   void set_throttled(DomId domid, bool throttled) override;
   void save_credit_deficit(DomId domid, std::uint32_t credit_refill_time) override;
@@ -208,6 +209,13 @@ class RingServer final : public Rings {
   /// reset.
   void reset_ring(Ring& ring);
   void disable_ring(Ring& ring, const RingViolation& violation);
+  /// Disables the ring of a guest that has reached the limit on crashes. First rejects its poison
+  /// request, if it has one.
+  void disable_for_crashes(Ring& ring);
+  /// Calls `function` as work for the client of `connection` (see CrashLedger).
+  void work_for(const Connection& connection, Work work, const auto& function) {
+    server_->crashes().run(connection.responsible_domain(), work, function);
+  }
   void schedule_notify(Ring& ring);
   void notify(Ring& ring);
   void warn(DomId domid, std::string_view message);

@@ -53,6 +53,11 @@ bool Session::has_request() const noexcept {
   return has_input() && next_frame().status != protocol::DecodeStatus::kNeedMore;
 }
 
+bool Session::has_poison_request() const noexcept {
+  return connection_->ordinal + 1 == poison_ordinal_ &&
+         next_frame().status == protocol::DecodeStatus::kFrame;
+}
+
 // A reply whose own record is durable may still be queued behind an event whose record is not.
 bool Session::is_reply_released() const noexcept {
   if (handled_published_) return true;
@@ -72,7 +77,9 @@ bool Session::prepare(Server& server, const protocol::DecodeResult& frame) {
   const std::uint64_t ordinal = connection_->ordinal + 1;
   if (ordinal == poison_ordinal_) return true;
   area_.begin_request(slot_, ordinal);
-  const bool prepared = server.prepare(*connection_, frame.header, frame.payload);
+  const bool prepared = server.crashes().run(
+      connection_->responsible_domain(), Work::kRequest,
+      [&] { return server.prepare(*connection_, frame.header, frame.payload); });
   area_.end_request();
   return prepared;
 }
@@ -87,13 +94,15 @@ void Session::handle(Server& server, const protocol::DecodeResult& frame) {
   handled_published_ = false;
   input_position_ += frame.consumed;
   area_.begin_request(slot_, ordinal);
-  if (ordinal == poison_ordinal_) {
-    server.reject_poison_request(connection, frame.header, frame.payload, area_.crash()->count);
-  } else {
-    VXS_CRASH_POINT("request-begun");
-    server.handle(connection, frame.header, frame.payload);
-    VXS_CRASH_POINT("request-executed");
-  }
+  server.crashes().run(connection.responsible_domain(), Work::kRequest, [&] {
+    if (ordinal == poison_ordinal_) {
+      server.reject_poison_request(connection, frame.header, frame.payload, area_.crash()->count);
+    } else {
+      VXS_CRASH_POINT("request-begun");
+      server.handle(connection, frame.header, frame.payload);
+      VXS_CRASH_POINT("request-executed");
+    }
+  });
   area_.end_request();
   if (!attached()) return;
   reply_pending_ = is_waiting(connection);
@@ -162,6 +171,7 @@ void Session::output_sent() noexcept {
 
 void Session::reset_state(Server& server) {
   input_position_ = slot_.in_end();
+  poison_ordinal_ = 0;
   reply_pending_ = false;
   handled_published_ = false;
   publish(server);

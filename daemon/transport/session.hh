@@ -43,6 +43,8 @@ class Session {
   [[nodiscard]] protocol::DecodeResult next_frame() const noexcept;
   /// Returns whether next_frame() yields a complete request or an oversized one.
   [[nodiscard]] bool has_request() const noexcept;
+  /// Returns whether next_frame() yields a request that handle() would reject as poison.
+  [[nodiscard]] bool has_poison_request() const noexcept;
   /// Returns whether the reply to the last request may be sent. The next request must wait until
   /// then.
   [[nodiscard]] bool is_reply_released() const noexcept;
@@ -77,7 +79,7 @@ class Session {
   SessionArea& area_;
   SessionSlot& slot_;
   const bool preserved_;
-  const std::uint64_t poison_ordinal_;  ///< ordinal of the poison request, or 0
+  std::uint64_t poison_ordinal_;  ///< ordinal of the poison request, or 0
   TransactionLog log_;
   Connection* connection_ = nullptr;
   std::uint64_t input_position_;    ///< input position of the next request

@@ -1,7 +1,6 @@
 #include "daemon/transport/sessions.hh"
 
 #include <fmt/format.h>
-#include <signal.h>
 #include <spdlog/spdlog.h>
 #include <sys/random.h>
 #include <sys/socket.h>
@@ -21,8 +20,8 @@ namespace {
 
 /// A request that was executing during this many consecutive crashes is not retried.
 constexpr unsigned kPoisonCrashes = 2;
-/// The threshold after SIGKILL. It is higher because the signal may come from the OOM killer in
-/// response to the request, but may equally be unrelated.
+/// The threshold after a kill by another process. It is higher because the signal may come from the
+/// OOM killer in response to the request, but may equally be unrelated.
 constexpr unsigned kPoisonKills = 4;
 /// Preferred number of slots: enough for every possible domain, and as many socket clients.
 constexpr std::uint32_t kSlots = SessionArea::Options().slots;
@@ -67,12 +66,35 @@ Result<std::unique_ptr<Sessions>> Sessions::open(supervisor::Client* supervisor,
   if (adopt_only && !area) return damaged("cannot restore the session area: not found");
   if (!area) area = VXS_TRY(create_area(supervisor == nullptr));
   std::unique_ptr<Sessions> sessions(new Sessions(supervisor, std::move(area)));
-  const int status = inherited_state.previous_status;
-  if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) {
-    sessions->poison_threshold_ = kPoisonKills;
-  }
+  sessions->attribute_exit(inherited_state);
   sessions->take_clients(inherited_state);
   return sessions;
+}
+
+void Sessions::attribute_exit(const supervisor::InheritedState& inherited_state) {
+  CrashLedger ledger = area_->crash_ledger();
+  const int status = inherited_state.previous_status;
+  // An uncaught exception causes an error status instead of a signal.
+  const bool is_own_fault = ledger.fault_flag() != 0 || (WIFEXITED(status) && status != 0 &&
+                                                         !supervisor::is_journal_failure(status) &&
+                                                         !supervisor::is_planned_restart(status));
+  if (WIFSIGNALED(status) && !is_own_fault) poison_threshold_ = kPoisonKills;
+  // After a rollback, the binary that crashed is no longer running.
+  const auto crash = ledger.count_previous_exit(is_own_fault && inherited_state.update ==
+                                                                    supervisor::UpdateRole::kNone);
+  if (!crash) return;
+  spdlog::error("the previous daemon crashed while working for dom{}", crash->domid);
+  // A request also runs other work, such as the rebases and the clean-up of other domains.
+  const bool is_request = crash->work == Work::kRequest;
+  if (is_request) crashed_domid_ = crash->domid;
+  if (!is_request && crash->is_contained) area_->acquit_request();
+  // Only a crash that cannot repeat indefinitely is exempt from the back-off. The host's count is
+  // reset at each start, so its limit is that of poison requests.
+  const bool is_bounded =
+      crash->domid == CrashLedger::kHost
+          ? is_request && area_->crash() && area_->crash()->count <= kPoisonCrashes
+          : crash->is_contained;
+  if (is_bounded && supervisor_ != nullptr) supervisor_->crash_attributed();
 }
 
 Result<std::unique_ptr<SessionArea>> Sessions::create_area(bool is_private) {
@@ -248,6 +270,29 @@ std::uint64_t Sessions::poison_ordinal(const SessionSlot& slot) const noexcept {
   const auto& crash = area_->crash();
   const bool poison = crash && crash->slot == slot.index() && crash->count >= poison_threshold_;
   return poison ? crash->ordinal : 0;
+}
+
+bool Sessions::begin_replay(store::RequestId request) {
+  if (!area_->crash() || area_->crash()->ordinal != request.ordinal) return true;
+  for (const SessionSlot* slot : open_slots()) {
+    if (slot->index() != area_->crash()->slot || slot->connection() != request.connection) continue;
+    if (poison_ordinal(*slot) != 0) {
+      spdlog::error(
+          "discarding the journal record of request {} of connection {}: it crashes the daemon",
+          request.ordinal, request.connection);
+      return false;
+    }
+    is_replaying_crashed_request_ = true;
+    area_->begin_request(*slot, request.ordinal);
+    area_->crash_ledger().switch_to(crashed_domid_, Work::kRequest);
+  }
+  return true;
+}
+
+void Sessions::end_replay() noexcept {
+  if (!std::exchange(is_replaying_crashed_request_, false)) return;
+  area_->end_request();
+  area_->crash_ledger().end_work();
 }
 
 }  // namespace vxs::daemon

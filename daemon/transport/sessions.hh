@@ -142,9 +142,15 @@ class Sessions {
 
   [[nodiscard]] SessionArea& area() noexcept { return *area_; }
   /// Returns the ordinal of the slot's poison request, or 0. A request is poison if it was
-  /// executing during two consecutive crashes, or during four crashes if the last was caused by
-  /// SIGKILL.
+  /// executing during two consecutive crashes, or during four if the last was a kill by another
+  /// process.
   [[nodiscard]] std::uint64_t poison_ordinal(const SessionSlot& slot) const noexcept;
+  /// Call these around the replay of each journal record. A request that was executing during the
+  /// crash may have appended its record, so a crash while replaying that record counts against the
+  /// request. begin_replay() returns false if the request is poison. Its record must then be
+  /// discarded; the client has received no reply.
+  [[nodiscard]] bool begin_replay(store::RequestId request);
+  void end_replay() noexcept;
 
   /// Returns all open slots, both of sockets and of rings.
   [[nodiscard]] std::vector<SessionSlot*> open_slots() const { return area_->open_slots(); }
@@ -155,6 +161,8 @@ class Sessions {
   Sessions(supervisor::Client* supervisor, std::unique_ptr<SessionArea> area);
   void release(std::uint64_t number);
   void index_unclaimed_rings();
+  /// Determines which domain and request, if any, caused the previous daemon to exit.
+  void attribute_exit(const supervisor::InheritedState& inherited_state);
   void take_clients(supervisor::InheritedState& inherited_state);
 
   supervisor::Client* supervisor_;  ///< nullptr if the sessions are private
@@ -162,6 +170,9 @@ class Sessions {
   std::map<std::uint64_t, Descriptor> inherited_sockets_;  ///< client sockets, by number
   std::multimap<DomId, SessionSlot*> unclaimed_rings_;     ///< unclaimed ring slots
   bool restored_from_checkpoint_ = false;
+  DomId crashed_domid_ =
+      CrashLedger::kHost;  ///< the domain that is responsible for SessionArea::crash()
+  bool is_replaying_crashed_request_ = false;
   /// consecutive crashes that make a request poison; depends on the last exit status
   unsigned poison_threshold_;
 };

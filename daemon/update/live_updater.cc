@@ -26,7 +26,7 @@ namespace {
 
 /// The exit status after a handover. It is non-zero so that a supervisor that did not receive EXEC
 /// restarts the current binary.
-constexpr int kHandoverExitStatus = 75;
+constexpr int kHandoverExitStatus = supervisor::kPlannedRestartExitCode;
 
 }  // namespace
 

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "daemon/host/logging/log.hh"
+#include "daemon/host/process/crash_record.hh"
 #include "daemon/host/process/directories.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/daemon_watchdog.hh"
@@ -208,7 +209,9 @@ class ServingHost final : public Host {
   /// Closing the lease socket would not be enough before a resignation. The successor does not wait
   /// for the lease to expire, so a hung daemon could resume and reply with stale data.
   void kill_children() {
+    const bool was_running = supervisor_.has_value();
     supervisor_.reset();
+    if (was_running) process::clear_running_marker(daemon_socket_path(options_));  // not a crash
     if (socket_) socket_->kill_daemon();
     socket_.reset();
     watchdog_.reset();

@@ -122,6 +122,9 @@ struct ReplayHook {
   std::optional<Seq> from{};
   /// Optional. Called once per record, in order.
   std::function<void(const ReplayedRecord&)> on_record{};
+  /// Optional. Called before a record that completed a request is applied and passed to
+  /// `on_record`. If it returns false, that record and all later ones are discarded.
+  std::function<bool(RequestId)> may_apply{};
   /// Optional. Called once, after the replay and before the directory is modified. If it returns an
   /// error, open_journal() fails with that message (kIo, ECANCELED).
   std::function<Result<void>(const Tree& tree, const RecoveryReport& report)> confirm{};

@@ -41,6 +41,7 @@ struct WatchRemoved {
 struct ConnectionReset {
   ConnectionId connection = 0;
   bool ring_disabled = false;  ///< ignore the ring (A17) until a reset clears this flag
+  bool until_enabled = false;  ///< with `ring_disabled`: the domain cannot reset the ring itself
   friend bool operator==(const ConnectionReset&, const ConnectionReset&) = default;
 };
 

@@ -42,6 +42,7 @@ class ChangeApplier {
     auto& connection = state_.connections[change.connection];
     connection = {};
     connection.ring_disabled = true;
+    connection.until_enabled = change.until_enabled;
     return true;
   }
 
@@ -166,7 +167,7 @@ std::uint64_t state_hash(const SystemState& state) noexcept {
   h = hash_combine(h, state.connections.size());
   for (const auto& [id, connection] : state.connections) {
     h = hash_combine(hash_combine(hash_combine(h, id), connection.next_watch),
-                     connection.ring_disabled ? 1 : 0);
+                     (connection.ring_disabled ? 1U : 0U) + (connection.until_enabled ? 2U : 0U));
     h = hash_combine(h, connection.watches.size());
     for (const auto& watch : connection.watches) {
       h = hash_text(hash_text(h, watch->path()), watch->token());

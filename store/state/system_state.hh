@@ -22,6 +22,7 @@ struct SystemState {
     WatchSet watches;
     std::uint64_t next_watch = 0;
     bool ring_disabled = false;
+    bool until_enabled = false;  ///< see ConnectionReset
     friend bool operator==(const ConnectionState&, const ConnectionState&) = default;
   };
   struct DomainState {

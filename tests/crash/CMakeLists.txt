@@ -42,6 +42,12 @@ vxs_test(app_crash_test
     UnpreservedClients.*
   SANITIZERS_SKIP */FullDisk.* FullTraceDisk.* PowerCut.*)
 
+# The sanitizers replace memcpy() too, so these tests cannot use them.
+vxs_test(crash_attribution_test
+  SOURCES crash_attribution_test.cc
+  LINK vxs_test_support
+  RUNS fakexen planted_bug vxenstored vxenstored-supervise vxs)
+
 vxs_test_library(vxs_crash_model
   SOURCES model.cc
   LINK vxs_test_history)

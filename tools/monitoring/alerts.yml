@@ -36,6 +36,15 @@ groups:
             Its ring is not served, so its backends cannot connect devices. `vxs status` shows the
             cause and the remedy.
 
+      - alert: XenstoreGuestsDisabled
+        expr: vxenstored_problem{problem="guests-disabled"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: A guest on {{ $labels.instance }} crashed vxenstored twice and was disabled
+          description: >-
+            The guest may be hostile. It cannot use Xenstore until it is restarted or its ring is
+            enabled. `vxs status` names the guest and the command.
+
       - alert: XenstoreEventsMissed
         expr: vxenstored_problem{problem="events-missed"} == 1
         labels: {severity: critical}

@@ -141,6 +141,7 @@ ControlResult handle_status_command(const StatusSources& sources, ControlArgs ar
     status.host_ring = host_ring_status(*sources.rings, server.lifecycle(), sources.domains);
     status.unserved_rings =
         unserved_ring_status(*sources.rings, server.lifecycle(), sources.domains);
+    status.disabled_guests = client::DomainList{server.lifecycle().disabled_guests()};
     add_ring_slots(sources.session_area, status);
   }
   if (sources.history != nullptr) sources.history->publish_for_reader();

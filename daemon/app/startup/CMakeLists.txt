@@ -2,6 +2,7 @@ vxs_library(vxs_app_startup
   SOURCES
     config_loader.cc
     connections.cc
+    fault_detector.cc
     history_continuity.cc
     history_storage.cc
     initial_tree.cc

@@ -17,6 +17,7 @@ std::string describe_previous_exit(const supervisor::InheritedState& inherited) 
   // There is no exit status, because the previous daemon was not a child of this supervisor.
   if (inherited.starts == 1) return "a supervisor restart or hot swap";
   const int status = inherited.previous_status;
+  if (supervisor::is_planned_restart(status)) return "a planned restart";
   if (WIFSIGNALED(status)) return fmt::format("a crash (signal {})", WTERMSIG(status));
   return fmt::format("an exit with status {}", WEXITSTATUS(status));
 }

@@ -108,10 +108,15 @@ Result<void> Recovery::open_journal() {
     replay.from = published;
     replay.on_record = [this, published](const store::ReplayedRecord& record) {
       state_.events->add(record);
+      deps_.sessions.end_replay();
       // If no output was ever published to the session area, the area is new and has no rings for
       // these records to affect.
       if (published != 0) state_.ring_resets.add(record);
     };
+    // In an HA store, the record may already be in etcd.
+    if (options_.durability != store::Durability::kQuorum) {
+      replay.may_apply = [this](store::RequestId id) { return deps_.sessions.begin_replay(id); };
+    }
   }
   const bool on_trial = deps_.update.on_trial();
   if (on_trial) {

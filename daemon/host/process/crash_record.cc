@@ -1,15 +1,26 @@
 #include "daemon/host/process/crash_record.hh"
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <cerrno>
+#include <chrono>
 
+#include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"
 #include "store/base/text.hh"
 
 namespace vxs::process {
+namespace {
+
+std::string running_marker_path(const std::string& socket) {
+  return crash_record_path(socket) + ".running";
+}
+
+}  // namespace
 
 std::string crash_record_path(const std::string& socket) { return socket + ".crashes"; }
 
@@ -38,6 +49,25 @@ Result<void, int> record_crash(const std::string& path, std::int64_t time_us,
       fmt::format("{} {} {} {} {}\n", record.total_crashes + 1, record.crashes_in_series + 1,
                   record.series_start_us, time_us, cause);
   return replace_file(path, text);
+}
+
+Result<void> record_crash_now(const std::string& socket, std::string_view cause) {
+  const std::string path = crash_record_path(socket);
+  const auto now = std::chrono::duration_cast<std::chrono::microseconds>(
+      std::chrono::system_clock::now().time_since_epoch());
+  if (const auto recorded = record_crash(path, now.count(), cause); !recorded)
+    return os_error("cannot record the crash in " + path, recorded.error());
+  return {};
+}
+
+bool set_running_marker(const std::string& socket) {
+  const std::string path = running_marker_path(socket);
+  const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  return !file && errno == EEXIST;
+}
+
+void clear_running_marker(const std::string& socket) {
+  ::unlink(running_marker_path(socket).c_str());
 }
 
 }  // namespace vxs::process

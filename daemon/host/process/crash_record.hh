@@ -33,4 +33,14 @@ struct CrashRecord {
 [[nodiscard]] Result<void, int> record_crash(const std::string& path, std::int64_t time_us,
                                              std::string_view cause);
 
+/// Adds a crash at the current time to the record of `socket`.
+[[nodiscard]] Result<void> record_crash_now(const std::string& socket, std::string_view cause);
+inline constexpr std::string_view kSupervisorCrashCause = "its supervisor exited unexpectedly";
+
+/// The running marker is an empty file next to the record. It exists from the start of a supervisor
+/// until a planned exit, so the next supervisor can detect a crash that left no process to record
+/// it. Returns true if the marker already existed.
+bool set_running_marker(const std::string& socket);
+void clear_running_marker(const std::string& socket);
+
 }  // namespace vxs::process

@@ -18,6 +18,7 @@
 #include "daemon/server/connection/transaction_log.hh"
 #include "daemon/server/quotas/accounts.hh"
 #include "daemon/server/quotas/read_set.hh"
+#include "daemon/session/crash_ledger.hh"
 #include "protocol/error.hh"
 #include "protocol/ids.hh"
 #include "protocol/path.hh"
@@ -77,6 +78,10 @@ class Connection {
   [[nodiscard]] const Peer& peer() const noexcept { return peer_; }
   [[nodiscard]] ConnectionId id() const noexcept { return peer_.id; }
   [[nodiscard]] const transactions::Caller& caller() const noexcept { return peer_.caller; }
+  /// The domain to which a crash during work for this client is attributed.
+  [[nodiscard]] DomId responsible_domain() const noexcept {
+    return account ? peer_.caller.domid : CrashLedger::kHost;
+  }
   /// Sets the domain on whose behalf this client may act (SET_TARGET). kDomIdInvalid clears it.
   void set_target(DomId target, Incarnation incarnation) noexcept {
     peer_.caller.target = target;

@@ -62,8 +62,11 @@ class Rings {
 
   /// Handles a repeated INTRODUCE (F3). Binds the new port (a failure is only logged), discards
   /// partial input and output, zeroes the indices, clears `error` and re-enables a disabled ring.
-  /// Called after the Server has dropped the connection's watches, transactions and output.
+  /// Called after the Server has dropped the connection's watches, transactions and output. If the
+  /// connection is still disabled, only binds the port.
   virtual void reintroduce(DomId domid, Port remote_port) = 0;
+  /// Like reintroduce(), but keeps the port. A ring that is not attached is reset when it is.
+  virtual void reset(DomId) {}
 
   /// Stops serving the ring, unbinds the port and unmaps the page. Does nothing if there is no
   /// ring.

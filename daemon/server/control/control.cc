@@ -12,6 +12,7 @@
 #include "daemon/server/control/control_quota.hh"
 #include "daemon/server/control/control_vxs_quota.hh"
 #include "daemon/server/control/control_watches.hh"
+#include "protocol/arguments.hh"
 #include "protocol/control_arguments.hh"
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
@@ -24,6 +25,13 @@ using protocol::ErrorCode;
 ControlResult print(const ControlContext& context, ControlArgs args) {
   if (args.size() != 1) return tl::unexpected(ErrorCode::kInval);
   context.observer.info(fmt::format("control: {}", protocol::escaped(args[0])));
+  return "OK";
+}
+
+ControlResult enable_ring(const ControlContext& context, ControlArgs args) {
+  if (args.size() != 1) return tl::unexpected(ErrorCode::kInval);
+  const DomId domid = VXS_TRY(protocol::parse_domid(args[0], protocol::EmptyDomId::kReject));
+  VXS_TRY(context.lifecycle.enable_ring(domid));
   return "OK";
 }
 
@@ -54,6 +62,8 @@ Control::Control(const ControlContext& context, LiveUpdate& live_update) : conte
   add(client::kWatchesCommand, {.parameters = "<path> [<number>]", .run = [this](ControlArgs args) {
                                   return control_vxs_watches(context_, args);
                                 }});
+  add("vxs-enable-ring", {.parameters = "<domid>",
+                          .run = [this](ControlArgs args) { return enable_ring(context_, args); }});
   add("live-update",
       {.parameters =
            "[-c <cmdline>] [-F] [-t <timeout>] <file>\n    Default timeout is 60 seconds.",

@@ -54,11 +54,12 @@ bool worth_coalescing_at_limit(const Outbox& outbox, std::size_t bytes) {
 }  // namespace
 
 Backpressure::Backpressure(const Connections& connections, Clock& clock, Observer& observer,
-                           Wake wake, std::size_t max_event_bytes,
+                           CrashLedger& crashes, Wake wake, std::size_t max_event_bytes,
                            std::int64_t watch_event_timeout_us)
     : connections_(connections),
       clock_(clock),
       observer_(observer),
+      crashes_(crashes),
       wake_(std::move(wake)),
       max_event_bytes_(max_event_bytes),
       watch_event_timeout_us_(watch_event_timeout_us) {}
@@ -289,7 +290,8 @@ void Backpressure::tick() {
     release_stalled(backlog, now);
     if (watcher.account) {
       classify_drops(backlog);
-      expire(backlog, now);
+      crashes_.run(watcher.responsible_domain(), Work::kServing,
+                   [this, &expiring = backlog, now] { expire(expiring, now); });
     } else if (is_congested(watcher)) {
       // Try to send, so that even slow progress is detected. Polling would miss it, because a
       // socket is reported as writable only when its buffer is mostly empty.

@@ -55,8 +55,9 @@ class Backpressure {
   using Wake = std::function<void(Connection&)>;
 
   /// All references must outlive this object. See ServerOptions for the last two parameters.
-  Backpressure(const Connections& connections, Clock& clock, Observer& observer, Wake wake,
-               std::size_t max_event_bytes, std::int64_t watch_event_timeout_us);
+  Backpressure(const Connections& connections, Clock& clock, Observer& observer,
+               CrashLedger& crashes, Wake wake, std::size_t max_event_bytes,
+               std::int64_t watch_event_timeout_us);
 
   /// Coalesces queued events where necessary. Returns whether `watcher` may be given another event
   /// of `bytes` bytes from `source`. Amortised cost: proportional to `bytes`.
@@ -150,6 +151,7 @@ class Backpressure {
   const Connections& connections_;
   Clock& clock_;
   Observer& observer_;
+  CrashLedger& crashes_;
   const Wake wake_;
   const std::size_t max_event_bytes_;
   std::int64_t watch_event_timeout_us_;

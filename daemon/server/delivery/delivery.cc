@@ -9,6 +9,7 @@
 
 #include "protocol/path.hh"
 #include "protocol/wire.hh"
+#include "store/base/plural.hh"
 
 namespace vxs::daemon {
 
@@ -28,7 +29,7 @@ constexpr std::size_t kEventBatchSize = 100;
 
 Delivery::Delivery(const Connections& connections, Watches& watches, const Domains& domains,
                    const transactions::Head& head, const RecordLog& log, Clock& clock,
-                   Observer& observer, std::size_t max_event_bytes,
+                   Observer& observer, CrashLedger& crashes, std::size_t max_event_bytes,
                    std::int64_t watch_event_timeout_us)
     : connections_(connections),
       watches_(watches),
@@ -37,9 +38,11 @@ Delivery::Delivery(const Connections& connections, Watches& watches, const Domai
       log_(log),
       clock_(clock),
       observer_(observer),
+      crashes_(crashes),
       backpressure_(
-          connections, clock, observer, [this](Connection& connection) { mark_dirty(connection); },
-          max_event_bytes, watch_event_timeout_us) {}
+          connections, clock, observer, crashes,
+          [this](Connection& connection) { mark_dirty(connection); }, max_event_bytes,
+          watch_event_timeout_us) {}
 
 void Delivery::begin_request(Connection& client) {
   requester_ = &client;
@@ -119,6 +122,16 @@ void Delivery::close_on_overflow(Connection& connection) {
 void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::string_view path,
                           Seq required, EventSource source) {
   if (!watcher.is_open() || !watcher.receives_events) return;
+  // An event is the work of the guest that fired it. If dom0 fired it, a guest requested it with
+  // its watch.
+  if (!watcher.account || crashes_.is_working_for_guest())
+    return queue_event(watcher, watch, path, required, source);
+  crashes_.run(watcher.responsible_domain(), Work::kServing,
+               [&] { queue_event(watcher, watch, path, required, source); });
+}
+
+void Delivery::queue_event(Connection& watcher, const store::Watch& watch, std::string_view path,
+                           Seq required, EventSource source) {
   const std::size_t payload_size = path.size() + watch.token().size() + 2;
   if (payload_size > protocol::kMaxPayload)
     return backpressure_.record_too_long(watcher);  // XSA-324
@@ -157,20 +170,36 @@ void Delivery::fire_special(std::string_view name, std::optional<DomId> domid) {
 }
 
 void Delivery::refire(const ReplayedEvents& replayed) {
+  std::map<DomId, std::uint64_t> skipped;
   for (const auto& event : replayed.events()) {
-    const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
-      send_event(watcher, watch, path, 0, source_of(event.origin));
-    };
-    std::vector<transactions::FiredPath> fired;
-    for (const auto& entry : event.paths) {
-      fired.push_back(entry.fired);
-      fired.back().path = entry.path;
+    const DomId domid =
+        source_of(event.origin) == kHostSource ? CrashLedger::kHost : event.origin.domid;
+    if (crashes_.is_abandoned(domid, Work::kEvents)) {
+      ++skipped[domid];
+    } else {
+      crashes_.run(domid, Work::kEvents, [&] { refire(event); });
     }
-    watches_.fire(fired, event.before, event.after, emit);
-    if (event.special.empty()) continue;
-    watches_.fire_special(event.special, {}, event.after, emit);
-    if (event.domid) watches_.fire_special(event.special, event.domid, event.after, emit);
   }
+  for (const auto& [domid, count] : skipped) {
+    observer_.error(fmt::format(
+        "dropping the watch events of the last {} by dom{}: firing them crashed the daemon",
+        plural(count, "change"), domid));
+  }
+}
+
+void Delivery::refire(const ReplayedEvents::Event& event) {
+  const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
+    send_event(watcher, watch, path, 0, source_of(event.origin));
+  };
+  std::vector<transactions::FiredPath> fired;
+  for (const auto& entry : event.paths) {
+    fired.push_back(entry.fired);
+    fired.back().path = entry.path;
+  }
+  watches_.fire(fired, event.before, event.after, emit);
+  if (event.special.empty()) return;
+  watches_.fire_special(event.special, {}, event.after, emit);
+  if (event.domid) watches_.fire_special(event.special, event.domid, event.after, emit);
 }
 
 // --- events fired by commits -----------------------------------------------------
@@ -207,6 +236,7 @@ void Delivery::fire(const store::CommitRecord& commit, const std::optional<store
   if (processed == fired_.size()) return;
   deferred_.push_back(DeferredEvents{.seq = commit.seq,
                                      .source = source,
+                                     .domid = commit.origin.domid,
                                      .fired = std::exchange(fired_, {}),
                                      .before = old,
                                      .after = head_.tree(),
@@ -227,6 +257,10 @@ void Delivery::defer_events(Connection& connection, const Header& end_header,
 
 void Delivery::queue_deferred_batch() {
   assert(has_deferred_events());
+  crashes_.run(deferred_.front().domid, Work::kEvents, [this] { queue_next_batch(); });
+}
+
+void Delivery::queue_next_batch() {
   DeferredEvents& deferred = deferred_.front();
   Connection* const connection = find_connection(connections_, deferred.connection);
   requester_ = connection;

@@ -27,7 +27,7 @@ class Delivery {
   /// All references must outlive this object. See ServerOptions for the last two parameters.
   Delivery(const Connections& connections, Watches& watches, const Domains& domains,
            const transactions::Head& head, const RecordLog& log, Clock& clock, Observer& observer,
-           std::size_t max_event_bytes, std::int64_t watch_event_timeout_us);
+           CrashLedger& crashes, std::size_t max_event_bytes, std::int64_t watch_event_timeout_us);
 
   /// Attributes the following replies and events to a request from `client`, until end_request(). A
   /// guest's request stays outstanding until they have been sent (G5).
@@ -122,6 +122,7 @@ class Delivery {
   struct DeferredEvents {
     Seq seq;
     EventSource source;
+    DomId domid;  ///< the guest that committed the transaction
     std::vector<transactions::FiredPath> fired;
     store::Tree before;
     store::Tree after;
@@ -139,6 +140,12 @@ class Delivery {
     Seq blocking_seq;
   };
 
+  /// Implements send_event() for a watcher that receives events.
+  void queue_event(Connection& watcher, const store::Watch& watch, std::string_view path,
+                   Seq required, EventSource source);
+  /// Implement queue_deferred_batch() and refire().
+  void queue_next_batch();
+  void refire(const ReplayedEvents::Event& event);
   /// The source of the events that a commit with this origin fires.
   [[nodiscard]] EventSource source_of(const store::Origin& origin) const noexcept;
   /// Lists the connection for the next take_dirty() or take_dirty_rings().
@@ -156,6 +163,7 @@ class Delivery {
   const RecordLog& log_;
   Clock& clock_;
   Observer& observer_;
+  CrashLedger& crashes_;
   Backpressure backpressure_;
   bool large_directory_replies_ = false;
   std::vector<Connection*> dirty_;              ///< sockets with output to send

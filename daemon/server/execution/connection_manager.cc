@@ -1,5 +1,7 @@
 #include "daemon/server/execution/connection_manager.hh"
 
+#include <fmt/format.h>
+
 #include <cassert>
 #include <memory>
 #include <set>
@@ -11,8 +13,8 @@ ConnectionManager::ConnectionManager(Connections& connections, const Domains& do
                                      Accounts& accounts, Watches& watches, Delivery& delivery,
                                      Admission& admission, Transactions& transactions,
                                      StateRecorder& recorder, LiveUpdate& live_update,
-                                     Observer& observer, ConnectionId first_id,
-                                     std::uint64_t start_count)
+                                     Observer& observer, const CrashLedger& crashes,
+                                     ConnectionId first_id, std::uint64_t start_count)
     : connections_(connections),
       domains_(domains),
       accounts_(accounts),
@@ -23,6 +25,7 @@ ConnectionManager::ConnectionManager(Connections& connections, const Domains& do
       recorder_(recorder),
       live_update_(live_update),
       observer_(observer),
+      crashes_(crashes),
       unused_tx_id_(first_unused_tx(start_count)),
       next_id_(first_id) {}
 
@@ -35,6 +38,8 @@ Connection& ConnectionManager::add(Peer peer) {
   delivery_.backpressure().add_connection(added);
   observer_.object_event(true, "connection", &added.peer());
   if (domains_.session(added.id()).ring_disabled) added.disable();
+  if (is_disabled_for_crashes(added) && crashes_.is_abandoned(added.caller().domid, Work::kSession))
+    disable_ring(added);  // drops the watches before they are indexed
   for (const auto& watch : domains_.session(added.id()).watches) watches_.add(*watch);
   return added;
 }
@@ -74,12 +79,27 @@ void ConnectionManager::drop_session(Connection& connection) {
 
 void ConnectionManager::disable_ring(Connection& connection) {
   assert(connection.peer().ring);
-  if (connection.is_disabled()) return;
+  const bool until_enabled = is_disabled_for_crashes(connection);
+  if (connection.is_disabled() && domains_.session(connection.id()).until_enabled == until_enabled)
+    return;
+  if (until_enabled) {
+    observer_.error(fmt::format(
+        "dom{0}: the daemon crashed repeatedly while working for this guest; ring disabled. hint: "
+        "to enable it, run 'xenstore-control vxs-enable-ring {0}'",
+        connection.caller().domid));
+  }
   drop_session(connection);
   connection.disable();
   recorder_.force_record(
-      store::ConnectionReset{.connection = connection.id(), .ring_disabled = true},
+      store::ConnectionReset{
+          .connection = connection.id(), .ring_disabled = true, .until_enabled = until_enabled},
       Completes::kRequest);
+}
+
+bool ConnectionManager::is_disabled_for_crashes(const Connection& connection) const noexcept {
+  const DomId domid = connection.responsible_domain();
+  return domid != CrashLedger::kHost && (crashes_.count(domid) >= CrashLedger::kLimit ||
+                                         domains_.session(connection.id()).until_enabled);
 }
 
 void ConnectionManager::reset_ring(Connection& connection) {

@@ -27,7 +27,8 @@ class ConnectionManager {
   ConnectionManager(Connections& connections, const Domains& domains, Accounts& accounts,
                     Watches& watches, Delivery& delivery, Admission& admission,
                     Transactions& transactions, StateRecorder& recorder, LiveUpdate& live_update,
-                    Observer& observer, ConnectionId first_id, std::uint64_t start_count);
+                    Observer& observer, const CrashLedger& crashes, ConnectionId first_id,
+                    std::uint64_t start_count);
 
   /// Adds a connection, with the watches that are recorded for its ID. It is valid until remove().
   Connection& add(Peer peer);
@@ -39,9 +40,13 @@ class ConnectionManager {
 
   /// Stops serving a ring after a protocol violation (A17, J10), and drops its watches,
   /// transactions and queued output. The connection is no longer ready() and receives no events,
-  /// but its domain stays introduced. Does nothing if the ring is already disabled.
+  /// but its domain stays introduced. Also records is_disabled_for_crashes(). Does nothing if the
+  /// ring is already disabled in the same way.
   /// REQUIRES: peer().ring. Must not be called during a request of the same connection.
   void disable_ring(Connection& connection);
+  /// Returns whether this is the ring of a guest that has reached the limit on crashes. Such a ring
+  /// must stay disabled until Lifecycle::enable_ring().
+  [[nodiscard]] bool is_disabled_for_crashes(const Connection& connection) const noexcept;
   /// Starts a new session on the same ring (F3, A20). Drops the watches, transactions, queued
   /// output and any held request, and undoes disable_ring().
   /// REQUIRES: peer().ring. Must not be called during a request of the same connection.
@@ -76,6 +81,7 @@ class ConnectionManager {
   StateRecorder& recorder_;
   LiveUpdate& live_update_;
   Observer& observer_;
+  const CrashLedger& crashes_;
   const TxId unused_tx_id_;
   ConnectionId next_id_;
 };

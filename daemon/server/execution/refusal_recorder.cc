@@ -48,7 +48,9 @@ void RefusalRecorder::on_error(const Request& request, protocol::ErrorCode error
 
 void RefusalRecorder::tick() {
   if (urgent_ticks_ != 0) --urgent_ticks_;
-  accounts_.visit_pending_refusals([this](Account& account) { record_due(account); });
+  accounts_.visit_pending_refusals([this](Account& account) {
+    crashes_.run(account.owner().domid, Work::kServing, [&] { record_due(account); });
+  });
 }
 
 void RefusalRecorder::record_due(Account& account) {

@@ -21,8 +21,13 @@ class RefusalRecorder {
  public:
   /// All references must outlive this object.
   RefusalRecorder(Accounts& accounts, RequestCounters& counters, StateRecorder& recorder,
-                  const RecordLog& log, Clock& clock)
-      : accounts_(accounts), counters_(counters), recorder_(recorder), log_(log), clock_(clock) {}
+                  const RecordLog& log, Clock& clock, CrashLedger& crashes)
+      : accounts_(accounts),
+        counters_(counters),
+        recorder_(recorder),
+        log_(log),
+        clock_(clock),
+        crashes_(crashes) {}
 
   /// Call this after the error reply to `request` has been queued.
   /// REQUIRES: Connection::counters is set.
@@ -41,6 +46,7 @@ class RefusalRecorder {
   StateRecorder& recorder_;
   const RecordLog& log_;
   Clock& clock_;
+  CrashLedger& crashes_;
   std::string path_scratch_;
   unsigned urgent_ticks_ = 0;
 };

@@ -39,7 +39,7 @@ transactions::BranchOptions branch_options(const Connection& connection, std::in
 
 Transactions::Transactions(transactions::Head& head, const RecordLog& log, Committer& committer,
                            Delivery& delivery, Accounts& accounts, TransactionGuards& guards,
-                           Rings& rings, Clock& clock, Observer& observer,
+                           Rings& rings, Clock& clock, Observer& observer, CrashLedger& crashes,
                            transactions::SnapshotLimits limits)
     : head_(head),
       log_(log),
@@ -50,6 +50,7 @@ Transactions::Transactions(transactions::Head& head, const RecordLog& log, Commi
       rings_(rings),
       clock_(clock),
       observer_(observer),
+      crashes_(crashes),
       branches_(limits) {}
 
 Reply Transactions::start(Connection& connection) {
@@ -279,6 +280,14 @@ void Transactions::charge_for_conflict(Connection& connection, const transaction
 
 void Transactions::resume(Connection& connection) {
   if (connection.log == nullptr || connection.log->entries().empty()) return;
+  if (crashes_.is_abandoned(connection.responsible_domain(), Work::kTransactions)) {
+    observer_.error(
+        fmt::format("cannot restore the open transactions of {}: replaying transactions crashed "
+                    "the daemon",
+                    connection.describe()));
+    connection.log->discard();
+    return;
+  }
   connection.branch_loader = std::make_unique<transactions::BranchLoader>(
       head_, connection.caller(), branch_options(connection, 0));
   loading_.emplace(connection.id(), &connection);
@@ -287,7 +296,9 @@ void Transactions::resume(Connection& connection) {
 
 void Transactions::load(Connection& connection, std::size_t steps) {
   if (connection.log == nullptr) return drop_all(connection);  // the ring has been detached
-  const auto finished = connection.branch_loader->advance(connection.log->entries(), steps);
+  const auto finished = crashes_.run(connection.responsible_domain(), Work::kTransactions, [&] {
+    return connection.branch_loader->advance(connection.log->entries(), steps);
+  });
   if (finished && !*finished) return;
   const auto loader = std::move(connection.branch_loader);
   loading_.erase(connection.id());
@@ -305,7 +316,16 @@ bool Transactions::rebase_old() {
   // A loader keeps the recovered tree alive, so it must finish even if its guest stays silent.
   if (!loading_.empty()) load(*loading_.begin()->second, kStepsPerCall);
   const auto enforce = [this](const transactions::Head& target) {
-    return branches_.enforce(target, clock_.monotonic_us()) || !loading_.empty();
+    const auto on_rebase = [this](const transactions::Branch& branch) {
+      const Account* const account =
+          branch.caller().privileged ? nullptr : accounts_.find_open(branch.caller().domid);
+      crashes_.switch_to(account != nullptr ? branch.caller().domid : CrashLedger::kHost,
+                         Work::kTransactions);
+    };
+    const bool has_more = crashes_.run(CrashLedger::kHost, Work::kServing, [&] {
+      return branches_.enforce(target, clock_.monotonic_us(), on_rebase);
+    });
+    return has_more || !loading_.empty();
   };
   if (branches_.size() == 0 || log_.journal().durable_seq() == log_.journal().last_seq())
     return enforce(head_);

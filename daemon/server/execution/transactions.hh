@@ -36,7 +36,8 @@ class Transactions {
   /// All references must outlive this object.
   Transactions(transactions::Head& head, const RecordLog& log, Committer& committer,
                Delivery& delivery, Accounts& accounts, TransactionGuards& guards, Rings& rings,
-               Clock& clock, Observer& observer, transactions::SnapshotLimits limits);
+               Clock& clock, Observer& observer, CrashLedger& crashes,
+               transactions::SnapshotLimits limits);
 
   /// Implements TRANSACTION_START (B12).
   [[nodiscard]] Reply start(Connection& connection);
@@ -108,6 +109,7 @@ class Transactions {
   Rings& rings_;
   Clock& clock_;
   Observer& observer_;
+  CrashLedger& crashes_;
   transactions::BranchSet branches_;
   std::map<ConnectionId, Connection*> loading_;  ///< the connections that have a branch_loader
   std::uint64_t merge_count_ = 0;

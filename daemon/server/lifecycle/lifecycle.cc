@@ -57,7 +57,8 @@ Lifecycle::Lifecycle(const transactions::Head& head, Domains& domains,
                      const store::Journal& journal, Accounts& accounts,
                      ConnectionManager& connections, StateRecorder& recorder, Delivery& delivery,
                      NodeCleaner& cleaner, IdentityChecker& identity, Hypervisor* hypervisor,
-                     Rings& rings, Clock& clock, Observer& observer, Port control_port)
+                     Rings& rings, Clock& clock, Observer& observer, CrashLedger& crashes,
+                     Port control_port)
     : head_(head),
       domains_(domains),
       journal_(journal),
@@ -71,6 +72,7 @@ Lifecycle::Lifecycle(const transactions::Head& head, Domains& domains,
       rings_(rings),
       clock_(clock),
       observer_(observer),
+      crashes_(crashes),
       control_port_(control_port) {}
 
 Result<void, ErrorCode> Lifecycle::record(const store::StateChange& change) {
@@ -129,6 +131,7 @@ Result<const Domain*, ErrorCode> Lifecycle::add_domain(const DomainInfo& info) {
     // must get a new incarnation.
     discovery.incarnation = journal_.last_seq() + 1;
   }
+  crashes_.forget(info.domid);
   VXS_TRY(record_step(discovery));
   // Copy the global quotas that were set at run time to the domain, so that they survive a restart.
   // Quotas from the configuration are not copied, because they may change across a restart.
@@ -218,9 +221,32 @@ Result<void, ErrorCode> Lifecycle::reintroduce(DomId domid, std::uint64_t gfn, P
                                               .gfn = gfn,
                                               .remote_port = remote_port,
                                               .handle = domain.handle}));
-  connections_.reset_ring(*connection);
+  // A guest can make its toolstack repeat INTRODUCE, so that must not enable such a ring.
+  if (!connections_.is_disabled_for_crashes(*connection)) connections_.reset_ring(*connection);
   rings_.reintroduce(domid, remote_port);
   return {};
+}
+
+Result<void, ErrorCode> Lifecycle::enable_ring(DomId domid) {
+  const Domain* const domain = domains_.find(domid);
+  Connection* const connection = domain != nullptr ? connection_of(*domain) : nullptr;
+  if (connection == nullptr) return tl::unexpected(ErrorCode::kNoent);
+  const bool was_disabled = connections_.is_disabled_for_crashes(*connection);
+  crashes_.forget(domid);
+  if (!was_disabled) return {};
+  connections_.reset_ring(*connection);
+  rings_.reset(domid);
+  observer_.info(fmt::format("dom{}: ring enabled", domid));
+  return {};
+}
+
+std::vector<DomId> Lifecycle::disabled_guests() const {
+  std::vector<DomId> domids;
+  for (const auto& [domid, domain] : domains_.state().domains) {
+    if (domain.introduced && domains_.session(domain.connection).until_enabled)
+      domids.push_back(domid);
+  }
+  return domids;
 }
 
 /// Like reintroduce(), for a domain whose ring could not be attached since the restart.
@@ -240,7 +266,8 @@ Result<void, ErrorCode> Lifecycle::reintroduce_unattached(DomId domid, std::uint
     rings_.detach(domid);
     return recorded;
   }
-  connections_.reset_ring(*connection_of(domain));
+  Connection& connection = *connection_of(domain);
+  if (!connections_.is_disabled_for_crashes(connection)) connections_.reset_ring(connection);
   connect(domid, Rings::StartMode::kFresh);
   drop_unclaimed_channels();
   return {};
@@ -263,10 +290,12 @@ Connection& Lifecycle::open_connection(DomId domid, Rings::StartMode mode) {
 }
 
 void Lifecycle::connect(DomId domid, Rings::StartMode mode) {
-  Connection& connection = open_connection(domid, mode);
-  connection.unattached = false;
-  unattached_domains_.erase(domid);
-  rings_.serve(domid, connection, mode);
+  crashes_.run(responsible_domain(domid), Work::kSession, [&] {
+    Connection& connection = open_connection(domid, mode);
+    connection.unattached = false;
+    unattached_domains_.erase(domid);
+    rings_.serve(domid, connection, mode);
+  });
 }
 
 Result<void, ErrorCode> Lifecycle::release(DomId domid) {
@@ -487,8 +516,9 @@ void Lifecycle::retry() {
 
 Result<bool, ErrorCode> Lifecycle::clean_nodes(DomId domid, std::string_view reason,
                                                std::size_t max_unowned) {
-  if (!has_xen()) return true;
-  return cleaner_.clean(domid, reason, max_unowned);
+  if (!has_xen() || crashes_.is_abandoned(domid, Work::kCleanUp)) return true;
+  return crashes_.run(domid, Work::kCleanUp,
+                      [&] { return cleaner_.clean(domid, reason, max_unowned); });
 }
 
 Result<void, ErrorCode> Lifecycle::destroy(DomId domid, std::string_view reason,
@@ -514,8 +544,16 @@ Result<void, ErrorCode> Lifecycle::destroy(DomId domid, std::string_view reason,
     if (connection != nullptr) connection->receives_events = events_were_enabled;
     return result;
   }
-  rings_.detach(domid);
-  if (connection != nullptr) connections_.remove(*connection);
+  crashes_.run(domid, Work::kServing, [&] {
+    rings_.detach(domid);
+    if (connection != nullptr) connections_.remove(*connection);
+  });
+  if (crashes_.is_abandoned(domid, Work::kCleanUp)) {
+    observer_.error(
+        fmt::format("cannot remove the nodes of dom{}: removing them crashed the daemon", domid));
+  } else {
+    crashes_.forget(domid);
+  }
   if (unattached_domains_.erase(domid) != 0) drop_unclaimed_channels();
   dead_domains_.erase(domid);
   shutdown_reasons_.erase(domid);
@@ -573,6 +611,7 @@ void Lifecycle::clean_up_unknown_domains() {
   for (const auto& [owner, account] : accounts_.all()) {
     const bool is_guest = owner.domid < kDomIdFirstReserved && !domains_.is_permanent(owner.domid);
     if (!is_guest || domains_.find(owner.domid) != nullptr) continue;
+    if (crashes_.is_abandoned(owner.domid, Work::kCleanUp)) continue;
     const std::uint64_t count = account->usage(config::Quota::kNodes).used;
     if (count != 0) node_counts[owner.domid] += count;
   }
@@ -719,9 +758,12 @@ bool Lifecycle::restore_ring(DomId domid) {
 void Lifecycle::defer_attach(DomId domid) {
   unattached_domains_.insert(domid);
   if (!domains_.find(domid)->introduced) return;  // a host ring that has never been served
-  Connection& connection = open_connection(domid, Rings::StartMode::kResumed);
-  connection.unattached = true;
-  rings_.buffer_output(domid, connection);
+  crashes_.run(responsible_domain(domid), Work::kSession, [&] {
+    Connection& connection = open_connection(domid, Rings::StartMode::kResumed);
+    connection.unattached = true;
+    if (connections_.is_disabled_for_crashes(connection)) connections_.disable_ring(connection);
+    rings_.buffer_output(domid, connection);
+  });
 }
 
 bool Lifecycle::retry_attach(DomId domid) {

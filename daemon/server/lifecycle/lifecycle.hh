@@ -57,7 +57,7 @@ class Lifecycle {
             Accounts& accounts, ConnectionManager& connections, StateRecorder& recorder,
             Delivery& delivery, NodeCleaner& cleaner, IdentityChecker& identity,
             Hypervisor* hypervisor, Rings& rings, Clock& clock, Observer& observer,
-            Port control_port);
+            CrashLedger& crashes, Port control_port);
 
   [[nodiscard]] bool has_xen() const noexcept { return hypervisor_ != nullptr; }
   /// Returns the node index, after finishing it if it is still being built.
@@ -83,6 +83,11 @@ class Lifecycle {
   [[nodiscard]] Result<void, protocol::ErrorCode> release(DomId domid);
   /// Implements RESUME (B15, F13). Fails with kNoent if the domain is not introduced.
   [[nodiscard]] Result<void, protocol::ErrorCode> resume(DomId domid);
+  /// Resets a guest's crash count. If its ring is disabled for crashes, starts a new session on it,
+  /// as a repeated INTRODUCE would. Fails with kNoent if the domain is not introduced.
+  [[nodiscard]] Result<void, protocol::ErrorCode> enable_ring(DomId domid);
+  /// Returns the guests whose rings are disabled for crashes, in ascending order.
+  [[nodiscard]] std::vector<DomId> disabled_guests() const;
   /// Implements SET_TARGET (B16, F11). Fails with kNoent if either domain is not introduced, and
   /// with kInval if either is permanent or has no ring.
   [[nodiscard]] Result<void, protocol::ErrorCode> set_target(DomId domid, DomId target);
@@ -178,6 +183,10 @@ class Lifecycle {
 
   /// Returns the connection of the domain's ring, or nullptr if the domain is not introduced or was
   /// already dead at the restart. The ring may be unattached (Connection::unattached).
+  /// Returns the domain to which a crash during work for `domid` is attributed.
+  [[nodiscard]] DomId responsible_domain(DomId domid) const noexcept {
+    return domains_.is_permanent(domid) ? CrashLedger::kHost : domid;
+  }
   [[nodiscard]] Connection* connection_of(const Domain& domain) const;
   [[nodiscard]] Result<void, protocol::ErrorCode> reintroduce(DomId domid, std::uint64_t gfn,
                                                               Port remote_port);
@@ -246,6 +255,7 @@ class Lifecycle {
   Rings& rings_;
   Clock& clock_;
   Observer& observer_;
+  CrashLedger& crashes_;
   Port control_port_;
   std::set<DomId> dead_domains_;  ///< dead domains to clean up once the journal accepts records
   bool cleanup_pending_ = false;

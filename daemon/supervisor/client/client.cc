@@ -182,6 +182,8 @@ void Client::ready(std::uint64_t capacity) {
 
 void Client::stopping() { send(Message{.type = MessageType::kStopping}); }
 
+void Client::crash_attributed() { send(Message{.type = MessageType::kCrashAttributed}); }
+
 void Client::heartbeat() {
   const auto now = std::chrono::steady_clock::now();
   if ((watchdog_timeout_.count() == 0 && ready_) || now < next_heartbeat_) return;

@@ -99,6 +99,8 @@ class Client {
   /// Announces a clean shutdown. From now on the supervisor restarts the daemon only if it is
   /// killed, and only to complete the shutdown.
   void stopping();
+  /// Exempts the previous daemon's crash from the back-off; see MessageType::kCrashAttributed.
+  void crash_attributed();
   /// Sends a heartbeat to the supervisor's watchdog. Call this frequently during any wait.
   /// Heartbeats are rate-limited internally.
   void heartbeat();

@@ -36,6 +36,10 @@ bool is_journal_failure(int wait_status) noexcept {
   return WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == kJournalFailureExitCode;
 }
 
+bool is_planned_restart(int wait_status) noexcept {
+  return WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == kPlannedRestartExitCode;
+}
+
 std::string describe_status(int wait_status) {
   if (WIFSIGNALED(wait_status)) return "signal " + std::to_string(WTERMSIG(wait_status));
   return "exit status " + std::to_string(WEXITSTATUS(wait_status));

@@ -84,6 +84,10 @@ inline constexpr const char* kChannelVariable = "VXENSTORED_SUPERVISOR_FD";
 /// client. The supervisor treats it as a crash and restarts the daemon, even if no daemon has been
 /// ready yet.
 inline constexpr int kJournalFailureExitCode = 74;
+/// The daemon's exit status to request a restart (EX_TEMPFAIL). The supervisor restarts it at once
+/// and does not count a crash. After ten such exits in quick succession, each restart waits 100 ms,
+/// and an exit before READY counts as a crash.
+inline constexpr int kPlannedRestartExitCode = 75;
 /// Holds a re-executed supervisor's end of the channel to the daemon that it adopts.
 inline constexpr const char* kAdoptVariable = "VXENSTORED_SUPERVISOR_ADOPT";
 
@@ -121,6 +125,9 @@ enum class MessageType : std::uint16_t {
   kKeep = 18,      ///< Carries a name and a descriptor to keep. Replaces any existing entry.
   kRelease = 19,   ///< Closes the descriptor called `name`. Unknown names are ignored.
   kStopping = 20,  ///< Clean shutdown. The daemon is restarted only if it is killed.
+  /// The previous daemon's crash has been attributed to a client and cannot repeat indefinitely.
+  /// Resets the back-off.
+  kCrashAttributed = 21,
 
   // Daemon to supervisor, for a live update.
   /// Carries the descriptor of an executable, whose command line is given by the preceding ARGUMENT
@@ -198,6 +205,8 @@ struct KeptDescriptor {
 
 /// Returns true if the process exited with status kJournalFailureExitCode.
 [[nodiscard]] bool is_journal_failure(int wait_status) noexcept;
+/// Returns true if the process exited with status kPlannedRestartExitCode.
+[[nodiscard]] bool is_planned_restart(int wait_status) noexcept;
 /// Formats a wait status, for example as "exit status 1" or "signal 9".
 [[nodiscard]] std::string describe_status(int wait_status);
 

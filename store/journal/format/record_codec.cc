@@ -155,11 +155,13 @@ bool from_message(const pb::WatchRemoved& in, WatchRemoved& out) {
 bool to_message(const ConnectionReset& in, pb::ConnectionReset& out) {
   out.set_connection(in.connection);
   out.set_frozen(in.ring_disabled);
+  out.set_until_enabled(in.until_enabled);
   return true;
 }
 bool from_message(const pb::ConnectionReset& in, ConnectionReset& out) {
   out.connection = in.connection();
   out.ring_disabled = in.frozen();
+  out.until_enabled = in.until_enabled();
   return true;
 }
 

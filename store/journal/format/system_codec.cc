@@ -12,6 +12,7 @@ namespace vxs::store {
 namespace {
 
 constexpr std::uint64_t kRingDisabled = 1;
+constexpr std::uint64_t kUntilEnabled = 2;
 constexpr std::uint64_t kRelative = 1;
 constexpr std::uint64_t kIntroduced = 1;
 constexpr std::uint64_t kShutdownSeen = 2;
@@ -77,7 +78,8 @@ void write_system_entries(const SystemState& state, const EntrySink& sink) {
   };
   for (const auto& [id, connection] : state.connections) {
     append_varint(entry, id);
-    append_varint(entry, connection.ring_disabled ? kRingDisabled : 0);
+    append_varint(entry, (connection.ring_disabled ? kRingDisabled : 0) |
+                             (connection.until_enabled ? kUntilEnabled : 0));
     append_varint(entry, connection.next_watch);
     put(Section::kConnections);
   }
@@ -144,10 +146,11 @@ bool SystemLoader::load_connection(VarintReader& in) {
   std::uint64_t flags = 0;
   std::uint64_t next_watch = 0;
   if (!read_number(in, id) || !read_number(in, flags) || !read_number(in, next_watch) ||
-      flags > kRingDisabled)
+      (flags > kRingDisabled && flags != (kRingDisabled | kUntilEnabled)))
     return false;
   const auto [found, is_new] = state_.connections.try_emplace(id);
   found->second.ring_disabled = (flags & kRingDisabled) != 0;
+  found->second.until_enabled = (flags & kUntilEnabled) != 0;
   found->second.next_watch = next_watch;
   return is_new;
 }

@@ -315,6 +315,12 @@ Result<bool> Recovery::replay_segment(std::size_t index) {
     const SegmentScan::Step step = scan.next();
     if (step == SegmentScan::Step::kRecord && scan.frame().seq <= seq_limits_[index]) {
       auto replayed = VXS_TRY(replay_frame(segment, scan.frame(), frame_offset));
+      if (!replayed && scan.frame().seq > seq_limits_[index]) {  // refused by the hook
+        plans_[index].valid_bytes = file.size();  // the next segment marks the rest as abandoned
+        plans_[index].last_seq = last_read;
+        last_batch_ = last_read > report_.checkpoint_seq ? batch : std::string_view();
+        return true;
+      }
       if (!replayed) return false;
       last_read = scan.frame().seq;
       plans_[index].valid_bytes = scan.offset();
@@ -396,6 +402,10 @@ Result<bool> Recovery::replay_frame(const FoundSegment& segment, const Frame& fr
   if (record) {
     const bool report_to_hook =
         hook_.from && frame.seq > *hook_.from && frame.seq > highest_applied_;
+    if (report_to_hook && !hook_allows(**record)) {
+      for (Seq& limit : seq_limits_) limit = std::min(limit, frame.seq - 1);
+      return false;
+    }
     const bool is_commit = std::holds_alternative<CommitRecord>(**record);
     std::optional<Tree> before;
     if (report_to_hook && hook_.on_record && is_commit) before = tree_;
@@ -467,6 +477,16 @@ void Recovery::update_report(const StateRecord& record) {
   }
   connection = std::max(connection, record.request.connection);
   report_.last_connection = std::max(report_.last_connection, connection);
+}
+
+bool Recovery::hook_allows(const Record& record) const {
+  RequestId request;
+  if (const auto* commit = std::get_if<CommitRecord>(&record)) {
+    request = {commit->origin.connection, commit->origin.ordinal};
+  } else if (const auto* state = std::get_if<StateRecord>(&record)) {
+    request = state->request;
+  }
+  return request.connection == 0 || !hook_.may_apply || hook_.may_apply(request);
 }
 
 void Recovery::record_executed_request(const Record& record) {

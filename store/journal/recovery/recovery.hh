@@ -70,6 +70,7 @@ class Recovery {
   [[nodiscard]] bool apply(const Record& record);
   void update_report(const Record& record);
   void update_report(const StateRecord& record);
+  [[nodiscard]] bool hook_allows(const Record& record) const;
   void record_executed_request(const Record& record);
   [[nodiscard]] bool is_domain_introduced(const Record& record) const;
   [[nodiscard]] bool handle_segment_end(std::size_t index, Seq last_read, bool torn, bool damaged,

@@ -217,6 +217,9 @@ class FakeDaemon {
       case Op::kStopHeartbeats:
         heartbeats_stopped_ = true;
         return 0;
+      case Op::kMaxIdleTime:
+        return static_cast<std::uint64_t>(
+            supervisor_->max_idle_time(std::chrono::hours(1)).count() / 1000);
       case Op::kPid:
         return static_cast<std::uint64_t>(::getpid());
       case Op::kDescriptors:

@@ -40,6 +40,7 @@ enum class Op : std::uint32_t {
   // (1), or makes the handover plan invalid (2). 3 is like 0, but also stages a file and waits one
   // second before exiting. No reply.
   kSwap,
+  kMaxIdleTime,  // Returns the permitted interval between heartbeats in ms, at most one hour.
 };
 
 /// A request or its reply. The reply repeats `op` and `sequence`, and has the result in `value`.

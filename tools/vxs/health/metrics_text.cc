@@ -30,6 +30,9 @@ struct StatusMetric {
 };
 
 std::vector<StatusMetric> status_gauges(const client::Status& daemon) {
+  std::optional<std::uint64_t> disabled_guests;
+  if (const auto& guests = daemon.disabled_guests)
+    disabled_guests = guests->domids.size() + guests->omitted;
   return {
       {daemon.connections, "connections", "Number of open socket and ring connections."},
       {daemon.watches, "watches", "Number of registered watches."},
@@ -42,6 +45,8 @@ std::vector<StatusMetric> status_gauges(const client::Status& daemon) {
       {daemon.journal_limit_bytes, "journal_limit_bytes", "Maximum size of the journal in bytes."},
       {daemon.poison_requests, "poison_requests",
        "Number of saved requests that repeatedly crashed the daemon."},
+      {disabled_guests, "disabled_guests",
+       "Number of guests whose rings are disabled because they crashed the daemon."},
       {daemon.unserved_rings.count, "unserved_guest_rings",
        "Number of running guests whose rings could not be attached after a restart."},
   };

@@ -44,6 +44,7 @@ class ProblemFinder {
     if (health_.daemon) {
       check_host_ring(*health_.daemon);
       check_guest_rings(*health_.daemon);
+      check_disabled_guests(*health_.daemon);
       check_ring_slots(*health_.daemon);
       check_missed_events(health_.daemon->missed_events, "host");
       check_missed_events(health_.daemon->guest_missed_events, "guest");
@@ -157,12 +158,14 @@ class ProblemFinder {
             : fmt::format("The daemon crashed {} times since {}, most recently at {}.",
                           crashes.crashes_in_series, format_time_to_second(crashes.series_start_us),
                           last),
-        fmt::format("{} Find the cause with 'journalctl -t xenstored', and attach the output of "
-                    "'vxs report' to a bug report.",
-                    health_.daemon || health_.is_ha_store()
-                        ? "It has been restarted."
-                        : "If the supervisor is running, do not stop it: it holds the "
-                          "connections and keeps restarting the daemon."),
+        fmt::format(
+            "{} Find the cause with 'journalctl -t xenstored', and attach the output of "
+            "'vxs report' to a bug report.",
+            health_.daemon || health_.is_ha_store()
+                ? (crashes.cause == process::kSupervisorCrashCause ? "It is serving requests."
+                                                                   : "It has been restarted.")
+                : "If the supervisor is running, do not stop it: it holds the "
+                  "connections and keeps restarting the daemon."),
         crashes.last_crash_us);
   }
 
@@ -198,6 +201,18 @@ class ProblemFinder {
         "'journalctl -t xenstored'. A guest can cause this by revoking the grant of its ring page. "
         "If the error persists, restart the guest.",
         since_us);
+  }
+
+  void check_disabled_guests(const client::Status& daemon) {
+    const auto guests = daemon.disabled_guests.value_or(client::DomainList());
+    if (guests.domids.empty()) return;
+    add("guests-disabled",
+        fmt::format("{} ({}) repeatedly crashed the daemon and can no longer use Xenstore.",
+                    plural(guests.domids.size() + guests.omitted, "guest"), to_text(guests)),
+        fmt::format("The guest may be hostile, and it has found a bug: report it with the output "
+                    "of 'vxs report'. Restart the guest, or enable its ring with 'xenstore-control "
+                    "vxs-enable-ring {}'.",
+                    guests.domids.front()));
   }
 
   void check_ring_slots(const client::Status& daemon) {

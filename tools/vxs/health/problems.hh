@@ -33,6 +33,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"daemon-down", Severity::kCritical},
     ProblemKind{"daemon-crashed", Severity::kCritical},
     ProblemKind{"host-ring-unserved", Severity::kCritical},
+    ProblemKind{"guests-disabled", Severity::kCritical},
     ProblemKind{"events-missed", Severity::kCritical},
     ProblemKind{"journal-failing", Severity::kCritical},
     ProblemKind{"history-not-written", Severity::kCritical},

@@ -92,6 +92,7 @@ Json daemon_status_json(const client::Status& status) {
   json["host_ring_domid"] = or_null(status.host_ring.domid);
   json["host_ring_time"] = time_json(status.host_ring.time_us);
   json["host_ring_cause"] = text_json(status.host_ring.cause);
+  json["disabled_guests"] = domains_json(status.disabled_guests);
   json["unserved_rings"] = or_null(status.unserved_rings.count);
   json["unserved_rings_domains"] = domains_json(status.unserved_rings.domains);
   json["unserved_rings_time"] = time_json(status.unserved_rings.time_us);

@@ -21,6 +21,7 @@
 #include <string>
 #include <vector>
 
+#include "daemon/host/process/crash_record.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
@@ -121,6 +122,34 @@ TEST_F(RealDaemonUnderSystemd, Bug_RebindsSocketThatIsMissingFromStore) {
   supervised_->restart(launch());
   EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
   (void)client();
+}
+
+TEST_F(RealDaemonUnderSystemd, KilledSupervisorCountsAsOneCrash) {
+  const auto crashes = [&] {
+    return process::read_crash_record(process::crash_record_path(socket()))->total_crashes;
+  };
+  supervised_ = std::make_unique<Supervised>(launch());
+  (void)client();
+  supervised_->signal(SIGKILL);
+  ASSERT_TRUE(supervised_->wait());
+  (void)systemd_.read();
+  LaunchOptions unmanaged = launch();
+  unmanaged.env.erase("VXENSTORED_MANAGED");
+  supervised_->restart(unmanaged);
+  (void)client();
+  EXPECT_EQ(crashes(), 1U);
+
+  // Outside the unit, the daemon records the crash and continues.
+  const pid_t daemon = supervised_->daemon();
+  supervised_->signal(SIGKILL);
+  ASSERT_TRUE(supervised_->wait());
+  EXPECT_TRUE(eventually([&] { return crashes() == 2; }));
+  ASSERT_EQ(::kill(daemon, SIGTERM), 0);
+  ASSERT_TRUE(eventually([&] { return !std::filesystem::exists(dir_.path() + "/pid"); }));
+  systemd_.store.clear();
+  supervised_->restart(launch());
+  (void)client();
+  EXPECT_EQ(crashes(), 2U);
 }
 
 // Regression test: after a hot swap the daemon renames the listening socket. systemd ignored the

@@ -3,6 +3,7 @@
 // IDs such as H5 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <signal.h>
+#include <sys/ptrace.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -12,6 +13,7 @@
 #include <memory>
 #include <thread>
 
+#include "daemon/host/process/crash_record.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "tests/support/helper_path.hh"
 #include "tests/support/supervisor/supervised.hh"
@@ -21,6 +23,10 @@ namespace {
 
 bool exited_with(std::optional<int> status, int code) {
   return status && WIFEXITED(*status) && WEXITSTATUS(*status) == code;
+}
+
+process::CrashRecord crashes_of(const Supervised& supervised) {
+  return process::read_crash_record(process::crash_record_path(supervised.socket())).value();
 }
 
 TEST(Supervisor, KeepsConnectionsWhenDaemonIsKilled) {
@@ -431,6 +437,110 @@ TEST(Supervisor, KillsDaemonThatStopsSendingHeartbeats) {
   const auto status = client.call(Op::kPreviousStatus);
   ASSERT_TRUE(status);
   EXPECT_EQ(WTERMSIG(static_cast<int>(*status)), SIGABRT);
+}
+
+TEST(Supervisor, WatchdogIsEnabledByDefault) {
+  {
+    Supervised supervised;
+    EXPECT_EQ(Client(supervised.socket()).call(Op::kMaxIdleTime), 10'000U);
+  }
+  Supervised disabled({.options = {"--watchdog", "0"}});
+  EXPECT_EQ(Client(disabled.socket()).call(Op::kMaxIdleTime), 3'600'000U);
+}
+
+// As when dom0 is paused or the service's cgroup is frozen.
+TEST(Supervisor, WatchdogToleratesPauseOfBothProcesses) {
+  Supervised supervised({.options = {"--watchdog", "2400"}});
+  Client client(supervised.socket());
+  const auto pid = client.call(Op::kPid);
+  ASSERT_TRUE(pid);
+  ::kill(static_cast<pid_t>(*pid), SIGSTOP);
+  // The supervisor has read the last heartbeat once it has accepted a later client.
+  const auto descriptors = count_open_fds(supervised.pid());
+  const Client barrier(supervised.socket());
+  ASSERT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) > descriptors; }));
+  supervised.signal(SIGSTOP);
+  std::this_thread::sleep_for(milliseconds(2500));
+  supervised.signal(SIGCONT);
+  const Client second_barrier(supervised.socket());
+  ASSERT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) > descriptors + 1; }));
+  ::kill(static_cast<pid_t>(*pid), SIGCONT);
+  EXPECT_EQ(client.call(Op::kStarts), 1U);
+}
+
+TEST(Supervisor, WatchdogWaitsForDebugger) {
+  Supervised supervised({.options = {"--watchdog", "1500"}});
+  Client client(supervised.socket());
+  const auto pid = static_cast<pid_t>(client.call(Op::kPid).value());
+  ASSERT_EQ(::ptrace(PTRACE_SEIZE, pid, nullptr, nullptr), 0);
+  ASSERT_EQ(::ptrace(PTRACE_INTERRUPT, pid, nullptr, nullptr), 0);
+  ASSERT_EQ(::waitpid(pid, nullptr, __WALL), pid);
+  std::this_thread::sleep_for(milliseconds(2000));
+  ASSERT_EQ(::ptrace(PTRACE_DETACH, pid, nullptr, nullptr), 0);
+  EXPECT_EQ(client.call(Op::kStarts), 1U);
+}
+
+// A tracer holds the killed daemon at the start of its exit, as an uninterruptible wait would.
+TEST(Supervisor, ReplacesDaemonThatCannotExit) {
+  Supervised supervised({.options = {"--watchdog", "1500"}});
+  Client client(supervised.socket());
+  const auto pid = static_cast<pid_t>(client.call(Op::kPid).value());
+  ASSERT_EQ(::ptrace(PTRACE_SEIZE, pid, nullptr, PTRACE_O_TRACEEXIT), 0);
+  ::kill(pid, SIGKILL);
+  ASSERT_EQ(::waitpid(pid, nullptr, __WALL), pid);
+  EXPECT_EQ(client.call(Op::kStarts), 2U);
+  EXPECT_EQ(crashes_of(supervised).total_crashes, 1U);
+  EXPECT_EQ(::ptrace(PTRACE_DETACH, pid, nullptr, nullptr), 0);
+  EXPECT_TRUE(eventually([&] { return ::kill(pid, 0) != 0; })) << "the zombie was not reaped";
+  EXPECT_EQ(client.call(Op::kStarts), 2U);
+}
+
+TEST(Supervisor, PlannedRestartsAreNotCrashesAndCannotSpin) {
+  Supervised supervised;
+  Client client(supervised.socket());
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+  for (std::uint64_t starts = 2; starts < 16; ++starts) {
+    client.send(Op::kExit, supervisor::kPlannedRestartExitCode);
+    ASSERT_EQ(client.call(Op::kStarts), starts);
+  }
+  EXPECT_EQ(crashes_of(supervised).total_crashes, 0U);
+  EXPECT_EQ(supervised.output().find("unexpectedly"), std::string::npos) << supervised.output();
+  // A daemon that only ever requests a restart is failing.
+  supervised.fail_with(supervisor::kPlannedRestartExitCode);
+  client.send(Op::kExit, supervisor::kPlannedRestartExitCode);
+  EXPECT_TRUE(supervised.wait_for_log("restarting in 20 ms"));
+  EXPECT_GT(crashes_of(supervised).total_crashes, 0U);
+}
+
+TEST(Supervisor, CountsKillOfBothProcessesButNotShutdown) {
+  Supervised supervised;
+  const auto restart_and_count = [&] {
+    supervised.restart({});
+    EXPECT_EQ(Client(supervised.socket()).call(Op::kStarts), 1U);
+    return crashes_of(supervised).total_crashes;
+  };
+  ASSERT_EQ(Client(supervised.socket()).call(Op::kStarts), 1U);
+  supervised.signal(SIGKILL);
+  ASSERT_TRUE(supervised.wait());
+  EXPECT_EQ(restart_and_count(), 1U);
+  supervised.signal(SIGTERM);
+  ASSERT_TRUE(supervised.wait());
+  EXPECT_EQ(restart_and_count(), 1U);
+}
+
+TEST(Supervisor, CountsCrashOfNewBinaryButNotItsRefusal) {
+  Supervised supervised;
+  Client client(supervised.socket());
+  client.send(Op::kUpdate, 0);
+  ASSERT_EQ(client.call(Op::kStarts), 3U);
+  EXPECT_EQ(crashes_of(supervised).total_crashes, 0U);
+  supervised.fail_with(-SIGKILL);
+  client.send(Op::kUpdate, 1);
+  ASSERT_TRUE(eventually([&] { return supervised.starts() >= 4; }));
+  supervised.fail_with(std::nullopt);
+  ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+  // The fourth daemon is the new binary. Each later one follows a crash.
+  EXPECT_EQ(crashes_of(supervised).total_crashes, client.call(Op::kStarts).value() - 4);
 }
 
 // Regression test: the watchdog killed the daemon during its final checkpoint, which lost the

@@ -175,6 +175,8 @@ std::vector<Scenario> scenarios() {
        {"history-quota-exceeded"}},
       {"no supervisor", host_with({{"supervisor", "none"}}), {"unsupervised"}},
       {"connections not preserved", host_with({{"supervisor", "disabled"}})},
+      {"disabled guest", host_with({{"disabled-guests", "dom5"}}), {"guests-disabled"}},
+      {"no disabled guest", host_with({{"disabled-guests", "none"}})},
       {"poison request", host_with({{"poison-requests", "1"}}), {"poison-requests"}},
       {"quota", over_quota_at(kOldestRecentUs), {"guest-quota-exceeded"}},
       {"old quota", over_quota_at(kTooOldUs)},

@@ -63,6 +63,7 @@ unserved-rings: 35
 unserved-rings-domains: dom9
 unserved-rings-time-us: 36
 unserved-rings-cause: no grant
+disabled-guests: dom10 dom11
 rings: 37
 ring-limit: 38
 free-ring-slots: 39

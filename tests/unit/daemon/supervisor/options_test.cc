@@ -27,7 +27,7 @@ TEST(SuperviseOptions, ParsingStopsAtCommand) {
   const auto line = parse({"-b", "70", "--watchdog=80", "-s", "vxenstored", "-b", "1", "--help"});
   ASSERT_TRUE(line);
   EXPECT_EQ(line->options.backoff_max.count(), 70);
-  EXPECT_EQ(line->options.watchdog.count(), 80);
+  EXPECT_EQ(line->options.watchdog.value().count(), 80);
   EXPECT_EQ(line->options.start_timeout.count(), 300'000);
   EXPECT_TRUE(line->syslog);
   EXPECT_THAT(line->options.command, ElementsAre("vxenstored", "-b", "1", "--help"));
