@@ -101,7 +101,7 @@ struct CrashTable {
   std::uint32_t current;  ///< the Work in bits 16 to 23 and its domid below; 0 between jobs
   std::uint32_t faulted;  ///< see CrashLedger::fault_flag()
   std::uint32_t used;     ///< entries from this index upwards are free
-  Entry entries[1001];
+  Entry entries[901];
 };
 
 struct Header {

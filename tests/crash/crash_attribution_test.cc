@@ -46,8 +46,8 @@ class CrashAttribution : public testing::Test {
                                                      {"PLANTED_BUG_THREAD", "xenstored"},
                                                      {"PLANTED_BUG_ARM_FILE", arm_file()}},
                                              .parent_dir = "/dev/shm",
-                                             .machine = machine_.dir(),
-                                             .wrapper = std::move(supervise)},
+                                             .wrapper = std::move(supervise),
+                                             .machine = machine_.dir()},
                   std::chrono::seconds(5));
     dom0_.emplace(host_->socket_path());
     add_guest(kCulprit);

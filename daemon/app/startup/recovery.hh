@@ -61,7 +61,7 @@ class Recovery {
     store::PermTable& perms;
     store::TreeStats& stats;
     Clock& clock;
-    const Sessions& sessions;
+    Sessions& sessions;
     UpdateStart& update;
     std::function<void()> on_durable;  ///< passed to store::open_journal()
   };
