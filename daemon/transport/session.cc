@@ -171,7 +171,9 @@ void Session::output_sent() noexcept {
 
 void Session::reset_state(Server& server) {
   input_position_ = slot_.in_end();
+  // The next request gets the ordinal of the discarded one.
   poison_ordinal_ = 0;
+  if (area_.crash() && area_.crash()->slot == slot_.index()) area_.acquit_request();
   reply_pending_ = false;
   handled_published_ = false;
   publish(server);

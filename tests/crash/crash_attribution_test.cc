@@ -121,7 +121,7 @@ TEST_F(CrashAttribution, GuestStaysDisabledUntilDom0EnablesIt) {
   EXPECT_EQ(write(culprit(), "data", kTrigger), "EIO");
   expect_culprit_disabled(2);
   EXPECT_EQ(status_number(*dom0_, "poison-requests"), 1U);
-  EXPECT_THAT(vxs("status"), HasSubstr("xenstore-control vxs-enable-ring 5"));
+  EXPECT_THAT(vxs("status"), HasSubstr("1 guest (dom5) repeatedly crashed"));
   EXPECT_THAT(vxs("metrics"), HasSubstr("\nvxenstored_disabled_guests 1\n"));
 
   request_reset();
@@ -293,7 +293,7 @@ TEST_F(CrashAttribution, Dom0LosesTransactionsThatCannotBeRestored) {
 // In the next two tests, the trigger is the path that a relative watch reports.
 TEST_F(CrashAttribution, EventIsAttributedToTheGuestThatFiredIt) {
   start("data/planted");
-  ASSERT_EQ(dom0_->call(support::kSetPerms, zstrings({"/local/domain/6", "n6", "b5"})).error(), "");
+  ASSERT_EQ(dom0_->call(support::kSetPerms, zstrings({"/local/domain/6", "b6"})).error(), "");
   ASSERT_EQ(bystander().call(support::kWatch, zstrings({"data", "token"})).error(), "");
   arm();
   culprit().send({.type = support::kWrite, .payload = zstrings({"/local/domain/6/data/planted"})});
