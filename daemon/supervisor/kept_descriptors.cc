@@ -26,15 +26,21 @@ bool is_listening(int fd) {
   return ::getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listening, &size) == 0 && listening != 0;
 }
 
+bool is_socket(int fd) {
+  int type = 0;
+  socklen_t size = sizeof(type);
+  return ::getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &size) == 0;
+}
+
 /// Returns true if both descriptors refer to the same open file description.
 bool is_same_file(int first, int second) {
+  // fstat() would block on a file system that is not responding. Comparing inodes is also not
+  // enough for a device: each open handle has its own event channels.
+  if (!is_socket(first) || !is_socket(second))
+    return ::syscall(SYS_kcmp, ::getpid(), ::getpid(), KCMP_FILE, first, second) == 0;
   struct stat a {};
   struct stat b {};
-  if (::fstat(first, &a) != 0 || ::fstat(second, &b) != 0) return false;
-  if (a.st_dev != b.st_dev || a.st_ino != b.st_ino) return false;
-  // Comparing inodes is not enough for a device: each open handle has its own event channels.
-  return S_ISSOCK(a.st_mode) ||
-         ::syscall(SYS_kcmp, ::getpid(), ::getpid(), KCMP_FILE, first, second) == 0;
+  return ::fstat(first, &a) == 0 && ::fstat(second, &b) == 0 && a.st_ino == b.st_ino;
 }
 
 /// Clients see the pid of the last process that called listen() (SO_PEERCRED), so call it again to

@@ -220,7 +220,7 @@ TEST_F(Outage, NothingWaitsForHungStateDirectory) {
       write_large_values(1000);
       EXPECT_GT(status().history.lag, 0U);
       reload("[history]\nmax-size = '" + std::to_string(100 + round) + "M'\n");
-      EXPECT_TRUE(logs(std::to_string(100 + round) + "M"));
+      if (!logs(std::to_string(100 + round) + " MiB")) throw WireError("the reload was ignored");
       round == 2 ? live_update() : daemon_->kill_daemon();
       EXPECT_EQ(read(*client_, "/last"), last_value_);
     }
