@@ -2,6 +2,7 @@ vxs_library(vxs_history_format
   SOURCES
     change_description.cc
     commit_message.cc
+    credential_names.cc
     damaged_directory.cc
     device_name.cc
     domain_file.cc

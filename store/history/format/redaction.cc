@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "protocol/path_glob.hh"
+#include "store/history/format/credential_names.hh"
 
 namespace vxs::store {
 namespace {
@@ -28,10 +29,11 @@ Redaction::Redaction(std::vector<std::string> rules) : globs_(std::move(rules)) 
   std::erase_if(globs_, [](const std::string& glob) { return !protocol::is_path_glob(glob); });
 }
 
-bool Redaction::hides(std::string_view path, std::string_view value) const noexcept {
-  return !value.empty() && std::any_of(globs_.begin(), globs_.end(), [path](const auto& glob) {
-    return protocol::path_glob_matches(glob, path);
-  });
+bool Redaction::hides(std::string_view path, std::string_view value) const {
+  if (value.empty()) return false;
+  if (masks_credentials_ && is_credential_path(path)) return true;
+  return std::any_of(globs_.begin(), globs_.end(),
+                     [path](const auto& glob) { return protocol::path_glob_matches(glob, path); });
 }
 
 bool Redaction::masks(std::string_view path) const noexcept {

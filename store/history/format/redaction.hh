@@ -16,12 +16,13 @@ class Redaction {
  public:
   Redaction() = default;
   /// Each rule is a path glob (protocol/path_glob.hh), which hides whole values, or
-  /// protocol::kCredentialsRule, which masks parts of values. Other rules are ignored.
+  /// protocol::kCredentialsRule, which hides the values of nodes that are named as credentials
+  /// (credential_names.hh) and masks parts of other values. Other rules are ignored.
   explicit Redaction(std::vector<std::string> rules);
 
   /// Returns true if the whole value must be kept out of the history. Empty values reveal nothing
   /// and are never hidden.
-  [[nodiscard]] bool hides(std::string_view path, std::string_view value) const noexcept;
+  [[nodiscard]] bool hides(std::string_view path, std::string_view value) const;
 
   /// True if credentials in the values of this node are masked.
   [[nodiscard]] bool masks(std::string_view path) const noexcept;

@@ -354,7 +354,7 @@ class Redacted : public History {
  protected:
   Redacted()
       : History({"--on-reboot", "restore", "--config",
-                 write_config("[history]\nredact = ['/local/domain/*/data/**', '/keys/*/pw']\n")}) {
+                 write_config("[history]\nredact = ['/local/domain/*/data/**', '/keys/*/id']\n")}) {
   }
 };
 
@@ -362,7 +362,7 @@ TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
   const std::string secret = "hunter2-the-secret";
   ASSERT_EQ(write(bad_guest(), "data/password", secret), kOk);
   ASSERT_EQ(write(bad_guest(), "data/password", secret + "-two"), kOk);
-  ASSERT_EQ(write(dom0(), "/keys/1/pw", secret + "-three"), kOk);
+  ASSERT_EQ(write(dom0(), "/keys/1/id", secret + "-three"), kOk);
   ASSERT_EQ(write(bad_guest(), "name", "no-secret-at-all"), kOk);
   std::uint32_t tx = start_tx(bad_guest());
   ASSERT_EQ(write(bad_guest(), "data/password", secret + "-four", tx), kOk);
@@ -396,7 +396,7 @@ TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
   std::filesystem::remove_all(daemon().journal_dir());
   daemon().restart();
   reconnect_dom0();
-  EXPECT_EQ(read(dom0(), "/keys/1/pw"), "");
+  EXPECT_EQ(read(dom0(), "/keys/1/id"), "");
   EXPECT_EQ(read(dom0(), "/keys/1/other"), "v");
   const std::string expected_warning =
       "the history does not contain the value of /local/domain/2/data/password";

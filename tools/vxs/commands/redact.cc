@@ -67,7 +67,7 @@ int run(Context& context, const RedactOptions& options) {
   if (!location) return report(context, location.error());
   // Without a path, apply the rules of the default configuration.
   std::vector<std::string> args = config::Config().redaction_rules();
-  std::string subject = "VNC passwords, clipboard contents and disk credentials";
+  std::string subject = "passwords, clipboard contents and other credentials";
   if (options.path) {
     const auto pattern = resolve_pattern(context, *options.path);
     if (!pattern) return report(context, pattern.error());
@@ -118,7 +118,7 @@ Command redact_command() {
   command.add("--history", &options.history, "Confirm the rewrite, which changes all commit IDs")
       .required();
   command.examples = {"vxs redact --history",
-                      "vxs redact --history '/local/domain/*/data/password'"};
+                      "vxs redact --history '/local/domain/*/data/licence'"};
   return command;
 }
 

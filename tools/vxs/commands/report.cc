@@ -205,8 +205,7 @@ class Report {
   Context& context_;
   const ReportOptions& options_;
   /// The history contains these secrets if it was written with `redact-secrets` disabled.
-  const store::Redaction secrets_{
-      std::vector<std::string>(config::kSecretPatterns.begin(), config::kSecretPatterns.end())};
+  const store::Redaction secrets_{config::Config().redaction_rules()};
   bool is_first_section_ = true;
 };
 

@@ -194,7 +194,7 @@ TEST_F(DaemonTest, RedactRemovesValuesFromEntireHistory) {
     EXPECT_FALSE(dom0.call(support::kWrite, path + std::string(1, '\0') + value).is_error());
   };
   for (int i = 0; i < 50; ++i) {
-    write("/tool/pw", "hunter2-" + std::to_string(i));
+    write("/tool/pin", "hunter2-" + std::to_string(i));
     write("/tool/other", std::to_string(i));
   }
   const auto history_contains_secret = [this] {
@@ -203,18 +203,18 @@ TEST_F(DaemonTest, RedactRemovesValuesFromEntireHistory) {
                            .c_str()) == 0;
   };
   ASSERT_TRUE(support::eventually([&] { return history_contains_secret(); }));
-  EXPECT_EQ(vxs({"redact", "/tool/pw"}).exit_code, 2) << "--history is required";
-  const VxsResult redacted = vxs({"redact", "--history", "/tool/pw"});
+  EXPECT_EQ(vxs({"redact", "/tool/pin"}).exit_code, 2) << "--history is required";
+  const VxsResult redacted = vxs({"redact", "--history", "/tool/pin"});
   EXPECT_EQ(redacted.exit_code, 0) << redacted.err;
   EXPECT_THAT(redacted.out, HasSubstr("delete the other branches"));
   EXPECT_FALSE(history_contains_secret());
-  write("/tool/pw", "hunter2-again");
+  write("/tool/pin", "hunter2-again");
   write("/tool/other", "last");
   EXPECT_THAT(vxs_with_retry({"log", "-n", "1", "--value", "last"}).out, HasSubstr("/tool/other"));
   daemon_->restart();
   support::WireClient reconnected(daemon_->socket_path());
-  EXPECT_EQ(reconnected.call(support::kRead, zstrings({"/tool/pw"})).payload, "hunter2-again");
-  ASSERT_FALSE(reconnected.call(support::kWrite, std::string("/tool/pw\0hunter2", 16)).is_error());
+  EXPECT_EQ(reconnected.call(support::kRead, zstrings({"/tool/pin"})).payload, "hunter2-again");
+  ASSERT_FALSE(reconnected.call(support::kWrite, std::string("/tool/pin\0hunter2", 16)).is_error());
   ASSERT_FALSE(reconnected.call(support::kWrite, std::string("/tool/other\0end", 15)).is_error());
   EXPECT_THAT(vxs_with_retry({"log", "-n", "1", "--value", "end"}).out, HasSubstr("/tool/other"));
   EXPECT_FALSE(history_contains_secret());

@@ -216,11 +216,11 @@ TEST_F(LiveTest, RestoreRefusesDeviceNodes) {
 }
 
 TEST_F(LiveTest, ReportHidesValues) {
-  ASSERT_EQ(write(client_, "/tool/password", "secret1"), "");
-  await_history("/tool/password", "secret1");
+  ASSERT_EQ(write(client_, "/tool/private", "secret1"), "");
+  await_history("/tool/private", "secret1");
   const VxsResult outcome = vxs({"report"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
-  EXPECT_THAT(outcome.out, HasSubstr("create /tool/password (hidden)\n"));
+  EXPECT_THAT(outcome.out, HasSubstr("create /tool/private (hidden)\n"));
   EXPECT_THAT(outcome.out, Not(HasSubstr("secret1")));
   EXPECT_THAT(vxs({"report", "--values"}).out, HasSubstr("secret1"));
   for (const auto& object : SampleTest::parse_json_lines(vxs({"--json", "report"}).out)) {

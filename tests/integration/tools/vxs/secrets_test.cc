@@ -7,6 +7,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "store/history/format/credential_names.hh"
 #include "tests/integration/tools/vxs/fixture.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
@@ -66,6 +67,7 @@ class SecretsTest : public testing::Test {
     put("/local/domain/0/backend/vbd/7/768/params",
         "first.last:hunter2" + std::string(60, 'p') + "@h");
     put("/vm/1/vncpasswd", "hunter2");
+    put("/local/domain/5/console/vnc-pass", "hunter2");
     sync();
   }
   [[nodiscard]] bool history_has_secret() const {
@@ -113,15 +115,73 @@ TEST_F(SecretsTest, HistoryIsMaskedByDefault) {
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
+TEST(CredentialNames, AreRecognisedInEverySpelling) {
+  for (const std::string name :
+       {"vnc-pass",         "vncpasswd",   "password",      "root-password",  "PASSWORD",
+        "adminPassword",    "passwd2",     "password_hash", "rootpw",         "ROOT_PWD",
+        "adminpass",        "VNCPass",     "pass",          "passphrase",     "secret",
+        "client_secret",    "credentials", "auth-token",    "apiToken",       "ACCESSTOKEN",
+        "private-key",      "privateKey",  "PRIVATE_KEY",   "privkey",        "APIKey",
+        "ssh_private_keys", "psk",         "wifiPSK",       "pre-shared-key", "secrets/db"}) {
+    EXPECT_TRUE(store::is_credential_path("/local/domain/5/vm-data/" + name)) << name;
+  }
+  for (const std::string name : {"passthrough",
+                                 "pci-pass-through",
+                                 "PassThru",
+                                 "bypass",
+                                 "cache_bypass",
+                                 "compass",
+                                 "passive",
+                                 "feature-set-password",
+                                 "keymap",
+                                 "key",
+                                 "monkey",
+                                 "hotkey",
+                                 "ssh-public-key",
+                                 "token",
+                                 "token-bucket",
+                                 "tokenizer",
+                                 "password-file",
+                                 "msec-retry",
+                                 "vnc-port",
+                                 "0",
+                                 "-"}) {
+    EXPECT_FALSE(store::is_credential_path("/local/domain/5/vm-data/" + name)) << name;
+  }
+}
+
+TEST_F(SecretsTest, NamedCredentialsReachNoObjectOrIndex) {
+  const std::string node = "/local/domain/5/console/vnc-pass";
+  put(node, "hunter2-created");
+  put(node, "hunter2-overwritten");
+  put(node, "");
+  put("/local/domain/5/vm-data/rootPassword", "hunter2-kept");
+  put("/local/domain/5/vm-data/keymap", "en-gb");
+  support::WireClient client(daemon_.socket_path());
+  for (const bool conflicts : {false, true}) {
+    const auto id = static_cast<std::uint32_t>(
+        std::stoul(client.call(support::kTransactionStart, support::zstrings({""})).payload));
+    (void)client.call(support::kRead, support::zstrings({node}), id);
+    (void)client.call(support::kWrite, support::zstrings({node}) + "hunter2-transaction", id);
+    put(conflicts ? node : "/tool/api-key", "hunter2-concurrent");
+    EXPECT_EQ(client.call(support::kTransactionEnd, support::zstrings({"T"}), id).error(),
+              conflicts ? "EAGAIN" : "");
+  }
+  sync();
+  EXPECT_THAT(vxs({"conflicts"}).out, testing::HasSubstr("vnc-pass"));
+  EXPECT_FALSE(history_has_secret());
+  EXPECT_EQ(vxs({"at", "now", "read", "/local/domain/5/vm-data/keymap"}).out, "en-gb\n");
+  EXPECT_EQ(get(node), "hunter2-concurrent");
+}
+
 TEST_F(SecretsTest, RedactWithoutPathCleansExistingHistory) {
   disable_redaction();
   add_vm();
   ASSERT_TRUE(history_has_secret());
   const VxsResult outcome = vxs({"redact", "--history"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
-  EXPECT_THAT(
-      outcome.out,
-      testing::StartsWith("Removed VNC passwords, clipboard contents and disk credentials from"));
+  EXPECT_THAT(outcome.out, testing::StartsWith(
+                               "Removed passwords, clipboard contents and other credentials from"));
   EXPECT_FALSE(history_has_secret());
   EXPECT_EQ(vxs({"at", "now", "read", kParams}).out, std::string(kMasked) + '\n');
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
