@@ -1,4 +1,5 @@
 #include "store/history/format/xen_path.hh"
+#include "protocol/path_glob.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 
@@ -47,6 +48,46 @@ XenPath parse_xen_path(std::string_view path) noexcept {
   parse_device(parsed, rest);
   if (is_toolstack && parsed.side != XenPath::Side::kNone) parsed.side = XenPath::Side::kToolstack;
   return parsed;
+}
+
+std::vector<DomId> guests_in_path(std::string_view path) {
+  // In each of these, the last component is a domid.
+  constexpr auto kDomainDirectories = std::to_array<std::string_view>(
+      {"/local/domain/*", "/local/domain/*/backend/*/*", "/local/domain/*/error/backend/*/*",
+       "/local/domain/*/device-model/*", "/local/logconsole/*", "/libxl/*", "/xenops/domain/*",
+       "/xapi/*", "/xapi/*/hotplug/*", "/vm/*/domains/*"});
+  constexpr int kMaxDepth = 7;
+  std::vector<DomId> guests;
+  std::string_view rest = path.substr(std::min<std::size_t>(1, path.size()));
+  std::size_t length = 0;
+  for (int depth = 0; depth < kMaxDepth && !rest.empty(); ++depth) {
+    const std::string_view name = consume_until(rest, '/');
+    length += 1 + name.size();
+    const DomId domid = parse_integer<DomId>(name).value_or(0);
+    const auto matches = [&](std::string_view glob) {
+      return protocol::path_glob_matches(glob, path.substr(0, length));
+    };
+    if (domid != 0 && std::ranges::any_of(kDomainDirectories, matches)) guests.push_back(domid);
+  }
+  return guests;
+}
+
+bool is_command_node(std::string_view path) noexcept {
+  constexpr auto kCommands = std::to_array<std::string_view>({
+      "/local/domain/*/control/*/**",  // shutdown, sysrq and the requests to guest agents
+      "/local/domain/*/memory/target",
+      "/local/domain/*/cpu/*/availability",
+      "/local/domain/*/action-request",  // xenopsd
+      "/local/domain/*/data/set_clipboard",
+      "/local/domain/*/data/host/*/**",  // OpenStack's guest agent
+      "/local/domain/*/device-model/*/command",
+      "/local/domain/*/device-model/*/parameter",
+      "/local/domain/*/device-model/*/logdirty/cmd",
+  });
+  const auto matches = [path](std::string_view glob) {
+    return protocol::path_glob_matches(glob, path);
+  };
+  return std::ranges::any_of(kCommands, matches) && !matches("/local/domain/*/control/*feature-*");
 }
 
 std::string_view xenbus_state(std::string_view value) noexcept {

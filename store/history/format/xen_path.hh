@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "protocol/ids.hh"
 
@@ -22,6 +23,14 @@ struct XenPath {
   std::string_view subpath;               ///< relative to the device directory or domain path
 };
 [[nodiscard]] XenPath parse_xen_path(std::string_view path) noexcept;
+
+/// Returns the guests whose domids appear in `path`, in order. The backend of a driver domain has
+/// two: that domain and the frontend's.
+[[nodiscard]] std::vector<DomId> guests_in_path(std::string_view path);
+
+/// Returns true if a write to this node asks a guest or its device model to act, as
+/// control/shutdown does.
+[[nodiscard]] bool is_command_node(std::string_view path) noexcept;
 
 /// Returns the name of a Xenbus state (enum xenbus_state in Xen's io/xenbus.h), such as "Connected"
 /// for "4". Returns "" unless the value is 1 to 8.

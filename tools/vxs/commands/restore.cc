@@ -74,6 +74,18 @@ std::optional<Incarnation> read_incarnation(const reader::Repository& repository
   return parse_integer<Incarnation>(store::domain_file_value(text, "incarnation"));
 }
 
+Result<std::optional<CurrentNode>> read_recorded_node(const reader::TreeView& tree,
+                                                      const std::string& path) {
+  const auto node = VXS_TRY(tree.find(path));
+  if (!node) return std::nullopt;
+  bool is_omitted = false;
+  auto value = VXS_TRY(tree.value(*node, &is_omitted));
+  const auto meta = VXS_TRY(tree.meta(*node));
+  CurrentNode recorded{.value = {}, .perms = without_incarnations(meta.perms)};
+  if (!is_omitted) recorded.value = std::move(value);
+  return recorded;
+}
+
 /// Reads a subtree at a past revision and determines which values and permissions can be restored.
 class OldTreeReader {
  public:
@@ -127,20 +139,9 @@ class OldTreeReader {
     if (old.has_value) old.value = value;
     old.perms = without_destroyed_domains(meta.perms);
     old.wire_perms = without_incarnations(meta.perms);
-    old.at_head = VXS_TRY(read_at_head(path));
+    old.at_head = VXS_TRY(read_recorded_node(head_tree_, path));
     nodes_.push_back(std::move(old));
     return {};
-  }
-
-  Result<std::optional<CurrentNode>> read_at_head(const std::string& path) {
-    const auto node = VXS_TRY(head_tree_.find(path));
-    if (!node) return std::nullopt;
-    bool is_omitted = false;
-    auto value = VXS_TRY(head_tree_.value(*node, &is_omitted));
-    const auto meta = VXS_TRY(head_tree_.meta(*node));
-    CurrentNode at_head{.value = {}, .perms = without_incarnations(meta.perms)};
-    if (!is_omitted) at_head.value = std::move(value);
-    return at_head;
   }
 
   /// Removes the entries of destroyed domains, so that a new domain with the same domid does not
@@ -261,11 +262,101 @@ bool is_up_to_date(const std::optional<CurrentNode>& at_head,
   return at_head->perms == current->perms && (!at_head->value || at_head->value == current->value);
 }
 
+/// The evidence in one commit of which domain has a domid.
+struct DomainIdentity {
+  std::optional<Incarnation> incarnation;  ///< nullopt unless the domain is introduced
+  Seq created = 0;                         ///< the record that created the domain path, or 0
+  std::string name;                        ///< formatted as in commit messages
+  std::string uuid;
+};
+
+Result<DomainIdentity> read_identity(const reader::TreeView& tree, DomId domid) {
+  DomainIdentity identity{.incarnation = read_incarnation(tree.repository(), tree.root(), domid),
+                          .name = reader::vm_name_in(tree, domid),
+                          .uuid = reader::vm_identity_in(tree, domid).uuid};
+  const auto directory = VXS_TRY(tree.find(fmt::format("/local/domain/{}", domid)));
+  if (!directory) return identity;
+  const auto meta = VXS_TRY(tree.meta(*directory));
+  identity.created = meta.created.seq;
+  return identity;
+}
+
+/// Returns the reason not to restore the nodes of `old` where `latest` is now, or "".
+std::string describe_replacement(const DomainIdentity& old, const DomainIdentity& latest,
+                                 DomId domid) {
+  const auto differs = [](const std::string& a, const std::string& b) {
+    return !a.empty() && !b.empty() && a != b;
+  };
+  // Before a domain is introduced and after it is released, only its nodes identify it.
+  const bool is_replaced = old.incarnation
+                               ? old.incarnation != latest.incarnation
+                               : (latest.created != 0 && latest.created != old.created) ||
+                                     differs(old.uuid, latest.uuid) ||
+                                     (latest.incarnation && differs(old.name, latest.name));
+  if (!is_replaced) return {};
+  const std::string owner = reader::vm_label(old.name, domid);
+  if (!latest.incarnation && (latest.created == 0 || latest.created == old.created))
+    return fmt::format("the node belonged to {}, which has been destroyed", owner);
+  return fmt::format(
+      "the domid was reused: the node belonged to {}, and now belongs to a later domain, {}", owner,
+      reader::vm_label(latest.name, domid));
+}
+
+/// A guest whose domid appears in the paths to restore.
+struct AffectedDomain {
+  std::string refusal;  ///< "" if the domid still belongs to the same domain
+  /// The identifying nodes in the latest commit, by path.
+  std::map<std::string, std::optional<CurrentNode>> at_head;
+};
+using AffectedDomains = std::map<DomId, AffectedDomain>;
+
+Result<AffectedDomains> read_domains(const std::vector<OldNode>& nodes,
+                                     const reader::TreeView& old_tree,
+                                     const reader::TreeView& head_tree) {
+  AffectedDomains domains;
+  for (const OldNode& node : nodes) {
+    for (const DomId domid : store::guests_in_path(node.path)) {
+      if (domains.contains(domid)) continue;
+      const auto old = VXS_TRY(read_identity(old_tree, domid));
+      const auto latest = VXS_TRY(read_identity(head_tree, domid));
+      AffectedDomain& domain = domains[domid];
+      domain.refusal = describe_replacement(old, latest, domid);
+      for (const char* const name : {"name", "vm"}) {
+        const std::string path = fmt::format("/local/domain/{}/{}", domid, name);
+        domain.at_head[path] = VXS_TRY(read_recorded_node(head_tree, path));
+      }
+    }
+  }
+  return domains;
+}
+
+/// Returns the reason why `path` may now belong to another domain, or "". The history may be
+/// behind, so the running store is checked too, in the transaction.
+Result<std::string> domain_refusal(Transaction& transaction, const AffectedDomains& domains,
+                                   const std::string& path) {
+  for (const DomId domid : store::guests_in_path(path)) {
+    const AffectedDomain& domain = domains.at(domid);
+    if (!domain.refusal.empty()) return domain.refusal;
+    for (const auto& [identifying_path, at_head] : domain.at_head) {
+      const auto current = VXS_TRY(transaction.read(identifying_path));
+      if (!is_up_to_date(at_head, current)) {
+        return fmt::format(
+            "the domid may have been reused: {} has a recent change that is not in the history yet",
+            identifying_path);
+      }
+    }
+  }
+  return std::string();
+}
+
 /// Returns the reason to refuse the change, or "" if it is allowed.
 std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
                            const LaterWriters& writers) {
   if (is_driver_node(change.path))
     return "a driver uses this node and does not expect an older value";
+  const bool creates_empty_node = change.created && old.value.empty();
+  if (store::is_command_node(change.path) && change.value_changed() && !creates_empty_node)
+    return "the node carries requests to the VM, which would act on an older value";
   if (change.created && !old.has_value) return "the value is not in the history";
   if (change.perms_changed() && old.perms != old.wire_perms)
     return "the permissions refer to a destroyed domain";
@@ -278,6 +369,7 @@ std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
 Result<std::vector<RestoreStep>> plan_restore(Transaction& transaction,
                                               const std::vector<OldNode>& nodes,
                                               std::size_t ancestor_count,
+                                              const AffectedDomains& domains,
                                               const LaterWriters& writers,
                                               std::vector<std::string>& skipped) {
   std::vector<RestoreStep> steps;
@@ -304,9 +396,12 @@ Result<std::vector<RestoreStep>> plan_restore(Transaction& transaction,
       if (change.old_perms == old.wire_perms) change.new_perms = old.wire_perms;
       if (!change.value_changed() && !change.perms_changed()) continue;
     }
-    step.refusal = is_up_to_date(old.at_head, current)
-                       ? refusal_reason(change, old, writers)
-                       : "the node has a recent change that is not in the history yet";
+    step.refusal = VXS_TRY(domain_refusal(transaction, domains, old.path));
+    if (step.refusal.empty()) {
+      step.refusal = is_up_to_date(old.at_head, current)
+                         ? refusal_reason(change, old, writers)
+                         : "the node has a recent change that is not in the history yet";
+    }
     steps.push_back(std::move(step));
   }
   return steps;
@@ -356,6 +451,7 @@ void print_steps(Context& context, const std::vector<RestoreStep>& steps, bool i
 struct RestoreSource {
   std::vector<OldNode> nodes;
   std::size_t ancestor_count = 0;
+  AffectedDomains domains;
   LaterWriters writers;
 };
 
@@ -383,7 +479,10 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
                                 nodes.error().message + vm_path_hint(repository, options.path)});
   }
   auto writers = VXS_TRY(LaterWriters::read(repository, head, target.path, old_commit.seq));
-  return RestoreSource{*std::move(nodes), old_reader.ancestor_count(), std::move(writers)};
+  auto domains =
+      VXS_TRY(read_domains(*nodes, tree, reader::TreeView(repository, head_commit.tree)));
+  return RestoreSource{*std::move(nodes), old_reader.ancestor_count(), std::move(domains),
+                       std::move(writers)};
 }
 
 /// Makes one attempt to restore the nodes. Returns the exit code, or nullopt after a conflict.
@@ -394,8 +493,8 @@ Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& o
     return io_error(fmt::format("cannot start a transaction: {}", std::strerror(errno)));
   }
   std::vector<std::string> skipped;
-  const auto steps = VXS_TRY(
-      plan_restore(transaction, source.nodes, source.ancestor_count, source.writers, skipped));
+  const auto steps = VXS_TRY(plan_restore(transaction, source.nodes, source.ancestor_count,
+                                          source.domains, source.writers, skipped));
   const auto refused_count =
       std::ranges::count_if(steps, [](const RestoreStep& step) { return !step.refusal.empty(); });
   const bool should_apply = options.apply && (refused_count == 0 || options.force);
@@ -473,9 +572,9 @@ Command restore_command() {
       "Restores PATH and its descendants in one transaction. Nodes created after the revision are "
       "kept. Without --apply, only prints the changes.\n\n"
       "Undoes one client's changes: the first client to change PATH after the revision. To protect "
-      "other work, refuses nodes that a second client has changed, that a driver uses, that "
-      "belonged to a destroyed domain, or whose value is not in the history. If any node is "
-      "refused, changes nothing and exits with status 1.");
+      "other work, refuses nodes that a second client has changed, that a driver uses, that carry "
+      "requests to a VM, that belonged to a destroyed domain or a reused domid, or whose value is "
+      "not in the history. If any node is refused, changes nothing and exits with status 1.");
   RestoreOptions& options = command.runs<RestoreOptions>(run);
   command.add("PATH", &options.path, "Subtree to restore").required();
   command.add("--at", &options.revision, "Restore from this revision").takes("REV").required();

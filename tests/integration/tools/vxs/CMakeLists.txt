@@ -17,6 +17,7 @@ vxs_test(vxs_integration_test
     metrics_test.cc
     permission_test.cc
     query_latency_test.cc
+    restore_test.cc
     retention_test.cc
     secrets_test.cc
     squashed_test.cc
