@@ -89,6 +89,7 @@ void visit_daemon_fields(auto& status, const auto& field) {
   field("history-confinement", status.history.confinement, "off");
   field("history-seq", status.history.seq);
   field("history-lag", status.history.lag);
+  field("history-lag-seconds", status.history.lag_seconds);
   field("history-commits", status.history.commits);
   field("history-packs", status.history.packs);
   field("history-over-quota-domains", status.history.over_quota_domains);
@@ -129,7 +130,8 @@ constexpr auto state_names(RingState) {
   return std::array{"unknown", "ok", "disabled", "unattached"};
 }
 constexpr auto state_names(HistoryState) {
-  return std::array{"unknown", "ok", "suspended", "failing", "crashed", "unavailable", "off"};
+  return std::array{"unknown", "ok",      "stalled",     "suspended",
+                    "failing", "crashed", "unavailable", "off"};
 }
 
 std::string_view state_name(auto state) {

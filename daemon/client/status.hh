@@ -39,6 +39,7 @@ enum class RingState : std::uint8_t {
 enum class HistoryState : std::uint8_t {
   kUnknown,
   kOk,
+  kStalled,      ///< Records are waiting, and the history has not advanced for 30 s.
   kSuspended,    ///< Disk space is low.
   kFailing,      ///< Writes fail.
   kCrashed,      ///< The history process keeps terminating.
@@ -96,6 +97,7 @@ struct Status {
     std::optional<std::string> confinement;  ///< Like Status::confinement, for the history process.
     std::optional<Seq> seq;                  ///< The newest record that is durable in the history.
     std::optional<std::uint64_t> lag;        ///< Journal records that are not yet in the history.
+    std::optional<double> lag_seconds;       ///< How long the oldest of them has been waiting.
     std::optional<std::uint64_t> commits, packs;
     std::optional<DomainList> over_quota_domains;
     std::optional<std::uint64_t> min_free_bytes;  ///< keep-free

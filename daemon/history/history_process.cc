@@ -24,8 +24,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// A single fsync can take 12 s on a busy disk.
-constexpr std::chrono::seconds kStallTimeout = 30s;
 /// Keeps a flood of messages from delaying requests.
 constexpr int kMessagesPerTurn = 8;
 
@@ -92,7 +90,8 @@ pid_t HistoryProcess::pid() const noexcept {
 }
 
 bool HistoryProcess::is_progressing() const {
-  return status_.state == State::kWriting && Clock::now() - last_progress_at_ < kStallTimeout;
+  return status_.state == State::kWriting &&
+         Clock::now() - last_progress_at_ < deps_.hang_timeout / 2;
 }
 
 void HistoryProcess::publish_soon() {
@@ -116,6 +115,7 @@ std::uint64_t HistoryProcess::add_command(std::vector<std::string> args) {
 void HistoryProcess::tick() {
   const Clock::time_point now = Clock::now();
   if (!is_lagging()) last_progress_at_ = now;
+  lag_meter_.sample(durable_seq(), deps_.journal.durable_seq(), now);
   if (pid() != 0) {
     if (!is_lagging() && commands_.next() == nullptr) running_->last_heard_at = now;
     // Allow more time after each failure, because repairing a large repository can take long.

@@ -14,6 +14,7 @@
 
 #include "daemon/history/command_queue.hh"
 #include "daemon/history/history_program.hh"
+#include "daemon/history/lag_meter.hh"
 #include "daemon/history/protocol/snapshot.hh"
 #include "daemon/host/config/config.hh"
 #include "daemon/host/event_loop.hh"
@@ -63,7 +64,8 @@ class HistoryProcess {
     /// Reports that the history no longer needs the journal records up to this sequence number,
     /// because they are in the repository or there is no disk space for them.
     std::function<void(Seq)> on_durable;
-    /// The process is killed if it is silent for this long although it has records to write.
+    /// The process is killed if it is silent for this long although it has records to write. It
+    /// counts as stalled after half of this time; a single fsync can take 12 s on a busy disk.
     Clock::duration hang_timeout = std::chrono::seconds(60);
   };
 
@@ -113,6 +115,12 @@ class HistoryProcess {
   /// Returns false if callers should not wait for the history, because it is not being written or
   /// has been stalled for a long time.
   [[nodiscard]] bool is_progressing() const;
+  /// Returns true if the history has stopped advancing although the process has reported no error.
+  [[nodiscard]] bool is_stalled() const {
+    return status_.state == State::kWriting && is_lagging() && !is_progressing();
+  }
+  /// Returns how long the oldest record that is not in the repository has been waiting.
+  [[nodiscard]] Clock::duration lag() const { return lag_meter_.lag(durable_seq(), Clock::now()); }
   /// Returns true if some durable records are not in the repository yet.
   [[nodiscard]] bool is_lagging() const { return durable_seq() < deps_.journal.durable_seq(); }
   [[nodiscard]] const Status& status() const noexcept { return status_; }
@@ -158,6 +166,7 @@ class HistoryProcess {
   std::optional<std::chrono::milliseconds> stop_timeout_;  ///< Set by stop().
   bool is_finished_ = false;                               ///< The process has obeyed stop().
   Clock::time_point last_progress_at_ = Clock::now();
+  LagMeter lag_meter_;
 
   std::unique_ptr<Running> running_;  ///< Null between processes.
   Clock::time_point restart_at_{};

@@ -63,6 +63,14 @@ groups:
           description: >-
             Xenstore is unaffected, but the history will have a gap. `vxs status` shows the cause.
 
+      - alert: XenstoreStateDirUnresponsive
+        expr: vxenstored_problem{problem="state-dir-unresponsive"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Xenstore's state directory on {{ $labels.instance }} does not respond
+          description: The history can be neither read nor written. Check the disk or the mount.
+
       - alert: XenstoreReplicationNoQuorum
         expr: vxenstored_problem{problem="replication-no-quorum"} == 1
         for: 1m
@@ -146,6 +154,21 @@ groups:
           summary: Low disk space for the Xenstore history on {{ $labels.instance }}
           description: Free space on that filesystem, or the history will be suspended.
 
+      - alert: XenstoreHistoryLagging
+        expr: vxenstored_problem{problem="history-lagging"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The Xenstore history on {{ $labels.instance }} is lagging
+          description: Check the load on the disk. `vxs top` shows the top writers.
+
+      - alert: XenstoreHistoryGap
+        expr: vxenstored_problem{problem="history-gap"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: Changes are missing from the Xenstore history on {{ $labels.instance }}
+          description: New changes are recorded. `vxs status` shows the range and the cause.
+
       - alert: XenstoreHistoryDamaged
         expr: vxenstored_problem{problem="history-damaged"} == 1
         labels: {severity: warning}
@@ -198,6 +221,13 @@ groups:
           summary: The etcd endpoints of {{ $labels.instance }} are not one cluster
           description: >-
             A replicator that starts now refuses them. `vxs status` names the endpoints.
+
+      - alert: XenstoreHistoryDisabled
+        expr: vxenstored_problem{problem="history-disabled"} == 1
+        labels: {severity: info}
+        annotations:
+          summary: The Xenstore history on {{ $labels.instance }} is disabled
+          description: Changes are not recorded, because the configuration disables the history.
 
       - alert: XenstoreHistoryQuotaExceeded
         expr: vxenstored_problem{problem="history-quota-exceeded"} == 1

@@ -1,6 +1,7 @@
 #include "daemon/app/maintenance/status_command.hh"
 
 #include <algorithm>
+#include <chrono>
 #include <optional>
 #include <utility>
 
@@ -109,7 +110,8 @@ client::Status::History history_status(const StatusSources& sources, Seq last_se
   }
   const history::HistoryProcess::Status& stats = sources.history->status();
   const Seq history_seq = sources.history->durable_seq();
-  status.state = history_state(stats.state);
+  status.state =
+      sources.history->is_stalled() ? HistoryState::kStalled : history_state(stats.state);
   if (const pid_t pid = sources.history->pid(); pid != 0)
     status.pid = static_cast<std::uint64_t>(pid);
   if (stats.confinement) {
@@ -118,6 +120,7 @@ client::Status::History history_status(const StatusSources& sources, Seq last_se
   status.repository = config.history_dir();
   status.seq = history_seq;
   status.lag = last_seq - std::min(last_seq, history_seq);
+  status.lag_seconds = std::chrono::duration<double>(sources.history->lag()).count();
   status.commits = stats.commits;
   status.packs = stats.packs;
   status.over_quota_domains = client::DomainList{stats.over_quota_domains};

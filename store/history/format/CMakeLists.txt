@@ -8,6 +8,7 @@ vxs_library(vxs_history_format
     domain_file.cc
     git_path.cc
     history_source.cc
+    last_gap.cc
     layout_version.cc
     message_builder.cc
     message_parts.cc

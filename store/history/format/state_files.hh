@@ -8,8 +8,8 @@
 namespace vxs::store {
 
 inline constexpr auto kStateFiles = std::to_array<std::string_view>(
-    {"last-seq", "obsolete", "oldest-change", "over-quota", "pack-groups", "redact-rules",
-     "repack-state", "repair-state", "rewrite-state", "rollup-1h", "rollup-1m", "socket",
-     "truncate-state"});
+    {"last-gap", "last-seq", "obsolete", "oldest-change", "over-quota", "pack-groups",
+     "redact-rules", "repack-state", "repair-state", "rewrite-state", "rollup-1h", "rollup-1m",
+     "socket", "truncate-state"});
 
 }  // namespace vxs::store

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "store/history/format/last_gap.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/pin_names.hh"
 #include "store/history/format/refusal.hh"
@@ -25,7 +26,8 @@ constexpr std::uint64_t kBytesPerDirectory = 112;
 CommitWriter::CommitWriter(RepositoryFiles& files, ObjectStore& objects, MainBranch& main,
                            ConflictRing& conflicts, Pins& pins, const Redaction& redaction,
                            const HistoryOptions& options)
-    : objects_(objects),
+    : files_(files),
+      objects_(objects),
       main_(main),
       conflicts_(conflicts),
       pins_(pins),
@@ -432,6 +434,10 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
   if (seq <= main_.last_seq() && !main_.head().commit.is_null()) return {};
   VXS_TRY(prepare_shadow());
   VXS_TRY(flush_squash());
+  if (gap_from != 0) {
+    const LastGap gap{time_us, gap_from, gap_to, std::string(reason)};
+    VXS_TRY(gap.write(files_));
+  }
   // This boot's start record, which normally sets the boot ID, may have been skipped.
   main_.use_own_boot_id();
   const auto root = VXS_TRY(import_tree(tree, seq, domains));
@@ -475,6 +481,10 @@ Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from) {
     reason = "earlier history is unavailable";
   } else if (previous_boot_id == main_.boot_id()) {
     reason = "journal and checkpoints were lost";
+  }
+  if (lost_records != 0) {
+    const LastGap gap{start.time_us, from, start.seq - 1, std::string(reason)};
+    VXS_TRY(gap.write(files_));
   }
   add_daemon_commit(root, start.seq, start.time_us,
                     make_reset_message({.seq = start.seq,

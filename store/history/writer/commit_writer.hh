@@ -131,6 +131,7 @@ class CommitWriter {
   void charge(const Payer& payer);
   [[nodiscard]] std::string format_author(const MessageParts& parts) const;
 
+  RepositoryFiles& files_;
   ObjectStore& objects_;
   MainBranch& main_;
   ConflictRing& conflicts_;

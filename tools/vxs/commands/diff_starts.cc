@@ -245,9 +245,10 @@ std::vector<Difference> compare(const StartSnapshot& good, const StartSnapshot& 
 }  // namespace
 
 int diff_starts(Context& context, const std::string& first_vm, const std::string& second_vm) {
-  const auto repository = open_history(context);
+  bool is_current = false;
+  const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());
-  const auto investigator = Investigator::open(context.common, *repository);
+  const auto investigator = Investigator::open(context.common, *repository, is_current);
   if (!investigator) return report(context, investigator.error());
   const auto first = investigator->find(first_vm);
   if (!first) return report(context, first.error());

@@ -45,7 +45,7 @@ Result<void> replace_file(const std::string& path, std::string_view text) {
 int run(Context& context, const MetricsOptions& options) {
   if (!options.listen.empty()) {
     // Fail at startup rather than at every scrape.
-    const auto location = resolve_location(context.common);
+    const auto location = resolve_location(context.common, StateDirAccess::kAvoid);
     if (!location) return report(context, location.error());
     if (const auto denied = client::connect_permission_error(location->socket)) {
       return report(context, {Error::Kind::kIo, 0, *denied});

@@ -37,11 +37,16 @@ struct HistoryFiles {
   std::string commit{};      ///< empty if there are no commits
   std::int64_t time_us = 0;  ///< of `commit`
   std::uint64_t failed_transactions = 0, packs = 0, size_bytes = 0;
+  std::optional<store::LastGap> last_gap{};
 };
 
-Result<HistoryFiles> inspect_history(const Location& location) {
+Result<HistoryFiles> inspect_history(const HealthSnapshot& health) {
+  const Location& location = health.location;
+  if (health.is_state_dir_hung)
+    return io_error(
+        fmt::format("cannot read {}: the filesystem does not respond", location.history_dir));
   const auto repository = VXS_TRY(reader::Repository::open(location.history_dir));
-  HistoryFiles history{.repository = location.history_dir};
+  HistoryFiles history{.repository = location.history_dir, .last_gap = health.history_gap};
   const auto head = repository.main_head();
   if (head) {
     const auto commit = VXS_TRY(reader::read_commit(repository, *head));
@@ -65,6 +70,8 @@ Lines history_lines(const HistoryFiles& history) {
     lines.emplace_back("commit", history.commit);
     lines.emplace_back("time-us", std::to_string(history.time_us));
   }
+  if (history.last_gap)
+    lines.emplace_back("last-gap-time-us", std::to_string(history.last_gap->time_us));
   lines.emplace_back("failed-transactions", std::to_string(history.failed_transactions));
   lines.emplace_back("packs", std::to_string(history.packs));
   lines.emplace_back("size-bytes", std::to_string(history.size_bytes));
@@ -77,24 +84,30 @@ Json history_files_json(const HistoryFiles& history) {
       {"seq", history.seq},
       {"commit", or_null(history.commit)},
       {"time", history.commit.empty() ? Json() : Json(reader::format_utc_time(history.time_us))},
+      {"last_gap_time",
+       history.last_gap ? Json(reader::format_utc_time(history.last_gap->time_us)) : Json()},
       {"failed_transactions", history.failed_transactions},
       {"packs", history.packs},
       {"size_bytes", history.size_bytes}};
 }
 
-Lines journal_lines(const std::string& directory) {
-  const FileTotals segments = count_files(directory, "segment-", "");
-  const FileTotals checkpoints = count_files(directory, "checkpoint-", "");
-  return {{"directory", directory},
+FileTotals count_journal_files(const HealthSnapshot& health, std::string_view prefix) {
+  return health.is_state_dir_hung ? FileTotals() : count_files(health.journal_dir, prefix, "");
+}
+
+Lines journal_lines(const HealthSnapshot& health) {
+  const FileTotals segments = count_journal_files(health, "segment-");
+  const FileTotals checkpoints = count_journal_files(health, "checkpoint-");
+  return {{"directory", health.journal_dir},
           {"segments", std::to_string(segments.count)},
           {"checkpoints", std::to_string(checkpoints.count)},
           {"size-bytes", std::to_string(segments.bytes + checkpoints.bytes)}};
 }
 
-Json journal_files_json(const std::string& directory) {
-  const FileTotals segments = count_files(directory, "segment-", "");
-  const FileTotals checkpoints = count_files(directory, "checkpoint-", "");
-  return {{"directory", or_null(directory)},
+Json journal_files_json(const HealthSnapshot& health) {
+  const FileTotals segments = count_journal_files(health, "segment-");
+  const FileTotals checkpoints = count_journal_files(health, "checkpoint-");
+  return {{"directory", or_null(health.journal_dir)},
           {"segments", segments.count},
           {"checkpoints", checkpoints.count},
           {"size_bytes", segments.bytes + checkpoints.bytes}};
@@ -183,8 +196,10 @@ class SummaryWriter {
       write_confinement(*health_.daemon);
     } else if (health_.is_ha_store()) {
       row("history", history ? describe_history(*history) : "none on this host");
+    } else if (health_.is_state_dir_hung) {
+      row("history", history.error().message);
     } else {
-      const FileTotals segments = count_files(health_.journal_dir, "segment-", "");
+      const FileTotals segments = count_journal_files(health_, "segment-");
       row("journal", fmt::format("{}, {} in {}", plural(segments.count, "segment"),
                                  format_size(segments.bytes), health_.journal_dir));
       row("history", history ? describe_history(*history) : history.error().message);
@@ -235,12 +250,15 @@ class SummaryWriter {
     row("journal", fmt::format("{} of {} in {}", size(daemon.journal_bytes),
                                size(daemon.journal_limit_bytes), health_.journal_dir));
     const client::Status::History& history = daemon.history;
-    row("history", !history.repository
-                       ? state(history.state)
-                       : fmt::format("{}, {} behind, {} in {}", state(history.state),
-                                     count(history.lag, "change"),
-                                     format_size(history_disk_usage(health_.location.history_dir)),
-                                     *history.repository));
+    row("history",
+        !history.repository
+            ? state(history.state)
+            : fmt::format("{}, {} behind, {} in {}", state(history.state),
+                          count(history.lag, "change"),
+                          health_.is_state_dir_hung
+                              ? "unknown size"
+                              : format_size(history_disk_usage(health_.location.history_dir)),
+                          *history.repository));
     row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", daemon.version.value_or(""),
                               number(daemon.pid), state(daemon.supervisor),
                               count(daemon.restarts, "restart")));
@@ -293,7 +311,7 @@ int run(Context& context, const StatusOptions& options) {
   const auto health = take_health_snapshot(context.common);
   if (!health) return report(context, health.error());
   const auto& daemon = health->daemon;
-  const auto history = inspect_history(health->location).map_error([](Error error) {
+  const auto history = inspect_history(*health).map_error([](Error error) {
     error.message = with_permission_hint(std::move(error.message));
     return error;
   });
@@ -304,7 +322,7 @@ int run(Context& context, const StatusOptions& options) {
   const auto sections = [&] {
     std::vector<std::pair<std::string, Lines>> result{
         {"daemon", daemon ? to_lines(*daemon) : daemon_error},
-        {"journal", journal_lines(health->journal_dir)},
+        {"journal", journal_lines(*health)},
         {"history", history ? history_lines(*history) : history_error}};
     if (health->replicator) result.emplace_back("replication", to_lines(*health->replicator));
     if (ha_member) result.emplace_back("HA store", to_lines(*ha_member));
@@ -317,7 +335,7 @@ int run(Context& context, const StatusOptions& options) {
     json["problems"] = problems_json(problems);
     json["daemon"] = daemon ? daemon_status_json(*daemon) : Json();
     json["daemon_error"] = daemon ? Json() : Json(daemon.error().message);
-    json["journal"] = journal_files_json(health->journal_dir);
+    json["journal"] = journal_files_json(*health);
     json["history"] = history ? history_files_json(*history) : Json();
     json["history_error"] = history ? Json() : Json(history.error().message);
     json["replication"] = replicator ? replication_status_json(*replicator) : Json();

@@ -257,9 +257,10 @@ class VmLister {
 }  // namespace
 
 int run(Context& context, const VmsOptions& options) {
-  const auto repository = open_history(context);
+  bool is_current = false;
+  const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());
-  const auto investigator = Investigator::open(context.common, *repository);
+  const auto investigator = Investigator::open(context.common, *repository, is_current);
   if (!investigator) return report(context, investigator.error());
   VmLister lister(context, options, *repository, *investigator);
   if (const auto result = lister.run(); !result) return report(context, result.error());

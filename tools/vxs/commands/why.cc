@@ -220,9 +220,10 @@ class HostOverview {
 }  // namespace
 
 int run(Context& context, const WhyOptions& options) {
-  const auto repository = open_history(context);
+  bool is_current = false;
+  const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());
-  const auto investigator = Investigator::open(context.common, *repository, options.at);
+  const auto investigator = Investigator::open(context.common, *repository, is_current, options.at);
   if (!investigator) return report(context, investigator.error());
   const auto verdict = options.vm.empty()
                            ? HostOverview(context, *repository, *investigator).run(options.since)

@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <chrono>
 #include <filesystem>
 #include <iostream>
 
@@ -18,7 +16,7 @@
 
 namespace vxs::tools {
 
-Result<reader::Repository> open_history(const Context& context) {
+Result<reader::Repository> open_history(const Context& context, bool* is_current) {
   const auto location = VXS_TRY(resolve_location(context.common));
   const auto member =
       context.common.repository.empty() ? read_ha_member(location.socket) : std::nullopt;
@@ -30,6 +28,8 @@ Result<reader::Repository> open_history(const Context& context) {
         member->has_leader() ? "; run this command on " + member->leader.value_or("") : ""));
   } else if (const auto result = sync_history(location.history_dir); !result) {
     print_error("warning: recent changes may be missing: " + result.error().message);
+  } else if (is_current != nullptr) {
+    *is_current = *result;
   }
   // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the
   // hashes.
@@ -45,13 +45,6 @@ Result<reader::Repository> open_history(const Context& context) {
   const bool is_trusted = location.is_own_history || context.common.trust_index;
   return reader::Repository::open(location.history_dir,
                                   is_trusted ? Index::kTrusted : Index::kIgnored);
-}
-
-std::int64_t history_as_of_us(const CommonOptions& common, const reader::CommitHead& head) {
-  if (!common.repository.empty()) return head.time_us;
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  return std::max<std::int64_t>(head.time_us,
-                                std::chrono::duration_cast<std::chrono::microseconds>(now).count());
 }
 
 Result<store::ObjectId> find_revision(const reader::Repository& repository,

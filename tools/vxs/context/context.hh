@@ -28,13 +28,9 @@ struct Context {
 
 /// Opens the history repository after waiting for the daemon to publish all acknowledged changes
 /// (see history_sync.hh). Prints a warning on stderr if recent changes may be missing.
-[[nodiscard]] Result<reader::Repository> open_history(const Context& context);
-
-/// Returns the time up to which the history is complete, in microseconds since 1970, given its
-/// newest commit `head`. This is normally the current time. With --repository it is the time of
-/// `head`, because a clone may be stale.
-[[nodiscard]] std::int64_t history_as_of_us(const CommonOptions& common,
-                                            const reader::CommitHead& head);
+/// Sets `*is_current` if a running daemon confirmed that none are.
+[[nodiscard]] Result<reader::Repository> open_history(const Context& context,
+                                                      bool* is_current = nullptr);
 
 /// Resolves a revision (REV), including a pin name, to a commit.
 [[nodiscard]] Result<store::ObjectId> find_revision(const reader::Repository& repository,

@@ -48,17 +48,17 @@ std::string find_daemon_socket(const std::string& repository) {
 
 }  // namespace
 
-Result<void> sync_history(const std::string& repository) {
+Result<bool> sync_history(const std::string& repository) {
   const std::string socket = find_daemon_socket(repository);
-  if (socket.empty()) return {};
+  if (socket.empty()) return false;
   const auto deadline = Clock::now() + kSyncTimeout;
   for (std::optional<Seq> target_seq;;) {
     // A status query also makes the daemon publish its history.
     const auto status = VXS_TRY(client::query_daemon_status(socket, kSyncTimeout));
-    if (!is_same_directory(status.history.repository.value_or(""), repository)) return {};
+    if (!is_same_directory(status.history.repository.value_or(""), repository)) return false;
     if (!target_seq) target_seq = status.durable_seq.value_or(0);
     const Seq history_seq = status.history.seq.value_or(0);
-    if (history_seq >= *target_seq) return {};
+    if (history_seq >= *target_seq) return true;
     const auto state = status.history.state.value_or(client::HistoryState::kUnknown);
     if (state != client::HistoryState::kOk) {
       return io_error(

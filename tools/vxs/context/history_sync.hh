@@ -14,10 +14,10 @@ namespace vxs::tools {
 /// daemon publishes every ten seconds.
 ///
 /// The daemon records its socket path in the repository and removes it on a clean shutdown. If
-/// there is no such record, returns immediately. Waits up to two seconds for the history, and up to
-/// two seconds for each reply. On failure, returns a message that states which changes are missing,
-/// or why some may be.
-[[nodiscard]] Result<void> sync_history(const std::string& repository);
+/// there is no such record, or that daemon writes another repository, returns false immediately,
+/// and otherwise true. Waits up to two seconds for the history, and up to two seconds for each
+/// reply. On failure, returns a message that states which changes are missing, or why some may be.
+[[nodiscard]] Result<bool> sync_history(const std::string& repository);
 
 /// Waits for new commits in a history repository, using inotify to stay idle in between. Not
 /// thread-safe.

@@ -39,7 +39,7 @@ Result<void> check_daemon_is_local(const std::string& socket) {
 
 }  // namespace
 
-Result<Location> resolve_location(const CommonOptions& common) {
+Result<Location> resolve_location(const CommonOptions& common, StateDirAccess access) {
   const auto environment = config::process_environment();
   const auto apply_overrides = [&](config::Config& config) {
     // The default socket and the default state directory of the HA store imply each other.
@@ -49,6 +49,7 @@ Result<Location> resolve_location(const CommonOptions& common) {
         environment.xenstored_path.value_or("").empty()) {
       config.socket_path = default_ha_socket("/run/xenstored/socket");
     }
+    if (access == StateDirAccess::kAvoid) return;
     // Prefer a history in that directory, which may be a copy, to this host's history in memory.
     const auto storage = std::exchange(config.history_storage, config::HistoryStorage::kDisk);
     std::error_code ignored;
@@ -67,17 +68,18 @@ Result<Location> resolve_location(const CommonOptions& common) {
   Location location;
   location.state_dir = config->state_dir;
   location.history_dir = common.repository.empty() ? config->history_dir() : common.repository;
-  std::error_code ignored;
-  location.is_own_history =
-      std::filesystem::equivalent(location.history_dir, config->history_dir(), ignored);
-  location.history_max_bytes =
-      config->history_max_bytes(make_posix_env()->space(location.history_dir));
   location.history_max_age = config->history_max_age;
   location.journal_dir = config->journal_dir;
   location.run_dir = config->run_dir;
   location.socket = config->socket_path;
   location.store_domid = config->store_domid;
   location.control_domid = config->control_domid;
+  if (access == StateDirAccess::kAvoid) return location;
+  std::error_code ignored;
+  location.is_own_history =
+      std::filesystem::equivalent(location.history_dir, config->history_dir(), ignored);
+  location.history_max_bytes =
+      config->history_max_bytes(make_posix_env()->space(location.history_dir));
   return location;
 }
 

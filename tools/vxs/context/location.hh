@@ -30,8 +30,14 @@ struct Location {
   bool is_own_history = true;  ///< False if `history_dir` is not the configured repository.
   DomId store_domid = 0, control_domid = 0;
 };
+enum class StateDirAccess : std::uint8_t {
+  kAllow,
+  /// For a directory that may hang. Only the paths and domids of the result are then reliable.
+  kAvoid,
+};
 /// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kInvalid
 /// (invalid configuration file), kIo (permission denied).
-[[nodiscard]] Result<Location> resolve_location(const CommonOptions& common);
+[[nodiscard]] Result<Location> resolve_location(const CommonOptions& common,
+                                                StateDirAccess access = StateDirAccess::kAllow);
 
 }  // namespace vxs::tools

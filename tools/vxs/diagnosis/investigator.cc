@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <set>
 
 #include "store/base/numbers.hh"
@@ -71,17 +72,30 @@ std::optional<std::int64_t> SpanMedians::median_us(const diagnosis::Operation& o
 }
 
 Result<Investigator> Investigator::open(const CommonOptions& common,
-                                        const reader::Repository& repository,
+                                        const reader::Repository& repository, bool is_current,
                                         const std::string& revision) {
   const auto main = VXS_TRY(repository.main_head());
   const auto newest = VXS_TRY(reader::read_commit_head(repository, main));
-  const std::int64_t now_us = history_as_of_us(common, newest);
-  if (revision.empty()) return Investigator(repository, newest, now_us);
+  // The user of --repository knows that the history may be a copy.
+  const bool is_copy = !common.repository.empty();
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  const std::int64_t now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+  const auto at_end = [&] {
+    if (is_copy) return Investigator(repository, newest, newest.time_us);
+    if (is_current) return Investigator(repository, newest, std::max(newest.time_us, now_us));
+    print_error(
+        fmt::format("note: this is the state as of {} (#{}), the last recorded moment; it may have "
+                    "changed since",
+                    reader::format_local_time(newest.time_us), newest.seq));
+    return Investigator(repository, newest, newest.time_us);
+  };
+  if (revision.empty()) return at_end();
   const auto parsed = VXS_TRY(reader::parse_revision(repository, revision));
   const auto id = VXS_TRY(reader::resolve_revision(repository, parsed));
   const auto head = VXS_TRY(reader::read_commit_head(repository, id));
-  if (parsed.kind == reader::Revision::Kind::kHead) return Investigator(repository, head, now_us);
   const bool is_time = parsed.kind == reader::Revision::Kind::kTime;
+  const bool is_unrecorded = is_time && parsed.from_us > newest.time_us && !is_current && !is_copy;
+  if (parsed.kind == reader::Revision::Kind::kHead || is_unrecorded) return at_end();
   return Investigator(repository, head, std::max(head.time_us, is_time ? parsed.from_us : 0));
 }
 

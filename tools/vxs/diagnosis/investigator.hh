@@ -50,11 +50,12 @@ class SpanMedians {
 /// All methods can fail with kIo and kDamaged.
 class Investigator {
  public:
-  /// An empty `revision` selects the present. `repository` must outlive the result. Also returns
-  /// the errors of parse_revision() and resolve_revision().
+  /// An empty `revision` selects the present if `is_current` (see open_history()), and otherwise
+  /// the newest commit, because later silence is then no evidence. `repository` must outlive the
+  /// result. Also returns the errors of parse_revision() and resolve_revision().
   [[nodiscard]] static Result<Investigator> open(const CommonOptions& common,
                                                  const store::reader::Repository& repository,
-                                                 const std::string& revision = "");
+                                                 bool is_current, const std::string& revision = "");
 
   [[nodiscard]] const store::reader::CommitHead& head() const noexcept { return head_; }
   /// The time of the revision, in microseconds since 1970.

@@ -2,6 +2,7 @@ vxs_library(vxs_tool_health
   SOURCES
     health_snapshot.cc
     metrics_text.cc
+    probe.cc
     problems.cc
     status_json.cc
     usage_format.cc

@@ -11,6 +11,7 @@
 #include "store/base/result.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/ha_member.hh"
+#include "tools/vxs/health/probe.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -58,6 +59,40 @@ void query_processes(HealthSnapshot& health) {
   replicator->lag_records = daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0;
 }
 
+/// Two timeouts, for the host's store and an HA store, fit into one scrape.
+constexpr std::chrono::seconds kStateDirTimeout{4};
+
+void inspect_state_dir(HealthSnapshot& health) {
+  const std::string& history_dir = health.location.history_dir;
+  for (const std::string& path : {history_dir, health.journal_dir}) {
+    if (auto denied = read_permission_error(path))
+      health.permission_errors.push_back(*std::move(denied));
+  }
+  const auto env = make_posix_env();
+  store::RepositoryFiles history(*env, history_dir, false);
+  if (auto findings = store::DamagedDirectory(history).findings()) {
+    health.history_damage = *std::move(findings);
+  }
+  health.history_gap = store::LastGap::read(history);
+  health.history_space = env->space(history_dir);
+  health.journal_space = env->space(health.journal_dir);
+}
+
+/// Rehearses the accesses of `vxs status` and `vxs metrics` with a timeout. The query of the free
+/// space reaches the server of a network file system even if all files are cached.
+bool state_dir_responds(const Location& location) {
+  return finishes_within(kStateDirTimeout, [&location] {
+    HealthSnapshot health;
+    health.location = location;
+    health.journal_dir = location.journal_dir;
+    inspect_state_dir(health);
+    (void)make_posix_env()->space(location.state_dir);
+    (void)history_disk_usage(location.history_dir);
+    const auto repository = reader::Repository::open(location.history_dir);
+    if (repository) (void)repository->refs("refs/conflicts/");
+  });
+}
+
 /// Completes a snapshot whose `location`, `journal_dir` and processes are set.
 void inspect_files(HealthSnapshot& health) {
   const Location& location = health.location;
@@ -69,17 +104,9 @@ void inspect_files(HealthSnapshot& health) {
           ? std::filesystem::path(location.socket).replace_filename("daemon-socket").string()
           : location.socket);
   health.crashes = process::read_crash_record(crash_file).value_or(process::CrashRecord());
-  for (const std::string& path : {location.history_dir, health.journal_dir, crash_file}) {
-    if (auto denied = read_permission_error(path))
-      health.permission_errors.push_back(*std::move(denied));
-  }
-  const auto env = make_posix_env();
-  store::RepositoryFiles history(*env, location.history_dir, false);
-  if (auto findings = store::DamagedDirectory(history).findings()) {
-    health.history_damage = *std::move(findings);
-  }
-  health.history_space = env->space(location.history_dir);
-  health.journal_space = env->space(health.journal_dir);
+  if (!health.is_state_dir_hung) inspect_state_dir(health);
+  if (auto denied = read_permission_error(crash_file))
+    health.permission_errors.push_back(*std::move(denied));
 }
 
 std::string ha_journal_directory(const std::string& socket) {
@@ -99,6 +126,7 @@ std::shared_ptr<const HealthSnapshot> take_ha_snapshot(const Location& host) {
   location.state_dir = daemon.state_dir.value_or(kHaStateDir);
   location.history_dir = daemon.history.repository.value_or(location.state_dir + "/history.git");
   health->journal_dir = ha_journal_directory(socket);
+  health->is_state_dir_hung = !state_dir_responds(location);
   inspect_files(*health);
   return health;
 }
@@ -127,9 +155,11 @@ std::uint64_t history_disk_usage(const std::string& repository) {
 }
 
 Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
-  const auto location = VXS_TRY(resolve_location(common));
   HealthSnapshot health;
-  health.location = location;
+  Location& location = health.location;
+  location = VXS_TRY(resolve_location(common, StateDirAccess::kAvoid));
+  health.is_state_dir_hung = !state_dir_responds(location);
+  if (!health.is_state_dir_hung) location = VXS_TRY(resolve_location(common));
   query_processes(health);
   if (!health.daemon && is_permission_error(health.daemon.error().message)) {
     return tl::unexpected(health.daemon.error());
@@ -137,8 +167,14 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   const client::Status* const daemon = health.daemon ? &*health.daemon : nullptr;
   if (daemon != nullptr)
     health.over_quota_domains = find_over_quota_domains(location.socket, *daemon);
-  health.journal_dir = health.is_ha_store() ? ha_journal_directory(location.socket)
-                                            : journal_directory(common, location, daemon);
+  if (health.is_ha_store()) {
+    health.journal_dir = ha_journal_directory(location.socket);
+  } else if (health.is_state_dir_hung) {
+    health.journal_dir =
+        daemon != nullptr ? daemon->journal_dir.value_or("") : location.journal_dir;
+  } else {
+    health.journal_dir = journal_directory(common, location, daemon);
+  }
   inspect_files(health);
   if (!health.is_ha_store()) health.ha_store = take_ha_snapshot(location);
   return health;

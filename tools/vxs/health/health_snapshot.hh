@@ -14,6 +14,7 @@
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "store/history/format/damaged_directory.hh"
+#include "store/history/format/last_gap.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/health/usage_format.hh"
 
@@ -47,6 +48,10 @@ struct HealthSnapshot {
   std::vector<OverQuotaDomain> over_quota_domains;     ///< most recent first, at most 20
   process::CrashRecord crashes;
   std::vector<store::DamageFinding> history_damage;  ///< oldest first
+  std::optional<store::LastGap> history_gap;
+  /// If set, the directories of the history and the journal must not be accessed, and the fields
+  /// that describe them are empty.
+  bool is_state_dir_hung = false;
   std::string journal_dir;
   DiskSpace history_space, journal_space;  ///< `total_crashes` is 0 if unknown
   /// An error message for each file or directory that this user may not read. The snapshot is
@@ -58,9 +63,9 @@ struct HealthSnapshot {
   /// Whether this is the snapshot of an HA store. Its daemon is queried only on the leader.
   [[nodiscard]] bool is_ha_store() const { return replicator && replicator->is_ha_member(); }
 };
-/// Takes a snapshot. If the daemon is unresponsive, blocks until the query times out. Errors:
-/// kInvalid if the configuration file is invalid; kIo if this user may not query the daemon,
-/// so that its state is unknown.
+/// Takes a snapshot. If the daemon or the state directory is unresponsive, blocks for a few
+/// seconds. Errors: kInvalid if the configuration file is invalid; kIo if this user may not query
+/// the daemon, so that its state is unknown.
 [[nodiscard]] Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common);
 
 }  // namespace vxs::tools

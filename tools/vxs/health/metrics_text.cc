@@ -161,13 +161,20 @@ void add_history(MetricsWriter& writer, const HealthSnapshot& health,
   if (state == kUnavailable) state = kFailing;
   writer.begin("history_state", "gauge",
                "State of the history: 1 for the current state, otherwise 0.");
-  for (const client::HistoryState candidate : {kOk, kSuspended, kFailing, kCrashed, kOff}) {
+  for (const client::HistoryState candidate :
+       {kOk, kStalled, kSuspended, kFailing, kCrashed, kOff}) {
     writer.add(candidate == state ? 1 : 0, {{"state", to_text(candidate)}});
   }
   if (state == kOff) return;
   writer.gauge("history_lag_records", "Number of journal records not yet in the history.",
                daemon.history.lag.value_or(0));
-  if (!read_permission_error(health.location.history_dir)) {
+  writer.gauge("history_lag_seconds", "Age in seconds of the oldest record not yet in the history.",
+               daemon.history.lag_seconds.value_or(0));
+  if (health.history_gap) {
+    writer.gauge("history_last_gap_timestamp_seconds", "Unix time of the history's newest gap.",
+                 health.history_gap->time_us / 1'000'000);
+  }
+  if (!health.is_state_dir_hung && !read_permission_error(health.location.history_dir)) {
     writer.gauge("history_bytes", "Disk usage of the history in bytes.",
                  history_disk_usage(health.location.history_dir));
   }

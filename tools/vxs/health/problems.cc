@@ -17,6 +17,7 @@ using client::HistoryState;
 using client::RingState;
 
 constexpr double kMaxReplicationLagSeconds = 60;
+constexpr double kMaxHistoryLagSeconds = 60;
 constexpr std::uint64_t kMaxEtcdUsagePercent = 70;
 
 /// An entry of kProblemKinds, selected by name. An unknown name does not compile.
@@ -52,7 +53,9 @@ class ProblemFinder {
       check_history(*health_.daemon);
       check_process(*health_.daemon);
     }
+    check_state_dir();
     check_history_damage();
+    check_history_gap();
     check_replicator();
     if (health_.replicator) check_etcd(*health_.replicator);
     check_guest_quotas();
@@ -289,7 +292,25 @@ class ProblemFinder {
     const std::string& directory = health_.location.history_dir;
     const DiskSpace& space = health_.history_space;
     const std::uint64_t min_free = daemon.history.min_free_bytes.value_or(0);
-    if (state == HistoryState::kSuspended) {
+    const double lag_seconds = daemon.history.lag_seconds.value_or(0);
+    const std::string backlog =
+        fmt::format("{} ({:.0f} s) behind the store",
+                    plural(daemon.history.lag.value_or(0), "change"), lag_seconds);
+    if (state == HistoryState::kOk && lag_seconds > kMaxHistoryLagSeconds) {
+      add("history-lagging", fmt::format("The history is {}.", backlog),
+          "Xenstore is unaffected, but the history will have a gap if the journal fills up. Check "
+          "the load on the disk, and find busy writers with 'vxs top'.");
+    }
+    if (state == HistoryState::kOff) {
+      add("history-disabled", "The history is disabled: changes are not recorded.",
+          "To record them, set enabled = true in the [history] section of the configuration.");
+    } else if (state == HistoryState::kStalled) {
+      add("history-not-written", fmt::format("The history has stalled, and is {}.", backlog),
+          fmt::format("Xenstore is unaffected. Check whether the filesystem of {} is frozen or "
+                      "overloaded, and see 'journalctl -t xenstored'. The history catches up "
+                      "automatically, with a gap if the journal fills up first.",
+                      directory));
+    } else if (state == HistoryState::kSuspended) {
       add("history-not-written",
           fmt::format("The history is suspended: low disk space in {}.", directory),
           fmt::format("Xenstore is unaffected. Free space is {}, and keep-free reserves {}. "
@@ -319,6 +340,27 @@ class ProblemFinder {
           "Values written over the quota are omitted from the history. Run 'vxs top' to see the "
           "writes, or raise guest-rate in the [history] section of the configuration.");
     }
+  }
+
+  void check_state_dir() {
+    if (!health_.is_state_dir_hung) return;
+    add("state-dir-unresponsive",
+        fmt::format("The filesystem of {} does not respond.", health_.location.history_dir),
+        "The history can be neither read nor written. Check the disk or the network mount, and the "
+        "output of 'dmesg'.");
+  }
+
+  void check_history_gap() {
+    const auto& gap = health_.history_gap;
+    // The file may belong to a copy, so the time can have any value.
+    if (!gap || !is_recent(gap->time_us)) return;
+    const std::int64_t time_us = std::min(gap->time_us, health_.time_us);
+    add("history-gap",
+        fmt::format("The history continued at {} after a gap (#{}..#{}): {}.",
+                    format_time_to_second(time_us), gap->first, gap->last, gap->reason),
+        "Xenstore is unaffected. The history lacks the individual changes in that range, so 'vxs "
+        "log', 'blame' and 'why' cannot show them.",
+        time_us);
   }
 
   void check_history_damage() {

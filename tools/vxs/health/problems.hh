@@ -18,7 +18,7 @@ namespace vxs::tools {
 enum class Severity : std::uint8_t {
   kCritical,  ///< the host has failed or lost something; `vxs status` exits with status 1
   kWarning,   ///< the host works but needs attention
-  kInfo,      ///< a limit affected only the guest that exceeded it
+  kInfo,      ///< a deliberate setting, or a limit that affected only one guest
 };
 [[nodiscard]] std::string_view to_string(Severity severity);
 
@@ -36,6 +36,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"events-missed", Severity::kCritical},
     ProblemKind{"journal-failing", Severity::kCritical},
     ProblemKind{"history-not-written", Severity::kCritical},
+    ProblemKind{"state-dir-unresponsive", Severity::kCritical},
     ProblemKind{"replication-no-quorum", Severity::kCritical},
     ProblemKind{"ha-no-leader", Severity::kCritical},
     ProblemKind{"ha-member-down", Severity::kCritical},
@@ -45,12 +46,15 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"journal-disk-low", Severity::kWarning},
     ProblemKind{"journal-nearly-full", Severity::kWarning},
     ProblemKind{"history-disk-low", Severity::kWarning},
+    ProblemKind{"history-lagging", Severity::kWarning},
+    ProblemKind{"history-gap", Severity::kWarning},
     ProblemKind{"history-damaged", Severity::kWarning},
     ProblemKind{"unsupervised", Severity::kWarning},
     ProblemKind{"poison-requests", Severity::kWarning},
     ProblemKind{"replication-lagging", Severity::kWarning},
     ProblemKind{"etcd-nearly-full", Severity::kWarning},
     ProblemKind{"etcd-endpoint-conflict", Severity::kWarning},
+    ProblemKind{"history-disabled", Severity::kInfo},
     ProblemKind{"history-quota-exceeded", Severity::kInfo},
     ProblemKind{"guest-quota-exceeded", Severity::kInfo},
 };

@@ -109,6 +109,7 @@ Json daemon_status_json(const client::Status& status) {
   json["history_confinement"] = words_json(status.history.confinement);
   json["history_seq"] = or_null(status.history.seq);
   json["history_lag_records"] = or_null(status.history.lag);
+  json["history_lag_seconds"] = or_null(status.history.lag_seconds);
   json["history_commits"] = or_null(status.history.commits);
   json["history_packs"] = or_null(status.history.packs);
   json["history_over_quota_domains"] = domains_json(status.history.over_quota_domains);

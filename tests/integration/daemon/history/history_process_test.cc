@@ -287,6 +287,28 @@ TEST_F(HistoryProcessTest, AbortedProcessExitsEarlyAndNextProcessCatchesUp) {
   EXPECT_TRUE(start().run_until_durable(count)) << "aborting must not lose records";
 }
 
+TEST_F(HistoryProcessTest, StoppedProcessCountsAsStalledDespiteItsLastReport) {
+  commit(1);
+  HistoryDriver history(config_, *journal_, tree_, {}, 3s);
+  ASSERT_TRUE(history.run_until_durable(1));
+  ASSERT_EQ(::kill(history->pid(), SIGSTOP), 0);
+  EXPECT_FALSE(history->is_stalled());
+  commit(1);
+  ASSERT_TRUE(history.run_until([&] { return history->is_stalled() && history->lag() > 1s; }));
+  EXPECT_EQ(history->status().state, State::kWriting);
+  ASSERT_TRUE(history.run_until_durable(2));
+  EXPECT_FALSE(history->is_stalled());
+  EXPECT_EQ(history->lag(), 0s);
+}
+
+TEST(LagMeter, GrowsWhileHistoryAdvancesMoreSlowlyThanJournal) {
+  LagMeter meter;
+  LagMeter::Clock::time_point now{};
+  for (Seq seq = 1; seq <= 100; ++seq) meter.sample(seq / 2, seq, now += 10s);
+  EXPECT_EQ(meter.lag(50, now), 490s);
+  EXPECT_EQ(meter.lag(100, now), 0s);
+}
+
 TEST_F(HistoryProcessTest, HungProcessIsReplaced) {
   commit(1);
   HistoryDriver history(config_, *journal_, tree_, {}, 3s);

@@ -11,6 +11,7 @@ vxs_test(vxs_integration_test
     follow_test.cc
     fsck_test.cc
     health_test.cc
+    history_health_test.cc
     live_test.cc
     log_test.cc
     manual_test.cc

@@ -102,6 +102,12 @@ HealthSnapshot over_quota_at(std::int64_t time_us) {
   });
 }
 
+HealthSnapshot with_gap_at(std::int64_t time_us) {
+  return host_with({}, [&](HealthSnapshot& health) {
+    health.history_gap = store::LastGap{time_us, 5, 9, "low disk space"};
+  });
+}
+
 HealthSnapshot with_replicator(StatusLines lines) {
   return host_with({}, [&](HealthSnapshot& health) {
     health.replicator = client::parse_replicator_status(client::to_text(lines));
@@ -157,7 +163,15 @@ std::vector<Scenario> scenarios() {
       {"journal nearly full", host_with({{"journal-bytes", "301"}}), {"journal-nearly-full"}},
       {"journal disk at the threshold", host_with({{"journal-limit-bytes", "1100"}})},
       {"journal disk low", host_with({{"journal-limit-bytes", "1101"}}), {"journal-disk-low"}},
-      {"history off", host_with({{"history", "off"}})},
+      {"history off", host_with({{"history", "off"}}), {"history-disabled"}},
+      {"history stalled", host_with({{"history", "stalled"}}), {"history-not-written"}},
+      {"history lag at the threshold", host_with({{"history-lag-seconds", "60.0"}})},
+      {"history lag", host_with({{"history-lag-seconds", "60.1"}}), {"history-lagging"}},
+      {"history gap", with_gap_at(kOldestRecentUs), {"history-gap"}},
+      {"old history gap", with_gap_at(kTooOldUs)},
+      {"hung state directory",
+       host_with({}, [](HealthSnapshot& health) { health.is_state_dir_hung = true; }),
+       {"state-dir-unresponsive"}},
       {"history suspended", host_with({{"history", "suspended"}}), {"history-not-written"}},
       {"history failing", host_with({{"history", "failing"}}), {"history-not-written"}},
       {"history unavailable", host_with({{"history", "unavailable"}}), {"history-not-written"}},

@@ -76,6 +76,7 @@ history-repository: /history.git
 history-confinement: off
 history-seq: 43
 history-lag: 44
+history-lag-seconds: 4.5
 history-commits: 45
 history-packs: 46
 history-over-quota-domains: none
