@@ -2,11 +2,13 @@ vxs_library(vxs_history_format
   SOURCES
     change_description.cc
     commit_message.cc
+    credential_names.cc
     damaged_directory.cc
     device_name.cc
     domain_file.cc
     git_path.cc
     history_source.cc
+    last_gap.cc
     layout_version.cc
     message_builder.cc
     message_parts.cc

@@ -11,12 +11,14 @@ vxs_test(vxs_integration_test
     follow_test.cc
     fsck_test.cc
     health_test.cc
+    history_health_test.cc
     live_test.cc
     log_test.cc
     manual_test.cc
     metrics_test.cc
     permission_test.cc
     query_latency_test.cc
+    restore_test.cc
     retention_test.cc
     secrets_test.cc
     squashed_test.cc
