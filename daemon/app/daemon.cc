@@ -16,7 +16,6 @@
 #include "daemon/app/startup/connections.hh"
 #include "daemon/app/startup/history_storage.hh"
 #include "daemon/app/startup/initial_tree.hh"
-#include "daemon/app/startup/self_confinement.hh"
 #include "daemon/app/startup/shutdown_marker.hh"
 #include "daemon/app/startup/xen_setup.hh"
 #include "daemon/client/status.hh"
@@ -82,6 +81,7 @@ Result<std::unique_ptr<Daemon>> Daemon::create(
   if (supervisor != nullptr && config.durability == store::Durability::kProcess) {
     daemon->directories_.enable_overflow(inherited.take(kOverflowAreaName));
   }
+  daemon->kept_directories_.emplace(supervisor, inherited);
   VXS_TRY(daemon->confine(xen.present));
   times.mark("confinement");
   VXS_TRY(daemon->recover(xen, inherited, times));
@@ -99,7 +99,7 @@ Result<void> Daemon::confine(bool xen) {
   if (const int fd = history_program_.fd(); fd >= 0) {
     programs.push_back(fmt::format("/proc/self/fd/{}", fd));
   }
-  confinement_ = confine_self(config_, instance_, xen, programs);
+  confinement_ = confine_self(config_, instance_, *kept_directories_, xen, programs);
   logging::release();
   if (confinement_.landlock) access_ = AccessMonitor(config_, xen);
   return {};
@@ -120,11 +120,14 @@ Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::Inheri
   report_poison_requests(describe_previous_exit(inherited));
   times.mark("sessions");
 
-  VXS_TRY(restore_rescued_state(directories_.env(), config_, instance_.is_state_inherited()));
+  const bool has_lost_overflow = directories_.overflow().has_lost_files();
+  const bool is_rescued =
+      VXS_TRY(restore_rescued_state(directories_.env(), config_, instance_.is_state_inherited()));
   Recovery recovery(
       {.config = config_,
        .env = directories_.env(),
        .instance = instance_,
+       .is_journal_incomplete = has_lost_overflow && !is_rescued,
        .history_program = history_program_,
        .perms = perms_,
        .stats = stats_,
@@ -135,6 +138,7 @@ Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::Inheri
       journal_options(config_, hypervisor_ != nullptr, journal_loss_.previous(),
                       clock_.monotonic_us()));
   recovered_ = VXS_TRY(recovery.run());
+  if (has_lost_overflow) directories_.overflow().forget_lost_files();
   if (lease_) VXS_TRY(await_quorum(*lease_, journal(), clock_, supervisor_));
   VXS_CRASH_POINT("start-state-recovered");
   times.mark("state");
@@ -407,6 +411,7 @@ void Daemon::add_control_commands() {
 
 void Daemon::run(Hooks hooks) {
   hooks_ = std::move(hooks);
+  kept_directories_->release(false);  // A live update can no longer be rolled back.
   create_timers();
   if (history_) history_->tick();
   if (supervisor_ != nullptr) start_supervisor_client();
@@ -425,6 +430,7 @@ void Daemon::run(Hooks hooks) {
     process::clear_running_marker(config_.socket_path);  // in place of the supervisor
   supervisor_->release(std::string(supervisor::kConfigurationName));
   supervisor_->release(kOverflowAreaName);
+  kept_directories_->release(true);
 }
 
 void Daemon::create_timers() {

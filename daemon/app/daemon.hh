@@ -22,6 +22,7 @@
 #include "daemon/app/maintenance/update_preparation.hh"
 #include "daemon/app/startup/fault_detector.hh"
 #include "daemon/app/startup/recovery.hh"
+#include "daemon/app/startup/self_confinement.hh"
 #include "daemon/app/startup/start_times.hh"
 #include "daemon/history/history_process.hh"
 #include "daemon/host/config/config.hh"
@@ -170,6 +171,7 @@ class Daemon {
   JournalLossHandler journal_loss_;
   UpdateStart update_;
   Hooks hooks_;
+  std::optional<KeptDirectories> kept_directories_;
   confinement::Status confinement_;
   AccessMonitor access_;
   std::optional<std::string> restart_reason_;  ///< why this process must be replaced

@@ -231,7 +231,7 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   }
   const auto publish = [&](pid_t pid) { return instance->publish_pid(pid); };
   const auto published = publish(supervisor != nullptr ? supervisor->supervisor_pid() : ::getpid());
-  if (!published && !is_restart) return fail(published.error().message);
+  if (!published && (!is_restart || update_marker)) return fail(published.error().message);
   if (!published) spdlog::warn("{}", published.error().message);
   const auto write_pid_file = [&](pid_t pid) {
     if (const auto result = publish(pid); !result) spdlog::warn("{}", result.error().message);

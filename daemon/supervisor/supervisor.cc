@@ -455,10 +455,24 @@ bool Supervisor::schedule_planned_restart() {
   return true;
 }
 
-void Supervisor::record_crash(std::string_view cause) const {
+void Supervisor::record_crash(std::string_view cause) {
+  constexpr std::size_t kMaxUnsavedCrashes = 1000;
   if (marked_socket_.empty()) return;
-  if (const auto recorded = process::record_crash_now(marked_socket_, cause); !recorded)
-    spdlog::warn("supervisor: {}", recorded.error().message);
+  if (unsaved_crashes_.size() == kMaxUnsavedCrashes) unsaved_crashes_.pop_front();
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  unsaved_crashes_.emplace_back(now / 1us, cause);
+  if (const auto saved = save_crashes(); !saved)
+    spdlog::warn("supervisor: {}; retrying later", saved.error().message);
+}
+
+Result<void> Supervisor::save_crashes() {
+  for (; !unsaved_crashes_.empty() && !marked_socket_.empty(); unsaved_crashes_.pop_front()) {
+    const std::string path = process::crash_record_path(marked_socket_);
+    const auto& [time_us, cause] = unsaved_crashes_.front();
+    if (const auto recorded = process::record_crash(path, time_us, cause); !recorded)
+      return os_error("cannot record the crash in " + path, recorded.error());
+  }
+  return {};
 }
 
 void Supervisor::mark_running() {
@@ -520,6 +534,7 @@ void Supervisor::check_deadlines(Clock::time_point now) {
   manager_.heartbeat(now);
   if (now >= limit_check_at_) {
     if (child_) limits_.propagate(child_.pid());
+    (void)save_crashes();
     limit_check_at_ = now + limit_check_interval_;
     limit_check_interval_ = std::min(2 * limit_check_interval_, kMaxLimitCheckInterval);
   }
@@ -588,6 +603,7 @@ void Supervisor::run_once() {
 /// the client. The daemon's messages are therefore left in the channel briefly and read together.
 /// Clients do not notice the delay, because the daemon shuts their sockets down itself.
 void Supervisor::accept(int listener) {
+  (void)save_crashes();  // The client may be `vxs status`.
   acceptor_.accept(listener, channel_);
   if (!is_ready() || acceptor_.is_full() || ++unread_accepts_ >= kMaxUnreadAccepts) {
     receive_at_.reset();

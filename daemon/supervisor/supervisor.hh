@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -113,7 +114,9 @@ class Supervisor {
   /// Schedules the restart that the daemon has requested. Returns false if it counts as a crash.
   [[nodiscard]] bool schedule_planned_restart();
   /// Updates the crash record, once the socket is known.
-  void record_crash(std::string_view cause) const;
+  void record_crash(std::string_view cause);
+  /// Writes unsaved_crashes_ to the crash record, as far as possible.
+  Result<void> save_crashes();
   /// Sets the running marker (daemon/host/process/crash_record.hh), once the socket is known.
   /// Records a crash if the previous supervisor left it behind.
   void mark_running();
@@ -169,6 +172,8 @@ class Supervisor {
   /// The socket whose running marker this supervisor must clear. It stays known after the daemon
   /// has released the descriptor.
   std::string marked_socket_;
+  /// The wall-clock time and cause of the crashes that a full file system has not accepted yet.
+  std::deque<std::pair<std::int64_t, std::string>> unsaved_crashes_;
 
   bool has_predecessor_ = false;  ///< Descriptors were received before the first daemon started.
   bool ever_ready_ = false;       ///< At least one daemon has become ready.

@@ -37,6 +37,14 @@ function(vxs_compile_quickly name)
   endif()
 endfunction()
 
+# vxs_optimise(TARGET): undoes vxs_compile_quickly() for a test that computes for minutes.
+function(vxs_optimise name)
+  if(CMAKE_BUILD_TYPE MATCHES "^Rel")
+    target_compile_options(${name} PRIVATE -O2)
+    set_target_properties(${name} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
+  endif()
+endfunction()
+
 add_library(vxs_test_precompiled STATIC ${CMAKE_CURRENT_LIST_DIR}/precompiled.cc)
 vxs_compile_quickly(vxs_test_precompiled)
 target_link_libraries(vxs_test_precompiled PRIVATE vxs_flags GTest::gmock)

@@ -60,7 +60,8 @@ class DiskFault : public testing::TestWithParam<std::string> {
     daemon_->kill9();
     fs::remove_all(daemon_->journal_dir());
     fs::remove_all(daemon_->state_dir());
-    mount_ = std::make_unique<SmallMount>(daemon_->dir() + "/" + subdir, bytes);
+    mount_ = std::make_unique<SmallMount>(
+        subdir == "journal" ? daemon_->journal_dir() : daemon_->dir() + "/" + subdir, bytes);
     daemon_->restart();
     client_ = std::make_unique<WireClient>(daemon_->socket_path());
   }
@@ -219,7 +220,7 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsF
 }
 
 // Regression test: with a full journal disk, start-up failed because the state restored from the
-// history had to be written to disk first.
+// history had to be written to disk first. Without a supervisor, there is no overflow area.
 TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
   start_on_tmpfs("journal", 40 * kMiB, GetParam());
   ASSERT_NO_FATAL_FAILURE(write_and_lose_journal());
@@ -230,12 +231,11 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
   }));
   mount_->fill();
   restart();
-  EXPECT_TRUE(wait_for_log("read-only until the journal is writable again")) << daemon_->output();
+  EXPECT_TRUE(wait_for_log("READ-ONLY: cannot write the state")) << daemon_->output();
   expect_acknowledged_writes();
   EXPECT_EQ(write_next(), "ENOSPC");
   EXPECT_EQ(status_value(*client_, "journal"), "failing");
   mount_->remove_ballast();
-  expect_writes_resume();  // The next start finds the checkpoint, which is on another file system.
   restart();
   expect_acknowledged_writes();
   EXPECT_EQ(write_next(), "");
@@ -275,8 +275,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
     restart();
     EXPECT_EQ(dump_store(*client_).count("/fault/k20"), acknowledged_.count("/fault/k20"));
     expect_acknowledged_writes();
-    EXPECT_NE(status_value(*client_, "history"), "unavailable")
-        << "the checkpoint is on another file system, so the history must be available";
+    EXPECT_EQ(status_value(*client_, "history") == "unavailable", is_full);
     set_fault(DiskFaultKind::kNone);
     expect_writes_resume();
   }

@@ -71,12 +71,12 @@ TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
   EXPECT_NE(output.find("with EIO"), std::string::npos) << output;
   // The request is saved for later investigation.
   const std::string status = bystander.call(support::kControl, zstrings({"vxs-status"})).payload;
-  EXPECT_NE(status.find("poison-requests: 1\npoison-request-file: " + supervisor.state_dir() +
+  EXPECT_NE(status.find("poison-requests: 1\npoison-request-file: " + supervisor.runtime_dir() +
                         "/poison/"),
             std::string::npos)
       << status;
   for (const auto& entry :
-       std::filesystem::directory_iterator(supervisor.state_dir() + "/poison")) {
+       std::filesystem::directory_iterator(supervisor.runtime_dir() + "/poison")) {
     const std::string text = support::contents(entry.path());
     EXPECT_NE(text.find("payload: /c\\0trigger for the "), std::string::npos) << text;
     EXPECT_NE(text.find("crash-cause: a crash (signal 6)\n"), std::string::npos) << text;

@@ -28,8 +28,8 @@ struct VxenstoredOptions {
 };
 
 // Runs `$VXS_BUILD_DIR/daemon/vxenstored --no-fork --xen off|on --state-dir <dir>/state
-// --journal-dir <dir>/journal --pid-file <dir>/pid` with XENSTORED_RUNDIR=<dir>. Its stdout and
-// stderr are written to <dir>/output.
+// --journal-dir <dir>/.vxenstored/journal --pid-file <dir>/pid` with XENSTORED_RUNDIR=<dir>. Its
+// stdout and stderr are written to <dir>/output.
 class VxenstoredProcess {
  public:
   // Starts the daemon and waits until it replies to READ /. Throws std::runtime_error with the
@@ -41,7 +41,8 @@ class VxenstoredProcess {
   [[nodiscard]] const std::string& dir() const { return dir_.path(); }
   [[nodiscard]] std::string socket_path() const { return dir() + "/socket"; }
   [[nodiscard]] std::string state_dir() const { return dir() + "/state"; }
-  [[nodiscard]] std::string journal_dir() const { return dir() + "/journal"; }
+  [[nodiscard]] std::string runtime_dir() const { return dir() + "/.vxenstored"; }
+  [[nodiscard]] std::string journal_dir() const { return runtime_dir() + "/journal"; }
   [[nodiscard]] std::string history_dir() const { return state_dir() + "/history.git"; }
   [[nodiscard]] std::string output_path() const { return dir() + "/output"; }
   // Returns the output so far. The daemon logs asynchronously, so this first waits until the output

@@ -83,14 +83,15 @@ Result<void> rescue_state(Env& env, const config::Config& config, const store::C
   return written;
 }
 
-Result<void> restore_rescued_state(Env& env, const config::Config& config, bool is_restart) {
+Result<bool> restore_rescued_state(Env& env, const config::Config& config, bool is_restart) {
   const auto is_segment = [](const auto& name) {
     return store::parse_segment_name(name).has_value();
   };
   if (const auto names = env.list_directory(config.journal_dir);
       is_restart && names && std::ranges::any_of(*names, is_segment)) {
-    return {};
+    return false;
   }
+  bool is_restored = false;
   for (const std::string& directory : rescue_directories(config)) {
     const auto names = env.list_directory(directory);
     if (!names) continue;
@@ -102,13 +103,14 @@ Result<void> restore_rescued_state(Env& env, const config::Config& config, bool 
         VXS_TRY(write_file(env, target + ".tmp", bytes));
         VXS_TRY(env.rename_file(target + ".tmp", target));
         VXS_TRY(env.sync_directory(config.journal_dir));
+        is_restored = true;
       }
       VXS_TRY(env.remove_file(source));
     }
     VXS_TRY(env.sync_directory(directory));
     (void)::rmdir(directory.c_str());
   }
-  return {};
+  return is_restored;
 }
 
 }  // namespace vxs::daemon

@@ -48,8 +48,9 @@ class AccessMonitor {
                                         const store::CheckpointMeta& meta, const store::Tree& tree,
                                         const store::SystemState& system);
 /// Moves the checkpoint that rescue_state() left, if there is one, into the journal directory. Call
-/// this before recovery. After a crash (`is_restart`), does nothing if there is a journal.
-[[nodiscard]] Result<void> restore_rescued_state(Env& env, const config::Config& config,
+/// this before recovery. After a crash (`is_restart`), does nothing if there is a journal. Returns
+/// true if there was a checkpoint.
+[[nodiscard]] Result<bool> restore_rescued_state(Env& env, const config::Config& config,
                                                  bool is_restart);
 
 }  // namespace vxs::daemon

@@ -14,7 +14,8 @@ DirectoryMonitor::DirectoryMonitor(const config::Config& config, const process::
     : supervisor_(supervisor),
       state_(config.state_dir, process::DirectoryKind::kState, instance.state_fd()),
       journal_(config.journal_dir, process::DirectoryKind::kJournal, instance.journal_lock_fd()),
-      overflow_(*posix_env_, config.journal_dir),
+      overflow_(*posix_env_, config.journal_dir,
+                process::lock_path(config.journal_dir, process::DirectoryKind::kJournal)),
       env_(overflow_, {&journal_, &state_}),
       direct_env_(*posix_env_, {&journal_, &state_}) {}
 

@@ -37,7 +37,7 @@ class DirectoryMonitor {
   [[nodiscard]] Env& env() noexcept { return env_; }
   /// Like env(), for files that another process must find in the journal directory.
   [[nodiscard]] Env& env_without_overflow() noexcept { return direct_env_; }
-  [[nodiscard]] const store::OverflowEnv& overflow() const noexcept { return overflow_; }
+  [[nodiscard]] store::OverflowEnv& overflow() noexcept { return overflow_; }
 
   /// Lets the journal overflow into memory that the supervisor holds. `inherited` is the previous
   /// daemon's area, if any. Call this before confinement. REQUIRES: there is a supervisor.

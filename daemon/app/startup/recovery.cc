@@ -55,6 +55,14 @@ Result<RecoveredState> Recovery::run() {
     state_.writes_history = false;
     spdlog::error("{}; history is disabled until the next reload", lock.error().message);
   }
+  VXS_TRY(check_for_journal_of_earlier_version());
+  if (deps_.is_journal_incomplete) {
+    spdlog::error(
+        "the previous supervisor held a part of the journal in memory, because the file system of "
+        "{} "
+        "was full. Changes in that part are lost unless the history has them",
+        options_.directory);
+  }
   VXS_TRY(open_journal());
   const bool is_hot_swap =
       state_.report.is_imported && state_.report.last_seq == state_.report.checkpoint_seq;
@@ -140,6 +148,10 @@ Result<void> Recovery::open_journal() {
                                      deps_.on_durable, replay);
   if (!journal) {
     const bool is_damaged = journal.error().kind == Error::Kind::kDamaged;
+    if (is_damaged && std::exchange(may_discard_journal_, false)) {
+      remove_journal_files(true);
+      return open_journal();
+    }
     // With quorum durability, serving the state from before the damage would return stale data.
     const bool allow_partial_state = options_.durability != store::Durability::kQuorum;
     if (!is_damaged || !allow_partial_state || options_.accept_damage || deps_.update.on_trial()) {
@@ -292,11 +304,13 @@ Result<void> Recovery::recover_from_history() {
   const history::Snapshot older{.tree = state_.head->tree(), .seq = state_.journal->last_seq()};
   state_.journal.reset();
   state_.head.reset();
-  // Without a journal, preserved connections are the only evidence that the host has not rebooted.
+  // Without a journal, only preserved connections or the overflow marker show that the host has not
+  // rebooted.
   const store::RecoveryReport& report = state_.report;
   const bool rebooted =
       report.from_other_boot || (report.is_fresh && !history_is_from_current_boot());
-  if (report.is_fresh && report.start_count == 0) remove_new_journal();
+  // Reopening the empty journal that this start has just created would count as a restart.
+  if (report.is_fresh && report.start_count == 0) remove_journal_files(false);
   if (rebooted && !options_.restore_on_reboot) {
     start_empty_after_history();
   } else {
@@ -308,11 +322,30 @@ Result<void> Recovery::recover_from_history() {
   return {};
 }
 
-void Recovery::remove_new_journal() {
+/// Starting with an empty store would strand the guests that the earlier version was serving.
+Result<void> Recovery::check_for_journal_of_earlier_version() const {
+  const std::string earlier = deps_.config.run_dir + "/journal";
+  const auto has_segments = [this](const std::string& directory) {
+    return std::ranges::any_of(
+        deps_.env.list_directory(directory).value_or(std::vector<std::string>()),
+        [](const std::string& name) { return store::parse_segment_name(name).has_value(); });
+  };
+  if (options_.directory != deps_.config.runtime_dir() + "/journal" ||
+      deps_.instance.is_state_inherited() || !has_segments(earlier) ||
+      has_segments(options_.directory)) {
+    return {};
+  }
+  return rejected(fmt::format(
+      "cannot start: {0} holds the journal of an earlier version. hint: stop that version and run "
+      "'mv {0}/* {1}'",
+      earlier, options_.directory));
+}
+
+void Recovery::remove_journal_files(bool with_checkpoints) {
   const auto names = deps_.env.list_directory(options_.directory);
   if (!names) return;
   for (const std::string& name : *names) {
-    if (store::parse_segment_name(name))
+    if (store::parse_segment_name(name) || (with_checkpoints && store::parse_checkpoint_name(name)))
       (void)deps_.env.remove_file(options_.directory + '/' + name);
   }
 }
@@ -356,7 +389,7 @@ bool Recovery::history_is_from_current_boot() const {
   // ends far below the sequence number of the sessions.
   const Seq published = deps_.sessions.published_seq();
   const auto& history_seq = last_history_seq();
-  return published != 0 && history_seq && *history_seq != 0 &&
+  return (published != 0 || deps_.is_journal_incomplete) && history_seq && *history_seq != 0 &&
          published < *history_seq + store::kSeqJump / 2 &&
          deps_.history_program.newest_boot_id().value_or(options_.boot_id) == options_.boot_id;
 }

@@ -61,6 +61,7 @@ class Recovery {
     const config::Config& config;
     Env& env;
     const process::Instance& instance;
+    bool is_journal_incomplete;  ///< the files in its overflow area were lost
     const history::HistoryProgram& history_program;
     store::PermTable& perms;
     store::TreeStats& stats;
@@ -87,9 +88,8 @@ class Recovery {
   Result<void> continue_diverged_history();
   [[nodiscard]] Result<void> renumber(Seq seq);
   Result<void> recover_from_history();
-  /// Removes the empty journal that this start has just created. Otherwise reopening the journal
-  /// would count as a restart.
-  void remove_new_journal();
+  void remove_journal_files(bool with_checkpoints);
+  [[nodiscard]] Result<void> check_for_journal_of_earlier_version() const;
   /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
   /// write fails, installs a read-only journal instead.
   void restore_tree_from_history(const history::Snapshot& older);
@@ -117,6 +117,7 @@ class Recovery {
   RecoveredState state_;
   std::optional<ShutdownMarker> shutdown_marker_;  ///< left by the previous run
   mutable std::optional<Result<Seq>> last_history_seq_;
+  bool may_discard_journal_ = deps_.is_journal_incomplete;
   bool is_from_history_ = false;  ///< the tree was restored from the history
   bool is_renumbered_ = false;    ///< the state was renumbered to follow the history's last record
 };

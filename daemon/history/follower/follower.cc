@@ -269,6 +269,7 @@ bool Follower::fail(const Error& error) {
 void Follower::clear_failure() {
   if (failing()) {
     progress_.set_state(pb::Progress::STATE_WRITING);
+    is_suspension_logged_ = false;
     daemon_.log(kInfo, "history resumed");
   }
 }
@@ -290,6 +291,7 @@ std::uint64_t Follower::space_shortfall() {
 void Follower::suspend(std::uint64_t shortfall) {
   if (suspended()) return;
   progress_.set_state(pb::Progress::STATE_SUSPENDED);
+  if (std::exchange(is_suspension_logged_, true)) return;
   constexpr std::uint64_t kMib = 1U << 20;
   daemon_.log(kError,
               fmt::format("history suspended: low disk space on {} (see keep-free in [history]). "

@@ -124,6 +124,8 @@ class Follower {
   Clock::time_point backlog_deadline_;  ///< Set together with stopping_.
   /// The history was rewritten, so reopen the writer without the retry delay.
   bool reopen_immediately_ = false;
+  /// A suspension has been logged, and no write has succeeded since.
+  bool is_suspension_logged_ = false;
   Seq resync_from_;
   /// If not empty, the reason for replacing the next records with a gap commit.
   std::string_view skip_reason_;

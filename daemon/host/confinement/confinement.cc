@@ -110,9 +110,11 @@ Status confine_daemon(const DaemonPolicy& policy) {
     for (const std::string& path : paths) grants.push_back({path, access});
   };
   add(policy.directories, Access::kOwnWithSockets);
-  for (const int fd : policy.open_directories) {
-    grants.push_back({.path = {}, .access = Access::kOwnWithSockets, .directory = fd});
-  }
+  const auto add_open = [&grants](const std::vector<int>& directories, Access access) {
+    for (const int fd : directories) grants.push_back({{}, access, fd});
+  };
+  add_open(policy.open_directories, Access::kOwnWithSockets);
+  add_open(policy.open_writable, Access::kWrite);
   add(policy.writable, Access::kWrite);
   add(policy.readable, Access::kRead);
   add(policy.programs, Access::kExecute);

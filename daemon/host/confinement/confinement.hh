@@ -51,6 +51,7 @@ struct DaemonPolicy {
   /// Files that may be read and written, and directories in which regular files may also be created
   /// and removed.
   std::vector<std::string> writable;
+  std::vector<int> open_writable;  ///< More such directories; see `open_directories`.
   /// Files that may be read. Directories cannot be listed.
   std::vector<std::string> readable;
   /// Programs that may be executed, with fexecve() only. Name an open one as /proc/self/fd/N.

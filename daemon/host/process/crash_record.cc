@@ -6,8 +6,10 @@
 
 #include <cerrno>
 #include <chrono>
+#include <filesystem>
 
 #include "daemon/host/config/runtime_directory.hh"
+#include "daemon/host/process/directories.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
@@ -65,6 +67,7 @@ Result<void> record_crash_now(const std::string& socket, std::string_view cause)
 
 bool set_running_marker(const std::string& socket) {
   const std::string path = running_marker_path(socket);
+  (void)make_directory(std::filesystem::path(path).parent_path(), 0755);
   const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   return !file && errno == EEXIST;
 }

@@ -19,13 +19,18 @@ constexpr auto kParts = std::to_array<std::string_view>(
     {"password", "passwd", "passphrase", "passcode", "secret", "credential"});
 /// These count at the end of a word: "pass", "rootpw".
 constexpr auto kEndings = std::to_array<std::string_view>({"pass", "pwd", "pw", "psk", "creds"});
+/// These count as a whole word: "spice-ticket", "id_rsa".
+constexpr auto kWords =
+    std::to_array<std::string_view>({"authorization", "bearer", "cred", "dsa", "ecdsa", "jwt",
+                                     "keytab", "otp", "rsa", "ticket", "totp"});
 constexpr auto kInnocentEndings =
     std::to_array<std::string_view>({"bypass", "compass", "surpass", "lowpass", "highpass"});
 /// "key" counts only after one of these, because most keys in Xenstore are not secret.
 constexpr auto kKeyKinds = std::to_array<std::string_view>(
-    {"access",  "api",     "auth",   "ceph", "crypt",   "encryption", "licence",
-     "license", "luks",    "master", "priv", "private", "recovery",   "session",
-     "shared",  "signing", "ssh",    "ssl",  "tls",     "wpa"});
+    {"access",  "aes",     "client",  "disk",   "enc",  "hmac",    "host",
+     "product", "wifi",    "api",     "auth",   "ceph", "crypt",   "encryption",
+     "licence", "license", "luks",    "master", "priv", "private", "recovery",
+     "session", "shared",  "signing", "ssh",    "ssl",  "tls",     "wpa"});
 
 constexpr bool is_upper(char c) noexcept { return c >= 'A' && c <= 'Z'; }
 constexpr bool is_lower(char c) noexcept { return c >= 'a' && c <= 'z'; }
@@ -53,6 +58,8 @@ bool ends_with_any(std::string_view word, Words endings) {
 bool is_credential_word(std::string_view previous, std::string_view word, std::string_view next) {
   const auto contains = [word](auto part) { return word.find(part) != std::string_view::npos; };
   if (std::ranges::any_of(kParts, contains)) return true;
+  if (std::ranges::find(kWords, word) != kWords.end()) return next != "pub" && next != "public";
+  if (word == "token" && next == "value") return true;
   if (ends_with_any(word, kEndings)) {
     return !ends_with_any(word, kInnocentEndings) && next != "through" && next != "thru";
   }

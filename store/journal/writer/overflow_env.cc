@@ -238,8 +238,8 @@ class OverflowEnv::GrowingFile final : public EnvFile {
   bool has_moved_ = false;
 };
 
-OverflowEnv::OverflowEnv(Env& target, std::string journal_directory)
-    : EnvWrapper(target), prefix_(std::move(journal_directory) + '/') {}
+OverflowEnv::OverflowEnv(Env& target, std::string journal_directory, std::string marker)
+    : EnvWrapper(target), prefix_(std::move(journal_directory) + '/'), marker_(std::move(marker)) {}
 
 OverflowEnv::~OverflowEnv() = default;
 
@@ -272,6 +272,20 @@ Result<void> OverflowEnv::attach(Descriptor memory) {
 }
 
 int OverflowEnv::descriptor() const noexcept { return area_ ? area_->fd : -1; }
+
+bool OverflowEnv::has_lost_files() {
+  const auto file = target().open_file(marker_, false);
+  return file && (*file)->size().value_or(0) != 0 && files().empty();
+}
+
+void OverflowEnv::forget_lost_files() {
+  const std::scoped_lock lock(mutex_);
+  set_marker(!files_.empty());
+}
+
+void OverflowEnv::set_marker(bool is_set) {
+  if (const auto file = target().open_file(marker_, true)) (void)(*file)->truncate(is_set ? 1 : 0);
+}
 
 std::vector<std::string> OverflowEnv::files() const {
   const std::scoped_lock lock(mutex_);
@@ -337,8 +351,9 @@ Result<std::shared_ptr<OverflowEnv::Slot>> OverflowEnv::add(const std::string& p
     area_->used.set(index);
   }
   auto slot = std::make_shared<Slot>(area_, index, TableEntry{});
-  VXS_TRY(slot->set_name(std::string_view(path).substr(prefix_.size())));
   const std::scoped_lock lock(mutex_);
+  set_marker(true);
+  VXS_TRY(slot->set_name(std::string_view(path).substr(prefix_.size())));
   files_.emplace(path, slot);
   return slot;
 }
@@ -349,6 +364,7 @@ bool OverflowEnv::drop(const std::string& path) {
   (void)slot->set_name({});  // Cannot fail: the entry's page exists.
   const std::scoped_lock lock(mutex_);
   files_.erase(path);
+  if (files_.empty()) set_marker(false);
   return true;
 }
 

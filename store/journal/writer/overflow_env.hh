@@ -24,14 +24,21 @@ namespace vxs::store {
 /// other directories are forwarded unchanged. Thread-safe, except for attach().
 class OverflowEnv final : public EnvWrapper {
  public:
-  /// Nothing overflows before attach(). Open files and mappings may outlive this object.
-  OverflowEnv(Env& target, std::string journal_directory);
+  /// Nothing overflows before attach(). Open files and mappings may outlive this object. `marker`
+  /// is an existing file, whose size is set to 1 while the area holds files. That needs no free
+  /// space.
+  OverflowEnv(Env& target, std::string journal_directory, std::string marker = {});
   ~OverflowEnv() override;
 
   /// Starts using `area`, the descriptor() of a previous daemon, or a new area if `area` is empty.
   [[nodiscard]] Result<void> attach(Descriptor area);
   /// Returns the area's descriptor, which remains owned by this object, or -1 before attach().
   [[nodiscard]] int descriptor() const noexcept;
+
+  /// Returns true if a previous daemon left files in an area that no longer exists.
+  [[nodiscard]] bool has_lost_files();
+  /// Resets has_lost_files().
+  void forget_lost_files();
 
   /// Returns the paths of the files in the area.
   [[nodiscard]] std::vector<std::string> files() const;
@@ -79,8 +86,10 @@ class OverflowEnv final : public EnvWrapper {
   [[nodiscard]] Result<std::shared_ptr<Slot>> add(const std::string& path);
   /// Removes a file from the area. Returns false if it was not there.
   bool drop(const std::string& path);
+  void set_marker(bool is_set);
 
   const std::string prefix_;  ///< the journal directory, followed by a slash
+  const std::string marker_;
   std::shared_ptr<Area> area_;
   mutable std::mutex mutex_;
   std::map<std::string, std::shared_ptr<Slot>> files_;  ///< by path; guarded by mutex_

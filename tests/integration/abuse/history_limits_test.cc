@@ -201,7 +201,7 @@ TEST_F(HistoryLimits, HistoryInMemoryLeavesNothingInTheStateDirectory) {
   boot(5, "disp4711");
   EXPECT_THAT(vxs({"log"}).out, HasSubstr("disp4711"));
   EXPECT_THAT(vxs({"--state-dir", daemon->state_dir(), "log"}).out, HasSubstr("disp4711"));
-  EXPECT_TRUE(std::filesystem::exists(daemon->dir() + "/history.git/HEAD"));
+  EXPECT_TRUE(std::filesystem::exists(daemon->runtime_dir() + "/history.git/HEAD"));
   EXPECT_FALSE(std::filesystem::exists(daemon->history_dir()));
   EXPECT_EQ(history_test::shell("grep -rl disp4711 " + daemon->state_dir()).text, "");
 

@@ -195,7 +195,7 @@ TEST_P(DaemonLog, Bug_I8_LogsCauseOfFailedRestart) {
   ASSERT_NO_FATAL_FAILURE(start());
   const auto ready = syslog_.next(" ready: ");
   ASSERT_TRUE(ready);
-  const std::string journal = dir_.path() + "/journal";
+  const std::string journal = dir_.path() + "/.vxenstored/journal";
   // Stop the running daemon first. Otherwise it would recreate the directory, or log the error that
   // the test expects from its successor.
   ASSERT_EQ(::kill(ready->pid, SIGSTOP), 0);

@@ -8,3 +8,4 @@ vxs_test(replication_integration_test
   SHARDS 5
   LABELS sanitize_long
   SANITIZERS_SKIP Simulation.*)
+vxs_optimise(replication_integration_test)

@@ -191,8 +191,8 @@ TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
       reload("socket = '" + other_socket + "'\ndurability = 'disk'\n[quota]\nnodes = 7\n",
              "quota.nodes: 8192 -> 7");
   EXPECT_THAT(messages, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" +
-                                  other_socket + "\" requires a restart\n"));
-  EXPECT_THAT(messages, HasSubstr("durability: process -> disk requires a restart\n"));
+                                  other_socket + "\" takes effect at the next boot\n"));
+  EXPECT_THAT(messages, HasSubstr("durability: process -> disk takes effect at the next boot\n"));
   EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
   EXPECT_EQ(daemon_quota("nodes"), "7");
 }
@@ -230,14 +230,15 @@ TEST_F(Hangup, Bug_CrashDoesNotApplyRestartOnlySettings) {
     EXPECT_EQ(read(client, "/a"), "v");
     EXPECT_EQ(daemon_quota("nodes"), "7");
     EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
-    EXPECT_TRUE(wait_for_log("socket: ") && wait_for_log("requires a restart"))
+    EXPECT_TRUE(wait_for_log("socket: ") && wait_for_log("takes effect at the next boot"))
         << daemon_->output();
   }
 }
 
 TEST_F(Hangup, Bug_ReloadedValuesSurviveCrashDespitePendingRestartOnlySetting) {
   start("");
-  (void)reload("on-reboot = 'reset'\n[quota]\nnodes = 5000\n", "quota.nodes: 8192 -> 5000");
+  (void)reload("[history]\nstorage = 'memory'\n[quota]\nnodes = 5000\n",
+               "quota.nodes: 8192 -> 5000");
   write_file("bogus = 3\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();

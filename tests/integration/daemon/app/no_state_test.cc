@@ -37,7 +37,9 @@ class NoStateDirectory : public testing::Test {
     EXPECT_EQ(new_client.call(support::kRead, zstrings({"/a"})).payload, "1");
     EXPECT_EQ(daemon.terminate(), 0);  // also flushes the asynchronous log
     if (extra_args.empty()) {
-      EXPECT_THAT(daemon.output(), AllOf(HasSubstr(state), HasSubstr("history is disabled")));
+      EXPECT_THAT(daemon.output(),
+                  AllOf(HasSubstr(state),
+                        testing::ContainsRegex("history is disabled|cannot write history")));
     }
   }
 

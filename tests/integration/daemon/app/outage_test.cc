@@ -129,6 +129,19 @@ TEST_P(RunDirectory, HoldsOnlyTheSocket) {
   EXPECT_EQ(supervisor.wait(kDefaultTimeout), 0) << contents(path("output"));
 }
 
+TEST_F(Outage, RefusesToIgnoreJournalOfEarlierVersion) {
+  start({});
+  ASSERT_EQ(daemon_->terminate(), 0);
+  fs::rename(daemon_->journal_dir(), daemon_->dir() + "/journal");
+  EXPECT_THROW(daemon_->restart(), std::runtime_error);
+  const std::string command = "mv " + daemon_->dir() + "/journal/* " + daemon_->journal_dir();
+  ASSERT_THAT(daemon_->output(), HasSubstr(command));
+  ASSERT_EQ(run_in_shell(command).wait_status, 0);
+  daemon_->restart();
+  client_.emplace(daemon_->socket_path());
+  EXPECT_EQ(read(*client_, "/before"), "1");
+}
+
 INSTANTIATE_TEST_SUITE_P(Instance, RunDirectory, testing::Bool(),
                          [](const auto& info) { return info.param ? "Private" : "Host"; });
 
@@ -194,6 +207,30 @@ TEST_P(FullRun, StateSurvivesStopAndStart) {
   EXPECT_EQ(read(*client_, "/last"), last_value_);
 }
 
+TEST_P(FullRun, HistoryReplacesOverflowAreaIfBothProcessesAreKilled) {
+  for (const int writes : {300, 3000}) {  // The directory keeps the start of the journal, or none.
+    write_large_values(writes, 100);
+    ASSERT_GT(status().journal_overflow_bytes, 0U);
+    ASSERT_TRUE(history_catches_up());
+    daemon_->kill_and_hold();
+    daemon_->restart();
+    client_.emplace(daemon_->socket_path());
+    EXPECT_EQ(read(*client_, "/last"), last_value_);
+    EXPECT_TRUE(logs("held a part of the journal in memory"));
+    fill();
+  }
+}
+
+TEST_P(FullRun, CrashIsRecordedOnceThereIsSpace) {
+  const test::SmallMount runtime(daemon_->runtime_dir(), 4096);
+  std::ofstream(daemon_->runtime_dir() + "/fill") << std::string(4096, 'x');
+  daemon_->kill_daemon();
+  ASSERT_TRUE(logs("cannot record the crash"));
+  fs::remove(daemon_->runtime_dir() + "/fill");
+  EXPECT_THAT(vxs({"status"}).out, HasSubstr("crashed"));
+  daemon_->shut_down();
+}
+
 INSTANTIATE_TEST_SUITE_P(Of, FullRun, testing::Bool(),
                          [](const auto& info) { return info.param ? "Inodes" : "Blocks"; });
 
@@ -211,7 +248,9 @@ TEST_F(Outage, NothingWaitsForHungStateDirectory) {
   ASSERT_TRUE(eventually([&] { return fs::exists(path("mount/mounted")) || !server.running(); }));
   ASSERT_TRUE(server.running()) << "this test needs bindfs and /dev/fuse: "
                                 << contents(path("bindfs.log"));
-  start({"--state-dir", path("mount/state")});
+  fs::create_directory(path("disk/log"));
+  const std::string log_dir = "log-dir = '" + path("mount/log") + "'\n";
+  start({"--state-dir", path("mount/state")}, log_dir);
   ASSERT_TRUE(history_catches_up());
 
   server.signal(SIGSTOP);
@@ -219,7 +258,7 @@ TEST_F(Outage, NothingWaitsForHungStateDirectory) {
     for (int round = 0; round < 4; ++round) {
       write_large_values(1000);
       EXPECT_GT(status().history.lag, 0U);
-      reload("[history]\nmax-size = '" + std::to_string(100 + round) + "M'\n");
+      reload(log_dir + "[history]\nmax-size = '" + std::to_string(100 + round) + "M'\n");
       if (!logs(std::to_string(100 + round) + " MiB")) throw WireError("the reload was ignored");
       round == 2 ? live_update() : daemon_->kill_daemon();
       EXPECT_EQ(read(*client_, "/last"), last_value_);

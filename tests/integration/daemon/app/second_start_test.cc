@@ -158,7 +158,7 @@ TEST_F(SecondStart, Bug_I8_TakesOverFromDaemonThatIsShuttingDown) {
 // A clean-up job can delete the files of a running daemon.
 TEST_F(SecondStart, Bug_I8_SucceedsAfterDaemonFilesWereRemoved) {
   const std::vector<std::vector<std::string>> removed{
-      {"pid"}, {"journal", "socket", ".vxenstored/socket.lock"}, {"state"}};
+      {"pid"}, {".vxenstored/journal", "socket", ".vxenstored/socket.lock"}, {"state"}};
   for (const auto& files : removed) {
     SCOPED_TRACE(files.front());
     for (const auto& file : files) support::remove_busy_directory(first_.dir() + "/" + file);
@@ -274,7 +274,7 @@ TEST_F(SecondStart, Bug_TakingOverRemovedFilesDoesNotBlockRestart) {
                                                  support::kDefaultTimeout));
   first_.resume_supervisor();
   EXPECT_EQ(client_.call(support::kRead, zstrings({"/data"})).payload, "1");
-  for (const char* lost : {"pid file", "socket lock", "state directory lock"}) {
+  for (const char* lost : {"pid file", "socket lock", "directory"}) {
     const std::string line = std::string(lost) + " " + first_.dir();
     EXPECT_TRUE(support::eventually([&] {
       return first_.output().find(line) != std::string::npos;

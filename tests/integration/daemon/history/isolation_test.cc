@@ -177,7 +177,8 @@ TEST_F(ForeignHistory, Bug_NeverReplacesCompleteJournal) {
   EXPECT_EQ(support::read(client_, "/genuine"), "v");
   EXPECT_EQ(support::read(client_, "/forged"), "ENOENT");
   daemon_.kill_daemon();
-  ASSERT_TRUE(eventually([&] { return daemon_.output().find("diverged") != std::string::npos; }));
+  ASSERT_TRUE(eventually([&] { return status_value(client_, "history") == "failing"; }));
+  EXPECT_THAT(daemon_.output(), HasSubstr("move the repository aside"));
   WireClient new_client(daemon_.socket_path());
   EXPECT_EQ(support::read(new_client, "/genuine"), "v");
   EXPECT_EQ(support::read(new_client, "/forged"), "ENOENT");

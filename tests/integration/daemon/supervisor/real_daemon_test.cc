@@ -201,7 +201,9 @@ class Transfer : public RealDaemonUnderSystemd {
   [[nodiscard]] pid_t published_pid() const {
     return std::atoi(support::contents(dir_.path() + "/pid").c_str());
   }
-  [[nodiscard]] std::string transfer_socket() const { return socket() + ".supervisor"; }
+  [[nodiscard]] std::string transfer_socket() const {
+    return dir_.path() + "/.vxenstored/socket.supervisor";
+  }
   [[nodiscard]] LaunchOptions launch_unit() const {
     LaunchOptions options = launch();
     options.options.insert(options.options.end(), {"--transfer-from", socket()});

@@ -53,7 +53,8 @@ class Unit : public ::testing::Test {
       if (line.starts_with('[')) section = line;
       const auto equals = line.find('=');
       if (line.starts_with('#') || equals == std::string::npos) continue;
-      if (line.starts_with("Before=")) continue;  // This setting accumulates.
+      if (line.starts_with("Before=") || line.starts_with("ExecReload="))
+        continue;  // These accumulate.
       EXPECT_TRUE(
           settings_[section].emplace(line.substr(0, equals), line.substr(equals + 1)).second)
           << line << " is a duplicate setting";

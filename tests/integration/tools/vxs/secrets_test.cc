@@ -116,13 +116,18 @@ TEST_F(SecretsTest, HistoryIsMaskedByDefault) {
 }
 
 TEST(CredentialNames, AreRecognisedInEverySpelling) {
-  for (const std::string name :
-       {"vnc-pass",         "vncpasswd",   "password",      "root-password",  "PASSWORD",
-        "adminPassword",    "passwd2",     "password_hash", "rootpw",         "ROOT_PWD",
-        "adminpass",        "VNCPass",     "pass",          "passphrase",     "secret",
-        "client_secret",    "credentials", "auth-token",    "apiToken",       "ACCESSTOKEN",
-        "private-key",      "privateKey",  "PRIVATE_KEY",   "privkey",        "APIKey",
-        "ssh_private_keys", "psk",         "wifiPSK",       "pre-shared-key", "secrets/db"}) {
+  for (const std::string name : {"vnc-pass",      "vncpasswd",        "password",
+                                 "root-password", "PASSWORD",         "adminPassword",
+                                 "passwd2",       "password_hash",    "rootpw",
+                                 "ROOT_PWD",      "adminpass",        "VNCPass",
+                                 "pass",          "passphrase",       "secret",
+                                 "client_secret", "credentials",      "auth-token",
+                                 "apiToken",      "ACCESSTOKEN",      "private-key",
+                                 "privateKey",    "PRIVATE_KEY",      "privkey",
+                                 "APIKey",        "ssh_private_keys", "psk",
+                                 "wifiPSK",       "pre-shared-key",   "secrets/db",
+                                 "spice-ticket",  "id_rsa",           "tokenValue",
+                                 "jwt",           "disk-key"}) {
     EXPECT_TRUE(store::is_credential_path("/local/domain/5/vm-data/" + name)) << name;
   }
   for (const std::string name : {"passthrough",
@@ -132,6 +137,7 @@ TEST(CredentialNames, AreRecognisedInEverySpelling) {
                                  "cache_bypass",
                                  "compass",
                                  "passive",
+                                 "id_rsa_pub",
                                  "feature-set-password",
                                  "keymap",
                                  "key",

@@ -433,7 +433,7 @@ TEST_F(StreamTest, InvalidStreamErrorIncludesRecordAndOffset) {
   EXPECT_EQ(truncated.exit_code, 3);
   EXPECT_THAT(truncated.err, HasSubstr("stream header, byte 8: stream is truncated"));
   EXPECT_EQ(vxs(rundir, {"import", files_.path() + "/none"}).exit_code, 3);
-  EXPECT_FALSE(std::filesystem::exists(rundir + "/journal"));
+  EXPECT_FALSE(std::filesystem::exists(rundir + "/.vxenstored/journal"));
 }
 
 TEST_F(StreamTest, DashMeansStandardOutputAndInput) {

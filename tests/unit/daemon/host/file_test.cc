@@ -194,7 +194,7 @@ TEST_F(File, HistoryInMemoryIsAlwaysLimited) {
     space.total = total_mib * kMib;
     return parse(line).history_max_bytes(space) / kMib;
   };
-  EXPECT_EQ(parse("").history_dir(), parse("").run_dir + "/history.git");
+  EXPECT_EQ(parse("").history_dir(), "/run/vxenstored/history.git");
   EXPECT_EQ(limit_mib("", 50'000), 256U);
   EXPECT_EQ(limit_mib("", 1000), 100U);
   EXPECT_EQ(limit_mib("", 100), 25U);

@@ -44,7 +44,9 @@ void Host::start() {
                   bin_dir + "vxenstored",
                   "-N",
                   "--durability",
-                  "quorum"};
+                  "quorum",
+                  "--journal-dir",
+                  journal()};
   command.argv.insert(command.argv.end(), args_.begin(), args_.end());
   command.env["XENSTORED_RUNDIR"] = dir();
   command.output = dir() + "/output";

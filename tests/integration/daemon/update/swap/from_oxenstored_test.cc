@@ -264,9 +264,9 @@ TEST_F(FromOxenstored, H13_FailedProbeLeavesOxenstoredRunning) {
   ASSERT_EQ(write(conn, "/a", "1"), "");
   WireClient requester = client();
   // Hold the lock to simulate another daemon that is using the journal directory.
-  std::filesystem::create_directories(dir() + "/journal");
+  std::filesystem::create_directories(dir() + "/.vxenstored/journal");
   {
-    const auto lock = process::FileLock::acquire(dir() + "/journal/.lock", "lock");
+    const auto lock = process::FileLock::acquire(dir() + "/.vxenstored/journal/.lock", "lock");
     ASSERT_TRUE(lock.has_value());
     EXPECT_THAT(live_update(requester, vxenstored_binary()), HasSubstr("exited with code 1"));
   }
@@ -287,8 +287,9 @@ TEST_F(FromOxenstored, H13_FailedTakeoverResumesOxenstored) {
   WireClient requester = client();
   ASSERT_EQ(control(requester, {"-f", vxenstored_binary()}), "OK");
   ASSERT_EQ(control(requester, {"-s", "-t", "20"}), "BUSY");
-  std::filesystem::create_directories(dir() + "/journal");
-  auto lock = std::make_optional(process::FileLock::acquire(dir() + "/journal/.lock", "lock"));
+  std::filesystem::create_directories(dir() + "/.vxenstored/journal");
+  auto lock =
+      std::make_optional(process::FileLock::acquire(dir() + "/.vxenstored/journal/.lock", "lock"));
   ASSERT_TRUE(lock->has_value());
   ASSERT_EQ(end(conn, tx), "");
   std::string reply_text = "BUSY";
