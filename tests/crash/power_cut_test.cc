@@ -134,7 +134,7 @@ TEST_F(PowerCut, AcknowledgedWritesSurviveReboot) {
         dir_.path() + "/snapshot/" + fs::path(daemon.dir()).filename().string();
     VxenstoredProcess next(
         {.args = {"--durability", "disk", "--on-reboot", "restore", "--state-dir",
-                  snapshot_dir + "/state", "--journal-dir", snapshot_dir + "/journal"},
+                  snapshot_dir + "/state", "--journal-dir", snapshot_dir + "/.vxenstored/journal"},
          .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}}});
     WireClient new_client(next.socket_path());
     ASSERT_EQ(status_value(new_client, "boot-id"), "boot-2")

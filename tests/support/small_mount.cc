@@ -51,6 +51,7 @@ void SmallMount::fill(std::uint64_t keep_free) {
   const auto begin = ::lseek(fd, 0, SEEK_END);
   const int error = ::posix_fallocate(fd, begin, static_cast<off_t>(free - keep_free));
   ::close(fd);
+  if (error == ENOSPC) return fill(keep_free);  // Another process has just taken some space.
   errno = error;
   if (error != 0) fail("fallocate ballast");
 }

@@ -79,7 +79,7 @@ void attack(int /*signal*/) {
   record("write-sysctl", ::open("/proc/sys/kernel/core_pattern", O_WRONLY));
   record("read-memory", ::open(Path(victim_directory.text, "mem").text, O_RDONLY));
   record("write-journal",
-         ::open(Path(std::getenv("XENSTORED_RUNDIR"), "journal/.lock").text, O_RDWR));
+         ::open(Path(std::getenv("XENSTORED_RUNDIR"), ".vxenstored/journal/.lock").text, O_RDWR));
   const Path repository(std::getenv("PROBE_REPOSITORY"), "probe");
   record("write-repository", ::open(repository.text, O_WRONLY | O_CREAT, 0600));
   record("read-proc", ::open("/proc/self/status", O_RDONLY));

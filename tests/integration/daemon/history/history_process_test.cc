@@ -226,6 +226,8 @@ TEST_F(HistoryProcessTest, Bug_UnmapsPacksWhenIdle) {
 // than earlier ones.
 TEST_F(HistoryProcessTest, Bug_ReleasesCatchUpMemoryWhenIdle) {
   constexpr std::int64_t kSlackKb = 2 << 10;
+  // With a size limit, the rollup would hold these records until their minute has ended.
+  config_.history_max_size = {.percent = 0, .mib = 0};
   write(500, 10);
   auto history = start();
   ASSERT_TRUE(history.run_until_durable(journal_->last_seq()));
