@@ -20,7 +20,7 @@ namespace {
 using support::RingGuest;
 
 constexpr std::size_t kQueueLimit = 1U << 20;
-constexpr std::int64_t kTimeoutUs = daemon::ServerOptions().watch_event_timeout_us;
+const std::int64_t kTimeoutUs = daemon::ServerOptions().watch_event_timeout_us;
 constexpr std::int64_t kTickUs = 250'000;
 constexpr int kRounds = 24;
 constexpr DomId kDriverDomid = 7;
