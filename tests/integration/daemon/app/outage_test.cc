@@ -190,8 +190,9 @@ TEST_P(FullRun, WritesContinueAndSurviveCrashesAndUpdates) {
   }));
   ASSERT_TRUE(history_catches_up());
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("gap commit")));
-  const auto checked = vxs({"fsck"});
-  EXPECT_EQ(checked.exit_code, 0) << checked.out << checked.err;
+  const auto exported = vxs({"export", path("export")});  // recovers the state from the files alone
+  EXPECT_EQ(exported.exit_code, 0) << exported.err;
+  EXPECT_THAT(contents(path("export")), HasSubstr(last_value_));
 }
 
 TEST_P(FullRun, StateSurvivesStopAndStart) {
