@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include <cerrno>
+#include <utility>
 
 #include "daemon/host/process/lock_holder.hh"
 
@@ -74,25 +75,26 @@ Result<FileLock> FileLock::try_acquire(const std::string& path, const std::strin
 
 Result<FileLock> FileLock::acquire(const std::string& path, const std::string& resource,
                                    Descriptor inherited, HolderWaiter* waiter) {
+  const std::string name = resource + " " + path;
+  if (inherited && !is_same_file(inherited.get(), path)) inherited.reset();
   for (;;) {
-    Descriptor file =
-        inherited && is_same_file(inherited.get(), path) ? std::move(inherited) : open_file(path);
-    if (!file) return os_error("cannot open " + resource + " " + path, errno);
+    Descriptor file = inherited ? std::exchange(inherited, {}) : open_file(path);
+    if (!file) return os_error("cannot open " + name, errno);
     if (try_lock(file.get())) {
       // The previous holder may have unlinked the file since we opened it, and a lock on an
       // unlinked file excludes no other process.
       if (is_same_file(file.get(), path)) return FileLock(std::move(file));
     } else if (errno != EACCES && errno != EAGAIN) {
-      return os_error("cannot lock " + resource + " " + path, errno);
+      return os_error("cannot lock " + name, errno);
     }
     // Either the lock is held or the file was replaced. If there is no holder any more,
     // lock_holder() returns 0, which is treated as an unknown holder.
     if (waiter == nullptr) {  // identifying the holder would be too slow
-      return rejected(resource + " " + path + " is in use by another process");
+      return rejected(name + " is in use by another process");
     }
     const pid_t holder = lock_holder(path);
     if (!waiter->wait_for(holder)) {
-      return rejected(resource + " " + path + " is in use by " + describe_process(holder));
+      return rejected(name + " is in use by " + describe_process(holder));
     }
   }
 }
