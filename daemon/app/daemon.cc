@@ -609,7 +609,9 @@ void Daemon::housekeeping() {
 
 void Daemon::handle_sighup() {
   const std::string previous_file = trace_.file();
-  if (hooks_.reload_configuration()) {
+  if (const auto unreadable = access_.find_lost_configuration()) {
+    request_restart_for(unreadable);
+  } else if (hooks_.reload_configuration()) {
     restart_reason_ = "to apply the new settings";
   } else if (config_.history_enabled && !history_) {
     restart_reason_ = "to try the history again";
@@ -625,7 +627,6 @@ void Daemon::handle_sighup() {
   }
   observer_.trace_changed();
   check_files();
-  request_restart_for(access_.find_lost_configuration());
   deferred_work_due_ = true;
   schedule_host_check();
 }

@@ -165,6 +165,7 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   }
   config::Config config = *effective;
   daemon::set_log_level(config.log_level);
+  loader.log_changes(config, inherited);
   auto manager = supervisor == nullptr ? find_service_manager() : supervisor::ServiceManager();
   times.mark("supervisor");
   for (const auto& warning : config.warnings) spdlog::warn("{}", warning);

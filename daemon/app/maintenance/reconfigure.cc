@@ -281,7 +281,7 @@ bool reconfigure(const ReloadTargets& targets, const Config& next) {
                     after, result.error().message);
     }
   }
-  if (!changed) spdlog::info("configuration: no changes in {}", next.config_file);
+  if (!changed) spdlog::info("configuration: every setting in {} is in effect", next.config_file);
   return is_incomplete;
 }
 

@@ -29,6 +29,21 @@ Result<config::Config, config::EarlyExit> ConfigLoader::effective_config(
   return config::merge_after_crash(*latest_config, *startup_config);
 }
 
+void ConfigLoader::log_changes(const config::Config& effective,
+                               const supervisor::InheritedState& inherited) const {
+  const auto saved = load_saved_configuration(inherited);
+  if (!saved || saved->latest.text == effective.config_text) return;
+  const auto previous = read_with_file(saved->latest);
+  if (!previous) return;
+  for (const Setting& setting : settings()) {
+    const std::string before = setting.format(*previous);
+    const std::string after = setting.format(effective);
+    if (setting.apply && before != after) {
+      spdlog::info("configuration: {}: {} -> {}", setting.name, before, after);
+    }
+  }
+}
+
 void ConfigLoader::save(const config::Config& config, supervisor::Client* supervisor) {
   if (supervisor == nullptr) return;
   if (auto fd = save_configuration(*supervisor, config)) saved_fd_ = std::move(fd);

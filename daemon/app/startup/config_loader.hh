@@ -37,6 +37,9 @@ class ConfigLoader {
 
   /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.
   void save(const config::Config& config, supervisor::Client* supervisor);
+  /// Logs the settings in `effective` that differ from those of the previous daemon.
+  void log_changes(const config::Config& effective,
+                   const supervisor::InheritedState& inherited) const;
   /// Rereads the configuration file and applies it. Must not be called during a request.
   /// Returns true if some changes need a new daemon process.
   bool reload(const ReloadTargets& targets, supervisor::Client* supervisor);

@@ -292,7 +292,7 @@ Result<void> Recovery::continue_diverged_history() {
   if (history_seq < journal_seq) return {};
   if (const auto written = renumber(history_seq + store::kSeqJump); !written) {
     spdlog::error(
-        "history is disabled until the next start: cannot write a checkpoint with a sequence "
+        "history is disabled until the next reload: cannot write a checkpoint with a sequence "
         "number beyond the history ({})",
         written.error().message);
     state_.writes_history = false;

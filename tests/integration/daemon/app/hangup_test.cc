@@ -134,7 +134,7 @@ TEST_F(Hangup, I9_ReloadedQuotasApplyImmediatelyAndSurviveCrash) {
 TEST_F(Hangup, I9_RuntimeQuotaPersistsUntilFileValueChanges) {
   start("[quota]\nnodes = 100\n");
   EXPECT_EQ(set_quota({"nodes", "150"}), "");
-  EXPECT_THAT(reload("no changes in"), HasSubstr(file_));
+  EXPECT_THAT(reload("every setting in"), HasSubstr(file_));
   EXPECT_EQ(daemon_quota("nodes"), "150");
   (void)reload("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
   EXPECT_EQ(daemon_quota("nodes"), "200");

@@ -334,6 +334,16 @@ TEST_F(Outage, ReloadOpensTraceFileOutsideConfinement) {
   EXPECT_THAT(vxs({"status"}).out, Not(HasSubstr("crashed")));
 }
 
+// A confined daemon cannot read a directory that was created after its start.
+TEST_F(Outage, ReloadReportsChangesInNewConfigurationDirectory) {
+  start({});
+  fs::rename(path("etc"), path("etc.old"));
+  fs::create_directory(path("etc"));
+  reload("[history]\nmax-size = '777M'\n");
+  EXPECT_TRUE(logs("-> \"777 MiB\""));
+  EXPECT_THAT(daemon_->output(), Not(HasSubstr("error")));
+}
+
 TEST_F(Outage, ReloadNamesSettingsThatWaitForNextBoot) {
   start({});
   reload("[history]\nstorage = 'memory'\n");
