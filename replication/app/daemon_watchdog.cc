@@ -40,7 +40,7 @@ void DaemonWatchdog::configure(Subprocess::Options& supervisor) const {
   supervisor.environment["WATCHDOG_PID"] = std::nullopt;
   // The supervisor would otherwise apply that short interval to the daemon, and restart it in place
   // instead of letting another host take over.
-  supervisor.arguments.insert(supervisor.arguments.begin() + 1, {"--watchdog", "3600000"});
+  supervisor.arguments.insert(supervisor.arguments.begin() + 1, {"--watchdog", "1h"});
 }
 
 Result<void> DaemonWatchdog::check(LeaseSocket& daemon) {
@@ -65,7 +65,7 @@ Result<void> DaemonWatchdog::check(LeaseSocket& daemon) {
                                 (time - seen_at) / std::chrono::milliseconds(1)));
   };
   if (time - supervisor_seen_at_ > (is_ready_ ? timeout_ : start_timeout)) {
-    return hung("vxenstored-supervise", supervisor_seen_at_);
+    return hung("the supervisor", supervisor_seen_at_);
   }
   if (time - daemon_seen_at_ > (is_starting ? start_timeout : timeout_)) {
     return hung("vxenstored", daemon_seen_at_);

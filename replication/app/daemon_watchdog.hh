@@ -22,7 +22,7 @@ class DaemonWatchdog {
   /// Listens on `<run_dir>/notify`, replacing any existing socket.
   [[nodiscard]] static Result<DaemonWatchdog> listen(const std::string& run_dir, Time timeout);
 
-  /// Makes the vxenstored-supervise that `supervisor` describes report to this object.
+  /// Makes the vxenstored that `supervisor` describes report to this object.
   void configure(Subprocess::Options& supervisor) const;
   /// Fails if either process has been unresponsive for the timeout. Never blocks. Call this before
   /// each lease is sent.

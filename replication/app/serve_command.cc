@@ -142,10 +142,10 @@ class ServingHost final : public Host {
     // --on-reboot overrides the configuration file, whose setting is for the host's own store. The
     // supervisor may outlive this process: it and its daemon exit when the lease socket is closed.
     Subprocess::Options command{
-        .arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork", "--durability",
-                      "quorum", "--xen", "off", "--on-reboot", "restore", "--pid-file",
-                      options_.run_dir + "/pid", "--state-dir", options_.state_dir, "--journal-dir",
-                      directories_.journal(), "--min-seq", std::to_string(min_seq)},
+        .arguments = {"vxenstored", "--no-fork", "--durability", "quorum", "--xen", "off",
+                      "--on-reboot", "restore", "--pid-file", options_.run_dir + "/pid",
+                      "--state-dir", options_.state_dir, "--journal-dir", directories_.journal(),
+                      "--min-seq", std::to_string(min_seq)},
         .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
                         {"XENSTORED_PATH", daemon_socket_path(options_)}},
         .exec_failure_prefix = kExecFailurePrefix};
@@ -164,7 +164,7 @@ class ServingHost final : public Host {
     if (is_leaving_) return finish_leaving(leader);
     kill_children();
     if (now() - started_at_ > kShutdownTimeout) supervisor_exits_ = 0;
-    spdlog::error("vxenstored-supervise exited with status {}", shell_status(*status));
+    spdlog::error("the supervisor exited with status {}", shell_status(*status));
     if (++supervisor_exits_ >= kMaxSupervisorExits)
       give_up(leader, "vxenstored keeps exiting (see the errors above)");
   }

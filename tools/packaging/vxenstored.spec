@@ -85,7 +85,7 @@ DESTDIR=%{buildroot} cmake --install %{?built}%{!?built:build} --prefix %{_prefi
 mkdir -p %{buildroot}%{_libdir}
 mv %{buildroot}%{_prefix}/lib/*/wireshark %{buildroot}%{_libdir}
 tools/packaging/linked-in %{built} %{buildroot}%{_datadir}/doc/vxenstored/linked-in-libraries \
-  daemon/vxenstored daemon/vxenstored-history daemon/vxenstored-supervise \
+  daemon/vxenstored daemon/vxenstored-history \
   tools/vxs replication/vxenstored-replicate
 %endif
 
@@ -102,7 +102,7 @@ fi
 %doc %{_datadir}/doc/vxenstored/
 %{_bindir}/vxs
 %{_sbindir}/vxenstored
-%{_sbindir}/vxenstored-{archive,disable,enable,history,supervise}
+%{_sbindir}/vxenstored-{archive,disable,enable,history}
 %{_prefix}/lib/systemd/*/*
 %{_prefix}/lib/tmpfiles.d/vxenstored.conf
 %{_prefix}/lib/vxenstored/

@@ -213,7 +213,7 @@ TEST_F(Leadership, HungDaemonOrSupervisorCausesFailover) {
     EXPECT_EQ(read(), "1");
     fmt::print("failover took {} ms\n",
                (std::chrono::steady_clock::now() - begin) / std::chrono::milliseconds(1));
-    EXPECT_THAT(leader.log(), HasSubstr(stops_supervisor ? "vxenstored-supervise has not responded"
+    EXPECT_THAT(leader.log(), HasSubstr(stops_supervisor ? "the supervisor has not responded"
                                                          : "vxenstored has not responded"));
     // The old daemon must never resume.
     EXPECT_TRUE(eventually(

@@ -39,5 +39,5 @@ build_arm64() {
     -DCMAKE_C_COMPILER=aarch64-linux-gnu-gcc -DCMAKE_CXX_COMPILER=aarch64-linux-gnu-g++ \
     -DCMAKE_SYSROOT="$libraries" -DCMAKE_FIND_ROOT_PATH_MODE_{LIBRARY,INCLUDE,PACKAGE}=ONLY \
     -DCMAKE_FIND_ROOT_PATH_MODE_PROGRAM=NEVER -DCMAKE_CROSSCOMPILING_EMULATOR=qemu-aarch64
-  ninja -C "$2" -j "$(nproc)" vxenstored vxenstored-supervise vxs
+  ninja -C "$2" -j "$(nproc)" vxenstored vxs
 }
