@@ -11,8 +11,8 @@ vxs_library(vxs_bench
     sample_tree.cc
     server.cc
     usage.cc
-  LINK vxs_base vxs_default_paths vxs_fake_machine Threads::Threads)
-set(measured_programs fakexen vxenstored vxenstored-history vxenstored-supervise)
+  LINK vxs_base vxs_default_paths vxs_fake_machine vxs_test_support Threads::Threads)
+set(measured_programs fakexen vxenstored vxenstored-history)
 
 vxs_executable(benchmark
   SOURCES benchmark.cc report.cc scenarios.cc workloads.cc

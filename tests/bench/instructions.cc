@@ -30,6 +30,7 @@
 #include "tests/bench/error.hh"
 #include "tests/bench/server.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/processes.hh"
 
 namespace {
 
@@ -76,13 +77,14 @@ struct ExtraSettings {
   std::string command{};
 };
 
-/// A daemon running under callgrind.
+/// A daemon and its supervisor running under callgrind.
 class ProfiledDaemon {
  public:
   ProfiledDaemon(const std::filesystem::path& build, const ExtraSettings& extra)
       : process_(command(build, extra.options)),
         client_(connect_when_ready(process_, directory_.path() / "run" / "socket",
-                                   directory_.path() / "log")) {
+                                   directory_.path() / "log")),
+        pid_(std::to_string(vxs::support::daemon_of(process_.pid()))) {
     if (extra.command.empty()) return;
     sidecar_.emplace(Command{{"/bin/sh", "-c", extra.command, "sh", directory_.path()},
                              {},
@@ -101,9 +103,8 @@ class ProfiledDaemon {
   /// Returns the cost incurred by the main thread since the previous call.
   Cost collect_cost() {
     ++dump_count_;
-    const std::string pid = std::to_string(process_.pid());
     Process dump(
-        Command{{"/usr/bin/vgdb", "--pid=" + pid, "dump"}, {}, directory_.path() / "vgdb"});
+        Command{{"/usr/bin/vgdb", "--pid=" + pid_, "dump"}, {}, directory_.path() / "vgdb"});
     const auto deadline =
         std::chrono::steady_clock::now() + std::chrono::milliseconds(kDumpTimeoutMs);
     while (dump.running()) {
@@ -111,7 +112,7 @@ class ProfiledDaemon {
         throw BenchError("timed out waiting for a callgrind dump");
       std::this_thread::sleep_for(std::chrono::milliseconds(10));
     }
-    return read(profile() + "." + std::to_string(dump_count_) + "-01");
+    return read(profile() + "." + pid_ + "." + std::to_string(dump_count_) + "-01");
   }
 
  private:
@@ -122,9 +123,13 @@ class ProfiledDaemon {
     command.arguments.insert(command.arguments.end(), options.begin(), options.end());
     // The seccomp filter would also apply to valgrind. It adds no instructions in user space.
     command.arguments.insert(command.arguments.end(), {"--confinement", "off"});
-    const std::vector<std::string> callgrind{"/usr/bin/valgrind", "--tool=callgrind",
-                                             "--separate-threads=yes", "--collect-systime=yes",
-                                             "--callgrind-out-file=" + profile()};
+    const std::vector<std::string> callgrind{"/usr/bin/valgrind",
+                                             "--tool=callgrind",
+                                             "--separate-threads=yes",
+                                             "--collect-systime=yes",
+                                             "--trace-children=yes",
+                                             "--trace-children-skip=*-history",
+                                             "--callgrind-out-file=" + profile() + ".%p"};
     command.arguments.insert(command.arguments.begin(), callgrind.begin(), callgrind.end());
     return command;
   }
@@ -196,6 +201,7 @@ class ProfiledDaemon {
   // Declared after directory_, so that it is killed before the directory is removed.
   Process process_;
   Client client_;
+  std::string pid_;  ///< Of the daemon. A restarted daemon has no profile, so a crash is an error.
   std::optional<Process> sidecar_;
   unsigned dump_count_ = 0;
 };

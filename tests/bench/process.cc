@@ -12,6 +12,8 @@
 #include <thread>
 
 #include "tests/bench/error.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/processes.hh"
 
 namespace vxs::bench {
 
@@ -22,6 +24,7 @@ constexpr int kExecFailed = 127;
 // Runs in the child. Sets the parent-death signal and unblocks all signals, because the child
 // inherits the signal mask.
 void prepare_child(int parent_death_signal) {
+  ::setpgid(0, 0);
   ::prctl(PR_SET_PDEATHSIG, parent_death_signal);
   sigset_t empty_set;
   sigemptyset(&empty_set);
@@ -31,6 +34,7 @@ void prepare_child(int parent_death_signal) {
 pid_t fork_or_throw() {
   const pid_t pid = ::fork();
   if (pid < 0) throw BenchError("fork failed");
+  if (pid > 0) ::setpgid(pid, pid);  // The child may not have run yet.
   return pid;
 }
 
@@ -96,13 +100,14 @@ bool Process::running() {
 
 void Process::stop(int signal, int timeout_ms) {
   if (!running()) return;
-  ::kill(pid_, signal);
+  if (signal != SIGKILL) ::kill(pid_, signal);
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(timeout_ms);
   while (running() && std::chrono::steady_clock::now() < deadline) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
   if (!running()) return;
-  ::kill(pid_, SIGKILL);
+  ::kill(-pid_, SIGKILL);
+  support::eventually([this] { return support::members_of(pid_).empty(); });
   int status = 0;
   ::waitpid(pid_, &status, 0);
   reaped_ = true;

@@ -35,7 +35,8 @@ struct Command {
   std::filesystem::path cgroup{};     // If not empty, the cgroup directory in which the child runs.
 };
 
-// A child process. It is killed when this object is destroyed, and signalled if the parent exits.
+// A child process, which is signalled if the parent exits. Destroying this object kills it and its
+// descendants.
 class Process {
  public:
   // Throws BenchError if fork() fails. If exec fails, the child exits with status 127.
@@ -50,8 +51,8 @@ class Process {
   [[nodiscard]] pid_t pid() const { return pid_; }
   // Returns true if the child is still running. Reaps the child if it has exited.
   [[nodiscard]] bool running();
-  // Sends `signal` and waits for the child to exit, sending SIGKILL after `timeout_ms`. Does
-  // nothing if the child has already exited.
+  // Sends `signal` and waits for the child to exit, sending SIGKILL to it and its descendants after
+  // `timeout_ms`. Does nothing if the child has already exited.
   void stop(int signal, int timeout_ms);
 
  private:

@@ -119,7 +119,9 @@ Restart kill_daemon(Host& host) {
   if (pid == old_pid) throw BenchError("the daemon was not restarted");
   Restart restart{elapsed_ms - main_thread_delay_us(pid) / 1e3, main_thread_cpu_us(pid) / 1e3, 0};
   server.settle();
-  restart.cpu_ms = cpu_us(process_tree(pid)) / 1e3;
+  std::vector<pid_t> started = server.processes();
+  std::erase(started, server.root_pid());
+  restart.cpu_ms = cpu_us(started) / 1e3;
   return restart;
 }
 

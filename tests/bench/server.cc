@@ -9,6 +9,7 @@
 #include "tests/bench/error.hh"
 #include "tests/bench/usage.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::bench {
 
@@ -51,7 +52,8 @@ Command vxenstored_command(const std::filesystem::path& directory,
                         directory / "state", "--journal-dir", directory / "journal", "--pid-file",
                         run / "vxenstored.pid"},
           .environment = {{"XENSTORED_RUNDIR", run}},
-          .log = directory / "log"};
+          .log = directory / "log",
+          .parent_death_signal = SIGTERM};
 }
 
 Client connect_when_ready(Process& process, const std::string& socket_path,
@@ -77,8 +79,8 @@ Server::Server(const ServerOptions& options)
 
 Server::~Server() {
   if (options_.kind != ServerKind::kVxenstored) return;
-  // After SIGKILL, the daemon would start a new supervisor.
   process_->stop(SIGTERM, static_cast<int>(kServerTimeout.count()));
+  support::expect_no_crash(support::contents(directory_.path() / "log"));
 }
 
 std::unique_ptr<Process> Server::start() const {
@@ -104,11 +106,8 @@ std::unique_ptr<Process> Server::start() const {
     case ServerKind::kVxenstored:
       set_option(command, "--xen", "on");
       set_option(command, "--state-dir", state_directory());
-      command.arguments.insert(
-          command.arguments.begin(),
-          {options_.build / "daemon" / "vxenstored-supervise", "--backoff-max", "0", "--"});
+      command.arguments.insert(command.arguments.end(), {"--backoff-max", "0ms"});
       command.environment.emplace_back("LD_PRELOAD", library);
-      command.parent_death_signal = SIGTERM;
       break;
   }
   return std::make_unique<Process>(command);
@@ -120,8 +119,8 @@ std::vector<pid_t> Server::processes() const { return process_tree(root_pid()); 
 
 pid_t Server::serving_pid() const {
   if (options_.kind != ServerKind::kVxenstored) return root_pid();
-  const std::vector<pid_t> tree = processes();
-  return tree.size() > 1 ? tree[1] : -1;
+  const pid_t daemon = support::daemon_of(root_pid());
+  return daemon != 0 ? daemon : -1;
 }
 
 CpuTime Server::cpu() const {

@@ -79,7 +79,7 @@ class Server {
   double status_cpu_us_ = 0;
 };
 
-// Returns the command that runs vxenstored without Xen and without a supervisor, with all its files
+// Returns the command that runs vxenstored without Xen, with all its files
 // below `directory`. The socket is run/socket.
 [[nodiscard]] Command vxenstored_command(const std::filesystem::path& directory,
                                          const std::filesystem::path& build);

@@ -10,6 +10,7 @@
 #include <sstream>
 
 #include "tests/support/contents.hh"
+#include "tests/support/processes.hh"
 
 namespace vxs::bench {
 
@@ -66,10 +67,7 @@ double schedstat_us(pid_t pid, int index) {
 std::vector<pid_t> process_tree(pid_t root) {
   std::vector<pid_t> tree{root};
   for (std::size_t i = 0; i < tree.size(); ++i) {
-    for (const std::string& thread : entries(proc(tree[i]) + "/task")) {
-      std::istringstream children(support::contents(thread + "/children"));
-      for (pid_t child = 0; children >> child;) tree.push_back(child);
-    }
+    for (const pid_t child : support::children_of(tree[i])) tree.push_back(child);
   }
   return tree;
 }

@@ -8,6 +8,9 @@ add_subdirectory(transport)
 # Makes writes and syncs fail or hang.
 vxs_preload_library(failing_disk failing_disk.cc)
 
+# Arms a crash point in the next daemon that starts.
+vxs_preload_library(crash_at_start crash_at_start.cc ../support/crash_points.cc)
+
 # Injects a crash for the poison request tests.
 vxs_preload_library(planted_bug planted_bug.cc)
 target_compile_options(planted_bug PRIVATE
@@ -33,50 +36,32 @@ vxs_test(app_crash_test
     shutdown_test.cc
     stopped_rings_test.cc
   LINK vxs_guest_modes vxs_test_history vxs_test_session
-  RUNS crash_runner failing_disk fakexen other_boot planted_bug vxenstored vxenstored-supervise
+  RUNS crash_at_start failing_disk fakexen other_boot planted_bug vxenstored
   SHARDS 5
   LABELS sanitize threads
   TSAN_ONLY */DiskFault.* */FailingDiskTest.* */HangingDiskTest.* */HistoryFault.*
-    */PreservedClients.* */PreservedDiskFault.* */StoppedRings.* */UnpreservedRings.*
+    */PreservedClients.* */PreservedDiskFault.* */StoppedRings.*
     CrashDuringClose.* DamagedSession.* HistoryCrash.* PoisonRequest.* RapidRestarts.* Shutdown.*
-    UnpreservedClients.*
   SANITIZERS_SKIP */FullDisk.* FullTraceDisk.* PowerCut.*)
 
 # The sanitizers replace memcpy() too, so these tests cannot use them.
 vxs_test(crash_attribution_test
   SOURCES crash_attribution_test.cc
   LINK vxs_test_support
-  RUNS fakexen planted_bug vxenstored vxenstored-supervise vxs)
+  RUNS fakexen planted_bug vxenstored vxs)
 
 vxs_test_library(vxs_crash_model
   SOURCES model.cc
   LINK vxs_test_history)
 
-vxs_test_program(kill_soak
-  SOURCES
-    kill_soak.cc
-    load_client.cc
-    soak.cc
-    soak_options.cc
-  LINK vxs_crash_model CLI11::CLI11
-  RUNS vxenstored)
-
-# A short run for each kind of journal segment. `tests/long durability` runs many more kills.
-vxs_add_test(kill_soak_mapped COMMAND kill_soak --kills 50 --journal /dev/shm)
-vxs_add_test(kill_soak_written COMMAND kill_soak --kills 20 --journal /tmp)
-vxs_add_test(kill_soak_disk COMMAND kill_soak --kills 20 --journal /tmp --durability disk)
-vxs_add_test(kill_soak_memory COMMAND kill_soak --kills 15 --journal /dev/shm --durability memory)
-# Sanitizer builds have assertions enabled.
-vxs_add_test(kill_soak_short COMMAND kill_soak --kills 10 --journal /dev/shm LABELS sanitize)
-
 vxs_test_program(restart_leaks
   SOURCES restart_leaks.cc
   LINK vxs_preserved_clients CLI11::CLI11
-  RUNS fakexen vxenstored vxenstored-supervise)
+  RUNS fakexen vxenstored)
 vxs_add_test(restart_leaks COMMAND restart_leaks --restarts 50)
 
 vxs_test_program(swap_soak
   SOURCES swap_soak.cc
   LINK vxs_preserved_clients CLI11::CLI11
-  RUNS fakexen vxenstored vxenstored-supervise)
+  RUNS fakexen vxenstored)
 vxs_add_test(swap_soak COMMAND swap_soak --swaps 12 LABELS sanitize)

@@ -19,7 +19,7 @@
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
 #include "tests/support/store_dump.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -38,17 +38,17 @@ constexpr std::uint32_t kCulprit = 5, kBystander = 6;
 
 class CrashAttribution : public testing::Test {
  protected:
-  void start(const std::string& trigger = kTrigger, std::vector<std::string> supervise = {}) {
-    host_.emplace(support::VxenstoredOptions{.args = {"-w", "update=60"},
-                                             .env = {{"LD_PRELOAD",
-                                                      support::helper_path("libplanted_bug.so")},
-                                                     {"PLANTED_BUG_TRIGGER", trigger},
-                                                     {"PLANTED_BUG_THREAD", "xenstored"},
-                                                     {"PLANTED_BUG_ARM_FILE", arm_file()}},
-                                             .parent_dir = "/dev/shm",
-                                             .wrapper = std::move(supervise),
-                                             .machine = machine_.dir()},
-                  std::chrono::seconds(5));
+  void start(const std::string& trigger = kTrigger, std::vector<std::string> args = {}) {
+    args.insert(args.end(), {"-w", "update=60", "--backoff-max", "5s"});
+    host_.emplace(support::VxenstoredOptions{
+        .args = std::move(args),
+        .env = {{"LD_PRELOAD", support::helper_path("libplanted_bug.so")},
+                {"PLANTED_BUG_TRIGGER", trigger},
+                {"PLANTED_BUG_THREAD", "xenstored"},
+                {"PLANTED_BUG_ARM_FILE", arm_file()}},
+        .parent_dir = "/dev/shm",
+        .machine = machine_.dir(),
+        .expects_crashes = true});
     dom0_.emplace(host_->socket_path());
     add_guest(kCulprit);
     add_guest(kBystander);
@@ -110,7 +110,7 @@ class CrashAttribution : public testing::Test {
 
   support::TempDir dir_;
   support::FakeMachine machine_;
-  std::optional<support::SupervisedDaemon> host_;
+  std::optional<support::VxenstoredProcess> host_;
   std::optional<support::WireClient> dom0_;
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 };
@@ -152,8 +152,8 @@ TEST_F(CrashAttribution, CountSurvivesRingResetAndEnablingClearsIt) {
   start();
   // Crashes the daemon once, because the next daemon finds the bug disarmed.
   const auto crash_once = [&] {
-    const pid_t daemon = host_->daemon();
-    ASSERT_EQ(::kill(host_->pid(), SIGSTOP), 0);
+    const pid_t daemon = host_->daemon_pid();
+    ASSERT_EQ(::kill(host_->supervisor_pid(), SIGSTOP), 0);
     arm();
     send_write(kTrigger);
     ASSERT_TRUE(eventually([&] {
@@ -229,7 +229,7 @@ TEST_F(CrashAttribution, ExternalKillsDoNotCount) {
   start();
   for (const int signal : {SIGKILL, SIGSEGV, SIGABRT}) {
     for (int i = 0; i < 2; ++i) {
-      const pid_t daemon = host_->daemon();
+      const pid_t daemon = host_->daemon_pid();
       arm(Effect::kStop);
       send_write(kTrigger);
       ASSERT_TRUE(eventually([&] {
@@ -240,14 +240,14 @@ TEST_F(CrashAttribution, ExternalKillsDoNotCount) {
       ::kill(daemon, signal);
       ::kill(daemon, SIGCONT);
       ASSERT_EQ(culprit().reply().error(), "");
-      ASSERT_NE(host_->daemon(), daemon);
+      ASSERT_NE(host_->daemon_pid(), daemon);
     }
   }
   EXPECT_EQ(disabled_guests(), "none");
 }
 
 TEST_F(CrashAttribution, HangsCount) {
-  start(kTrigger, {"--watchdog", "1500"});
+  start(kTrigger, {"--watchdog", "1500ms"});
   arm(Effect::kHang);
   send_write(kTrigger);
   expect_culprit_disabled(2);

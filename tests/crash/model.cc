@@ -106,11 +106,11 @@ StoreDump Model::dump() const {
   return expected;
 }
 
-std::string Model::compare(const StoreDump& dump, bool allow_newer) const {
+std::string Model::compare(const StoreDump& dump) const {
   if (auto text = difference(this->dump(), dump, false); !text.empty()) return text;
   for (const auto& [path, node] : nodes_) {
     const auto found = dump.at(path).generation;
-    if (node.generation && (allow_newer ? found < *node.generation : found != *node.generation)) {
+    if (node.generation && found != *node.generation) {
       return path + ": generation " + std::to_string(*node.generation) + " is now " +
              std::to_string(found);
     }

@@ -46,9 +46,8 @@ class Model {
   // Returns the expected dump of the subtree, with all generations set to 0.
   [[nodiscard]] StoreDump dump() const;
   // Returns "" if `dump` matches the model, including child order and recorded generations.
-  // Otherwise describes the first difference. With `allow_newer`, generations may exceed the
-  // recorded ones, as they do after a restore from the history.
-  [[nodiscard]] std::string compare(const StoreDump& dump, bool allow_newer = false) const;
+  // Otherwise describes the first difference.
+  [[nodiscard]] std::string compare(const StoreDump& dump) const;
   // Records the generations in `dump`, which must otherwise match the model.
   void adopt_generations(const StoreDump& dump);
 

@@ -51,14 +51,14 @@ class PowerCut : public testing::Test {
 
   // Takes a point-in-time snapshot of the image by rereading it until two reads are identical.
   void snapshot_disk(VxenstoredProcess& daemon) {
-    ASSERT_EQ(::kill(daemon.pid(), SIGSTOP), 0);
+    ASSERT_EQ(::kill(daemon.daemon_pid(), SIGSTOP), 0);
     std::string before;
     std::string current = read_image_file(image_);
     do {
       before = std::move(current);
       current = read_image_file(image_);
     } while (before != current);
-    ASSERT_EQ(::kill(daemon.pid(), SIGCONT), 0);
+    ASSERT_EQ(::kill(daemon.daemon_pid(), SIGCONT), 0);
     std::ofstream(snapshot_, std::ios::binary | std::ios::trunc) << current;
   }
 

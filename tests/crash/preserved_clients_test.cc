@@ -12,7 +12,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -22,8 +22,8 @@ using namespace std::chrono_literals;
 using support::Event;
 using support::eventually;
 using support::Frame;
-using support::SupervisedDaemon;
 using support::VxenstoredOptions;
+using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
@@ -44,7 +44,7 @@ class PreservedClients : public testing::TestWithParam<const char*> {
     return at == std::string::npos ? text : text.substr(at + 13, text.find('\n', at) - at - 13);
   }
 
-  SupervisedDaemon supervised_{options_for(GetParam())};
+  VxenstoredProcess supervised_{options_for(GetParam())};
 };
 
 TEST_P(PreservedClients, ConnectionSurvivesKill) {
@@ -119,7 +119,7 @@ TEST_P(PreservedClients, Bug_ReleasesMemoryAfterBurstIsRead) {
   WireClient other = connect_client();
   const auto area_kib = [&] {
     struct stat status {};
-    EXPECT_EQ(::stat(support::session_area_path(supervised_.pid()).c_str(), &status), 0);
+    EXPECT_EQ(::stat(support::session_area_path(supervised_.supervisor_pid()).c_str(), &status), 0);
     return status.st_blocks / 2;
   };
   ASSERT_EQ(slow_reader.call(support::kWatch, zstrings({"/w", "token"})).error(), "");
@@ -220,7 +220,7 @@ TEST_P(PreservedClients, RemovesClientThatDisconnectsWhileDown) {
 TEST_P(PreservedClients, Bug_DisconnectWithUnreadEventsAndOpenTransactionIsSafe) {
   WireClient other = connect_client();
   ASSERT_EQ(write(other, "/w", "v"), "");
-  const pid_t before = supervised_.daemon();
+  const pid_t before = supervised_.daemon_pid();
   const std::string name(900, 'x');
   for (const bool misbehaves : {false, true}) {
     for (int round = 0; round < 3; ++round) {
@@ -237,7 +237,7 @@ TEST_P(PreservedClients, Bug_DisconnectWithUnreadEventsAndOpenTransactionIsSafe)
       if (misbehaves) departing.send_bytes(std::string(16, '\xff'));
     }
     EXPECT_TRUE(eventually([&] { return connections(other) == "1"; })) << connections(other);
-    EXPECT_EQ(supervised_.daemon(), before);
+    EXPECT_EQ(supervised_.daemon_pid(), before);
     EXPECT_EQ(read(other, "/new"), "ENOENT");
   }
 }
@@ -246,7 +246,7 @@ TEST_P(PreservedClients, Bug_DisconnectWithUnreadEventsAndOpenTransactionIsSafe)
 // to stop a supervisor whose daemon kept failing to start.
 TEST_P(PreservedClients, Bug_PidFileNamesSupervisorWhileDaemonIsDown) {
   auto requester = connect_client();
-  const std::string expected = std::to_string(supervised_.pid()) + "\n";
+  const std::string expected = std::to_string(supervised_.supervisor_pid()) + "\n";
   std::atomic<bool> done = false;
   std::string other = expected;
   std::thread reader([&] {
@@ -271,18 +271,19 @@ TEST_P(PreservedClients, RepeatedRestartsLeakNoDescriptors) {
   };
   supervised_.kill_daemon();
   ASSERT_EQ(write(conn, "/a", "0"), "");
-  const auto supervisor_fds = descriptors(supervised_.pid());
-  const auto daemon_fds = descriptors(supervised_.daemon());
+  const auto supervisor_fds = descriptors(supervised_.supervisor_pid());
+  const auto daemon_fds = descriptors(supervised_.daemon_pid());
   for (int i = 1; i <= 30; ++i) {
     WireClient transient = connect_client();
     supervised_.kill_daemon();
     ASSERT_EQ(write(transient, "/a", std::to_string(i)), "");
   }
   ASSERT_EQ(read(conn, "/a"), "30");
-  EXPECT_TRUE(eventually([&] { return descriptors(supervised_.pid()) <= supervisor_fds; }));
+  EXPECT_TRUE(
+      eventually([&] { return descriptors(supervised_.supervisor_pid()) <= supervisor_fds; }));
   // The history may have files open temporarily. A real leak would add one descriptor per restart.
-  EXPECT_TRUE(eventually([&] { return descriptors(supervised_.daemon()) <= daemon_fds + 10; }))
-      << descriptors(supervised_.daemon()) << " descriptors, initially " << daemon_fds;
+  EXPECT_TRUE(eventually([&] { return descriptors(supervised_.daemon_pid()) <= daemon_fds + 10; }))
+      << descriptors(supervised_.daemon_pid()) << " descriptors, initially " << daemon_fds;
 }
 
 TEST_P(PreservedClients, SigtermStopsSupervisorAndDaemon) {
@@ -296,20 +297,6 @@ TEST_P(PreservedClients, SigtermStopsSupervisorAndDaemon) {
 
 INSTANTIATE_TEST_SUITE_P(Durability, PreservedClients, testing::Values("process", "disk"),
                          [](const auto& info) { return std::string(info.param); });
-
-// --- Connections that are not preserved ---
-
-TEST(UnpreservedClients, KillClosesConnectionsAndNewClientsAreServed) {
-  VxenstoredOptions options = options_for("process");
-  options.args.insert(options.args.end(), {"--preserve-connections", "off"});
-  SupervisedDaemon supervisor(options);
-  WireClient conn(supervisor.socket_path());
-  ASSERT_EQ(conn.call(support::kWrite, zstrings({"/a"}) + "1").error(), "");
-  supervisor.kill_daemon();
-  EXPECT_TRUE(conn.closed_by_peer(support::kDefaultTimeout));
-  WireClient new_conn(supervisor.socket_path());
-  EXPECT_EQ(new_conn.call(support::kRead, zstrings({"/a"})).payload, "1");
-}
 
 }  // namespace
 }  // namespace vxs::test

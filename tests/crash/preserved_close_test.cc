@@ -5,14 +5,14 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
 namespace {
 
 using namespace std::chrono_literals;
-using support::SupervisedDaemon;
+using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
@@ -20,13 +20,13 @@ using support::zstrings;
 // next daemon sent them again. This affected the EIO reply to a poison request and the reply that
 // precedes a malformed request.
 TEST(CrashDuringClose, Bug_DoesNotResendFinalReply) {
-  SupervisedDaemon supervisor({.parent_dir = "/dev/shm"});
+  VxenstoredProcess supervisor({.parent_dir = "/dev/shm"});
   WireClient other(supervisor.socket_path());
   WireClient broken(supervisor.socket_path());
   ASSERT_EQ(write(other, "/a", "1"), "");
   ASSERT_EQ(read(broken, "/a"), "1");
   const std::string program = support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored";
-  const pid_t before = supervisor.daemon();
+  const pid_t before = supervisor.daemon_pid();
   ASSERT_TRUE(preserved::set_crash_point(
       before, program, preserved::read_crash_points(program).at("client-last-sent")));
   const std::string request = support::encode(
@@ -38,7 +38,7 @@ TEST(CrashDuringClose, Bug_DoesNotResendFinalReply) {
   EXPECT_THROW((void)broken.receive(), support::WireError)
       << "expected the connection to be closed";
   EXPECT_EQ(read(other, "/a"), "1");
-  EXPECT_NE(supervisor.daemon(), before) << "the crash point was not reached";
+  EXPECT_NE(supervisor.daemon_pid(), before) << "the crash point was not reached";
 }
 
 }  // namespace

@@ -12,7 +12,7 @@
 #include "store/base/descriptor.hh"
 #include "tests/support/daemon/session_area.hh"
 #include "tests/support/eventually.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -62,7 +62,7 @@ class DamagedSession : public testing::Test {
     change(RawArea(fd.get()));
   }
   [[nodiscard]] Descriptor area() const {
-    const std::string file = support::session_area_path(supervised_.pid());
+    const std::string file = support::session_area_path(supervised_.supervisor_pid());
     return Descriptor(::open(file.c_str(), O_RDWR | O_CLOEXEC));
   }
   /// Returns the slot of the most recently connected client.
@@ -76,7 +76,7 @@ class DamagedSession : public testing::Test {
     return *found;
   }
 
-  support::SupervisedDaemon supervised_{{.parent_dir = "/dev/shm"}};
+  support::VxenstoredProcess supervised_{{.parent_dir = "/dev/shm"}};
   WireClient bystander_{supervised_.socket_path()};
   WireClient victim_{supervised_.socket_path()};
 };

@@ -22,7 +22,7 @@
 #include "tests/support/helper_path.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 // LD_PRELOAD interferes with the sanitizers' interceptors.
@@ -34,8 +34,8 @@ namespace {
 using namespace std::chrono_literals;
 using Clock = std::chrono::steady_clock;
 using support::Frame;
-using support::SupervisedDaemon;
 using support::VxenstoredOptions;
+using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
@@ -96,7 +96,7 @@ class PreservedDiskFault : public testing::TestWithParam<const char*> {
   void TearDown() override {
     if (HasFailure() && process_) std::printf("daemon output:\n%s\n", process_->output().c_str());
     writers_.clear();
-    if (process_) process_->shut_down(support::kDefaultTimeout);
+    if (process_) process_->terminate(support::kDefaultTimeout);
     mount_.reset();
   }
 
@@ -137,7 +137,7 @@ class PreservedDiskFault : public testing::TestWithParam<const char*> {
     RecordProperty("resume_ms", static_cast<int>(max_resume_ms_));
   }
 
-  std::unique_ptr<SupervisedDaemon> process_;
+  std::unique_ptr<VxenstoredProcess> process_;
   std::unique_ptr<SmallMount> mount_;
   std::vector<std::unique_ptr<Writer>> writers_;
   long max_resume_ms_ = 0;
@@ -145,7 +145,7 @@ class PreservedDiskFault : public testing::TestWithParam<const char*> {
 
 TEST_P(PreservedDiskFault, FullJournalDiskWithKills_OverflowsOrRejectsWrites) {
   const bool overflows = GetParam() == std::string("process");
-  process_ = std::make_unique<SupervisedDaemon>(options());
+  process_ = std::make_unique<VxenstoredProcess>(options());
   ASSERT_TRUE(process_->terminate(support::kDefaultTimeout).has_value());
   std::filesystem::remove_all(process_->journal_dir());
   std::filesystem::remove_all(process_->state_dir());
@@ -195,8 +195,9 @@ class FailingDiskTest : public PreservedDiskFault {
     ASSERT_NE(base, MAP_FAILED);
     disk_ = static_cast<FailingDisk*>(base);
     VxenstoredOptions daemon_options = options_with_failing_disk();
-    daemon_options.wrapper = supervisor_args();
-    process_ = std::make_unique<SupervisedDaemon>(daemon_options);
+    for (const auto& arg : supervisor_args()) daemon_options.args.push_back(arg);
+    daemon_options.expects_crashes = true;
+    process_ = std::make_unique<VxenstoredProcess>(daemon_options);
     connect();
   }
   [[nodiscard]] VxenstoredOptions options_with_failing_disk() const {
@@ -363,8 +364,8 @@ TEST_P(FailingDiskTest, LiveUpdateDuringFaultFailsAndClientsContinue) {
 TEST_P(FailingDiskTest, ShutsDownCleanlyDuringFault) {
   set_fault(late_fault(), DiskFaultKind::kNone, 0);
   send_all(1);
-  process_->process().signal(SIGTERM);
-  EXPECT_EQ(process_->process().wait(support::kDefaultTimeout), std::optional<int>(0));
+  process_->supervisor().signal(SIGTERM);
+  EXPECT_EQ(process_->supervisor().wait(support::kDefaultTimeout), std::optional<int>(0));
 }
 
 TEST_P(FailingDiskTest, ReexecutesItselfWithoutSupervisor) {
@@ -399,7 +400,7 @@ TEST_P(FailingDiskTest, ReexecutesItselfWithoutSupervisor) {
 class HangingDiskTest : public FailingDiskTest {
  protected:
   [[nodiscard]] std::vector<std::string> supervisor_args() const override {
-    return {"--watchdog", "1800"};
+    return {"--watchdog", "1800ms"};
   }
   [[nodiscard]] bool log_contains(const std::string& message) const {
     return process_->output().find(message) != std::string::npos;
@@ -412,14 +413,14 @@ TEST_P(HangingDiskTest, Bug_WatchdogDoesNotKillDaemonWaitingForDisk) {
   set_fault(DiskFaultKind::kSyncHangs, DiskFaultKind::kNone, 0);
   send_all(1);
   ASSERT_TRUE(support::eventually([&] { return disk_->injected != 0; }));
-  process_->process().signal(SIGTERM);
+  process_->supervisor().signal(SIGTERM);
   ASSERT_TRUE(support::eventually([&] {
     return log_contains("the latest records are not durable") ||
            log_contains("the daemon is not responding");
   }));
   disk_->kind = DiskFaultKind::kNone;
   EXPECT_FALSE(log_contains("the daemon is not responding"));
-  EXPECT_EQ(process_->process().wait(support::kDefaultTimeout), std::optional<int>(0));
+  EXPECT_EQ(process_->supervisor().wait(support::kDefaultTimeout), std::optional<int>(0));
 }
 
 INSTANTIATE_TEST_SUITE_P(Durability, HangingDiskTest, testing::Values("disk"),

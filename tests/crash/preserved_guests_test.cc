@@ -15,7 +15,7 @@
 #include "tests/support/fake_machine.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/store_dump.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -116,7 +116,8 @@ class WhileDown : public testing::Test {
   }
 
   support::FakeMachine machine_;
-  support::SupervisedDaemon supervised_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}, 0ms};
+  support::VxenstoredProcess supervised_{
+      {.args = {"--backoff-max", "0ms"}, .parent_dir = "/dev/shm", .machine = machine_.dir()}};
   WireClient dom0_{supervised_.socket_path()};
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 };
@@ -384,7 +385,7 @@ TEST_F(WhileDown, F8_J7_DomainReusingDomidAndHandleInheritsNothing) {
   EXPECT_EQ(read(dom0_, "/shared/dom5"), "ENOENT");
 }
 
-// Restarts without a supervisor, so the event channels do not stay bound.
+// Restarts the supervisor too, so the event channels do not stay bound.
 class FullRestart : public testing::Test {
  protected:
   FullRestart() {

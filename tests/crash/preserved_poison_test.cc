@@ -12,7 +12,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -21,8 +21,8 @@ namespace {
 using namespace std::chrono_literals;
 using support::eventually;
 using support::Frame;
-using support::SupervisedDaemon;
 using support::VxenstoredOptions;
+using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
@@ -30,12 +30,12 @@ using support::zstrings;
 // memcpy().
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
 VxenstoredOptions with_planted_bug() {
-  VxenstoredOptions options{.parent_dir = "/dev/shm"};
+  VxenstoredOptions options{.parent_dir = "/dev/shm", .expects_crashes = true};
   options.env["LD_PRELOAD"] = support::helper_path("libplanted_bug.so");
   return options;
 }
 
-std::size_t count_crashes(const SupervisedDaemon& process,
+std::size_t count_crashes(const VxenstoredProcess& process,
                           const std::string& marker = "exited unexpectedly (signal") {
   const std::string output = process.output();
   std::size_t count = 0;
@@ -44,13 +44,13 @@ std::size_t count_crashes(const SupervisedDaemon& process,
 }
 
 /// Checks the number of crashes. Waits first, because the supervisor logs asynchronously.
-void expect_crashes(const SupervisedDaemon& process, std::size_t expected) {
+void expect_crashes(const VxenstoredProcess& process, std::size_t expected) {
   (void)eventually([&] { return count_crashes(process) >= expected; });
   EXPECT_EQ(count_crashes(process), expected) << process.output();
 }
 
 TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
-  SupervisedDaemon supervisor(with_planted_bug());
+  VxenstoredProcess supervisor(with_planted_bug());
   WireClient bystander(supervisor.socket_path());
   ASSERT_EQ(bystander.call(support::kWrite, zstrings({"/a"}) + "data").error(), "");
   WireClient culprit(supervisor.socket_path());
@@ -86,13 +86,13 @@ TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
 }
 
 // Regression test: a request was classified as a poison request if two consecutive external kills
-// occurred while it was executing. Found by preserved_soak after 8,338 kills.
+// occurred while it was executing. Found by kill_soak after 8,338 kills.
 TEST(PoisonRequest, Bug_ExternalKillsAreNotBlamedOnRequest) {
   VxenstoredOptions options = with_planted_bug();
   const support::TempDir directory;
   std::ofstream(directory.path() + "/kills").flush();  // The confined daemon cannot create it.
   options.env["PLANTED_BUG_KILL_FILE"] = directory.path() + "/kills";
-  SupervisedDaemon supervisor(options);
+  VxenstoredProcess supervisor(options);
   WireClient client(supervisor.socket_path());
   EXPECT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "trigger for the planted bug").error(),
             "");
@@ -114,14 +114,14 @@ class HistoryCrash : public testing::Test {
       return status.find(line) != std::string::npos;
     });
   }
-  static std::size_t count_history_exits(const SupervisedDaemon& supervisor) {
+  static std::size_t count_history_exits(const VxenstoredProcess& supervisor) {
     return count_crashes(supervisor, "the history process terminated");
   }
   static constexpr const char* kTrigger = "trigger for the planted bug";
 };
 
 TEST_F(HistoryCrash, WritesGapAfterRecordCrashesWriterTwice) {
-  SupervisedDaemon supervisor(options(true));
+  VxenstoredProcess supervisor(options(true));
   WireClient client(supervisor.socket_path());
   // Send both writes together, so that the tree in the gap commit no longer contains the trigger
   // string.
@@ -141,7 +141,7 @@ TEST_F(HistoryCrash, WritesGapAfterRecordCrashesWriterTwice) {
 }
 
 TEST_F(HistoryCrash, RepeatedCrashesAreReportedUntilTheCauseIsGone) {
-  SupervisedDaemon supervisor(options(true));
+  VxenstoredProcess supervisor(options(true));
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kTrigger).error(), "");
   EXPECT_TRUE(wait_for_status(client, "history: crashed\n")) << supervisor.output();
@@ -153,7 +153,7 @@ TEST_F(HistoryCrash, RepeatedCrashesAreReportedUntilTheCauseIsGone) {
 
 // External kills are not blamed on a record, even if they repeatedly occur at the same one.
 TEST_F(HistoryCrash, ExternalKillsCauseNoGap) {
-  SupervisedDaemon supervisor(options(false));
+  VxenstoredProcess supervisor(options(false));
   WireClient client(supervisor.socket_path());
   for (std::size_t i = 0; i < 6; ++i) {
     ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kTrigger).error(), "");
@@ -178,7 +178,7 @@ constexpr int kStartsPerCheckpoint = 32;
 // Regression test: the daemon first considered a checkpoint 250 ms after start-up. If each daemon
 // was killed before then, every start replayed all earlier records.
 TEST(RapidRestarts, Bug_WritesCheckpointDespiteShortUptimes) {
-  SupervisedDaemon supervisor({.parent_dir = "/dev/shm"}, 0ms);
+  VxenstoredProcess supervisor({.args = {"--backoff-max", "0ms"}, .parent_dir = "/dev/shm"});
   WireClient client(supervisor.socket_path());
   const auto checkpoint_exists = [&] {
     for (const auto& entry : std::filesystem::directory_iterator(supervisor.journal_dir())) {
@@ -205,7 +205,8 @@ TEST(RapidRestarts, Bug_WritesCheckpointDespiteShortUptimes) {
 TEST(RapidRestarts, Bug_DelaysCheckpointAfterCheckpointCrash) {
   VxenstoredOptions options = with_planted_bug();
   options.env["PLANTED_BUG_THREAD"] = "vxs-checkpoint";
-  SupervisedDaemon supervisor(options, 0ms);
+  options.args.insert(options.args.end(), {"--backoff-max", "0ms"});
+  VxenstoredProcess supervisor(options);
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "trigger for the planted bug").error(),
             "");

@@ -14,7 +14,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/requests.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -43,7 +43,7 @@ class PreservedRings : public testing::TestWithParam<const char*> {
   }
 
   support::FakeMachine machine_;
-  support::SupervisedDaemon supervised_{
+  support::VxenstoredProcess supervised_{
       {.args = {"--durability", GetParam()}, .parent_dir = "/dev/shm", .machine = machine_.dir()}};
   WireClient dom0_{supervised_.socket_path()};
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;

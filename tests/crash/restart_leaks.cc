@@ -16,7 +16,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/store_dump.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace {
@@ -106,13 +106,13 @@ class Scenario {
 
   [[nodiscard]] Sample take_sample() const {
     Sample sample;
-    const auto supervisor = read_resource_usage(process_.pid());
-    const auto daemon_usage = read_resource_usage(process_.daemon());
+    const auto supervisor = read_resource_usage(process_.supervisor_pid());
+    const auto daemon_usage = read_resource_usage(process_.daemon_pid());
     if (!supervisor || !daemon_usage)
       throw std::runtime_error("the supervisor or the daemon is not running");
     sample.supervisor = *supervisor;
     sample.daemon = *daemon_usage;
-    sample.session_area_kb = session_area_kb(process_.pid());
+    sample.session_area_kb = session_area_kb(process_.supervisor_pid());
     for (const auto& entry : std::filesystem::directory_iterator(process_.journal_dir())) {
       if (entry.path().filename().string().starts_with("segment")) ++sample.segments;
     }
@@ -135,7 +135,8 @@ class Scenario {
   }
 
   FakeMachine machine_;
-  SupervisedDaemon process_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}, 0ms};
+  VxenstoredProcess process_{
+      {.args = {"--backoff-max", "0ms"}, .parent_dir = "/dev/shm", .machine = machine_.dir()}};
   std::vector<FakeGuest> guests_;
   std::vector<WireClient> clients_;
 };

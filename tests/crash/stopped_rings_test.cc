@@ -41,18 +41,15 @@ std::string build_path(const std::string& program) {
 
 class StoppedRings : public testing::TestWithParam<const char*> {
  protected:
-  explicit StoppedRings(const std::string& preserve_connections = "on")
-      : process_(
-            {.args = {"--durability", GetParam(), "--preserve-connections", preserve_connections},
-             .parent_dir = "/dev/shm",
-             .wrapper = {build_path("/daemon/vxenstored-supervise"), "--backoff-max", "0", "--",
-                         support::helper_path("crash_runner"), control_file_},
-             .machine = machine_.dir()}) {
+  StoppedRings()
+      : process_({.args = {"--durability", GetParam(), "--backoff-max", "0ms"},
+                  .env = {{"LD_PRELOAD", support::helper_path("libcrash_at_start.so")},
+                          {"CRASH_AT_START", control_file_}},
+                  .parent_dir = "/dev/shm",
+                  .machine = machine_.dir()}) {
     connect();
   }
   void TearDown() override {
-    // Shut down cleanly. If the supervisor were killed, the daemon would outlive the test.
-    (void)process_.terminate();
     if (HasFailure()) std::printf("daemon output:\n%s\n", process_.output().c_str());
   }
 
@@ -80,17 +77,10 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     process_.restart();
     connect();
   }
-  [[nodiscard]] pid_t daemon() const {
-    const std::string supervisor = std::to_string(process_.pid());
-    std::ifstream children("/proc/" + supervisor + "/task/" + supervisor + "/children");
-    pid_t daemon = 0;
-    children >> daemon;
-    return daemon;
-  }
   // Arms a crash point in the running daemon.
   void crash_at(const std::string& point) {
     const std::string program = build_path("/daemon/vxenstored");
-    ASSERT_TRUE(preserved::set_crash_point(daemon(), program,
+    ASSERT_TRUE(preserved::set_crash_point(process_.daemon_pid(), program,
                                            preserved::read_crash_points(program).at(point)));
   }
 
@@ -198,31 +188,14 @@ TEST_P(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
 INSTANTIATE_TEST_SUITE_P(Durability, StoppedRings, testing::Values("process", "disk"),
                          [](const auto& param_info) { return std::string(param_info.param); });
 
-// With --preserve-connections off, sessions are stored in the daemon's private memory.
-class UnpreservedRings : public StoppedRings {
- protected:
-  UnpreservedRings() : StoppedRings("off") {}
-};
-
-TEST_P(UnpreservedRings, PreservesGuestStateAcrossCleanShutdown) {
-  FakeGuest& guest = add_guest(1);
-  create_in_flight_state(guest, "v1");
-  if (HasFatalFailure()) return;
-  stop();
-  start();
-  verify_in_flight_state(guest, "v1");
-}
-
-// A kill discards the session, so IDs of old transactions must not become valid again.
-TEST_P(UnpreservedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
+// Killing all processes discards the session, so IDs of old transactions must not become valid
+// again.
+TEST_P(StoppedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
   FakeGuest& guest = add_guest(1);
   for (int round = 0; round < 4; ++round) {
     const std::uint32_t old_tx = begin(guest);
     ASSERT_EQ(write(guest, "a", "old", old_tx), "");
-    const pid_t killed = daemon();
-    ASSERT_EQ(::kill(killed, SIGKILL), 0);
-    ASSERT_TRUE(eventually([&] { return daemon() != 0 && daemon() != killed; }));
-    connect();
+    start();
     const std::uint32_t new_tx = begin(guest);
     EXPECT_EQ(write(guest, "a", "stale", old_tx), "ENOENT");
     EXPECT_EQ(end(guest, old_tx), "ENOENT");
@@ -231,9 +204,6 @@ TEST_P(UnpreservedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
     EXPECT_EQ(read(guest, "a"), "ENOENT");
   }
 }
-
-INSTANTIATE_TEST_SUITE_P(Durability, UnpreservedRings, testing::Values("process"),
-                         [](const auto& param_info) { return std::string(param_info.param); });
 
 }  // namespace
 }  // namespace vxs::test

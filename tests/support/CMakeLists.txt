@@ -16,13 +16,13 @@ vxs_test_library(vxs_test_support
     fake_machine.cc
     fakexen_library.cc
     frame_client.cc
+    processes.cc
     run_vxs.cc
     shell.cc
     small_mount.cc
     stock_daemon.cc
     stock_host.cc
     store_dump.cc
-    supervised_daemon.cc
     temp_dir.cc
     vxenstored_process.cc
     wire_client.cc
@@ -79,6 +79,11 @@ vxs_test_library(vxs_test_session
 vxs_test_library(vxs_test_supervisor
   SOURCES supervisor/supervised.cc
   LINK vxs_host_process vxs_test_support)
+
+# The supervisor without the rest of vxenstored, for fake_daemon.
+vxs_test_program(test_supervisor
+  SOURCES supervisor/test_supervisor.cc
+  LINK vxs_supervisor)
 
 # Implements only the daemon's side of the supervisor protocol.
 vxs_test_program(fake_daemon

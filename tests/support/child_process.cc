@@ -13,6 +13,9 @@
 #include <thread>
 #include <utility>
 
+#include "tests/support/eventually.hh"
+#include "tests/support/processes.hh"
+
 namespace vxs::support {
 namespace {
 
@@ -49,8 +52,9 @@ std::vector<char*> to_c_array(std::vector<std::string>& strings) {
 
 // Runs between fork() and exec in a multi-threaded process, so it may only make async-signal-safe
 // calls.
-[[noreturn]] void exec_child(char** argv, char** envp, int output, pid_t parent) {
-  prctl(PR_SET_PDEATHSIG, SIGKILL);
+[[noreturn]] void exec_child(char** argv, char** envp, int output, pid_t parent, bool is_group) {
+  if (is_group) setpgid(0, 0);
+  prctl(PR_SET_PDEATHSIG, is_group ? SIGTERM : SIGKILL);
   if (getppid() != parent) _exit(127);
   if (output >= 0) {
     dup2(output, STDOUT_FILENO);
@@ -65,7 +69,7 @@ std::vector<char*> to_c_array(std::vector<std::string>& strings) {
 
 }  // namespace
 
-ChildProcess::ChildProcess(const Command& command) {
+ChildProcess::ChildProcess(const Command& command) : has_group_(command.is_group) {
   std::vector<std::string> arguments = command.argv;
   std::vector<std::string> environment = build_environment(command);
   const std::vector<char*> argv = to_c_array(arguments);
@@ -78,21 +82,26 @@ ChildProcess::ChildProcess(const Command& command) {
   const pid_t parent = getpid();
   pid_ = fork();
   if (pid_ == 0)
-    exec_child(const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), output, parent);
+    exec_child(const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), output, parent,
+               has_group_);
   const int error = errno;
   if (output >= 0) close(output);
   if (pid_ < 0) throw std::runtime_error(std::string("fork: ") + std::strerror(error));
+  if (has_group_) setpgid(pid_, pid_);  // The child may not have run yet.
 }
 
 ChildProcess::~ChildProcess() { kill9(); }
 
 ChildProcess::ChildProcess(ChildProcess&& other) noexcept
-    : pid_(std::exchange(other.pid_, -1)), status_(std::exchange(other.status_, std::nullopt)) {}
+    : pid_(std::exchange(other.pid_, -1)),
+      has_group_(std::exchange(other.has_group_, false)),
+      status_(std::exchange(other.status_, std::nullopt)) {}
 
 ChildProcess& ChildProcess::operator=(ChildProcess&& other) noexcept {
   if (this != &other) {
     kill9();
     pid_ = std::exchange(other.pid_, -1);
+    has_group_ = std::exchange(other.has_group_, false);
     status_ = std::exchange(other.status_, std::nullopt);
   }
   return *this;
@@ -120,6 +129,11 @@ std::optional<int> ChildProcess::wait(milliseconds timeout) {
 }
 
 void ChildProcess::kill9() {
+  // Stop all members first, so that none can react to the death of another.
+  if (std::exchange(has_group_, false) && kill(-pid_, SIGSTOP) == 0) {
+    kill(-pid_, SIGKILL);
+    eventually([this] { return members_of(pid_).empty(); });
+  }
   if (pid_ <= 0 || status_) return;
   kill(pid_, SIGKILL);
   int status = 0;

@@ -16,6 +16,9 @@ struct Command {
   std::map<std::string, std::string> env;  // Overrides or extends the caller's environment.
   std::vector<std::string> unset;          // Variables to remove from the environment.
   std::string output;                      // File for stdout and stderr; inherited if empty.
+  // Set this for vxenstored, whose daemon would outlive a killed supervisor. The child then leads
+  // a process group, kill9() kills the whole group, and the parent-death signal is SIGTERM.
+  bool is_group = false;
 };
 
 // Owns a child process and kills it on destruction. The kernel also kills the child if the thread
@@ -39,11 +42,12 @@ class ChildProcess {
   // calls return the same status.
   std::optional<int> wait(std::chrono::milliseconds timeout);
 
-  // Sends SIGKILL and reaps the child.
+  // Sends SIGKILL and reaps the child. Also waits for the rest of its group, if it leads one.
   void kill9();
 
  private:
   pid_t pid_ = -1;
+  bool has_group_ = false;
   std::optional<int> status_;
 };
 

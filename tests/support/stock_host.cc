@@ -7,6 +7,7 @@
 
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::test {
 
@@ -31,6 +32,7 @@ StockHost::StockHost(Kind kind)
 StockHost::~StockHost() {
   stock_.process().signal(SIGTERM);
   (void)stock_.process().wait(support::kDefaultTimeout);
+  support::expect_no_crash(output());
   for (int round = 0; round < 1000; ++round) {
     const auto remaining = processes();
     if (remaining.empty()) return;

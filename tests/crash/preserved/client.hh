@@ -50,7 +50,7 @@ class Client {
 
   [[nodiscard]] std::size_t index() const { return config_.index; }
   [[nodiscard]] bool is_guest() const { return config_.guest; }
-  [[nodiscard]] const PrivateTree& tree() const { return tree_; }
+  [[nodiscard]] PrivateTree& tree() { return tree_; }
 
   // Receives replies, generates requests and sends them, without blocking. Throws Violation.
   void step(Time now);

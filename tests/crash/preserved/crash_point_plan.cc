@@ -7,18 +7,13 @@
 #include <stdexcept>
 #include <utility>
 
-#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
-#include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
 
 namespace vxs::test::preserved {
 namespace {
 
 using Phase = DocumentedCrashPoint::Phase;
-
-constexpr const char* kSlowDiskReply =
-    "Timed out waiting for the latest journal records to become durable.";
 
 bool runs_in_supervisor(Phase phase) {
   return phase == Phase::kSupervisorServing || phase == Phase::kSupervisorStart ||
@@ -39,21 +34,11 @@ std::string expected_reply(const DocumentedCrashPoint& point) {
                                                      : "OK";
 }
 
-// Returns the command line of a process, with arguments separated by spaces.
-std::string read_command_line(pid_t pid) {
-  std::string line = support::contents("/proc/" + std::to_string(pid) + "/cmdline");
-  while (!line.empty() && line.back() == '\0') line.pop_back();
-  std::replace(line.begin(), line.end(), '\0', ' ');
-  return line;
-}
-
 }  // namespace
 
 std::vector<CrashStep> crash_steps(const Options& options) {
   auto points = parse_crash_point_list(support::required_env("VXS_SOURCE_DIR") +
                                        "/docs/internals/crash-points.md");
-  const bool disk = options.durability == "disk";
-  const bool mapped = !disk && options.journal.starts_with("/dev/shm");
   std::erase_if(points, [&](const DocumentedCrashPoint& point) {
     const bool needs_guests = point.phase == Phase::kRing || point.phase == Phase::kRingReset;
     // A supervisor crash would close this test's connections. manager_test.cc covers these points.
@@ -62,8 +47,8 @@ std::vector<CrashStep> crash_steps(const Options& options) {
     const bool needs_hot_swap =
         point.phase == Phase::kHandover || point.phase == Phase::kTakeover ||
         point.phase == Phase::kSupervisorSwap;  // This test has no C xenstored.
-    return crashes_supervisor || needs_hot_swap || (point.journal == "disk" && !disk) ||
-           (point.journal == "mapped" && !mapped) || (needs_guests && options.guests == 0);
+    return crashes_supervisor || needs_hot_swap || point.journal == "disk" ||
+           point.journal == "quorum" || (needs_guests && options.guests == 0);
   });
   std::vector<CrashStep> steps;
   for (const DocumentedCrashPoint& point : points) {
@@ -91,14 +76,10 @@ CrashPointPlan::CrashPointPlan(const Options& options, const Host& host)
     : options_(options),
       host_(host),
       program_(support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored"),
-      supervisor_(support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise"),
-      runner_(support::helper_path("crash_runner")),
       offsets_(read_crash_points(program_)),
-      supervisor_offsets_(read_crash_points(supervisor_)),
       steps_(crash_steps(options)) {
   for (const CrashStep& step : steps_) {
-    const bool in_supervisor = runs_in_supervisor(step.point.phase);
-    if (!(in_supervisor ? supervisor_offsets_ : offsets_).contains(step.point.name)) {
+    if (!offsets_.contains(step.point.name)) {
       throw std::runtime_error("crash point not found in the binary: " + step.point.name);
     }
   }
@@ -118,8 +99,6 @@ bool CrashPointPlan::arm_next(const Pidfd& victim, Time now) {
   current_step_ = &steps_[next_step_++ % steps_.size()];
   const std::string& name = current_step_->point.name;
   deadline_.reset();
-  if (current_step_->via_live_update)
-    command_line_ = options_.control_file + " " + read_command_line(victim.pid());
   if (is_supervisor_point()) {
     arm_in_supervisor(victim);
   } else if (is_armed_at_exec()) {
@@ -137,8 +116,6 @@ bool CrashPointPlan::arm_next(const Pidfd& victim, Time now) {
 }
 
 std::string CrashPointPlan::check_update_reply(const std::string& reply) {
-  update_refused_ = reply == support::zstrings({kSlowDiskReply});
-  if (update_refused_) return "";
   const std::string expected = expected_reply(current_step_->point);
   if (reply.find(expected) != std::string::npos) return "";
   // The supervisor was stopped, so the new daemon may or may not have become ready before it was
@@ -149,8 +126,6 @@ std::string CrashPointPlan::check_update_reply(const std::string& reply) {
   return "crash point " + current_step_->point.name + ": unexpected live-update reply: " + reply;
 }
 
-bool CrashPointPlan::consume_update_retry() { return std::exchange(update_refused_, false); }
-
 void CrashPointPlan::check_timeout(Time now) const {
   if (!deadline_ || now < *deadline_) return;
   throw Violation("timed out waiting for crash point " + current_step_->point.name);
@@ -160,9 +135,8 @@ void CrashPointPlan::arm_in_supervisor(const Pidfd& victim) {
   const Phase phase = current_step_->point.phase;
   const auto mode = phase == Phase::kChild ? CrashPointTracer::Mode::kCrashNextChild
                                            : CrashPointTracer::Mode::kStopProcess;
-  tracer_ =
-      std::make_unique<CrashPointTracer>(host_.supervisor().value(), supervisor_,
-                                         supervisor_offsets_.at(current_step_->point.name), mode);
+  tracer_ = std::make_unique<CrashPointTracer>(host_.supervisor(), program_,
+                                               offsets_.at(current_step_->point.name), mode);
   if (phase == Phase::kSupervisorStart || phase == Phase::kChild) victim.kill9();
 }
 
@@ -176,7 +150,7 @@ bool CrashPointPlan::poll_supervisor(const Pidfd& victim, Time now) {
   if (phase == Phase::kSupervisorServing || phase == Phase::kSupervisorUpdate) {
     victim.kill9();
   } else if (phase != Phase::kChild) {
-    host_.newest_child().kill9();
+    host_.starting_daemon().kill9();
   }
   tracer_.reset();
   deadline_.reset();

@@ -26,21 +26,15 @@ std::vector<CrashStep> crash_steps(const Options& options);
 class CrashPointPlan {
  public:
   // `options` and `host` must outlive the plan. Throws std::runtime_error if a documented point is
-  // missing from the binaries.
+  // missing from the binary.
   CrashPointPlan(const Options& options, const Host& host);
 
   // Arms the next crash point. If the point is reached during a restart, also kills `victim`, the
-  // current daemon. Returns true if the caller must now request a live update with update_file()
-  // and update_command_line().
+  // current daemon. Returns true if the caller must now request a live update to update_file().
   [[nodiscard]] bool arm_next(const Pidfd& victim, Time now);
-  // Arguments for `live-update -f` and `live-update -c`.
-  [[nodiscard]] const std::string& update_file() const { return runner_; }
-  [[nodiscard]] const std::string& update_command_line() const { return command_line_; }
+  [[nodiscard]] const std::string& update_file() const { return program_; }
   // Checks the reply to `live-update -s`. Returns an error message, or "" if it is as expected.
   [[nodiscard]] std::string check_update_reply(const std::string& reply);
-  // Returns true, once, if the update was refused because the disk is slow. This is allowed, and
-  // the caller should request the update again.
-  [[nodiscard]] bool consume_update_retry();
 
   // If the supervisor has just stopped at the armed point, kills the daemon, resumes the supervisor
   // and returns true. Throws Violation on a timeout, like check_timeout().
@@ -69,17 +63,12 @@ class CrashPointPlan {
   const Options& options_;
   const Host& host_;
   std::string program_;
-  std::string supervisor_;
-  std::string runner_;
-  std::string command_line_;
   CrashPointOffsets offsets_;
-  CrashPointOffsets supervisor_offsets_;
   std::vector<CrashStep> steps_;
   std::size_t next_step_ = 0;
   const CrashStep* current_step_ = nullptr;
   std::unique_ptr<CrashPointTracer> tracer_;
   std::optional<Time> deadline_;
-  bool update_refused_ = false;
   std::size_t crash_count_ = 0, unlogged_crash_count_ = 0;
 };
 

@@ -16,6 +16,7 @@
 
 #include "store/base/crash_point.hh"
 #include "tests/support/crash_point_tracer.hh"
+#include "tests/support/helper_path.hh"
 
 namespace vxs::test::preserved {
 namespace {
@@ -36,7 +37,7 @@ TEST(CrashPoints, DocumentedListMatchesDaemonBinary) {
 }
 
 TEST(CrashPoints, DocumentedListMatchesSupervisorBinary) {
-  const auto points = read_crash_points(env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise");
+  const auto points = read_crash_points(support::helper_path("test_supervisor"));
   std::size_t found = 0;
   for (const auto& point :
        parse_crash_point_list(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {

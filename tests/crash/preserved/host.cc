@@ -6,13 +6,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <filesystem>
-#include <fstream>
 #include <stdexcept>
 #include <utility>
 
-#include "tests/support/daemon_ready.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/history/repository.hh"
 
 namespace vxs::test::preserved {
 namespace {
@@ -22,49 +21,20 @@ constexpr std::size_t kMaxOutputBytes = 4000;
 support::VxenstoredOptions process_options(const Options& options, const std::string& machine) {
   support::VxenstoredOptions process;
   // Use a long update timeout: a slow start of the new binary is not a failure.
-  process.args = {"--durability", options.durability, "--timeout",
+  process.args = {"--backoff-max", "0ms", "--timeout",
                   "update=" + std::to_string(options.timeout_s)};
-  process.parent_dir = options.journal;
+  process.parent_dir = options.directory;
   process.machine = machine;
   if (options.slow_disk) {
     process.env = {{"LD_PRELOAD", support::helper_path("libslow_disk.so")},
                    {"SLOW_DISK", "3000/10000"}};
   }
-  if (options.supervised) {
-    const std::string program =
-        support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise";
-    support::require_program(program, "ninja vxenstored-supervise");
-    // Disable the restart backoff, because the kills are deliberate.
-    process.wrapper = {program, "--backoff-max", "0", "--"};
-    if (options.crash_points != 0) {
-      process.wrapper.push_back(support::helper_path("crash_runner"));
-      process.wrapper.push_back(options.control_file);
-    }
-    process.args.insert(process.args.end(),
-                        {"--preserve-connections", options.preserve_connections ? "on" : "off"});
+  if (options.crash_points != 0) {
+    std::string& preloaded = process.env["LD_PRELOAD"];
+    preloaded += (preloaded.empty() ? "" : ":") + support::helper_path("libcrash_at_start.so");
+    process.env["CRASH_AT_START"] = options.control_file;
   }
   return process;
-}
-
-// Opens the list of child PIDs, oldest first.
-std::ifstream open_child_list(pid_t parent) {
-  const std::string pid = std::to_string(parent);
-  return std::ifstream("/proc/" + pid + "/task/" + pid + "/children");
-}
-
-// Returns the first child of `parent` that is running vxenstored.
-std::optional<pid_t> find_daemon_child(pid_t parent) {
-  std::ifstream children = open_child_list(parent);
-  for (pid_t child = 0; children >> child;) {
-    std::error_code error;
-    const auto exe =
-        std::filesystem::read_symlink("/proc/" + std::to_string(child) + "/exe", error);
-    if (!error && exe.filename().string().starts_with("vxenstored") &&
-        !exe.filename().string().starts_with("vxenstored-supervise")) {
-      return child;
-    }
-  }
-  return std::nullopt;
 }
 
 }  // namespace
@@ -93,39 +63,52 @@ void Pidfd::signal(int number) const {
 }
 
 Host::Host(const Options& options, const std::string& machine)
-    : supervised_(options.supervised), process_(process_options(options, machine)) {}
-
-Host::~Host() {
-  const Pidfd process = daemon();
-  (void)process_.terminate(std::chrono::seconds(10));
-  if (process && !process.has_exited()) process.kill9();
-}
+    : process_(process_options(options, machine)) {}
 
 Pidfd Host::daemon() const {
-  if (!supervised_) return Pidfd(process_.pid());
-  const auto pid = find_daemon_child(process_.pid());
-  return pid ? Pidfd(*pid) : Pidfd();
+  const pid_t pid = support::daemon_of(supervisor());
+  const std::string command = support::contents("/proc/" + std::to_string(pid) + "/cmdline");
+  return command.starts_with("xenstored") ? Pidfd(pid) : Pidfd();
 }
 
-Pidfd Host::newest_child() const {
-  std::ifstream children = open_child_list(process_.pid());
-  pid_t newest = -1;
-  for (pid_t child = 0; children >> child;) newest = child;
-  return newest > 0 ? Pidfd(newest) : Pidfd();
-}
+Pidfd Host::starting_daemon() const { return Pidfd(support::daemon_of(supervisor())); }
 
 Pidfd Host::history_process() const {
-  pid_t child = 0;
-  return open_child_list(daemon().pid()) >> child ? Pidfd(child) : Pidfd();
+  for (const pid_t pid : support::members_of(supervisor())) {
+    if (support::is_history_process(pid)) return Pidfd(pid);
+  }
+  return {};
 }
 
-std::optional<pid_t> Host::supervisor() const {
-  return supervised_ ? std::optional(process_.pid()) : std::nullopt;
+bool Host::restart(std::chrono::milliseconds timeout) {
+  process_.options().start_timeout = timeout;
+  try {
+    process_.restart();
+    return true;
+  } catch (const std::runtime_error&) {
+    check_supervisor();
+    return false;
+  }
 }
 
 void Host::check_supervisor() {
-  if (supervised_ && !process_.process().running()) {
+  if (!process_.supervisor().running()) {
     throw std::runtime_error("the supervisor exited");
+  }
+}
+
+void Host::record_head() {
+  if (const auto head = main_head(history_dir()); !head.empty()) heads_.insert(head);
+}
+
+void Host::check_repository() {
+  record_head();
+  if (const auto error = fsck(history_dir()); !error.empty()) throw std::runtime_error(error);
+  const auto commits = history_commits(history_dir());
+  for (const auto& head : heads_) {
+    if (!commits.contains(head))
+      throw std::runtime_error("commit " + head +
+                               " was the head of main but is no longer reachable");
   }
 }
 

@@ -1,10 +1,11 @@
-// Runs the vxenstored from this build, with or without its supervisor.
+// The vxenstored under test. Unlike VxenstoredProcess, it never waits for a process to appear.
 #pragma once
 
 #include <sys/types.h>
 
+#include <chrono>
 #include <csignal>
-#include <optional>
+#include <set>
 #include <string>
 
 #include "tests/crash/preserved/options.hh"
@@ -41,32 +42,35 @@ class Host {
   // Starts the daemon and waits until it serves requests. `machine` is the directory of a fake Xen
   // machine, or "" for none. Throws std::runtime_error.
   Host(const Options& options, const std::string& machine);
-  // Shuts down cleanly, then sends SIGKILL to the daemon if it is still running.
-  ~Host();
-  Host(const Host&) = delete;
-  Host& operator=(const Host&) = delete;
 
   [[nodiscard]] std::string socket_path() const { return process_.socket_path(); }
   // Returns the current daemon process, or an empty Pidfd if none is running.
   [[nodiscard]] Pidfd daemon() const;
-  // Returns the daemon's history process, or an empty Pidfd if none is running.
+  // Returns the history process, or an empty Pidfd if none is running.
   [[nodiscard]] Pidfd history_process() const;
   [[nodiscard]] std::string history_dir() const { return process_.history_dir(); }
-  [[nodiscard]] std::optional<pid_t> supervisor() const;
-  // Returns the supervisor's most recent child, whichever binary it is running.
-  [[nodiscard]] Pidfd newest_child() const;
-  // Restarts an unsupervised daemon that has exited, and waits until it serves requests.
-  void restart() { process_.restart(); }
+  [[nodiscard]] pid_t supervisor() const { return process_.supervisor_pid(); }
+  // Returns the daemon even if the supervisor has only just forked it.
+  [[nodiscard]] Pidfd starting_daemon() const;
+  void begin_shutdown() { process_.supervisor().signal(SIGTERM); }
+  void kill_all() { process_.kill9(); }
+  // Kills any remaining processes, starts vxenstored and waits until it serves requests. Returns
+  // false after `timeout`. Throws std::runtime_error if it exits.
+  bool restart(std::chrono::milliseconds timeout);
   // Throws std::runtime_error if the supervisor has exited.
   void check_supervisor();
+  // Remembers the current head of the history's `main` branch.
+  void record_head();
+  // Throws std::runtime_error unless the history passes fsck and contains every recorded head.
+  void check_repository();
   // Counts the occurrences of `needle` in the output of the daemon and the supervisor.
   [[nodiscard]] std::size_t count_in_output(const std::string& needle) const;
   // Returns the tail of the output of the daemon and the supervisor.
   [[nodiscard]] std::string output() const;
 
  private:
-  bool supervised_;
   support::VxenstoredProcess process_;
+  std::set<std::string> heads_;
 };
 
 }  // namespace vxs::test::preserved

@@ -65,6 +65,9 @@ void Killer::run_once(Time now) {
     case Phase::kServing:
       if (now >= kill_at_ && can_kill()) kill(now);
       break;
+    case Phase::kShuttingDown:
+      if (now >= kill_at_) restart_all();
+      break;
     case Phase::kDying:
       if (victim_.has_exited()) {
         on_daemon_exit(now);
@@ -81,6 +84,16 @@ void Killer::run_once(Time now) {
 void Killer::kill(Time now) {
   victim_ = host_.daemon();
   if (!victim_) throw Violation("the daemon exited without being killed");
+  if (options_.kill_all) {
+    if (random_() % 4 == 0) host_.record_head();
+    pool_.on_killed(now);
+    if (random_() % 10 != 0) return restart_all();
+    ++kills_in_shutdown_;
+    host_.begin_shutdown();
+    kill_at_ = now + milliseconds(random_() % 60);
+    phase_ = Phase::kShuttingDown;
+    return;
+  }
   if (!plan_) {
     victim_.kill9();
   } else if (plan_->arm_next(victim_, now)) {
@@ -89,6 +102,17 @@ void Killer::kill(Time now) {
   killed_at_ = now;
   pool_.on_killed(now);
   phase_ = Phase::kDying;
+}
+
+void Killer::restart_all() {
+  host_.kill_all();
+  host_.record_head();
+  while (random_() % 6 == 0) {
+    if (!host_.restart(milliseconds(random_() % 40))) ++kills_in_recovery_;
+  }
+  if (!host_.restart(std::chrono::seconds(options_.timeout_s)))
+    throw Violation("timed out waiting for the daemon to recover from a kill");
+  on_recovered(Clock::now());
 }
 
 // Each request must get exactly one reply, from whichever daemon is running at the time.
@@ -101,9 +125,6 @@ void Killer::request_live_update() {
   };
   tracker_->queue_request(support::kControl, zstrings({"live-update", "-f", plan_->update_file()}),
                           0, expect_ok);
-  tracker_->queue_request(support::kControl,
-                          zstrings({"live-update", "-c", plan_->update_command_line()}), 0,
-                          expect_ok);
   tracker_->queue_request(
       support::kControl, zstrings({"live-update", "-s"}), 0,
       [this](const support::Frame& reply) { return plan_->check_update_reply(reply.payload); });
@@ -113,15 +134,10 @@ void Killer::request_live_update() {
 void Killer::on_daemon_exit(Time now) {
   exited_at_ = now;
   if (plan_) plan_->on_daemon_exit();
-  if (options_.supervised) {
-    phase_ = Phase::kDown;
-    kill_during_recovery_ = !plan_ && random_() % 6 == 0;
-    kill_again_at_.reset();
-    send_probe();
-  } else {
-    host_.restart();
-    on_recovered(Clock::now());
-  }
+  phase_ = Phase::kDown;
+  kill_during_recovery_ = !plan_ && random_() % 6 == 0;
+  kill_again_at_.reset();
+  send_probe();
 }
 
 void Killer::on_recovered(Time now) {
@@ -177,7 +193,7 @@ void Killer::send_probe() {
 void Killer::send() {
   const auto now = Clock::now();
   const long sent = link_->send(tracker_->sendable_bytes(now));
-  if (sent < 0) return on_connection_lost(now);
+  if (sent < 0) throw Violation("the daemon closed the probe connection");
   tracker_->on_sent(static_cast<std::size_t>(sent), now);
 }
 
@@ -188,10 +204,9 @@ void Killer::receive(Time now) {
   // Kills during recovery can leave several probes in flight. Only the last one shows that the
   // daemon is serving.
   const bool all_replied = !bytes.empty() && tracker_->pending_count() == 0;
-  if (all_replied && plan_ && plan_->consume_update_retry()) return request_live_update();
   const bool awaiting_supervisor = plan_ && plan_->is_tracing_supervisor();
   if (phase_ == Phase::kDown && all_replied && !awaiting_supervisor) on_recovered(now);
-  if (!open) on_connection_lost(now);
+  if (!open) throw Violation("the daemon closed the probe connection");
 }
 
 bool Killer::is_done() const {
@@ -208,12 +223,6 @@ std::string Killer::verify_crash_points() const {
                     std::to_string(plan_->expected_logged_crashes()));
   }
   return plan_->summary();
-}
-
-void Killer::on_connection_lost(Time /*now*/) {
-  if (options_.preserve_connections) throw Violation("the daemon closed the probe connection");
-  tracker_.reset();
-  link_.reset();
 }
 
 }  // namespace vxs::test::preserved

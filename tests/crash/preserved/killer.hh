@@ -1,4 +1,4 @@
-// Kills the daemon repeatedly, and detects when it is serving again.
+// Kills the daemon, or all processes, repeatedly, and detects when a daemon is serving again.
 #pragma once
 
 #include <memory>
@@ -34,14 +34,17 @@ class Killer {
   // Schedules the next kill at a random delay from `now`.
   void schedule_kill(Time now);
   [[nodiscard]] std::uint64_t kills_in_recovery() const { return kills_in_recovery_; }
+  [[nodiscard]] std::uint64_t kills_in_shutdown() const { return kills_in_shutdown_; }
   // Returns the --crash-points summary, or "" without that option. Throws Violation if the
   // supervisor logged a different number of crashes than expected.
   [[nodiscard]] std::string verify_crash_points() const;
 
  private:
-  enum class Phase : std::uint8_t { kServing, kDying, kDown };
+  enum class Phase : std::uint8_t { kServing, kShuttingDown, kDying, kDown };
 
   void kill(Time now);
+  // Kills all processes and starts them again, sometimes with further kills during recovery.
+  void restart_all();
   void request_live_update();
   void send();
   void on_daemon_exit(Time now);
@@ -50,7 +53,6 @@ class Killer {
   void connect();
   void send_probe();
   void receive(Time now);
-  void on_connection_lost(Time now);
   Time random_kill_time(Time now);
   [[nodiscard]] bool can_kill() const;
 
@@ -66,7 +68,7 @@ class Killer {
   Time killed_at_{}, exited_at_{}, kill_at_{}, retry_at_{};
   bool kill_during_recovery_ = false;  // Kill the next daemon during its recovery.
   std::optional<Time> kill_again_at_;
-  std::uint64_t kills_in_recovery_ = 0;
+  std::uint64_t kills_in_recovery_ = 0, kills_in_shutdown_ = 0;
   std::optional<CrashPointPlan> plan_;
 };
 

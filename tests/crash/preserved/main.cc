@@ -1,5 +1,5 @@
-// preserved_soak: sends SIGKILL to the real, supervised daemon at random times while clients check
-// the guarantees of preserved connections: no data is lost and no client sees an error.
+// kill_soak: sends SIGKILL to the daemon, or to all of vxenstored, at random times while clients
+// check that no acknowledged write is lost. See README.md.
 #include <cstdio>
 #include <exception>
 #include <optional>
@@ -12,10 +12,9 @@ int main(int argc, char** argv) {
   vxs::test::preserved::Options options;
   if (const int code = vxs::test::preserved::parse_options(argc, argv, options); code >= 0)
     return code;
-  std::printf("preserved_soak: seed %llu, durability %s, directory %s, connections %s\n",
-              static_cast<unsigned long long>(options.seed), options.durability.c_str(),
-              options.journal.c_str(),
-              options.preserve_connections ? "preserved" : "not preserved");
+  std::printf("kill_soak: seed %llu, directory %s, killing %s\n",
+              static_cast<unsigned long long>(options.seed), options.directory.c_str(),
+              options.kill_all ? "all processes" : "the daemon");
   (void)std::fflush(stdout);
   std::optional<vxs::test::preserved::Soak> soak;
   const vxs::support::TempDir directory;

@@ -10,7 +10,6 @@ namespace vxs::test::preserved {
 int parse_options(int argc, char** argv, Options& options) {
   CLI::App app(
       "Kill vxenstored repeatedly under load, and check that clients see no errors or data loss");
-  std::string connections = "on", supervisor = "on";
   app.add_option("--kills", options.kills, "Kill the daemon this many times (0: load only)")
       ->check(CLI::Range(0, 10'000'000));
   app.add_option("--seconds", options.seconds,
@@ -20,17 +19,8 @@ int parse_options(int argc, char** argv, Options& options) {
   app.add_option("--guests", options.guests, "Run this many guests on a fake Xen machine")
       ->check(CLI::Range(0, 500));
   app.add_option("--seed", options.seed, "Set the random seed (0: choose one)");
-  app.add_option("--durability", options.durability, "Set the daemon's durability mode")
-      ->check(CLI::IsMember({"process", "disk"}));
-  app.add_option("--journal", options.journal,
-                 "Store the state and journal here (segments are memory-mapped on a tmpfs)")
+  app.add_option("--directory", options.directory, "Create the daemon's directories here")
       ->check(CLI::ExistingDirectory);
-  app.add_option("--preserve-connections", connections,
-                 "Preserve connections (off: clients reconnect after a kill and check their data)")
-      ->check(CLI::IsMember({"on", "off"}));
-  app.add_option("--supervisor", supervisor,
-                 "Use the supervisor (off: the test starts and restarts the daemon itself)")
-      ->check(CLI::IsMember({"on", "off"}));
   app.add_option("--max-delay-ms", options.max_delay_ms,
                  "Kill each daemon at most this long after its first reply")
       ->check(CLI::Range(0, 600'000));
@@ -43,28 +33,19 @@ int parse_options(int argc, char** argv, Options& options) {
   app.add_option("--crash-points", options.crash_points,
                  "Crash this many times at each named crash point (overrides --kills)")
       ->check(CLI::Range(1, 100'000));
+  app.add_flag("--kill-all", options.kill_all,
+               "Kill all processes together; clients reconnect and check their data")
+      ->excludes("--guests", "--crash-points");
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
     return app.exit(error);
   }
-  options.preserve_connections = connections == "on";
-  options.supervised = supervisor == "on";
-  if (options.crash_points != 0 && !(options.preserve_connections && options.supervised)) {
-    (void)std::fprintf(stderr,
-                       "--crash-points requires --supervisor on and --preserve-connections on\n");
-    return 2;
-  }
+  // Clients need time to reconnect, and each kill interrupts the history process.
+  if (options.kill_all && app.count("--max-delay-ms") == 0) options.max_delay_ms = 250;
+  if (options.kill_all && app.count("--check-interval") == 0) options.check_interval = 10;
   if (options.kills == 0 && options.seconds == 0) {
     (void)std::fprintf(stderr, "--kills 0 requires --seconds\n");
-    return 2;
-  }
-  if (options.preserve_connections && !options.supervised && options.kills != 0) {
-    (void)std::fprintf(stderr, "cannot preserve connections across kills without a supervisor\n");
-    return 2;
-  }
-  if (options.guests != 0 && !options.preserve_connections && options.kills != 0) {
-    (void)std::fprintf(stderr, "--guests requires --preserve-connections on unless --kills is 0\n");
     return 2;
   }
   if (options.seed == 0) options.seed = std::random_device{}() | 1U;

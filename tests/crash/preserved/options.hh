@@ -1,4 +1,4 @@
-// Command-line options of preserved_soak.
+// Command-line options of kill_soak.
 #pragma once
 
 #include <cstddef>
@@ -11,20 +11,16 @@ struct Options {
   std::uint64_t kills = 100;  // If 0, run the load for `seconds` without kills.
   std::uint64_t seconds = 0;  // If 0, run until all kills are done.
   std::size_t clients = 32;
-  std::size_t guests = 0;  // Guests run on a fake Xen machine.
-  std::uint64_t seed = 0;  // If 0, choose a random seed.
-  std::string durability = "process";
-  // Parent directory of the state and the journal. The journal uses mmap on a tmpfs and pwrite
-  // elsewhere.
-  std::string journal = "/dev/shm";
-  bool preserve_connections = true;
-  bool supervised = true;             // If false, the soak test restarts the daemon itself.
-  std::uint64_t max_delay_ms = 30;    // Maximum time from recovery to the next kill.
-  std::uint64_t check_interval = 50;  // Number of kills between full checks.
-  std::uint64_t timeout_s = 120;      // Generous, because one sync can take 12 s on a busy disk.
-  bool slow_disk = false;             // Stall the disk for 3 s out of every 10 s.
-  std::uint64_t crash_points = 0;     // Rounds through all crash points; replaces random kills.
-  // File that names the crash point for the next daemon (see crash_runner.cc).
+  std::size_t guests = 0;              // Guests run on a fake Xen machine.
+  std::uint64_t seed = 0;              // If 0, choose a random seed.
+  std::string directory = "/dev/shm";  // Parent of the run and state directories.
+  bool kill_all = false;               // Also kill the supervisor and the history process.
+  std::uint64_t max_delay_ms = 30;     // Maximum time from recovery to the next kill.
+  std::uint64_t check_interval = 50;   // Number of kills between full checks.
+  std::uint64_t timeout_s = 120;       // Generous, because one sync can take 12 s on a busy disk.
+  bool slow_disk = false;              // Stall the disk for 3 s out of every 10 s.
+  std::uint64_t crash_points = 0;      // Rounds through all crash points; replaces random kills.
+  // File that names the crash point for the next daemon (see crash_at_start.cc).
   std::string control_file;
 };
 

@@ -105,7 +105,24 @@ void PrivateTree::queue_model_read(RequestTracker& tracker, const Model& model,
                         });
 }
 
-void PrivateTree::queue_read(RequestTracker& tracker) { queue_model_read(tracker, expected_, 0); }
+void PrivateTree::queue_read(RequestTracker& tracker) {
+  if (!shared_.checks_generations || random_below(2) == 0)
+    return queue_model_read(tracker, expected_, 0);
+  std::string path = expected_.nth_path(random_below(1000));
+  if (path.empty()) path = root();
+  // Replies arrive in order, so `acknowledged_` is then the state that the request has read.
+  tracker.queue_request(support::kDirectoryPart, zstrings({path, "0"}), 0,
+                        [this, path](const Frame& reply) -> std::string {
+                          if (reply.is_error()) return "expected a generation";
+                          if (acknowledged_.record_generation(path, std::stoull(reply.payload)))
+                            return "";
+                          return "the generation changed although the node was not modified";
+                        });
+}
+
+void PrivateTree::adopt_generations(const StoreDump& dump) {
+  if (shared_.checks_generations) acknowledged_.adopt_generations(dump);
+}
 
 void PrivateTree::queue_large_read(RequestTracker& tracker) {
   const std::string path = root() + "/big";

@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/processes.hh"
 
 namespace vxs::test::preserved {
 

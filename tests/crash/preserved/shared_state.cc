@@ -35,7 +35,7 @@ void Heartbeat::on_acknowledged(Time now) {
 }
 
 bool Heartbeat::resync(std::uint64_t number, Time now) {
-  if (number < acknowledged_ || number > sent_) return false;
+  if (number < std::max(acknowledged_, highest_observed_) || number > sent_) return false;
   sent_ = number;
   on_acknowledged(now);
   return true;
@@ -46,6 +46,7 @@ void Heartbeat::add_watcher(const std::string& token, Time now) {
 }
 
 void Heartbeat::record_observed(const std::string& token, std::uint64_t number) {
+  highest_observed_ = std::max(highest_observed_, number);
   const auto it = watchers_.find(token);
   if (it == watchers_.end()) return;
   it->second.has_event = true;

@@ -45,7 +45,7 @@ Soak::Soak(const Options& options)
   ClientPoolConfig config;
   config.clients = options.clients;
   config.guests = options.guests;
-  config.preserve_connections = options.preserve_connections;
+  config.preserve_connections = !options.kill_all;
   config.seed = options.seed;
   config.timeout = std::chrono::seconds(options.timeout_s);
   baseline_connections_ = status_number(client, "connections") - 1;
@@ -62,7 +62,7 @@ Soak::Soak(const Options& options)
   const std::string features = call_or_throw(client, support::kGetFeature, "");
   config.use_watch_depth =
       (parse_decimal(features.substr(0, features.find('\0'))) & 4) != 0;  // A19
-  const bool must_listen = options.supervised || options.kills == 0;
+  const bool must_listen = !options.kill_all;
   const Connect connect = socket_connector(host_.socket_path(), must_listen);
   const Client::DumpFunction dump = [this](const std::string& root) -> std::optional<StoreDump> {
     try {
@@ -77,6 +77,8 @@ Soak::Soak(const Options& options)
   for (std::size_t n = 0; n < pool_->shared_state().pairs.size(); ++n) {
     for (const char half : {'a', 'b'}) write_or_throw(client, pair_path(n, half), "0");
   }
+  // The clean-up of a dead domain also modifies nodes.
+  pool_->shared_state().checks_generations = options.guests == 0;
   killer_ = std::make_unique<Killer>(options_, host_, *pool_, connect);
   if (!machine_) return;
   toolstack_ = std::make_unique<Toolstack>(
@@ -109,10 +111,14 @@ void Soak::run() {
       continue;
     }
     killer_->run_once(now);
-    history_killer_.run_once(now);
+    if (!options_.kill_all) history_killer_.run_once(now);
     if (pool_->shared_state().kills >= next_check && killer_->is_serving()) {
       run_full_check();
       next_check = pool_->shared_state().kills + options_.check_interval;
+    } else if (options_.kill_all && pool_->shared_state().kills != checked_kills_ &&
+               killer_->is_serving()) {
+      check_store();
+      resume_load();
     }
     run_once(killer_->max_wait(now), killer_->descriptors());
   }
@@ -123,28 +129,43 @@ void Soak::run() {
 
 void Soak::run_full_check() {
   history_killer_.resume();
-  quiesce();
-  {
-    WireClient client(host_.socket_path());
-    for (const auto& soak_client : pool_->clients()) {
-      const auto error =
-          soak_client->tree().compare(dump_store(client, soak_client->tree().root()));
-      if (!error.empty())
-        throw Violation(soak_client->name() + ": " + error + '\n' + soak_client->transcript());
-    }
-    check_pairs(client);
-    check_daemon_counts(client);
-  }
+  check_store();
   wait_for_history_idle();
   check_history();
   sample_resources();
   ++full_checks_;
+  resume_load();
+}
+
+void Soak::check_store() {
+  quiesce();
+  WireClient client(host_.socket_path());
+  // Each start appends a record.
+  const std::uint64_t seq = status_number(client, "seq"), kills = pool_->shared_state().kills;
+  if (kills != checked_kills_ && seq <= checked_seq_) {
+    throw Violation("sequence number " + std::to_string(seq) + " does not advance from " +
+                    std::to_string(checked_seq_));
+  }
+  checked_seq_ = seq;
+  checked_kills_ = kills;
+  for (const auto& soak_client : pool_->clients()) {
+    const StoreDump dump = dump_store(client, soak_client->tree().root());
+    if (const auto error = soak_client->tree().compare(dump); !error.empty())
+      throw Violation(soak_client->name() + ": " + error + '\n' + soak_client->transcript());
+    soak_client->tree().adopt_generations(dump);
+  }
+  check_pairs(client);
+  check_daemon_counts(client);
+}
+
+void Soak::resume_load() {
   pool_->set_quiescing(false);
   killer_->schedule_kill(Clock::now());
 }
 
 void Soak::quiesce() {
   pool_->set_quiescing(true);
+  run_once(milliseconds(0), {});  // Lets idle clients notice a closed connection.
   const Time begin = Clock::now();
   while (!is_quiesced()) {
     run_once(milliseconds(10), {});
@@ -165,10 +186,11 @@ void Soak::check_pairs(WireClient& client) {
     const std::string a = call_or_throw(client, support::kRead, zstrings({pair_path(n, 'a')}));
     const std::string b = call_or_throw(client, support::kRead, zstrings({pair_path(n, 'b')}));
     if (a != b) throw Violation("pair " + std::to_string(n) + " is torn: " + a + " and " + b);
-    const CounterPair& pair = pool_->shared_state().pairs[n];
+    CounterPair& pair = pool_->shared_state().pairs[n];
     if (const auto error = pair.check_value(a, pair.acknowledged()); !error.empty()) {
       throw Violation("pair " + std::to_string(n) + ": " + error);
     }
+    pair.resync(std::stoull(a));
   }
 }
 
@@ -220,9 +242,12 @@ void Soak::wait_for_history_idle() {
 
 void Soak::check_history() {
   WireClient client(host_.socket_path());
+  // Guests make the long runs exceed the size limit, so that old commits expire.
+  if (options_.guests == 0) host_.check_repository();
   // A guest over its history quota has its values omitted, which the history also records.
   if (host_.count_in_output("exceeded its history quota") != 0) return;
-  const std::string error = compare_with_history(host_.history_dir(), dump_store(client));
+  const std::string error = compare_with_history(host_.history_dir(), dump_store(client),
+                                                 options_.guests == 0 ? pair_path(0, 'a') : "");
   if (!error.empty()) throw Violation(error);
 }
 
@@ -239,14 +264,15 @@ void Soak::sample_resources() {
   };
   add(daemon_leaks_, host_.daemon().pid(), clients);
   add(history_leaks_, host_.history_process().pid(), 0);
-  if (const auto supervisor = host_.supervisor()) add(supervisor_leaks_, *supervisor, clients);
+  add(supervisor_leaks_, host_.supervisor(), clients);
 }
 
 std::string Soak::summary() const {
   const auto& pauses = pool_->pauses();
   std::string text =
       std::to_string(pool_->shared_state().kills) + " kills (" +
-      std::to_string(killer_->kills_in_recovery()) + " during recovery) in " +
+      std::to_string(killer_->kills_in_recovery()) + " during recovery, " +
+      std::to_string(killer_->kills_in_shutdown()) + " during shutdown) in " +
       std::to_string(std::chrono::duration_cast<std::chrono::seconds>(duration_).count()) + " s, " +
       std::to_string(options_.clients) + " clients and " + std::to_string(options_.guests) +
       " guests, " + std::to_string(full_checks_) + " full checks\n" + pool_->format_statistics() +
@@ -256,7 +282,7 @@ std::string Soak::summary() const {
       daemon_leaks_.summary() + '\n' + history_leaks_.summary() + '\n' + history_killer_.summary() +
       ", " + std::to_string(host_.count_in_output("as a single gap commit")) + " gaps";
   if (toolstack_) text += '\n' + toolstack_->format_statistics();
-  if (options_.supervised) text += '\n' + supervisor_leaks_.summary();
+  text += '\n' + supervisor_leaks_.summary();
   return text;
 }
 

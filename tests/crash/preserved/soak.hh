@@ -1,4 +1,4 @@
-// The main loop of preserved_soak. Clients send requests while the daemon is killed repeatedly. At
+// The main loop of kill_soak. Clients send requests while the daemon is killed repeatedly. At
 // intervals, the loop waits for all clients to become idle, and then checks the contents of the
 // store and the resource usage of the daemon and the supervisor.
 #pragma once
@@ -39,6 +39,9 @@ class Soak {
   void run_once(std::chrono::milliseconds max_wait_time, std::vector<int> extra_fds);
   // Quiesces the clients, checks the store and the resource usage, and then resumes the load.
   void run_full_check();
+  // Quiesces the clients, and compares the store with their acknowledged writes.
+  void check_store();
+  void resume_load();
   // Stops the load and waits until the clients and the toolstack are idle.
   void quiesce();
   [[nodiscard]] bool is_quiesced() const;
@@ -63,6 +66,7 @@ class Soak {
   HistoryKiller history_killer_;
   LeakDetector daemon_leaks_, history_leaks_, supervisor_leaks_;
   std::uint64_t full_checks_ = 0;
+  std::uint64_t checked_kills_ = 0, checked_seq_ = 0;  // At the last check_store().
   Clock::duration duration_{};
 };
 

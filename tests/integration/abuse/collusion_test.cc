@@ -1,5 +1,5 @@
 // Guests that stay within the default quotas, but cooperate to make the daemon replay, retain and
-// restore as much as possible. The daemon runs under its supervisor.
+// restore as much as possible.
 //
 // VXS_COLLUSION_SEED and VXS_COLLUSION_STEPS control the randomised test.
 #include <fmt/format.h>
@@ -17,7 +17,7 @@
 #include "tests/integration/abuse/requests.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::abuse {
@@ -70,7 +70,7 @@ class Collusion : public testing::Test {
   }
 
   long heap() const {
-    std::ifstream file(fmt::format("/proc/{}/status", daemon_.daemon()));
+    std::ifstream file(fmt::format("/proc/{}/status", daemon_.daemon_pid()));
     long kib = 0;
     for (std::string word; file >> word;) {
       if (word == "RssAnon:") file >> kib;
@@ -90,15 +90,15 @@ class Collusion : public testing::Test {
     daemon_.kill_daemon();
     EXPECT_EQ(read(dom0_, "/"), "");
     long nanoseconds = 0;
-    std::ifstream(fmt::format("/proc/{}/schedstat", daemon_.daemon())) >> nanoseconds;
+    std::ifstream(fmt::format("/proc/{}/schedstat", daemon_.daemon_pid())) >> nanoseconds;
     return std::chrono::microseconds(nanoseconds / 1000);
   }
   void live_update() {
-    const pid_t before = daemon_.daemon();
+    const pid_t before = daemon_.daemon_pid();
     const std::string program = std::filesystem::read_symlink(fmt::format("/proc/{}/exe", before));
     ASSERT_EQ(control(dom0_, {"live-update", "-f", program}), "OK");
     ASSERT_EQ(control(dom0_, {"live-update", "-s", "-t", "60"}), "OK");
-    ASSERT_NE(daemon_.daemon(), before);
+    ASSERT_NE(daemon_.daemon_pid(), before);
   }
   /// Checks that a restart costs about the same with and without the guests' open transactions.
   void expect_restart_ignores_transactions(const std::function<void()>& abort_all) {
@@ -121,7 +121,7 @@ class Collusion : public testing::Test {
   }
 
   FakeMachine machine_;
-  SupervisedDaemon daemon_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}};
+  VxenstoredProcess daemon_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}};
   WireClient dom0_{daemon_.socket_path()};
   std::deque<FakeGuest> guests_;
   std::vector<std::uint32_t> dom0_transactions_;
@@ -194,7 +194,7 @@ TEST_F(Collusion, RandomRequestsKeepTheHeapAndTheRestartBounded) {
   std::vector<std::uint32_t> open[kGuests];
   for (unsigned i = 0; i < kGuests; ++i) add_guest();
 
-  pid_t expected_daemon = daemon_.daemon();
+  pid_t expected_daemon = daemon_.daemon_pid();
   for (unsigned step = number_from_environment("VXS_COLLUSION_STEPS", 400); step > 0; --step) {
     const unsigned index = below(kGuests);
     FakeGuest& guest = guests_[index];
@@ -236,7 +236,7 @@ TEST_F(Collusion, RandomRequestsKeepTheHeapAndTheRestartBounded) {
         [&] { provoke_rebases(); },
         [&] {
           below(2) == 0 ? live_update() : (void)restart();
-          expected_daemon = daemon_.daemon();
+          expected_daemon = daemon_.daemon_pid();
         },
     };
     if (below(4) == 0) {
@@ -246,7 +246,7 @@ TEST_F(Collusion, RandomRequestsKeepTheHeapAndTheRestartBounded) {
       for (unsigned i = 0, count = one_of({1, 64, 300}); i < count; ++i) request(i);
     }
     for (FakeGuest& each : guests_) (void)each.drain();
-    ASSERT_EQ(daemon_.daemon(), expected_daemon) << "the daemon crashed";
+    ASSERT_EQ(daemon_.daemon_pid(), expected_daemon) << "the daemon crashed";
     ASSERT_NO_FATAL_FAILURE(expect_bounded_heap());
   }
   std::printf("  heap growth: %ld MiB\n", peak_growth_ / kMiB);

@@ -47,18 +47,15 @@ SchedStat read_schedstat(const std::string& task) {
 
 }  // namespace
 
-Abuse::Abuse(std::vector<std::string> args, bool is_supervised) : args_(std::move(args)) {
-  if (is_supervised)
-    wrapper_ = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise", "--"};
-}
+Abuse::Abuse(std::vector<std::string> args) : args_(std::move(args)) {}
 
 std::string Abuse::domain_path(std::uint32_t domid, const std::string& suffix) {
   return "/local/domain/" + std::to_string(domid) + suffix;
 }
 
 void Abuse::SetUp() {
-  daemon_.emplace(VxenstoredOptions{
-      .args = args_, .parent_dir = "/dev/shm", .wrapper = wrapper_, .machine = machine_.dir()});
+  daemon_.emplace(
+      VxenstoredOptions{.args = args_, .parent_dir = "/dev/shm", .machine = machine_.dir()});
   reconnect_dom0();
   ASSERT_EQ(mkdir(dom0(), "/local/domain"), kOk);
   nodes_before_ = status(dom0(), "nodes");
@@ -127,7 +124,7 @@ void Abuse::destroy(const std::vector<std::uint32_t>& domids) {
 }
 
 long Abuse::memory() const {
-  std::ifstream file("/proc/" + std::to_string(daemon_->pid()) + "/status");
+  std::ifstream file("/proc/" + std::to_string(daemon_->daemon_pid()) + "/status");
   std::string word;
   while (file >> word) {
     if (word != "RssAnon:") continue;
@@ -139,11 +136,11 @@ long Abuse::memory() const {
 }
 
 microseconds Abuse::daemon_cpu_wait() const {
-  return read_schedstat(std::to_string(daemon_->pid())).wait_time;
+  return read_schedstat(std::to_string(daemon_->daemon_pid())).wait_time;
 }
 
 Latency Abuse::latency(FrameClient& client, const std::string& path, int samples) {
-  const std::string server = std::to_string(daemon_->pid());
+  const std::string server = std::to_string(daemon_->daemon_pid());
   std::vector<microseconds> times;
   for (int i = 0; i < samples; ++i) {
     const SchedStat server_before = read_schedstat(server);

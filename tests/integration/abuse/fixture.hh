@@ -46,9 +46,8 @@ class Abuse : public testing::Test {
   static constexpr std::uint32_t kGoodDomid = 1;
   static constexpr std::uint32_t kBadDomid = 2;
 
-  /// `args` are added to the daemon's command line. If `is_supervised`, daemon() and the
-  /// measurements refer to the supervisor.
-  explicit Abuse(std::vector<std::string> args = {}, bool is_supervised = false);
+  /// `args` are added to the daemon's command line.
+  explicit Abuse(std::vector<std::string> args = {});
   /// Starts the daemon and the good guest, and measures the baseline latency of that guest and
   /// dom0.
   void SetUp() override;
@@ -105,7 +104,6 @@ class Abuse : public testing::Test {
                            const Latency& limit);
 
   std::vector<std::string> args_;
-  std::vector<std::string> wrapper_;
   FakeMachine machine_;
   std::optional<VxenstoredProcess> daemon_;
   std::optional<WireClient> dom0_;

@@ -201,9 +201,7 @@ class SmallRunMount {
 
 class SmallRun : private SmallRunMount, public JournalSpace {
  protected:
-  SmallRun()
-      : JournalSpace({"--journal-dir", temp_dir_.path() + "/run/journal"}, /*is_supervised=*/true) {
-  }
+  SmallRun() : JournalSpace({"--journal-dir", temp_dir_.path() + "/run/journal"}) {}
 };
 
 TEST_F(SmallRun, G4_Dom0WritesSucceedWithSixteenGuestsAtQuota) {

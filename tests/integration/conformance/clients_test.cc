@@ -14,7 +14,7 @@
 namespace vxs::conformance {
 namespace {
 
-class Clients : public UnsupervisedConformance {
+class Clients : public Conformance {
  protected:
   /// Runs a client and returns its output. Fails the test unless the exit status is `code`.
   static std::string run(const std::vector<std::string>& argv, int code = 0) {

@@ -1,27 +1,14 @@
 #include "tests/integration/conformance/fixture.hh"
 
 #include <algorithm>
-#include <utility>
-
-#include "tests/support/daemon_ready.hh"
 
 namespace vxs::conformance {
 
 std::unique_ptr<VxenstoredProcess> Conformance::daemon_;
 
 void Conformance::start_daemon(VxenstoredOptions options) {
-  options.wrapper = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise", "--"};
-  start_unsupervised_daemon(std::move(options));
-}
-
-void Conformance::start_unsupervised_daemon(VxenstoredOptions options) {
   options.parent_dir = "/dev/shm";
   daemon_ = std::make_unique<VxenstoredProcess>(options);
-}
-
-pid_t Conformance::daemon_pid() {
-  Client client = connect();
-  return std::stoi(status(client, "pid"));
 }
 
 void Conformance::TearDownTestSuite() {

@@ -1,5 +1,5 @@
 // The base fixture for conformance tests. The tests of a suite share one daemon, and each test uses
-// a separate subtree. The daemon runs under a supervisor, as on a real host.
+// a separate subtree.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -25,12 +25,10 @@ class Conformance : public testing::Test {
  protected:
   static void SetUpTestSuite() { start_daemon({}); }
   static void start_daemon(VxenstoredOptions options);
-  static void start_unsupervised_daemon(VxenstoredOptions options);
   static void TearDownTestSuite();
 
   [[nodiscard]] static VxenstoredProcess& daemon() { return *daemon_; }
-  /// Returns the PID of the daemon itself. daemon().pid() may be that of the supervisor.
-  [[nodiscard]] static pid_t daemon_pid();
+  [[nodiscard]] static pid_t daemon_pid() { return daemon_->daemon_pid(); }
   [[nodiscard]] static Client connect() { return Client(daemon_->socket_path()); }
 
   /// Returns "/<test name>" + `suffix`, a path that no other test in the suite uses.
@@ -47,13 +45,6 @@ class Conformance : public testing::Test {
 
  private:
   static std::unique_ptr<VxenstoredProcess> daemon_;
-};
-
-/// Runs the daemon without a supervisor. The only difference is which process accepts clients and
-/// holds their sessions.
-class UnsupervisedConformance : public Conformance {
- protected:
-  static void SetUpTestSuite() { start_unsupervised_daemon({}); }
 };
 
 }  // namespace vxs::conformance

@@ -5,7 +5,7 @@
 #include <fstream>
 
 #include "tests/integration/conformance/fixture.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -14,7 +14,7 @@ using std::chrono::steady_clock;
 
 constexpr std::uint32_t kChildren = 100'000;
 
-class Large : public UnsupervisedConformance {
+class Large : public Conformance {
  protected:
   /// Sends the `count` requests built by `make(i)` in pipelined batches. Returns the elapsed time
   /// in seconds.
@@ -177,7 +177,7 @@ class LargeDirectoryReplies : public testing::Test {
     return expected;
   }
 
-  SupervisedDaemon daemon{{.args = {"--large-directory-replies", "on"}, .parent_dir = "/dev/shm"}};
+  VxenstoredProcess daemon{{.args = {"--large-directory-replies", "on"}, .parent_dir = "/dev/shm"}};
   Client client{daemon.socket_path()};
 };
 

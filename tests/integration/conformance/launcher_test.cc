@@ -18,6 +18,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/fakexen_library.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::conformance {
@@ -166,10 +167,8 @@ TEST_F(DebianHost, Bug_I7_AllDaemonsRunAfterXenPackageUpgrade) {
 TEST_F(DebianHost, Bug_I8_PidofXenstoredFindsExactlyOneProcess) {
   ASSERT_EQ(run("start"), 0) << output();
   const pid_t supervisor = find_pid("xenstore");
-  const std::string process = std::to_string(supervisor);
-  std::istringstream children(contents("/proc/" + process + "/task/" + process + "/children"));
-  pid_t daemon = 0;
-  ASSERT_TRUE(children >> daemon);
+  const pid_t daemon = support::daemon_of(supervisor);
+  ASSERT_GT(daemon, 0);
   support::ChildProcess pidof(
       {.argv = {"/bin/pidof", "xenstored"}, .env = {}, .unset = {}, .output = host_path("pids")});
   ASSERT_EQ(pidof.wait(support::kDefaultTimeout), 0) << "pidof found no process";

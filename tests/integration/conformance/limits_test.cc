@@ -182,7 +182,7 @@ class BadClients {
   std::thread thread_;
 };
 
-class Limits : public UnsupervisedConformance {};
+class Limits : public Conformance {};
 
 TEST_F(Limits, J14_BadClientsHaveBoundedLatencyAndMemoryImpact) {
   Client client = connect();
@@ -323,6 +323,9 @@ TEST_F(Limits, J16_J20_J22_SurvivesRandomInput) {
 /// Runs a daemon whose file descriptor limit allows just over 50 clients.
 class DescriptorLimit : public testing::Test {
  protected:
+  // The daemon accepts clients itself only after its supervisor has died.
+  DescriptorLimit() { daemon.kill_supervisor(); }
+
   ~DescriptorLimit() override {
     if (HasFailure()) std::printf("daemon log:\n%s\n", daemon.output().c_str());
   }
@@ -353,9 +356,9 @@ TEST_F(DescriptorLimit, AcceptBacksOffWithoutDescriptorsAndRecovers) {
         if (!clients[99].receive(milliseconds(300))) throw WireError("not accepted yet");
       },
       WireError);
-  const long before = cpu_ticks(daemon.pid());
+  const long before = cpu_ticks(daemon.daemon_pid());
   std::this_thread::sleep_for(milliseconds(500));
-  EXPECT_LE(cpu_ticks(daemon.pid()) - before, 20) << "the daemon must not busy-wait";
+  EXPECT_LE(cpu_ticks(daemon.daemon_pid()) - before, 20) << "the daemon must not busy-wait";
   EXPECT_TRUE(eventually([&] { return shortages_logged() > 0; }));
   EXPECT_EQ(shortages_logged(), 1);
   EXPECT_EQ(clients[0].read("/a"), "v");
@@ -392,13 +395,8 @@ class ResourceExhaustion : public testing::TestWithParam<ResourceLimit> {
  protected:
   ~ResourceExhaustion() override {
     if (HasFailure()) std::printf("daemon log:\n%s\n", daemon.output().c_str());
-    (void)daemon.terminate();  // Killing the supervisor would leave the daemon running.
   }
 
-  static std::vector<std::string> supervisor_command() {
-    return {"/usr/bin/prlimit", GetParam().limit,
-            required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise", "--"};
-  }
   void add_client() {
     clients.emplace_back(daemon.socket_path());
     clients.back().send({kRead, 7, 0, zstrings({"/a"})});
@@ -422,7 +420,8 @@ class ResourceExhaustion : public testing::TestWithParam<ResourceLimit> {
   }
 
   static constexpr std::size_t kMinServed = 10;
-  VxenstoredProcess daemon{{.parent_dir = "/dev/shm", .wrapper = supervisor_command()}};
+  VxenstoredProcess daemon{
+      {.parent_dir = "/dev/shm", .wrapper = {"/usr/bin/prlimit", GetParam().limit}}};
   std::deque<Client> clients;
 };
 
@@ -436,9 +435,9 @@ TEST_P(ResourceExhaustion, Bug_ExcessClientsWaitUntilOthersDisconnect) {
   for (std::size_t i = served; i < clients.size(); ++i) {
     ASSERT_FALSE(clients[i].closed_by_peer(milliseconds(0))) << i << " of " << clients.size();
   }
-  const long before = cpu_ticks(daemon.pid());
+  const long before = cpu_ticks(daemon.supervisor_pid());
   std::this_thread::sleep_for(milliseconds(500));
-  EXPECT_LE(cpu_ticks(daemon.pid()) - before, 20) << "the supervisor must not busy-wait";
+  EXPECT_LE(cpu_ticks(daemon.supervisor_pid()) - before, 20) << "the supervisor must not busy-wait";
 
   // Each disconnection admits one waiting client.
   const auto begin = std::chrono::steady_clock::now();

@@ -67,7 +67,7 @@ TEST(DaemonProcess, I9_SighupReopensTraceFile) {
   auto daemon = start_daemon({"-T", file});
   Client client(daemon.socket_path());
   ASSERT_EQ(rename(file.c_str(), (file + ".1").c_str()), 0);
-  daemon.process().signal(SIGHUP);
+  daemon.supervisor().signal(SIGHUP);
   EXPECT_TRUE(eventually([&] { return access(file.c_str(), F_OK) == 0; }));
   ASSERT_EQ(client.write("/after", "rotation"), kOk);
   EXPECT_THAT(contents(file), HasSubstr("/after rotation"));
@@ -89,7 +89,7 @@ TEST(DaemonProcess, I9_SigtermExitsCleanlyAndPreservesTree) {
 TEST(DaemonProcess, Bug_I9_UserSignalsDoNotTerminateDaemon) {
   auto daemon = start_daemon({});
   Client client(daemon.socket_path());
-  for (const int signal_number : {SIGUSR1, SIGUSR2}) daemon.process().signal(signal_number);
+  for (const int signal_number : {SIGUSR1, SIGUSR2}) daemon.supervisor().signal(signal_number);
   EXPECT_TRUE(eventually([&] { return daemon.output().find("vxs export") != std::string::npos; }));
   EXPECT_EQ(client.list("/tool"), "xenstored");
 }
@@ -117,7 +117,8 @@ TEST(DaemonProcess, I6_I7_NotifiesReadyOnceRootIsReadable) {
                                 "--xen", "off", "--pid-file", dir.path() + "/pid"},
                        .env = {{"XENSTORED_RUNDIR", dir.path()}, {"NOTIFY_SOCKET", path}},
                        .unset = {"XENSTORED_PATH"},
-                       .output = dir.path() + "/output"});
+                       .output = dir.path() + "/output",
+                       .is_group = true});
   const timeval timeout{.tv_sec = 60, .tv_usec = 0};
   setsockopt(receiver, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   char text[256];
@@ -154,7 +155,8 @@ TEST(DaemonProcess, I12_A1_XenstoredPathOverridesSocketPath) {
       {.argv = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored", "--no-fork", "--xen", "off"},
        .env = {{"XENSTORED_RUNDIR", dir.path()}, {"XENSTORED_PATH", socket_path}},
        .unset = {"NOTIFY_SOCKET"},
-       .output = dir.path() + "/output"});
+       .output = dir.path() + "/output",
+       .is_group = true});
   wait_for_daemon_ready(daemon, socket_path, dir.path() + "/output", kDefaultTimeout);
   EXPECT_NE(access((dir.path() + "/socket").c_str(), F_OK), 0);
 }

@@ -137,7 +137,7 @@ class Syslog {
   int fd_;
 };
 
-class DaemonLog : public testing::TestWithParam<const char*> {
+class DaemonLog : public testing::Test {
  protected:
   void TearDown() override {
     if (pid_ <= 0) return;
@@ -147,12 +147,11 @@ class DaemonLog : public testing::TestWithParam<const char*> {
   }
 
   void start() {
-    ChildProcess parent(
-        {.argv = {support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored", "--xen", "off",
-                  "--preserve-connections", GetParam(), "--pid-file", dir_.path() + "/pid", "-V"},
-         .env = {{"XENSTORED_RUNDIR", dir_.path()}},
-         .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
-         .output = dir_.path() + "/output"});
+    ChildProcess parent({.argv = {support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored",
+                                  "--xen", "off", "--pid-file", dir_.path() + "/pid", "-V"},
+                         .env = {{"XENSTORED_RUNDIR", dir_.path()}},
+                         .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
+                         .output = dir_.path() + "/output"});
     ASSERT_EQ(parent.wait(support::kDefaultTimeout), 0);
     std::ifstream(dir_.path() + "/pid") >> pid_;
     ASSERT_GT(pid_, 0);
@@ -161,11 +160,11 @@ class DaemonLog : public testing::TestWithParam<const char*> {
   TempDir dir_;
   PrivateDevMount devices_;
   Syslog syslog_;
-  /// From the PID file. This is the supervisor's PID if connections are preserved.
+  /// The supervisor's PID, from the PID file.
   pid_t pid_ = 0;
 };
 
-TEST_P(DaemonLog, I8_UsesXenstoredIdentAndDaemonFacility) {
+TEST_F(DaemonLog, I8_UsesXenstoredIdentAndDaemonFacility) {
   ASSERT_NO_FATAL_FAILURE(start());
   const auto warning = syslog_.next("option -V,--verbose");
   ASSERT_TRUE(warning);
@@ -173,25 +172,21 @@ TEST_P(DaemonLog, I8_UsesXenstoredIdentAndDaemonFacility) {
   const auto ready = syslog_.next(" ready: ");
   ASSERT_TRUE(ready);
   EXPECT_EQ(ready->priority, kInfo);
-  const bool supervised = std::string_view(GetParam()) == "on";
-  EXPECT_EQ(ready->pid == pid_, !supervised) << "the PID must be that of the logging process";
-  if (supervised) {
-    ASSERT_GT(ready->pid, 1);
-    ASSERT_EQ(::kill(ready->pid, SIGKILL), 0);
-    const auto crash_report = syslog_.next("exited unexpectedly");
-    ASSERT_TRUE(crash_report);
-    EXPECT_EQ(crash_report->priority, kError);
-    EXPECT_EQ(crash_report->pid, pid_);
-    ASSERT_TRUE(syslog_.next(" ready: ")) << "the restarted daemon must log too";
-  }
+  EXPECT_NE(ready->pid, pid_) << "the PID must be that of the logging process";
+  ASSERT_GT(ready->pid, 1);
+  ASSERT_EQ(::kill(ready->pid, SIGKILL), 0);
+  const auto crash_report = syslog_.next("exited unexpectedly");
+  ASSERT_TRUE(crash_report);
+  EXPECT_EQ(crash_report->priority, kError);
+  EXPECT_EQ(crash_report->pid, pid_);
+  ASSERT_TRUE(syslog_.next(" ready: ")) << "the restarted daemon must log too";
   ASSERT_EQ(::kill(pid_, SIGTERM), 0);
   EXPECT_TRUE(syslog_.next("stopping: "));
 }
 
 // A daemon that fails to restart has no terminal to print to, and the supervisor sees only its exit
 // status. The daemon must therefore send the cause to syslog itself.
-TEST_P(DaemonLog, Bug_I8_LogsCauseOfFailedRestart) {
-  if (std::string_view(GetParam()) != "on") GTEST_SKIP() << "restarting requires a supervisor";
+TEST_F(DaemonLog, Bug_I8_LogsCauseOfFailedRestart) {
   ASSERT_NO_FATAL_FAILURE(start());
   const auto ready = syslog_.next(" ready: ");
   ASSERT_TRUE(ready);
@@ -210,15 +205,12 @@ TEST_P(DaemonLog, Bug_I8_LogsCauseOfFailedRestart) {
   EXPECT_TRUE(syslog_.next(" ready: "));
 }
 
-TEST_P(DaemonLog, Bug_I8_SecondInstanceDoesNotLogReady) {
+TEST_F(DaemonLog, Bug_I8_SecondInstanceDoesNotLogReady) {
   ASSERT_NO_FATAL_FAILURE(start());
   ASSERT_TRUE(syslog_.next(" ready: "));
   ASSERT_NO_FATAL_FAILURE(start());
   EXPECT_EQ(syslog_.drain().find(" ready: "), std::string::npos);
 }
-
-INSTANTIATE_TEST_SUITE_P(Connections, DaemonLog, testing::Values("on", "off"),
-                         [](const auto& info) { return std::string(info.param); });
 
 }  // namespace
 }  // namespace vxs::conformance

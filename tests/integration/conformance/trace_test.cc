@@ -212,12 +212,12 @@ TEST_F(TraceLines, CountsLinesLostToWriteErrors) {
 
 TEST_F(TraceLines, I10_A12_ReplyToDisconnectedClientIsTracedAsError) {
   start({"io"});
-  daemon().process().signal(SIGSTOP);
+  daemon().stop_daemon();
   {
     Client short_lived(daemon().socket_path());
     short_lived.send({kRead, 1, 0, zstrings({"/tool"})});
   }
-  daemon().process().signal(SIGCONT);
+  daemon().resume_daemon();
   EXPECT_TRUE(wait_for_lines("io: OUT\\(ERR\\) 0x.* \\(d0\\) .* READ \\(\\)"));
   EXPECT_EQ(dom0().list("/tool"), "xenstored");
 }

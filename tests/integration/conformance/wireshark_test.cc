@@ -84,12 +84,12 @@ class Wireshark : public testing::Test {
 /// Sends a request and disconnects before the daemon reads it, so that the trace contains a request
 /// without a reply.
 void send_and_disconnect(VxenstoredProcess& daemon, const std::string& trace) {
-  daemon.process().signal(SIGSTOP);
+  daemon.stop_daemon();
   {
     Client short_lived(daemon.socket_path());
     short_lived.send({kRead, 1, 0, zstrings({"/noreply"})});
   }
-  daemon.process().signal(SIGCONT);
+  daemon.resume_daemon();
   EXPECT_TRUE(eventually([&] { return contents(trace).find("/noreply") != std::string::npos; }));
 }
 

@@ -1,6 +1,8 @@
 #include "tests/support/vxenstored_process.hh"
 
+#include <gtest/gtest-spi.h>
 #include <gtest/gtest.h>
+#include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -40,12 +42,44 @@ TEST_F(VxenstoredProcessTest, WritesFilesToPrivateDirectory) {
 
 TEST_F(VxenstoredProcessTest, AcknowledgedWriteSurvivesKillAndRestart) {
   VxenstoredProcess daemon;
-  const pid_t first = daemon.pid();
+  const pid_t first = daemon.daemon_pid();
   WireClient(daemon.socket_path()).call(kWrite, std::string("/a\0v", 4));
   daemon.kill9();
   daemon.restart();
-  EXPECT_NE(daemon.pid(), first);
+  EXPECT_NE(daemon.daemon_pid(), first);
   EXPECT_EQ(WireClient(daemon.socket_path()).call(kRead, zstrings({"/a"})).payload, "v");
+}
+
+TEST_F(VxenstoredProcessTest, LeavesNoProcessBehind) {
+  std::optional<VxenstoredProcess> host(std::in_place);
+  const pid_t daemon = host->daemon_pid(), history = host->history_pid();
+  host->kill_supervisor();
+  EXPECT_FALSE(has_exited(daemon));
+  host.reset();
+  EXPECT_TRUE(has_exited(daemon));
+  EXPECT_TRUE(has_exited(history));
+}
+
+// The detection depends on log messages, so this fails if they are reworded.
+TEST_F(VxenstoredProcessTest, CrashOfAnyProcessFailsTheTest) {
+  using Process = VxenstoredProcess;
+  for (const auto find : {&Process::supervisor_pid, &Process::daemon_pid, &Process::history_pid}) {
+    std::optional<Process> host(std::in_place);
+    const auto current = [&] { return (*host.*find)(); };
+    const pid_t victim = current();
+    ASSERT_EQ(::kill(victim, SIGABRT), 0);
+    ASSERT_TRUE(eventually([&] { return !host->supervisor().running() || current() != victim; }));
+    EXPECT_NONFATAL_FAILURE(host.reset(), "unexpected crash");
+  }
+}
+
+TEST_F(VxenstoredProcessTest, SanitizerReportsAreNeverExpected) {
+  for (const std::string report : {"==7==ERROR: AddressSanitizer: heap-use-after-free",
+                                   "==7==ERROR: LeakSanitizer: detected memory leaks",
+                                   "WARNING: ThreadSanitizer: data race (pid=7)",
+                                   "tree.cc:1:2: runtime error: signed integer overflow"}) {
+    EXPECT_EQ(find_crash_report("ready\n" + report, /*expects_crashes=*/true), report);
+  }
 }
 
 TEST_F(VxenstoredProcessTest, TerminateExitsWithStatusZero) {

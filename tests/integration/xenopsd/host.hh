@@ -7,8 +7,8 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/stock_daemon.hh"
-#include "tests/support/supervised_daemon.hh"
 #include "tests/support/toolstack/xenopsd.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::xenopsd {
@@ -24,7 +24,7 @@ class Host {
 
   [[nodiscard]] const std::string& socket() const { return socket_; }
   [[nodiscard]] Xenopsd& xenopsd() { return xenopsd_; }
-  [[nodiscard]] support::SupervisedDaemon& vxenstored() { return vxenstored_.value(); }
+  [[nodiscard]] support::VxenstoredProcess& vxenstored() { return vxenstored_.value(); }
 
  private:
   std::string start(Daemon daemon) {
@@ -41,7 +41,7 @@ class Host {
 
   support::FakeMachine machine_;
   support::TempDir dir_{"/dev/shm"};
-  std::optional<support::SupervisedDaemon> vxenstored_;
+  std::optional<support::VxenstoredProcess> vxenstored_;
   std::optional<support::StockDaemon> stock_;
   std::string socket_;
   support::WireClient toolstack_{socket_}, scripts_{socket_};

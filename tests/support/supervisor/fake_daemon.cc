@@ -36,6 +36,7 @@
 
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/supervisor/protocol/message.hh"
+#include "daemon/supervisor/protocol/role.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/supervisor/fake_request.hh"
 
@@ -314,7 +315,7 @@ void inject_startup_faults(std::uint64_t start) {
 
 int run(const char* path) {
   supervisor::InheritedState state;
-  auto supervisor = supervisor::Client::adopt(state);
+  auto supervisor = supervisor::Client::adopt(supervisor::Role::from_environment().channel, state);
   if (!supervisor || !*supervisor) {
     std::fprintf(
         stderr, "fake_daemon: %s\n",

@@ -27,6 +27,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/crash_points.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::supervisor_test {
 namespace {
@@ -39,22 +40,8 @@ std::string env(const char* name) {
   return value;
 }
 
-std::string build_dir() { return env("VXS_BUILD_DIR"); }
-
-std::string supervisor_program() { return build_dir() + "/daemon/vxenstored-supervise"; }
-
+using support::children_of;
 using support::contents;
-
-std::vector<pid_t> children_of(pid_t pid) {
-  std::vector<pid_t> result;
-  const std::string process = "/proc/" + std::to_string(pid) + "/task";
-  std::error_code error;
-  for (const auto& task : std::filesystem::directory_iterator(process, error)) {
-    std::istringstream pids(contents(task.path().string() + "/children"));
-    for (pid_t child = 0; pids >> child;) result.push_back(child);
-  }
-  return result;
-}
 
 /// Sets up the forked child and executes the supervisor. The caller must ensure that no other
 /// thread holds a lock at the time of the fork.
@@ -103,14 +90,16 @@ Supervised::Supervised(LaunchOptions launch) {
 }
 
 void Supervised::start(const LaunchOptions& launch) {
-  std::vector<std::string> args{launch.program.empty() ? supervisor_program() : launch.program};
+  program_ = launch.program.empty() ? support::helper_path("test_supervisor") : launch.program;
+  std::vector<std::string> args{program_};
   args.insert(args.end(), launch.options.begin(), launch.options.end());
-  args.emplace_back("--");
-  if (launch.command.empty()) {
-    args.push_back(support::helper_path("fake_daemon"));
-    args.push_back(socket());
+  if (launch.program.empty()) {
+    args.emplace_back("--");
+    if (launch.command.empty())
+      args.insert(args.end(), {support::helper_path("fake_daemon"), socket()});
+    args.insert(args.end(), launch.command.begin(), launch.command.end());
   }
-  args.insert(args.end(), launch.command.begin(), launch.command.end());
+  is_real_ = !launch.program.empty();
   LaunchOptions with_defaults = launch;
   with_defaults.env.emplace("FAKE_TEST", std::to_string(::getpid()));
   with_defaults.env.emplace("FAKE_STARTS", dir() + "/starts");
@@ -125,7 +114,10 @@ void Supervised::restart(LaunchOptions launch) {
   start(launch);
 }
 
-Supervised::~Supervised() { kill_all(); }
+Supervised::~Supervised() {
+  kill_all();
+  if (is_real_) support::expect_no_crash(output());
+}
 
 void Supervised::kill_all() {
   // Kill the supervisor first, or it would restart the daemon. Orphaned daemons become children of
@@ -142,10 +134,7 @@ void Supervised::kill_all() {
   }
 }
 
-pid_t Supervised::daemon() const {
-  const auto children = children_of(pid_);
-  return children.empty() ? 0 : children.front();
-}
+pid_t Supervised::daemon() const { return support::daemon_of(pid_); }
 
 std::string Supervised::output() const { return contents(dir() + "/output"); }
 
@@ -185,8 +174,7 @@ void Supervised::signal(int number) const {
 
 bool Supervised::arm_crash_point(const std::string& point) const {
   using namespace test::preserved;
-  const std::string program = supervisor_program();
-  return set_crash_point(pid_, program, read_crash_points(program).at(point));
+  return set_crash_point(pid_, program_, read_crash_points(program_).at(point));
 }
 
 std::vector<std::string> supervisor_crash_points(bool serving) {

@@ -22,17 +22,18 @@ using std::chrono::milliseconds;
 using support::eventually;
 using support::kDefaultTimeout;
 
-/// Options for starting the supervisor.
+/// Options for starting the supervisor, which is test_supervisor unless `program` is set.
 struct LaunchOptions {
   std::vector<std::string> options{};
   std::map<std::string, std::string> env{};
   std::vector<std::string> command{};       ///< Daemon command; the fake daemon if empty.
   std::map<std::string, int> listen_fds{};  ///< Passed by name as LISTEN_FDS. Not owned.
   std::optional<unsigned long> fd_limit{};  ///< Hard and soft RLIMIT_NOFILE.
-  std::string program{};                    ///< Supervisor binary; this build's if empty.
+  std::string program{};                    ///< A real vxenstored, which ignores `command`.
 };
 
-/// Runs a supervisor and its daemon. The destructor kills all child processes of the test.
+/// Runs a supervisor and its daemon. The destructor kills all child processes of the test, and
+/// fails the test if a real daemon has crashed (support::find_crash_report()).
 class Supervised {
  public:
   explicit Supervised(LaunchOptions launch = {});
@@ -74,6 +75,8 @@ class Supervised {
   void start(const LaunchOptions& launch);
   void kill_all();
   support::TempDir dir_;
+  std::string program_;
+  bool is_real_ = false;
   pid_t pid_ = -1;
   std::optional<int> status_;
 };

@@ -215,11 +215,11 @@ TEST_F(DiskLock, HostReadsOnlyItsOwnLocks) {
 TEST_F(DiskLock, HungStoreRefusesNewLocksUnlessOverridden) {
   Attachment forced = web1();
   forced.override_unavailable = true;
-  store.process().signal(SIGSTOP);
+  store.stop_daemon();
   EXPECT_THAT(a.attach(web1(), 50ms), HasSubstr("is unavailable (no reply)"));
   EXPECT_EQ(a.locks().attach(forced, 50ms).value(), LocalLock::State::kUnlocked);
   EXPECT_EQ(b.attach(forced, 50ms), "");
-  store.process().signal(SIGCONT);
+  store.resume_daemon();
   EXPECT_EQ(a.sync(), "");
   EXPECT_THAT(b.sync(), HasSubstr("cannot lock attached disk name-web1: in use by web1 on a"));
   EXPECT_THAT(c.attach(forced), HasSubstr("in use by web1 on a"));

@@ -109,7 +109,7 @@ class FirstSteps(unittest.TestCase):
     def test_documented_steps_give_a_working_pool(self):
         admin, first, second = (self.machines[name] for name in ("admin", *HOSTS))
         for host in (first, second):  # The guide's prerequisite: a running Xenstore daemon.
-            host.check("mkdir /run/xenstored; vxenstored-supervise -- vxenstored --no-fork --xen off "
+            host.check("mkdir /run/xenstored; vxenstored --no-fork --xen off "
                        ">/run/vxenstored.log 2>&1 & echo $! >/run/vxenstored.pid")
         self.follow(code_blocks("replication.md", "Set up replication"))
         self.assertEqual(admin.check("etcdctl member list").count("started"), 3)

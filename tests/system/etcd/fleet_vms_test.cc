@@ -199,7 +199,7 @@ TEST_F(FleetVms, ShowsXenstoreVersionAndReachability) {
   ASSERT_TRUE(wait_for_output("  1 -\n")) << fleet({}).out << read_file("host-b");
   EXPECT_THAT(fleet({}).out, Not(HasSubstr("Xenstore unreachable")));
   // The daemon hangs: its connections stay open, but it sends no replies.
-  host_a.process().signal(SIGSTOP);
+  host_a.stop_daemon();
   const std::string now = timestamp_ago(0);
   ASSERT_TRUE(wait_for_output("Xenstore unreachable since " + now.substr(0, 10)))
       << read_file("host-a");
@@ -208,7 +208,7 @@ TEST_F(FleetVms, ShowsXenstoreVersionAndReachability) {
                                     host_a.socket_path()) != std::string::npos;
   })) << read_file("host-a");
   EXPECT_THAT(fleet({"--json"}).out, HasSubstr(R"("xenstore_unreachable_since":"20)"));
-  host_a.process().signal(SIGCONT);
+  host_a.resume_daemon();
   EXPECT_TRUE(eventually([&] {
     return fleet({}).out.find("Xenstore unreachable") == std::string::npos;
   })) << read_file("host-a");

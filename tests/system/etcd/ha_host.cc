@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "tests/support/contents.hh"
+#include "tests/support/processes.hh"
 #include "tests/system/etcd/replicate.hh"
 
 namespace vxs::test {
@@ -18,8 +19,7 @@ namespace {
 std::vector<pid_t> process_tree(pid_t root) {
   std::vector<pid_t> pids{root};
   for (std::size_t i = 0; i < pids.size(); ++i) {
-    std::ifstream children(fmt::format("/proc/{0}/task/{0}/children", pids[i]));
-    for (pid_t child = 0; children >> child;) pids.push_back(child);
+    for (const pid_t child : support::children_of(pids[i])) pids.push_back(child);
   }
   return pids;
 }
@@ -94,7 +94,7 @@ void HaHost::signal_all(int signal_number) const {
 
 pid_t HaHost::daemon_pid() const {
   const auto pids = process_tree(replicator_->pid());
-  return pids.size() < 3 ? 0 : pids[2];
+  return pids.size() < 2 ? 0 : support::daemon_of(pids[1]);
 }
 
 void HaHost::partition() {

@@ -36,8 +36,7 @@ export async function loadRecording(name, repository) {
 /// Returns {environment, pid, write(path, value), waitForHistory(), stop()}.
 export async function startDaemon(dir) {
   const environment = { ...process.env, XENSTORED_RUNDIR: dir, XENSTORED_PATH: `${dir}/socket` };
-  // With --preserve-connections off, the UI does not warn about the missing supervisor.
-  const options = ['--no-fork', '--xen', 'off', '--preserve-connections', 'off', '--pid-file', `${dir}/pid`];
+  const options = ['--no-fork', '--xen', 'off', '--pid-file', `${dir}/pid`];
   const child = spawn(`${build}/daemon/vxenstored`, options, {
     env: environment,
     stdio: 'inherit',

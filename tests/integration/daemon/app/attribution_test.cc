@@ -64,11 +64,9 @@ TEST_F(Attribution, AuthorIsSenderOfFirstRequestAfterFork) {
 }
 
 TEST_F(Attribution, ClientThatHasExitedIsNotShownAsKernel) {
-  ASSERT_EQ(::kill(daemon_.pid(), SIGSTOP), 0);
-  int status = 0;
-  ASSERT_EQ(::waitpid(daemon_.pid(), &status, WUNTRACED), daemon_.pid());
+  daemon_.stop_daemon();
   in_process("short-lived", [&] { return connect() && send_write(); });
-  ASSERT_EQ(::kill(daemon_.pid(), SIGCONT), 0);
+  daemon_.resume_daemon();
   ASSERT_TRUE(await_reply());
   EXPECT_THAT(commit_message(), testing::StartsWith("unknown: "));
 }

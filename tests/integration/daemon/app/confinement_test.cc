@@ -27,8 +27,8 @@
 #include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
-#include "tests/support/supervised_daemon.hh"
 #include "tests/support/temp_dir.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::confinement_test {
@@ -71,7 +71,7 @@ class Confinement : public testing::Test {
   }
 
   void start(std::vector<std::string> args = {}) {
-    daemon_ = std::make_shared<SupervisedDaemon>(VxenstoredOptions{.args = std::move(args)});
+    daemon_ = std::make_shared<VxenstoredProcess>(VxenstoredOptions{.args = std::move(args)});
     client_.emplace(daemon_->socket_path());
     ASSERT_EQ(write(*client_, "/before", "1"), "");
   }
@@ -99,7 +99,6 @@ class Confinement : public testing::Test {
 
 class ConfinementAttack : public Confinement {
  protected:
-  /// Starts the daemon without a supervisor, as `vxenstored -N`.
   void start_with_probe(std::vector<std::string> args = {}) {
     std::ofstream(outside_.path() + "/file") << "secret";
     sockaddr_un address{};
@@ -165,8 +164,8 @@ class ConfinementAttack : public Confinement {
 
 TEST_F(ConfinementAttack, ForbiddenActionsFailInDaemon) {
   start_with_probe();
-  const Outcomes outcomes = attack(daemon_->pid());
-  expect_confined(daemon_->pid(), outcomes);
+  const Outcomes outcomes = attack(daemon_->daemon_pid());
+  expect_confined(daemon_->daemon_pid(), outcomes);
   EXPECT_EQ(outcomes.at("write-journal"), 0);
   EXPECT_EQ(outcomes.at("find-process"), landlock_version() >= 6 ? EPERM : 0);
   EXPECT_EQ(write(*client_, "/a", "1"), "") << "the daemon must survive";
@@ -195,7 +194,7 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInHistoryProcess) {
 TEST_F(ConfinementAttack, SameActionsSucceedWithConfinementOff) {
   if (::geteuid() != 0) GTEST_SKIP() << "requires root";
   start_with_probe({"--confinement", "off"});
-  const Outcomes outcomes = attack(daemon_->pid());
+  const Outcomes outcomes = attack(daemon_->daemon_pid());
   for (const char* name : kFiltered) EXPECT_EQ(outcomes.at(name), 0) << name;
   for (const char* name : kFileAccess) EXPECT_EQ(outcomes.at(name), 0) << name;
   EXPECT_EQ(outcomes.at("read-shadow"), 0);
@@ -260,8 +259,8 @@ TEST_F(Confinement, PidFileInSharedDirectoryIsRecreatedAndRemoved) {
   const std::string pid_file = outside_.path() + "/pid";
   start({"--pid-file", pid_file});
   ASSERT_TRUE(fs::remove(pid_file));
-  EXPECT_TRUE(
-      eventually([&] { return contents(pid_file) == std::to_string(daemon_->pid()) + "\n"; }));
+  EXPECT_TRUE(eventually(
+      [&] { return contents(pid_file) == std::to_string(daemon_->supervisor_pid()) + "\n"; }));
   EXPECT_EQ(read(*client_, "/before"), "1");
   EXPECT_EQ(daemon_->terminate(), 0);
   EXPECT_FALSE(fs::exists(pid_file));
@@ -287,7 +286,7 @@ TEST_F(Confinement, StateAndConnectionsSurviveRemovalOfRunDirectory) {
   }));
   ASSERT_EQ(read(*client_, "/during"), "2");  // waits until the daemon is serving again
   const std::shared_ptr<VxenstoredProcess> daemon = std::move(daemon_);  // Its log is gone.
-  static_cast<SupervisedDaemon&>(*daemon).kill_daemon();
+  daemon->kill_daemon();
   WireClient late(daemon->socket_path());
   EXPECT_EQ(read(late, "/before"), "1");
   EXPECT_EQ(read(late, "/during"), "2");
@@ -316,7 +315,7 @@ TEST_F(Confinement, ReloadReadsConfigurationFromReplacedDirectory) {
   fs::remove_all(directory);
   fs::create_directory(directory);
   std::ofstream(directory + "/config") << "[quota]\nnodes = 77\n";
-  daemon_->process().signal(SIGHUP);
+  daemon_->supervisor().signal(SIGHUP);
   EXPECT_TRUE(eventually([&] {
     return client_->call(kControl, zstrings({"quota"})).payload.find(" 77 ") != std::string::npos;
   }));

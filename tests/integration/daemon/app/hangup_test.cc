@@ -24,7 +24,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/requests.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -53,14 +53,14 @@ class Hangup : public testing::Test {
     options.args.insert(options.args.end(), args.begin(), args.end());
     options.parent_dir = "/dev/shm";
     options.machine = machine_.dir();
-    daemon_ = std::make_unique<SupervisedDaemon>(options);
+    daemon_ = std::make_unique<VxenstoredProcess>(options);
   }
 
   /// Sends SIGHUP and returns the log lines about the reload. Waits until they contain `last`,
   /// which should be part of the last expected line.
   std::string reload(const std::string& last) {
     const auto before = daemon_->output().size();
-    daemon_->process().signal(SIGHUP);
+    daemon_->supervisor().signal(SIGHUP);
     const auto reload_messages = [&] {
       std::string lines;
       std::istringstream output(daemon_->output().substr(before));
@@ -105,7 +105,7 @@ class Hangup : public testing::Test {
   FakeMachine machine_;
   TempDir dir_{"/dev/shm"};
   const std::string file_ = dir_.path() + "/vxenstored.toml";
-  std::unique_ptr<SupervisedDaemon> daemon_;
+  std::unique_ptr<VxenstoredProcess> daemon_;
 };
 
 TEST_F(Hangup, I9_ReloadedQuotasApplyImmediatelyAndSurviveCrash) {

@@ -16,7 +16,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/requests.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -32,12 +32,12 @@ class IdleDaemon : public testing::Test {
     VxenstoredOptions result;
     result.parent_dir = "/dev/shm";
     result.machine = machine_.dir();
-    result.wrapper = {"--watchdog", std::to_string(kWatchdog.count())};
+    result.args = {"--watchdog", std::to_string(kWatchdog.count()) + "ms"};
     return result;
   }
 
   FakeMachine machine_;
-  SupervisedDaemon daemon_{options()};
+  VxenstoredProcess daemon_{options()};
 };
 
 TEST_F(IdleDaemon, A27_FindsRequestWithLostNotification) {
@@ -93,11 +93,11 @@ TEST_F(IdleDaemon, WritesOneEarlyCheckpointAndThenWaitsForFullTrigger) {
 }
 
 TEST_F(IdleDaemon, FeedsWatchdogAndRestoresSocket) {
-  const pid_t pid = daemon_.daemon();
+  const pid_t pid = daemon_.daemon_pid();
   std::this_thread::sleep_for(kWatchdog + std::chrono::milliseconds(500));
   ASSERT_EQ(::unlink(daemon_.socket_path().c_str()), 0);
   EXPECT_TRUE(eventually([&] { return std::filesystem::exists(daemon_.socket_path()); }));
-  EXPECT_EQ(daemon_.daemon(), pid) << daemon_.output();
+  EXPECT_EQ(daemon_.daemon_pid(), pid) << daemon_.output();
 }
 
 }  // namespace

@@ -28,8 +28,8 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/fakexen_library.hh"
 #include "tests/support/requests.hh"
-#include "tests/support/supervised_daemon.hh"
 #include "tests/support/temp_dir.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -47,27 +47,14 @@ int count(const std::string& text, const std::string& part) {
   return found;
 }
 
-struct DaemonMode {
-  const char* name;
-  bool supervised;
-  std::vector<std::string> args;
-};
-
 class SocketPath : public testing::Test {
  protected:
   ~SocketPath() override {
     if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
   }
 
-  void start(const DaemonMode& mode) {
-    VxenstoredOptions options{.args = mode.args, .parent_dir = "/dev/shm"};
-    options.args.insert(options.args.end(), {"--history", "off"});
-    if (mode.supervised) {
-      supervised_ = std::make_shared<SupervisedDaemon>(options);
-      daemon_ = supervised_;
-    } else {
-      daemon_ = std::make_shared<VxenstoredProcess>(options);
-    }
+  void start() {
+    daemon_.emplace(VxenstoredOptions{.args = {"--history", "off"}, .parent_dir = "/dev/shm"});
     existing_client_.emplace(socket());
     ASSERT_EQ(write(*existing_client_, "/a", "ours"), "");
   }
@@ -89,21 +76,14 @@ class SocketPath : public testing::Test {
   }
   void remove_socket() const { ASSERT_TRUE(std::filesystem::remove(socket())); }
 
-  std::shared_ptr<VxenstoredProcess> daemon_;
-  std::shared_ptr<SupervisedDaemon> supervised_;  ///< same object as daemon_, if supervised
+  std::optional<VxenstoredProcess> daemon_;
   std::optional<WireClient> existing_client_;
 };
 
-const DaemonMode kPreservedMode{"Preserved", true, {}};
 constexpr const char* kReboundMessage = "listening on it again";
 constexpr const char* kUnreachableMessage = "new clients cannot connect";
 
-class SocketPathInEachMode : public SocketPath, public testing::WithParamInterface<DaemonMode> {
- protected:
-  void SetUp() override { start(GetParam()); }
-};
-
-TEST_P(SocketPathInEachMode, A1_RebindsRemovedSocket) {
+TEST_F(SocketPath, A1_RebindsRemovedSocket) {
   for (int rebinds = 1; rebinds <= 2; ++rebinds) {
     remove_socket();
     ASSERT_TRUE(wait_until_rebound());
@@ -117,11 +97,11 @@ TEST_P(SocketPathInEachMode, A1_RebindsRemovedSocket) {
 }
 
 // Without SIGHUP, each round would wait two seconds or more for the periodic check.
-TEST_P(SocketPathInEachMode, A1_SighupChecksSocketImmediately) {
+TEST_F(SocketPath, A1_SighupChecksSocketImmediately) {
   const auto begin = std::chrono::steady_clock::now();
   for (int i = 0; i < 8; ++i) {
     remove_socket();
-    daemon_->process().signal(SIGHUP);
+    daemon_->supervisor().signal(SIGHUP);
     ASSERT_TRUE(wait_until_rebound());
   }
   EXPECT_LT(std::chrono::steady_clock::now() - begin, 12s);
@@ -145,7 +125,7 @@ class StockProcess {
   ChildProcess process_;
 };
 
-TEST_P(SocketPathInEachMode, A1_RebindsOnlyAfterStockDaemonExits) {
+TEST_F(SocketPath, A1_RebindsOnlyAfterStockDaemonExits) {
   int events = 0;
   for (const std::string kind : {"c", "ocaml"}) {
     SCOPED_TRACE(kind);
@@ -170,43 +150,36 @@ TEST_P(SocketPathInEachMode, A1_RebindsOnlyAfterStockDaemonExits) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(
-    A1, SocketPathInEachMode,
-    testing::Values(kPreservedMode,
-                    DaemonMode{"NotPreserved", true, {"--preserve-connections", "off"}},
-                    DaemonMode{"Unsupervised", false, {}}),
-    [](const auto& info) { return info.param.name; });
-
 // A restarted daemon inherits the socket from the supervisor, and must not assume that clients can
 // still reach it.
 TEST_F(SocketPath, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
-  start(kPreservedMode);
-  supervised_->kill_and_hold();
+  start();
+  daemon_->kill_and_hold();
   remove_socket();
-  supervised_->resume_supervisor();
+  daemon_->resume_supervisor();
   EXPECT_TRUE(wait_until_rebound());
   EXPECT_EQ(read(*existing_client_, "/a"), "ours");
 
   remove_socket();
-  ASSERT_EQ(::kill(supervised_->pid(), SIGKILL), 0);
+  ASSERT_EQ(::kill(daemon_->supervisor_pid(), SIGKILL), 0);
   EXPECT_TRUE(wait_until_rebound());
   EXPECT_EQ(read(*existing_client_, "/a"), "ours");
   // The daemon is not a child of this test, so terminate it through the pid file.
   pid_t next = 0;
   ASSERT_TRUE(eventually([&] {
     std::ifstream(daemon_->dir() + "/pid") >> next;
-    return next > 0 && next != supervised_->pid();
+    return next > 0 && next != daemon_->supervisor_pid();
   }));
   ASSERT_EQ(::kill(next, SIGTERM), 0);
   EXPECT_TRUE(eventually([&] { return ::kill(next, 0) != 0; }));
 }
 
 TEST_F(SocketPath, A1_RestartDoesNotStealReplacedSocket) {
-  start(kPreservedMode);
+  start();
   StockProcess stock("c", daemon_->dir());
   ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; }));
   for (int i = 0; i < 2; ++i) {
-    supervised_->kill_daemon();
+    daemon_->kill_daemon();
     EXPECT_EQ(read(*existing_client_, "/a"), "ours");
     EXPECT_EQ(read_as_new_client(), "ENOENT");
   }

@@ -19,8 +19,8 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
-#include "tests/support/supervised_daemon.hh"
 #include "tests/support/temp_dir.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -42,7 +42,7 @@ class LostDirectory : public testing::TestWithParam<JournalSetup> {
     if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
   }
   void start(const std::string& history) {
-    daemon_ = std::make_unique<SupervisedDaemon>(
+    daemon_ = std::make_unique<VxenstoredProcess>(
         VxenstoredOptions{.args = {"--on-reboot", "reset", "--history", history, "--durability",
                                    GetParam().durability},
                           .parent_dir = GetParam().parent});
@@ -70,7 +70,7 @@ class LostDirectory : public testing::TestWithParam<JournalSetup> {
     return *std::move(lock);
   }
 
-  std::unique_ptr<SupervisedDaemon> daemon_;
+  std::unique_ptr<VxenstoredProcess> daemon_;
   std::optional<WireClient> client_;
 };
 
@@ -108,7 +108,7 @@ TEST_P(LostDirectory, RecreatesStateDirectoryAndPidFile) {
   ASSERT_TRUE(eventually([&] { return fs::exists(pid_file) && fs::file_size(pid_file) > 0; }));
   int pid = 0;
   std::ifstream(pid_file) >> pid;
-  EXPECT_EQ(pid, daemon_->pid());
+  EXPECT_EQ(pid, daemon_->supervisor_pid());
 }
 
 TEST_P(LostDirectory, RecoversFromHistoryIfKilledBeforeJournalIsRecreated) {

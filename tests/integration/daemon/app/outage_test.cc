@@ -20,8 +20,8 @@
 #include "tests/support/run_vxs.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/small_mount.hh"
-#include "tests/support/supervised_daemon.hh"
 #include "tests/support/temp_dir.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::outage_test {
@@ -51,7 +51,7 @@ class Outage : public testing::Test {
   }
   void reload(const std::string& configuration) {
     configure(configuration);
-    daemon_->process().signal(SIGHUP);
+    daemon_->supervisor().signal(SIGHUP);
   }
   client::Status status() {
     return client::parse_status(client_->call(kControl, zstrings({"vxs-status"})).payload);
@@ -85,7 +85,7 @@ class Outage : public testing::Test {
   }
 
   TempDir dir_;
-  std::optional<SupervisedDaemon> daemon_;
+  std::optional<VxenstoredProcess> daemon_;
   std::optional<WireClient> client_;
   std::string last_value_;
   int writes_ = 0;
@@ -102,11 +102,12 @@ TEST_P(RunDirectory, HoldsOnlyTheSocket) {
   const std::string directory = is_private ? "/run/private" : "/run/xenstored";
   std::ofstream(path("config.toml")) << "[history]\nstorage = 'memory'\n";
   const std::string bin = required_env("VXS_BUILD_DIR") + "/daemon/";
-  Command command{.argv = {bin + "vxenstored-supervise", "--", bin + "vxenstored", "-N", "--xen",
-                           "off", "--config", path("config.toml"), "--state-dir", path("state")},
+  Command command{.argv = {bin + "vxenstored", "-N", "--xen", "off", "--config",
+                           path("config.toml"), "--state-dir", path("state")},
                   .env = {},
                   .unset = {"XENSTORED_PATH", "XENSTORED_RUNDIR"},
-                  .output = path("output")};
+                  .output = path("output"),
+                  .is_group = true};
   if (is_private) {
     command.unset.pop_back();
     command.env["XENSTORED_RUNDIR"] = directory;
@@ -156,7 +157,7 @@ class FullRun : public Outage, public testing::WithParamInterface<bool> {
     fill();
   }
   void TearDown() override {
-    if (daemon_) daemon_->shut_down();
+    if (daemon_) daemon_->terminate();
     ::umount2(path("run").c_str(), MNT_DETACH);
   }
   /// Takes every free inode or every free block, including those that the daemon has released.
@@ -229,7 +230,7 @@ TEST_P(FullRun, CrashIsRecordedOnceThereIsSpace) {
   ASSERT_TRUE(logs("cannot record the crash"));
   fs::remove(daemon_->runtime_dir() + "/fill");
   EXPECT_THAT(vxs({"status"}).out, HasSubstr("crashed"));
-  daemon_->shut_down();
+  daemon_->terminate();
 }
 
 INSTANTIATE_TEST_SUITE_P(Of, FullRun, testing::Bool(),
@@ -270,7 +271,7 @@ TEST_F(Outage, NothingWaitsForHungStateDirectory) {
   server.signal(SIGCONT);
   EXPECT_TRUE(history_catches_up());
   EXPECT_THAT(daemon_->output(), Not(HasSubstr("gap commit")));
-  daemon_->shut_down();
+  daemon_->terminate();
   ::umount2(path("mount").c_str(), MNT_DETACH);
 }
 

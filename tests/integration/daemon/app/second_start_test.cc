@@ -25,7 +25,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/stock_daemon.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs {
@@ -45,7 +45,7 @@ struct Outcome {
   std::string text;
 };
 
-/// Returns a command line that starts an unsupervised daemon with the same paths as `first`,
+/// Returns a command line that starts a daemon with the same paths as `first`,
 /// followed by `args`. If an option is repeated, the last value wins.
 support::Command second_daemon_command(const support::VxenstoredProcess& first,
                                        const std::vector<std::string>& args,
@@ -64,6 +64,7 @@ support::Command second_daemon_command(const support::VxenstoredProcess& first,
   command.env = {{"XENSTORED_RUNDIR", run_dir.empty() ? first.dir() : run_dir}};
   command.unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"};
   command.output = output;
+  command.is_group = true;
   return command;
 }
 
@@ -91,23 +92,22 @@ class SecondStart : public testing::Test {
   // the locks in messages, and the supervisor reads those messages before it accepts `client_`.
   SecondStart() { expect_served(); }
 
-  support::SupervisedDaemon first_{{.parent_dir = "/dev/shm"}};
+  support::VxenstoredProcess first_{{.parent_dir = "/dev/shm"}};
   WireClient client_{first_.socket_path()};
 
   void expect_served() {
     EXPECT_EQ(client_.call(support::kRead, zstrings({"/"})).error(), "");
-    EXPECT_EQ(contents(first_.dir() + "/pid"), std::to_string(first_.pid()) + "\n");
+    EXPECT_EQ(contents(first_.dir() + "/pid"), std::to_string(first_.supervisor_pid()) + "\n");
   }
 };
 
 TEST_F(SecondStart, Bug_I8_SucceedsIfStoreIsAlreadyServed) {
-  const std::vector<std::vector<std::string>> variants{
-      {}, {"--no-fork"}, {"--preserve-connections", "off"}};
+  const std::vector<std::vector<std::string>> variants{{}, {"--no-fork"}};
   for (const auto& args : variants) {
     const auto second = start_second_daemon(first_, args);
     EXPECT_EQ(second.status, 0) << second.text;
     EXPECT_THAT(second.text,
-                AllOf(HasSubstr("already served"), HasSubstr(format_pid(first_.pid()))));
+                AllOf(HasSubstr("already served"), HasSubstr(format_pid(first_.supervisor_pid()))));
     expect_served();
   }
 }
@@ -127,7 +127,7 @@ TEST_F(SecondStart, Bug_I8_SucceedsWhileDaemonIsRestarting) {
 
 // The supervisor still accepts connections while the daemon is stopped.
 TEST_F(SecondStart, Bug_I8_FailsIfDaemonIsUnresponsive) {
-  const pid_t daemon = first_.daemon();
+  const pid_t daemon = first_.daemon_pid();
   ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
   const auto second = start_second_daemon(first_, {});
   ASSERT_EQ(::kill(daemon, SIGCONT), 0);
@@ -139,14 +139,14 @@ TEST_F(SecondStart, Bug_I8_FailsIfDaemonIsUnresponsive) {
 // the first daemon had exited.
 TEST_F(SecondStart, Bug_I8_TakesOverFromDaemonThatIsShuttingDown) {
   ASSERT_EQ(client_.call(support::kWrite, zstrings({"/data"}) + "1").error(), "");
-  const pid_t daemon = first_.daemon();
+  const pid_t daemon = first_.daemon_pid();
   ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
-  first_.process().signal(SIGTERM);
+  first_.supervisor().signal(SIGTERM);
   const support::TempDir files;
   const std::string output = files.path() + "/output";
   support::ChildProcess second(second_daemon_command(first_, {"--no-fork"}, output));
   auto continue_task = run_after_delay([&] { (void)::kill(daemon, SIGCONT); });
-  EXPECT_EQ(first_.process().wait(support::kDefaultTimeout), 0);
+  EXPECT_EQ(first_.supervisor().wait(support::kDefaultTimeout), 0);
   ASSERT_NO_THROW(support::wait_for_daemon_ready(second, first_.socket_path(), output,
                                                  support::kDefaultTimeout));
   WireClient client(first_.socket_path());
@@ -165,18 +165,16 @@ TEST_F(SecondStart, Bug_I8_SucceedsAfterDaemonFilesWereRemoved) {
     const auto second = start_second_daemon(first_, {});
     EXPECT_EQ(second.status, 0) << second.text;
     // A rebound socket reports the daemon's pid until it has been passed to the supervisor.
-    EXPECT_THAT(second.text, testing::AnyOf(HasSubstr(format_pid(first_.pid())),
-                                            HasSubstr(format_pid(first_.daemon()))));
+    EXPECT_THAT(second.text, testing::AnyOf(HasSubstr(format_pid(first_.supervisor_pid())),
+                                            HasSubstr(format_pid(first_.daemon_pid()))));
     EXPECT_EQ(client_.call(support::kRead, zstrings({"/"})).error(), "");
   }
 }
 
 // The listening socket was bound by the daemon that crashed, not by its successor.
-TEST(SecondStartWithoutPreservedConnections, Bug_I8_SucceedsAfterDaemonCrash) {
-  const support::SupervisedDaemon first(
-      {.args = {"--preserve-connections", "off"}, .parent_dir = "/dev/shm"});
-  first.kill_daemon();
-  const auto second = start_second_daemon(first, {"--preserve-connections", "off"});
+TEST_F(SecondStart, Bug_I8_SucceedsAfterDaemonCrash) {
+  first_.kill_daemon();
+  const auto second = start_second_daemon(first_, {});
   EXPECT_EQ(second.status, 0) << second.text;
 }
 
@@ -184,7 +182,8 @@ TEST(SecondStartWithoutStateDirectory, Bug_I8_SucceedsOnceStateDirectoryCanBeCre
   const support::TempDir scratch("/dev/shm");
   const std::string state = scratch.path() + "/state";
   std::ofstream(state) << "not a directory";
-  const support::SupervisedDaemon first({.args = {"--state-dir", state}, .parent_dir = "/dev/shm"});
+  const support::VxenstoredProcess first(
+      {.args = {"--state-dir", state}, .parent_dir = "/dev/shm"});
   std::filesystem::remove(state);
   const auto second = start_second_daemon(first, {"--state-dir", state});
   EXPECT_EQ(second.status, 0) << second.text;
@@ -208,7 +207,8 @@ TEST_F(SecondStart, FailsWithDifferentDirectoryOrPidFile) {
   for (const std::string option : {"--state-dir", "--journal-dir", "--pid-file"}) {
     const auto second = start_second_daemon(first_, {option, first_.dir() + "/other"});
     EXPECT_EQ(second.status, 1) << option;
-    EXPECT_THAT(second.text, AllOf(HasSubstr("in use by"), HasSubstr(format_pid(first_.pid()))));
+    EXPECT_THAT(second.text,
+                AllOf(HasSubstr("in use by"), HasSubstr(format_pid(first_.supervisor_pid()))));
     expect_served();
   }
 }
@@ -220,8 +220,8 @@ TEST_F(SecondStart, FailsIfAnotherDaemonOwnsSocket) {
   ASSERT_EQ(::rename(stock.socket_path().c_str(), first_.socket_path().c_str()), 0);
   const auto second = start_second_daemon(first_, {});
   EXPECT_EQ(second.status, 1);
-  EXPECT_THAT(second.text,
-              AllOf(HasSubstr(format_pid(first_.pid())), HasSubstr(format_pid(stock.pid()))));
+  EXPECT_THAT(second.text, AllOf(HasSubstr(format_pid(first_.supervisor_pid())),
+                                 HasSubstr(format_pid(stock.pid()))));
 }
 
 // The first daemon needs each of these paths again once its supervisor has restarted it.
@@ -245,7 +245,8 @@ TEST_F(SecondStart, Bug_CannotTakeLocksOfRestartingDaemon) {
     args.insert(args.end(), {option, file});
     const auto second = start_second_daemon(first_, args, scratch.path());
     EXPECT_EQ(second.status, 1) << second.text;
-    EXPECT_THAT(second.text, AllOf(HasSubstr(file), HasSubstr(format_pid(first_.pid()))));
+    EXPECT_THAT(second.text,
+                AllOf(HasSubstr(file), HasSubstr(format_pid(first_.supervisor_pid()))));
     first_.resume_supervisor();
     EXPECT_EQ(client_.call(support::kRead, zstrings({"/data"})).payload, "1");
     expect_served();
@@ -254,7 +255,8 @@ TEST_F(SecondStart, Bug_CannotTakeLocksOfRestartingDaemon) {
   std::filesystem::remove(first_.socket_path());
   const auto second = start_second_daemon(first_, separate_args);
   EXPECT_EQ(second.status, 1) << second.text;
-  EXPECT_THAT(second.text, AllOf(HasSubstr("socket lock"), HasSubstr(format_pid(first_.pid()))));
+  EXPECT_THAT(second.text,
+              AllOf(HasSubstr("socket lock"), HasSubstr(format_pid(first_.supervisor_pid()))));
   first_.resume_supervisor();
   EXPECT_EQ(client_.call(support::kRead, zstrings({"/data"})).payload, "1");
 }
@@ -309,7 +311,7 @@ TEST_F(SecondStart, I5_StalePidFileDoesNotPreventStart) {
   ASSERT_EQ(first_.terminate(), 0);
   std::ofstream(first_.dir() + "/pid") << ::getpid() << "\n";
   ASSERT_NO_THROW(first_.restart());
-  EXPECT_EQ(contents(first_.dir() + "/pid"), std::to_string(first_.pid()) + "\n");
+  EXPECT_EQ(contents(first_.dir() + "/pid"), std::to_string(first_.supervisor_pid()) + "\n");
 }
 
 // Unlike a second start, --check-config must fail on an invalid file even if a daemon is running.

@@ -10,8 +10,8 @@
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
-#include "tests/support/supervised_daemon.hh"
 #include "tests/support/temp_dir.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::test {
 namespace {
@@ -34,16 +34,14 @@ TEST(Version, NamesTheCommitOfACheckout) {
               testing::MatchesRegex(R"([0-9]+\.[0-9]+\.[0-9]+\+g[0-9a-f]{12,}(\.dirty)?)"));
 }
 
-TEST(Version, DaemonAndSupervisorPrintIt) {
+TEST(Version, DaemonPrintsIt) {
   const std::string expected(version());
   EXPECT_EQ(printed_version("daemon/vxenstored"), "vxenstored " + expected + "\n");
-  EXPECT_EQ(printed_version("daemon/vxenstored-supervise"),
-            "vxenstored-supervise " + expected + "\n");
 }
 
 TEST(Version, DaemonAndSupervisorLogItAtStartUp) {
   const std::string expected(version());
-  const support::SupervisedDaemon daemon;
+  const support::VxenstoredProcess daemon;
   // The log is written asynchronously.
   const auto logs = [&](const std::string& text) {
     return support::eventually([&] { return daemon.output().find(text) != std::string::npos; });

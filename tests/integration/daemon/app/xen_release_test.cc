@@ -16,7 +16,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/requests.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::test {
 namespace {
@@ -74,7 +74,7 @@ class XenRelease : public testing::TestWithParam<std::tuple<std::string, std::ui
   }
 
   support::FakeMachine machine_;
-  std::optional<support::SupervisedDaemon> daemon_;
+  std::optional<support::VxenstoredProcess> daemon_;
   support::FakeGuest dom0_{machine_.machine(), 0};
   std::map<std::uint32_t, support::FakeGuest> guests_;
 };

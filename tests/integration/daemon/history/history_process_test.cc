@@ -221,7 +221,7 @@ TEST_F(HistoryProcessTest, Bug_UnmapsPacksWhenIdle) {
 }
 
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // their allocators retain freed memory
-// Regression test: memory used for catching up stayed in the heap. The soak test (preserved_soak)
+// Regression test: memory used for catching up stayed in the heap. The soak test (kill_soak)
 // exceeded its memory bound after 4,500 kills, because later daemons inherited a larger backlog
 // than earlier ones.
 TEST_F(HistoryProcessTest, Bug_ReleasesCatchUpMemoryWhenIdle) {

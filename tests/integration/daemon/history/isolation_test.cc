@@ -19,7 +19,7 @@
 #include "tests/support/history/repository.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/store_dump.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -60,7 +60,7 @@ TEST(Isolation, DaemonContainsNoGitOrCompressionCode) {
 TEST(Isolation, HistoryHoldsOnlyItsChannelRepositoryAndReadOnlySegments) {
   const Descriptor leaked(::open("/etc/passwd", O_RDONLY));  // not close-on-exec
   support::FakeMachine machine;
-  support::SupervisedDaemon daemon({.machine = machine.dir()});
+  support::VxenstoredProcess daemon({.machine = machine.dir()});
   WireClient client(daemon.socket_path());
   ASSERT_TRUE(history_catches_up(client));
   const std::string process = "/proc/" + std::to_string(history_pid(client));
@@ -168,7 +168,7 @@ class ForeignHistory : public testing::Test {
     ASSERT_TRUE(eventually([&] { return status_value(client_, "history") == "failing"; }));
   }
 
-  support::SupervisedDaemon daemon_{{.parent_dir = "/dev/shm"}};
+  support::VxenstoredProcess daemon_{{.parent_dir = "/dev/shm"}};
   WireClient client_{daemon_.socket_path()};
 };
 
@@ -199,7 +199,7 @@ TEST(Isolation, HistoryExitsWithTheDaemon) {
   WireClient client(daemon.socket_path());
   const pid_t pid = history_pid(client);
   ASSERT_EQ(::kill(pid, SIGSTOP), 0);
-  daemon.kill9();
+  daemon.kill_daemon();
   EXPECT_TRUE(eventually([&] { return !fs::exists("/proc/" + std::to_string(pid) + "/fd/0"); }));
 }
 
@@ -221,11 +221,8 @@ class InstalledPrograms : public testing::Test {
     fs::rename(history_file_ + ".new", history_file_);
   }
 
-  // The shell replaces the built daemon on the command line with the copy.
   [[nodiscard]] support::VxenstoredOptions options() const {
-    return {.parent_dir = "/dev/shm",
-            .wrapper = {built_daemon_file("vxenstored-supervise"), "--", "/bin/sh", "-c",
-                        "exec " + dir_.path() + "/vxenstored \"$@\""}};
+    return {.parent_dir = "/dev/shm", .program = dir_.path() + "/vxenstored"};
   }
 
   support::TempDir dir_;

@@ -331,7 +331,7 @@ TEST_F(SupervisorUnderSystemd, HidesSystemdVariablesFromDaemon) {
   supervised.restart(launch({{"WATCHDOG_USEC", "60000000"}}));
   const auto second = environment(client.call(Op::kPid));
   for (const auto& variables : {first, second}) {
-    ASSERT_THAT(variables, Contains(StartsWith("VXENSTORED_SUPERVISOR_FD=")));
+    ASSERT_THAT(variables, Contains(StartsWith("VXENSTORED_ROLE=daemon:")));
     EXPECT_THAT(variables, Not(Contains(StartsWith("NOTIFY_SOCKET="))));
     EXPECT_THAT(variables, Not(Contains(StartsWith("LISTEN_"))));
     EXPECT_THAT(variables, Not(Contains(StartsWith("WATCHDOG_"))));

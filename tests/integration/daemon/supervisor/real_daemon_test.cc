@@ -48,14 +48,14 @@ bool is_client(const std::string& name) { return supervisor::client_number(name)
 class RealDaemonUnderSystemd : public ::testing::Test {
  protected:
   [[nodiscard]] LaunchOptions launch() const {
-    return {
-        .options = {"--backoff-max", "0"},
-        .env = {{"NOTIFY_SOCKET", systemd_.address()},
-                {"VXENSTORED_MANAGED", "1"},
-                {"XENSTORED_RUNDIR", dir_.path()}},
-        .command = {program_, "--no-fork", "--xen", "off", "--state-dir", dir_.path() + "/state",
-                    "--journal-dir", dir_.path() + "/journal", "--pid-file", dir_.path() + "/pid"},
-        .listen_fds = systemd_.listen_fds()};
+    return {.options = {"--backoff-max", "0ms", "--no-fork", "--xen", "off", "--state-dir",
+                        dir_.path() + "/state", "--journal-dir", dir_.path() + "/journal",
+                        "--pid-file", dir_.path() + "/pid"},
+            .env = {{"NOTIFY_SOCKET", systemd_.address()},
+                    {"VXENSTORED_MANAGED", "1"},
+                    {"XENSTORED_RUNDIR", dir_.path()}},
+            .listen_fds = systemd_.listen_fds(),
+            .program = program_};
   }
   [[nodiscard]] std::string socket() const { return dir_.path() + "/socket"; }
   // Connects a client and makes sure that its connection is in systemd's descriptor store.
@@ -178,7 +178,8 @@ class Transfer : public RealDaemonUnderSystemd {
  protected:
   void SetUp() override {
     support::Command command;
-    command.argv = launch().command;
+    command.argv = launch().options;
+    command.argv.insert(command.argv.begin(), program_);
     std::erase(command.argv, "--no-fork");
     command.argv.insert(command.argv.end(), {"--quota", "nodes=4321"});
     command.env = {{"XENSTORED_RUNDIR", dir_.path()}};
@@ -204,11 +205,6 @@ class Transfer : public RealDaemonUnderSystemd {
   [[nodiscard]] std::string transfer_socket() const {
     return dir_.path() + "/.vxenstored/socket.supervisor";
   }
-  [[nodiscard]] LaunchOptions launch_unit() const {
-    LaunchOptions options = launch();
-    options.options.insert(options.options.end(), {"--transfer-from", socket()});
-    return options;
-  }
   [[nodiscard]] bool unit_serves() {
     return eventually([&] {
       (void)systemd_.read();
@@ -227,7 +223,7 @@ class Transfer : public RealDaemonUnderSystemd {
 };
 
 TEST_F(Transfer, UnitTakesOverClientsAndArguments) {
-  supervised_ = std::make_unique<Supervised>(launch_unit());
+  supervised_ = std::make_unique<Supervised>(launch());
   ASSERT_TRUE(unit_serves()) << supervised_->output();
   EXPECT_THAT(support::contents("/proc/" + std::to_string(supervised_->daemon()) + "/cmdline"),
               testing::HasSubstr("nodes=4321"));
@@ -237,13 +233,13 @@ TEST_F(Transfer, UnitTakesOverClientsAndArguments) {
 }
 
 TEST_F(Transfer, TransferredClientsSurviveKillOfBothProcesses) {
-  supervised_ = std::make_unique<Supervised>(launch_unit());
+  supervised_ = std::make_unique<Supervised>(launch());
   ASSERT_TRUE(unit_serves()) << supervised_->output();
   (void)client();
   supervised_->signal(SIGKILL);
   ASSERT_TRUE(supervised_->wait());
   (void)systemd_.read();
-  supervised_->restart(launch_unit());
+  supervised_->restart(launch());
   ASSERT_TRUE(unit_serves()) << supervised_->output();
   expect_connection_intact();
 }
@@ -260,7 +256,7 @@ TEST_F(Transfer, OldSupervisorContinuesIfSuccessorExitsWithoutConfirming) {
   expect_connection_intact();
   EXPECT_EQ(published_pid(), launched_);
 
-  supervised_ = std::make_unique<Supervised>(launch_unit());
+  supervised_ = std::make_unique<Supervised>(launch());
   EXPECT_TRUE(unit_serves()) << "a later transfer must succeed:\n" << supervised_->output();
 }
 
@@ -325,7 +321,8 @@ TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
 class ReexecUnderSystemd : public RealDaemonUnderSystemd {
  protected:
   ReexecUnderSystemd() {
-    std::filesystem::copy_file(built_supervisor_, installed_supervisor_);
+    std::filesystem::copy_file(program_, installed_supervisor_);
+    std::filesystem::copy_file(program_ + "-history", installed_supervisor_ + "-history");
     LaunchOptions first = launch();
     first.program = installed_supervisor_;
     first.env["WATCHDOG_USEC"] = "600000000";
@@ -342,7 +339,7 @@ class ReexecUnderSystemd : public RealDaemonUnderSystemd {
   /// stopped and before the new one starts. finish_reexec() resumes it.
   void begin_reexec(WireClient& requester) {
     update_to("[ $1 != --version ] || exit 0\necho between\nuntil [ -e " + dir_.path() +
-                  "/go ]; do sleep 0.01; done\nexec " + built_supervisor_ + " \"$@\"\n",
+                  "/go ]; do sleep 0.01; done\nexec " + program_ + " \"$@\"\n",
               requester);
     ASSERT_TRUE(wait_for_log("between"));
   }
@@ -358,8 +355,7 @@ class ReexecUnderSystemd : public RealDaemonUnderSystemd {
     return wait_until([&] { return supervised_->output().find(text) != std::string::npos; });
   }
 
-  const std::string built_supervisor_ = program_ + "-supervise";
-  const std::string installed_supervisor_ = dir_.path() + "/vxenstored-supervise";
+  const std::string installed_supervisor_ = dir_.path() + "/vxenstored";
 };
 
 TEST_F(ReexecUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
@@ -388,9 +384,9 @@ TEST_F(ReexecUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
 TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
   const auto long_lived = client();
   update_to(
-      "[ $1 != --version ] || { read daemon _ </proc/$PPID/task/$PPID/children; kill -9 $daemon; "
+      "[ $1 != --version ] || { daemon=$(pgrep -oxP $PPID xenstored); kill -9 $daemon; "
       "exit; }\nexec " +
-          built_supervisor_ + " \"$@\"\n",
+          program_ + " \"$@\"\n",
       *long_lived);
   EXPECT_TRUE(wait_for_log("resuming after a supervisor re-exec"));
   EXPECT_TRUE(wait_for_log("after a crash (signal 9)"));
@@ -403,9 +399,9 @@ TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
 TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonReapedDuringReexec) {
   const auto long_lived = client();
   update_to(
-      "[ $1 != --version ] || exit 0\nread daemon _ </proc/$$/task/$$/children\nkill -9 $daemon\n"
+      "[ $1 != --version ] || exit 0\ndaemon=$(pgrep -oxP $$ xenstored)\nkill -9 $daemon\n"
       "while [ -e /proc/$daemon ]; do sleep 0.01; done\nexec " +
-          built_supervisor_ + " \"$@\"\n",
+          program_ + " \"$@\"\n",
       *long_lived);
   ASSERT_TRUE(wait_for_log("after a crash (signal 9)")) << supervised_->output();
   EXPECT_EQ(write(*long_lived, "/a", "1"), "");
@@ -422,7 +418,7 @@ class GuestsUnderSystemd : public RealDaemonUnderSystemd {
  protected:
   [[nodiscard]] LaunchOptions with_guests() const {
     LaunchOptions on_xen = launch();
-    *(std::find(on_xen.command.begin(), on_xen.command.end(), "--xen") + 1) = "on";
+    *(std::find(on_xen.options.begin(), on_xen.options.end(), "--xen") + 1) = "on";
     support::Command command;
     support::preload_fakexen(machine_.dir(), command);
     on_xen.env.insert(command.env.begin(), command.env.end());

@@ -74,8 +74,7 @@ TEST(ElfNote, H4_PresentOnlyInVxenstored) {
   const auto daemon = open_file(build_path("/daemon/vxenstored"));
   ASSERT_TRUE(daemon) << "vxenstored has not been built: run 'ninja vxenstored'";
   EXPECT_EQ(read_elf_note(daemon.get()), daemon::kBuildElfNote);
-  EXPECT_FALSE(
-      read_elf_note(open_file(build_path("/daemon/vxenstored-supervise")).get()).has_value());
+  EXPECT_FALSE(read_elf_note(open_file(build_path("/tools/vxs")).get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file("/bin/sh").get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file(support::xen_program("xenstored")).get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file("/etc/passwd").get()).has_value());

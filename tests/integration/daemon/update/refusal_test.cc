@@ -169,14 +169,6 @@ TEST_F(LiveUpdateRefused, H5_RollsBackIfJournalDiffers) {
                   "recovered the state at #0");
 }
 
-TEST_F(LiveUpdateRefused, H5_RollsBackIfOptionsWouldDropConnections) {
-  expect_rollback({"-c",
-                   "--preserve-connections off --xen off --state-dir " + supervisor.state_dir() +
-                       " --journal-dir " + supervisor.journal_dir(),
-                   copy_vxenstored("next")},
-                  "these options disable preserve-connections");
-}
-
 TEST_F(LiveUpdateRefused, H5_RollsBackOnInvalidOptions) {
   expect_rollback({"-c", "--nonsense", copy_vxenstored("next")},
                   "the new binary exited with status 1: ");
@@ -244,15 +236,6 @@ TEST_F(LiveUpdateHangs, Bug_H5_KillsHungBinary) {
     set_dummy_mode(when + " hang");
     expect_rollback({dummy_binary()}, "the new binary was not ready in time");
   }
-}
-
-class LiveUpdateUnpreserved : public LiveUpdateRefused {
- protected:
-  LiveUpdateUnpreserved() : LiveUpdateRefused({"--preserve-connections", "off"}) {}
-};
-
-TEST_F(LiveUpdateUnpreserved, H5_RefusesUpdateIfConnectionsAreNotPreserved) {
-  expect_refusal({copy_vxenstored("next")}, "Connections are not preserved");
 }
 
 }  // namespace

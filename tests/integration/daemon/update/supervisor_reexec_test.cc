@@ -11,6 +11,7 @@
 #include <string>
 
 #include "tests/integration/daemon/update/update_fixture.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::test {
@@ -78,9 +79,8 @@ TEST_F(SupervisorReexec, H7_SupervisorSwitchesToInstalledBinary) {
   EXPECT_EQ(pid(), before);
 
   // The new supervisor holds all the descriptors of the old one, so clients survive a daemon crash.
-  pid_t daemon = 0;
-  const std::string process = std::to_string(before);
-  ASSERT_TRUE(std::ifstream("/proc/" + process + "/task/" + process + "/children") >> daemon);
+  const pid_t daemon = support::daemon_of(before);
+  ASSERT_GT(daemon, 0);
   ASSERT_EQ(::kill(daemon, SIGKILL), 0);
   EXPECT_EQ(write(new_client, "2"), "");
   EXPECT_EQ(old_client.drain().size(), 1U);
@@ -97,11 +97,7 @@ TEST_F(SupervisorReexec, Bug_NewSupervisorRestartsUpdatedBinary) {
   ASSERT_TRUE(eventually([&] { return runs_installed_binary(pid()); }));
   WireClient writer = client();
   ASSERT_EQ(write(writer, "1"), "");
-  const auto daemon = [process = std::to_string(pid())] {
-    pid_t child = 0;
-    std::ifstream("/proc/" + process + "/task/" + process + "/children") >> child;
-    return child;
-  };
+  const auto daemon = [supervisor = pid()] { return support::daemon_of(supervisor); };
   const pid_t first = daemon();
   ASSERT_GT(first, 0);
   ASSERT_EQ(::kill(first, SIGKILL), 0);

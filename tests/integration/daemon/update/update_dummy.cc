@@ -12,6 +12,7 @@
 #include <string>
 
 #include "daemon/supervisor/client/client.hh"
+#include "daemon/supervisor/protocol/role.hh"
 
 namespace {
 
@@ -19,7 +20,8 @@ namespace {
 // that fails or if the supervisor did not start this process for a live update.
 bool connect_to_supervisor(bool take_over) {
   vxs::supervisor::InheritedState inherited;
-  auto supervisor = vxs::supervisor::Client::adopt(inherited);
+  auto supervisor =
+      vxs::supervisor::Client::adopt(vxs::supervisor::Role::from_environment().channel, inherited);
   return supervisor && *supervisor && inherited.update == vxs::supervisor::UpdateRole::kTrial &&
          (!take_over || (*supervisor)->taken_over());
 }

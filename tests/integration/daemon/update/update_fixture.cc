@@ -31,17 +31,6 @@ support::Command control_command(const std::string& rundir, const std::vector<st
   return command;
 }
 
-support::VxenstoredOptions supervised_options(std::vector<std::string> extra_args,
-                                              const std::string& parent,
-                                              const std::string& machine) {
-  support::VxenstoredOptions options;
-  options.wrapper = {build_dir() + "/daemon/vxenstored-supervise", "--backoff-max", "20", "--"};
-  options.parent_dir = parent;
-  options.args = std::move(extra_args);
-  options.machine = machine;
-  return options;
-}
-
 }  // namespace
 
 UpdateCommand::UpdateCommand(const std::string& rundir, const std::vector<std::string>& args)
@@ -56,50 +45,15 @@ std::string UpdateCommand::output() const { return support::contents(output_); }
 
 LiveUpdate::LiveUpdate(std::vector<std::string> extra_args, const std::string& parent,
                        const std::string& machine)
-    : supervisor(supervised_options(std::move(extra_args), parent, machine)) {}
-
-LiveUpdate::~LiveUpdate() {
-  if (supervisor.terminate(kDefaultTimeout)) return;
-  // A daemon survives its supervisor, so kill every process of this test.
-  for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
-    const std::string pid = entry.path().filename().string();
-    if (pid.find_first_not_of("0123456789") != std::string::npos) continue;
-    if (support::contents(entry.path() / "cmdline").find(supervisor.dir() + "/") !=
-        std::string::npos) {
-      ::kill(static_cast<pid_t>(std::stol(pid)), SIGKILL);
-    }
-  }
-}
+    : supervisor({.args = std::move(extra_args), .parent_dir = parent, .machine = machine}) {}
 
 void LiveUpdate::TearDown() {
   if (HasFailure()) std::printf("daemon log:\n%s\n", supervisor.output().c_str());
 }
 
-pid_t LiveUpdate::daemon() const {
-  const std::string pid = std::to_string(supervisor.pid());
-  pid_t first = 0;
-  eventually([&] {
-    std::ifstream children("/proc/" + pid + "/task/" + pid + "/children");
-    return static_cast<bool>(children >> first);
-  });
-  return first;
-}
-
-std::vector<pid_t> LiveUpdate::children() const {
-  const std::string pid = std::to_string(supervisor.pid());
-  std::ifstream file("/proc/" + pid + "/task/" + pid + "/children");
-  return {std::istream_iterator<pid_t>(file), std::istream_iterator<pid_t>()};
-}
-
 std::string LiveUpdate::daemon_binary() const {
   std::error_code ignored;
   return std::filesystem::read_symlink("/proc/" + std::to_string(daemon()) + "/exe", ignored);
-}
-
-void LiveUpdate::kill_daemon() const {
-  const pid_t pid = daemon();
-  if (::kill(pid, SIGKILL) != 0) return;
-  while (::kill(pid, 0) == 0) std::this_thread::sleep_for(1ms);
 }
 
 std::string LiveUpdate::copy_vxenstored(const std::string& name) const {

@@ -54,17 +54,14 @@ class LiveUpdate : public testing::Test {
   /// `machine` is the directory of a support::FakeMachine, for tests that need guests.
   explicit LiveUpdate(std::vector<std::string> extra_args = {},
                       const std::string& parent = "/dev/shm", const std::string& machine = "");
-  ~LiveUpdate() override;
   void TearDown() override;
 
   /// Returns the daemon's pid, waiting for the daemon to start if necessary.
-  [[nodiscard]] pid_t daemon() const;
-  /// Returns the supervisor's child processes. The daemon comes first.
-  [[nodiscard]] std::vector<pid_t> children() const;
+  [[nodiscard]] pid_t daemon() const { return supervisor.daemon_pid(); }
   /// Returns the path of the binary that the daemon is running.
   [[nodiscard]] std::string daemon_binary() const;
   /// Sends SIGKILL to the daemon and waits until the process is gone.
-  void kill_daemon() const;
+  void kill_daemon() const { supervisor.kill_daemon(); }
 
   /// Copies the vxenstored binary into the test's directory and returns the new path.
   std::string copy_vxenstored(const std::string& name) const;

@@ -33,14 +33,14 @@ TEST_F(LiveUpdate, H5_H7_IsTransparentToClients) {
       {.type = support::kWrite, .req_id = 9, .tx_id = 0, .payload = zstrings({"/half"}) + "all"});
   partial.send_bytes(frame.substr(0, 18));
   std::this_thread::sleep_for(50ms);
-  const pid_t supervisor_pid = supervisor.pid();
+  const pid_t supervisor_pid = supervisor.supervisor_pid();
 
   const Result result = update({next});
   EXPECT_EQ(result.code, 0) << result.output;
   EXPECT_EQ(result.output, "");
   EXPECT_EQ(daemon_binary(), next);
-  EXPECT_EQ(supervisor.pid(), supervisor_pid);
-  EXPECT_TRUE(supervisor.process().running());
+  EXPECT_EQ(supervisor.supervisor_pid(), supervisor_pid);
+  EXPECT_TRUE(supervisor.supervisor().running());
 
   partial.send_bytes(frame.substr(18));
   EXPECT_EQ(partial.reply().req_id, 9U);

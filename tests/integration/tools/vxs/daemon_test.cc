@@ -119,7 +119,7 @@ TEST_F(DaemonTest, ShowsHistoryWithWarningIfDaemonHangsOrCrashes) {
   // single sync to a real disk can take longer than that.
   daemon_.emplace(support::VxenstoredOptions{.parent_dir = "/dev/shm"});
   (void)vxs_with_retry({"log"});
-  ASSERT_EQ(::kill(daemon_->pid(), SIGSTOP), 0);
+  ASSERT_EQ(::kill(daemon_->daemon_pid(), SIGSTOP), 0);
   const VxsResult while_hung = vxs({"log"});
   EXPECT_EQ(while_hung.exit_code, 0);
   EXPECT_FALSE(while_hung.out.empty());
@@ -136,6 +136,14 @@ TEST_F(DaemonTest, ShowsHistoryWithWarningIfDaemonHangsOrCrashes) {
   EXPECT_EQ(vxs({"log"}).err, "") << "the history is complete after a clean shutdown";
 }
 
+TEST_F(DaemonTest, StatusReportsDeadSupervisor) {
+  daemon_->kill_supervisor();
+  const VxsResult status = vxs({"status"});
+  EXPECT_THAT(status.out, HasSubstr("! No supervisor is running"));
+  EXPECT_THAT(status.out, HasSubstr(fmt::format("pid {}, supervisor none", daemon_->daemon_pid())));
+  EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("vxenstored_supervised 0\n"));
+}
+
 TEST_F(DaemonTest, StatusQueriesDaemon) {
   const VxsResult status = vxs({"status", "--all"});
   EXPECT_EQ(status.exit_code, 0) << status.out << status.err;
@@ -143,12 +151,11 @@ TEST_F(DaemonTest, StatusQueriesDaemon) {
        {"journal:", "seq:", "durable-seq:", "connections:", "nodes:", "history-seq:"}) {
     EXPECT_THAT(status.out, HasSubstr(key));
   }
-  EXPECT_THAT(status.out, HasSubstr("! No supervisor is running"))
-      << "the test starts no supervisor";
   EXPECT_THAT(vxs({"status"}).out,
-              HasSubstr(fmt::format("pid {}, supervisor none, 0 restarts\n", daemon_->pid())));
+              HasSubstr(fmt::format("pid {}, supervisor {}, 0 restarts\n", daemon_->daemon_pid(),
+                                    daemon_->supervisor_pid())));
   const auto daemon = nlohmann::json::parse(vxs({"--json", "status"}).out).at("daemon");
-  EXPECT_EQ(daemon.at("pid"), daemon_->pid());
+  EXPECT_EQ(daemon.at("pid"), daemon_->daemon_pid());
   for (const char* key : {"restarts", "durable_seq", "snapshot_bytes", "rejected_writes",
                           "journal_limit_bytes", "poison_requests", "history_min_free_bytes"}) {
     EXPECT_TRUE(daemon.at(key).is_number()) << key;
@@ -235,10 +242,10 @@ TEST_F(DaemonTest, Bug_FsckChecksJournalOfGivenStateDirectory) {
   EXPECT_THAT(original.out, HasSubstr("in " + daemon_->journal_dir() + "\n"));
 
   const support::TempDir copy;
-  copy_from_daemon(daemon_->pid(), daemon_->state_dir(), copy.path());
+  copy_from_daemon(*daemon_, daemon_->state_dir(), copy.path());
   const std::string journal = copy.path() + "/journal";
   EXPECT_THAT(vxs({"--state-dir", copy.path(), "fsck"}).out, HasSubstr("not found in " + journal));
-  copy_from_daemon(daemon_->pid(), daemon_->journal_dir(), journal);
+  copy_from_daemon(*daemon_, daemon_->journal_dir(), journal);
   EXPECT_EQ(vxs({"--state-dir", copy.path(), "fsck"}).exit_code, 0);
   ASSERT_TRUE(corrupt_file_containing(journal, "needle"));
   const VxsResult damaged = vxs({"--state-dir", copy.path(), "fsck"});

@@ -1,7 +1,6 @@
 #include "tests/integration/tools/vxs/fixture.hh"
 
 #include <signal.h>
-#include <sys/wait.h>
 
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -9,11 +8,14 @@
 
 namespace vxs::test {
 
-void copy_from_daemon(pid_t daemon, const std::string& from, const std::string& to) {
-  ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
-  ASSERT_EQ(::waitpid(daemon, nullptr, WUNTRACED), daemon);
+void copy_from_daemon(const support::VxenstoredProcess& daemon, const std::string& from,
+                      const std::string& to) {
+  const pid_t history = daemon.history_pid();
+  daemon.stop_daemon();
+  support::stop_process(history);
   std::filesystem::copy(from, to, std::filesystem::copy_options::recursive);
-  ASSERT_EQ(::kill(daemon, SIGCONT), 0);
+  ::kill(history, SIGCONT);
+  daemon.resume_daemon();
 }
 
 std::vector<nlohmann::json> SampleTest::parse_json_lines(const std::string& text) {

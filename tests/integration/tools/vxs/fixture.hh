@@ -12,12 +12,14 @@
 #include "tests/support/history/sample_history.hh"
 #include "tests/support/run_vxs.hh"
 #include "tests/support/temp_dir.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::test {
 
 /// Copies directory `from` of a running daemon, which must be a child of this process. The daemon
 /// is suspended with SIGSTOP during the copy, because its threads create and rename files there.
-void copy_from_daemon(pid_t daemon, const std::string& from, const std::string& to);
+void copy_from_daemon(const support::VxenstoredProcess& daemon, const std::string& from,
+                      const std::string& to);
 
 class SampleTest : public testing::Test {
  public:

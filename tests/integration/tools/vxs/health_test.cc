@@ -16,7 +16,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/run_vxs.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::test {
@@ -59,21 +59,19 @@ void live_update(const std::string& socket) {
 
 TEST(CrashRecordFile, SurvivesSupervisorReExec) {
   const support::TempDir dir;
-  const std::string supervisor = dir.path() + "/vxenstored-supervise";
+  const std::string supervisor = dir.path() + "/vxenstored";
+  fs::copy_file(daemon_binary() + "-history", supervisor + "-history");
   const auto install = [&] {
     fs::remove(supervisor);
-    fs::copy_file(daemon_binary() + "-supervise", supervisor);
+    fs::copy_file(daemon_binary(), supervisor);
   };
   install();
-  support::VxenstoredProcess host({.args = {"-w", "update=60"}, .wrapper = {supervisor, "--"}});
-  const std::string pid = std::to_string(host.pid());
+  support::VxenstoredProcess host({.args = {"-w", "update=60"}, .program = supervisor});
+  const std::string pid = std::to_string(host.supervisor_pid());
   const auto kill_daemon = [&] {
     // A reply on a new connection shows that the supervisor is accepting clients.
     (void)support::WireClient(host.socket_path()).call(support::kRead, zstrings({"/"}));
-    const pid_t daemon =
-        std::stoi(support::contents("/proc/" + pid + "/task/" + pid + "/children"));
-    EXPECT_EQ(::kill(daemon, SIGKILL), 0);
-    EXPECT_TRUE(eventually([&] { return ::kill(daemon, 0) != 0; }));
+    host.kill_daemon();
     (void)support::WireClient(host.socket_path()).call(support::kRead, zstrings({"/"}));
   };
   kill_daemon();
@@ -126,9 +124,10 @@ class Health : public testing::Test {
   void await_daemon() const {
     ASSERT_EQ(client().call(support::kRead, zstrings({"/"})).error(), "");
   }
-  void crash(int signal) const {
+  void crash(int signal) {
+    host_->options().expects_crashes = true;
     await_daemon();
-    const pid_t pid = host_->daemon();
+    const pid_t pid = host_->daemon_pid();
     ASSERT_GT(pid, 0);
     ASSERT_EQ(::kill(pid, signal), 0);
     ASSERT_TRUE(eventually([&] { return ::kill(pid, 0) != 0; }));
@@ -176,7 +175,7 @@ class Health : public testing::Test {
   }
 
   support::FakeMachine machine_;
-  std::optional<support::SupervisedDaemon> host_;
+  std::optional<support::VxenstoredProcess> host_;
 };
 
 TEST_F(Health, CrashesAreReportedWithCountSignalAndTime) {
@@ -191,18 +190,12 @@ TEST_F(Health, CrashesAreReportedWithCountSignalAndTime) {
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_crashes_total 5\n"));
 }
 
-TEST_F(Health, CrashesAreRecordedWithoutPreservedConnections) {
-  start({"--preserve-connections", "off"});
-  crash(SIGKILL);
-  EXPECT_THAT(problem_message("daemon-crashed"), HasSubstr("SIGKILL"));
-}
-
 TEST_F(Health, UpdatesAndRestartsDoNotChangeCrashRecord) {
   start({"-w", "update=60"});
   const auto update_and_restart = [&] {
-    const pid_t before = host_->daemon();
+    const pid_t before = host_->daemon_pid();
     live_update(host_->socket_path());
-    ASSERT_NE(host_->daemon(), before);
+    ASSERT_NE(host_->daemon_pid(), before);
     ASSERT_EQ(host_->terminate(), 0);
     host_->restart();  // Also starts a new supervisor.
   };
@@ -217,8 +210,9 @@ TEST_F(Health, UpdatesAndRestartsDoNotChangeCrashRecord) {
 
 TEST_F(Health, CrashLoopIsReportedWhileDaemonIsDown) {
   start();
+  host_->options().expects_crashes = true;
   // Without a journal directory, each start fails.
-  ASSERT_EQ(::kill(host_->daemon(), SIGSTOP), 0);
+  ASSERT_EQ(::kill(host_->daemon_pid(), SIGSTOP), 0);
   fs::rename(host_->journal_dir(), host_->journal_dir() + ".moved");
   std::ofstream(host_->journal_dir()) << "not a directory";
   host_->kill_daemon();
@@ -311,10 +305,9 @@ TEST_F(Health, MissedEventsSurviveUpdateRestartAndCrash) {
 TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
   constexpr std::uint32_t kGuests = 223;  // 256 slots - 32 reserved slots - 1 slot for dom0.
   support::FakeMachine machine;
-  support::VxenstoredProcess host(
-      {.parent_dir = "/dev/shm",
-       .wrapper = {"/usr/bin/prlimit", "--fsize=48000000000", daemon_binary() + "-supervise", "--"},
-       .machine = machine.dir()});
+  support::VxenstoredProcess host({.parent_dir = "/dev/shm",
+                                   .wrapper = {"/usr/bin/prlimit", "--fsize=48000000000"},
+                                   .machine = machine.dir()});
   const auto status = [&] {
     return run_vxs({"status", "--json"}, {{"XENSTORED_RUNDIR", host.dir()}, {"XENSTORED_PATH", ""}})
         .out;

@@ -193,7 +193,7 @@ TEST_F(LiveTest, RestoreRefusesForeignHistory) {
   await_history("/tool/a", "1");
   const support::TempDir dir;
   const std::string copy = dir.path() + "/history.git";
-  copy_from_daemon(daemon_.pid(), daemon_.history_dir(), copy);
+  copy_from_daemon(daemon_, daemon_.history_dir(), copy);
   ASSERT_FALSE(client_.call(support::kRm, zstrings({"/tool/a"})).is_error());
   const VxsResult outcome =
       vxs({"--repository", copy, "restore", "/tool/a", "--at", "now", "--apply"});

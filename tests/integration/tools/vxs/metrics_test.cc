@@ -68,7 +68,7 @@ TEST(MetricsText, ExportsAllMetricsUsedByAlertsAndDashboard) {
   EXPECT_GT(names.size(), 10U);
   for (const std::string& name : names) EXPECT_TRUE(exported.contains(name)) << name;
   EXPECT_THAT(text, HasSubstr("vxenstored_history_state{state=\"crashed\"} 1\n"));
-  EXPECT_THAT(text, HasSubstr("vxenstored_supervised 0\n"));
+  EXPECT_THAT(text, HasSubstr("vxenstored_supervised 1\n"));
   EXPECT_THAT(text, HasSubstr("vxenstored_quota_last_exceeded_timestamp_seconds{domid=\"5\","
                               "name=\"a\\\\b\\\" \\\\xff\",quota=\"nodes\"} 1700000000\n"));
 }

@@ -11,7 +11,7 @@
 
 #include "tests/support/contents.hh"
 #include "tests/support/run_vxs.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::test {
 namespace {
@@ -96,7 +96,7 @@ class Unprivileged : public testing::Test {
   }
 
   support::TempDir scratch_;
-  support::SupervisedDaemon host_;
+  support::VxenstoredProcess host_;
 };
 
 TEST_F(Unprivileged, EachCommandReportsThePermissionError) { expect_all_commands_denied(); }

@@ -423,7 +423,8 @@ TEST_F(StreamTest, ImportRefusesWhileMemoryOnlyDaemonRuns) {
       {.args = {"--durability", "memory", "--history", "off"}, .parent_dir = "/dev/shm"});
   const VxsResult while_running = vxs(vxenstored.dir(), {"import", file_});
   EXPECT_EQ(while_running.exit_code, 1);
-  EXPECT_THAT(while_running.err, HasSubstr("in use by pid " + std::to_string(vxenstored.pid())));
+  EXPECT_THAT(while_running.err,
+              HasSubstr("in use by pid " + std::to_string(vxenstored.supervisor_pid())));
 }
 
 TEST_F(StreamTest, InvalidStreamErrorIncludesRecordAndOffset) {

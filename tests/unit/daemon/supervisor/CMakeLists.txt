@@ -2,7 +2,6 @@ vxs_test(supervisor_test
   SOURCES
     channel_test.cc
     handover_test.cc
-    options_test.cc
     protocol_version_test.cc
   LINK vxs_supervisor vxs_supervisor_client vxs_test_support
   LABELS sanitize)

@@ -8,6 +8,7 @@
 #include "daemon/host/process/file_lock.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::test {
 
@@ -35,13 +36,11 @@ void Host::start() {
   const std::string bin_dir = support::required_env("VXS_BUILD_DIR") + "/daemon/";
   support::Command command;
   const std::string timeout_ms = std::to_string(kStartTimeout.count());
-  command.argv = {bin_dir + "vxenstored-supervise",
+  command.argv = {bin_dir + "vxenstored",
                   "--backoff-max",
-                  "20",
+                  "20ms",
                   "--start-timeout",
-                  timeout_ms,
-                  "--",
-                  bin_dir + "vxenstored",
+                  timeout_ms + "ms",
                   "-N",
                   "--durability",
                   "quorum",
@@ -50,6 +49,7 @@ void Host::start() {
   command.argv.insert(command.argv.end(), args_.begin(), args_.end());
   command.env["XENSTORED_RUNDIR"] = dir();
   command.output = dir() + "/output";
+  command.is_group = true;
   supervisor_.emplace(command);
 }
 
@@ -58,13 +58,7 @@ void Host::wait_until_ready() {
                                  support::kDefaultTimeout);
 }
 
-pid_t Host::daemon() const {
-  const std::string supervisor = std::to_string(supervisor_->pid());
-  std::ifstream children("/proc/" + supervisor + "/task/" + supervisor + "/children");
-  pid_t first_child = 0;
-  children >> first_child;
-  return first_child;
-}
+pid_t Host::daemon() const { return support::daemon_of(supervisor_->pid()); }
 
 void Host::kill_daemon() const {
   const bool killed = support::eventually([&] {
@@ -81,10 +75,9 @@ void Host::signal_all(int signal_number) const {
 
 void Host::crash() {
   if (!supervisor_) return;
-  supervisor_->signal(SIGSTOP);  // so that it cannot restart the daemon
-  if (const pid_t pid = daemon(); pid > 0) ::kill(pid, SIGKILL);
-  supervisor_->kill9();
   supervisor_.reset();
+  // The daemon exits when it loses its replicator.
+  support::expect_no_crash(output(), /*expects_crashes=*/true);
   replicator_.reset();
 }
 

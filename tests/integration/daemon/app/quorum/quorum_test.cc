@@ -162,7 +162,8 @@ TEST_F(Quorum, DaemonAndSupervisorExitWhenReplicatorIsLost) {
 TEST_F(Quorum, SupervisorAndReplicatorCrashLeavesNoLockHolder) {
   host_.become_leader();
   for (int i = 0; i < 3; ++i) {
-    host_.supervisor().kill9();
+    host_.supervisor().signal(SIGKILL);
+    ASSERT_TRUE(host_.supervisor().wait(support::kDefaultTimeout));
     if (i > 0) std::this_thread::sleep_for(i * 20ms);
     host_.stop_replicator();
     host_.start();

@@ -29,12 +29,6 @@ inline std::string executable_path(pid_t pid) {
   return std::filesystem::read_symlink("/proc/" + std::to_string(pid) + "/exe", error).string();
 }
 
-inline std::vector<pid_t> children_of(pid_t pid) {
-  const std::string name = std::to_string(pid);
-  std::ifstream file("/proc/" + name + "/task/" + name + "/children");
-  return {std::istream_iterator<pid_t>(file), {}};
-}
-
 // Sends `signal` and waits until the process has exited and its descriptors are closed. The process
 // need not be a child of the test. Signal 0 only waits.
 inline void kill_and_wait(pid_t pid, int signal = SIGKILL) {
@@ -168,6 +162,7 @@ class SwapCrashPoints : public SwapFixture {
     command.argv = {vxenstored_binary(), "-N", "--xen", "off"};
     command.env = {{"XENSTORED_RUNDIR", rundir}};
     command.output = rundir + "/restart-output";
+    command.is_group = true;
     support::ChildProcess restarted(command);
     support::wait_for_daemon_ready(restarted, rundir + "/socket", command.output,
                                    support::kDefaultTimeout);

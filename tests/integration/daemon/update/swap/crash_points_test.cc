@@ -43,7 +43,7 @@ TEST_F(SwapCrashPoints, H5_DaemonCrashesAtEachHandoverStep) {
   for (const auto& point : points) {
     SCOPED_TRACE(point);
     start_requests();
-    const pid_t daemon = children().front();
+    const pid_t daemon = daemon_pid();
     ASSERT_TRUE(arm_crash_point(daemon, point));
     WireClient requester = client();
     request_update(requester, stock_binary());
@@ -51,15 +51,14 @@ TEST_F(SwapCrashPoints, H5_DaemonCrashesAtEachHandoverStep) {
     if (point == "swap-handover-sent") {
       EXPECT_EQ(reply_text, "OK");
       EXPECT_EQ(program(), stock_binary());
-      EXPECT_THAT(children(), IsEmpty());
+      EXPECT_THAT(support::children_of(pid()), IsEmpty());
       expect_clients_unaffected();
       swap_to(vxenstored_binary());
       continue;
     }
     EXPECT_EQ(reply_text, point == "swap-marker-stored" ? kNotActivated : kNoSession);
     EXPECT_EQ(program(), vxenstored_exe());
-    ASSERT_EQ(children().size(), 1U);
-    EXPECT_NE(children().front(), daemon) << "the daemon did not crash";
+    EXPECT_NE(daemon_pid(), daemon) << "the daemon did not crash";
     expect_clients_unaffected();
     if (HasFailure()) return;
   }
@@ -79,7 +78,7 @@ TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
       request_update(requester, stock_binary());
       ASSERT_TRUE(eventually([&] { return suspension.reached(); }));
       // The daemon may have exited already if it has sent the handover plan.
-      for (const pid_t daemon : children()) (void)::kill(daemon, SIGKILL);
+      for (const pid_t daemon : support::children_of(pid())) (void)::kill(daemon, SIGKILL);
     }
     const bool handed_over = point == "supervisor-handover-read";
     EXPECT_EQ(update_reply(requester), handed_over ? "OK" : kNoSession);
@@ -97,7 +96,7 @@ TEST_P(SupervisorKilledDuringHandover, H5_StateSurvives) {
   const std::string& point = GetParam();
   swap_to_vxenstored();
   start_requests();
-  const pid_t daemon = children().front();
+  const pid_t daemon = daemon_pid();
   WireClient requester = client();
   {
     CrashPointTracer suspension(daemon, vxenstored_exe(), addresses(point),
@@ -205,7 +204,7 @@ TEST_P(SupervisorDuringHandover, H5_CrashHasDocumentedOutcome) {
   WireClient requester = client();
   if (point == "supervisor-handover-read") {
     // Kill the supervisor only after the daemon has exited.
-    const pid_t daemon = children().front();
+    const pid_t daemon = daemon_pid();
     CrashPointTracer suspension(pid(), vxenstored_exe(), addresses(point),
                                 CrashPointTracer::Mode::kStopProcess);
     request_update(requester, file);

@@ -144,8 +144,7 @@ TEST_F(FromOxenstored, H13_TransferredStateSurvivesDaemonKill) {
   ASSERT_EQ(write(dom3, "a", "1"), "");
   swap();
   for (int i = 0; i < 2; ++i) {
-    ASSERT_EQ(children().size(), 1U);
-    ASSERT_EQ(::kill(children().front(), SIGKILL), 0);
+    ASSERT_EQ(::kill(daemon_pid(), SIGKILL), 0);
     EXPECT_EQ(read(conn, "/local/domain/3/a"), "1");
     EXPECT_EQ(read(dom3, "a"), "1");
   }

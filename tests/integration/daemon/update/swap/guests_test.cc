@@ -38,8 +38,7 @@ class GuestsDuringSwap : public SwapFixture, public testing::WithParamInterface<
     if (GetParam() == Direction::kToStock) return swap_to_stock();
     swap_to_vxenstored();
     if (GetParam() == Direction::kToVxenstored || HasFatalFailure()) return;
-    ASSERT_EQ(children().size(), 1U);
-    ASSERT_EQ(::kill(children().front(), SIGKILL), 0);
+    ASSERT_EQ(::kill(daemon_pid(), SIGKILL), 0);
   }
   // Waits until the daemon has consumed all data in the request ring.
   static bool wait_until_consumed(FakeGuest& guest) {
@@ -308,7 +307,7 @@ TEST_F(UnattachedGuests, Bug_H7_AreIncludedInHandover) {
   for (const std::uint32_t domid : {3U, 7U}) {
     ASSERT_TRUE(machine().machine().set_granted(domid, false));
   }
-  ASSERT_EQ(::kill(children().front(), SIGKILL), 0);
+  ASSERT_EQ(::kill(daemon_pid(), SIGKILL), 0);
   EXPECT_EQ(read(dom0, "/local/domain/3/x"), "1");
   ASSERT_EQ(write(dom0, "/local/domain/7/x/new", "1"), "");
   ASSERT_TRUE(machine().machine().set_granted(7, true));

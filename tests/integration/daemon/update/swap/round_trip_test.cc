@@ -418,6 +418,7 @@ TEST_F(SwapRoundTrip, LaterStartDoesNotRecoverHandedOverState) {
   command.argv = {vxenstored_binary(), "-N", "--xen", "off"};
   command.env = {{"XENSTORED_RUNDIR", dir()}};
   command.output = dir() + "/restart-output";
+  command.is_group = true;
   support::ChildProcess restarted(command);
   support::wait_for_daemon_ready(restarted, dir() + "/socket", command.output,
                                  support::kDefaultTimeout);

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "tests/support/eventually.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/requests.hh"
 
 namespace vxs::test {
@@ -45,17 +46,17 @@ void SwapFixture::swap_to_stock(const std::vector<std::string>& start_args) {
   ASSERT_EQ(live_update(requester, stock_binary(), start_args), "OK");
   ASSERT_EQ(read(requester, "/"), "");
   ASSERT_EQ(program(), stock_binary());
-  EXPECT_THAT(children(), testing::IsEmpty());
+  EXPECT_THAT(support::children_of(pid()), testing::IsEmpty());
 }
 
 std::string SwapFixture::program() const {
   return std::filesystem::read_symlink("/proc/" + std::to_string(pid()) + "/exe").string();
 }
 
-std::vector<pid_t> SwapFixture::children() const {
-  const std::string name = std::to_string(pid());
-  std::ifstream file("/proc/" + name + "/task/" + name + "/children");
-  return {std::istream_iterator<pid_t>(file), {}};
+pid_t SwapFixture::daemon_pid() const {
+  const pid_t daemon = support::daemon_of(pid());
+  if (daemon == 0) throw std::runtime_error("the daemon is not running:\n" + output());
+  return daemon;
 }
 
 bool SwapFixture::wait_for_log(std::string_view text, std::size_t from) const {

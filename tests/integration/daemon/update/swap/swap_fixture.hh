@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "tests/support/fake_guest.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/stock_host.hh"
 
 namespace vxs::test {
@@ -42,8 +43,8 @@ class SwapFixture : public testing::Test {
 
   // Returns the path of the executable that pid() is running.
   [[nodiscard]] std::string program() const;
-  // Returns the children of pid().
-  [[nodiscard]] std::vector<pid_t> children() const;
+  // Returns vxenstored's daemon. Throws std::runtime_error if none is running.
+  [[nodiscard]] pid_t daemon_pid() const;
   [[nodiscard]] pid_t pid() const { return host_.pid(); }
   // Returns the combined output of all daemons.
   [[nodiscard]] std::string output() const { return host_.output(); }

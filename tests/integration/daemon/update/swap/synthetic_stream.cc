@@ -11,6 +11,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fakexen_library.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/stock_host.hh"
 
 namespace vxs::test {
@@ -89,6 +90,7 @@ void SyntheticStream::start_daemon(const std::vector<std::string>& options) {
   command.unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"};
   command.output = dir_.path() + "/output";
   support::preload_fakexen(machine_.dir(), command);
+  command.is_group = true;
   process_.emplace(command);
 }
 
@@ -109,10 +111,8 @@ std::uint32_t SyntheticStream::bind(const FakeGuest& guest) {
 }
 
 void SyntheticStream::kill_daemon() {
-  const std::string name = std::to_string(process_->pid());
-  std::ifstream file("/proc/" + name + "/task/" + name + "/children");
-  pid_t daemon = 0;
-  ASSERT_TRUE(file >> daemon);
+  const pid_t daemon = support::daemon_of(process_->pid());
+  ASSERT_GT(daemon, 0);
   ASSERT_EQ(::kill(daemon, SIGKILL), 0);
 }
 

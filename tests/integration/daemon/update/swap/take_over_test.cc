@@ -68,8 +68,7 @@ TEST_F(TakeOver, TransferredStateSurvivesDaemonKill) {
   swap();
   (void)conn.drain();
   for (int i = 0; i < 3; ++i) {
-    ASSERT_EQ(children().size(), 1U);
-    const pid_t daemon = children().front();
+    const pid_t daemon = daemon_pid();
     ASSERT_EQ(::kill(daemon, SIGKILL), 0);
     EXPECT_EQ(write(conn, "/a", std::to_string(i)), "");
     EXPECT_EQ(read(conn, "/a"), std::to_string(i));
