@@ -63,6 +63,8 @@ class PrivateTree {
   [[nodiscard]] std::string compare(const StoreDump& dump) const {
     return acknowledged_.compare(dump);
   }
+  // Records the generations in `dump`, which must have passed compare().
+  void adopt_generations(const StoreDump& dump);
 
   struct Counts {
     std::uint64_t changes = 0;              // Acknowledged modifications.
@@ -71,8 +73,6 @@ class PrivateTree {
     std::uint64_t doomed = 0;               // Commits rejected with EAGAIN after a kill.
   };
   [[nodiscard]] const Counts& counts() const { return counts_; }
-  // Records the generations in `dump`, which must have passed compare().
-  void adopt_generations(const StoreDump& dump);
 
  private:
   enum class TxState : std::uint8_t { kNone, kStarting, kOpen, kEnding };

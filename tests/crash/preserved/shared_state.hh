@@ -31,6 +31,13 @@ class CounterPair {
     --in_flight_;
     ++unknown_;
   }
+  // Resolves the unknown outcomes with a value that has passed check_value(). No commit may be in
+  // flight.
+  void resync(std::uint64_t value) {
+    acknowledged_ = contiguous_up_to_ = value;
+    unknown_ = 0;
+    out_of_order_.clear();
+  }
   // Checks a value read from either node. `min_value` is the result of acknowledged() at the time
   // of the request. Returns an error message, or "" if the value is possible.
   [[nodiscard]] std::string check_value(const std::string& value, std::uint64_t min_value) const;
@@ -76,6 +83,7 @@ class Heartbeat {
     std::uint64_t observed = 0;
   };
   std::uint64_t sent_ = 0, acknowledged_ = 0;
+  std::uint64_t highest_observed_ = 0;  // Must survive a kill, even if it was not acknowledged.
   Time acknowledged_at_;
   std::map<std::string, Watcher> watchers_;
 };
@@ -90,6 +98,7 @@ struct SharedState {
   bool daemon_down = false;  // The daemon was killed and is not serving yet.
   // Set while a toolstack operation is overdue; see ClientPool::has_overdue_operation().
   bool toolstack_overdue = false;
+  bool checks_generations = false;  // A node must keep its generation until its client modifies it.
   Time up_since{};
   std::vector<CounterPair> pairs;
   std::vector<Heartbeat> heartbeats;

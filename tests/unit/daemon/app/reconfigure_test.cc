@@ -65,7 +65,6 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"durability", "'disk'"},
                                                           {"journal-max-size", "'300M'"},
                                                           {"on-reboot", "'restore'"},
-                                                          {"preserve-connections", "false"},
                                                           {"log-level", "'debug'"},
                                                           {"history.guest-burst", "'65537K'"},
                                                           {"history.guest-rate", "'7M/day'"},

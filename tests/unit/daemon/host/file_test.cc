@@ -345,7 +345,6 @@ TEST_F(File, UncommentedExampleMatchesDefaults) {
   EXPECT_EQ(uncommented.history_max_size, defaults.history_max_size);
   EXPECT_EQ(uncommented.guest_burst_bytes, defaults.guest_burst_bytes);
   EXPECT_EQ(uncommented.guest_bytes_per_day, defaults.guest_bytes_per_day);
-  EXPECT_EQ(uncommented.preserve_connections, defaults.preserve_connections);
   EXPECT_EQ(uncommented.log_level, defaults.log_level);
   EXPECT_EQ(uncommented.xen, defaults.xen);
   EXPECT_EQ(uncommented.keep_orphans, defaults.keep_orphans);

@@ -22,9 +22,8 @@ TEST(ProtocolVersion, DaemonRefusesOlderSupervisor) {
     std::uint64_t value = 1, extra = 0;
   } hello{};
   ASSERT_GT(::send(pair->first.get(), &hello, sizeof(hello), 0), 0);
-  ::setenv(kChannelVariable, std::to_string(::dup(pair->second.get())).c_str(), 1);
   InheritedState inherited;
-  const auto client = Client::adopt(inherited);
+  const auto client = Client::adopt(::dup(pair->second.get()), inherited);
   ASSERT_FALSE(client);
   EXPECT_THAT(client.error().message,
               testing::HasSubstr("unsupported supervisor protocol version 1"));
