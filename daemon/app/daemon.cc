@@ -115,7 +115,7 @@ Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::Inheri
   if (hypervisor_) rings_ = std::make_unique<RingServer>(loop_, *hypervisor_);
   times.mark("xen");
 
-  sessions_ = VXS_TRY(open_sessions(config_, supervisor_, inherited, update_.on_trial()));
+  sessions_ = VXS_TRY(open_sessions(*supervisor_, inherited, update_.on_trial()));
   fault_detector_.emplace(sessions_->area().crash_ledger().fault_flag());
   report_poison_requests(describe_previous_exit(inherited));
   times.mark("sessions");
@@ -364,7 +364,6 @@ void Daemon::set_up_live_update() {
           .release_marker = [this] { update_.release_marker(); },
           .schedule_step = [this] { deferred_work_due_ = true; }});
   server_->live_update().set_host(updater_.get());
-  if (!sessions_->are_preserved()) return;
   updater_->set_hot_swap(std::make_unique<StockUpdate>(StockUpdate::Dependencies{
       .config = config_,
       .env = directories_.env_without_overflow(),
@@ -457,7 +456,7 @@ std::chrono::microseconds Daemon::periodic_interval() const {
 void Daemon::start_supervisor_client() {
   const auto on_accepted = [this](const std::string& name, Descriptor fd) {
     const auto client_id = supervisor::client_number(name);
-    if (!sessions_->are_preserved() || !client_id) supervisor_->release(name);
+    if (!client_id) supervisor_->release(name);
     if (client_id) sockets_->on_accepted(*client_id, std::move(fd));
   };
   const auto on_exited = [this] {
@@ -673,7 +672,7 @@ void Daemon::request_restart_for(const std::optional<std::string>& lost_path) {
 void Daemon::restart(const std::string& reason) {
   if (sockets_->is_stopping()) return;  // a hot swap is replacing this process
   const auto prepare = [this]() -> Result<void> {
-    if (!sessions_->are_preserved() || !supervisor_->await_supervisor()) {
+    if (!supervisor_->await_supervisor()) {
       return rejected("no supervisor preserves the connections");
     }
     if (journal().damaged() || !sync_and_flush()) return rejected("the journal is not writable");

@@ -131,7 +131,7 @@ void log_ready(daemon::Server& server, const config::Config& config) {
 /// `startup`, which notifies the waiting parent process (I5). `parsed` is the result of reading the
 /// current configuration.
 int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::EarlyExit>& parsed,
-          process::Startup& startup, daemon::StartTimes& times) {
+          process::Startup& startup, daemon::StartTimes& times, int channel) {
   std::optional<process::ScopedHugePages> huge_pages(std::in_place);
   Descriptor update_marker;
   const bool daemon_mode = process::is_daemon_mode();
@@ -148,7 +148,7 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   };
   VXS_CRASH_POINT("start-executed");
   supervisor::InheritedState inherited;
-  auto adopted = supervisor::Client::adopt(inherited);
+  auto adopted = supervisor::Client::adopt(channel, inherited);
   daemon::adopt_reexec_marker(inherited);
   logging::hold(detached ? logging::Target::kSyslog : logging::Target::kStandardError);
   if (!adopted) return fail(adopted.error().message);
@@ -172,9 +172,6 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
 
   const auto xen = process::detect_xen(config.xen);
   if (xen.present) config.store_domid = daemon::find_store_domid(config);
-  if (update_marker && !config.preserve_connections) {
-    return fail("these options disable preserve-connections, so clients would be disconnected");
-  }
   const daemon::history::HistoryProgram history_program(
       config, inherited.take(daemon::history::kProgramName));
   if (update_marker && config.history_enabled && history_program.fd() < 0) {
@@ -294,13 +291,10 @@ int main(int argc, char** argv) {
   // after this process has changed directory.
   ::setenv(config::kWorkingDirectoryVariable, loader.working_directory().c_str(), 1);
   // A supervisor that has re-executed itself is already in the background.
-  const bool replaces_supervisor = std::getenv(supervisor::kAdoptVariable) != nullptr;
-  const bool supervised = std::getenv(supervisor::kChannelVariable) != nullptr;
-  const bool reexecuted = std::getenv(daemon::kJournalLossVariable) != nullptr;
-  // A process that has a predecessor can start with an invalid configuration file, because the
-  // supervisor holds the previous daemon's configuration.
-  const bool has_predecessor = replaces_supervisor || supervised || reexecuted;
-  if (!config && (!has_predecessor || config.error().exit_code == 0)) {
+  const auto role = supervisor::Role::from_environment();
+  const bool has_predecessor = role.kind != supervisor::Role::Kind::kSupervisor;
+  if (!config && ((!has_predecessor && std::getenv(supervisor::kManagedVariable) == nullptr) ||
+                  oxenstored || config.error().exit_code == 0)) {
     return oxenstored ? daemon::handle_oxenstored_config_error(*oxenstored, config.error())
                       : handle_config_error(loader, config.error());
   }
@@ -309,9 +303,9 @@ int main(int argc, char** argv) {
   }
   (void)process::raise_descriptor_limit();
   times.mark("options");
-  const bool is_hot_swap = !has_predecessor && config->live_update;
+  const bool is_hot_swap = !has_predecessor && config && config->live_update;
   const bool in_background = config && config->daemonize;
-  auto startup = in_background && !replaces_supervisor && !is_hot_swap
+  auto startup = in_background && !has_predecessor && !is_hot_swap
                      ? process::Startup::in_background()
                      : Result<process::Startup>(process::Startup::in_foreground());
   if (!startup) {
@@ -322,12 +316,12 @@ int main(int argc, char** argv) {
   try {
     if (is_hot_swap) {
       code = daemon::take_over(argc, argv, *config, oxenstored ? &*oxenstored : nullptr);
-    } else if (replaces_supervisor || (in_background && config->preserve_connections)) {
-      code =
-          daemon::supervise(argc, argv, *startup, !replaces_supervisor || process::is_daemon_mode(),
-                            config ? config->log_level : config::LogLevel::kInfo);
+    } else if (role.kind != supervisor::Role::Kind::kDaemon) {
+      code = daemon::supervise(
+          argc, argv, *startup,
+          config ? *config : loader.read_with_file({}).value_or(config::Config()), role.channel);
     } else {
-      code = serve(loader, config, *startup, times);
+      code = serve(loader, config, *startup, times, role.channel);
     }
   } catch (const std::exception& error) {
     spdlog::critical("fatal error: {}", error.what());

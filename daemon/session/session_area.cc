@@ -150,7 +150,6 @@ Result<std::unique_ptr<SessionArea>> SessionArea::create(const Options& options)
     return io_error("cannot allocate the session area header: out of memory");
   }
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
-  area->is_private_ = options.is_private;
   Header& header = area->header();
   header = Header{};
   header.magic = session_layout::kMagic;
@@ -167,7 +166,7 @@ Geometry SessionArea::geometry() const noexcept { return geometry_of(header()); 
 
 SessionSlot& SessionArea::slot(std::uint32_t index) {
   auto& slot = slots_[index];
-  if (!slot) slot.reset(new SessionSlot(pool_, geometry(), index, is_private_));
+  if (!slot) slot.reset(new SessionSlot(pool_, geometry(), index));
   return *slot;
 }
 

@@ -33,9 +33,6 @@ class SessionArea {
     std::uint32_t slots = 65536;                    ///< at most 2^20 - 1
     std::uint64_t output_limit = 32 * 1024 * 1024;  ///< maximum output per connection, in bytes
     std::uint64_t log_limit = 8 * 1024 * 1024;      ///< maximum transaction log size, in bytes
-    /// True if no other process will adopt the area. Socket I/O then uses cheaper system calls and
-    /// skips the byte accounting that a successor would need.
-    bool is_private = false;
   };
   /// Creates an empty area. The error is a message for the log.
   [[nodiscard]] static Result<std::unique_ptr<SessionArea>> create(const Options& options);
@@ -151,7 +148,6 @@ class SessionArea {
 
   AreaFile file_;
   session_layout::Header* header_;
-  bool is_private_ = false;
   SessionRegion::Pool pool_{file_};
   /// By index, up to Header::used_slots; nullptr if this process has not used the slot.
   std::vector<std::unique_ptr<SessionSlot>> slots_;

@@ -63,7 +63,7 @@ ssize_t receive_with_sender(int fd, iovec buffer, std::int32_t& sender) {
 }  // namespace
 
 SessionSlot::SessionSlot(SessionRegion::Pool& pool, const session_layout::Geometry& geometry,
-                         std::uint32_t index, bool is_private) noexcept
+                         std::uint32_t index) noexcept
     : block_(pool.file.at(geometry.block(index))),
       control_(reinterpret_cast<Control*>(block_)),
       output_({block_ + kControlSize + kInlineInputSize, kInlineOutputSize}, pool,
@@ -74,14 +74,13 @@ SessionSlot::SessionSlot(SessionRegion::Pool& pool, const session_layout::Geomet
            geometry.log(index), geometry.log_limit, *control_,
            {&PositionSet::log_begin, &PositionSet::log_end, &PositionSet::log_origin, nullptr}),
       input_region_(pool, geometry.input(index), session_layout::round_up(kInputSize, kPage)),
-      index_(index),
-      is_private_(is_private) {}
+      index_(index) {}
 
 void SessionSlot::initialize() noexcept {
   *control_ = Control{};
   control_->in_origin -= kInlineOffset;
   init_send_header();
-  attached_ = is_private_;
+  attached_ = false;
 }
 
 bool SessionSlot::restore() noexcept {
@@ -255,8 +254,7 @@ Result<std::size_t, int> SessionSlot::receive(int fd, std::int32_t* sender) {
   if (count < 0) return tl::make_unexpected(errno == EFAULT ? ENOMEM : errno);
   VXS_CRASH_POINT("received");
   store_word(control.in_end, control.in_end + static_cast<std::size_t>(count));
-  if (!is_private_ && control.peek_base - control.in_end < kPeekOffsetResetThreshold)
-    (void)reset_peek_offset(fd);
+  if (control.peek_base - control.in_end < kPeekOffsetResetThreshold) (void)reset_peek_offset(fd);
   return static_cast<std::size_t>(count);
 }
 
@@ -276,12 +274,6 @@ Result<std::size_t, int> SessionSlot::send(int fd) {
   Control& control = *control_;
   const std::string_view bytes = sendable();
   if (bytes.empty()) return std::size_t{0};
-  if (is_private_) {
-    const ssize_t count = ::send(fd, bytes.data(), bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
-    if (count < 0) return tl::make_unexpected(errno);
-    control.out_sent += static_cast<std::size_t>(count);
-    return static_cast<std::size_t>(count);
-  }
   control.send_iov = {const_cast<char*>(bytes.data()), bytes.size()};
   control.send.msg_len = 0;
   store_word(control.send_start, control.out_sent);

@@ -197,7 +197,7 @@ class SessionSlot {
   friend class SessionArea;
 
   SessionSlot(SessionRegion::Pool& pool, const session_layout::Geometry& geometry,
-              std::uint32_t index, bool is_private) noexcept;
+              std::uint32_t index) noexcept;
   /// Prepares a free slot for a new connection. The area must have allocated the block.
   void initialize() noexcept;
   /// Called by SessionArea::adopt(). Accounts for bytes that were sent but not yet recorded, and
@@ -232,7 +232,6 @@ class SessionSlot {
   SessionStream log_;
   SessionRegion input_region_;
   std::uint32_t index_;
-  bool is_private_;  ///< SessionArea::Options::is_private
   bool attached_ = false;
 };
 

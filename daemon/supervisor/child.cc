@@ -6,12 +6,9 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
-#include <cstdlib>
-#include <string_view>
 
-#include "daemon/supervisor/protocol/message.hh"
+#include "daemon/supervisor/protocol/role.hh"
 #include "store/base/process_exit.hh"
 #include "store/base/read_text.hh"
 #include "store/base/subprocess.hh"
@@ -39,24 +36,9 @@ std::vector<std::pair<unsigned long, unsigned long>> read_limits() {
 }  // namespace
 
 Result<Binary> Binary::open(const std::string& file) {
-  const auto try_path = [](const std::string& path) {
-    return Descriptor(::access(path.c_str(), X_OK) == 0 ? ::open(path.c_str(), O_PATH | O_CLOEXEC)
-                                                        : -1);
-  };
-  if (file.find('/') != std::string::npos) {
-    auto fd = try_path(file);
-    if (!fd) return os_error("cannot run " + file, errno);
-    return Binary(file, std::move(fd));
-  }
-  const char* variable = std::getenv("PATH");
-  std::string_view remaining = variable ? variable : "/usr/sbin:/usr/bin:/sbin:/bin";
-  while (!remaining.empty()) {
-    const auto directory = remaining.substr(0, remaining.find(':'));
-    remaining.remove_prefix(std::min(directory.size() + 1, remaining.size()));
-    const std::string path = std::string(directory.empty() ? "." : directory) + "/" + file;
-    if (auto fd = try_path(path)) return Binary(path, std::move(fd));
-  }
-  return rejected("cannot find " + file + " in PATH");
+  Descriptor fd(::access(file.c_str(), X_OK) == 0 ? ::open(file.c_str(), O_PATH | O_CLOEXEC) : -1);
+  if (!fd) return os_error("cannot run " + file, errno);
+  return Binary(std::move(fd));
 }
 
 Binary::Binary(Descriptor fd) : fd_(std::move(fd)) {
@@ -68,12 +50,13 @@ Binary::Binary(Descriptor fd) : fd_(std::move(fd)) {
 
 Result<Child> Child::start(const Binary& binary, const std::vector<std::string>& arguments,
                            int channel) {
-  Subprocess::Options options{.arguments = arguments,
-                              .program = binary.path(),
-                              .program_fd = binary.fd(),
-                              .environment = {{kChannelVariable, std::to_string(channel)}},
-                              .descriptors = {{channel, channel}},
-                              .exec_failure_prefix = "vxenstored-supervise: cannot run "};
+  Subprocess::Options options{
+      .arguments = arguments,
+      .program = binary.path(),
+      .program_fd = binary.fd(),
+      .environment = {{kRoleVariable, Role{Role::Kind::kDaemon, channel}.to_text()}},
+      .descriptors = {{channel, channel}},
+      .exec_failure_prefix = "vxenstored: cannot run "};
   options.arguments.front() = kDaemonName;
   Subprocess process = VXS_TRY(Subprocess::start(options));
   Descriptor exit_fd = open_exit_fd(process.pid());

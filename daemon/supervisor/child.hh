@@ -16,7 +16,7 @@ namespace vxs::supervisor {
 /// been upgraded since.
 class Binary {
  public:
-  /// Searches PATH if `file` contains no slash. Fails if no executable is found.
+  /// Fails if `file` is not executable.
   [[nodiscard]] static Result<Binary> open(const std::string& file);
   /// Takes ownership of an executable that is already open.
   explicit Binary(Descriptor fd);
@@ -24,7 +24,6 @@ class Binary {
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
 
  private:
-  Binary(std::string path, Descriptor fd) : path_(std::move(path)), fd_(std::move(fd)) {}
   std::string path_;
   Descriptor fd_;
 };
@@ -42,7 +41,7 @@ class Child {
 
   /// Starts `binary` with `arguments`, replacing argv[0] with kDaemonName. No signals are blocked
   /// or ignored in the child. It inherits the resource limits, oom_score_adj and environment of
-  /// this process. `channel` is the only descriptor that is passed on, and kChannelVariable holds
+  /// this process. `channel` is the only descriptor that is passed on, and kRoleVariable holds
   /// its number.
   ///
   /// Fails if the process cannot be forked or monitored. If exec fails, the child prints an error

@@ -125,13 +125,10 @@ void KeptDescriptors::release_unclaimed() {
 }
 
 std::string KeptDescriptors::socket_path() const {
-  // listeners() is not sufficient here: if connections are not preserved, the socket is kept under
-  // a different name.
-  for (const auto& [name, fd] : kept_) {
-    if (name.starts_with(kClientPrefix) || !is_listening(fd.get())) continue;
+  for (const int fd : listeners_) {
     sockaddr_un address{};
     socklen_t size = sizeof(address);
-    if (::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&address), &size) == 0 &&
+    if (::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) == 0 &&
         address.sun_family == AF_UNIX && address.sun_path[0] == '/') {
       return {address.sun_path, ::strnlen(address.sun_path, sizeof(address.sun_path))};
     }

@@ -26,7 +26,6 @@
 #include "daemon/host/process/pid_file.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/base/crash_point.hh"
-#include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/base/version.hh"
@@ -129,18 +128,14 @@ void open_program_for_daemon(Channel reply) {
 
 Result<int> run(const Options& options) {
   // The process name would otherwise be "oxenstored" if Debian's launcher started this process.
-  (void)::prctl(PR_SET_NAME, "vxenstored-supervise");
-  const char* adopt_variable = std::getenv(kAdoptVariable);
-  const int channel = adopt_variable ? parse_integer<int>(adopt_variable).value_or(-1) : -1;
-  ::unsetenv(kAdoptVariable);
+  (void)::prctl(PR_SET_NAME, "vxenstored");
   const auto limit = process::raise_descriptor_limit();
-  auto binary =
-      VXS_TRY(Binary::open(options.binary.empty() ? options.command.front() : options.binary));
+  auto binary = VXS_TRY(Binary::open(options.binary));
   auto signals = VXS_TRY(open_signals());
   spdlog::info("supervisor: version {}", version());
   Supervisor supervisor(options, std::move(binary), std::move(signals),
                         limit - std::min(kReservedDescriptors, limit / 2));
-  VXS_TRY(channel >= 0 ? supervisor.adopt(channel) : supervisor.request_transfer());
+  VXS_TRY(options.channel >= 0 ? supervisor.adopt(options.channel) : supervisor.request_transfer());
   return supervisor.run();
 }
 
@@ -193,8 +188,8 @@ Result<void> Supervisor::adopt(int channel) {
 }
 
 Result<void> Supervisor::request_transfer() {
-  if (options_.transfer_from.empty()) return {};
-  auto arguments = VXS_TRY(receive_transfer(options_.transfer_from, kept_, manager_));
+  if (!manager_.is_managed()) return {};
+  auto arguments = VXS_TRY(receive_transfer(options_.socket, kept_, manager_));
   if (arguments.empty()) return {};
   selector_.set_arguments(std::move(arguments));
   for (const auto& [name, fd] : kept_.all()) acceptor_.reserve_name(name);
@@ -739,8 +734,7 @@ void Supervisor::hand_over() {
 // --- Transfer ----------------------------------------------------------------
 
 void Supervisor::offer_transfer() {
-  // Without a kept listener, connections do not survive a restart of the daemon.
-  if (!options_.offer_transfer || manager_.is_managed() || kept_.listeners().empty()) return;
+  if (manager_.is_managed() || kept_.listeners().empty()) return;
   transfer_listener_.reset();
   if (auto listener = TransferListener::open(kept_.socket_path())) {
     transfer_listener_ = std::move(*listener);

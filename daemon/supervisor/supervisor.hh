@@ -28,11 +28,11 @@
 namespace vxs::supervisor {
 
 struct Options {
-  /// The daemon's command line. The daemon must stay in the foreground.
+  /// The daemon's command line and executable.
   std::vector<std::string> command;
-  /// The executable to run instead of command[0], if not empty. The built-in supervisor uses
-  /// "/proc/self/exe".
-  std::string binary;
+  std::string binary = "/proc/self/exe";
+  /// Role::channel after a re-exec. The supervisor then adopts the running daemon.
+  int channel = -1;
   /// Maximum delay before a restart. The first restart is immediate, and the delay then doubles
   /// from 10 ms. It is reset once a daemon has been ready for one second.
   std::chrono::milliseconds backoff_max{5000};
@@ -47,12 +47,9 @@ struct Options {
   /// there are any, the daemon is restarted even if it fails before it is first ready, because
   /// existing clients would otherwise be disconnected.
   std::vector<std::pair<std::string, int>> inherited;
-  /// Allows another supervisor to replace this one (transfer.hh), unless a service manager already
-  /// stores the descriptors.
-  bool offer_transfer = false;
-  /// A Xenstore socket. If its supervisor offers a transfer, this supervisor replaces it, and runs
-  /// the daemon with that supervisor's arguments instead of those in `command`.
-  std::string transfer_from;
+  /// The Xenstore socket. Under vxenstored.service, this supervisor replaces any other that serves
+  /// the socket (transfer.hh), and runs the daemon with that supervisor's arguments.
+  std::string socket;
   /// Called once, when the first daemon is ready or exits with status 0 because another instance is
   /// already running. In daemon mode this releases the waiting parent process.
   std::function<void()> on_ready;
@@ -89,7 +86,7 @@ class Supervisor {
   /// Continues after a re-exec. The running daemon is at the other end of `channel` and
   /// resends the descriptors to keep. Fails if a system call fails.
   Result<void> adopt(int channel);
-  /// Replaces the supervisor of Options::transfer_from, if there is one.
+  /// Replaces the supervisor of Options::socket, if there is one.
   Result<void> request_transfer();
   [[nodiscard]] int run();
 

@@ -19,7 +19,6 @@ bool is_waiting(const Connection& connection) noexcept {
 Session::Session(Sessions& sessions, SessionSlot& slot)
     : area_(sessions.area()),
       slot_(slot),
-      preserved_(sessions.are_preserved()),
       poison_ordinal_(sessions.poison_ordinal(slot)),
       log_(slot.log(), sessions.hash_key()),
       input_position_(slot.progress().in_begin) {}
@@ -31,8 +30,7 @@ Server::PreservedSession Session::preserved_state() noexcept {
 
 void Session::attach(Connection& connection, std::int64_t now_us) {
   connection_ = &connection;
-  // Log transactions only if another process can resume them: with a supervisor, or on a ring.
-  if (preserved_ || connection.peer().ring) connection.log = &log_;
+  connection.log = &log_;
   connection.outbox.attach(slot_.output(), slot_.sent(), now_us, slot_.unfinished_send());
 }
 

@@ -78,7 +78,6 @@ class Session {
  private:
   SessionArea& area_;
   SessionSlot& slot_;
-  const bool preserved_;
   std::uint64_t poison_ordinal_;  ///< ordinal of the poison request, or 0
   TransactionLog log_;
   Connection* connection_ = nullptr;

@@ -27,9 +27,9 @@ constexpr unsigned kPoisonKills = 4;
 constexpr std::uint32_t kSlots = SessionArea::Options().slots;
 constexpr std::uint32_t kMinSlots = 32;
 
-Result<std::unique_ptr<SessionArea>> create_largest_area(bool is_private) {
+Result<std::unique_ptr<SessionArea>> create_largest_area() {
   for (std::uint32_t slots = kSlots;; slots /= 2) {
-    auto created = SessionArea::create({.slots = slots, .is_private = is_private});
+    auto created = SessionArea::create({.slots = slots});
     if (created && slots < kSlots) {
       spdlog::warn(
           "the address space or file size limit is too low: limiting the number of connections "
@@ -42,13 +42,10 @@ Result<std::unique_ptr<SessionArea>> create_largest_area(bool is_private) {
 
 }  // namespace
 
-Result<std::unique_ptr<Sessions>> Sessions::open(supervisor::Client* supervisor,
+Result<std::unique_ptr<Sessions>> Sessions::open(supervisor::Client& supervisor,
                                                  supervisor::InheritedState& inherited_state,
                                                  bool adopt_only) {
-  Descriptor area_fd;
-  for (auto& entry : inherited_state.descriptors) {
-    if (entry.name == kSessionAreaName) area_fd = std::move(entry.fd);
-  }
+  Descriptor area_fd = inherited_state.take(kSessionAreaName);
   std::unique_ptr<SessionArea> area;
   if (area_fd) {
     auto adopted = SessionArea::adopt(std::move(area_fd), adopt_only);
@@ -64,8 +61,8 @@ Result<std::unique_ptr<Sessions>> Sessions::open(supervisor::Client* supervisor,
     }
   }
   if (adopt_only && !area) return damaged("cannot restore the session area: not found");
-  if (!area) area = VXS_TRY(create_area(supervisor == nullptr));
-  std::unique_ptr<Sessions> sessions(new Sessions(supervisor, std::move(area)));
+  if (!area) area = VXS_TRY(create_area());
+  std::unique_ptr<Sessions> sessions(new Sessions(&supervisor, std::move(area)));
   sessions->attribute_exit(inherited_state);
   sessions->take_clients(inherited_state);
   return sessions;
@@ -94,11 +91,11 @@ void Sessions::attribute_exit(const supervisor::InheritedState& inherited_state)
       crash->domid == CrashLedger::kHost
           ? is_request && area_->crash() && area_->crash()->count <= kPoisonCrashes
           : crash->is_contained;
-  if (is_bounded && supervisor_ != nullptr) supervisor_->crash_attributed();
+  if (is_bounded) supervisor_->crash_attributed();
 }
 
-Result<std::unique_ptr<SessionArea>> Sessions::create_area(bool is_private) {
-  auto area = VXS_TRY(create_largest_area(is_private));
+Result<std::unique_ptr<SessionArea>> Sessions::create_area() {
+  auto area = VXS_TRY(create_largest_area());
   std::uint64_t secret = 0;
   while (secret == 0) {
     if (::getrandom(&secret, sizeof secret, 0) != sizeof secret) {
@@ -148,17 +145,6 @@ void Sessions::take_clients(supervisor::InheritedState& inherited_state) {
     if (const auto number = supervisor::client_number(entry.name)) {
       inherited_sockets_.emplace(*number, std::move(entry.fd));
     }
-  }
-}
-
-void Sessions::close_all_clients(supervisor::Client& supervisor,
-                                 supervisor::InheritedState& inherited_state) {
-  for (auto& entry : inherited_state.descriptors) {
-    const bool is_client = supervisor::client_number(entry.name).has_value();
-    if (!is_client && entry.name != kSessionAreaName) continue;
-    if (is_client && entry.fd) (void)::shutdown(entry.fd.get(), SHUT_RDWR);
-    supervisor.release(entry.name);
-    entry.fd.reset();
   }
 }
 

@@ -1,8 +1,6 @@
 // Manages the sessions of all connections, each of which has a slot in the session area.
 //
-// If a supervisor holds the area and the socket descriptors, connections survive a daemon restart.
-// Otherwise both are private to the process, and neither the kernel's byte counts nor the
-// transactions of socket clients are recorded for a successor.
+// The supervisor holds the area and the sockets, so that connections survive a daemon restart.
 //
 // A connection is closed in this order: shutdown(), free the slot, release the supervisor's
 // descriptor, close(). A descriptor without a slot therefore belongs to a new or a closing client,
@@ -40,18 +38,16 @@ class Sessions {
   /// in place, or creates a new area. Call store_area() afterwards. The error is a message for the
   /// administrator.
   ///
-  /// `supervisor` must outlive this object; if it is nullptr, the sessions are private. With
+  /// `supervisor` must outlive this object. With
   /// `adopt_only`, a missing or corrupt area is an error, and the descriptors held by the
   /// supervisor are left unchanged.
   [[nodiscard]] static Result<std::unique_ptr<Sessions>> open(
-      supervisor::Client* supervisor, supervisor::InheritedState& inherited_state,
+      supervisor::Client& supervisor, supervisor::InheritedState& inherited_state,
       bool adopt_only = false);
-  /// Returns whether a supervisor preserves the sessions. If so, it also accepts new clients.
-  [[nodiscard]] bool are_preserved() const noexcept { return supervisor_ != nullptr; }
 
   /// Creates an area with a random hash seed and as many slots as the resource limits allow. The
   /// error is a message for the administrator.
-  [[nodiscard]] static Result<std::unique_ptr<SessionArea>> create_area(bool is_private = false);
+  [[nodiscard]] static Result<std::unique_ptr<SessionArea>> create_area();
 
   /// If the area is new, fills it with the rings that the previous daemon saved at sequence number
   /// `seq` (RecoveryReport::rings) and only then passes it to the supervisor. The next process thus
@@ -66,13 +62,8 @@ class Sessions {
     return save_rings(*area_, max_bytes);
   }
 
-  /// Wraps an existing area, without a supervisor.
+  /// Wraps an existing area, for tests that drive a transport in their own process.
   [[nodiscard]] static std::unique_ptr<Sessions> from_area(std::unique_ptr<SessionArea> area);
-
-  /// Closes all inherited clients and makes the supervisor release them and the area. Used when
-  /// connections are no longer to be preserved.
-  static void close_all_clients(supervisor::Client& supervisor,
-                                supervisor::InheritedState& inherited_state);
 
   /// Closes all restored socket clients and returns their number. Used when the store state that
   /// their slots refer to has been lost, so that they cannot resume transparently.
@@ -165,7 +156,7 @@ class Sessions {
   void attribute_exit(const supervisor::InheritedState& inherited_state);
   void take_clients(supervisor::InheritedState& inherited_state);
 
-  supervisor::Client* supervisor_;  ///< nullptr if the sessions are private
+  supervisor::Client* supervisor_;  ///< nullptr after from_area()
   std::unique_ptr<SessionArea> area_;
   std::map<std::uint64_t, Descriptor> inherited_sockets_;  ///< client sockets, by number
   std::multimap<DomId, SessionSlot*> unclaimed_rings_;     ///< unclaimed ring slots

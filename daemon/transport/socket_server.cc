@@ -67,7 +67,6 @@ SocketServer::~SocketServer() {
 
 void SocketServer::start() {
   for (auto& [number, fd] : sessions_.take_new_clients()) add_client(std::move(fd), number);
-  if (!sessions_.are_preserved()) accept_directly();
 }
 
 void SocketServer::accept_directly() {

@@ -142,8 +142,7 @@ bool LiveUpdater::step() {
 std::vector<std::string> LiveUpdater::new_command_line() const {
   auto current = supervisor::current_args();
   if (!request_->command_line || current.empty()) return current;
-  // -N keeps the new daemon in the foreground, as the supervisor's child.
-  std::vector<std::string> result{current.front(), "-N"};
+  std::vector<std::string> result{current.front()};
   for (auto& arg : swap::split_args(*request_->command_line, " \t\n\v\f\r"))
     result.push_back(std::move(arg));
   return result;

@@ -12,7 +12,7 @@ vxs_library(vxs_bench
     server.cc
     usage.cc
   LINK vxs_base vxs_default_paths vxs_fake_machine Threads::Threads)
-set(measured_programs fakexen vxenstored vxenstored-history vxenstored-supervise)
+set(measured_programs fakexen vxenstored vxenstored-history)
 
 vxs_executable(benchmark
   SOURCES benchmark.cc report.cc scenarios.cc workloads.cc

@@ -33,7 +33,7 @@ vxs_test(app_crash_test
     shutdown_test.cc
     stopped_rings_test.cc
   LINK vxs_guest_modes vxs_test_history vxs_test_session
-  RUNS crash_runner failing_disk fakexen other_boot planted_bug vxenstored vxenstored-supervise
+  RUNS crash_runner failing_disk fakexen other_boot planted_bug vxenstored
   SHARDS 5
   LABELS sanitize threads
   TSAN_ONLY */DiskFault.* */FailingDiskTest.* */HangingDiskTest.* */HistoryFault.*
@@ -46,7 +46,7 @@ vxs_test(app_crash_test
 vxs_test(crash_attribution_test
   SOURCES crash_attribution_test.cc
   LINK vxs_test_support
-  RUNS fakexen planted_bug vxenstored vxenstored-supervise vxs)
+  RUNS fakexen planted_bug vxenstored vxs)
 
 vxs_test_library(vxs_crash_model
   SOURCES model.cc
@@ -72,11 +72,11 @@ vxs_add_test(kill_soak_short COMMAND kill_soak --kills 10 --journal /dev/shm LAB
 vxs_test_program(restart_leaks
   SOURCES restart_leaks.cc
   LINK vxs_preserved_clients CLI11::CLI11
-  RUNS fakexen vxenstored vxenstored-supervise)
+  RUNS fakexen vxenstored)
 vxs_add_test(restart_leaks COMMAND restart_leaks --restarts 50)
 
 vxs_test_program(swap_soak
   SOURCES swap_soak.cc
   LINK vxs_preserved_clients CLI11::CLI11
-  RUNS fakexen vxenstored vxenstored-supervise)
+  RUNS fakexen vxenstored)
 vxs_add_test(swap_soak COMMAND swap_soak --swaps 12 LABELS sanitize)

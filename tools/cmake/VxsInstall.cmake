@@ -5,7 +5,7 @@ if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
 endif()
 include(GNUInstallDirs)
 
-install(TARGETS vxenstored vxenstored-history vxenstored-supervise
+install(TARGETS vxenstored vxenstored-history
   DESTINATION ${CMAKE_INSTALL_SBINDIR})
 install(TARGETS vxs DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(PROGRAMS systemd/vxenstored-archive tools/packaging/vxenstored-enable
@@ -16,7 +16,7 @@ if(TARGET vxenstored-replicate)
 endif()
 # Optional static replacements for the programs above.
 if(TARGET static_programs)
-  install(TARGETS vxenstored-static vxenstored-history-static vxenstored-supervise-static
+  install(TARGETS vxenstored-static vxenstored-history-static
     DESTINATION ${CMAKE_INSTALL_SBINDIR} COMPONENT static EXCLUDE_FROM_ALL)
   install(TARGETS vxs-static DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT static EXCLUDE_FROM_ALL)
 endif()

@@ -20,7 +20,7 @@ endforeach()
 
 # Use -static-pie rather than -static, which makes the first exception in a process take 5 ms to
 # sort the unwind table. The linker's warnings about NSS functions are harmless: see nss_config.cc.
-foreach(program vxenstored vxenstored-history vxenstored-supervise vxs)
+foreach(program vxenstored vxenstored-history vxs)
   add_executable(${program}-static EXCLUDE_FROM_ALL
     ${CMAKE_CURRENT_LIST_DIR}/linked_in/nss_config.cc $<TARGET_OBJECTS:${program}>)
   get_target_property(libraries ${program} LINK_LIBRARIES)

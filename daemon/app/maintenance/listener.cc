@@ -20,9 +20,7 @@ constexpr std::string_view kDaemonAcceptPrefix = "socket";
 }  // namespace
 
 Listener::Listener(const config::Config& config, supervisor::Client* supervisor)
-    : path_(config.socket_path),
-      prefix_(config.preserve_connections ? supervisor::kListenPrefix : kDaemonAcceptPrefix),
-      supervisor_(supervisor) {}
+    : path_(config.socket_path), prefix_(supervisor::kListenPrefix), supervisor_(supervisor) {}
 
 std::string Listener::descriptor_name(const process::SocketFile& file) const {
   return fmt::format("{}-{:x}-{:x}", prefix_, file.device, file.inode);

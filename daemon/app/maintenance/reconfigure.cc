@@ -215,7 +215,6 @@ std::vector<Setting> settings() {
       as_size(reloadable("journal-max-size", &Config::journal_max_bytes, apply_journal_max_size),
               &Config::journal_max_bytes),
       reloadable("on-reboot", &Config::on_reboot),
-      needs_reboot("preserve-connections", &Config::preserve_connections),
       needs_restart("confinement", &Config::confinement),
       needs_reboot("xen", &Config::xen),
       needs_restart("replication.journal", &Config::replicate_journal),

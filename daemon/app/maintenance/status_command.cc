@@ -35,8 +35,7 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
     status.supervisor = SupervisorState::kRunning;
     status.supervisor_pid = sources.supervisor->supervisor_pid();
   } else {
-    status.supervisor =
-        config.preserve_connections ? SupervisorState::kNone : SupervisorState::kDisabled;
+    status.supervisor = SupervisorState::kNone;
   }
   if (sources.lease != nullptr) status.lease_remaining_ms = sources.lease->remaining_us() / 1000;
   status.trace_file = sources.trace.is_open() ? sources.trace.file() : "";

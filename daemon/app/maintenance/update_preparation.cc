@@ -12,11 +12,6 @@ constexpr std::chrono::milliseconds kSwapHistoryTimeout{200};
 }  // namespace
 
 Result<void> UpdatePreparation::check_allowed() const {
-  if (!deps_.sessions.are_preserved()) {
-    return rejected(
-        "Connections are not preserved, so clients would be disconnected. Run the daemon in daemon "
-        "mode or under vxenstored-supervise, with --preserve-connections on.");
-  }
   if (!deps_.supervisor->connected())
     return rejected("The supervisor is not running, so the new binary cannot be started.");
   if (deps_.journal.failing()) {

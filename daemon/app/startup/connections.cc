@@ -22,20 +22,10 @@ std::string describe_previous_exit(const supervisor::InheritedState& inherited) 
   return fmt::format("an exit with status {}", WEXITSTATUS(status));
 }
 
-Result<std::unique_ptr<Sessions>> open_sessions(const config::Config& config,
-                                                supervisor::Client* supervisor,
+Result<std::unique_ptr<Sessions>> open_sessions(supervisor::Client& supervisor,
                                                 supervisor::InheritedState& inherited,
                                                 bool on_trial) {
-  if (config.preserve_connections && supervisor == nullptr) {
-    spdlog::warn(
-        "no supervisor: clients will be disconnected if the daemon exits. Run it as "
-        "\"vxenstored-supervise -- vxenstored -N ...\", or set --preserve-connections off");
-  }
-  if (!config.preserve_connections && supervisor != nullptr) {
-    Sessions::close_all_clients(*supervisor, inherited);
-  }
-  auto sessions = VXS_TRY(
-      Sessions::open(config.preserve_connections ? supervisor : nullptr, inherited, on_trial));
+  auto sessions = VXS_TRY(Sessions::open(supervisor, inherited, on_trial));
   VXS_CRASH_POINT("start-area-adopted");
   if (sessions->restarts() != 0) {
     spdlog::info("restoring {} after {}", plural(sessions->open_count(), "connection"),

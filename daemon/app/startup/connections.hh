@@ -6,7 +6,6 @@
 #include <string>
 
 #include "daemon/app/startup/recovery.hh"
-#include "daemon/host/config/config.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/ring_server.hh"
@@ -20,10 +19,9 @@ namespace vxs::daemon {
 [[nodiscard]] std::string describe_previous_exit(const supervisor::InheritedState& inherited);
 
 /// Takes the session area and the clients from `inherited`, or creates a new area. If `on_trial` is
-/// set, as in a live update, a missing or damaged area is an error. `supervisor` may be nullptr;
-/// otherwise it must outlive the result.
-[[nodiscard]] Result<std::unique_ptr<Sessions>> open_sessions(const config::Config& config,
-                                                              supervisor::Client* supervisor,
+/// set, as in a live update, a missing or damaged area is an error. `supervisor` must
+/// outlive the result.
+[[nodiscard]] Result<std::unique_ptr<Sessions>> open_sessions(supervisor::Client& supervisor,
                                                               supervisor::InheritedState& inherited,
                                                               bool on_trial);
 

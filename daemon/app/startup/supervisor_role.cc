@@ -30,12 +30,14 @@ namespace vxs::daemon {
 namespace {
 
 /// Returns supervisor options that run this binary as the daemon.
-supervisor::Options make_supervisor_options(int argc, char** argv, bool daemon_mode) {
+supervisor::Options make_supervisor_options(int argc, char** argv, const config::Config& config,
+                                            bool daemon_mode) {
   supervisor::Options options;
   options.command.assign(argv, argv + argc);
-  options.command.insert(options.command.begin() + 1, "-N");
-  options.binary = "/proc/self/exe";
-  options.offer_transfer = true;
+  options.socket = config.socket_path;
+  options.backoff_max = config.backoff_max;
+  options.watchdog = config.watchdog;
+  options.start_timeout = config.start_timeout;
   if (daemon_mode) process::set_daemon_mode();
   return options;
 }
@@ -86,22 +88,25 @@ void queue_update_reply(swap::TakeoverResult& handover) {
 
 }  // namespace
 
-int supervise(int argc, char** argv, process::Startup& startup, bool daemon_mode,
-              config::LogLevel log_level) {
-  auto options = make_supervisor_options(argc, argv, daemon_mode);
+int supervise(int argc, char** argv, process::Startup& startup, const config::Config& config,
+              int channel) {
+  const bool daemon_mode = process::is_daemon_mode();
+  auto options = make_supervisor_options(argc, argv, config, daemon_mode);
+  options.channel = channel;
+  const bool may_have_clients = channel >= 0 || std::getenv("LISTEN_FDS") != nullptr;
   bool ready = false;
   options.on_ready = [&] {
     ready = true;
     startup.succeed();
   };
   logging::start(daemon_mode ? logging::Target::kSyslog : logging::Target::kStandardError);
-  set_log_level(log_level);
+  set_log_level(config.log_level);
   const auto exit_status = supervisor::run(options);
   if (!exit_status) {
     startup.fail(exit_status.error().message);
-    return 1;
+    return may_have_clients ? supervisor::kRestartExitCode : 1;
   }
-  if (!ready)
+  if (!ready && startup.background())
     startup.fail(fmt::format("the daemon exited with status {} during start-up", *exit_status));
   return *exit_status;
 }
@@ -109,16 +114,9 @@ int supervise(int argc, char** argv, process::Startup& startup, bool daemon_mode
 int take_over(int argc, char** argv, const config::Config& config,
               const swap::OxenstoredInvocation* oxenstored) {
   VXS_CRASH_POINT("takeover-executed");
-  auto options = make_supervisor_options(argc, argv, config.daemonize);
+  auto options = make_supervisor_options(argc, argv, config, config.daemonize);
   logging::start(config.daemonize ? logging::Target::kSyslog : logging::Target::kStandardError);
   set_log_level(config.log_level);
-  if (!config.preserve_connections) {
-    spdlog::warn(
-        "overriding the configuration: a hot swap requires --durability process and "
-        "--preserve-connections on to keep clients and guests connected");
-    options.command.insert(options.command.end(),
-                           {"--durability", "process", "--preserve-connections", "on"});
-  }
   const auto env = make_posix_env();
   store::TreeStats stats;
   store::PermTable perms;

@@ -13,8 +13,8 @@ namespace vxs::daemon {
 
 /// Runs the supervisor. Used in daemon mode with preserved connections, and to replace a supervisor
 /// that has crashed, whichever mode that supervisor ran in.
-[[nodiscard]] int supervise(int argc, char** argv, process::Startup& startup, bool daemon_mode,
-                            config::LogLevel log_level);
+[[nodiscard]] int supervise(int argc, char** argv, process::Startup& startup,
+                            const config::Config& config, int channel);
 
 /// Implements -U: a stock daemon has executed this binary, which continues with its state (H7). The
 /// clients stay connected, so there is no socket to create and no process is waiting for READY.

@@ -71,11 +71,7 @@ Result<std::unique_ptr<Hypervisor>> open_xen(const config::Config& config, const
         "the history will not show their UUIDs or shutdown reasons. hint: upgrade vxenstored");
   }
   std::unique_ptr<Hypervisor> hypervisor = std::move(*opened);
-  if (supervisor != nullptr && config.preserve_connections) {
-    supervisor->keep(kEventFdName, hypervisor->event_fd());
-  } else if (supervisor != nullptr) {
-    supervisor->release(kEventFdName);
-  }
+  supervisor->keep(kEventFdName, hypervisor->event_fd());
   return hypervisor;
 }
 

@@ -115,9 +115,6 @@ struct Config {
   store::Durability durability = store::Durability::kProcess;
   OnReboot on_reboot = OnReboot::kAuto;
   XenMode xen = XenMode::kAuto;
-  /// Keep clients connected when the daemon crashes and is restarted. Always false with durability
-  /// memory, because the state that they were using does not survive the crash.
-  bool preserve_connections = true;
   /// Send socket clients a whole directory listing in one reply even if it exceeds 4,096 bytes.
   bool large_directory_replies = false;
   /// Maximum total size of the journal segments. resolve() defaults it to a tenth of the host's

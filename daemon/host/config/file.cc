@@ -174,7 +174,6 @@ class ConfigReader {
     if (key_is("on-reboot")) {
       return read_parsed(node, parse_on_reboot, kOnRebootNames, config_.on_reboot);
     }
-    if (key_is("preserve-connections")) return read_bool(node, config_.preserve_connections);
     if (key_is("xen")) return read_parsed(node, parse_xen_mode, kXenModeNames, config_.xen);
     if (key_is("journal-max-size"))
       return read_size(node, kMinJournalSize, config_.journal_max_bytes);

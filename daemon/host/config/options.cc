@@ -161,11 +161,6 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
       app, "--on-reboot", "reset|restore",
       "Reset or restore the state of the previous boot (default reset with Xen, restore without)",
       &parse_on_reboot, kOnRebootNames, config.on_reboot);
-  add_enum_option(
-      app, "--preserve-connections", "on|off",
-      "Keep clients connected across a daemon crash (default on; always off with --durability "
-      "memory)",
-      &parse_on_off, kOnOffNames, config.preserve_connections);
   add_enum_option(app, "--history", "on|off",
                   "Record changes in the Git history (default on); without it, the state cannot be "
                   "restored if the journal is lost, for example on reboot",

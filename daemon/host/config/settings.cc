@@ -99,7 +99,6 @@ Config merge_after_crash(Config current, const Config& startup) {
   current.journal_dir = startup.journal_dir;
   current.durability = startup.durability;
   current.journal_max_bytes = std::max(current.journal_max_bytes, startup.journal_max_bytes);
-  current.preserve_connections = startup.preserve_connections;
   current.xen = startup.xen;
   current.history_storage = startup.history_storage;
   current.startup_config_file = startup.startup_config_file;
@@ -138,7 +137,6 @@ Result<Config> resolve(const Options& options, const std::optional<std::string>&
   make_absolute(config, environment.working_directory);
 
   set_default_paths(environment, config);
-  if (config.durability == store::Durability::kMemory) config.preserve_connections = false;
   if (config.journal_max_bytes == 0) {
     config.journal_max_bytes = default_journal_max_bytes(environment, config.journal_dir);
   }

@@ -9,11 +9,9 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdlib>
 #include <utility>
 
 #include "store/base/crash_point.hh"
-#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 
 namespace vxs::supervisor {
@@ -76,14 +74,10 @@ Descriptor InheritedState::take(std::string_view name) {
 
 // --- Start-up ----------------------------------------------------------------
 
-Result<std::unique_ptr<Client>> Client::adopt(InheritedState& inherited) {
+Result<std::unique_ptr<Client>> Client::adopt(int fd, InheritedState& inherited) {
   inherited = {};
-  const char* variable = std::getenv(kChannelVariable);
-  if (variable == nullptr) return std::unique_ptr<Client>();
-  const int fd = parse_integer<int>(variable).value_or(-1);
-  ::unsetenv(kChannelVariable);
   if (fd <= STDERR_FILENO || !is_seqpacket(fd)) {
-    return rejected(std::string(kChannelVariable) + " does not refer to a supervisor socket");
+    return rejected(std::string(kRoleVariable) + " does not refer to a supervisor socket");
   }
   // After fexecve() the process name would otherwise be the descriptor number.
   (void)::prctl(PR_SET_NAME, program_invocation_short_name);

@@ -17,6 +17,7 @@
 #include "daemon/host/logging/rate_limiter.hh"
 #include "daemon/supervisor/protocol/channel.hh"
 #include "daemon/supervisor/protocol/handover.hh"
+#include "daemon/supervisor/protocol/role.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 
@@ -64,14 +65,14 @@ class Client {
     std::function<void()> replaced;
   };
 
-  /// Connects to the supervisor through VXENSTORED_SUPERVISOR_FD, removes that variable from the
-  /// environment, and waits up to ten seconds to receive `inherited`. Returns null if the variable
-  /// is not set, which means that the daemon is unsupervised. Call this before starting any
-  /// threads.
+  /// Takes ownership of `fd`, which is Role::channel, and waits up to ten seconds to receive
+  /// `inherited`.
   ///
   /// Fails if the descriptor is not a supervisor channel, if the supervisor exits, times out or
   /// uses an older protocol, or if this process runs out of descriptors.
-  [[nodiscard]] static Result<std::unique_ptr<Client>> adopt(InheritedState& inherited);
+  [[nodiscard]] static Result<std::unique_ptr<Client>> adopt(int fd, InheritedState& inherited);
+  /// Creates a client whose supervisor has exited.
+  Client() = default;
   ~Client();
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;

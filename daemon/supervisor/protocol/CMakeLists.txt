@@ -3,4 +3,5 @@ vxs_library(vxs_supervisor_protocol
     channel.cc
     handover.cc
     message.cc
+    role.cc
   LINK vxs_base)

@@ -13,7 +13,7 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "daemon/supervisor/protocol/message.hh"
+#include "daemon/supervisor/protocol/role.hh"
 #include "store/base/c_strings.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/read_text.hh"
@@ -205,7 +205,8 @@ std::vector<std::string> current_args() {
 
 Error exec_supervisor(const std::string& file, int channel, std::vector<std::string> variables) {
   std::vector<std::string> args = current_args();
-  variables.push_back(std::string(kAdoptVariable) + '=' + std::to_string(channel));
+  variables.push_back(std::string(kRoleVariable) + '=' +
+                      Role{Role::Kind::kReexecutedSupervisor, channel}.to_text());
   for (char** entry = environ; *entry != nullptr; ++entry) variables.emplace_back(*entry);
   (void)::fcntl(channel, F_SETFD, 0);
   ::execve(file.c_str(), c_strings(args).data(), c_strings(variables).data());

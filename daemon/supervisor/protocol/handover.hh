@@ -61,7 +61,7 @@ void remove_staged_files(const HandoverPlan& plan) noexcept;
 [[nodiscard]] std::string upgraded_binary_path();
 
 /// Executes `file` with the current command line. The new supervisor adopts the daemon at the other
-/// end of `channel` (see kAdoptVariable). Signals remain blocked so that none is lost. `variables`
+/// end of `channel` (see role.hh). Signals remain blocked so that none is lost. `variables`
 /// contains additional "NAME=VALUE" environment entries. Returns only on failure, after undoing all
 /// changes.
 [[nodiscard]] Error exec_supervisor(const std::string& file, int channel,

@@ -1,6 +1,6 @@
-// The protocol between the supervisor and the daemon, version 2.
+// The protocol between the supervisor and the daemon, version 3.
 //
-// The two processes share a SOCK_SEQPACKET socket pair. VXENSTORED_SUPERVISOR_FD holds the number
+// The two processes share a SOCK_SEQPACKET socket pair. The role (role.hh) includes the number
 // of the daemon's end. Each message is one packet that consists of a PacketHeader (channel.cc) in
 // host byte order, a name and, for some types, a descriptor (SCM_RIGHTS). Later versions may append
 // data after the name and add message types. Receivers ignore both.
@@ -55,7 +55,7 @@
 //   REEXEC   fd of a new channel            -->   Executes the new binary with the same pid and
 //                                                 descriptors, and sends HELLO on the new channel.
 //
-// The new supervisor finds its end of the channel in VXENSTORED_SUPERVISOR_ADOPT and sends only
+// The new supervisor finds its end of the channel in its role and sends only
 // HELLO. The daemon sends KEEP for each of its descriptors, ARGUMENT and EXEC with
 // kAlreadyRunningFlag to identify its binary, and READY.
 //
@@ -78,8 +78,7 @@
 
 namespace vxs::supervisor {
 
-inline constexpr std::uint16_t kProtocolVersion = 2;
-inline constexpr const char* kChannelVariable = "VXENSTORED_SUPERVISOR_FD";
+inline constexpr std::uint16_t kProtocolVersion = 3;
 /// The daemon's exit status when the journal has lost records that were not yet acknowledged to any
 /// client. The supervisor treats it as a crash and restarts the daemon, even if no daemon has been
 /// ready yet.
@@ -88,8 +87,6 @@ inline constexpr int kJournalFailureExitCode = 74;
 /// and does not count a crash. After ten such exits in quick succession, each restart waits 100 ms,
 /// and an exit before READY counts as a crash.
 inline constexpr int kPlannedRestartExitCode = 75;
-/// Holds a re-executed supervisor's end of the channel to the daemon that it adopts.
-inline constexpr const char* kAdoptVariable = "VXENSTORED_SUPERVISOR_ADOPT";
 
 /// Maximum length of a descriptor name in bytes. systemd allows 255.
 inline constexpr std::size_t kMaxNameSize = 128;

@@ -33,7 +33,7 @@ vxs_test_program(preserved_soak
     options.cc
     soak.cc
   LINK vxs_preserved_clients CLI11::CLI11
-  RUNS crash_runner fakexen slow_disk vxenstored vxenstored-supervise)
+  RUNS crash_runner fakexen slow_disk vxenstored)
 
 function(vxs_preserved_soak name)
   vxs_add_test(preserved_soak_${name} COMMAND preserved_soak ${ARGN})
@@ -66,5 +66,5 @@ vxs_test(preserved_checkers_test
     simulation.cc
     units_test.cc
   LINK vxs_preserved_clients
-  RUNS vxenstored vxenstored-supervise
+  RUNS vxenstored
   SHARDS 2)

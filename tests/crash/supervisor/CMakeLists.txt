@@ -1,4 +1,4 @@
 vxs_test(supervisor_crash_test
   SOURCES kill_test.cc
   LINK vxs_test_supervisor
-  RUNS fake_daemon vxenstored-supervise)
+  RUNS fake_daemon)

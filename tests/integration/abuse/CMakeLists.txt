@@ -24,7 +24,7 @@ vxs_test(collusion_test
     collusion_test.cc
     requests.cc
   LINK vxs_test_history
-  RUNS fakexen vxenstored vxenstored-supervise
+  RUNS fakexen vxenstored
   LABELS sanitize
   SANITIZERS_SKIP Collusion.Bug_*
   SANITIZERS_ENV VXS_COLLUSION_STEPS=40)

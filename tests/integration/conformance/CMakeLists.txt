@@ -29,7 +29,7 @@ vxs_test(conformance_test
     watch_test.cc
     wireshark_test.cc
   LINK vxs_test_support
-  RUNS fakexen libxenstore_client vxenstored vxenstored-supervise
+  RUNS fakexen libxenstore_client vxenstored
   SHARDS 2
   LABELS sanitize threads_long
   TSAN_ONLY DescriptorLimit.* Limits.* */ResourceExhaustion.*

@@ -3,5 +3,5 @@ vxs_test(xenopsd_test
     comparison_test.cc
     identity_test.cc
   LINK vxs_replication_vms vxs_test_toolstack nlohmann_json::nlohmann_json
-  RUNS fakexen vxenstored vxenstored-supervise vxs
+  RUNS fakexen vxenstored vxs
   LABELS sanitize_long)

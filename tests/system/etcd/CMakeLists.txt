@@ -6,7 +6,7 @@ vxs_test_program(fake_vm
 # The setup commands in the guides, on simulated machines.
 vxs_add_test(first_steps
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/first_steps_test.py
-  RUNS vxenstored vxenstored-replicate vxenstored-supervise vxs
+  RUNS vxenstored vxenstored-replicate vxs
   PROPERTIES SKIP_RETURN_CODE 77)
 
 # Replication with real etcd servers.
@@ -30,5 +30,5 @@ vxs_test(replication_system_test
     tcp_proxy.cc
   LINK vxs_replication_grpc vxs_replication_leader vxs_replication_vms vxs_bench vxs_test_support
     vxs_replication_locks
-  RUNS fakexen other_boot vxenstored vxenstored-replicate vxenstored-supervise vxs
+  RUNS fakexen other_boot vxenstored vxenstored-replicate vxs
   SHARDS 4)

@@ -1,6 +1,6 @@
 vxs_add_test(packages_lifecycle
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lifecycle ${PROJECT_BINARY_DIR}
-  RUNS fakexen vxenstored vxenstored-supervise vxs
+  RUNS fakexen vxenstored vxs
   PROPERTIES COST 50)
 
 if(TARGET static_programs)

@@ -17,21 +17,21 @@ vxs_test(app_integration_test
     quorum/quorum_test.cc
     quorum/replicator.cc
   LINK vxs_app_maintenance vxs_client vxs_test_history vxs_test_support
-  RUNS fakexen vxenstored vxenstored-supervise vxs
+  RUNS fakexen vxenstored vxs
   SHARDS 4
   LABELS sanitize_long)
 
 vxs_test(outage_test
   SOURCES outage_test.cc
   LINK vxs_client vxs_test_support
-  RUNS vxenstored vxenstored-supervise vxs
+  RUNS vxenstored vxs
   LABELS sanitize)
 
 vxs_preload_library(confinement_probe confinement_probe.cc)
 vxs_test(confinement_test
   SOURCES confinement_test.cc
   LINK vxs_client vxs_host_confinement vxs_test_support
-  RUNS confinement_probe vxenstored vxenstored-supervise vxs)
+  RUNS confinement_probe vxenstored vxs)
 vxs_add_test(confinement_old_kernel
   COMMAND old_kernel $<TARGET_FILE:confinement_test>
   RUNS confinement_test)
@@ -40,13 +40,13 @@ vxs_add_test(confinement_old_kernel
 if(NOT VXS_SANITIZE AND NOT VXS_LINK_SHARED)
   vxs_add_test(needed_libraries
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/needed_libraries
-      $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxenstored-supervise>
-    RUNS vxenstored vxenstored-supervise)
+      $<TARGET_FILE:vxenstored>
+    RUNS vxenstored)
 endif()
 
 if(NOT VXS_SANITIZE)
   vxs_add_test(hardening
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/hardening $<TARGET_FILE:vxenstored>
-      $<TARGET_FILE:vxenstored-history> $<TARGET_FILE:vxenstored-supervise> $<TARGET_FILE:vxs>
-    RUNS vxenstored vxenstored-history vxenstored-supervise vxs)
+      $<TARGET_FILE:vxenstored-history> $<TARGET_FILE:vxs>
+    RUNS vxenstored vxenstored-history vxs)
 endif()

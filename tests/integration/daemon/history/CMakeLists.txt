@@ -11,7 +11,7 @@ vxs_test(history_process_integration_test
     publish_latency_test.cc
     stop_test.cc
   LINK vxs_history_process vxs_journal_writer vxs_test_history
-  RUNS fakexen slow_disk vxenstored vxenstored-supervise
+  RUNS fakexen slow_disk vxenstored
   SHARDS 2
   LABELS sanitize threads
   SANITIZERS_SKIP DiskCost.* Rotation.* Stop.*)

@@ -6,7 +6,7 @@ vxs_test(supervisor_integration_test
     supervisor_test.cc
     systemd_unit_test.cc
   LINK vxs_supervisor vxs_test_supervisor
-  RUNS fake_daemon fakexen vxenstored vxenstored-supervise
+  RUNS fake_daemon fakexen vxenstored
   LABELS sanitize_long)
 
 # Kills, stops and adopts real daemons and supervisors on a simulated Linux 4.19, the kernel of

@@ -29,7 +29,7 @@ vxs_test(update_integration_test
     swap/take_over_test.cc
     swap/version_2_test.cc
   LINK vxs_update vxs_guest_modes vxs_test_support
-  RUNS fake_xenstored_4_22 fakexen update_dummy vxenstored vxenstored-supervise vxs
+  RUNS fake_xenstored_4_22 fakexen update_dummy vxenstored vxs
   SHARDS 2
   LABELS sanitize_long)
 
@@ -38,7 +38,7 @@ vxs_add_test(update_on_future_xen
   COMMAND update_integration_test
     --gtest_filter=LiveUpdateGuests.H5_Preserves*:HotSwap/GuestsDuringSwap.H9_*
   ENVIRONMENT FAKEXEN_RELEASE=future
-  RUNS fakexen update_dummy vxenstored vxenstored-supervise)
+  RUNS fakexen update_dummy vxenstored)
 
 # The state directories of released versions stay readable.
 vxs_add_test(released_state

@@ -29,7 +29,7 @@ vxs_test(vxs_integration_test
     vm_test.cc
   LINK vxs_migration_stream vxs_tool_health vxs_tool_web vxs_test_history
     nlohmann_json::nlohmann_json
-  RUNS fakexen vxenstored vxenstored-supervise vxs
+  RUNS fakexen vxenstored vxs
   SHARDS 3
   LABELS sanitize_long
   SANITIZERS_SKIP QueryLatencyTest.* VxsDiagnosisTest.MemoryIsBounded*)
@@ -49,7 +49,7 @@ vxs_add_test(promtool_checks
 
 vxs_add_test(json_schema
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/json_schema_test.py
-  RUNS scenario_test vxenstored vxenstored-supervise vxs)
+  RUNS scenario_test vxenstored vxs)
 if(TARGET vxenstored-replicate)
   add_dependencies(integration_tests vxenstored-replicate)
 endif()
@@ -57,9 +57,9 @@ endif()
 # Runs the quickstart demonstration, skipping its install and build steps.
 vxs_add_test(quickstart
   COMMAND ${PROJECT_SOURCE_DIR}/tools/quickstart --exit --built ${PROJECT_BINARY_DIR}
-  RUNS vxenstored vxenstored-supervise vxs)
+  RUNS vxenstored vxs)
 
 # Runs the commands in docs/tutorial.md and compares their output with the tutorial's samples.
 vxs_add_test(tutorial
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test ${PROJECT_BINARY_DIR}
-  RUNS vxenstored vxenstored-supervise vxs)
+  RUNS vxenstored vxs)
