@@ -110,7 +110,7 @@ void report_already_running(const std::string& message, supervisor::ServiceManag
 /// with its own configuration and a package upgrade must not fail.
 int handle_config_error(const daemon::ConfigLoader& loader, const config::EarlyExit& exit) {
   const int code = print_early_exit(exit);
-  const auto without_file = loader.read_with_file(daemon::ConfigurationFile());
+  const auto without_file = loader.parse({});
   if (code == 0 || !without_file || without_file->live_update) return code;
   const auto running_message = process::check_already_served(without_file->socket_path);
   if (!running_message) return code;
@@ -237,11 +237,13 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   const auto write_pid_file = [&](pid_t pid) {
     if (const auto result = publish(pid); !result) spdlog::warn("{}", result.error().message);
   };
-  const auto reload = [&] { return loader.reload((*daemon)->reload_targets(), supervisor); };
+  const auto reload = [&] {
+    return loader.reload(loader.read_files(), (*daemon)->reload_targets(), supervisor);
+  };
   loader.save((*daemon)->reload_targets().config, supervisor);
   // If the file differs from the one in effect, reload it to log which changes were not applied and
   // why.
-  if (!parsed || parsed->config_text != config.startup_config_text) reload();
+  if (!parsed || parsed->files != config.startup_files) reload();
   // Send READY first. With Type=notify, the parent that succeed() releases must not exit before
   // systemd receives it.
   if (supervisor != nullptr) {

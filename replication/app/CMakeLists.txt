@@ -1,7 +1,5 @@
 vxs_library(vxs_replication_app
   SOURCES
-    config_file.cc
-    daemon_config.cc
     daemon_watchdog.cc
     driver.cc
     exit_status.cc

@@ -2,7 +2,6 @@
 #include <fmt/format.h>
 
 #include "replication/app/commands.hh"
-#include "replication/app/daemon_config.hh"
 #include "replication/app/driver.hh"
 #include "replication/app/leader_marker.hh"
 
@@ -33,7 +32,7 @@ class BootstrapHost final : public Host {
 int run(Context& context, const BootstrapOptions& options) {
   std::string directory = options.journal_dir;
   if (directory.empty()) {
-    const auto daemon = load_daemon_config(context.options.config);
+    const auto daemon = context.options.daemon_config();
     if (!daemon) return report_error(kExitUsage, daemon.error().message);
     directory = daemon->journal_dir;
   }

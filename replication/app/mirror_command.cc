@@ -8,7 +8,6 @@
 
 #include "daemon/host/logging/log.hh"
 #include "replication/app/commands.hh"
-#include "replication/app/daemon_config.hh"
 #include "replication/app/driver.hh"
 #include "replication/app/leader_marker.hh"
 #include "replication/app/vm_publisher.hh"
@@ -94,7 +93,7 @@ int run(Context& context, const MirrorOptions& options) {
   if (options.journal) {
     directory = options.journal_dir;
     if (directory.empty()) {
-      const auto daemon = load_daemon_config(context.options.config);
+      const auto daemon = context.options.daemon_config();
       if (!daemon) return report_error(kExitUsage, daemon.error().message);
       directory = daemon->journal_dir;
     }
@@ -113,7 +112,7 @@ int run(Context& context, const MirrorOptions& options) {
                        .journal_dir = directory,
                        .last_written = marker ? marker->load() : std::nullopt,
                        .budget = &budget});
-  const auto daemon = load_daemon_config(context.options.config);
+  const auto daemon = context.options.daemon_config();
   if (!daemon) return report_error(kExitUsage, daemon.error().message);
   std::optional<VmPublisher> vms;
   if (options.vms) {

@@ -10,26 +10,30 @@
 #include <array>
 #include <limits>
 
+#include "daemon/host/config/file.hh"
+#include "daemon/host/config/options.hh"
 #include "protocol/path.hh"
-#include "replication/app/config_file.hh"
 #include "replication/leader/leader_key.hh"
 #include "replication/mirror/byte_budget.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/duration.hh"
 #include "store/base/numbers.hh"
+#include "store/base/text.hh"
 #include "store/base/version.hh"
 
 namespace vxs::replication {
 namespace {
 
-constexpr const char* kDefaultConfig = "/etc/vxenstored/vxenstored.toml";
+using namespace std::chrono_literals;
+
 constexpr const char* kExitCodes =
     "Exit status:\n  0  Success\n  1  Nothing found, or the operation was refused\n  2  Invalid "
     "command line or configuration\n  3  etcd or the journal is unavailable\n";
 
 /// The keys in [replication] that are options of the `mirror` subcommand.
-constexpr std::array<std::string_view, 6> kMirrorKeys{"vms",     "vm-keys",     "allow-duplicates",
-                                                      "journal", "interval-ms", "budget"};
+constexpr std::array<std::string_view, 6> kMirrorKeys{"vms",     "vm-keys",  "allow-duplicates",
+                                                      "journal", "interval", "budget"};
 /// The maximum number of --vm-keys. Each key adds one watch per domain, so the limit bounds the
 /// number of watches.
 constexpr int kMaxVmKeys = 16;
@@ -80,68 +84,6 @@ Result<std::vector<Member>> parse_members(const std::vector<std::string>& texts,
                   own_name));
 }
 
-/// Applies one value from a [fleet.NAME] section to `pools`.
-void add_to_pool(const ConfigValue& value, std::vector<PoolOptions>& pools) {
-  const std::string name = value.section.substr(value.section.find('.') + 1);
-  if (const std::string error = check_name(name); !error.empty()) throw CLI::ConfigError(error);
-  if (pools.empty() || pools.back().name != name) pools.push_back({name, {}});
-  ClientOptions& etcd = pools.back().etcd;
-  const std::string first = value.values.empty() ? std::string() : value.values.front();
-  if (value.key == "etcd") {
-    etcd.members = value.values;
-  } else if (value.key == "ca") {
-    etcd.ca = first;
-  } else if (value.key == "cert") {
-    etcd.cert = first;
-  } else if (value.key == "key") {
-    etcd.key = first;
-  } else {
-    throw CLI::ConfigError("unknown key " + value.section + "." + value.key);
-  }
-}
-
-/// Presents our sections of vxenstored.toml to CLI11, mapping each key to the option of the same
-/// name. The [fleet.NAME] sections are stored in `pools` instead.
-class TomlConfigReader final : public CLI::ConfigBase {
- public:
-  /// `etcd` is the --etcd option. If it is given, the [fleet.NAME] sections are ignored.
-  TomlConfigReader(std::vector<PoolOptions>& pools, const CLI::Option& etcd)
-      : pools_(pools), etcd_(etcd) {}
-
-  std::vector<CLI::ConfigItem> from_config(std::istream& input) const override {
-    std::string text;
-    for (std::string line; std::getline(input, line);) text += line + '\n';
-    if (input.bad()) throw CLI::ConfigError("cannot read the file");
-    auto values = parse_config_text(text);
-    if (!values) throw CLI::ConfigError("line " + values.error().message);
-    std::vector<CLI::ConfigItem> items;
-    for (ConfigValue& value : *values) {
-      if (value.section.starts_with("fleet.")) {
-        add_to_pool(value, pools_);
-        continue;
-      }
-      CLI::ConfigItem item;
-      if (value.section == "ha-store") {
-        item.parents = {"serve"};
-        if (value.key == "name") value.key = "store";
-      }
-      if (std::find(kMirrorKeys.begin(), kMirrorKeys.end(), value.key) != kMirrorKeys.end()) {
-        item.parents = {"mirror"};
-      }
-      item.name = value.key;
-      item.inputs = std::move(value.values);
-      items.push_back(std::move(item));
-    }
-    // The file has not been applied yet, so --etcd can only have come from the command line.
-    if (etcd_.count() > 0) pools_.clear();
-    return items;
-  }
-
- private:
-  std::vector<PoolOptions>& pools_;
-  const CLI::Option& etcd_;
-};
-
 /// Validates a store name with an optional pool: "host-a" or "paris/host-a".
 std::string check_store(const std::string& name) {
   const std::size_t slash = name.find('/');
@@ -186,13 +128,9 @@ struct ParsedArgs {
   Options options;
   ClientOptions etcd;
   MirrorOptions mirror;
-  std::int64_t interval_ms = 1000, ttl_ms = 1500;
   ServeOptions serve;
   std::vector<std::string> members;
-  std::optional<std::int64_t> request_timeout_ms;
   LockOptions lock;
-  // Long enough for a failover, and well below the 40 s that libxl allows a hotplug script.
-  std::int64_t lock_timeout_ms = 15'000;
   ListOptions list;
   VmsOptions vms;
   OpenOptions open;
@@ -203,28 +141,28 @@ struct ParsedArgs {
 };
 
 void add_duration(CLI::App& command, const std::string& name, std::chrono::milliseconds& duration,
-                  const std::string& description) {
-  command
-      .add_option_function<std::int64_t>(
-          name, [&duration](std::int64_t value) { duration = std::chrono::milliseconds(value); },
-          description)
-      ->type_name("MS")
-      ->check(check_range(100, 3'600'000));
+                  DurationRange range, const std::string& description) {
+  const auto parse = [name, range, &duration](const std::string& text) {
+    const auto value = range.parse(text);
+    if (!value) {
+      throw CLI::ValidationError(
+          name, fmt::format("invalid value '{}': expected {}", text, range.describe()));
+    }
+    duration = *value;
+  };
+  command.add_option_function<std::string>(name, parse, description)->type_name("DURATION");
 }
 
 void add_common(CLI::App& app, ParsedArgs& parsed) {
   ClientOptions& etcd = parsed.etcd;
-  app.set_config("--config", kDefaultConfig,
+  app.add_option("--config", parsed.options.config,
                  fmt::format("Read [replication], [ha-store] and [fleet.*] from FILE\n"
-                             "(default: {})",
-                             kDefaultConfig))
-      ->type_name("FILE");
-  app.allow_config_extras(CLI::config_extras_mode::error);
-  const CLI::Option* const members =
-      app.add_option("--etcd", etcd.members,
-                     "Connect to this etcd endpoint; repeat for each member")
-          ->type_name("URL");
-  app.config_formatter(std::make_shared<TomlConfigReader>(parsed.options.pools, *members));
+                             "and its drop-in directory\n(default: {})",
+                             config::kDefaultConfigFile))
+      ->type_name("FILE")
+      ->configurable(false);
+  app.add_option("--etcd", etcd.members, "Connect to this etcd endpoint; repeat for each member")
+      ->type_name("URL");
   app.add_option("--ca", etcd.ca, "Verify etcd's certificates against this CA")->type_name("FILE");
   app.add_option("--cert", etcd.cert,
                  "Authenticate with this client certificate; its common\nname is the etcd user")
@@ -235,11 +173,11 @@ void add_common(CLI::App& app, ParsedArgs& parsed) {
          "--etcd-quota",
          [&etcd](const std::string& text) { etcd.quota_bytes = parse_size(text).value_or(0); },
          "Warn before etcd's database reaches this size; set it to\n"
-         "etcd's quota-backend-bytes (default: 2G)")
+         "etcd's quota-backend-bytes (default: 2GiB)")
       ->type_name("SIZE")
       ->check([](const std::string& text) {
         if (parse_size(text).value_or(0) > 0) return std::string();
-        return fmt::format("invalid size '{}': expected a number and a unit, such as 8G", text);
+        return fmt::format("invalid size '{}': expected a number and a unit, such as 8GiB", text);
       });
   app.add_option("--name", parsed.options.name,
                  "Set this host's name in etcd (default: the hostname)")
@@ -269,11 +207,8 @@ void add_mirror(CLI::App& app, ParsedArgs& parsed) {
       ->add_option("--journal-dir", parsed.mirror.journal_dir,
                    "Read the journal from DIR (default: the daemon's)")
       ->type_name("DIR");
-  mirror
-      ->add_option("--interval-ms", parsed.interval_ms,
-                   "Upload changes at this interval (default: 1000)")
-      ->type_name("MS")
-      ->check(check_range(100, 5'000));
+  add_duration(*mirror, "--interval", parsed.mirror.interval, {100ms, 5s},
+               "Upload changes at this interval (default: 1s)");
   mirror
       ->add_option_function<std::string>(
           "--budget",
@@ -307,12 +242,9 @@ void add_serve(CLI::App& app, ParsedArgs& parsed) {
                    "List all hosts of the store, each as\n"
                    "NAME[=HOST[:PORT]] (default port: 2390)")
       ->type_name("MEMBER...");
-  serve
-      ->add_option("--request-timeout-ms", parsed.request_timeout_ms,
-                   "Fail a request after this long without the leader\n"
-                   "(default: 10000, or 4 times the TTL if that is longer)")
-      ->type_name("MS")
-      ->check(check_range(500, 3'600'000));
+  add_duration(*serve, "--request-timeout", options.request_timeout, {500ms, 1h},
+               "Fail a request after this long without the leader\n"
+               "(default: 10s, or 4 times the TTL if that is longer)");
   serve
       ->add_option("--run-dir", options.run_dir,
                    "Keep the socket and journal in DIR\n(default: /run/vxenstored-ha)")
@@ -321,21 +253,17 @@ void add_serve(CLI::App& app, ParsedArgs& parsed) {
       ->add_option("--state-dir", options.state_dir,
                    "Keep the history in DIR\n(default: /var/lib/vxenstored-ha)")
       ->type_name("DIR");
-  serve
-      ->add_option("--ttl-ms", parsed.ttl_ms,
-                   "Fail over after this long without a heartbeat from the\nleader (default: 1500)")
-      ->type_name("MS")
-      ->check(check_range(500, 600'000));
+  add_duration(*serve, "--ttl", options.ttl, {500ms, 10min},
+               "Fail over after this long without a heartbeat from the\nleader (default: 1.5s)");
   serve
       ->add_option("--fence", options.fence,
                    "Run COMMAND before replacing a leader that does not\n"
                    "respond; {host} expands to its name")
       ->type_name("COMMAND");
-  add_duration(
-      *serve, "--fence-delay-ms", options.fence_delay,
-      "Give the previous leader this long to step down before\nfencing it (default: 3000)");
-  add_duration(*serve, "--fence-timeout-ms", options.fence_timeout,
-               "Kill the fence command after this long (default: 60000)");
+  add_duration(*serve, "--fence-delay", options.fence_delay, {100ms, 1h},
+               "Give the previous leader this long to step down before\nfencing it (default: 3s)");
+  add_duration(*serve, "--fence-timeout", options.fence_timeout, {100ms, 1h},
+               "Kill the fence command after this long (default: 60s)");
   serve->add_flag("--force-failover", options.force_failover,
                   "Become the leader without waiting or fencing; use only\n"
                   "if the previous leader is known to be down");
@@ -347,8 +275,8 @@ void add_leadership_commands(CLI::App& fleet, ParsedArgs& parsed) {
     command.add_option("--store", options.store, "Select the store (default: name in [ha-store])")
         ->type_name("NAME")
         ->check(check_name);
-    add_duration(command, "--timeout-ms", options.timeout,
-                 "Wait this long for the new leader (default: 60000)");
+    add_duration(command, "--timeout", options.timeout, {100ms, 1h},
+                 "Wait this long for the new leader (default: 60s)");
   };
   CLI::App* transfer =
       fleet.add_subcommand("transfer", "Move the leadership of an HA store to another member");
@@ -474,10 +402,8 @@ void add_lock(CLI::App& app, ParsedArgs& parsed) {
       "  vxs lock                 List the locked disks, their VMs and their hosts\n"
       "  vxs lock release host-a  Fence host-a, so that its VMs can start elsewhere\n");
   lock->add_flag("--json", options.json, "List one JSON object per line");
-  lock->add_option("--timeout-ms", parsed.lock_timeout_ms,
-                   "Wait this long for the HA store (default: 15000)")
-      ->type_name("MS")
-      ->check(check_range(1, 600'000));
+  add_duration(*lock, "--timeout", options.timeout, {1ms, 10min},
+               "Wait this long for the HA store (default: 15s)");
   lock->add_subcommand("list", "List the locks")->footer("Examples:\n  vxs lock list --json\n");
   CLI::App* release = lock->add_subcommand("release", "Fence a host, and then release its locks");
   release->footer("Examples:\n  vxs lock release host-a\n");
@@ -505,7 +431,6 @@ Result<void> select_lock(const CLI::App& lock, ParsedArgs& parsed) {
   LockOptions& options = parsed.options.lock.emplace(parsed.lock);
   options.store = parsed.serve;
   options.store.members = VXS_TRY(parse_members(parsed.members, parsed.options.name));
-  options.timeout = std::chrono::milliseconds(parsed.lock_timeout_ms);
   if (lock.got_subcommand("release")) options.action = Action::kRelease;
   if (lock.got_subcommand("attach")) options.action = Action::kAttach;
   if (lock.got_subcommand("detach")) options.action = Action::kDetach;
@@ -641,17 +566,90 @@ EarlyExit make_early_exit(const CLI::App& app, const CLI::ParseError& error) {
                          full_name(command))};
 }
 
+/// Applies an assignment in [fleet.NAME] to `pools`, which are sorted by name. `key` is NAME.KEY.
+Result<void> add_to_pool(std::string_view key, const std::vector<std::string>& values,
+                         std::vector<PoolOptions>& pools) {
+  const std::size_t dot = key.rfind('.');
+  if (dot == std::string_view::npos) {
+    return invalid(
+        "invalid entry in [fleet]: expected one section per pool, such as [fleet.paris]");
+  }
+  const std::string name(key.substr(0, dot));
+  if (std::string error = check_name(name); !error.empty()) return invalid(std::move(error));
+  auto pool = std::ranges::lower_bound(pools, name, {}, &PoolOptions::name);
+  if (pool == pools.end() || pool->name != name) pool = pools.insert(pool, PoolOptions{name, {}});
+  const std::string first = values.empty() ? std::string() : values.front();
+  if (key.ends_with(".etcd")) {
+    pool->etcd.members = values;
+  } else if (key.ends_with(".ca")) {
+    pool->etcd.ca = first;
+  } else if (key.ends_with(".cert")) {
+    pool->etcd.cert = first;
+  } else if (key.ends_with(".key")) {
+    pool->etcd.key = first;
+  } else {
+    return invalid(fmt::format("unknown key 'fleet.{}'", key));
+  }
+  return {};
+}
+
+/// Passes a key in [replication] or [ha-store] to the option of the same name, unless the command
+/// line has set that option. Ignores the daemon's keys.
+Result<void> apply_assignment(const config::Assignment& assignment, CLI::App& app,
+                              std::vector<PoolOptions>& pools) {
+  std::string_view key = assignment.key;
+  if (consume_prefix(key, "fleet.")) return add_to_pool(key, assignment.values, pools);
+  CLI::App* command = &app;
+  if (consume_prefix(key, "ha-store.")) {
+    command = app.get_subcommand("serve");
+    if (key == "name") key = "store";
+  } else if (!consume_prefix(key, "replication.")) {
+    return {};
+  } else if (std::ranges::find(kMirrorKeys, key) != kMirrorKeys.end()) {
+    command = app.get_subcommand("mirror");
+  }
+  const std::string name = fmt::format("--{}", key);
+  CLI::Option* const option = command->get_option_no_throw(name);
+  if (option == nullptr || !option->get_configurable()) {
+    return invalid(fmt::format("unknown key '{}'", assignment.key));
+  }
+  if (!option->empty() || assignment.values.empty()) return {};
+  try {
+    option->add_result(assignment.values)->run_callback();
+  } catch (const CLI::ParseError& error) {
+    std::string message = describe_error(error, *command, "");
+    if (const std::size_t at = message.find(name); at != std::string::npos) {
+      message.replace(at, name.size(), assignment.key);
+    }
+    return invalid(std::move(message));
+  }
+  return {};
+}
+
+/// Reads and applies the configuration files. REQUIRES: `app` has parsed the command line.
+Result<void> apply_config_files(CLI::App& app, Options& options) {
+  const bool has_etcd_option = app.count("--etcd") > 0;
+  options.files = VXS_TRY(config::read_config_files(options.config, app.count("--config") > 0));
+  const auto assignments = VXS_TRY(config::list_assignments(options.files));
+  for (const config::Assignment& assignment : assignments) {
+    if (!assignment.overridden_at.empty()) continue;
+    const auto result = apply_assignment(assignment, app, options.pools);
+    if (!result) return invalid(assignment.location + ": " + result.error().message);
+  }
+  if (has_etcd_option) options.pools.clear();
+  return {};
+}
+
 Result<void> select_command(const CLI::App& app, ParsedArgs& parsed) {
   if (app.got_subcommand("lock")) return select_lock(*app.get_subcommand("lock"), parsed);
   if (app.got_subcommand("mirror")) {
-    parsed.mirror.interval = std::chrono::milliseconds(parsed.interval_ms);
     parsed.options.command = parsed.mirror;
     return {};
   }
   if (app.got_subcommand("serve")) {
-    parsed.serve.ttl = std::chrono::milliseconds(parsed.ttl_ms);
-    parsed.serve.request_timeout = std::chrono::milliseconds(
-        parsed.request_timeout_ms.value_or(std::max<std::int64_t>(10'000, 4 * parsed.ttl_ms)));
+    if (parsed.serve.request_timeout == 0ms) {
+      parsed.serve.request_timeout = std::max(10'000ms, 4 * parsed.serve.ttl);
+    }
     parsed.serve.members = VXS_TRY(parse_members(parsed.members, parsed.options.name));
     parsed.options.command = parsed.serve;
     return {};
@@ -685,10 +683,10 @@ Result<void> select_command(const CLI::App& app, ParsedArgs& parsed) {
 void set_call_timeout(const Options& options, ClientOptions& etcd) {
   if (const auto* serve = std::get_if<ServeOptions>(&options.command)) {
     etcd.call_timeout = serve->ttl / 5;
-    etcd.timeout_setting = "ttl-ms in [ha-store] to at least 10 times its latency";
+    etcd.timeout_setting = "ttl in [ha-store] to at least 10 times its latency";
   } else if (const auto* mirror = std::get_if<MirrorOptions>(&options.command)) {
     etcd.call_timeout = mirror->interval;
-    etcd.timeout_setting = "interval-ms in [replication] to at least twice its latency";
+    etcd.timeout_setting = "interval in [replication] to at least twice its latency";
   } else {
     etcd.call_timeout = std::chrono::seconds(5);
   }
@@ -696,7 +694,7 @@ void set_call_timeout(const Options& options, ClientOptions& etcd) {
 
 /// Selects the pools that the command uses and fills in their default TLS settings. Fails if a pool
 /// has no endpoint.
-Result<void> select_pools(ParsedArgs& parsed, const std::string& config_file) {
+Result<void> select_pools(ParsedArgs& parsed) {
   Options& options = parsed.options;
   if (options.lock) return {};
   const bool queries_all_pools = !std::holds_alternative<MirrorOptions>(options.command) &&
@@ -710,7 +708,7 @@ Result<void> select_pools(ParsedArgs& parsed, const std::string& config_file) {
       return invalid(fmt::format(
           "no etcd endpoint is configured: set etcd = [\"https://HOST:2379\"] in section [{}] of "
           "{}, or pass --etcd URL",
-          name.empty() ? "replication" : "fleet." + name, config_file));
+          name.empty() ? "replication" : "fleet." + name, options.config));
     }
     if (etcd.ca.empty()) etcd.ca = parsed.etcd.ca;
     if (etcd.cert.empty() && etcd.key.empty()) {
@@ -724,6 +722,10 @@ Result<void> select_pools(ParsedArgs& parsed, const std::string& config_file) {
 }
 
 }  // namespace
+
+Result<config::Config> Options::daemon_config() const {
+  return vxs::config::resolve({}, files, vxs::config::process_environment());
+}
 
 Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv) {
   CLI::App app("Replicate Xenstore to etcd and inspect the replicas", "vxenstored-replicate");
@@ -744,31 +746,18 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   add_fleet(app, parsed);
   add_lock(app, parsed);
   if (argc <= 1) return tl::unexpected(EarlyExit{0, help_text(app, app)});
-  const auto config_file = [&app] { return app.get_config_ptr()->as<std::string>(); };
   try {
     app.parse(argc, argv);
-  } catch (const CLI::ConfigError& error) {
-    std::string message = error.what();
-    constexpr std::string_view kUnknownKeyPrefix = "INI was not able to parse ";
-    if (message.starts_with(kUnknownKeyPrefix))
-      message.replace(0, kUnknownKeyPrefix.size(), "unknown key ");
-    return tl::unexpected(
-        EarlyExit{2, "vxenstored-replicate: " + config_file() + ": " + message + "\n"});
-  } catch (const CLI::FileError&) {
-    return tl::unexpected(EarlyExit{
-        2, fmt::format("vxenstored-replicate: cannot open configuration file {}: it is missing, "
-                       "unreadable or not a regular file\n",
-                       config_file())});
   } catch (const CLI::ParseError& error) {
     return tl::unexpected(make_early_exit(app, error));
   }
-  const auto selected =
-      select_command(app, parsed).and_then([&] { return select_pools(parsed, config_file()); });
+  const auto selected = apply_config_files(app, parsed.options)
+                            .and_then([&] { return select_command(app, parsed); })
+                            .and_then([&] { return select_pools(parsed); });
   if (!selected) {
     return tl::unexpected(
         EarlyExit{2, fmt::format("vxenstored-replicate: {}\n", selected.error().message)});
   }
-  parsed.options.config = config_file();
   return std::move(parsed.options);
 }
 

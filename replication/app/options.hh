@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "daemon/host/config/config.hh"
 #include "replication/grpc/client.hh"
 #include "replication/locks/host_locks.hh"
 #include "store/base/result.hh"
@@ -87,7 +88,8 @@ struct LockOptions {
   enum class Action : std::uint8_t { kList, kRelease, kAttach, kDetach, kSync };
   Action action = Action::kList;
   ServeOptions store;  ///< from [ha-store]
-  std::chrono::milliseconds timeout{};
+  /// Long enough for a failover, and well below the 40 s that libxl allows a hotplug script.
+  std::chrono::milliseconds timeout{15'000};
   bool json = false;
   std::string host;             ///< for kRelease
   bool already_fenced = false;  ///< for kRelease
@@ -107,13 +109,18 @@ struct Options {
   /// other commands use this host's cluster.
   std::vector<PoolOptions> pools;
   std::string name;  ///< name of this host and of its store
-  /// Path of the configuration file. The default file need not exist.
-  std::string config;
+  /// Path of the main configuration file, which need not exist.
+  std::string config = vxs::config::kDefaultConfigFile;
+  vxs::config::ConfigFiles files;  ///< that file and its drop-ins
   /// Set for the `lock` commands, which use neither `pools` nor `command`.
   std::optional<LockOptions> lock;
   std::variant<MirrorOptions, ServeOptions, ListOptions, VmsOptions, WatchOptions, OpenOptions,
                BootstrapOptions, TransferOptions, RecoverOptions>
       command;
+
+  /// Returns the configuration of this host's daemon. The socket path also applies to a stock
+  /// daemon. Fails if the daemon's keys are invalid.
+  [[nodiscard]] Result<vxs::config::Config> daemon_config() const;
 };
 
 /// Returned instead of Options when no command should run: the newline-terminated text to print

@@ -149,7 +149,7 @@ class ServingHost final : public Host {
         .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
                         {"XENSTORED_PATH", daemon_socket_path(options_)}},
         .exec_failure_prefix = kExecFailurePrefix};
-    if (std::filesystem::exists(context_.options.config)) {
+    if (!context_.options.files.empty()) {
       command.arguments.insert(command.arguments.end(), {"--config", context_.options.config});
     }
     watchdog_->configure(command);

@@ -4,6 +4,7 @@ vxs_library(vxs_base
   SOURCES
     checksum_line.cc
     crc32c.cc
+    duration.cc
     env.cc
     keep_free.cc
     packet.cc

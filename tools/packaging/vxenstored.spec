@@ -96,6 +96,12 @@ if [ "$1" = 0 ]; then
   vxenstored-disable || vxenstored-disable --next-boot || :
 fi
 
+%postun
+if [ "$1" = 0 ]; then
+  rm -f /etc/vxenstored/vxenstored.d/00-enable.toml
+  rmdir /etc/vxenstored/vxenstored.d /etc/vxenstored 2>/dev/null || :
+fi
+
 %files
 %license LICENSE tools/packaging/debian/copyright
 # Messages refer to the documents by this path, which is not every distribution's default.

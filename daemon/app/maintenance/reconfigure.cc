@@ -27,7 +27,7 @@ std::string format_value(const std::string& value) {
 }
 std::string format_value(bool value) { return value ? "true" : "false"; }
 std::string format_value(std::unsigned_integral auto value) { return std::to_string(value); }
-std::string format_value(std::chrono::seconds value) { return std::to_string(value.count()); }
+std::string format_value(std::chrono::seconds value) { return format_duration(value); }
 std::string format_value(store::Durability value) {
   return std::string(config::durability_name(value));
 }
@@ -154,14 +154,6 @@ Setting needs_restart(std::string_view name, T Config::*field) {
   return reloadable(name, field, [](const ReloadTargets&, const Config&) { return restart(); });
 }
 
-Setting max_age_setting() {
-  Setting setting = reloadable("history.max-age", &Config::history_max_age);
-  setting.format = [](const Config& config) {
-    return config::format_max_age(config.history_max_age);
-  };
-  return setting;
-}
-
 /// Displays the value of `setting` as a size.
 Setting as_size(Setting setting, std::uint64_t Config::*field, const char* suffix = "") {
   setting.format = [field, suffix](const Config& config) {
@@ -231,7 +223,7 @@ std::vector<Setting> settings() {
                              [](Targets, config::LogLevel level) { set_log_level(level); }),
       needs_restart("history.enabled", &Config::history_enabled),
       needs_reboot("history.storage", &Config::history_storage),
-      max_age_setting(),
+      reloadable("history.max-age", &Config::history_max_age),
       reloadable("history.max-size", &Config::history_max_size),
       as_size(reloadable("history.guest-burst", &Config::guest_burst_bytes),
               &Config::guest_burst_bytes),
@@ -281,7 +273,9 @@ bool reconfigure(const ReloadTargets& targets, const Config& next) {
                     after, result.error().message);
     }
   }
-  if (!changed) spdlog::info("configuration: every setting in {} is in effect", next.config_file);
+  if (!changed && !next.files.empty()) {
+    spdlog::info("configuration: every setting in {} is in effect", config::file_names(next.files));
+  }
   return is_incomplete;
 }
 

@@ -10,11 +10,12 @@ Result<config::Config, config::EarlyExit> ConfigLoader::read() const {
   return config::parse_config(argc_, argv_, environment_);
 }
 
-Result<config::Config> ConfigLoader::read_with_file(const ConfigurationFile& file) const {
-  config::Environment environment = environment_;
-  environment.config_text = file.text;
-  if (file.name.empty()) environment.default_config_file.clear();
-  return config::reparse_config(argc_, argv_, environment, file.name);
+Result<config::ConfigFiles> ConfigLoader::read_files() const {
+  return config::reread_files(argc_, argv_, environment_);
+}
+
+Result<config::Config> ConfigLoader::parse(const config::ConfigFiles& files) const {
+  return config::reparse_config(argc_, argv_, environment_, files);
 }
 
 Result<config::Config, config::EarlyExit> ConfigLoader::effective_config(
@@ -22,9 +23,8 @@ Result<config::Config, config::EarlyExit> ConfigLoader::effective_config(
     const supervisor::InheritedState& inherited) const {
   const auto saved = load_saved_configuration(inherited);
   if (!saved) return parsed;
-  const auto startup_config = read_with_file(saved->startup);
-  const auto latest_config =
-      parsed ? Result<config::Config>(*parsed) : read_with_file(saved->latest);
+  const auto startup_config = parse(saved->startup);
+  const auto latest_config = parsed ? Result<config::Config>(*parsed) : parse(saved->latest);
   if (!startup_config || !latest_config) return parsed;
   return config::merge_after_crash(*latest_config, *startup_config);
 }
@@ -32,8 +32,8 @@ Result<config::Config, config::EarlyExit> ConfigLoader::effective_config(
 void ConfigLoader::log_changes(const config::Config& effective,
                                const supervisor::InheritedState& inherited) const {
   const auto saved = load_saved_configuration(inherited);
-  if (!saved || saved->latest.text == effective.config_text) return;
-  const auto previous = read_with_file(saved->latest);
+  if (!saved || saved->latest == effective.files) return;
+  const auto previous = parse(saved->latest);
   if (!previous) return;
   for (const Setting& setting : settings()) {
     const std::string before = setting.format(*previous);
@@ -49,8 +49,11 @@ void ConfigLoader::save(const config::Config& config, supervisor::Client* superv
   if (auto fd = save_configuration(*supervisor, config)) saved_fd_ = std::move(fd);
 }
 
-bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client* supervisor) {
-  const auto next = config::reparse_config(argc_, argv_, environment_, targets.config.config_file);
+bool ConfigLoader::reload(const Result<config::ConfigFiles>& files, const ReloadTargets& targets,
+                          supervisor::Client* supervisor) {
+  const auto next = files.and_then([&](const config::ConfigFiles& current) {
+    return config::reparse_config(argc_, argv_, environment_, current, targets.config.files);
+  });
   if (!next) {
     spdlog::error(
         "configuration: reload failed, keeping the previous settings until the file is fixed and "
@@ -58,9 +61,8 @@ bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client* supe
         next.error().message);
     return false;
   }
-  if (next->config_file.empty()) return false;  // there is no configuration file
-  targets.config.config_file = next->config_file;
-  targets.config.config_text = next->config_text;
+  if (next->files.empty() && targets.config.files.empty()) return false;
+  targets.config.files = next->files;
   // Save before applying, so that a value that is logged as changed survives a crash.
   save(targets.config, supervisor);
   return reconfigure(targets, *next);

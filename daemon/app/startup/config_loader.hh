@@ -26,8 +26,10 @@ class ConfigLoader {
     return environment_.working_directory;
   }
   [[nodiscard]] Result<config::Config, config::EarlyExit> read() const;
-  /// Builds a Config as if `file` were the configuration file.
-  [[nodiscard]] Result<config::Config> read_with_file(const ConfigurationFile& file) const;
+  /// Reads the current configuration files. Only this method and read() open files.
+  [[nodiscard]] Result<config::ConfigFiles> read_files() const;
+  /// Builds a Config from `files` instead of the files on disk.
+  [[nodiscard]] Result<config::Config> parse(const config::ConfigFiles& files) const;
   /// Returns the configuration to use for this start. `parsed` is the result of read(). After a
   /// crash, settings that require a restart come from the previous daemon. The other settings come
   /// from the current file if it is valid, and otherwise from the last file that was loaded.
@@ -40,9 +42,10 @@ class ConfigLoader {
   /// Logs the settings in `effective` that differ from those of the previous daemon.
   void log_changes(const config::Config& effective,
                    const supervisor::InheritedState& inherited) const;
-  /// Rereads the configuration file and applies it. Must not be called during a request.
-  /// Returns true if some changes need a new daemon process.
-  bool reload(const ReloadTargets& targets, supervisor::Client* supervisor);
+  /// Applies `files`, a result of read_files(), or logs why it cannot. Must not be called during a
+  /// request. Returns true if some changes need a new daemon process.
+  bool reload(const Result<config::ConfigFiles>& files, const ReloadTargets& targets,
+              supervisor::Client* supervisor);
 
  private:
   int argc_;

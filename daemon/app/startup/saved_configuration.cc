@@ -9,28 +9,13 @@
 #include <cerrno>
 #include <cstring>
 #include <string_view>
+#include <utility>
 
 #include "daemon/supervisor/protocol/message.hh"
 #include "store/base/checksum_line.hh"
-#include "store/base/numbers.hh"
-#include "store/base/text.hh"
 
 namespace vxs::daemon {
 namespace {
-
-/// Appends `field` in the form "<length>:<bytes>".
-void append_field(std::string& output, std::string_view field) {
-  output += std::to_string(field.size()) + ':';
-  output += field;
-}
-
-std::optional<std::string> consume_field(std::string_view& input) {
-  const auto length = consume_integer<std::size_t>(input);
-  if (!length || !consume_prefix(input, ":") || *length > input.size()) return std::nullopt;
-  std::string field(input.substr(0, *length));
-  input.remove_prefix(*length);
-  return field;
-}
 
 std::string read_all(int fd) {
   std::string content;
@@ -47,12 +32,8 @@ std::string read_all(int fd) {
 
 Descriptor save_configuration(supervisor::Client& supervisor, const config::Config& config) {
   const std::string name(supervisor::kConfigurationName);
-  std::string content;
-  for (const auto* field : {&config.startup_config_file, &config.startup_config_text,
-                            &config.config_file, &config.config_text}) {
-    append_field(content, *field);
-  }
-  content = with_checksum(content);
+  const std::string content = with_checksum(config::encode_config_files(config.startup_files) +
+                                            config::encode_config_files(config.files));
   Descriptor file(::memfd_create(name.c_str(), MFD_CLOEXEC));
   if (!file ||
       ::write(file.get(), content.data(), content.size()) != static_cast<ssize_t>(content.size())) {
@@ -72,14 +53,10 @@ std::optional<SavedConfiguration> load_saved_configuration(
   const CheckedContents file = verify_checksum(read_all(entry->fd.get()));
   if (file.is_corrupt()) return std::nullopt;
   std::string_view remaining = file.contents;
-  SavedConfiguration saved;
-  for (auto* field :
-       {&saved.startup.name, &saved.startup.text, &saved.latest.name, &saved.latest.text}) {
-    auto value = consume_field(remaining);
-    if (!value) return std::nullopt;
-    *field = *std::move(value);
-  }
-  return saved;
+  auto startup = config::consume_config_files(remaining);
+  auto latest = config::consume_config_files(remaining);
+  if (!startup || !latest) return std::nullopt;
+  return SavedConfiguration{*std::move(startup), *std::move(latest)};
 }
 
 }  // namespace vxs::daemon

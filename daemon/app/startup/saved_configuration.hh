@@ -4,7 +4,6 @@
 #pragma once
 
 #include <optional>
-#include <string>
 
 #include "daemon/host/config/config.hh"
 #include "daemon/supervisor/client/client.hh"
@@ -12,18 +11,12 @@
 
 namespace vxs::daemon {
 
-/// The name and contents of a configuration file. `name` is empty if there was no file.
-struct ConfigurationFile {
-  std::string name;
-  std::string text;
-};
-
 struct SavedConfiguration {
-  ConfigurationFile startup;  ///< read at start-up; supplies the settings that require a restart
-  ConfigurationFile latest;   ///< last read, at start-up or on SIGHUP; supplies the other settings
+  config::ConfigFiles startup;  ///< supplies the settings that wait for the next boot
+  config::ConfigFiles latest;   ///< last loaded; supplies the other settings
 };
 
-/// Stores both versions of the file in the supervisor, replacing any saved earlier. The returned
+/// Stores both versions of the files in the supervisor, replacing any saved earlier. The returned
 /// descriptor must stay open until the next call. On failure (out of memory), logs a warning and
 /// returns an invalid descriptor; the supervisor then keeps the earlier copy.
 [[nodiscard]] Descriptor save_configuration(supervisor::Client& supervisor,

@@ -2,6 +2,7 @@
 vxs_library(vxs_host_config
   SOURCES
     config.cc
+    config_files.cc
     file.cc
     options.cc
     quota.cc

@@ -5,10 +5,12 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "daemon/host/config/config_files.hh"
 #include "daemon/host/config/quota.hh"
 #include "protocol/ids.hh"
 #include "store/base/keep_free.hh"
@@ -53,15 +55,13 @@ enum class LogLevel : std::uint8_t { kError, kWarning, kInfo, kDebug };
 /// Built by parse_config() (options.hh) or resolve() (settings.hh), which make all paths absolute.
 /// The member initialisers are the defaults of the settings that have a fixed default.
 struct Config {
-  /// The TOML file that was read: --config, otherwise /etc/vxenstored/vxenstored.toml if it exists.
-  /// Empty if there is none.
+  /// The main file that the command line selects. It need not exist.
   std::string config_file;
-  /// The contents of config_file.
-  std::string config_text;
-  /// Name and contents of the file that supplied the settings that require a restart. After a
-  /// crash, this can be an earlier version of the file (see merge_after_crash()).
-  std::string startup_config_file;
-  std::string startup_config_text;
+  /// The files that were parsed.
+  ConfigFiles files;
+  /// The files that supplied the settings that wait for the next boot. After a crash, these can be
+  /// earlier versions (see merge_after_crash()).
+  ConfigFiles startup_files;
   /// Run directory: $XENSTORED_RUNDIR, then `run-dir` in the file, then /var/run/xenstored (A1).
   std::string run_dir;
   /// Listening socket: $XENSTORED_PATH, then `socket` in the file, then <run_dir>/socket (A1).
@@ -139,6 +139,13 @@ struct Config {
   std::chrono::seconds watch_event_timeout{20};
   /// -w update: how long the new daemon of a live update may take to start serving.
   std::chrono::seconds update_timeout{10};
+  /// --watchdog: the supervisor kills a daemon that is unresponsive for this long. 0 disables the
+  /// watchdog. If unset, systemd's WatchdogSec= or the supervisor's default applies.
+  std::optional<std::chrono::milliseconds> watchdog;
+  /// --backoff-max: the longest delay before the supervisor restarts the daemon.
+  std::chrono::milliseconds backoff_max = std::chrono::seconds(5);
+  /// --start-timeout: how long a restarted daemon may take to become ready. 0 means indefinitely.
+  std::chrono::milliseconds start_timeout = std::chrono::minutes(5);
   /// Global quota values (conformance G).
   QuotaSettings quotas;
 

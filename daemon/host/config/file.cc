@@ -1,5 +1,6 @@
-// Parses the TOML configuration file. This is the only file that includes toml++.
+// This is the only file that includes toml++.
 #define TOML_EXCEPTIONS 0
+#include <fmt/format.h>
 #include <toml++/toml.h>
 
 #include <algorithm>
@@ -9,8 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/config/settings.hh"
-#include "daemon/host/config/toml_limits.hh"
+#include "daemon/host/config/file.hh"
 #include "daemon/host/config/values.hh"
 #include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
@@ -63,6 +63,17 @@ std::optional<std::string> scalar_text(const toml::node& node) {
   return std::nullopt;
 }
 
+std::string location_of(const std::string& path, const toml::source_region& source) {
+  return path + ":" + std::to_string(source.begin.line);
+}
+
+/// The history checks its age once an hour, so it could not honour a fraction of an hour.
+std::optional<std::chrono::seconds> parse_max_age(std::string_view text) {
+  const auto age = parse_duration(text);
+  if (!age || (*age % std::chrono::hours(1)).count() != 0) return std::nullopt;
+  return std::chrono::ceil<std::chrono::seconds>(*age);
+}
+
 /// Applies a TOML document to a Config and records the first error.
 class ConfigReader {
  public:
@@ -74,7 +85,7 @@ class ConfigReader {
 
   void fail(const toml::source_region& location, const std::string& message) {
     if (error_) return;
-    error_ = invalid(path_ + ":" + std::to_string(location.begin.line) + ": " + message).value();
+    error_ = invalid(location_of(path_, location) + ": " + message).value();
   }
 
  private:
@@ -137,21 +148,12 @@ class ConfigReader {
     target = *value;
   }
 
-  template <typename T>
-  void read_number(const toml::node& node, std::uint32_t max, T& target) {
-    const auto value = node.value_exact<std::int64_t>();
-    if (!value || *value < 0 || *value > static_cast<std::int64_t>(max)) {
-      return report_invalid_value(node, "an integer from 0 to " + std::to_string(max));
-    }
-    target = T(static_cast<std::uint32_t>(*value));
-  }
-
   void read_size(const toml::node& node, std::uint64_t min, std::uint64_t& target) {
     const auto bytes = parse_size(scalar_text(node).value_or(""));
     if (!bytes || *bytes < min || *bytes > kMaxConfiguredSize) {
       return report_invalid_value(node, "a size from " + format_size(min) + " to " +
                                             format_size(kMaxConfiguredSize) +
-                                            " with a unit, such as \"64M\"");
+                                            " with a unit, such as \"64MiB\"");
     }
     target = *bytes;
   }
@@ -179,7 +181,6 @@ class ConfigReader {
     if (key_is("journal-max-size"))
       return read_size(node, kMinJournalSize, config_.journal_max_bytes);
     if (key_is("history")) {
-      if (node.at_path("storage").value_exact<std::string>() == "memory") use_memory_defaults();
       return node.is_table() ? read_table(node, &ConfigReader::history_key)
                              : read_bool(node, config_.history_enabled);
     }
@@ -218,17 +219,11 @@ class ConfigReader {
       if (info.soft != soft) continue;
       const auto name = info.name.substr(soft ? std::string_view("soft-").size() : 0);
       if (key_is(name) || (!info.alias.empty() && key_ == info.alias)) {
-        return read_number(node, kQuotaValueMax, config_.quotas[info.quota]);
+        const auto parse = [&](std::string_view text) { return parse_quota(info.quota, text); };
+        return read_parsed(node, parse, quota_syntax(info.quota), config_.quotas[info.quota]);
       }
     }
     report_unknown_key(node);
-  }
-
-  /// A history in memory is small, and one guest must not be able to fill it.
-  void use_memory_defaults() {
-    config_.history_max_size.mib = 256;
-    config_.guest_burst_bytes = std::uint64_t{4} << 20U;
-    config_.guest_bytes_per_day = std::uint64_t{8} << 20U;
   }
 
   void history_key(const toml::node& node) {
@@ -239,7 +234,7 @@ class ConfigReader {
     if (key_is("max-age")) {
       return read_parsed(
           node, parse_max_age,
-          "whole hours, days or weeks (\"36h\", \"30d\", \"2w\"), or \"0\" for no limit",
+          "a duration of whole hours up to 100y, such as \"30d\", or \"0\" for no limit",
           config_.history_max_age);
     }
     if (key_is("keep-free")) {
@@ -252,16 +247,18 @@ class ConfigReader {
     if (key_is("guest-burst")) return read_size(node, 0, config_.guest_burst_bytes);
     if (key_is("guest-rate")) {
       return read_parsed(node, parse_daily_rate,
-                         "a size per day or hour, such as \"100M/day\", up to 1 TiB/day",
+                         "a size per unit of time, such as \"100MiB/day\", up to 1TiB/day",
                          config_.guest_bytes_per_day);
     }
     if (!key_is("redact")) return report_unknown_key(node);
     const toml::array* globs = node.as_array();
-    if (!globs || globs->size() > kMaxRedactPatterns) {
-      return report_invalid_value(
-          node, "an array of at most " + std::to_string(kMaxRedactPatterns) + " path patterns");
+    if (!globs || config_.redact.size() + globs->size() > kMaxRedactPatterns) {
+      return report_invalid_value(node, "an array of at most " +
+                                            std::to_string(kMaxRedactPatterns) +
+                                            " path patterns, counting all files");
     }
     std::size_t bytes = 0;
+    for (const std::string& earlier : config_.redact) bytes += earlier.size();
     for (const toml::node& element : *globs) {
       const auto text = element.value_exact<std::string>();
       if (!text || !protocol::is_path_glob(*text)) {
@@ -279,8 +276,10 @@ class ConfigReader {
 
   void timeout_key(const toml::node& node) {
     if (key_is("watch-event"))
-      return read_number(node, kMaxTimeoutSeconds, config_.watch_event_timeout);
-    if (key_is("update")) return read_number(node, kMaxTimeoutSeconds, config_.update_timeout);
+      return read_parsed(node, parse_timeout, kTimeoutRange.describe(),
+                         config_.watch_event_timeout);
+    if (key_is("update"))
+      return read_parsed(node, parse_timeout, kTimeoutRange.describe(), config_.update_timeout);
     report_unknown_key(node);
   }
 
@@ -292,26 +291,96 @@ class ConfigReader {
   std::vector<std::string_view> candidates_;  ///< valid keys that key_ was compared with
 };
 
+Result<toml::table> parse_document(const ConfigFile& file) {
+  // toml++ recurses once for each component of a dotted key and has no limit of its own, so a long
+  // key overflows the stack. Counting all dots bounds the depth without parsing the text.
+  if (std::ranges::count(file.text, '.') > 4096) {
+    return invalid(file.name + ": too many dotted keys: more than 4096 dots in the file");
+  }
+  toml::parse_result result = toml::parse(file.text);
+  if (result) return std::move(result).table();
+  std::string message(result.error().description());
+  // toml++ parses a bare word as a boolean, inf or nan if it starts like one, and 20s as a number.
+  for (const char* const symptom : {"could not determine value type", "parsing boolean",
+                                    "parsing floating-point", "parsing decimal integer"}) {
+    if (message.find(symptom) != std::string::npos)
+      message = "invalid value: expected a number, true, false or a string in quotes";
+  }
+  return invalid(location_of(file.name, result.error().source()) + ": " + message);
+}
+
+Result<Config> apply_files(const ConfigFiles& files, Config config) {
+  for (const ConfigFile& file : files) {
+    const toml::table document = VXS_TRY(parse_document(file));
+    ConfigReader reader(file.name, config);
+    reader.read(document);
+    if (reader.error()) return tl::make_unexpected(*reader.error());
+  }
+  return config;
+}
+
+/// Returns the text of a scalar or of each element of an array, and nullopt for other types.
+std::optional<std::vector<std::string>> scalar_texts(const toml::node& node) {
+  if (const auto text = scalar_text(node)) return std::vector{*text};
+  const toml::array* array = node.as_array();
+  if (!array) return std::nullopt;
+  std::vector<std::string> texts;
+  for (const toml::node& element : *array) {
+    const auto text = scalar_text(element);
+    if (!text) return std::nullopt;
+    texts.push_back(*text);
+  }
+  return texts;
+}
+
+Result<void> append_assignments(const std::string& path, const toml::table& table,
+                                const std::string& prefix, std::vector<Assignment>& assignments) {
+  for (const auto& [name, node] : table) {
+    std::string key = prefix + protocol::escaped(name.str());
+    if (const toml::table* nested = node.as_table()) {
+      VXS_TRY(append_assignments(path, *nested, key + '.', assignments));
+      continue;
+    }
+    const std::string location = location_of(path, node.source());
+    auto values = scalar_texts(node);
+    if (!values) {
+      return invalid(fmt::format(
+          "{}: invalid value for '{}': expected a string, number, boolean or an array of these",
+          location, key));
+    }
+    if (key == "history") key = "history.enabled";
+    if (const auto quota = quota_from_name(name.str()); quota && prefix == "quota.") {
+      key = prefix + std::string(quota_info(*quota).name);  // resolves an alias
+    }
+    const bool accumulates = key == "history.redact" || key == "trace.control";
+    for (Assignment& earlier : assignments) {
+      if (earlier.key == key && !accumulates) earlier.overridden_at = location;
+    }
+    assignments.push_back({key, *std::move(values), location, {}});
+  }
+  return {};
+}
+
 }  // namespace
 
-Result<void> parse_text(const std::string& path, std::string_view text, Config& config) {
-  if (has_too_many_dots(text)) return invalid(path + ": " + std::string(kTooManyDots));
-  const toml::parse_result result = toml::parse(text, path);
-  ConfigReader reader(path, config);
-  if (!result) {
-    std::string message(result.error().description());
-    // toml++ parses a bare word as a boolean, inf or nan if it starts like one.
-    for (const char* const symptom :
-         {"could not determine value type", "parsing boolean", "parsing floating-point"}) {
-      if (message.find(symptom) != std::string::npos)
-        message = "invalid value: expected a number, true, false or a string in quotes";
-    }
-    reader.fail(result.error().source(), message);
-  } else {
-    reader.read(result.table());
+Result<Config> parse_files(const ConfigFiles& files, Config defaults) {
+  Result<Config> config = apply_files(files, defaults);
+  if (!config || config->history_storage != HistoryStorage::kMemory) return config;
+  // A history in memory is small, and one guest must not be able to fill it. Start again from lower
+  // defaults, because any of the files may override them.
+  defaults.history_max_size.mib = 256;
+  defaults.guest_burst_bytes = std::uint64_t{4} << 20U;
+  defaults.guest_bytes_per_day = std::uint64_t{8} << 20U;
+  return apply_files(files, std::move(defaults));
+}
+
+Result<std::vector<Assignment>> list_assignments(const ConfigFiles& files) {
+  std::vector<Assignment> assignments;
+  for (const ConfigFile& file : files) {
+    const toml::table document = VXS_TRY(parse_document(file));
+    VXS_TRY(append_assignments(file.name, document, "", assignments));
   }
-  if (reader.error()) return tl::make_unexpected(*reader.error());
-  return {};
+  return assignments;
 }
 
 }  // namespace vxs::config

@@ -1,12 +1,14 @@
 #include "daemon/host/config/options.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
 #include <cassert>
+#include <cerrno>
 #include <cstdlib>
 #include <filesystem>
 #include <functional>
@@ -16,7 +18,9 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/host/config/file.hh"
 #include "daemon/host/config/values.hh"
+#include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/version.hh"
@@ -26,6 +30,7 @@ namespace {
 
 constexpr std::string_view kProgram = "vxenstored";
 constexpr const char* kCheckOption = "--check-config";
+constexpr const char* kShowOption = "--show-config";
 
 using OnValue = std::function<void(const std::string&)>;
 
@@ -71,15 +76,19 @@ std::uint32_t number_or_throw(const std::string& option, const std::string& text
   return *value;
 }
 
-/// Splits "name=number" for -Q, -q and -w.
-std::pair<std::string, std::uint32_t> assignment_or_throw(const std::string& option,
-                                                          const std::string& text,
-                                                          std::uint32_t max) {
+std::uint32_t quota_or_throw(const std::string& option, Quota quota, const std::string& text) {
+  const auto value = parse_quota(quota, text);
+  if (!value) throw invalid_value(option, text, quota_syntax(quota));
+  return *value;
+}
+
+/// Splits the argument of -Q, -q or -w at the equals sign. `form` is used in the error message.
+std::pair<std::string, std::string> assignment_or_throw(const std::string& option,
+                                                        const std::string& text,
+                                                        std::string_view form) {
   const std::size_t equals = text.find('=');
-  if (equals == std::string::npos) {
-    throw invalid_value(option, text, "NAME=NUMBER");
-  }
-  return {text.substr(0, equals), number_or_throw(option, text.substr(equals + 1), max)};
+  if (equals == std::string::npos) throw invalid_value(option, text, form);
+  return {text.substr(0, equals), text.substr(equals + 1)};
 }
 
 std::string quota_names(bool soft) {
@@ -97,21 +106,21 @@ void add_quota_option(CLI::App& app, const char* names, const std::string& help,
   const std::string with_default =
       help + " (default " + std::to_string(quota_info(quota).default_value) + ")";
   add_value_option(app, names, "N", with_default.c_str(), [=, &config](const std::string& text) {
-    config.quotas[quota] = number_or_throw(names, text, kQuotaValueMax);
+    config.quotas[quota] = quota_or_throw(names, quota, text);
   });
 }
 
 void add_named_quota_option(CLI::App& app, const char* names, const std::string& help, bool soft,
                             Config& config) {
   add_value_option(app, names, "NAME=N", help.c_str(), [=, &config](const std::string& text) {
-    const auto [name, value] = assignment_or_throw(names, text, kQuotaValueMax);
+    const auto [name, value] = assignment_or_throw(names, text, "NAME=NUMBER");
     const auto quota = soft ? soft_quota_from_name(name) : quota_from_name(name);
     if (!quota || quota_info(*quota).soft != soft) {
       throw CLI::ValidationError("unknown " + std::string(soft ? "soft " : "") + "quota '" + name +
                                  "' for " + display_names(names) + ": expected one of " +
                                  quota_names(soft));
     }
-    config.quotas[*quota] = value;
+    config.quotas[*quota] = quota_or_throw(names, *quota, value);
   });
 }
 
@@ -126,11 +135,15 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
       "-U,--live-update", [&] { config.live_update = true; },
       "Resume the state of the previous daemon (added by 'xenstore-control live-update')");
   add_value_option(app, "--config", "FILE",
-                   "Read the configuration from FILE (default /etc/vxenstored/vxenstored.toml)",
+                   "Read the configuration from FILE and its drop-in directory (default "
+                   "/etc/vxenstored/vxenstored.toml)",
                    [&](const std::string& file) { config_file = file; });
-  // This flag is handled by check_config().
+  // These two flags are handled by check_config().
   app.add_flag_callback(
-      kCheckOption, [] {}, "Validate the command line and the configuration file, then exit");
+      kCheckOption, [] {}, "Validate the command line and the configuration files, then exit");
+  app.add_flag_callback(
+      kShowOption, [] {},
+      "List the keys that the configuration files set, with file and line, then exit");
   add_enum_option(app, "--log-level", "LEVEL",
                   "Set the log level: error, warning, info (default) or debug", &parse_log_level,
                   kLogLevelNames, config.log_level);
@@ -202,6 +215,26 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
       "without limit");
 }
 
+void add_supervisor_options(CLI::App& app, Config& config) {
+  const auto add_duration = [&app](const char* name, const char* help, auto& setting) {
+    add_value_option(app, name, "DURATION", help, [name, &setting](const std::string& text) {
+      constexpr DurationRange kRange{.max = std::chrono::days(1)};
+      const auto duration = kRange.parse(text);
+      if (!duration) throw invalid_value(name, text, kRange.describe());
+      setting = *duration;
+    });
+  };
+  add_duration("--watchdog",
+               "Restart the daemon if it is unresponsive for this long (default: systemd's "
+               "WatchdogSec=, or 30s; 0: never)",
+               config.watchdog);
+  add_duration("--backoff-max", "Limit the delay before a restart after a crash (default 5s)",
+               config.backoff_max);
+  add_duration("--start-timeout",
+               "Kill a restarted daemon that is not ready within this time (default 5m; 0: never)",
+               config.start_timeout);
+}
+
 void add_trace_options(CLI::App& app, Config& config) {
   add_value_option(
       app, "-T,--trace-file", "FILE",
@@ -238,15 +271,19 @@ void add_quota_options(CLI::App& app, Config& config) {
                          "Set a soft quota, which only logs a warning: " + quota_names(true), true,
                          config);
   add_value_option(
-      app, "-w,--timeout", "NAME=SECONDS",
+      app, "-w,--timeout", "NAME=DURATION",
       "Set a timeout: watch-event (drop unread watch events of a guest that has stopped reading; "
-      "default 20, 0: never) or update (start-up of the new binary in a live update; default 10)",
+      "default 20s, 0: never) or update (start-up of the new binary in a live update; default 10s)",
       [&](const std::string& text) {
-        const auto [name, value] = assignment_or_throw("-w,--timeout", text, kMaxTimeoutSeconds);
+        const auto [name, value] = assignment_or_throw("-w,--timeout", text, "NAME=DURATION");
+        // C xenstored takes a number of seconds without a unit.
+        const auto timeout =
+            parse_timeout(parse_integer<std::uint32_t>(value) ? value + 's' : value);
+        if (!timeout) throw invalid_value("-w,--timeout", value, kTimeoutRange.describe());
         if (name == "watch-event") {
-          config.watch_event_timeout = std::chrono::seconds(value);
+          config.watch_event_timeout = *timeout;
         } else if (name == "update") {
-          config.update_timeout = std::chrono::seconds(value);
+          config.update_timeout = *timeout;
         } else {
           throw CLI::ValidationError("unknown timeout '" + name +
                                      "' for -w/--timeout: expected watch-event or update");
@@ -340,6 +377,17 @@ std::string find_startup_error(const Config& config) {
   return {};
 }
 
+/// Formats the output of --show-config, which vxenstored-enable parses.
+std::string format_assignments(const std::vector<Assignment>& assignments) {
+  std::string text;
+  for (const auto& [key, values, location, overridden_at] : assignments) {
+    text += fmt::format("{}: {} = {}{}\n", location, key,
+                        protocol::escaped(fmt::format("{}", fmt::join(values, ", "))),
+                        overridden_at.empty() ? "" : " (overridden)");
+  }
+  return text;
+}
+
 /// The command line is parsed twice: first to find the configuration file, and then again to
 /// override the values from that file.
 class CommandLine {
@@ -350,6 +398,7 @@ class CommandLine {
     app_.set_version_flag("--version", std::string(kProgram) + " " + std::string(vxs::version()),
                           "Print the version and exit");
     add_general_options(app_, config_file_, config_);
+    add_supervisor_options(app_, config_);
     add_trace_options(app_, config_);
     add_quota_options(app_, config_);
     add_obsolete_options(app_, config_.warnings);
@@ -381,15 +430,19 @@ class CommandLine {
     return {};
   }
 
-  /// Builds the Config. A non-empty `file` overrides --config. REQUIRES: parse() has succeeded.
-  Result<Config> build_config(const Environment& environment, const std::string& file = {}) {
+  /// The value of --config. REQUIRES: parse() has succeeded.
+  [[nodiscard]] const std::optional<std::string>& config_file() const { return config_file_; }
+
+  /// REQUIRES: parse() has succeeded.
+  Result<Config> build_config(const Environment& environment, const ConfigFiles& files) {
     assert(app_.parsed());
-    const auto apply_options = [this](Config& config) {
+    const auto apply_options = [&](Config& config) {
+      config.config_file = selected_file(config_file_, environment);
       config_ = std::move(config);
       app_.parse(argc_, argv_);
       config = std::move(config_);
     };
-    return resolve(apply_options, file.empty() ? config_file_ : file, environment);
+    return resolve(apply_options, files, environment);
   }
 
  private:
@@ -424,7 +477,9 @@ Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
                                        const Environment& environment) {
   CommandLine command_line(argc, argv);
   VXS_TRY(command_line.parse());
-  auto config = command_line.build_config(environment);
+  const auto files = read_selected_files(command_line.config_file(), environment);
+  if (!files) return tl::make_unexpected(config_error(files.error().message));
+  auto config = command_line.build_config(environment, *files);
   if (!config) return tl::make_unexpected(config_error(config.error().message));
   return *std::move(config);
 }
@@ -432,38 +487,62 @@ Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
 std::optional<EarlyExit> check_config(int argc, const char* const* argv,
                                       const Environment& environment) {
   // Search for the flag directly, because the command line may be too invalid to parse.
-  const auto is_check = [](std::string_view argument) {
-    return argument.starts_with(kCheckOption);
+  const auto has_flag = [&](const char* flag) {
+    return std::any_of(argv, argv + argc,
+                       [flag](std::string_view argument) { return argument.starts_with(flag); });
   };
-  if (std::none_of(argv, argv + argc, is_check)) return std::nullopt;
+  if (!has_flag(kCheckOption) && !has_flag(kShowOption)) return std::nullopt;
   const auto config = parse_config(argc, argv, environment);
   if (!config) return config.error();
+  const auto assignments = list_assignments(config->files);
+  if (!assignments) return config_error(assignments.error().message);
+  if (has_flag(kShowOption)) return EarlyExit{format_assignments(*assignments), 0};
   if (const std::string error = find_startup_error(*config); !error.empty())
     return config_error(error);
   const std::string prefix = std::string(kProgram) + ": ";
   std::string text;
   for (const std::string& warning : config->warnings)
     text += fmt::format("{}warning: {}\n", prefix, warning);
-  for (const char* const table : {"[replication]", "[ha-store]", "[fleet]"}) {
-    if (('\n' + config->config_text).find('\n' + std::string(table)) == std::string::npos) continue;
-    text += prefix + "note: " + table + " was not checked; vxenstored-replicate validates it\n";
+  for (const auto& [key, values, location, overridden_at] : *assignments) {
+    if (overridden_at.empty()) continue;
+    text += fmt::format("{}note: {} overrides '{}' in {}\n", prefix, overridden_at, key, location);
   }
-  text += prefix + "configuration is valid (" +
-          (config->config_file.empty() ? "no configuration file" : config->config_file) + ")\n";
+  for (const std::string table : {"replication", "ha-store", "fleet"}) {
+    const auto is_in_table = [&](const Assignment& entry) {
+      return entry.key.starts_with(table + '.');
+    };
+    if (std::ranges::none_of(*assignments, is_in_table)) continue;
+    text += fmt::format("{}note: [{}] was not checked; vxenstored-replicate validates it\n", prefix,
+                        table);
+  }
+  text += prefix + "configuration is valid (" + file_names(config->files) + ")\n";
   return EarlyExit{text, 0};
 }
 
-Result<Config> reparse_config(int argc, const char* const* argv, const Environment& environment,
-                              const std::string& config_file) {
+Result<ConfigFiles> reread_files(int argc, const char* const* argv,
+                                 const Environment& environment) {
   CommandLine command_line(argc, argv);
-  if (auto result = command_line.parse(); !result) {
-    return invalid(std::move(result.error().message));
-  }
+  if (const auto result = command_line.parse(); !result) return invalid(result.error().message);
+  const std::string main_file = selected_file(command_line.config_file(), environment);
   std::error_code ignored;
-  if (!environment.config_text && std::filesystem::is_fifo(config_file, ignored)) {
-    return invalid("cannot reload " + config_file + ": it is a pipe");
+  if (std::filesystem::is_fifo(main_file, ignored)) {
+    return invalid("cannot reload " + main_file + ": it is a pipe");
   }
-  return command_line.build_config(environment, config_file);
+  return read_selected_files(command_line.config_file(), environment);
+}
+
+Result<Config> reparse_config(int argc, const char* const* argv, const Environment& environment,
+                              const ConfigFiles& files, const ConfigFiles& previous) {
+  CommandLine command_line(argc, argv);
+  if (const auto result = command_line.parse(); !result) return invalid(result.error().message);
+  const std::string main_file = selected_file(command_line.config_file(), environment);
+  const auto has_main_file = [&](const ConfigFiles& list) {
+    return !list.empty() && list.front().name == main_file;
+  };
+  if (has_main_file(previous) && !has_main_file(files)) {
+    return os_error("cannot read", main_file, ENOENT);
+  }
+  return command_line.build_config(environment, files);
 }
 
 }  // namespace vxs::config

@@ -31,17 +31,21 @@ inline constexpr const char* kWorkingDirectoryVariable = "VXENSTORED_WORKING_DIR
 [[nodiscard]] Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
                                                      const Environment& environment);
 
-/// Implements --check-config. Returns the result to print, or nullopt if the option is absent. Only
-/// reads the configuration file; does not contact a running daemon.
+/// Implements --check-config and --show-config. Returns the result to print, or nullopt if both are
+/// absent. Only reads the configuration files; does not contact a running daemon.
 [[nodiscard]] std::optional<EarlyExit> check_config(int argc, const char* const* argv,
                                                     const Environment& environment);
 
-/// Like parse_config(), for reloading a file that may have changed. `config_file` is the file that
-/// was read before (Config::config_file), and it must still exist. If it is empty, the default file
-/// is read if that exists now. The command line was already validated, so only the errors of
-/// resolve() are expected.
+/// Reads the files that the command line selects, for a reload, without parsing them. Fails instead
+/// of blocking if the main file is a pipe.
+[[nodiscard]] Result<ConfigFiles> reread_files(int argc, const char* const* argv,
+                                               const Environment& environment);
+
+/// Like parse_config(), but uses `files` and opens no file. Also fails if the main file is among
+/// the `previous` files and has been removed, so that an accident does not reset all settings.
 [[nodiscard]] Result<Config> reparse_config(int argc, const char* const* argv,
                                             const Environment& environment,
-                                            const std::string& config_file);
+                                            const ConfigFiles& files,
+                                            const ConfigFiles& previous = {});
 
 }  // namespace vxs::config

@@ -4,11 +4,10 @@
 #include <cstring>
 #include <filesystem>
 #include <string_view>
-#include <system_error>
 #include <utility>
 
+#include "daemon/host/config/file.hh"
 #include "daemon/host/config/runtime_directory.hh"
-#include "store/base/read_text.hh"
 #include "store/base/result.hh"
 
 namespace vxs::config {
@@ -102,32 +101,28 @@ Config merge_after_crash(Config current, const Config& startup) {
   current.preserve_connections = startup.preserve_connections;
   current.xen = startup.xen;
   current.history_storage = startup.history_storage;
-  current.startup_config_file = startup.startup_config_file;
-  current.startup_config_text = startup.startup_config_text;
+  current.startup_files = startup.startup_files;
   return current;
 }
 
-Result<Config> resolve(const Options& options, const std::optional<std::string>& config_file,
+std::string selected_file(const std::optional<std::string>& config_option,
+                          const Environment& environment) {
+  return absolute(config_option.value_or(environment.default_config_file),
+                  environment.working_directory);
+}
+
+Result<ConfigFiles> read_selected_files(const std::optional<std::string>& config_option,
+                                        const Environment& environment) {
+  return read_config_files(selected_file(config_option, environment), config_option.has_value());
+}
+
+Result<Config> resolve(const Options& options, const ConfigFiles& files,
                        const Environment& environment) {
-  Config config;
-  config.journal_max_bytes = 0;  // 0 means not set; the default is computed below
-  std::error_code ignored;
-  if (config_file) {
-    config.config_file = absolute(*config_file, environment.working_directory);
-  } else if (std::filesystem::exists(environment.default_config_file, ignored)) {
-    config.config_file = environment.default_config_file;
-  }
-  if (!config.config_file.empty()) {
-    auto text = environment.config_text ? Result<std::string, int>(*environment.config_text)
-                                        : read_text(config.config_file);
-    if (!text) {
-      return os_error("cannot read", config.config_file, text.error());
-    }
-    VXS_TRY(parse_text(config.config_file, *text, config));
-    config.config_text = *std::move(text);
-    config.startup_config_file = config.config_file;
-    config.startup_config_text = config.config_text;
-  }
+  Config defaults;
+  defaults.journal_max_bytes = 0;  // 0 means not set; the default is computed below
+  Config config = VXS_TRY(parse_files(files, std::move(defaults)));
+  config.files = files;
+  config.startup_files = files;
   make_absolute(config, "/");
   const auto override_from_env = [](const std::optional<std::string>& variable, std::string& path) {
     if (variable && !variable->empty()) path = *variable;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <cmath>
 
 #include "store/base/byte_size.hh"
 #include "store/base/numbers.hh"
@@ -29,7 +30,6 @@ constexpr NameTable<XenMode, 3> kXenModes{
     {{"auto", XenMode::kAuto}, {"on", XenMode::kOn}, {"off", XenMode::kOff}}};
 constexpr NameTable<HistoryStorage, 2> kHistoryStorages{
     {{"disk", HistoryStorage::kDisk}, {"memory", HistoryStorage::kMemory}}};
-constexpr NameTable<std::uint32_t, 3> kHoursPerUnit{{{"h", 1}, {"d", 24}, {"w", 7 * 24}}};
 constexpr NameTable<LogLevel, 4> kLogLevels{{{"error", LogLevel::kError},
                                              {"warning", LogLevel::kWarning},
                                              {"info", LogLevel::kInfo},
@@ -52,6 +52,11 @@ std::string_view find_name(const NameTable<T, kCount>& table, T value) noexcept 
   return "default";
 }
 
+bool counts_bytes(Quota quota) {
+  return quota == Quota::kMemory || quota == Quota::kSoftMemory || quota == Quota::kNodeSize ||
+         quota == Quota::kPathMax;
+}
+
 }  // namespace
 
 std::optional<store::Durability> parse_durability(std::string_view text) noexcept {
@@ -67,21 +72,21 @@ std::string_view history_storage_name(HistoryStorage storage) noexcept {
   return find_name(kHistoryStorages, storage);
 }
 
-std::optional<std::chrono::seconds> parse_max_age(std::string_view text) noexcept {
-  constexpr std::uint32_t kMaxHours = 100 * 366 * 24;
-  if (text == "0") return std::chrono::seconds(0);
-  if (text.empty()) return std::nullopt;
-  const auto hours = find_value(kHoursPerUnit, text.substr(text.size() - 1));
-  if (!hours) return std::nullopt;
-  const auto count = parse_number(text.substr(0, text.size() - 1), kMaxHours / *hours);
-  if (!count) return std::nullopt;
-  return std::chrono::hours(*count * *hours);
+std::optional<std::chrono::seconds> parse_timeout(std::string_view text) {
+  const auto timeout = kTimeoutRange.parse(text);
+  if (!timeout) return std::nullopt;
+  return std::chrono::ceil<std::chrono::seconds>(*timeout);
 }
 
-std::string format_max_age(std::chrono::seconds age) {
-  const auto hours = std::chrono::duration_cast<std::chrono::hours>(age).count();
-  if (hours == 0) return "0";
-  return hours % 24 == 0 ? std::to_string(hours / 24) + 'd' : std::to_string(hours) + 'h';
+std::optional<std::uint32_t> parse_quota(Quota quota, std::string_view text) {
+  const auto bytes = counts_bytes(quota) ? parse_size(text) : std::nullopt;
+  if (bytes && *bytes <= kQuotaValueMax) return static_cast<std::uint32_t>(*bytes);
+  return parse_number(text, kQuotaValueMax);
+}
+
+std::string quota_syntax(Quota quota) {
+  return "an integer from 0 to " + std::to_string(kQuotaValueMax) +
+         (counts_bytes(quota) ? ", or a size below 2GiB with a unit" : "");
 }
 
 std::optional<XenMode> parse_xen_mode(std::string_view text) noexcept {
@@ -144,11 +149,14 @@ std::optional<std::uint64_t> parse_daily_rate(std::string_view text) {
   if (text == "0") return 0;
   const std::size_t slash = text.find('/');
   if (slash == std::string_view::npos) return std::nullopt;
-  constexpr NameTable<std::uint64_t, 2> kPeriodsPerDay{{{"day", 1}, {"hour", 24}}};
-  const auto periods = find_value(kPeriodsPerDay, text.substr(slash + 1));
+  const std::string_view unit = text.substr(slash + 1);
+  if (unit.find_first_of("0123456789") != std::string_view::npos) return std::nullopt;
+  const auto period = parse_duration(std::string("1").append(unit));
   const auto bytes = parse_size(text.substr(0, slash));
-  if (!periods || !bytes || *bytes > kMaxConfiguredSize / *periods) return std::nullopt;
-  return *bytes * *periods;
+  if (!period || !bytes) return std::nullopt;
+  const double per_day = static_cast<double>(*bytes) * std::chrono::days(1) / *period;
+  if (per_day > static_cast<double>(kMaxConfiguredSize)) return std::nullopt;
+  return static_cast<std::uint64_t>(std::ceil(per_day));
 }
 
 std::string format_exact_size(std::uint64_t bytes) {

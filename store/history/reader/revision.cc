@@ -6,6 +6,7 @@
 #include <array>
 #include <optional>
 
+#include "store/base/duration.hh"
 #include "store/base/numbers.hh"
 #include "store/base/time_text.hh"
 
@@ -115,29 +116,12 @@ std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now) 
   return std::nullopt;
 }
 
-/// The length of a unit of systemd.time(7) in seconds; 0 if the unit is unknown.
-std::int64_t unit_seconds(std::string_view unit) {
-  constexpr std::int64_t kDay = 86'400;
-  constexpr std::array<std::pair<std::string_view, std::int64_t>, 7> kUnits{{
-      {" s sec secs second seconds ", 1},
-      {" m min mins minute minutes ", 60},
-      {" h hr hrs hour hours ", 3'600},
-      {" d day days ", kDay},
-      {" w week weeks ", 7 * kDay},
-      {" M month months ", 2'629'800},
-      {" y year years ", 31'557'600},
-  }};
-  const std::string word = fmt::format(" {} ", unit);
-  for (const auto& [names, seconds] : kUnits) {
-    if (names.find(word) != std::string_view::npos) return seconds;
-  }
-  return 0;
-}
-
 /// Parses "1h", "-1h", "1 hour ago" or "1.hour.ago" into seconds.
 std::optional<std::int64_t> parse_age(std::string_view text) {
   if (!consume_prefix(text, "-") && !consume_suffix(text, " ago")) consume_suffix(text, ".ago");
-  return parse_duration(text);
+  const auto age = parse_duration(text);
+  if (!age || text == "0") return std::nullopt;  // a bare number is never a time
+  return *age / std::chrono::seconds(1);
 }
 
 std::optional<Revision> parse_time_or_age(std::string_view text, std::time_t now) {
@@ -170,28 +154,6 @@ std::string format_time(const std::tm& fields, const char* format, std::int64_t 
 }
 
 }  // namespace
-
-std::optional<std::int64_t> parse_duration(std::string_view text) {
-  constexpr std::int64_t kLimit = std::int64_t{100} * 366 * 86'400;  // a hundred years
-  constexpr std::string_view kSeparators = " .";
-  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzM";
-  std::int64_t seconds = 0;
-  do {
-    const auto count = parse_integer<std::uint32_t>(consume_all(text, kDigits));
-    const std::string_view decimals = consume_prefix(text, ".") ? consume_all(text, kDigits) : "";
-    consume_all(text, kSeparators);
-    const std::int64_t unit = unit_seconds(consume_all(text, kLetters));
-    if (!count || unit == 0) return std::nullopt;
-    std::int64_t part = 0;
-    for (auto digit = decimals.rbegin(); digit != decimals.rend(); ++digit) {
-      part = (part + (*digit - '0') * unit) / 10;
-    }
-    seconds += *count * unit + part;
-    if (seconds > kLimit) return std::nullopt;
-    consume_all(text, kSeparators);
-  } while (!text.empty());
-  return seconds;
-}
 
 Result<Revision> parse_simple_revision(std::string_view text, std::time_t now) {
   if (is_head(text)) return Revision{};

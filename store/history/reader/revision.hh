@@ -47,11 +47,6 @@ struct RevisionRange {
 /// history is linear. Returns nullopt if `text` is not a range.
 [[nodiscard]] std::optional<RevisionRange> split_range(std::string_view text);
 
-/// Parses a duration such as "2h30m", "90min", "1.5h" or "2 days" into whole seconds. The units are
-/// those of systemd.time(7) from seconds to years. Returns nullopt for any other text, and for
-/// more than a hundred years.
-[[nodiscard]] std::optional<std::int64_t> parse_duration(std::string_view text);
-
 /// Formats a local time as "2026-11-22 07:24:05.324012". The fraction is omitted if it is zero.
 [[nodiscard]] std::string format_local_time(std::int64_t time_us);
 /// Formats a UTC time as "2026-11-22T07:24:05.324012Z". The fraction is omitted if it is zero.

@@ -111,7 +111,7 @@ class DiskLock : public testing::Test {
     std::ofstream(dir + "/disks/web1") << "";
     std::ofstream(dir + "/toml") << fmt::format(
         "[replication]\nname = '{}'\n[ha-store]\nmembers = ['a', 'b']\nrun-dir = '{}'\n"
-        "fence-timeout-ms = {}\n{}",
+        "fence-timeout = '{}ms'\n{}",
         host.name, dir, fence_timeout.count(), fence.empty() ? "" : "fence = '" + fence + "'\n");
     arguments.insert(arguments.begin(), {"vxs", "--config", dir + "/toml", "lock"});
     return run_program(arguments);

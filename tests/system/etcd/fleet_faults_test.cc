@@ -102,7 +102,7 @@ class FleetFaults : public testing::Test {
   support::ChildProcess start_mirror(const std::string& host, const std::string& socket,
                                      std::vector<std::string> arguments = {}) {
     setenv("XENSTORED_PATH", socket.c_str(), 1);
-    arguments.insert(arguments.begin(), {"mirror", "--interval-ms", "250"});
+    arguments.insert(arguments.begin(), {"mirror", "--interval", "250ms"});
     auto mirror = start_replicate(etcd_.addresses(), host, arguments, dir_.path() + "/" + host);
     unsetenv("XENSTORED_PATH");
     return mirror;

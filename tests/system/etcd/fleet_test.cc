@@ -5,6 +5,7 @@
 
 #include <fstream>
 #include <regex>
+#include <filesystem>
 
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
@@ -32,7 +33,7 @@ class Fleet : public testing::Test {
   support::ChildProcess start_mirror(const std::string& host = "host-a") {
     return start_replicate(
         etcd_.addresses(), host,
-        {"mirror", "--journal", "--interval-ms", "100", "--journal-dir", host_.journal_dir()},
+        {"mirror", "--journal", "--interval", "100ms", "--journal-dir", host_.journal_dir()},
         host_.dir() + "/mirror.log");
   }
   std::string mirror_log() const { return support::contents(host_.dir() + "/mirror.log"); }
@@ -134,7 +135,7 @@ TEST_F(Fleet, RejectsSecondMirrorWithSameName) {
   // failing.
   const CompletedProcess second = run_program(replicate_command(
       etcd_.addresses(), "host-a",
-      {"mirror", "--journal", "--interval-ms", "2000", "--journal-dir", other.journal_dir()}));
+      {"mirror", "--journal", "--interval", "2s", "--journal-dir", other.journal_dir()}));
   EXPECT_EQ(second.exit_code, 1);
   EXPECT_THAT(second.err, HasSubstr("store 'host-a' is already being mirrored by host-a"));
   const CompletedProcess same_journal = run_program(replicate_command(
@@ -198,7 +199,7 @@ TEST(ReplicateOptions, Bug_ReportsFileThatOpensButCannotBeRead) {
   const CompletedProcess config =
       run_program({"vxenstored-replicate", "--config", "/proc/self/mem", "fleet"});
   EXPECT_EQ(config.exit_code, 2);
-  EXPECT_THAT(config.err, HasSubstr("/proc/self/mem: cannot read the file"));
+  EXPECT_THAT(config.err, HasSubstr("cannot read /proc/self/mem"));
 }
 
 TEST(ReplicateOptions, ManPageDocumentsAllOptions) {
@@ -253,8 +254,23 @@ TEST(ReplicateOptions, ReportsUsageErrors) {
   EXPECT_THAT(usage_error({"fleet", "vms", "--host"}), HasSubstr("missing value for --host"));
   EXPECT_THAT(usage_error({"fleet", "open"}),
               HasSubstr("STORE is required\nUsage: vxs fleet open "));
-  EXPECT_THAT(usage_error({"serve", "--ttl-ms", "1s"}),
-              HasSubstr("--ttl-ms: invalid value '1s': expected an integer from 500 to 600000"));
+  EXPECT_THAT(usage_error({"serve", "--ttl", "1000"}),
+              HasSubstr("--ttl: invalid value '1000': expected a duration from 500ms to 10m"));
+}
+
+TEST(ReplicateOptions, AppliesDropInsAndNamesThemInErrors) {
+  const support::TempDir dir;
+  std::filesystem::create_directory(dir.path() + "/main.d");
+  const std::string main_file = dir.path() + "/main.toml";
+  const std::string drop_in = dir.path() + "/main.d/site.toml";
+  std::ofstream(main_file) << "[replication]\netcd = ['http://127.0.0.1:1']\nvms = true\n";
+  const auto error_with = [&](const std::string& text) {
+    std::ofstream(drop_in) << text;
+    return run_program({"vxenstored-replicate", "--config", main_file, "mirror"}).err;
+  };
+  EXPECT_THAT(error_with("replication.vms = false\n"), HasSubstr("nothing to mirror"));
+  EXPECT_THAT(error_with("[ha-store]\nttl = 1500\n"), HasSubstr(drop_in + ":2: ha-store.ttl: invalid value '1500': expected a duration"));
+  EXPECT_THAT(error_with("ha-store.sheep = 1\n"), HasSubstr(drop_in + ":1: unknown key 'ha-store.sheep'"));
 }
 
 TEST(ReplicateOptions, HelpHasExamplesAndNoParserInternals) {

@@ -52,7 +52,7 @@ class FleetVms : public testing::Test {
   // Starts the mirror for `host`, whose Xenstore daemon listens on `socket`.
   ChildProcess start_mirror(const std::string& host, const std::string& socket) {
     setenv("XENSTORED_PATH", socket.c_str(), 1);
-    auto mirror = start_replicate(etcd_.addresses(), host, {"mirror", "--interval-ms", "100"},
+    auto mirror = start_replicate(etcd_.addresses(), host, {"mirror", "--interval", "100ms"},
                                   dir_.path() + "/" + host);
     unsetenv("XENSTORED_PATH");
     return mirror;
@@ -289,7 +289,7 @@ TEST_F(FleetVms, QueriesAllPoolsAndReportsUnreachablePool) {
   EXPECT_EQ(single_pool.exit_code, 0) << single_pool.err;
   EXPECT_THAT(single_pool.out, testing::AllOf(HasSubstr("host-a"), Not(HasSubstr("/"))));
   EXPECT_THAT(query("[fleet.oslo]\nmembers = 'x'", {}).err,
-              HasSubstr("unknown key fleet.oslo.members"));
+              HasSubstr("unknown key 'fleet.oslo.members'"));
   EXPECT_THAT(query("[fleet.oslo]\nca = 'x'", {}).err, HasSubstr("in section [fleet.oslo]"));
   EXPECT_THAT(query("[fleet]\netcd = 'x'", {}).err, HasSubstr("such as [fleet.paris]"));
 }

@@ -74,7 +74,7 @@ class Forwarding : public testing::Test {
   }
 
   // A test that must not fail over by accident on a busy machine.
-  const std::vector<std::string> long_ttl_{"--ttl-ms", "10000"};
+  const std::vector<std::string> long_ttl_{"--ttl", "10s"};
   EtcdCluster etcd_{1};
   std::optional<HaHost> a_, b_, c_;
 };
@@ -146,7 +146,7 @@ TEST_F(Forwarding, ConnectionWatchAndTransactionSurviveCrashOfLeader) {
 }
 
 TEST_F(Forwarding, CutOffMemberFailsRequestsAndLaterFiresEachWatchOnce) {
-  ASSERT_NO_FATAL_FAILURE(start({"--ttl-ms", "10000", "--request-timeout-ms", "2000"}));
+  ASSERT_NO_FATAL_FAILURE(start({"--ttl", "10s", "--request-timeout", "2s"}));
   WireClient client(b_->socket());
   ASSERT_EQ(client.call(support::kWatch, zstrings({"/w", "t"})).error(), "");
   (void)events_until(client, "/w");
@@ -233,10 +233,10 @@ class ForwardingWithTls : public testing::Test {
                                         file(name, ".run"),
                                         "--state-dir",
                                         file(name, ".state"),
-                                        "--ttl-ms",
-                                        "10000",
-                                        "--request-timeout-ms",
-                                        "2000",
+                                        "--ttl",
+                                        "10s",
+                                        "--request-timeout",
+                                        "2s",
                                         "--members",
                                         HaHost::member("a"),
                                         HaHost::member("b"),

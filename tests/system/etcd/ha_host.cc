@@ -52,8 +52,8 @@ void HaHost::start() {
   etcd.reserve(proxies_.size());
   for (const auto& proxy : proxies_) etcd.push_back(proxy->address());
   std::vector<std::string> args{"serve", "--run-dir", run_dir(), "--state-dir", state_dir()};
-  if (std::ranges::count(arguments_, "--ttl-ms") == 0) {
-    args.insert(args.end(), {"--ttl-ms", "1000"});
+  if (std::ranges::count(arguments_, "--ttl") == 0) {
+    args.insert(args.end(), {"--ttl", "1s"});
   }
   if (std::ranges::count(arguments_, "--members") == 0) {
     args.insert(args.end(), {"--members", member("a"), member("b"), member("c")});

@@ -163,7 +163,7 @@ TEST(HaStore, HistoryContinuesWithSameCommitsAfterFailover) {
   ASSERT_EQ(git(server, {"init", "--quiet", "--bare"}).exit_code, 0);
   // Use a long TTL so that failover happens only when the leader resigns, even if a loaded machine
   // delays its heartbeats.
-  const std::vector<std::string> long_ttl{"--ttl-ms", "10000"};
+  const std::vector<std::string> long_ttl{"--ttl", "10s"};
   HaHost a(etcd, "a", long_ttl);
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
   ASSERT_TRUE(eventually([&] {

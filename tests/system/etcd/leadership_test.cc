@@ -163,7 +163,7 @@ TEST_F(Leadership, FullOrRestartedEtcdDoesNotCauseFencing) {
 
 TEST_F(Leadership, RestartedReplicatorIsNotFenced) {
   start_etcd();
-  enable_fencing("true", {"--fence-delay-ms", "600000"});
+  enable_fencing("true", {"--fence-delay", "10m"});
   ASSERT_NO_FATAL_FAILURE(start_hosts({"b"}));
   HaHost& leader = *hosts_.at(key().host);
   leader.replicator().kill9();
@@ -176,7 +176,7 @@ TEST_F(Leadership, RestartedReplicatorIsNotFenced) {
 TEST_F(Leadership, NoHostServesUntilFencingSucceeds) {
   start_etcd();
   enable_fencing("[ -e works ] || { sleep 600 & echo $! >>pids; wait; }",
-                 {"--fence-delay-ms", "500", "--fence-timeout-ms", "1500"});
+                 {"--fence-delay", "500ms", "--fence-timeout", "1.5s"});
   add("a");
   ASSERT_TRUE(write("1"));
   hosts_["a"]->kill_all();
@@ -247,7 +247,7 @@ void block_daemon_start(const HaHost& host) {
 
 TEST_F(Leadership, BriefFailureToStartDaemonIsRetriedInSameTerm) {
   start_etcd();
-  arguments_ = {"--ttl-ms", "30000"};
+  arguments_ = {"--ttl", "30s"};
   const HaHost& a = add("a", block_daemon_start);
   ASSERT_TRUE(reaches(LeaderKey::State::kServing));
   ASSERT_TRUE(eventually([&] { return std::filesystem::exists(a.run_dir() + "/notify"); }));
@@ -268,7 +268,7 @@ TEST_F(Leadership, FailedHostKeepsRunningAndServesOnceRepaired) {
 
 TEST_F(Leadership, TransferMovesLeadershipWithoutFencing) {
   start_etcd();
-  enable_fencing("true", {"--ttl-ms", "2000"});
+  enable_fencing("true", {"--ttl", "2s"});
   ASSERT_NO_FATAL_FAILURE(start_hosts({"b", "c"}));
   for (const std::string target : {"c", "a", ""}) {
     ASSERT_TRUE(write("to " + target));
@@ -344,7 +344,7 @@ TEST_F(Leadership, RestoreAfterRebootServesBackupOnlyIfLossIsAccepted) {
 
 TEST_F(Leadership, AcceptedLossReachesWatchersAndTheFormerLeadersHistory) {
   start_etcd();
-  arguments_ = {"--ttl-ms", "2000"};
+  arguments_ = {"--ttl", "2s"};
   ASSERT_NO_FATAL_FAILURE(start_hosts({"b"}));
   const auto history_has = [this](const std::string& subject) {
     return eventually([&] {

@@ -46,7 +46,7 @@ struct SingleHost {
       : replicator(start_replicate(
             endpoints, name,
             {"serve", "--run-dir", dir.path() + "/run", "--state-dir", dir.path() + "/state",
-             "--ttl-ms", std::to_string(ttl_ms), "--members", HaHost::member(name)},
+             "--ttl", std::to_string(ttl_ms) + "ms", "--members", HaHost::member(name)},
             dir.path() + "/log")) {}
   [[nodiscard]] std::string log() const { return support::contents(dir.path() + "/log"); }
   [[nodiscard]] bool logs(const std::string& pattern) const {
@@ -129,7 +129,7 @@ TEST(DistantEtcd, SlowEtcdNeedsTheTtlThatTheLogAdvises) {
   {
     const SingleHost host({slow.address()}, "a", 1500);
     EXPECT_TRUE(
-        host.logs("no reply within 300 ms.* raise ttl-ms in .ha-store. to at least 10 times"))
+        host.logs("no reply within 300 ms.* raise ttl in .ha-store. to at least 10 times"))
         << host.log();
   }
   const SingleHost host({slow.address()}, "a", 3500);
@@ -145,7 +145,7 @@ std::chrono::milliseconds failover_time(int signal) {
     etcd.member(0).kill9();
     etcd.restart(0);
   }
-  const std::vector<std::string> default_ttl{"--ttl-ms", "1500"};
+  const std::vector<std::string> default_ttl{"--ttl", "1.5s"};
   HaHost a(etcd, "a", default_ttl);
   EXPECT_TRUE(eventually([&] { return accepts_write(a.socket()); })) << a.log();
   const HaHost b(etcd, "b", default_ttl);
@@ -186,7 +186,7 @@ CompletedProcess await_vxs(const HaHost& host, const std::string& command,
 
 TEST(HaStatus, ReportsRoleTermLagAndMissingLeader) {
   const EtcdCluster etcd(1);
-  const std::vector<std::string> ttl{"--ttl-ms", "3000"};
+  const std::vector<std::string> ttl{"--ttl", "3s"};
   HaHost a(etcd, "a", ttl);
   ASSERT_TRUE(eventually([&] { return accepts_write(a.socket()); })) << a.log();
   HaHost b(etcd, "b", ttl);
@@ -220,7 +220,7 @@ TEST(HaStatus, ReportsRoleTermLagAndMissingLeader) {
 
 TEST(HaStatus, WarnsBeforeEtcdIsFull) {
   const EtcdCluster etcd(1, {"--quota-backend-bytes", "16777216"});
-  const HaHost a(etcd, "a", {"--etcd-quota", "16M", "--ttl-ms", "5000"});
+  const HaHost a(etcd, "a", {"--etcd-quota", "16M", "--ttl", "5s"});
   EXPECT_THAT(await_vxs(a, "metrics", "etcd_quota_bytes.store=\"ha\". 16777216\n").out,
               HasSubstr("{problem=\"etcd-nearly-full\",store=\"ha\"} 0"));
   const auto client = etcd.connect_with_retries();

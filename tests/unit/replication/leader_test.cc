@@ -251,7 +251,7 @@ TEST_F(LeaderTest, Bug_BootstrapUsesHigherTermThanHostHasSeen) {
   EXPECT_EQ(a_.leader->lease().seq, 2u);
 }
 
-// Regression test: if a standby had a shorter `ttl-ms` than the leader, it failed over while the
+// Regression test: if a standby had a shorter `ttl` than the leader, it failed over while the
 // leader was healthy.
 TEST_F(LeaderTest, Bug_CandidateHonoursLongerTtlOfLeader) {
   LeaderOptions long_ttl = a_.options();

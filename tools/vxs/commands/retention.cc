@@ -4,8 +4,8 @@
 #include <array>
 #include <chrono>
 
-#include "daemon/host/config/values.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/duration.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/reader/disk_usage.hh"
@@ -104,7 +104,7 @@ int show_retention(Context& context) {
   if (max_age.count() != 0) {
     context.out.write(fmt::format(
         "Changes are deleted after at most {} (max-age in [history]), whatever their size.\n",
-        config::format_max_age(max_age)));
+        format_duration(max_age)));
   }
   return kExitOk;
 }

@@ -16,8 +16,8 @@
 #include <utility>
 
 #include "daemon/client/query/open_store.hh"
+#include "store/base/duration.hh"
 #include "store/base/text.hh"
-#include "store/history/reader/revision.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/live_store.hh"
@@ -193,7 +193,7 @@ void print_result(Context& context, const WaitOptions& options, Observation& obs
 int run(Context& context, const WaitOptions& options) {
   const auto condition = parse_condition(options.condition);
   if (!condition) return report(context, condition.error());
-  const auto timeout = reader::parse_duration(options.timeout);
+  const auto timeout = parse_duration(options.timeout);
   if (!timeout && !options.timeout.empty()) {
     return report(context, invalid("invalid timeout '" + options.timeout +
                                    "': expected a duration such as 10s or 2m30s"));
@@ -210,7 +210,7 @@ int run(Context& context, const WaitOptions& options) {
     promise.set_value(store ? Waiter(*std::move(store), std::move(condition), *observation).run()
                             : tl::make_unexpected(store.error()));
   }).detach();
-  if (timeout && future.wait_for(std::chrono::seconds(*timeout)) != std::future_status::ready) {
+  if (timeout && future.wait_for(*timeout) != std::future_status::ready) {
     print_result(context, options, *observation, false);
     return kExitFailure;
   }

@@ -57,7 +57,10 @@ Result<Location> resolve_location(const CommonOptions& common, StateDirAccess ac
   };
   std::optional<std::string> file;
   if (!common.config.empty()) file = common.config;
-  const auto config = config::resolve(apply_overrides, file, environment);
+  const auto config = config::read_selected_files(file, environment)
+                          .and_then([&](const config::ConfigFiles& files) {
+                            return config::resolve(apply_overrides, files, environment);
+                          });
   if (!config) {
     const std::string& text = config.error().message;
     return is_permission_error(text) ? io_error(text) : invalid(text);

@@ -166,6 +166,18 @@ TEST_F(Hangup, I9_InvalidFileChangesNothingAndReportsLine) {
   EXPECT_EQ(daemon_quota("nodes"), "200");
 }
 
+TEST_F(Hangup, DropInIsReloadedAndSurvivesCrashWhileInvalid) {
+  start("[quota]\nnodes = 100\n");
+  std::filesystem::create_directory(dir_.path() + "/vxenstored.d");
+  const std::string drop_in = dir_.path() + "/vxenstored.d/site.toml";
+  std::ofstream(drop_in) << "quota.nodes = 200\n";
+  (void)reload("quota.nodes: 100 -> 200");
+  std::ofstream(drop_in) << "bogus = 1\n";
+  (void)reload(drop_in + ":1: unknown key");
+  daemon_->kill_daemon();
+  EXPECT_EQ(daemon_quota("nodes"), "200");
+}
+
 TEST_F(Hangup, ReloadChangesLogLevel) {
   start("");
   ASSERT_TRUE(wait_for_log(" ready: ")) << daemon_->output();

@@ -8,11 +8,11 @@ etcd = ["http://127.0.0.1:2379"]
 name = "host-a"
 [ha-store]
 members = ["host-a=127.0.0.1", "host-b=127.0.0.1:2391"]
-ttl-ms = 10000
+ttl = "10s"
 fence = "echo {host} >/run/fenced"
 EOF
 run systemctl enable --now vxenstored-ha
-check 'the HA store is available' within 120 vxs lock --timeout-ms 2000
+check 'the HA store is available' within 120 vxs lock --timeout 2s
 
 # host-b has its own name and run directory, and shares the store's socket.
 mkdir -p /etc/vxenstored/disks /run/host-b
@@ -84,7 +84,7 @@ run xl shutdown --wait web1
 check 'the guest shuts down without a quorum' within 30 not domid web1
 check 'a new lock is refused' refused 'is unavailable.*VXS_LOCK_OVERRIDE' "${create[@]}"
 run systemctl kill --signal CONT test-etcd
-check 'the store recovers' within 120 vxs lock --timeout-ms 2000
+check 'the store recovers' within 120 vxs lock --timeout 2s
 check 'the timer retries the release' within 120 held_by ''
 
 run systemctl kill --signal STOP test-etcd
@@ -99,7 +99,7 @@ run xl create -p /etc/xen/web1.cfg
 check 'the disk is locked before the power cut' held_by host-a
 sync
 #: power-cut
-is_unlocked() { [ "$(vxs lock --timeout-ms 2000 2>&1)" = 'no disks are locked' ]; }
+is_unlocked() { [ "$(vxs lock --timeout 2s 2>&1)" = 'no disks are locked' ]; }
 check 'the lock ends when the host has rebooted' within 180 is_unlocked
 history=$(vxs --state-dir /var/lib/vxenstored-ha log -n 1 /disk-locks)
 check 'it was released, not lost' matches "$history" 'rm /disk-locks/name-web1'

@@ -61,10 +61,10 @@ TEST(Markers, JournalLossMarkerIsIgnoredIfCorrupt) {
 }
 
 TEST(Markers, SavedConfigurationIsIgnoredIfCorrupt) {
-  const std::string fields = "1:f5:a = 11:f5:a = 2";
+  const std::string fields = "1:f5:a = 1;1:f5:a = 2;";
   const auto text_from = [](const std::string& text) {
     const auto saved = load_saved_configuration(inherit_file(supervisor::kConfigurationName, text));
-    return saved ? saved->startup.text : "none";
+    return saved ? saved->startup.at(0).text : "none";
   };
   EXPECT_EQ(text_from(with_checksum(fields)), "a = 1");
   EXPECT_EQ(text_from(with_changed_byte(with_checksum(fields), 9, 2)), "a = 1");

@@ -6,7 +6,6 @@
 #include <gmock/gmock.h>
 
 #include <cstdlib>
-#include <fstream>
 #include <map>
 #include <regex>
 #include <set>
@@ -33,9 +32,7 @@ std::string source_file(const std::string& name) {
 class Reconfigure : public QuotaTest {
  protected:
   Config read(const std::string& text) {
-    const std::string file = dir_.path() + "/file.toml";
-    std::ofstream(file) << text;
-    const auto config = config::resolve({}, file, {});
+    const auto config = config::resolve({}, {{"file.toml", text}}, {});
     if (!config) ADD_FAILURE() << config.error().message;
     return config.value_or(Config());
   }
@@ -81,7 +78,9 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"history.max-age", "'7d'"},
                                                           {"history.storage", "'memory'"},
                                                           {"history.redact-secrets", "false"},
-                                                          {"trace.file", "'/x'"},
+                                                          {"timeout.watch-event", "'7s'"},
+{"timeout.update", "'7s'"},
+{"trace.file", "'/x'"},
                                                           {"trace.control", "['+acc']"}};
   std::set<std::string> example_keys;
   std::istringstream lines(source_file("docs/vxenstored.toml.example"));
@@ -180,7 +179,7 @@ TEST_F(Reconfigure, D15_EventsExpireAfterNewTimeout) {
   server.delivery().take_dirty_rings(dirty);  // simulates a full ring
   (void)server.tick();
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 0U);
-  reload("[timeout]\nwatch-event = 5\n");
+  reload("[timeout]\nwatch-event = '5s'\n");
   (void)server.tick();
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 1U);
 }

@@ -1,5 +1,6 @@
 vxs_test(host_test
   SOURCES
+    drop_in_test.cc
     file_test.cc
     locations_test.cc
     manual_test.cc

@@ -10,6 +10,7 @@
 #include "protocol/path_glob.hh"
 #include "tests/support/contents.hh"
 #include "tests/unit/daemon/host/config_fixture.hh"
+#include "daemon/host/config/file.hh"
 
 namespace vxs::config {
 namespace {
@@ -25,8 +26,7 @@ class File : public ConfigTest {
   /// Parses `text`, which must be invalid, and returns the error message without the file name.
   std::string file_error(const std::string& text) {
     const std::string path = "/etc/some.toml";
-    Config config;
-    const auto result = parse_text(path, text, config);
+    const auto result = parse_files({{path, text}}, {});
     if (result) {
       ADD_FAILURE() << "invalid file was accepted: " << text;
       return "";
@@ -52,7 +52,7 @@ TEST_F(File, AppliesEveryKey) {
       "[quota]\nnodes = 1\nwatches = 2\noutstanding = 3\nmemory = 4\ntransactions = 5\n"
       "transaction-nodes = 6\nnode-permissions = 7\npath-max = 8\nnode-size = 9\n"
       "transaction-requests = 12\n"
-      "[quota-soft]\nmemory = 10\n[timeout]\nwatch-event = 11\n");
+      "[quota-soft]\nmemory = 10\n[timeout]\nwatch-event = '11s'\n");
   const Config config = parse_valid({"--config", file});
   EXPECT_EQ(config.config_file, file);
   EXPECT_EQ(config.run_dir, "/r");
@@ -168,10 +168,26 @@ TEST_F(File, SizesAcceptUnits) {
   EXPECT_EQ(history("max-size = 0").history_max_size.mib, 0U);
   EXPECT_EQ(history("guest-burst = '1.5 MiB'").guest_burst_bytes, 3U << 19);
   EXPECT_EQ(history("guest-rate = '1M/hour'").guest_bytes_per_day, 24U << 20);
-  for (const std::string rate : {"100M", "100/day", "100M/week", "1T/hour"}) {
-    EXPECT_THAT(file_error("[history]\nguest-rate = '" + rate + "'\n"), HasSubstr("\"100M/day\""));
+  for (const std::string rate : {"100M", "100/day", "100M/", "100M/2d", "1T/hour"}) {
+    EXPECT_THAT(file_error("[history]\nguest-rate = '" + rate + "'\n"), HasSubstr("\"100MiB/day\""));
   }
   EXPECT_THAT(file_error("journal-max-size = 256\n"), HasSubstr("from 4 MiB to 1 TiB with a unit"));
+}
+
+TEST_F(File, TimeoutsNeedUnitAndAreRoundedUp) {
+  const Config config = parse_valid({"--config", write_file("[timeout]\nwatch-event = '500ms'\nupdate = '2m'\n")});
+  EXPECT_EQ(config.watch_event_timeout, std::chrono::seconds(1));
+  EXPECT_EQ(config.update_timeout, std::chrono::minutes(2));
+  EXPECT_THAT(file_error("timeout.update = 20\n"), HasSubstr("expected a duration from 0 to 30d with a unit"));
+  EXPECT_THAT(file_error("timeout.update = 20s\n"), HasSubstr("a string in quotes"));
+}
+
+TEST_F(File, OnlyQuotasOfBytesAcceptSizes) {
+  const Config config = parse_valid({"--config", write_file("quota.memory = '3MiB'\n"), "-S", "4KiB"});
+  EXPECT_EQ(config.quotas[Quota::kMemory], 3U << 20);
+  EXPECT_EQ(config.quotas[Quota::kNodeSize], 4096U);
+  EXPECT_THAT(file_error("quota.memory = '2GiB'\n"), HasSubstr("a size below 2GiB"));
+  EXPECT_THAT(file_error("quota.nodes = '1KiB'\n"), HasSubstr("expected an integer"));
 }
 
 TEST_F(File, MaxAgeNeedsWholeHours) {
@@ -228,14 +244,12 @@ TEST_F(File, UnknownKeysAreErrorsWithFileAndLine) {
 
 // vxenstored-replicate reads the same file and validates its own keys.
 TEST_F(File, IgnoresReplicatorTables) {
-  Config config;
   const auto result =
-      parse_text("/f",
+      parse_files({{"/f",
                  "[replication]\netcd = ['http://[::1]:2379']\njournal = true\n[ha-store]\na = 1\n"
-                 "[fleet]\nb = 1\n",
-                 config);
+                 "[fleet]\nb = 1\n"}}, {});
   ASSERT_TRUE(result) << result.error().message;
-  EXPECT_TRUE(config.replicate_journal);
+  EXPECT_TRUE(result->replicate_journal);
   EXPECT_EQ(
       file_error("[replication]\njournal = 1\n"),
       ":2: invalid value '1' for 'replication.journal': expected true or false, without quotes");
@@ -294,7 +308,7 @@ TEST_F(File, ReloadKeepsCommandLineOverrides) {
 
 TEST_F(File, ReloadAcceptsNewDefaultFileButRejectsRemovedOne) {
   const Config initial = parse_valid({});
-  EXPECT_EQ(initial.config_file, "");
+  EXPECT_TRUE(initial.files.empty());
   environment_.default_config_file = write_file("[quota]\nnodes = 2\n");
   const auto created = reload({}, initial);
   ASSERT_TRUE(created) << created.error().message;

@@ -17,7 +17,7 @@ class Options : public ConfigTest {};
 
 TEST_F(Options, DefaultsMatchDocumentation) {
   const Config config = parse_valid({});
-  EXPECT_EQ(config.config_file, "");
+  EXPECT_TRUE(config.files.empty());
   EXPECT_EQ(config.pid_file, "");
   EXPECT_EQ(config.trace_file, "");
   EXPECT_EQ(config.log_dir, "/var/lib/xen/xenstore");
@@ -279,6 +279,18 @@ TEST_F(Options, CheckConfigReportsResult) {
   const EarlyExit invalid = check({"--check-config"});
   EXPECT_EQ(invalid.exit_code, 1);
   EXPECT_THAT(invalid.message, HasSubstr(environment_.default_config_file + ":2: invalid value"));
+}
+
+TEST_F(Options, DurationsNeedUnitExceptInCXenstoredOption) {
+  using namespace std::chrono_literals;
+  EXPECT_EQ(parse_valid({}).watchdog, std::nullopt);
+  const Config config = parse_valid({"--watchdog", "0", "--backoff-max", "50ms", "--start-timeout=2m", "-w", "watch-event=90", "-w", "update=1m"});
+  EXPECT_EQ(config.watchdog, 0ms);
+  EXPECT_EQ(config.backoff_max, 50ms);
+  EXPECT_EQ(config.start_timeout, 2min);
+  EXPECT_EQ(config.watch_event_timeout, 90s);
+  EXPECT_EQ(config.update_timeout, 1min);
+  EXPECT_THAT(parse_error({"--watchdog", "500"}), HasSubstr("invalid value '500' for --watchdog: expected a duration from 0 to 1d"));
 }
 
 TEST_F(Options, HelpAndVersionExitSuccessfully) {

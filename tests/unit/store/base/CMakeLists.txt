@@ -4,6 +4,7 @@ vxs_test(base_test
     bytes_test.cc
     checksum_line_test.cc
     crc32c_test.cc
+    duration_test.cc
     keep_free_test.cc
     numbers_test.cc
     result_test.cc
