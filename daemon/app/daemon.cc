@@ -50,8 +50,7 @@ constexpr std::chrono::seconds kHistoryStopTimeout{5};
 // --- Start-up ---------------------------------------------------------------
 
 Daemon::Daemon(const config::Config& config, const process::Instance& instance, Listener& listener,
-               const history::HistoryProgram& history_program,
-               JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor)
+               const history::HistoryProgram& history_program, supervisor::Client* supervisor)
     : config_(config),
       instance_(instance),
       listener_(listener),
@@ -64,21 +63,19 @@ Daemon::Daemon(const config::Config& config, const process::Instance& instance, 
       incidents_(config.socket_path),
       domains_(config.store_domid, config.quotas, config.control_domid),
       throttle_alarm_(loop_, [this] { server_->wake(); }),
-      journal_loss_(std::move(exit_process), supervisor),
-      update_(supervisor) {
-  observer_.on_records_lost([this](const auto& cause) { exit_after_journal_loss(cause); });
-}
+      update_(supervisor) {}
 
-Result<std::unique_ptr<Daemon>> Daemon::create(
-    const config::Config& config, const process::XenPresence& xen,
-    const process::Instance& instance, Listener& listener,
-    const history::HistoryProgram& history_program, StartTimes& times,
-    JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor,
-    supervisor::InheritedState inherited) {
+Result<std::unique_ptr<Daemon>> Daemon::create(const config::Config& config,
+                                               const process::XenPresence& xen,
+                                               const process::Instance& instance,
+                                               Listener& listener,
+                                               const history::HistoryProgram& history_program,
+                                               StartTimes& times, supervisor::Client* supervisor,
+                                               supervisor::InheritedState inherited) {
   std::unique_ptr<Daemon> daemon(
-      new Daemon(config, instance, listener, history_program, std::move(exit_process), supervisor));
+      new Daemon(config, instance, listener, history_program, supervisor));
   // The replicator of an HA store must find every record in the journal directory.
-  if (supervisor != nullptr && config.durability == store::Durability::kProcess) {
+  if (supervisor != nullptr && !config.ha_store) {
     daemon->directories_.enable_overflow(inherited.take(kOverflowAreaName));
   }
   daemon->kept_directories_.emplace(supervisor, inherited);
@@ -92,7 +89,7 @@ Result<std::unique_ptr<Daemon>> Daemon::create(
 /// Runs before any ring, session or journal record is read.
 Result<void> Daemon::confine(bool xen) {
   // A confined process cannot connect to a socket.
-  if (config_.durability == store::Durability::kQuorum) {
+  if (config_.ha_store) {
     lease_ = VXS_TRY(Lease::connect(config_.run_dir));
   }
   std::vector<std::string> programs;
@@ -108,7 +105,6 @@ Result<void> Daemon::confine(bool xen) {
 Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::InheritedState& inherited,
                              StartTimes& times) {
   VXS_TRY(update_.load_marker(inherited));
-  journal_loss_.load_previous(inherited);
   if (xen.present) {
     hypervisor_ = VXS_TRY(open_xen(config_, domains_, supervisor_, inherited, xen.required));
   }
@@ -123,20 +119,17 @@ Result<void> Daemon::recover(const process::XenPresence& xen, supervisor::Inheri
   const bool has_lost_overflow = directories_.overflow().has_lost_files();
   const bool is_rescued =
       VXS_TRY(restore_rescued_state(directories_.env(), config_, instance_.is_state_inherited()));
-  Recovery recovery(
-      {.config = config_,
-       .env = directories_.env(),
-       .instance = instance_,
-       .is_journal_incomplete = has_lost_overflow && !is_rescued,
-       .history_program = history_program_,
-       .perms = perms_,
-       .stats = stats_,
-       .clock = clock_,
-       .sessions = *sessions_,
-       .update = update_,
-       .on_durable = [this] { loop_.post([] {}); }},  // wakes the loop to send replies
-      journal_options(config_, hypervisor_ != nullptr, journal_loss_.previous(),
-                      clock_.monotonic_us()));
+  Recovery recovery({.config = config_,
+                     .env = directories_.env(),
+                     .instance = instance_,
+                     .is_journal_incomplete = has_lost_overflow && !is_rescued,
+                     .history_program = history_program_,
+                     .perms = perms_,
+                     .stats = stats_,
+                     .clock = clock_,
+                     .sessions = *sessions_,
+                     .update = update_},
+                    journal_options(config_, hypervisor_ != nullptr));
   recovered_ = VXS_TRY(recovery.run());
   if (has_lost_overflow) directories_.overflow().forget_lost_files();
   if (lease_) VXS_TRY(await_quorum(*lease_, journal(), clock_, supervisor_));
@@ -239,10 +232,6 @@ void Daemon::create_server() {
   options.watch_event_timeout_us =
       std::chrono::duration_cast<std::chrono::microseconds>(config_.watch_event_timeout).count();
   options.journal_budget_bytes = config_.journal_max_bytes;
-  // After repeated journal losses, wait a second before retrying the journal. This limits the
-  // restart rate if it fails again, and reads are served in the meantime.
-  if (journal_loss_.previous() && journal_loss_.previous()->repeated)
-    options.journal_retry_delay_us = 1'000'000;
   server_ =
       std::make_unique<Server>(options, journal(), clock_, *recovered_.head, domains_, observer_,
                                Xen{.hypervisor = hypervisor_.get(), .rings = rings_.get()});
@@ -514,7 +503,7 @@ void Daemon::run_iteration() {
 /// journal and performing a live update.
 void Daemon::run_deferred_work() {
   checkpoints_->set_published_seq(sessions_->published_seq());
-  if (!checkpoints_->busy() && directories_.take_recreate_request()) recreate_journal();
+  if (directories_.take_recreate_request()) restart_reason_ = "to recreate the journal";
   if (!checkpoints_->busy() && restart_reason_) restart(*std::exchange(restart_reason_, {}));
   deferred_work_due_ = updater_->step() || checkpoints_->busy();
   transports_->flush();  // the updater may have queued its reply
@@ -600,7 +589,6 @@ bool Daemon::needs_repair() const {
 void Daemon::housekeeping() {
   if (supervisor_ != nullptr) supervisor_->heartbeat();
   if (server_->tick()) rebase_timer_.enable_after(kRebaseIntervalUs);
-  if (!journal().failing()) journal_loss_.release_previous();
   if (history_) relieve_history_backlog(*history_, *server_, journal());
   checkpoints_->start_if_due();
   incidents_.save_if_due(server_->delivery().backpressure().losses(), clock_.monotonic_us());
@@ -654,15 +642,6 @@ void Daemon::check_files() {
   request_restart_for(access_.find_lost_path(directories_.is_state_directory_lost()));
 }
 
-/// Writes a checkpoint and starts a new journal after the journal's files were removed. Otherwise
-/// the next daemon would start with an older or empty state.
-void Daemon::recreate_journal() {
-  if (!sync_and_flush()) return;  // retried after the next check_files()
-  auto written = checkpoints_->write_now();
-  if (written) written = journal().reopen();
-  directories_.on_journal_recreated(written, journal().last_seq());
-}
-
 void Daemon::request_restart_for(const std::optional<std::string>& lost_path) {
   if (!lost_path) return;
   restart_reason_ = "to regain access to " + *lost_path + ", which changed after confinement";
@@ -697,17 +676,6 @@ bool Daemon::sync_and_flush() {
   const bool durable = transports_->sync_and_flush();
   incidents_.save(server_->delivery().backpressure().losses());
   return durable;
-}
-
-/// Exits after the journal has lost records. No client has received a reply that depends on those
-/// records, so the next daemon can execute all pending requests against the durable state.
-void Daemon::exit_after_journal_loss(const Error& cause) {
-  const Seq durable = journal().durable_seq();
-  spdlog::critical(
-      "the journal lost the unacknowledged records after #{} ({}); restarting from that record",
-      durable, cause.message);
-  journal_loss_.exit_process({.start_number = start_number(), .durable_seq = durable},
-                             clock_.monotonic_us(), stopping_ && supervisor_ == nullptr);
 }
 
 // --- Shutdown ---------------------------------------------------------------

@@ -15,7 +15,6 @@
 #include "daemon/app/maintenance/checkpoint_scheduler.hh"
 #include "daemon/app/maintenance/directory_monitor.hh"
 #include "daemon/app/maintenance/incident_file.hh"
-#include "daemon/app/maintenance/journal_loss.hh"
 #include "daemon/app/maintenance/listener.hh"
 #include "daemon/app/maintenance/poison_reports.hh"
 #include "daemon/app/maintenance/reconfigure.hh"
@@ -56,7 +55,7 @@ class Daemon {
   /// thread may exist yet, so the log must be held (logging::hold()).
   ///
   /// `xen` determines whether guests are served. `times` records the duration of each step.
-  /// `exit_process` is called if the journal loses records. `inherited` is the state received from
+  /// `inherited` is the state received from
   /// `supervisor`. If `supervisor` is nullptr, connections are not preserved when the process
   /// exits. `supervisor`, `instance`, `listener` and `history_program` must outlive the daemon.
   ///
@@ -65,8 +64,7 @@ class Daemon {
       const config::Config& config, const process::XenPresence& xen,
       const process::Instance& instance, Listener& listener,
       const history::HistoryProgram& history_program, StartTimes& times,
-      JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor = nullptr,
-      supervisor::InheritedState inherited = {});
+      supervisor::Client* supervisor = nullptr, supervisor::InheritedState inherited = {});
 
   /// Returns the components that a configuration reload can change.
   [[nodiscard]] ReloadTargets reload_targets();
@@ -87,8 +85,7 @@ class Daemon {
 
  private:
   Daemon(const config::Config& config, const process::Instance& instance, Listener& listener,
-         const history::HistoryProgram& history_program,
-         JournalLossHandler::ExitFunction exit_process, supervisor::Client* supervisor);
+         const history::HistoryProgram& history_program, supervisor::Client* supervisor);
 
   // Start-up, in order of execution.
   Result<void> confine(bool xen);
@@ -130,13 +127,11 @@ class Daemon {
   void handle_sighup();
   /// Recreates the socket, the pid file and the directories if they were removed.
   void check_files();
-  void recreate_journal();
   void request_restart_for(const std::optional<std::string>& lost_path);
   void restart(const std::string& reason);
   void publish_pid();
   /// Calls Transports::sync_and_flush() and saves the incident file.
   [[nodiscard]] bool sync_and_flush();
-  void exit_after_journal_loss(const Error& cause);
 
   // Shutdown.
   void shut_down();
@@ -168,7 +163,6 @@ class Daemon {
   EventLoop loop_;
   std::vector<EventHandle> signals_;
   Alarm throttle_alarm_;  ///< fires when a guest's throttling ends
-  JournalLossHandler journal_loss_;
   UpdateStart update_;
   Hooks hooks_;
   std::optional<KeptDirectories> kept_directories_;
@@ -179,7 +173,7 @@ class Daemon {
   std::unique_ptr<Sessions> sessions_;
   std::optional<FaultDetector> fault_detector_;
   RecoveredState recovered_;
-  std::unique_ptr<Lease> lease_;            ///< null unless durability is quorum
+  std::unique_ptr<Lease> lease_;            ///< null except in an HA store
   std::unique_ptr<Hypervisor> hypervisor_;  ///< null without Xen
   std::unique_ptr<LiveUpdater> updater_;
   std::unique_ptr<Server> server_;

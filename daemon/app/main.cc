@@ -149,7 +149,6 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   VXS_CRASH_POINT("start-executed");
   supervisor::InheritedState inherited;
   auto adopted = supervisor::Client::adopt(inherited);
-  daemon::adopt_reexec_marker(inherited);
   logging::hold(detached ? logging::Target::kSyslog : logging::Target::kStandardError);
   if (!adopted) return fail(adopted.error().message);
   supervisor::Client* const supervisor = adopted->get();
@@ -206,26 +205,14 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
     if (supervisor != nullptr) register_locks(*supervisor, *instance);
   }
   times.mark("locks");
-  const auto exit_process = [&](int marker_fd) {
-    const bool marker_saved = supervisor != nullptr &&
-                              supervisor->keep(daemon::kJournalLossName, marker_fd) &&
-                              supervisor->await_supervisor();
-    // Report readiness to the waiting service manager or parent now, because the next daemon cannot
-    // notify them.
-    (void)manager.notify_sync("READY=1");
-    startup.succeed();
-    logging::stop();
-    if (!marker_saved && marker_fd >= 0) daemon::reexec_self(marker_fd);
-    ::_exit(supervisor::kJournalFailureExitCode);
-  };
   const bool is_restart = !inherited.descriptors.empty();
   if (manager.active()) (void)manager.connect();  // not possible after confinement
   auto daemon = daemon::Daemon::create(config, xen, *instance, listener, history_program, times,
-                                       exit_process, supervisor, std::move(inherited));
+                                       supervisor, std::move(inherited));
   if (!daemon) {
-    // With quorum durability the replicator decides whether to retry, because it may have to
+    // In an HA store, the replicator decides whether to retry, because it may have to
     // restore the state first.
-    const bool no_restart = config.durability == store::Durability::kQuorum && !update_marker;
+    const bool no_restart = config.ha_store && !update_marker;
     if (supervisor != nullptr && no_restart) supervisor->stopping();
     instance->abort_start();
     return fail(daemon.error().message);
@@ -296,10 +283,9 @@ int main(int argc, char** argv) {
   // A supervisor that has re-executed itself is already in the background.
   const bool replaces_supervisor = std::getenv(supervisor::kAdoptVariable) != nullptr;
   const bool supervised = std::getenv(supervisor::kChannelVariable) != nullptr;
-  const bool reexecuted = std::getenv(daemon::kJournalLossVariable) != nullptr;
   // A process that has a predecessor can start with an invalid configuration file, because the
   // supervisor holds the previous daemon's configuration.
-  const bool has_predecessor = replaces_supervisor || supervised || reexecuted;
+  const bool has_predecessor = replaces_supervisor || supervised;
   if (!config && (!has_predecessor || config.error().exit_code == 0)) {
     return oxenstored ? daemon::handle_oxenstored_config_error(*oxenstored, config.error())
                       : handle_config_error(loader, config.error());

@@ -1,5 +1,5 @@
 // The messages between the daemon of an HA store and the proxy that forwards a client to it
-// (docs/explanation/replication.md, "Forwarding"). They are available only with quorum durability.
+// (docs/explanation/replication.md, "Forwarding"). They are available only in an HA store.
 //
 // A position is a sequence number: all watch events of the records up to it precede the reply that
 // contains it.

@@ -51,9 +51,6 @@ FixedSettings fixed_settings(const config::Config& config) {
 
 store::OverflowEnv::Extent open_read_only(const store::LocatedSegment& segment,
                                           const store::OverflowEnv& overflow) {
-  if (segment.path.empty()) {
-    return {Descriptor(::fcntl(segment.mapping->descriptor(), F_DUPFD_CLOEXEC, 0))};
-  }
   const std::string path(segment.path);
   if (auto extent = overflow.share(path)) return *std::move(extent);
   return {Descriptor(::open(path.c_str(), O_RDONLY | O_CLOEXEC))};
@@ -314,7 +311,6 @@ void HistoryProcess::reply_with_segment(Seq seq) {
   reply.set_offset(offset);
   reply.set_number(segment->info.number);
   reply.set_seed(segment->info.seed);
-  reply.set_is_batched(segment->info.is_batched);
   reply.set_last_seq(segment->info.last_seq);
 }
 

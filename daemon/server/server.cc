@@ -32,7 +32,7 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
       observer_(observer),
       rings_(rings_or_null(xen.rings)),
       crashes_(options.crashes.value_or(CrashLedger(private_crash_table_))),
-      log_(journal, head, clock, observer, options.journal_retry_delay_us),
+      log_(journal, head, clock, observer),
       request_counters_(clock.monotonic_us()),
       accounts_(clock, observer, domains, options.journal_budget_bytes),
       node_index_(domains, head.tree()),
@@ -157,8 +157,8 @@ Seq Server::end_iteration() {
   if (delivery_.has_deferred_events()) delivery_.queue_deferred_batch();
   if (lifecycle_.cleanup_pending()) lifecycle_.clean_up_batch();
   delivery_.backpressure().resume_writers();
-  // With the default durability, records are durable when appended and no output waits for this.
-  if (log_.flush() == RecordLog::FlushResult::kAdvanced) delivery_.release();
+  // Except in an HA store, records are durable when appended and no output waits for this.
+  if (log_.advance()) delivery_.release();
   return delivery_.delivered_seq();
 }
 

@@ -63,8 +63,6 @@ struct ServerOptions {
   /// How long a guest can leave its ring unread before its events expire (D15), and how long a
   /// socket client may throttle a guest (G5). 0 means no limit.
   std::int64_t watch_event_timeout_us = 20'000'000;
-  /// The time after start-up during which a failing journal is not retried.
-  std::int64_t journal_retry_delay_us = 0;
   /// The journal's size limit. 0 means unknown, in which case guests' use of the journal is
   /// unlimited.
   std::uint64_t journal_budget_bytes = 0;
@@ -135,8 +133,7 @@ class Server {
 
   // --- called by the event loop ----------------------------------------------
   /// Call this at the end of each loop iteration. Executes held requests that can now proceed,
-  /// flushes the journal, and releases the replies and events whose records are durable. If the
-  /// journal lost records, calls Observer::records_lost() and never releases output again. Returns
+  /// and releases the replies and events whose records are durable. Returns
   /// the highest sequence number up to which all records are durable and all their events are
   /// queued.
   Seq end_iteration();

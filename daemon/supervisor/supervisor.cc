@@ -79,7 +79,6 @@ std::string crash_cause(std::optional<int> wait_status) {
       {SIGILL, "SIGILL"},   {SIGFPE, "SIGFPE"},   {SIGSYS, "SIGSYS"},   {SIGTERM, "SIGTERM"}};
   if (!wait_status) return "cause unknown";
   std::string text = describe_status(*wait_status);
-  if (is_journal_failure(*wait_status)) return text + ", journal I/O error";
   for (const auto& [number, name] : kNames) {
     if (WIFSIGNALED(*wait_status) && WTERMSIG(*wait_status) == number) return text + ", " + name;
   }
@@ -421,7 +420,7 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
   // (daemon/host/process/second_start.hh). Report readiness so that the service manager or parent
   // process stops waiting.
   if (status == 0 && !ever_ready_ && !stopping_) notify_ready();
-  const bool restartable = may_have_clients() || is_journal_failure(status);
+  const bool restartable = may_have_clients();
   // A shutdown that arrives during a planned restart is completed by the next daemon.
   if (is_planned_restart(status) && consume_restart() && schedule_planned_restart()) {
     previous_status_ = status;
@@ -628,8 +627,7 @@ void Supervisor::handle_signal() {
     // If every restart fails with an error status, SIGHUP probably means that the administrator has
     // corrected the configuration file.
     if (number == SIGHUP && !is_ready() && ever_ready_ && WIFEXITED(previous_status_) &&
-        WEXITSTATUS(previous_status_) != 0 && !is_journal_failure(previous_status_) &&
-        !is_planned_restart(previous_status_)) {
+        WEXITSTATUS(previous_status_) != 0 && !is_planned_restart(previous_status_)) {
       spdlog::info("supervisor: the configuration file will be reloaded at the next restart");
       release(std::string(kConfigurationName));
     }
@@ -666,9 +664,9 @@ void Supervisor::begin_shutdown() {
 }
 
 /// Returns true if another daemon must be started to complete the shutdown, because this one was
-/// killed, had a journal failure, or was preparing a hot swap that the shutdown has cancelled.
+/// killed or was preparing a hot swap that the shutdown has cancelled.
 bool Supervisor::must_resume_shutdown(int status) {
-  const bool interrupted = WIFSIGNALED(status) || is_journal_failure(status) || acceptor_.is_held();
+  const bool interrupted = WIFSIGNALED(status) || acceptor_.is_held();
   return stopping_ && may_have_clients() && interrupted && !watchdog_.has_aborted() &&
          consume_restart();
 }

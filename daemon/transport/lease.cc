@@ -14,7 +14,7 @@ Result<std::unique_ptr<Lease>> Lease::connect(const std::string& run_dir) {
   auto socket = connect_unix(path, SOCK_SEQPACKET);
   if (!socket) {
     return os_error(
-        "--durability quorum requires the daemon to be started by 'vxenstored-replicate serve': "
+        "--ha-store requires the daemon to be started by 'vxenstored-replicate serve': "
         "cannot connect to " +
             path,
         socket.error());

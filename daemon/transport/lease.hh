@@ -1,4 +1,4 @@
-// The daemon's side of the lease that the replicator of an HA store issues (--durability quorum;
+// The daemon's side of the lease that the replicator of an HA store issues (--ha-store;
 // docs/explanation/architecture.md, "Quorum"). The lease states up to which journal record, and
 // until what time, the daemon may send replies.
 //

@@ -1,4 +1,4 @@
-// Applies the replicator's lease (lease.hh) to the journal. With --durability quorum, a record is
+// Applies the replicator's lease (lease.hh) to the journal. With --ha-store, a record is
 // durable, and may be revealed to clients, only when the replicator reports that a quorum has
 // stored it (docs/explanation/architecture.md, "Quorum").
 #pragma once

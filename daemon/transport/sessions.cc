@@ -76,7 +76,6 @@ void Sessions::attribute_exit(const supervisor::InheritedState& inherited_state)
   const int status = inherited_state.previous_status;
   // An uncaught exception causes an error status instead of a signal.
   const bool is_own_fault = ledger.fault_flag() != 0 || (WIFEXITED(status) && status != 0 &&
-                                                         !supervisor::is_journal_failure(status) &&
                                                          !supervisor::is_planned_restart(status));
   if (WIFSIGNALED(status) && !is_own_fault) poison_threshold_ = kPoisonKills;
   // After a rollback, the binary that crashed is no longer running.

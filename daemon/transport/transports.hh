@@ -28,7 +28,7 @@ class Transports {
     Sessions& sessions;
     SocketServer& sockets;
     RingServer* rings;               ///< nullptr without Xen
-    Lease* lease;                    ///< nullptr unless durability is quorum
+    Lease* lease;                    ///< nullptr except in an HA store
     supervisor::Client* supervisor;  ///< receives heartbeats during long waits; may be nullptr
   };
   explicit Transports(const Dependencies& deps) : deps_(deps) {}
@@ -45,7 +45,7 @@ class Transports {
   void flush();
   /// Waits up to two seconds until all records are durable, and sends the replies and watch events
   /// held for them. Returns false if some records did not become durable in time. Records become
-  /// durable asynchronously only with --durability disk and quorum.
+  /// durable asynchronously only in an HA store.
   [[nodiscard]] bool sync_and_flush();
 
   /// Executes the requests that have already been read, for up to a second, regardless of how much

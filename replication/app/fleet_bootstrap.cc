@@ -38,8 +38,6 @@ int run(Context& context, const BootstrapOptions& options) {
     directory = daemon->journal_dir;
   }
   const auto env = make_posix_env();
-  if (const auto checked = check_uploadable(*env, directory); !checked)
-    return report_error(kExitRefused, checked.error().message);
   const auto seq = last_seq(*env, directory);
   if (!seq) return report_error(kExitUnavailable, seq.error().message);
   if (*seq == 0)

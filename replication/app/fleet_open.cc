@@ -167,8 +167,7 @@ int run(Context& context, const OpenOptions& options) {
     return report_error(
         kExitRefused,
         fmt::format("cannot open store '{}': etcd has no journal records for it yet. A "
-                    "host uploads its journal only with journal = true in [replication], and only "
-                    "if the journal is on a tmpfs with durability = \"process\"",
+                    "host uploads its journal only with journal = true in [replication]",
                     options.store));
   }
 

@@ -11,6 +11,12 @@
 
 namespace vxs::replication {
 
+std::string HaDirectories::journal() const {
+  std::error_code error;
+  const auto target = std::filesystem::read_symlink(journal_link(), error);
+  return error ? journal_link() : (run / target).string();
+}
+
 Result<void> wait_for_daemon_exit(const HaDirectories& directories, Time timeout) {
   for (const auto& [directory, kind] :
        {std::pair(directories.state, process::DirectoryKind::kState),

@@ -10,7 +10,10 @@ namespace vxs::replication {
 
 struct HaDirectories {
   std::string run, state;  ///< the daemon's run and state directories
-  [[nodiscard]] std::string journal() const { return run + "/journal"; }
+  /// The usual path of the journal directory. It is a link unless `run` is on a tmpfs.
+  [[nodiscard]] std::string journal_link() const { return run + "/journal"; }
+  /// The journal directory itself, whose siblings are also on a tmpfs.
+  [[nodiscard]] std::string journal() const;
   /// Path of the file that holds the newest state of the store that this host has seen.
   [[nodiscard]] std::string lineage_file() const { return state + "/last-terms"; }
 };

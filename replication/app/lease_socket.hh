@@ -1,5 +1,5 @@
 // The replicator's end of the socket over which it issues leases to a daemon that runs with
-// `--durability quorum`. daemon/transport/lease.hh describes the protocol.
+// `--ha-store`. daemon/transport/lease.hh describes the protocol.
 #pragma once
 
 #include <string>

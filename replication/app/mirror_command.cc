@@ -98,8 +98,6 @@ int run(Context& context, const MirrorOptions& options) {
       if (!daemon) return report_error(kExitUsage, daemon.error().message);
       directory = daemon->journal_dir;
     }
-    if (const auto checked = check_uploadable(*env, directory); !checked)
-      return report_error(kExitRefused, checked.error().message);
     auto opened = LeaderMarker::open(directory);
     if (!opened) return report_error(kExitUnavailable, opened.error().message);
     marker = *std::move(opened);

@@ -12,6 +12,7 @@
 #include "daemon/host/logging/log.hh"
 #include "daemon/host/process/crash_record.hh"
 #include "daemon/host/process/directories.hh"
+#include "daemon/host/process/journal_directory.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/daemon_watchdog.hh"
 #include "replication/app/driver.hh"
@@ -142,8 +143,8 @@ class ServingHost final : public Host {
     // --on-reboot overrides the configuration file, whose setting is for the host's own store. The
     // supervisor may outlive this process: it and its daemon exit when the lease socket is closed.
     Subprocess::Options command{
-        .arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork", "--durability",
-                      "quorum", "--xen", "off", "--on-reboot", "restore", "--pid-file",
+        .arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork", "--ha-store",
+                      "--xen", "off", "--on-reboot", "restore", "--pid-file",
                       options_.run_dir + "/pid", "--state-dir", options_.state_dir, "--journal-dir",
                       directories_.journal(), "--min-seq", std::to_string(min_seq)},
         .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
@@ -250,6 +251,10 @@ int run(Context& context, const ServeOptions& options) {
           process::make_directory(options.state_dir, process::kPrivateDirectoryMode);
       !created) {
     return report_error(kExitUnavailable, created.error().message);
+  }
+  if (const auto prepared = process::prepare_journal_directory(directories.journal_link());
+      !prepared) {
+    return report_error(kExitUnavailable, prepared.error().message);
   }
   const auto recorded = current_boot_id().and_then(
       [&options](const std::string& id) { return record_boot(options.state_dir, id); });

@@ -99,27 +99,4 @@ Result<Seq> last_seq(Env& env, const std::string& directory) {
   return last;
 }
 
-Result<void> check_uploadable(Env& env, const std::string& directory) {
-  auto names = env.list_directory(directory);
-  if (!names) return {};
-  std::sort(names->begin(), names->end(), std::greater<>());  // newest first
-  for (const std::string& name : *names) {
-    if (!store::parse_segment_name(name)) continue;
-    const auto file = env.open_file(directory + "/" + name, false);
-    std::string head;
-    store::SegmentIdentity identity;
-    if (!file || !(*file)->read_at(0, kHeaderPrefixBytes, head) ||
-        head.size() < store::kIdentityBytes ||
-        store::decode_identity(head, identity) != store::HeaderState::kGood) {
-      continue;
-    }
-    if (identity.kind == store::SegmentKind::kMapped) return {};
-    return rejected(
-        fmt::format("cannot upload the journal in {}: only a journal on a tmpfs with durability = "
-                    "\"process\" is supported",
-                    directory));
-  }
-  return {};
-}
-
 }  // namespace vxs::replication

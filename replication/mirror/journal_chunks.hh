@@ -64,9 +64,4 @@ using Extents = std::map<std::string, Extent>;
 /// directory has neither or does not exist.
 [[nodiscard]] Result<Seq> last_seq(Env& env, const std::string& directory);
 
-/// Fails if the newest segment in `directory` is not memory-mapped. Other segments have no
-/// published length, so their records would never be uploaded. A missing or unreadable directory
-/// passes.
-[[nodiscard]] Result<void> check_uploadable(Env& env, const std::string& directory);
-
 }  // namespace vxs::replication

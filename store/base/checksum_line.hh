@@ -1,5 +1,5 @@
 // The checksum of the small files that recovery depends on. It is a final line of the form
-// "#crc32c=1a2b3c4d", which the parsers of earlier versions ignore.
+// "#crc32c=1a2b3c4d".
 #pragma once
 
 #include <cstddef>
@@ -18,7 +18,7 @@ struct CheckedContents {
   enum class State : std::uint8_t {
     kIntact,
     kCorrected,  ///< One bit was flipped. `contents` is the original.
-    kUnchecked,  ///< There is no checksum line: an earlier version or a person wrote the file.
+    kUnchecked,  ///< There is no checksum line: an administrator wrote the file.
     kCorrupt,
   };
   State state = State::kUnchecked;

@@ -41,15 +41,12 @@ class EnvFile {
   [[nodiscard]] virtual Result<std::uint64_t> size() = 0;
 };
 
-/// Either a shared, writable mapping of a file, used for segments on tmpfs, or anonymous memory.
+/// A shared, writable mapping of a file, used for segments on tmpfs.
 /// The memory is preallocated, so writing to it cannot fault.
 class EnvMapping {
  public:
   virtual ~EnvMapping() = default;
   [[nodiscard]] virtual std::span<std::byte> bytes() noexcept = 0;
-  /// For anonymous memory, returns a descriptor through which another process can read it. The
-  /// mapping keeps ownership. Returns -1 for a file.
-  [[nodiscard]] virtual int descriptor() const noexcept { return -1; }
   /// Removes the pages from this process's resident set. The contents are unchanged.
   virtual void release_page_tables() noexcept {}
 };
@@ -72,8 +69,6 @@ class Env {
   /// no file behind on failure.
   [[nodiscard]] virtual Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
                                                                            std::size_t size) = 0;
-  /// Maps `size` bytes of zero-filled anonymous memory, which is lost when the process exits.
-  [[nodiscard]] virtual Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) = 0;
   [[nodiscard]] virtual Result<std::string> read_file(const std::string& path) = 0;
   [[nodiscard]] virtual Result<void> rename_file(const std::string& from,
                                                  const std::string& to) = 0;

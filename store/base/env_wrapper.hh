@@ -20,9 +20,6 @@ class EnvWrapper : public Env {
                                                      std::size_t size) override {
     return target_.create_mapping(path, size);
   }
-  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
-    return target_.create_anonymous(size);
-  }
   Result<std::string> read_file(const std::string& path) override {
     return target_.read_file(path);
   }

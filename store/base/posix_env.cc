@@ -113,19 +113,16 @@ class PosixFile final : public EnvFile {
 
 class PosixMapping final : public EnvMapping {
  public:
-  PosixMapping(void* base, std::size_t size, Descriptor memory = {}) noexcept
-      : base_(base), size_(size), memory_(std::move(memory)) {}
+  PosixMapping(void* base, std::size_t size) noexcept : base_(base), size_(size) {}
   PosixMapping(const PosixMapping&) = delete;
   PosixMapping& operator=(const PosixMapping&) = delete;
   ~PosixMapping() override { ::munmap(base_, size_); }
   std::span<std::byte> bytes() noexcept override { return {static_cast<std::byte*>(base_), size_}; }
-  [[nodiscard]] int descriptor() const noexcept override { return memory_.get(); }
   void release_page_tables() noexcept override { (void)::madvise(base_, size_, MADV_DONTNEED); }
 
  private:
   void* base_;
   std::size_t size_;
-  Descriptor memory_;
 };
 
 class PosixEnv final : public Env {
@@ -159,22 +156,6 @@ class PosixEnv final : public Env {
       return io_failure(code, "map", path);
     }
     return std::make_unique<PosixMapping>(base, size);
-  }
-
-  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
-    constexpr std::string_view kName = "anonymous memory";
-    Descriptor fd(::memfd_create("vxenstored-segment", MFD_CLOEXEC | MFD_ALLOW_SEALING));
-    if (!fd) return io_failure(errno, "create", kName);
-    if (const int code = fallocate_retrying(fd.get(), size); code != 0) {
-      return io_failure(code, "preallocate", kName);
-    }
-    void* base =
-        ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE, fd.get(), 0);
-    if (base == MAP_FAILED) return io_failure(errno, "map", kName);
-    // Make the descriptor read-only. The second seal needs Linux 5.1.
-    (void)::fcntl(fd.get(), F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW);
-    (void)::fcntl(fd.get(), F_ADD_SEALS, F_SEAL_FUTURE_WRITE);
-    return std::make_unique<PosixMapping>(base, size, std::move(fd));
   }
 
   Result<std::string> read_file(const std::string& path) override {

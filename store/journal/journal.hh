@@ -2,9 +2,8 @@
 // append-only segments and bounded by checkpoints. See docs/internals/journal-format.md for the
 // format, and "Journal" in docs/explanation/architecture.md for the design.
 //
-// Journal methods must be called from the main thread unless documented otherwise. With
-// Durability::kDisk, a dedicated thread syncs the files. Other processes read durable records
-// through a JournalTail (writer/tail.hh).
+// Journal methods must be called from the main thread unless documented otherwise. Other processes
+// read durable records through a JournalTail (writer/tail.hh).
 #pragma once
 
 #include <chrono>
@@ -26,27 +25,13 @@
 
 namespace vxs::store {
 
-/// The kind of failure that a durable record survives (--durability).
-enum class Durability : std::uint8_t {
-  /// Segments are anonymous memory. Only checkpoints and the Git history outlive the process.
-  kMemory,
-  kProcess,  ///< Survives a daemon crash. This is the default.
-  kDisk,     ///< Survives power loss. Uses group commit with fdatasync().
-  kQuorum,   ///< Survives loss of the host. See Journal::set_replicated_seq().
-};
-
-/// Identifies records that a previous daemon failed to write to disk. They were never acknowledged
-/// to a client, so recovery skips them even if they are still readable from the page cache.
-struct LostRecords {
-  /// That daemon's start number: the RecoveryReport::start_count that it recovered, plus 1.
-  std::uint64_t start_number = 0;
-  Seq durable_seq = 0;  ///< That daemon's records after this sequence number are lost.
-};
-
 struct JournalOptions {
-  std::string directory;  ///< Holds the segments and checkpoints. Created with mode 0700.
-  Durability durability = Durability::kProcess;
-  std::uint64_t segment_bytes = 16u << 20;  ///< Memory-mapped segments start smaller.
+  /// Holds the segments and checkpoints. Created with mode 0700. It must be on a tmpfs, because
+  /// segments are never synced (see daemon/host/process/journal_directory.hh).
+  std::string directory;
+  /// For the HA store: a record is durable only once Journal::set_replicated_seq() confirms it.
+  bool needs_quorum = false;
+  std::uint64_t segment_bytes = 16u << 20;  ///< The first segments are smaller.
   std::uint64_t budget_bytes = 256u << 20;  ///< Limit on the total size of all segments.
   /// Identifies the current boot, so that segments from another boot can be recognised.
   std::string boot_id;
@@ -57,10 +42,6 @@ struct JournalOptions {
   /// Open a damaged journal read-only instead of failing. The recovered tree is the state before
   /// the damage. No file is modified, append() always fails with EIO, and probe() returns false.
   bool accept_damage = false;
-  std::optional<LostRecords> lost{};
-  /// Open the journal in the failing() state, and do not write records before the first probe().
-  /// Has no effect on memory-mapped journals, whose writes cannot fail.
-  bool start_failing = false;
 };
 
 /// A replayed record and its effect. The references are valid only during the callback, but the
@@ -90,7 +71,7 @@ struct RecoveryReport {
   bool is_imported = false;      ///< CheckpointMeta::is_imported of that checkpoint.
   Seq last_seq = 0;              ///< The last record that was recovered, or 0.
   std::uint64_t records_replayed = 0;
-  std::uint64_t bytes_truncated = 0;  ///< Bytes discarded from a torn tail.
+  std::uint64_t bytes_truncated = 0;  ///< Bytes discarded from a truncated copy.
   /// Number of segments replayed. Each start adds one, which remains until checkpoints cover it.
   std::size_t segments_replayed = 0;
   bool interrupted_checkpoint = false;  ///< The previous run crashed during a checkpoint.
@@ -134,14 +115,13 @@ struct ReplayHook {
 struct SegmentInfo {
   std::uint64_t number = 0;  ///< Unique within the journal.
   std::uint32_t seed = 0;    ///< The seed of the segment's checksums.
-  bool is_batched = false;   ///< SegmentKind::kBatched
   Seq last_seq = 0;          ///< The newest durable record in the segment so far.
 };
 
 /// A segment and the location of its data.
 struct LocatedSegment {
   SegmentInfo info;
-  std::string_view path;  ///< Empty for anonymous memory. Valid as long as this object exists.
+  std::string_view path;                ///< Valid as long as this object exists.
   std::shared_ptr<EnvMapping> mapping;  ///< Null unless this process has mapped the segment.
 };
 
@@ -152,33 +132,25 @@ class Journal {
 
   /// Returns the sequence number of the last appended or recovered record, or 0 if there is none.
   [[nodiscard]] virtual Seq last_seq() const noexcept = 0;
-  /// Returns the sequence number up to which all records are durable according to
-  /// JournalOptions::durability. Replies and events that depend on those records may be sent. The
-  /// value never decreases. With kQuorum it starts at 0, because it is not yet known which of the
+  /// Returns the sequence number up to which all records are durable. Replies and events that
+  /// depend on those records may be sent. The value never decreases. With
+  /// JournalOptions::needs_quorum it starts at 0, because it is not yet known which of the
   /// recovered records have been replicated. Thread-safe.
   [[nodiscard]] virtual Seq durable_seq() const noexcept = 0;
-  /// Returns true if a record is durable as soon as append() returns (kMemory, and kProcess on a
-  /// tmpfs). In that case durable_seq() always equals last_seq(), and no record can be lost.
+  /// Returns true if durable_seq() always equals last_seq(), which is the case without
+  /// JournalOptions::needs_quorum.
   [[nodiscard]] virtual bool append_is_durable() const noexcept = 0;
-  /// For kQuorum only: reports that a quorum of other machines has stored all records up to `seq`.
+  /// Reports that a quorum of other machines has stored all records up to `seq`.
   /// REQUIRES: seq <= last_seq().
   virtual void set_replicated_seq(Seq /*seq*/) {}
 
-  /// Appends a record, whose sequence number must be last_seq() + 1. If append_is_durable(), the
-  /// record is durable on return, and no system call is made unless the segment is full. Otherwise
-  /// the record is buffered until flush().
+  /// Appends a record, whose sequence number must be last_seq() + 1. On return, the record survives
+  /// a crash of this process. No system call is made unless the segment is full.
   ///
-  /// On error (such as EIO, EROFS, or ENOSPC for a full disk or an exhausted budget), nothing was
+  /// On error (such as EIO, EROFS, or ENOSPC for a full tmpfs or an exhausted budget), nothing was
   /// appended and the caller must not apply the change.
   [[nodiscard]] virtual Result<void> append(const Record& record) = 0;
 
-  /// Writes all buffered records. Call it at the end of each loop iteration. With kProcess the
-  /// records are durable on return; with kDisk, when `on_durable` is called.
-  ///
-  /// An error, which may come from an earlier call, means that the records could not be written to
-  /// their segment or to a new one. The records after durable_seq() are lost and the journal
-  /// accepts no more. The process must exit, and its successor must set JournalOptions::lost.
-  [[nodiscard]] virtual Result<void> flush() = 0;
   /// Returns true while append() rejects all records without attempting any I/O. A successful
   /// probe() ends this state.
   [[nodiscard]] virtual bool failing() const noexcept = 0;
@@ -190,18 +162,16 @@ class Journal {
   [[nodiscard]] virtual bool probe() = 0;
 
   /// Call prepare() whenever wants_preparation() is true. It creates the next segment in advance,
-  /// so that append() does not block on slow system calls. For a memory-mapped journal, the first
-  /// call starts a thread that creates the segment, and the second call collects the result.
+  /// so that append() does not block on slow system calls. The first call starts a thread that
+  /// creates the segment, and the second call collects the result.
   [[nodiscard]] virtual bool wants_preparation() const noexcept = 0;
   virtual void prepare() = 0;
 
   /// Returns false if the file of the current segment has been deleted.
   [[nodiscard]] virtual bool segment_file_exists() const { return true; }
-  /// Continues in a new segment after the journal directory was deleted and recreated. If this
-  /// fails, records are still written to the deleted file.
-  ///
-  /// REQUIRES: record last_seq() is durable, and the directory contains a checkpoint at it.
-  [[nodiscard]] virtual Result<void> reopen() { return {}; }
+  /// Continues in a new segment, so that no existing file is modified again. On error, the current
+  /// segment stays in use.
+  [[nodiscard]] virtual Result<void> rotate() { return {}; }
 
   /// Returns the segment that holds the durable record `seq`, or nullopt if it has been removed.
   /// Thread-safe.

@@ -8,7 +8,6 @@ vxs_library(vxs_app_maintenance
     guarded_env.cc
     history_support.cc
     incident_file.cc
-    journal_loss.cc
     listener.cc
     log_commands.cc
     poison_reports.cc

@@ -64,11 +64,7 @@ std::uint64_t CheckpointScheduler::trigger_bytes() const {
                                    kTriggerBytes);
 }
 
-bool CheckpointScheduler::is_expensive() const noexcept {
-  const store::Durability durability = deps_.config.durability;
-  return deps_.config.replicate_journal || durability == store::Durability::kQuorum ||
-         durability == store::Durability::kDisk;
-}
+bool CheckpointScheduler::is_expensive() const noexcept { return deps_.config.replicate_journal; }
 
 void CheckpointScheduler::schedule_idle_check() {
   const store::Journal& journal = deps_.journal;

@@ -61,7 +61,7 @@ class CheckpointScheduler {
 
  private:
   [[nodiscard]] bool is_due() const;
-  /// Returns true if each checkpoint is written to disk or uploaded to etcd.
+  /// Returns true if each checkpoint is uploaded to etcd.
   [[nodiscard]] bool is_expensive() const noexcept;
   [[nodiscard]] std::uint64_t trigger_bytes() const;
   /// Starts the timer if a checkpoint is worthwhile. An idle daemon therefore has no timer.

@@ -20,7 +20,6 @@ DirectoryMonitor::DirectoryMonitor(const config::Config& config, const process::
       direct_env_(*posix_env_, {&journal_, &state_}) {}
 
 void DirectoryMonitor::enable_overflow(Descriptor inherited) {
-  if (!posix_env_->is_memory_file_system(journal_.path())) return;
   if (const auto attached = overflow_.attach(std::move(inherited)); !attached) {
     return spdlog::warn("{}; writes will fail if the file system of {} fills up",
                         attached.error().message, journal_.path());
@@ -31,7 +30,7 @@ void DirectoryMonitor::enable_overflow(Descriptor inherited) {
 void DirectoryMonitor::end_overflow_if_possible(store::Journal& journal) {
   if (journal.damaged() || journal_lost_ || !overflow_.can_move_back()) return;
   const std::vector<std::string> files = overflow_.files();
-  if (!journal.reopen()) return;  // ends the writes to those files
+  if (!journal.rotate()) return;  // ends the writes to those files
   for (const std::string& file : files) {
     if (!overflow_.move_back(file)) break;
   }

@@ -28,9 +28,6 @@ std::string format_value(const std::string& value) {
 std::string format_value(bool value) { return value ? "true" : "false"; }
 std::string format_value(std::unsigned_integral auto value) { return std::to_string(value); }
 std::string format_value(std::chrono::seconds value) { return std::to_string(value.count()); }
-std::string format_value(store::Durability value) {
-  return std::string(config::durability_name(value));
-}
 std::string format_value(config::OnReboot value) {
   return std::string(config::on_reboot_name(value));
 }
@@ -211,7 +208,6 @@ std::vector<Setting> settings() {
       needs_reboot("pid-file", &Config::pid_file),
       needs_reboot("state-dir", &Config::state_dir),
       needs_reboot("journal-dir", &Config::journal_dir),
-      needs_reboot("durability", &Config::durability),
       as_size(reloadable("journal-max-size", &Config::journal_max_bytes, apply_journal_max_size),
               &Config::journal_max_bytes),
       reloadable("on-reboot", &Config::on_reboot),

@@ -30,7 +30,6 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
   status.journal_dir = config.journal_dir;
   status.journal_limit_bytes = config.journal_max_bytes;
   status.journal_overflow_bytes = sources.overflow.bytes();
-  status.durability = config::durability_name(config.durability);
   if (sources.supervisor != nullptr && sources.supervisor->connected()) {
     status.supervisor = SupervisorState::kRunning;
     status.supervisor_pid = sources.supervisor->supervisor_pid();

@@ -32,7 +32,7 @@ struct StatusSources {
   std::uint64_t start_number;            ///< counted from 1
   const supervisor::Client* supervisor;  ///< null without a supervisor
   const RingServer* rings;               ///< null without Xen
-  const Lease* lease;                    ///< null unless durability is quorum
+  const Lease* lease;                    ///< null except in an HA store
   history::HistoryProcess* history;      ///< null if no history is written
 };
 

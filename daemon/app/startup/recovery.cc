@@ -27,16 +27,10 @@ constexpr std::chrono::seconds kRestartQueryTimeout{2};
 
 }  // namespace
 
-store::JournalOptions journal_options(const config::Config& config, bool has_xen,
-                                      const std::optional<JournalLossMarker>& previous_loss,
-                                      std::int64_t now_us) {
+store::JournalOptions journal_options(const config::Config& config, bool has_xen) {
   store::JournalOptions options;
-  if (previous_loss) {
-    options.lost = previous_loss->lost;
-    options.start_failing = previous_loss->repeated && previous_loss->is_recent(now_us);
-  }
   options.directory = config.journal_dir;
-  options.durability = config.durability;
+  options.needs_quorum = config.ha_store;
   options.budget_bytes = config.journal_max_bytes;
   // A segment counts at its full size as soon as it is created. Scale segments down with the size
   // limit, or the first segment alone would make the journal appear full.
@@ -55,7 +49,6 @@ Result<RecoveredState> Recovery::run() {
     state_.writes_history = false;
     spdlog::error("{}; history is disabled until the next reload", lock.error().message);
   }
-  VXS_TRY(check_for_journal_of_earlier_version());
   if (deps_.is_journal_incomplete) {
     spdlog::error(
         "the previous supervisor held a part of the journal in memory, because the file system of "
@@ -75,8 +68,7 @@ Result<RecoveredState> Recovery::run() {
     VXS_TRY(open_journal());
   }
   auto continuity = compare_with_history();
-  if (continuity == HistoryContinuity::kAhead &&
-      options_.durability == store::Durability::kQuorum) {
+  if (continuity == HistoryContinuity::kAhead && deps_.config.ha_store) {
     // This host was the leader in an earlier term, and other hosts may have changed the store
     // since. The state must therefore come from the quorum, never from the local history.
     const Seq history_seq = VXS_TRY(last_history_seq());
@@ -133,7 +125,7 @@ Result<void> Recovery::open_journal() {
       if (published != 0) state_.ring_resets.add(record);
     };
     // In an HA store, the record may already be in etcd.
-    if (options_.durability != store::Durability::kQuorum) {
+    if (!deps_.config.ha_store) {
       replay.may_apply = [this](store::RequestId id) { return deps_.sessions.begin_replay(id); };
     }
   }
@@ -144,16 +136,15 @@ Result<void> Recovery::open_journal() {
       return deps_.update.confirm(recovered_tree, report);
     };
   }
-  auto journal = store::open_journal(deps_.env, options_, deps_.perms, tree, state_.report,
-                                     deps_.on_durable, replay);
+  auto journal = store::open_journal(deps_.env, options_, deps_.perms, tree, state_.report, replay);
   if (!journal) {
     const bool is_damaged = journal.error().kind == Error::Kind::kDamaged;
     if (is_damaged && std::exchange(may_discard_journal_, false)) {
       remove_journal_files(true);
       return open_journal();
     }
-    // With quorum durability, serving the state from before the damage would return stale data.
-    const bool allow_partial_state = options_.durability != store::Durability::kQuorum;
+    // In an HA store, serving the state from before the damage would return stale data.
+    const bool allow_partial_state = !deps_.config.ha_store;
     if (!is_damaged || !allow_partial_state || options_.accept_damage || deps_.update.on_trial()) {
       return rejected(journal.error().message);
     }
@@ -188,13 +179,12 @@ std::string_view Recovery::describe_restart_without_journal() const {
 
 bool Recovery::is_confirmed_by_sessions() const {
   const Seq published = deps_.sessions.published_seq();
-  return published != 0 && published <= state_.journal->last_seq() &&
-         options_.durability != store::Durability::kQuorum;
+  return published != 0 && published <= state_.journal->last_seq() && !deps_.config.ha_store;
 }
 
 /// Returns kAhead if the state must be restored from the history. That is the case if there is no
-/// journal or checkpoint, or if they end before the history does (after a power failure, or a kill
-/// with --durability memory). Every change in the history was acknowledged to a client.
+/// journal or checkpoint, or if they end before the history does (if files were lost). Every change
+/// in the history was acknowledged to a client.
 std::optional<HistoryContinuity> Recovery::compare_with_history() {
   const store::RecoveryReport& report = state_.report;
   if (!state_.writes_history || !report.damage.empty()) return HistoryContinuity::kContinuous;
@@ -217,10 +207,7 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
     // The history contains only durable records, so it can be ahead of the journal only if the
     // journal has lost some. If that is possible, disable history for this run, so that the next
     // start does not mistake the history for newer than the changes made from now on.
-    const store::Durability durability = deps_.config.durability;
-    const bool journal_is_complete =
-        durability == store::Durability::kDisk || durability == store::Durability::kQuorum ||
-        (durability == store::Durability::kProcess && !report.from_other_boot);
+    const bool journal_is_complete = deps_.config.ha_store || !report.from_other_boot;
     if (journal_is_complete && report.history == store::HistoryMark{}) return std::nullopt;
     state_.writes_history = false;
     spdlog::error(
@@ -320,25 +307,6 @@ Result<void> Recovery::recover_from_history() {
   VXS_TRY(open_journal());
   state_.report.is_fresh = !options_.restore_on_reboot && !is_from_history_ && !is_renumbered_;
   return {};
-}
-
-/// Starting with an empty store would strand the guests that the earlier version was serving.
-Result<void> Recovery::check_for_journal_of_earlier_version() const {
-  const std::string earlier = deps_.config.run_dir + "/journal";
-  const auto has_segments = [this](const std::string& directory) {
-    return std::ranges::any_of(
-        deps_.env.list_directory(directory).value_or(std::vector<std::string>()),
-        [](const std::string& name) { return store::parse_segment_name(name).has_value(); });
-  };
-  if (options_.directory != deps_.config.runtime_dir() + "/journal" ||
-      deps_.instance.is_state_inherited() || !has_segments(earlier) ||
-      has_segments(options_.directory)) {
-    return {};
-  }
-  return rejected(fmt::format(
-      "cannot start: {0} holds the journal of an earlier version. hint: stop that version and run "
-      "'mv {0}/* {1}'",
-      earlier, options_.directory));
 }
 
 void Recovery::remove_journal_files(bool with_checkpoints) {

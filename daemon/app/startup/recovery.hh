@@ -3,12 +3,10 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string_view>
 
-#include "daemon/app/maintenance/journal_loss.hh"
 #include "daemon/app/startup/history_continuity.hh"
 #include "daemon/app/startup/shutdown_marker.hh"
 #include "daemon/history/history_process.hh"
@@ -46,11 +44,8 @@ struct RecoveredState {
   store::HistoryMark history_mark;  ///< stored in this run's StartRecord and checkpoints
 };
 
-/// Returns the journal's options for this start. `previous_loss` is set if the previous daemon's
-/// journal lost records. `now_us` is monotonic time.
-[[nodiscard]] store::JournalOptions journal_options(
-    const config::Config& config, bool has_xen,
-    const std::optional<JournalLossMarker>& previous_loss, std::int64_t now_us);
+/// Returns the journal's options for this start.
+[[nodiscard]] store::JournalOptions journal_options(const config::Config& config, bool has_xen);
 
 /// Recovers the store for one start of the daemon. Even if data was lost, the recovered store never
 /// reuses a sequence number.
@@ -68,7 +63,6 @@ class Recovery {
     Clock& clock;
     Sessions& sessions;
     UpdateStart& update;
-    std::function<void()> on_durable;  ///< passed to store::open_journal()
   };
   Recovery(Dependencies deps, store::JournalOptions options)
       : deps_(std::move(deps)), options_(std::move(options)) {}
@@ -89,7 +83,6 @@ class Recovery {
   [[nodiscard]] Result<void> renumber(Seq seq);
   Result<void> recover_from_history();
   void remove_journal_files(bool with_checkpoints);
-  [[nodiscard]] Result<void> check_for_journal_of_earlier_version() const;
   /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
   /// write fails, installs a read-only journal instead.
   void restore_tree_from_history(const history::Snapshot& older);

@@ -97,7 +97,6 @@ confinement::Status confine_self(const config::Config& config, const process::In
   confinement::DaemonPolicy policy;
   policy.xen = xen;
   policy.programs = std::move(programs);
-  policy.programs.emplace_back("/proc/self/exe");  // for reexec_self()
   policy.directories = {config.run_dir, config.runtime_dir(), directory_of(config.socket_path),
                         directory_of(process::socket_lock_path(config.socket_path)),
                         config.journal_dir};

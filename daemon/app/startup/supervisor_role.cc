@@ -114,10 +114,9 @@ int take_over(int argc, char** argv, const config::Config& config,
   set_log_level(config.log_level);
   if (!config.preserve_connections) {
     spdlog::warn(
-        "overriding the configuration: a hot swap requires --durability process and "
+        "overriding the configuration: a hot swap requires "
         "--preserve-connections on to keep clients and guests connected");
-    options.command.insert(options.command.end(),
-                           {"--durability", "process", "--preserve-connections", "on"});
+    options.command.insert(options.command.end(), {"--preserve-connections", "on"});
   }
   const auto env = make_posix_env();
   store::TreeStats stats;

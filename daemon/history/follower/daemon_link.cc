@@ -80,10 +80,8 @@ Result<Snapshot> DaemonLink::get_snapshot(store::TreeStats& stats, store::PermTa
 std::optional<store::SegmentInfo> DaemonLink::find_segment(Seq seq) {
   const pb::Reply reply = request_segment(seq);
   if (reply.last_seq() == 0) return std::nullopt;
-  return store::SegmentInfo{.number = reply.number(),
-                            .seed = reply.seed(),
-                            .is_batched = reply.is_batched(),
-                            .last_seq = reply.last_seq()};
+  return store::SegmentInfo{
+      .number = reply.number(), .seed = reply.seed(), .last_seq = reply.last_seq()};
 }
 
 Seq DaemonLink::next_reset(Seq from) { return request_segment(from).next_reset(); }

@@ -7,4 +7,4 @@ vxs_library(vxs_host_config
     quota.cc
     settings.cc
     values.cc
-  LINK vxs_base vxs_journal vxs_protocol CLI11::CLI11)
+  LINK vxs_base vxs_protocol CLI11::CLI11)

@@ -12,7 +12,6 @@
 #include "daemon/host/config/quota.hh"
 #include "protocol/ids.hh"
 #include "store/base/keep_free.hh"
-#include "store/journal/journal.hh"
 
 namespace vxs::config {
 
@@ -72,7 +71,7 @@ struct Config {
   /// file, then $XENSTORED_RUNDIR/state for a private run directory, then /var/lib/vxenstored.
   std::string state_dir;
   /// Directory for the journal and checkpoints: --journal-dir, then `journal-dir` in the file.
-  /// Defaults to <state_dir>/journal with durability disk, and otherwise to runtime_dir()/journal.
+  /// Defaults to runtime_dir()/journal. May be a symbolic link (process/journal_directory.hh).
   std::string journal_dir;
   /// Base directory for relative trace file names (-T, CONTROL logfile). Defaults to
   /// /var/lib/xen/xenstore.
@@ -111,12 +110,11 @@ struct Config {
   /// Per-guest history quota, a token bucket: its capacity (0 means unlimited) and its refill rate.
   std::uint64_t guest_burst_bytes = std::uint64_t{64} << 20U;
   std::uint64_t guest_bytes_per_day = std::uint64_t{100} << 20U;
-  /// Which failures a write must be able to survive before it is acknowledged.
-  store::Durability durability = store::Durability::kProcess;
+  /// --ha-store: a write is acknowledged only after the replicator has confirmed it.
+  bool ha_store = false;
   OnReboot on_reboot = OnReboot::kAuto;
   XenMode xen = XenMode::kAuto;
-  /// Keep clients connected when the daemon crashes and is restarted. Always false with durability
-  /// memory, because the state that they were using does not survive the crash.
+  /// Keep clients connected when the daemon crashes and is restarted.
   bool preserve_connections = true;
   /// Send socket clients a whole directory listing in one reply even if it exceeds 4,096 bytes.
   bool large_directory_replies = false;
@@ -124,7 +122,7 @@ struct Config {
   /// memory, clamped to between 64 MiB and 256 MiB, and reduces that on a small file system.
   std::uint64_t journal_max_bytes = 256U << 20;
   /// The journal is replicated to other hosts (`journal` in [replication]), which calls for small
-  /// segments. Always true with durability quorum.
+  /// segments. Always true in an HA store.
   bool replicate_journal = false;
   /// -m: the domain in which the daemon runs.
   DomId store_domid = 0;

@@ -168,9 +168,6 @@ class ConfigReader {
     if (key_is("confinement")) return read_bool(node, config_.confinement);
     if (key_is("keep-orphans")) return read_bool(node, config_.keep_orphans);
     if (key_is("large-directory-replies")) return read_bool(node, config_.large_directory_replies);
-    if (key_is("durability")) {
-      return read_parsed(node, parse_durability, kDurabilityNames, config_.durability);
-    }
     if (key_is("on-reboot")) {
       return read_parsed(node, parse_on_reboot, kOnRebootNames, config_.on_reboot);
     }

@@ -16,7 +16,9 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/host/config/runtime_directory.hh"
 #include "daemon/host/config/values.hh"
+#include "store/base/env.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/version.hh"
@@ -140,8 +142,8 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
       "set, otherwise /var/lib/vxenstored)",
       [&](const std::string& dir) { config.state_dir = dir; });
   add_value_option(app, "--journal-dir", "DIR",
-                   "Store the journal and checkpoints in DIR (default RUN-DIR/journal, or "
-                   "STATE-DIR/journal with --durability disk)",
+                   "Store the journal and checkpoints in DIR, which becomes a link into /dev/shm "
+                   "unless it is on a tmpfs (default /run/vxenstored/journal)",
                    [&](const std::string& dir) { config.journal_dir = dir; });
   add_value_option(app, "--min-seq", "NUMBER",
                    "Skip the journal's sequence numbers up to NUMBER (set by vxenstored-replicate)",
@@ -151,21 +153,16 @@ void add_general_options(CLI::App& app, std::optional<std::string>& config_file,
                        throw invalid_value("--min-seq", text, "a sequence number");
                      config.min_seq = static_cast<std::uint64_t>(*seq);
                    });
-  add_enum_option(
-      app, "--durability", "POLICY",
-      "Choose which failures an acknowledged write survives: memory (none), process (daemon "
-      "crash; default), disk (power loss; each write waits for a sync) or quorum (host loss; "
-      "set by vxenstored-replicate)",
-      &parse_durability, kDurabilityNames, config.durability);
+  app.add_flag_callback(
+      "--ha-store", [&] { config.ha_store = true; },
+      "Acknowledge writes only after they are replicated (set by vxenstored-replicate)");
   add_enum_option(
       app, "--on-reboot", "reset|restore",
       "Reset or restore the state of the previous boot (default reset with Xen, restore without)",
       &parse_on_reboot, kOnRebootNames, config.on_reboot);
-  add_enum_option(
-      app, "--preserve-connections", "on|off",
-      "Keep clients connected across a daemon crash (default on; always off with --durability "
-      "memory)",
-      &parse_on_off, kOnOffNames, config.preserve_connections);
+  add_enum_option(app, "--preserve-connections", "on|off",
+                  "Keep clients connected across a daemon crash (default on)", &parse_on_off,
+                  kOnOffNames, config.preserve_connections);
   add_enum_option(app, "--history", "on|off",
                   "Record changes in the Git history (default on); without it, the state cannot be "
                   "restored if the journal is lost, for example on reboot",
@@ -284,14 +281,10 @@ std::optional<std::string> get_env(const char* name) {
   return value ? std::optional<std::string>(value) : std::nullopt;
 }
 
-std::uint64_t file_system_size(const std::string& directory) {
-  std::error_code error;
-  std::filesystem::path existing = directory;
-  while (!std::filesystem::exists(existing, error) && existing != existing.parent_path()) {
-    existing = existing.parent_path();
-  }
-  const auto space = std::filesystem::space(existing, error);
-  return error ? 0 : space.capacity;
+std::uint64_t journal_file_system_size(const std::string& directory) {
+  const auto env = make_posix_env();
+  const std::string existing = nearest_existing_path(directory);
+  return env->space(env->is_memory_file_system(existing) ? existing : kSharedMemoryDirectory).total;
 }
 
 EarlyExit usage_error(const std::string& text) {
@@ -328,9 +321,6 @@ bool cannot_be_directory(const std::string& path) {
 
 /// Returns the reason why a valid `config` cannot be used on this host, or "". No side effects.
 std::string find_startup_error(const Config& config) {
-  if (config.durability == store::Durability::kQuorum) {
-    return "cannot start with durability 'quorum': only vxenstored-replicate can set it";
-  }
   for (const auto& [key, path] :
        {std::pair("run-dir", config.run_dir), std::pair("state-dir", config.state_dir),
         std::pair("journal-dir", config.journal_dir)}) {
@@ -410,7 +400,7 @@ Environment process_environment() {
   environment.xenstored_path = get_env("XENSTORED_PATH");
   environment.xenstored_rundir = get_env("XENSTORED_RUNDIR");
   environment.working_directory = get_env(kWorkingDirectoryVariable).value_or(working_directory());
-  environment.file_system_bytes = file_system_size;
+  environment.file_system_bytes = journal_file_system_size;
   const long pages = ::sysconf(_SC_PHYS_PAGES);
   const long page_bytes = ::sysconf(_SC_PAGESIZE);
   if (pages > 0 && page_bytes > 0) {

@@ -13,6 +13,16 @@ namespace vxs::config {
 
 inline constexpr const char* kXenRunDirectory = "/var/run/xenstored";
 inline constexpr const char* kHostRuntimeDirectory = "/run/vxenstored";
+/// Holds the journal if the journal directory would not be on a tmpfs.
+inline constexpr const char* kSharedMemoryDirectory = "/dev/shm";
+
+/// Returns the absolute `path` if it exists, and otherwise its nearest ancestor that does.
+[[nodiscard]] inline std::string nearest_existing_path(std::filesystem::path path) {
+  std::error_code ignored;
+  while (!std::filesystem::exists(path, ignored) && path.has_relative_path())
+    path = path.parent_path();
+  return path;
+}
 
 /// `directory` must be absolute and lexically normal.
 [[nodiscard]] inline bool is_xen_run_directory(std::string_view directory) {

@@ -43,9 +43,7 @@ void set_default_paths(const Environment& environment, Config& config) {
   const std::string rundir = absolute(variable, environment.working_directory);
   const bool is_private = !variable.empty() && !is_xen_run_directory(rundir);
   set_if_empty(config.state_dir, is_private ? rundir + "/state" : "/var/lib/vxenstored");
-  const bool on_disk = config.durability == store::Durability::kDisk;
-  set_if_empty(config.journal_dir,
-               (on_disk ? config.state_dir : config.runtime_dir()) + "/journal");
+  set_if_empty(config.journal_dir, config.runtime_dir() + "/journal");
   set_if_empty(config.log_dir, "/var/lib/xen/xenstore");
   // Unlike the other paths, a relative trace file is resolved against the log directory (I12).
   if (!config.trace_file.empty()) config.trace_file = absolute(config.trace_file, config.log_dir);
@@ -64,22 +62,22 @@ std::uint64_t default_journal_max_bytes(const Environment& environment,
   return disk == 0 ? max_bytes : std::clamp(disk / 4, kSmallDiskJournalSizeMin, max_bytes);
 }
 
-/// Validates and adjusts the settings for durability quorum. An HA store has no guests, and its
+/// Validates and adjusts the settings for --ha-store. An HA store has no guests, and its
 /// state is independent of this host, so a reboot must not reset it.
-Result<void> apply_quorum_constraints(Config& config) {
+Result<void> apply_ha_store_constraints(Config& config) {
   if (config.xen == XenMode::kOn) {
     return invalid(
-        "cannot combine durability 'quorum' with xen 'on': an HA store cannot serve "
+        "cannot combine --ha-store with xen 'on': an HA store cannot serve "
         "guests, because their rings cannot wait for other hosts");
   }
   if (config.on_reboot == OnReboot::kReset) {
     return invalid(
-        "cannot combine durability 'quorum' with on-reboot 'reset': the state of an HA "
+        "cannot combine --ha-store with on-reboot 'reset': the state of an HA "
         "store outlives any single host");
   }
   if (config.live_update) {
     return invalid(
-        "cannot combine durability 'quorum' with --live-update: the state of the "
+        "cannot combine --ha-store with --live-update: the state of the "
         "previous daemon is not replicated");
   }
   config.xen = XenMode::kOff;
@@ -97,7 +95,6 @@ Config merge_after_crash(Config current, const Config& startup) {
   current.pid_file = startup.pid_file;
   current.state_dir = startup.state_dir;
   current.journal_dir = startup.journal_dir;
-  current.durability = startup.durability;
   current.journal_max_bytes = std::max(current.journal_max_bytes, startup.journal_max_bytes);
   current.preserve_connections = startup.preserve_connections;
   current.xen = startup.xen;
@@ -138,7 +135,6 @@ Result<Config> resolve(const Options& options, const std::optional<std::string>&
   make_absolute(config, environment.working_directory);
 
   set_default_paths(environment, config);
-  if (config.durability == store::Durability::kMemory) config.preserve_connections = false;
   if (config.journal_max_bytes == 0) {
     config.journal_max_bytes = default_journal_max_bytes(environment, config.journal_dir);
   }
@@ -151,8 +147,8 @@ Result<Config> resolve(const Options& options, const std::optional<std::string>&
   if (config.journal_dir == config.state_dir) {
     return invalid("journal-dir and state-dir are both " + config.state_dir + "; they must differ");
   }
-  if (config.durability == store::Durability::kQuorum) {
-    VXS_TRY(apply_quorum_constraints(config));
+  if (config.ha_store) {
+    VXS_TRY(apply_ha_store_constraints(config));
   }
   return config;
 }

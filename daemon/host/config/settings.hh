@@ -24,8 +24,8 @@ struct Environment {
   std::string working_directory = "/";          ///< base for relative paths
   std::string default_config_file = "/etc/vxenstored/vxenstored.toml";  ///< read if it exists
   std::uint64_t memory_bytes = 0;  ///< the host's total memory; 0 if unknown
-  /// Returns the size of the file system that contains, or would contain, `directory`; 0 if
-  /// unknown.
+  /// Returns the size of the file system that contains, or would contain, the journal in
+  /// `directory`; 0 if unknown.
   std::uint64_t (*file_system_bytes)(const std::string& directory) = [](const std::string&) {
     return std::uint64_t{0};
   };

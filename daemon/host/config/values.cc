@@ -18,11 +18,6 @@ constexpr std::array<std::string_view, 5> kTraceSwitches{"obj", "io", "wrl", "ac
 
 template <typename T, std::size_t kCount>
 using NameTable = std::array<std::pair<std::string_view, T>, kCount>;
-using store::Durability;
-constexpr NameTable<Durability, 4> kDurabilities{{{"memory", Durability::kMemory},
-                                                  {"process", Durability::kProcess},
-                                                  {"disk", Durability::kDisk},
-                                                  {"quorum", Durability::kQuorum}}};
 constexpr NameTable<OnReboot, 2> kOnRebootModes{
     {{"reset", OnReboot::kReset}, {"restore", OnReboot::kRestore}}};
 constexpr NameTable<XenMode, 3> kXenModes{
@@ -54,9 +49,6 @@ std::string_view find_name(const NameTable<T, kCount>& table, T value) noexcept 
 
 }  // namespace
 
-std::optional<store::Durability> parse_durability(std::string_view text) noexcept {
-  return find_value(kDurabilities, text);
-}
 std::optional<OnReboot> parse_on_reboot(std::string_view text) noexcept {
   return find_value(kOnRebootModes, text);
 }
@@ -159,9 +151,6 @@ std::string format_exact_size(std::uint64_t bytes) {
 
 std::string_view to_string(LogLevel level) noexcept { return find_name(kLogLevels, level); }
 
-std::string_view durability_name(store::Durability durability) noexcept {
-  return find_name(kDurabilities, durability);
-}
 std::string_view on_reboot_name(OnReboot on_reboot) noexcept {
   return find_name(kOnRebootModes, on_reboot);
 }

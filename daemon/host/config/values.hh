@@ -16,7 +16,6 @@ namespace vxs::config {
 inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 
 /// Each of these returns nullopt for an unknown name.
-[[nodiscard]] std::optional<store::Durability> parse_durability(std::string_view text) noexcept;
 [[nodiscard]] std::optional<OnReboot> parse_on_reboot(std::string_view text) noexcept;
 [[nodiscard]] std::optional<XenMode> parse_xen_mode(std::string_view text) noexcept;
 [[nodiscard]] std::optional<HistoryStorage> parse_history_storage(std::string_view text) noexcept;
@@ -40,14 +39,12 @@ inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 [[nodiscard]] std::string_view to_string(LogLevel level) noexcept;
 
 /// Returns the name used for a value on the command line, or "default" if it has none.
-[[nodiscard]] std::string_view durability_name(store::Durability durability) noexcept;
 [[nodiscard]] std::string_view on_reboot_name(OnReboot on_reboot) noexcept;
 [[nodiscard]] std::string_view xen_mode_name(XenMode xen) noexcept;
 [[nodiscard]] std::string_view history_storage_name(HistoryStorage storage) noexcept;
 [[nodiscard]] std::string format_space_limit(KeepFree limit);
 
 /// Descriptions of the valid values, for error messages.
-inline constexpr std::string_view kDurabilityNames = "memory, process, disk or quorum";
 inline constexpr std::string_view kOnRebootNames = "reset or restore";
 inline constexpr std::string_view kXenModeNames = "auto, on or off";
 inline constexpr std::string_view kLogLevelNames = "error, warning, info or debug";

@@ -8,6 +8,7 @@ vxs_library(vxs_host_process
     file_lock.cc
     heap.cc
     instance.cc
+    journal_directory.cc
     listen_socket.cc
     lock_holder.cc
     locked_directory.cc

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "daemon/host/process/directories.hh"
+#include "daemon/host/process/journal_directory.hh"
 #include "store/base/result.hh"
 
 namespace vxs::process {
@@ -13,7 +14,8 @@ namespace {
 
 Result<FileLock> lock_directory(const std::string& directory, DirectoryKind kind,
                                 Descriptor inherited = {}) {
-  VXS_TRY(make_directory(directory, kPrivateDirectoryMode));
+  VXS_TRY(kind == DirectoryKind::kJournal ? prepare_journal_directory(directory)
+                                          : make_directory(directory, kPrivateDirectoryMode));
   return FileLock::acquire(
       lock_path(directory, kind),
       kind == DirectoryKind::kState ? "state directory" : "journal directory lock",

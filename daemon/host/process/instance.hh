@@ -10,14 +10,12 @@
 
 #include "daemon/host/config/config.hh"
 #include "daemon/host/process/file_lock.hh"
+#include "daemon/host/process/journal_directory.hh"
 #include "daemon/host/process/listen_socket.hh"
 #include "daemon/host/process/pid_file.hh"
 #include "store/base/result.hh"
 
 namespace vxs::process {
-
-/// Name of the lock file in the journal directory.
-inline constexpr const char* kLockName = ".lock";
 
 enum class DirectoryKind : std::uint8_t { kState, kJournal };
 

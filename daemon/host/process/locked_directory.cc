@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "daemon/host/process/directories.hh"
+#include "daemon/host/process/journal_directory.hh"
 #include "store/base/result.hh"
 
 namespace vxs::process {
@@ -13,7 +14,8 @@ bool LockedDirectory::is_owned() const {
 }
 
 Result<void> LockedDirectory::reacquire() {
-  VXS_TRY(make_directory(path_, kPrivateDirectoryMode));
+  VXS_TRY(kind_ == DirectoryKind::kJournal ? prepare_journal_directory(path_)
+                                           : make_directory(path_, kPrivateDirectoryMode));
   FileLock acquired = VXS_TRY(FileLock::try_acquire(lock_path(path_, kind_), "directory lock"));
   const std::scoped_lock lock(mutex_);
   lock_fd_ = acquired.fd();

@@ -21,11 +21,6 @@ class LogObserver final : public Observer {
   /// Sets the callback that saves a poison request, one that crashed the daemon twice in a row.
   void on_poison(PoisonHandler handler) { on_poison_ = std::move(handler); }
 
-  using RecordsLostHandler = std::function<void(const Error& cause)>;
-  /// Sets the callback that terminates the process when the journal loses records. It must not
-  /// return.
-  void on_records_lost(RecordsLostHandler handler) { on_records_lost_ = std::move(handler); }
-
   /// Call this after changing the trace switches, so that wants() reflects the new setting.
   void trace_changed() noexcept;
 
@@ -40,7 +35,6 @@ class LogObserver final : public Observer {
   void node_changed(Seq seq, const store::Change& change) override;
   void poison_request(const Peer& client, std::uint64_t ordinal, const protocol::Header& header,
                       std::string_view payload) override;
-  void records_lost(const Error& cause) override { on_records_lost_(cause); }
   void warn(std::string_view message) override;
   void info(std::string_view message) override;
   void error(std::string_view message) override;
@@ -49,7 +43,6 @@ class LogObserver final : public Observer {
   logging::TraceFile& trace_;
   Clock& clock_;
   PoisonHandler on_poison_;
-  RecordsLostHandler on_records_lost_;
 };
 
 }  // namespace vxs::daemon

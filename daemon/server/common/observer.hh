@@ -48,11 +48,6 @@ class Observer {
   virtual void poison_request(const Peer& /*client*/, std::uint64_t /*ordinal*/,
                               const protocol::Header& /*header*/, std::string_view /*payload*/) {}
 
-  /// The journal lost records that were already applied in memory. No client has seen their
-  /// effects. The process must exit, so that its successor restarts from the durable state. Only
-  /// test implementations return.
-  virtual void records_lost(const Error& /*cause*/) {}
-
   /// These methods write to the daemon's log. The caller must escape any guest-controlled bytes.
   virtual void warn(std::string_view message) = 0;
   virtual void info(std::string_view message) = 0;

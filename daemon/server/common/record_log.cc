@@ -10,12 +10,11 @@ namespace vxs::daemon {
 using protocol::ErrorCode;
 
 RecordLog::RecordLog(store::Journal& journal, const transactions::Head& head, Clock& clock,
-                     Observer& observer, std::int64_t retry_delay_us)
+                     Observer& observer)
     : journal_(journal),
       head_(head),
       clock_(clock),
       observer_(observer),
-      retry_after_us_(clock.monotonic_us() + retry_delay_us),
       released_seq_(journal.durable_seq()) {
   if (!journal_.append_is_durable()) versions_.push_back(newest_version());
 }
@@ -73,24 +72,19 @@ void RecordLog::resume_writes() {
 }
 
 bool RecordLog::retry() {
-  const bool should_probe = journal_.failing() && clock_.monotonic_us() >= retry_after_us_;
-  if (should_probe && journal_.probe() && rejecting_) resume_writes();
+  if (journal_.failing() && journal_.probe() && rejecting_) resume_writes();
   return !journal_.failing();
 }
 
-RecordLog::FlushResult RecordLog::flush() {
-  if (journal_.append_is_durable()) return FlushResult::kNoProgress;
-  if (const auto flushed = journal_.flush(); !flushed) {
-    observer_.records_lost(flushed.error());
-    return FlushResult::kNoProgress;
-  }
+bool RecordLog::advance() {
+  if (journal_.append_is_durable()) return false;
   if (versions_.back().record_seq != journal_.last_seq()) versions_.push_back(newest_version());
   const Seq durable_seq = journal_.durable_seq();
   while (versions_.size() > 1 && versions_[1].record_seq <= durable_seq) versions_.pop_front();
-  // With quorum durability, the newest durable record can lie between two saved versions. Release
+  // The newest durable record can lie between two saved versions. Release
   // output only up to the older version, so that released_seq() matches durable_version().
   const Seq before = std::exchange(released_seq_, versions_.front().record_seq);
-  return released_seq_ != before ? FlushResult::kAdvanced : FlushResult::kNoProgress;
+  return released_seq_ != before;
 }
 
 RecordLog::Version RecordLog::newest_version() const {

@@ -28,10 +28,9 @@ class RecordLog {
     store::Tree tree;
   };
 
-  /// All references must outlive this object. `head` is the current version of the tree. retry()
-  /// does not probe a failing journal during the first `retry_delay_us` after construction.
+  /// All references must outlive this object. `head` is the current version of the tree.
   RecordLog(store::Journal& journal, const transactions::Head& head, Clock& clock,
-            Observer& observer, std::int64_t retry_delay_us);
+            Observer& observer);
 
   [[nodiscard]] const store::Journal& journal() const noexcept { return journal_; }
   /// Returns the sequence number of the next record.
@@ -43,14 +42,12 @@ class RecordLog {
   /// Probes the journal if it is failing. Returns false if it still cannot accept records.
   [[nodiscard]] bool retry();
 
-  /// Whether flush() advanced released_seq().
-  enum class FlushResult : std::uint8_t { kNoProgress, kAdvanced };
-  /// Flushes the appended records. Call this at the end of each loop iteration. If the journal lost
-  /// records, calls Observer::records_lost(), and released_seq() never advances again.
-  [[nodiscard]] FlushResult flush();
-  /// Replies and events that depend on records up to this sequence number may be sent. A background
-  /// thread can make records durable at any time, but only flush() advances this value, because it
-  /// must not change between two checks of a waiting connection.
+  /// Advances released_seq() over the records that the replicator has confirmed, and returns true
+  /// if it changed. Call this at the end of each loop iteration.
+  [[nodiscard]] bool advance();
+  /// Replies and events that depend on records up to this sequence number may be sent. Only
+  /// advance() changes this value, because it must not change between two checks of a waiting
+  /// connection.
   [[nodiscard]] Seq released_seq() const noexcept;
   /// Returns the record that a reply based on the head must wait for: the newest record, or 0 if
   /// all records are durable.
@@ -73,10 +70,9 @@ class RecordLog {
   const transactions::Head& head_;
   Clock& clock_;
   Observer& observer_;
-  std::int64_t retry_after_us_;
   /// Snapshots of the tree, oldest first. The front entry is the newest snapshot known to be
-  /// durable. flush() appends a snapshot at the end of each loop iteration that added records, and
-  /// drops the front entry once the next entry is durable. Empty if every append is immediately
+  /// durable. advance() appends a snapshot at the end of each loop iteration that added records,
+  /// and drops the front entry once the next entry is durable. Empty if every append is immediately
   /// durable.
   std::deque<Version> versions_;
   Seq released_seq_;

@@ -32,10 +32,6 @@ bool carries_descriptor(MessageType type) noexcept {
          type == MessageType::kOpenProgram;
 }
 
-bool is_journal_failure(int wait_status) noexcept {
-  return WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == kJournalFailureExitCode;
-}
-
 bool is_planned_restart(int wait_status) noexcept {
   return WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == kPlannedRestartExitCode;
 }

@@ -80,10 +80,6 @@ namespace vxs::supervisor {
 
 inline constexpr std::uint16_t kProtocolVersion = 2;
 inline constexpr const char* kChannelVariable = "VXENSTORED_SUPERVISOR_FD";
-/// The daemon's exit status when the journal has lost records that were not yet acknowledged to any
-/// client. The supervisor treats it as a crash and restarts the daemon, even if no daemon has been
-/// ready yet.
-inline constexpr int kJournalFailureExitCode = 74;
 /// The daemon's exit status to request a restart (EX_TEMPFAIL). The supervisor restarts it at once
 /// and does not count a crash. After ten such exits in quick succession, each restart waits 100 ms,
 /// and an exit before READY counts as a crash.
@@ -203,8 +199,6 @@ struct KeptDescriptor {
 /// Returns true if messages of this type have a descriptor attached.
 [[nodiscard]] bool carries_descriptor(MessageType type) noexcept;
 
-/// Returns true if the process exited with status kJournalFailureExitCode.
-[[nodiscard]] bool is_journal_failure(int wait_status) noexcept;
 /// Returns true if the process exited with status kPlannedRestartExitCode.
 [[nodiscard]] bool is_planned_restart(int wait_status) noexcept;
 /// Formats a wait status, for example as "exit status 1" or "signal 9".

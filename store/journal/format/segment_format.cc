@@ -13,9 +13,8 @@ namespace vxs::store {
 namespace {
 
 constexpr std::string_view kSegmentMagic = "VXSJRNL\n";
-constexpr std::uint32_t kOpeningMagic = 0x4F535856;       // "VXSO"
-constexpr std::uint32_t kBatchMagic = 0x42535856;         // "VXSB"
-constexpr std::uint32_t kBatchTrailerMagic = 0x45535856;  // "VXSE"
+constexpr std::uint32_t kOpeningMagic = 0x4F535856;  // "VXSO"
+constexpr std::uint32_t kNeedsQuorum = 1;
 constexpr std::uint32_t kStartsEmpty = 1;
 
 // Field offsets in the identity block.
@@ -25,8 +24,7 @@ constexpr std::size_t kNumberOffset = 16;
 constexpr std::size_t kNonceOffset = 24;
 constexpr std::size_t kIncarnationOffset = 32;
 constexpr std::size_t kBytesOffset = 40;
-constexpr std::size_t kKindOffset = 48;
-constexpr std::size_t kDurabilityOffset = 52;
+constexpr std::size_t kFlagsOffset = 48;
 constexpr std::size_t kBootIdOffset = 64;
 constexpr std::size_t kIdentityCrcOffset = kIdentityBytes - 4;
 
@@ -63,9 +61,7 @@ std::string encode_identity(const SegmentIdentity& identity) {
   store_integer(p + kNonceOffset, identity.nonce, std::endian::little);
   store_integer(p + kIncarnationOffset, identity.incarnation, std::endian::little);
   store_integer(p + kBytesOffset, identity.bytes, std::endian::little);
-  store_integer(p + kKindOffset, static_cast<std::uint32_t>(identity.kind), std::endian::little);
-  store_integer(p + kDurabilityOffset, static_cast<std::uint32_t>(identity.durability),
-                std::endian::little);
+  store_integer(p + kFlagsOffset, identity.needs_quorum ? kNeedsQuorum : 0U, std::endian::little);
   std::memcpy(p + kBootIdOffset, identity.boot_id.data(),
               std::min(identity.boot_id.size(), kBootIdBytes));
   store_integer(p + kIdentityCrcOffset, crc32c(0, p, kIdentityCrcOffset), std::endian::little);
@@ -85,19 +81,16 @@ HeaderState decode_identity(std::string_view page, SegmentIdentity& out) {
   }
   out.version = load_integer<std::uint32_t>(p + kVersionOffset, std::endian::little);
   if (out.version != kJournalVersion) return HeaderState::kUnsupportedVersion;
-  const auto kind = load_integer<std::uint32_t>(p + kKindOffset, std::endian::little);
-  const auto durability = load_integer<std::uint32_t>(p + kDurabilityOffset, std::endian::little);
-  if (kind < 1 || kind > 2 || durability > 3 ||
-      load_integer<std::uint32_t>(p + kHeaderBytesOffset, std::endian::little) !=
-          kSegmentHeaderBytes) {
+  if (load_integer<std::uint32_t>(p + kHeaderBytesOffset, std::endian::little) !=
+      kSegmentHeaderBytes) {
     return HeaderState::kBad;
   }
   out.number = load_integer<std::uint64_t>(p + kNumberOffset, std::endian::little);
   out.nonce = load_integer<std::uint64_t>(p + kNonceOffset, std::endian::little);
   out.incarnation = load_integer<std::uint64_t>(p + kIncarnationOffset, std::endian::little);
   out.bytes = load_integer<std::uint64_t>(p + kBytesOffset, std::endian::little);
-  out.kind = static_cast<SegmentKind>(kind);
-  out.durability = static_cast<Durability>(durability);
+  out.needs_quorum =
+      (load_integer<std::uint32_t>(p + kFlagsOffset, std::endian::little) & kNeedsQuorum) != 0;
   const std::string_view boot = page.substr(kBootIdOffset, kBootIdBytes);
   out.boot_id = boot.substr(0, boot.find('\0'));
   return HeaderState::kGood;
@@ -170,53 +163,6 @@ std::optional<Frame> parse_frame(std::string_view bytes, std::uint32_t seed) noe
   frame.flags = load_integer<std::uint16_t>(p + 18, std::endian::little);
   frame.payload = bytes.substr(kFrameHeaderBytes, payload);
   return frame;
-}
-
-void put_batch_header(char* out, const BatchHeader& header, std::uint32_t seed) noexcept {
-  store_integer(out + 4, kBatchMagic, std::endian::little);
-  store_integer(out + 8, header.first_seq, std::endian::little);
-  store_integer(out + 16, header.durable_up_to, std::endian::little);
-  store_integer(out + 24, header.payload_bytes, std::endian::little);
-  store_integer(out + 32, header.records, std::endian::little);
-  store_integer(out + 36, std::uint32_t{0}, std::endian::little);
-  store_integer(out, crc32c(seed, out + 4, kBatchHeaderBytes - 4), std::endian::little);
-}
-
-std::optional<BatchHeader> parse_batch_header(std::string_view bytes, std::uint32_t seed) noexcept {
-  if (bytes.size() < kBatchHeaderBytes || !has_batch_magic(bytes.data())) return std::nullopt;
-  const char* p = bytes.data();
-  if (load_integer<std::uint32_t>(p, std::endian::little) !=
-      crc32c(seed, p + 4, kBatchHeaderBytes - 4))
-    return std::nullopt;
-  BatchHeader header;
-  header.first_seq = load_integer<std::uint64_t>(p + 8, std::endian::little);
-  header.durable_up_to = load_integer<std::uint64_t>(p + 16, std::endian::little);
-  header.payload_bytes = load_integer<std::uint64_t>(p + 24, std::endian::little);
-  header.records = load_integer<std::uint32_t>(p + 32, std::endian::little);
-  return header;
-}
-
-void put_batch_trailer(char* out, const char* batch_header) noexcept {
-  store_integer(out, kBatchTrailerMagic, std::endian::little);
-  std::memcpy(out + 4, batch_header, 4);
-}
-
-bool has_batch_trailer(std::string_view batch, const BatchHeader& header) noexcept {
-  const std::uint64_t offset = kBatchHeaderBytes + header.payload_bytes;
-  if (header.payload_bytes > batch.size() || offset + kBatchTrailerBytes > batch.size())
-    return false;
-  const char* trailer = batch.data() + offset;
-  return load_integer<std::uint32_t>(trailer, std::endian::little) == kBatchTrailerMagic &&
-         std::memcmp(trailer + 4, batch.data(), 4) == 0;
-}
-
-bool is_batch_trailer(std::string_view bytes) noexcept {
-  return bytes.size() >= kBatchTrailerBytes &&
-         load_integer<std::uint32_t>(bytes.data(), std::endian::little) == kBatchTrailerMagic;
-}
-
-bool has_batch_magic(const char* data) noexcept {
-  return load_integer<std::uint32_t>(data + 4, std::endian::little) == kBatchMagic;
 }
 
 bool all_zero(std::string_view bytes) noexcept {

@@ -1,4 +1,4 @@
-// On-disk format of a segment file: header page, batches and frames (see
+// Format of a segment file: header page and frames (see
 // docs/internals/journal-format.md). A frame holds one record. The functions operate on memory
 // only. All integers are little-endian.
 #pragma once
@@ -16,31 +16,22 @@
 
 namespace vxs::store {
 
-// The published length of a mapped segment is accessed in place, as an atomic integer.
+// The published length of a segment is accessed in place, as an atomic integer.
 static_assert(std::endian::native == std::endian::little, "the formats are little-endian");
 
 /// The only segment format version that this build reads and writes.
-inline constexpr std::uint32_t kJournalVersion = 3;
+inline constexpr std::uint32_t kJournalVersion = 4;
 inline constexpr std::size_t kSegmentHeaderBytes = 4096;
 inline constexpr std::size_t kIdentityBytes = 256;
 inline constexpr std::size_t kOpeningOffset = 512;
 inline constexpr std::size_t kOpeningBytes = 64;
 inline constexpr std::size_t kPublishedOffset = 1024;
 inline constexpr std::size_t kFrameHeaderBytes = 24;
-inline constexpr std::size_t kBatchHeaderBytes = 40;
-inline constexpr std::size_t kBatchTrailerBytes = 8;
 /// Maximum size of a frame's payload.
 inline constexpr std::size_t kMaxPayloadBytes = std::size_t{1} << 28;
 /// Frame flag: a reader that does not recognise the record type may skip the record.
 inline constexpr std::uint16_t kFrameMaySkip = 1;
 inline constexpr std::size_t kBootIdBytes = 64;
-
-/// How a segment is written, which determines the layout of its data.
-enum class SegmentKind : std::uint32_t {
-  /// Memory-mapped: consecutive frames, up to the published length in the header page.
-  kMapped = 1,
-  kBatched = 2,  ///< Batches of frames, written with pwrite() by BatchWriter.
-};
 
 /// The identity block of the header page (block A). Written when the file is created.
 struct SegmentIdentity {
@@ -50,11 +41,10 @@ struct SegmentIdentity {
   std::uint64_t nonce = 0;
   std::uint64_t incarnation = 0;  ///< Number of the daemon start that created the segment.
   std::uint64_t bytes = 0;        ///< File size at creation.
-  SegmentKind kind = SegmentKind::kMapped;
-  Durability durability = Durability::kProcess;
+  bool needs_quorum = false;      ///< JournalOptions::needs_quorum
   std::string boot_id;
 
-  /// Returns the seed for the checksums of the opening block, batches and frames.
+  /// Returns the seed for the checksums of the opening block and the frames.
   [[nodiscard]] std::uint32_t seed() const noexcept;
 };
 
@@ -78,7 +68,7 @@ enum class HeaderState : std::uint8_t { kGood, kZero, kBad, kUnsupportedVersion 
 [[nodiscard]] HeaderState decode_identity(std::string_view page, SegmentIdentity& out);
 [[nodiscard]] HeaderState decode_opening(std::string_view page, std::uint32_t seed,
                                          SegmentOpening& out);
-/// Returns the published length of a mapped segment, which is the file offset up to which its
+/// Returns the published length of a segment, which is the file offset up to which its
 /// frames are complete. `page` must be a copy of the header page, not the live mapping.
 [[nodiscard]] std::uint64_t decode_published_length(std::string_view page) noexcept;
 
@@ -114,25 +104,6 @@ void seal_frame(char* frame, std::uint32_t seed) noexcept;
 /// Parses the frame at the start of `bytes`. Returns nullopt if it is incomplete or corrupt. The
 /// returned payload points into `bytes`.
 [[nodiscard]] std::optional<Frame> parse_frame(std::string_view bytes, std::uint32_t seed) noexcept;
-
-struct BatchHeader {
-  Seq first_seq = 0;
-  Seq durable_up_to = 0;  ///< Last record that was durable when the batch was written.
-  std::uint64_t payload_bytes = 0;
-  std::uint32_t records = 0;
-};
-
-void put_batch_header(char* out, const BatchHeader& header, std::uint32_t seed) noexcept;
-[[nodiscard]] std::optional<BatchHeader> parse_batch_header(std::string_view bytes,
-                                                            std::uint32_t seed) noexcept;
-/// The trailer repeats the checksum of the batch header. Its presence shows that the batch was
-/// written completely.
-void put_batch_trailer(char* out, const char* batch_header) noexcept;
-[[nodiscard]] bool has_batch_trailer(std::string_view batch, const BatchHeader& header) noexcept;
-/// Returns true if `bytes` starts with the trailer of any batch.
-[[nodiscard]] bool is_batch_trailer(std::string_view bytes) noexcept;
-/// Returns true if the header at `data` has the batch magic number. Does not verify the checksum.
-[[nodiscard]] bool has_batch_magic(const char* data) noexcept;
 
 [[nodiscard]] bool all_zero(std::string_view bytes) noexcept;
 

@@ -20,22 +20,9 @@ Result<bool> has_data(Env& env, const FoundSegment& segment) {
   return contents.size() > kSegmentHeaderBytes && !all_zero(contents.substr(kSegmentHeaderBytes));
 }
 
-// Returns true if a segment without an opening block may have been in use. With Durability::kDisk,
-// no record in a segment is valid until the opening block is synced, and a second batch is written
-// only after that.
-bool was_activated(std::string_view file, const SegmentIdentity& identity) {
-  return identity.kind == SegmentKind::kMapped || identity.durability != Durability::kDisk ||
-         find_max_durable_seq(file, kSegmentHeaderBytes + kBatchHeaderBytes, identity.seed()) != 0;
-}
-
-// Reconstructs an unreadable opening block from the segment's first record. `is_block_zero` is true
-// if the block is all zeros.
-Result<void> infer_opening(Env& env, FoundSegment& segment, bool is_block_zero) {
+// Reconstructs an unreadable opening block from the segment's first record.
+Result<void> infer_opening(Env& env, FoundSegment& segment) {
   auto file = VXS_TRY(read_tolerating_errors(env, segment.path));
-  if (is_block_zero && !was_activated(file, segment.identity)) {
-    segment.state = State::kUnused;
-    return {};
-  }
   SegmentScan scan(file, segment.identity, 0, true);
   segment.opening_inferred = true;
   switch (scan.next()) {
@@ -73,12 +60,11 @@ Result<void> read_header(Env& env, FoundSegment& segment) {
   }
   const HeaderState opening = decode_opening(page, segment.identity.seed(), segment.opening);
   if (opening == HeaderState::kGood) return {};
-  if (opening == HeaderState::kZero && segment.identity.kind == SegmentKind::kMapped &&
-      segment.published_length == 0) {
+  if (opening == HeaderState::kZero && segment.published_length == 0) {
     segment.state = State::kUnused;
     return {};
   }
-  return infer_opening(env, segment, opening == HeaderState::kZero);
+  return infer_opening(env, segment);
 }
 
 }  // namespace

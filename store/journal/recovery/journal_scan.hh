@@ -16,7 +16,7 @@ struct FoundSegment {
   std::string path;
   std::uint64_t number = 0;  ///< Parsed from the file name.
   std::uint64_t file_bytes = 0;
-  std::uint64_t published_length = 0;  ///< Published length; kMapped only.
+  std::uint64_t published_length = 0;
   enum class State : std::uint8_t {
     kActive,  ///< Contains, or may contain, records.
     kUnused,  ///< Prepared in advance but never activated.

@@ -56,7 +56,6 @@ Result<void> Recovery::run() {
                                                   " (expected " + std::to_string(kJournalVersion) +
                                                   ")");
     }
-    plans_[i].remove = segment.state == State::kUnused;
     plans_[i].valid_bytes = segment.file_bytes;
     if (segment.state == State::kActive) {
       report_.start_count = std::max(report_.start_count, segment.identity.incarnation);
@@ -100,11 +99,6 @@ void Recovery::compute_seq_limits() {
   Seq limit = kNoLimit;
   for (std::size_t i = journal_scan_.segments.size(); i-- > 0;) {
     const FoundSegment& segment = journal_scan_.segments[i];
-    const auto& lost = options_.lost;
-    if (lost && segment.state == State::kActive &&
-        segment.identity.incarnation <= lost->start_number) {
-      limit = std::min(limit, lost->durable_seq);
-    }
     seq_limits_[i] = limit;
     if (segment.state == State::kActive) limit = std::min(limit, segment.opening.continues_from);
   }
@@ -199,7 +193,6 @@ void Recovery::find_highest_seq() {
 Result<void> Recovery::replay() {
   replayed_bytes_ = 0;
   report_.segments_replayed = 0;
-  bool has_base_state = report_.checkpoint_seq != 0;
   for (std::size_t i = 0; i < journal_scan_.segments.size(); ++i) {
     const FoundSegment& segment = journal_scan_.segments[i];
     if (segment.state == State::kUnused) continue;
@@ -207,14 +200,15 @@ Result<void> Recovery::replay() {
     const bool covered = seq_limits_[i] != kNoLimit && seq_limits_[i] < next_seq_;
     if (i < base_segment_ || covered) continue;
     if (segment.state == State::kBad) {
-      handle_unreadable_segment(i);
+      set_damage(segment.path, 0, "the segment header is damaged");
       return {};
     }
     if (segment.opening.first_seq > next_seq_) {
-      handle_missing_records(i, has_base_state);
+      set_damage(segment.path, 0,
+                 "the segment starts at #" + std::to_string(segment.opening.first_seq) +
+                     ", but record #" + std::to_string(next_seq_) + " is missing");
       return {};
     }
-    has_base_state = true;
     ++report_.segments_replayed;  // Excludes segments that are kept only for the history.
     auto should_continue = VXS_TRY(replay_segment(i));
     if (!should_continue) return {};
@@ -222,77 +216,10 @@ Result<void> Recovery::replay() {
   return {};
 }
 
-// Returns true if a reboot can explain missing data in segment `index`, which has the given
-// identity. This requires that the segment and all later ones were written with
-// Durability::kProcess during another boot. A segment started during this boot continues from
-// records that were readable at the time, and a synced segment guarantees the records before it.
-bool Recovery::may_be_lost_in_reboot(std::size_t index,
-                                     const SegmentIdentity& identity) const noexcept {
-  const auto rules_out_loss = [this](const SegmentIdentity& candidate) {
-    return candidate.durability != Durability::kProcess || same_boot(candidate);
-  };
-  return !rules_out_loss(identity) &&
-         std::none_of(journal_scan_.segments.begin() + static_cast<std::ptrdiff_t>(index),
-                      journal_scan_.segments.end(), [&rules_out_loss](const FoundSegment& later) {
-                        return later.state == State::kActive && rules_out_loss(later.identity);
-                      });
-}
-
-// Handles a gap before segment `index`. Checkpoints and the first segment after a state reset are
-// always synced together with their directory entries. If neither was found (`has_base_state` is
-// false), the gap is therefore damage in every durability mode.
-void Recovery::handle_missing_records(std::size_t index, bool has_base_state) {
-  const FoundSegment& segment = journal_scan_.segments[index];
-  const std::string problem = "the segment starts at #" +
-                              std::to_string(segment.opening.first_seq) + ", but record #" +
-                              std::to_string(next_seq_) + " is missing";
-  if (!has_base_state || !may_be_lost_in_reboot(index, segment.identity)) {
-    set_damage(segment.path, 0, problem);
-    return;
-  }
-  report_.notes.push_back(segment.path + ": " + problem + "; journal truncated after #" +
-                          std::to_string(next_seq_ - 1));
-  drop_segments_from(index);
-}
-
-// Handles a segment with an unreadable header. This is damage unless a reboot can explain it.
-void Recovery::handle_unreadable_segment(std::size_t index) {
-  const FoundSegment& segment = journal_scan_.segments[index];
-  const SegmentIdentity* neighbour = nullptr;
-  for (std::size_t i = 0; i < journal_scan_.segments.size(); ++i) {
-    if (journal_scan_.segments[i].state != State::kActive) continue;
-    if (neighbour == nullptr || i < index) neighbour = &journal_scan_.segments[i].identity;
-  }
-  // Without a readable segment to compare with, rely on the boot ID of the checkpoint. The earlier
-  // segments were removed because that checkpoint covers them.
-  const bool lost = neighbour != nullptr
-                        ? may_be_lost_in_reboot(index, *neighbour)
-                        : options_.durability == Durability::kProcess && report_.from_other_boot;
-  if (lost) {
-    report_.notes.push_back(segment.path +
-                            ": the segment header was lost in the reboot; records from #" +
-                            std::to_string(next_seq_) + " onwards are lost");
-    drop_segments_from(index);
-    return;
-  }
-  set_damage(segment.path, 0, "the segment header is damaged");
-}
-
-void Recovery::drop_segments_from(std::size_t index) {
-  for (std::size_t i = index; i < journal_scan_.segments.size(); ++i) {
-    if (plans_[i].remove) continue;
-    plans_[i].remove = true;
-    report_.bytes_truncated += journal_scan_.segments[i].file_bytes;
-    report_.notes.push_back(journal_scan_.segments[i].path +
-                            ": segment discarded because earlier records are lost");
-  }
-}
-
-// For a mapped segment of this boot, reads only up to the published length. The remainder, up to 16
-// MiB, is unused.
+// For a segment of this boot, reads only up to the published length. The remainder, up to 16 MiB,
+// is unused.
 Result<std::string> Recovery::read_segment(const FoundSegment& segment) const {
-  const bool bounded = segment.identity.kind == SegmentKind::kMapped &&
-                       same_boot(segment.identity) &&
+  const bool bounded = same_boot(segment.identity) &&
                        segment.published_length >= kSegmentHeaderBytes &&
                        segment.published_length < segment.file_bytes;
   return read_tolerating_errors(env_, segment.path,
@@ -307,9 +234,7 @@ Result<bool> Recovery::replay_segment(std::size_t index) {
         segment.path + ": the opening block is unreadable; reconstructed it from the first record");
   }
   SegmentScan scan(file, segment.identity, segment.opening.first_seq, same_boot(segment.identity));
-  const bool has_batches = segment.identity.kind == SegmentKind::kBatched;
   Seq last_read = segment.opening.first_seq - 1;
-  std::string_view batch;
   for (;;) {
     const std::uint64_t frame_offset = scan.offset();
     const SegmentScan::Step step = scan.next();
@@ -318,41 +243,28 @@ Result<bool> Recovery::replay_segment(std::size_t index) {
       if (!replayed && scan.frame().seq > seq_limits_[index]) {  // refused by the hook
         plans_[index].valid_bytes = file.size();  // the next segment marks the rest as abandoned
         plans_[index].last_seq = last_read;
-        last_batch_ = last_read > report_.checkpoint_seq ? batch : std::string_view();
         return true;
       }
       if (!replayed) return false;
       last_read = scan.frame().seq;
       plans_[index].valid_bytes = scan.offset();
-      if (has_batches) batch = scan.batch_frames();
       continue;
     }
     plans_[index].last_seq = last_read;
-    last_batch_ = last_read > report_.checkpoint_seq ? batch : std::string_view();
     if (step == SegmentScan::Step::kRecord) {
-      // The remaining records were abandoned or carried over to the next segment. Keep carried-over
-      // records, because this may be their only copy on disk.
-      const bool may_be_carried_over = segment.identity.durability == Durability::kDisk;
-      plans_[index].valid_bytes =
-          may_be_carried_over ? file.find_last_not_of('\0') + 1 : frame_offset;
+      plans_[index].valid_bytes = frame_offset;  // The remaining records were abandoned.
       return true;
     }
     if (last_read == segment.opening.first_seq - 1) plans_[index].valid_bytes = kSegmentHeaderBytes;
-    const std::string_view remaining = std::string_view(file).substr(
-        std::min<std::size_t>(static_cast<std::size_t>(scan.offset()), file.size()));
-    const std::size_t last_nonzero = remaining.find_last_not_of('\0');
-    const std::uint64_t tail_bytes = last_nonzero == std::string_view::npos ? 0 : last_nonzero + 1;
-    return handle_segment_end(index, last_read, step == SegmentScan::Step::kTorn,
-                              step == SegmentScan::Step::kDamaged, scan.offset(), tail_bytes,
-                              scan.reason());
+    return handle_segment_end(index, scan, step);
   }
 }
 
 // Handles the end of a segment's readable records by recording damage or truncating the log if
 // necessary. Returns true if the replay continues with the next segment.
-bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, bool damaged,
-                                  std::uint64_t offset, std::uint64_t tail_bytes,
-                                  const std::string& reason) {
+bool Recovery::handle_segment_end(std::size_t index, const SegmentScan& scan,
+                                  SegmentScan::Step step) {
+  const Seq last_read = plans_[index].last_seq;
   const FoundSegment& segment = journal_scan_.segments[index];
   const bool is_last =
       seq_limits_[index] == kNoLimit &&
@@ -362,7 +274,7 @@ bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, b
   if (seq_limits_[index] != kNoLimit && last_read >= seq_limits_[index]) {
     return true;  // Any corruption is in the abandoned tail.
   }
-  const bool clean = !torn && !damaged;
+  const bool clean = step == SegmentScan::Step::kEnd;
   if (clean && seq_limits_[index] == kNoLimit) return true;
   // If a clean end is followed by an unreadable segment, the missing records are in the unreadable
   // segment. Continue, so that the problem is reported there.
@@ -370,24 +282,18 @@ bool Recovery::handle_segment_end(std::size_t index, Seq last_read, bool torn, b
       journal_scan_.segments[index + 1].state == State::kBad) {
     return true;
   }
-  // With Durability::kProcess, power loss can destroy any data written since boot, including whole
-  // blocks.
-  const bool may_truncate =
-      !damaged && (torn || !is_last) && (is_last || may_be_lost_in_reboot(index, segment.identity));
-  if (!may_truncate) {
-    set_damage(segment.path, offset,
-               reason.empty() ? "the segment ends at #" + std::to_string(last_read) +
-                                    ", but a later segment continues from #" +
-                                    std::to_string(seq_limits_[index])
-                              : reason);
+  if (step != SegmentScan::Step::kTorn || !is_last) {
+    set_damage(segment.path, scan.offset(),
+               clean ? "the segment ends at #" + std::to_string(last_read) +
+                           ", but a later segment continues from #" +
+                           std::to_string(seq_limits_[index])
+                     : scan.reason());
     return false;
   }
-  report_.bytes_truncated += tail_bytes;
-  report_.notes.push_back(
-      segment.path + " at byte " + std::to_string(offset) + ": " +
-      (reason.empty() ? "the rest of the segment was lost in the reboot" : reason) +
-      "; journal truncated after #" + std::to_string(last_read));
-  drop_segments_from(index + 1);
+  report_.bytes_truncated = segment.file_bytes - std::min(segment.file_bytes, scan.offset());
+  report_.notes.push_back(segment.path + " at byte " + std::to_string(scan.offset()) + ": " +
+                          scan.reason() + "; journal truncated after #" +
+                          std::to_string(last_read));
   return false;
 }
 

@@ -14,6 +14,7 @@
 #include "store/journal/format/record_codec.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/recovery/journal_scan.hh"
+#include "store/journal/recovery/segment_scan.hh"
 
 namespace vxs::store {
 
@@ -41,16 +42,11 @@ class Recovery {
   /// history.
   [[nodiscard]] bool starts_empty() const noexcept { return starts_empty_; }
   [[nodiscard]] const JournalScan& journal_scan() const noexcept { return journal_scan_; }
-  /// Returns the frames of the last batch. They were readable but may exist only in the page cache:
-  /// a batch is known to be durable only once another batch follows it. Empty if there is no such
-  /// batch or a checkpoint covers it.
-  [[nodiscard]] const std::string& last_batch() const noexcept { return last_batch_; }
 
   /// What to do with a segment. plans() has one element for each of journal_scan().segments.
   struct SegmentPlan {
     Seq last_seq = 0;               ///< Last valid record. Less than first_seq if there is none.
     std::uint64_t valid_bytes = 0;  ///< The file may be truncated to this size.
-    bool remove = false;            ///< The segment is unused, or follows the point of truncation.
   };
   [[nodiscard]] const std::vector<SegmentPlan>& plans() const noexcept { return plans_; }
 
@@ -73,14 +69,8 @@ class Recovery {
   [[nodiscard]] bool hook_allows(const Record& record) const;
   void record_executed_request(const Record& record);
   [[nodiscard]] bool is_domain_introduced(const Record& record) const;
-  [[nodiscard]] bool handle_segment_end(std::size_t index, Seq last_read, bool torn, bool damaged,
-                                        std::uint64_t offset, std::uint64_t tail_bytes,
-                                        const std::string& reason);
-  void handle_unreadable_segment(std::size_t index);
-  void drop_segments_from(std::size_t index);
-  void handle_missing_records(std::size_t index, bool has_base_state);
-  [[nodiscard]] bool may_be_lost_in_reboot(std::size_t index,
-                                           const SegmentIdentity& identity) const noexcept;
+  [[nodiscard]] bool handle_segment_end(std::size_t index, const SegmentScan& scan,
+                                        SegmentScan::Step step);
   void set_damage(const std::string& path, std::uint64_t offset, const std::string& problem);
 
   static constexpr Seq kNoLimit = std::numeric_limits<Seq>::max();
@@ -106,7 +96,6 @@ class Recovery {
   Seq highest_applied_ = 0;
   bool starts_empty_ = false;
   std::string rings_;  ///< CheckpointMeta::rings of the loaded checkpoint.
-  std::string last_batch_;
   std::uint64_t replayed_bytes_ = 0;
   std::optional<Error> damage_;
 };

@@ -1,9 +1,5 @@
 vxs_library(vxs_journal_writer
   SOURCES
-    batch_writer.cc
-    disk_journal.cc
-    file_journal.cc
-    journal_core.cc
     local_source.cc
     mapped_journal.cc
     open_journal.cc

@@ -1,7 +1,8 @@
 #include "store/journal/writer/mapped_journal.hh"
 
+#include <algorithm>
 #include <atomic>
-#include <cassert>
+#include <cerrno>
 #include <utility>
 
 #include "store/base/crash_point.hh"
@@ -18,18 +19,27 @@ void publish(char* base, std::uint64_t length) noexcept {
 
 }  // namespace
 
-MappedJournal::MappedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq,
-                             bool append_is_durable)
-    : JournalCore(std::move(store), last_seq),
-      append_is_durable_(append_is_durable),
-      preparer_(*store_) {
-  if (!append_is_durable_) store_->durable_seq.store(0, std::memory_order_release);
+MappedJournal::MappedJournal(std::unique_ptr<SegmentStore> store, Seq last_seq, bool needs_quorum)
+    : store_(std::move(store)),
+      append_is_durable_(!needs_quorum),
+      preparer_(*store_),
+      last_seq_(last_seq) {
+  store_->durable_seq.store(needs_quorum ? 0 : last_seq, std::memory_order_release);
+}
+
+std::unique_ptr<Journal> MappedJournal::read_only(std::unique_ptr<SegmentStore> store, Seq last_seq,
+                                                  Error failure) {
+  auto journal =
+      std::make_unique<MappedJournal>(std::move(store), last_seq, /*needs_quorum=*/false);
+  journal->is_read_only_ = true;
+  journal->failure_ = std::move(failure);
+  return journal;
 }
 
 MappedJournal::~MappedJournal() { store_->discard(std::move(next_)); }
 
 void MappedJournal::switch_to(std::shared_ptr<Segment> segment, const SegmentOpening& opening) {
-  (void)store_->activate(segment, opening);                // Cannot fail: it only writes to memory.
+  store_->activate(segment, opening);
   if (current_) current_->mapping->release_page_tables();  // It is not accessed again.
   current_ = std::move(segment);
   base_ = reinterpret_cast<char*>(current_->mapping->bytes().data());
@@ -40,7 +50,7 @@ void MappedJournal::switch_to(std::shared_ptr<Segment> segment, const SegmentOpe
   VXS_CRASH_POINT("start-segment-opened");
 }
 
-void MappedJournal::start(const SegmentOpening& opening, StartMode /*mode*/) {
+void MappedJournal::start(const SegmentOpening& opening) {
   first_opening_ = opening;
   // The first segment is small, because clients wait while its pages are allocated.
   auto created = store_->create(0, kSmallSegmentBytes);
@@ -49,14 +59,15 @@ void MappedJournal::start(const SegmentOpening& opening, StartMode /*mode*/) {
     return;
   }
   switch_to(std::move(*created), opening);
+  store_->remove_empty();
 }
 
-Result<void> MappedJournal::reopen() {
-  assert(durable_seq() == last_seq());
+Result<void> MappedJournal::rotate() {
+  if (is_read_only_) return tl::unexpected(*failure_);
   if (preparer_.started()) collect_prepared();
-  store_->discard(std::move(next_));  // It may belong to the removed directory.
+  store_->discard(std::move(next_));  // It is one of the existing files.
   auto created = VXS_TRY(store_->create(0, kSmallSegmentBytes));
-  failure_ = {};
+  failure_.reset();
   switch_to(std::move(created),
             current_ ? SegmentOpening{last_seq() + 1, last_seq(), false} : first_opening_);
   return {};
@@ -69,7 +80,7 @@ Result<void> MappedJournal::next_segment(std::size_t frame_size) {
     auto created = store_->create_scaled(frame_size);
     if (!created) {
       failure_ = created.error();
-      return tl::unexpected(failure_);
+      return tl::unexpected(*failure_);
     }
     next_ = std::move(*created);
   }
@@ -78,7 +89,7 @@ Result<void> MappedJournal::next_segment(std::size_t frame_size) {
 }
 
 Result<void> MappedJournal::append(const Record& record) {
-  if (failure_.code != 0) return tl::unexpected(failure_);
+  if (failure_) return tl::unexpected(*failure_);
   std::size_t payload_size = 0;
   std::size_t frame_size = 0;
   VXS_TRY(measure(record, payload_size, frame_size));
@@ -92,7 +103,8 @@ Result<void> MappedJournal::append(const Record& record) {
   write_offset_ += frame_size;
   publish(base_, write_offset_);
   VXS_CRASH_POINT("journal-frame-published");
-  count_append(record_seq(record), frame_size);
+  ++last_seq_;
+  bytes_since_checkpoint_ += frame_size;
   if (append_is_durable_) store_->durable_seq.store(last_seq(), std::memory_order_release);
   return {};
 }
@@ -103,11 +115,12 @@ void MappedJournal::set_replicated_seq(Seq seq) {
 }
 
 bool MappedJournal::probe() {
-  if (failure_.code == 0) return true;
+  if (!failure_) return true;
+  if (is_read_only_) return false;
   if (!current_) {
-    failure_ = {};
+    failure_.reset();
     start(first_opening_);
-    return failure_.code == 0;
+    return !failure_;
   }
   auto created = store_->create_scaled();
   if (!created) {
@@ -115,12 +128,12 @@ bool MappedJournal::probe() {
     return false;
   }
   next_ = std::move(*created);
-  failure_ = {};
+  failure_.reset();
   return true;
 }
 
 bool MappedJournal::wants_preparation() const noexcept {
-  if (next_ || failure_.code != 0) return false;
+  if (next_ || failure_) return false;
   return preparer_.started() ? preparer_.done() : write_offset_ >= prepare_at_;
 }
 
@@ -140,6 +153,73 @@ void MappedJournal::collect_prepared() {
   } else {
     prepare_at_ = write_offset_ + size_ / 32;  // There is still space, so retry later.
   }
+}
+
+void MappedJournal::set_checkpoint(Seq seq, Seq previous, std::uint64_t bytes_since) noexcept {
+  checkpoint_seq_ = seq;
+  previous_checkpoint_ = previous;
+  bytes_since_checkpoint_ = bytes_since;
+}
+
+void MappedJournal::checkpoint_done(Seq seq) {
+  if (seq <= checkpoint_seq_) return;
+  // Assume that all records since the old checkpoint have the same size. Callers only need an
+  // estimate.
+  const Seq records_since_old = last_seq_ - std::min(checkpoint_seq_, last_seq_);
+  const Seq records_since_new = last_seq_ - std::min(seq, last_seq_);
+  if (records_since_old > 0) {
+    bytes_since_checkpoint_ = static_cast<std::uint64_t>(
+        static_cast<double>(bytes_since_checkpoint_) * static_cast<double>(records_since_new) /
+        static_cast<double>(records_since_old));
+  }
+  previous_checkpoint_ = checkpoint_seq_;
+  checkpoint_seq_ = seq;
+  remove_covered();
+}
+
+void MappedJournal::history_done(Seq seq) {
+  if (seq <= history_seq_) return;
+  history_seq_ = seq;
+  remove_covered();
+}
+
+// Segments are normally kept until the previous checkpoint covers them, so that nothing is lost if
+// the newest checkpoint is corrupt.
+void MappedJournal::remove_covered() {
+  if (is_read_only_) return;
+  store_->remove_covered(std::min(previous_checkpoint_, history_seq_));
+  has_fallback_segments_ = true;
+  if (store_->is_under_pressure()) remove_fallback_segments();
+}
+
+void MappedJournal::remove_fallback_segments() {
+  store_->remove_covered(std::min(checkpoint_seq_, history_seq_));
+  has_fallback_segments_ = false;
+}
+
+Result<void> MappedJournal::measure(const Record& record, std::size_t& payload_size,
+                                    std::size_t& frame_size) {
+  if (record_seq(record) != last_seq_ + 1) {
+    return io_error("cannot append to the journal: the record is out of sequence", EINVAL);
+  }
+  if (!encoder_.measure(record, payload_size)) {
+    return io_error("cannot append to the journal: the record lacks a path or permissions", EINVAL);
+  }
+  frame_size = frame_bytes(payload_size);
+  if (has_fallback_segments_ && store_->is_under_pressure(frame_size)) remove_fallback_segments();
+  if (payload_size > kMaxPayloadBytes || store_->exceeds_budget(frame_size)) {
+    return io_error("cannot append to the journal: the record is too large", ENOSPC);
+  }
+  return {};
+}
+
+void MappedJournal::put_frame(const Record& record, std::size_t payload_size, char* out) {
+  // A refusal changes no state, so a version that predates that record type may skip it.
+  const auto* state = std::get_if<StateRecord>(&record);
+  const bool may_skip = state != nullptr && std::holds_alternative<RequestRefused>(state->change);
+  put_frame_header(out, record_seq(record), RecordEncoder::type_of(record),
+                   may_skip ? kFrameMaySkip : std::uint16_t{0}, payload_size);
+  encoder_.write(out + kFrameHeaderBytes);
 }
 
 }  // namespace vxs::store

@@ -7,9 +7,6 @@
 #include "store/base/result.hh"
 #include "store/journal/format/segment_format.hh"
 #include "store/journal/recovery/recovery.hh"
-#include "store/journal/writer/damaged_journal.hh"
-#include "store/journal/writer/disk_journal.hh"
-#include "store/journal/writer/file_journal.hh"
 #include "store/journal/writer/mapped_journal.hh"
 
 namespace vxs::store {
@@ -24,10 +21,6 @@ std::uint64_t truncate_segment(Env& env, const FoundSegment& segment, std::uint6
   if (valid_bytes >= segment.file_bytes) return segment.file_bytes;
   auto file = env.open_file(segment.path, true);
   if (!file || !(*file)->truncate(valid_bytes)) return segment.file_bytes;
-  // A successful sync proves nothing here, because an earlier write error may have been reported
-  // only to the previous process. Data that must be on disk is written again instead (see
-  // Recovery::last_batch()).
-  (void)(*file)->sync();
   return valid_bytes;
 }
 
@@ -38,10 +31,8 @@ void adopt_segments(Env& env, const Recovery& recovery, SegmentStore& store, boo
   for (std::size_t i = 0; i < segments.size(); ++i) {
     const FoundSegment& found = segments[i];
     const Recovery::SegmentPlan& plan = recovery.plans()[i];
-    if (plan.remove && may_modify) {
-      if (env.remove_file(found.path)) continue;
-    }
-    if (found.state != State::kActive || plan.remove) continue;
+    if (found.state == State::kUnused && may_modify) (void)env.remove_file(found.path);
+    if (found.state != State::kActive) continue;
     auto segment = std::make_shared<Segment>();
     segment->identity = found.identity;
     segment->seed = found.identity.seed();
@@ -64,16 +55,9 @@ void remove_old_checkpoints(Env& env, const JournalOptions& options, const Journ
 
 Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& options,
                                               PermTable& perms, Tree& tree, RecoveryReport& report,
-                                              std::function<void()> on_durable,
                                               const ReplayHook& replay) {
   report = {};
   VXS_TRY(env.make_directories(options.directory));
-  const bool in_memory = env.is_memory_file_system(options.directory);
-  if (options.durability == Durability::kQuorum && !in_memory) {
-    return io_error("cannot open the journal in " + options.directory +
-                        ": durability quorum requires a tmpfs, such as /run",
-                    EINVAL);
-  }
   Recovery recovery(env, options, perms, tree, report, replay);
   VXS_TRY(recovery.run());
   if (recovery.damage() && !options.accept_damage) return tl::unexpected(*recovery.damage());
@@ -84,20 +68,16 @@ Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& op
   }
 
   const JournalScan& scan = recovery.journal_scan();
-  const bool mapped = options.durability == Durability::kMemory ||
-                      (options.durability != Durability::kDisk && in_memory);
   const std::uint64_t next_number = scan.segments.empty() ? 1 : scan.segments.back().number + 1;
-  auto store = std::make_shared<SegmentStore>(env, options,
-                                              mapped ? SegmentKind::kMapped : SegmentKind::kBatched,
-                                              report.start_count + 1, next_number);
+  auto store = std::make_unique<SegmentStore>(env, options, report.start_count + 1, next_number);
   adopt_segments(env, recovery, *store, !recovery.damage());
   // Ensure that the budget allows a new segment, which this run needs immediately. The existing
   // segments may already exceed the budget if the previous run had a larger one.
   store->raise_budget(store->bytes() + 2 * options.segment_bytes);
   if (recovery.damage()) {
     report.damage = recovery.damage()->message;
-    return std::make_unique<DamagedJournal>(std::move(store), recovery.last_seq(),
-                                            Error{Error::Kind::kIo, EIO, report.damage});
+    return MappedJournal::read_only(std::move(store), recovery.last_seq(),
+                                    Error{Error::Kind::kIo, EIO, report.damage});
   }
   report.interrupted_checkpoint = !scan.temporary_files.empty();
   for (const std::string& path : scan.temporary_files) (void)env.remove_file(path);
@@ -107,39 +87,24 @@ Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& op
     (void)env.remove_file(options.directory + "/" + checkpoint_name(seq));
   }
 
-  SegmentOpening opening{recovery.last_seq() + 1, recovery.last_seq(), recovery.starts_empty()};
-  std::unique_ptr<JournalCore> journal;
-  if (mapped) {
-    journal = std::make_unique<MappedJournal>(std::move(store), recovery.last_seq(),
-                                              options.durability != Durability::kQuorum);
-  } else if (options.durability == Durability::kDisk) {
-    journal = std::make_unique<DiskJournal>(std::move(store), recovery.last_seq(),
-                                            std::move(on_durable), recovery.last_batch());
-    if (!recovery.last_batch().empty()) {
-      opening.first_seq = stored_frame_seq(recovery.last_batch().data());
-      opening.continues_from = opening.first_seq - 1;
-    }
-  } else {
-    journal = std::make_unique<FileJournal>(std::move(store), recovery.last_seq());
-  }
+  auto journal =
+      std::make_unique<MappedJournal>(std::move(store), recovery.last_seq(), options.needs_quorum);
   journal->set_checkpoint(recovery.checkpoint_seq(), recovery.previous_checkpoint(),
                           recovery.bytes_since_checkpoint());
-  journal->start(opening, options.start_failing ? JournalCore::StartMode::kFailing
-                                                : JournalCore::StartMode::kImmediate);
+  journal->start({recovery.last_seq() + 1, recovery.last_seq(), recovery.starts_empty()});
   if (journal->failing()) {
     report.notes.push_back(
         "cannot create a journal segment; writes are rejected until a retry succeeds");
-  } else if (options.durability != Durability::kMemory) {
-    journal->store()->remove_empty();
-    if (recovery.starts_empty()) remove_old_checkpoints(env, options, scan);
+  } else if (recovery.starts_empty()) {
+    remove_old_checkpoints(env, options, scan);
   }
   return journal;
 }
 
 std::unique_ptr<Journal> make_read_only_journal(Env& env, const JournalOptions& options,
                                                 Seq last_seq, Error failure) {
-  auto store = std::make_shared<SegmentStore>(env, options, SegmentKind::kBatched, 0, 1);
-  return std::make_unique<DamagedJournal>(std::move(store), last_seq, std::move(failure));
+  auto store = std::make_unique<SegmentStore>(env, options, 0, 1);
+  return MappedJournal::read_only(std::move(store), last_seq, std::move(failure));
 }
 
 }  // namespace vxs::store

@@ -1,7 +1,6 @@
-// Opens a journal: runs recovery, cleans up the directory and selects the implementation.
+// Opens a journal: runs recovery, cleans up the directory and starts a new segment.
 #pragma once
 
-#include <functional>
 #include <memory>
 
 #include "protocol/ids.hh"
@@ -19,18 +18,14 @@ namespace vxs::store {
 /// if the state is from another boot and restore_on_reboot is false. New sequence numbers are
 /// greater than any found in the directory.
 ///
-/// - With kDisk, the sync thread calls `on_durable` when durable_seq() has advanced or flush() has
-///   an error to report. The callback should only wake the main loop.
 /// - To start from an external state, first write it to an empty directory with write_checkpoint().
-/// - If no segment can be created (the disk is full or read-only), the state is still recovered,
+/// - If no segment can be created (the tmpfs is full or read-only), the state is still recovered,
 ///   but the journal is failing().
-/// - With kQuorum, the directory must be on a tmpfs; otherwise an error is returned.
 /// - The caller must hold the lock on the directory. This is not checked.
 /// - `env`, `perms` and the objects that `tree` refers to must outlive the journal.
 [[nodiscard]] Result<std::unique_ptr<Journal>> open_journal(Env& env, const JournalOptions& options,
                                                             PermTable& perms, Tree& tree,
                                                             RecoveryReport& report,
-                                                            std::function<void()> on_durable,
                                                             const ReplayHook& replay = {});
 
 /// Returns a journal that rejects every record with `failure`, for serving a state that could not

@@ -14,8 +14,7 @@ namespace {
 constexpr std::uint64_t kPageBytes = 4096;
 
 std::uint64_t segment_size_for(std::uint64_t default_size, std::size_t frame_bytes) noexcept {
-  const std::uint64_t needed =
-      kSegmentHeaderBytes + kBatchHeaderBytes + kBatchTrailerBytes + std::uint64_t{frame_bytes};
+  const std::uint64_t needed = kSegmentHeaderBytes + std::uint64_t{frame_bytes};
   const std::uint64_t size = default_size > needed ? default_size : needed;
   return (size + kPageBytes - 1) & ~(kPageBytes - 1);
 }
@@ -30,12 +29,11 @@ bool is_covered(const Segment& segment, Seq covered_seq) noexcept {
 
 }  // namespace
 
-SegmentStore::SegmentStore(Env& env, const JournalOptions& options, SegmentKind kind,
-                           std::uint64_t incarnation, std::uint64_t first_number)
+SegmentStore::SegmentStore(Env& env, const JournalOptions& options, std::uint64_t incarnation,
+                           std::uint64_t first_number)
     : env_(env),
       options_(options),
       budget_(options.budget_bytes),
-      kind_(kind),
       incarnation_(incarnation),
       next_number_(first_number) {}
 
@@ -85,50 +83,20 @@ Result<std::shared_ptr<Segment>> SegmentStore::allocate_segment(std::uint64_t nu
                        .nonce = env_.random_bits(),
                        .incarnation = incarnation_,
                        .bytes = size,
-                       .kind = kind_,
-                       .durability = options_.durability,
+                       .needs_quorum = options_.needs_quorum,
                        .boot_id = options_.boot_id};
   segment->seed = segment->identity.seed();
   const std::string identity = encode_identity(segment->identity);
-  if (options_.durability != Durability::kMemory) {
-    segment->path = options_.directory + "/" + segment_name(number);
-  }
-  if (kind_ == SegmentKind::kMapped) {
-    auto mapping = VXS_TRY(
-        segment->path.empty() ? env_.create_anonymous(static_cast<std::size_t>(size))
-                              : env_.create_mapping(segment->path, static_cast<std::size_t>(size)));
-    segment->mapping = std::move(mapping);
-    std::memcpy(segment->mapping->bytes().data(), identity.data(), identity.size());
-    return segment;
-  }
-  if (auto created = create_segment_file(*segment, identity); !created) {
-    segment->file.reset();
-    (void)env_.remove_file(segment->path);  // Best effort; the file may not exist.
-    return tl::unexpected(created.error());
-  }
+  segment->path = options_.directory + "/" + segment_name(number);
+  segment->mapping = VXS_TRY(env_.create_mapping(segment->path, static_cast<std::size_t>(size)));
+  std::memcpy(segment->mapping->bytes().data(), identity.data(), identity.size());
   return segment;
 }
 
-Result<void> SegmentStore::create_segment_file(Segment& segment, const std::string& identity) {
-  auto file = VXS_TRY(env_.create_file(segment.path));
-  segment.file = std::move(file);
-  VXS_TRY(segment.file->preallocate(segment.bytes));
-  VXS_TRY(segment.file->write_at(0, identity));
-  if (options_.durability != Durability::kDisk) return {};
-  // Sync before the first record is written, so that an unreadable header always indicates damage
-  // and never a torn write.
-  VXS_TRY(segment.file->sync());
-  return env_.sync_directory(options_.directory);
-}
-
-Result<void> SegmentStore::activate(const std::shared_ptr<Segment>& segment,
-                                    const SegmentOpening& opening) {
+void SegmentStore::activate(const std::shared_ptr<Segment>& segment,
+                            const SegmentOpening& opening) {
   const std::string block = encode_opening(opening, segment->seed);
-  if (segment->mapping) {
-    std::memcpy(segment->mapping->bytes().data() + kOpeningOffset, block.data(), block.size());
-  } else if (auto written = segment->file->write_at(kOpeningOffset, block); !written) {
-    return written;
-  }
+  std::memcpy(segment->mapping->bytes().data() + kOpeningOffset, block.data(), block.size());
   const std::scoped_lock lock(mutex_);
   for (auto& other : segments_) {
     if (!other->open) continue;
@@ -138,44 +106,14 @@ Result<void> SegmentStore::activate(const std::shared_ptr<Segment>& segment,
   segment->opening = opening;
   segment->open = true;
   segments_.push_back(segment);
-  return {};
-}
-
-Result<void> SegmentStore::sync_directory() { return env_.sync_directory(options_.directory); }
-
-void SegmentStore::close_open(Seq last_seq) {
-  const std::scoped_lock lock(mutex_);
-  for (auto& segment : segments_) {
-    if (!segment->open) continue;
-    segment->open = false;
-    segment->last_seq = last_seq;
-  }
-}
-
-void SegmentStore::truncate(Segment& segment, std::uint64_t bytes) {
-  if (!segment.file->truncate(bytes)) return;
-  const std::scoped_lock lock(mutex_);
-  if (segment.bytes <= bytes) return;
-  release_bytes(segment.bytes - bytes);
-  segment.bytes = bytes;
 }
 
 // NOLINTNEXTLINE(performance-unnecessary-value-param): releases the caller's reference
 void SegmentStore::discard(std::shared_ptr<Segment> segment) {
   if (!segment) return;
   // If this fails, the next recovery removes the file.
-  if (!segment->path.empty()) (void)env_.remove_file(segment->path);
+  (void)env_.remove_file(segment->path);
   release_bytes(segment->bytes);
-}
-
-bool SegmentStore::remove_abandoned(const std::shared_ptr<Segment>& segment) {
-  if (!segment->path.empty()) {
-    const auto removed = env_.remove_file(segment->path);
-    if (!removed && removed.error().code != ENOENT) return false;
-  }
-  const std::scoped_lock lock(mutex_);
-  if (std::erase(segments_, segment) != 0) release_bytes(segment->bytes);
-  return true;
 }
 
 void SegmentStore::adopt(std::shared_ptr<Segment> segment) {
@@ -213,7 +151,7 @@ void SegmentStore::remove_covered(Seq covered_seq) {
 
 // Unmapping 16 MiB frees 4096 pages one by one and takes about 4 ms, so keep it off the event loop.
 void SegmentStore::unmap_in_background(std::vector<std::shared_ptr<Segment>> removed_segments) {
-  if (removed_segments.empty() || kind_ != SegmentKind::kMapped) return;
+  if (removed_segments.empty()) return;
   if (unmap_thread_.joinable()) unmap_thread_.join();
   try {
     unmap_thread_ =
@@ -224,10 +162,8 @@ void SegmentStore::unmap_in_background(std::vector<std::shared_ptr<Segment>> rem
 }
 
 bool SegmentStore::remove(const Segment& segment) {
-  if (!segment.path.empty()) {
-    const auto removed = env_.remove_file(segment.path);
-    if (!removed && removed.error().code != ENOENT) return false;
-  }
+  const auto removed = env_.remove_file(segment.path);
+  if (!removed && removed.error().code != ENOENT) return false;
   release_bytes(segment.bytes);
   return true;
 }
@@ -260,12 +196,10 @@ std::optional<LocatedSegment> SegmentStore::find(Seq seq) const {
     if (seq < segment.opening.first_seq) continue;
     const Seq last_seq = segment.open ? durable : std::min(segment.last_seq, durable);
     if (seq > last_seq) break;
-    return LocatedSegment{.info = {.number = segment.identity.number,
-                                   .seed = segment.seed,
-                                   .is_batched = segment.identity.kind == SegmentKind::kBatched,
-                                   .last_seq = last_seq},
-                          .path = segment.path,
-                          .mapping = {*it, segment.mapping.get()}};
+    return LocatedSegment{
+        .info = {.number = segment.identity.number, .seed = segment.seed, .last_seq = last_seq},
+        .path = segment.path,
+        .mapping = {*it, segment.mapping.get()}};
   }
   return std::nullopt;
 }

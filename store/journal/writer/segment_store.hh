@@ -17,17 +17,15 @@
 
 namespace vxs::store {
 
-/// The initial and minimum size of a memory-mapped segment.
+/// The initial and minimum size of a segment.
 inline constexpr std::uint64_t kSmallSegmentBytes = 512U << 10;
 
 /// A journal segment. The members that are constant after creation may be read from any thread.
 struct Segment {
   SegmentIdentity identity;
   std::uint32_t seed = 0;
-  std::string path;                     ///< Empty for anonymous memory.
-  std::unique_ptr<EnvMapping> mapping;  ///< Set for a kMapped segment created by this process.
-  /// Set for a kBatched segment created by this process. Used only by the writer.
-  std::unique_ptr<EnvFile> file;
+  std::string path;
+  std::unique_ptr<EnvMapping> mapping;  ///< Set for a segment created by this process.
 
   // The remaining members are guarded by the SegmentStore's mutex.
   SegmentOpening opening;
@@ -43,17 +41,16 @@ class SegmentStore {
   SegmentStore& operator=(const SegmentStore&) = delete;
   /// `incarnation` is the number of this daemon start, which is stored in each new segment. New
   /// segments are numbered from `first_number`.
-  SegmentStore(Env& env, const JournalOptions& options, SegmentKind kind, std::uint64_t incarnation,
+  SegmentStore(Env& env, const JournalOptions& options, std::uint64_t incarnation,
                std::uint64_t first_number);
 
   /// Creates a zeroed, preallocated segment and writes its identity block. Its size is the smaller
   /// of options.segment_bytes and `max_bytes`, increased if necessary to hold a frame of
   /// `frame_bytes`. Thread-safe. Returns ENOSPC if the budget would be exceeded, or an error from
   /// the Env. Leaves no file behind on error.
-  [[nodiscard]] Result<std::shared_ptr<Segment>> create(std::size_t frame_bytes = 0,
-                                                        std::uint64_t max_bytes = ~std::uint64_t{
-                                                            0});
-  /// Like create(), for a journal that occupies memory. The segment is an eighth of the journal's
+  [[nodiscard]] Result<std::shared_ptr<Segment>> create(std::size_t frame_bytes,
+                                                        std::uint64_t max_bytes);
+  /// Like create(), but the segment is an eighth of the journal's
   /// current size, but at least kSmallSegmentBytes, which bounds both the unused space and the
   /// number of segments.
   [[nodiscard]] Result<std::shared_ptr<Segment>> create_scaled(std::size_t frame_bytes = 0) {
@@ -66,22 +63,11 @@ class SegmentStore {
   /// checkpoint.
   [[nodiscard]] bool is_under_pressure(std::size_t frame_bytes = 0) const noexcept;
 
-  /// Writes the opening block of `segment` without syncing it, closes the currently open segment at
-  /// opening.continues_from, and makes `segment` the open one. On error, the store is unchanged.
-  [[nodiscard]] Result<void> activate(const std::shared_ptr<Segment>& segment,
-                                      const SegmentOpening& opening);
-  /// Syncs the journal directory, making the segments' directory entries durable.
-  [[nodiscard]] Result<void> sync_directory();
-  /// Closes the open segment at `last_seq` without opening another.
-  void close_open(Seq last_seq);
-  /// Truncates a closed kBatched segment to `bytes` and returns the space to the budget. Best
-  /// effort.
-  void truncate(Segment& segment, std::uint64_t bytes);
+  /// Writes the opening block of `segment`, closes the currently open segment at
+  /// opening.continues_from, and makes `segment` the open one.
+  void activate(const std::shared_ptr<Segment>& segment, const SegmentOpening& opening);
   /// Removes a segment that was never activated. Accepts null.
   void discard(std::shared_ptr<Segment> segment);
-  /// Removes an activated or discarded segment that holds no valid records. Returns false if its
-  /// file could not be removed.
-  [[nodiscard]] bool remove_abandoned(const std::shared_ptr<Segment>& segment);
   /// Adds a closed segment found by recovery. Segments must be added in log order.
   void adopt(std::shared_ptr<Segment> segment);
   /// Removes the segments that have no record after `covered_seq`. Writer thread only.
@@ -90,7 +76,7 @@ class SegmentStore {
   /// later segment has been written.
   void remove_empty();
 
-  /// Returns false if the open segment is backed by a file that has been deleted.
+  /// Returns false if the file of the open segment has been deleted.
   [[nodiscard]] bool segment_file_exists() const;
 
   /// Implements Journal::find_segment().
@@ -109,7 +95,6 @@ class SegmentStore {
  private:
   [[nodiscard]] Result<std::shared_ptr<Segment>> allocate_segment(std::uint64_t number,
                                                                   std::uint64_t size);
-  [[nodiscard]] Result<void> create_segment_file(Segment& segment, const std::string& identity);
   [[nodiscard]] bool remove(const Segment& segment);
   void unmap_in_background(std::vector<std::shared_ptr<Segment>> removed_segments);
   void release_bytes(std::uint64_t size) noexcept;
@@ -120,7 +105,6 @@ class SegmentStore {
   Env& env_;
   const JournalOptions options_;  ///< options_.budget_bytes is only the initial value of budget_.
   std::atomic<std::uint64_t> budget_;
-  const SegmentKind kind_;
   const std::uint64_t incarnation_;
   mutable std::mutex mutex_;
   std::uint64_t next_number_;

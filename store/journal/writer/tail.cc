@@ -78,19 +78,7 @@ std::optional<Frame> JournalTail::find_frame() {
 }
 
 std::optional<Frame> JournalTail::read_frame(bool refresh) {
-  std::string_view bytes = read(kFrameHeaderBytes, refresh);
-  if (segment_.is_batched) {
-    // The frame may be preceded by a batch trailer and the next batch header.
-    bytes = read(kBatchTrailerBytes + kBatchHeaderBytes, refresh);
-    const std::size_t skip = is_batch_trailer(bytes) ? kBatchTrailerBytes : 0;
-    if (parse_batch_header(bytes.substr(std::min(skip, bytes.size())), segment_.seed)) {
-      offset_ += skip + kBatchHeaderBytes;
-      bytes = read(kFrameHeaderBytes, false);
-    } else if (skip != 0) {
-      // The next batch was written after the window was read. Do not parse the trailer as a frame.
-      return std::nullopt;
-    }
-  }
+  const std::string_view bytes = read(kFrameHeaderBytes, refresh);
   if (bytes.size() < kFrameHeaderBytes) return std::nullopt;
   const std::size_t payload = load_integer<std::uint32_t>(bytes.data() + 4, std::endian::little);
   if (payload > kMaxPayloadBytes) return std::nullopt;

@@ -51,7 +51,7 @@ class JournalTail {
  private:
   /// Opens the segment that contains record position_, unless it is already open.
   bool enter_segment();
-  /// Skips batch headers and earlier records, and returns the frame of record position_.
+  /// Skips earlier records, and returns the frame of record position_.
   std::optional<Frame> find_frame();
   std::optional<Frame> read_frame(bool refresh);
   /// Returns the segment's data at offset_: at least `min_bytes` bytes, if it has that many. If

@@ -47,9 +47,6 @@ class FailingEnv final : public Env {
                                                      std::size_t size) override {
     return real_.create_mapping(path, size);
   }
-  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override {
-    return real_.create_anonymous(size);
-  }
   std::uint64_t random_bits() override { return real_.random_bits(); }
   Result<std::string> read_file(const std::string& path) override { return real_.read_file(path); }
   Result<void> rename_file(const std::string& from, const std::string& to) override {

@@ -367,15 +367,6 @@ Result<std::unique_ptr<EnvMapping>> FaultEnv::create_mapping(const std::string& 
   return std::make_unique<MemoryMapping>(std::move(inode));
 }
 
-Result<std::unique_ptr<EnvMapping>> FaultEnv::create_anonymous(std::size_t size) {
-  const std::scoped_lock lock(state_->mutex);
-  if (const int code = state_->check_fault(kMap); code != 0)
-    return io_failure(code, "map", "memory");
-  auto inode = std::make_shared<Inode>();
-  inode->data.resize(size);
-  return std::make_unique<MemoryMapping>(std::move(inode));
-}
-
 Result<std::string> FaultEnv::read_file(const std::string& path) {
   const std::scoped_lock lock(state_->mutex);
   if (const int code = state_->check_fault(kRead); code != 0) return io_failure(code, "read", path);

@@ -64,10 +64,6 @@ Result<std::unique_ptr<EnvMapping>> MemoryEnv::create_mapping(const std::string&
   return os_error("map", path, ENODEV);
 }
 
-Result<std::unique_ptr<EnvMapping>> MemoryEnv::create_anonymous(std::size_t /*size*/) {
-  return os_error("map", "memory", ENODEV);
-}
-
 Result<std::string> MemoryEnv::read_file(const std::string& path) {
   const auto it = files_.find(path);
   if (it == files_.end()) return not_found_error("read", path);

@@ -107,13 +107,11 @@ int run(Context& context, const ExportOptions& options) {
   const auto loaded = load_state(directory, state);
   if (!loaded) return report(context, loaded.error());
   if (loaded->last_seq < daemon_seq) {
-    return report(
-        context,
-        {Error::Kind::kIo, 0,
-         fmt::format(
-             "cannot export: the running daemon is at #{}, but the journal in {} ends at #{} "
-             "(--durability memory?); stop the daemon first, so that it saves its state",
-             daemon_seq, directory, loaded->last_seq)});
+    return report(context,
+                  {Error::Kind::kIo, 0,
+                   fmt::format("cannot export: the running daemon is at #{}, but the journal in {} "
+                               "ends at #{}; stop the daemon first, so that it saves its state",
+                               daemon_seq, directory, loaded->last_seq)});
   }
   if (loaded->is_fresh) {
     return report(context, not_found(fmt::format("cannot export: no journal in {}", directory)));
@@ -153,8 +151,7 @@ Command export_command() {
       "export",
       "Write the store to a Xenstore migration stream\n\n"
       "Reads nodes, domains, guest watches and quotas from the journal, and reports anything that "
-      "the stream cannot represent. The daemon may be running, unless it uses --durability "
-      "memory.");
+      "the stream cannot represent. The daemon may be running.");
   ExportOptions& options = command.runs<ExportOptions>(run);
   command.add("FILE", &options.file, "File to replace atomically, or - for standard output")
       .required();

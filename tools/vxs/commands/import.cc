@@ -15,6 +15,7 @@
 #include "daemon/host/config/quota.hh"
 #include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/instance.hh"
+#include "daemon/host/process/journal_directory.hh"
 #include "protocol/ring_page.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
@@ -119,7 +120,7 @@ Result<void> write_state(const std::string& directory, StateTree& state,
                          const migration::ImportOptions& options,
                          const migration::ImportResult& imported, ConnectionId last_connection) {
   const auto env = make_posix_env();
-  if (const auto created = env->make_directories(directory); !created) {
+  if (const auto created = process::prepare_journal_directory(directory); !created) {
     return io_error(created.error().message);
   }
   store::CheckpointMeta meta;

@@ -123,9 +123,6 @@ Result<std::unique_ptr<EnvMapping>> PowerCutEnv::create_mapping(const std::strin
                                                                 std::size_t /*size*/) {
   return os_error("map", path, ENOTSUP);
 }
-Result<std::unique_ptr<EnvMapping>> PowerCutEnv::create_anonymous(std::size_t size) {
-  return real_->create_anonymous(size);
-}
 Result<std::string> PowerCutEnv::read_file(const std::string& path) {
   return real_->read_file(path);
 }

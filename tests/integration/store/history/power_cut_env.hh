@@ -36,7 +36,6 @@ class PowerCutEnv final : public Env {
   Result<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override;
   Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
                                                      std::size_t size) override;
-  Result<std::unique_ptr<EnvMapping>> create_anonymous(std::size_t size) override;
   Result<std::string> read_file(const std::string& path) override;
   Result<void> rename_file(const std::string& from, const std::string& to) override;
   Result<void> remove_file(const std::string& path) override;
