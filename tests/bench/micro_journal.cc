@@ -50,10 +50,9 @@ struct TestStore {
   Tree tree;
 };
 
-JournalOptions options_for(const Directory& directory, Durability durability) {
+JournalOptions options_for(const Directory& directory) {
   JournalOptions options;
   options.directory = directory.path();
-  options.durability = durability;
   options.boot_id = "bench";
   return options;
 }
@@ -61,7 +60,7 @@ JournalOptions options_for(const Directory& directory, Durability durability) {
 std::unique_ptr<Journal> open_or_throw(Env& env, const JournalOptions& options,
                                        TestStore& test_store) {
   RecoveryReport report;
-  auto journal = open_journal(env, options, test_store.perms, test_store.tree, report, [] {});
+  auto journal = open_journal(env, options, test_store.perms, test_store.tree, report);
   if (!journal) throw std::runtime_error(journal.error().message);
   return std::move(*journal);
 }
@@ -86,7 +85,7 @@ void append(benchmark::State& state) {
   const Directory directory;
   const auto env = make_posix_env();
   TestStore test_store;
-  auto options = options_for(directory, static_cast<Durability>(state.range(0)));
+  auto options = options_for(directory);
   const auto journal = open_or_throw(*env, options, test_store);
   const SampleWrite write;
   Seq seq = 0;
@@ -107,15 +106,13 @@ void append(benchmark::State& state) {
     }
   }
 }
-BENCHMARK(append)->Arg(static_cast<int>(Durability::kMemory))->ArgName("policy");
-BENCHMARK(append)->Arg(static_cast<int>(Durability::kProcess))->ArgName("policy");
+BENCHMARK(append);
 
 void append_and_tail(benchmark::State& state) {
   const Directory directory;
   const auto env = make_posix_env();
   TestStore test_store;
-  const auto journal =
-      open_or_throw(*env, options_for(directory, Durability::kProcess), test_store);
+  const auto journal = open_or_throw(*env, options_for(directory), test_store);
   PermTable perms;
   const auto tail = open_tail(*env, *journal, perms, 1);
   const SampleWrite write;
@@ -216,7 +213,7 @@ BENCHMARK(checkpoint_load)->Arg(60'000)->Arg(600'000)->Unit(benchmark::kMillisec
 void replay(benchmark::State& state) {
   const Directory directory;
   const auto env = make_posix_env();
-  const auto options = options_for(directory, Durability::kProcess);
+  const auto options = options_for(directory);
   {
     TestStore test_store;
     const auto journal = open_or_throw(*env, options, test_store);

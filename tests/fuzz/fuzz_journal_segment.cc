@@ -2,7 +2,7 @@
 // the scan. A fault corrupts bytes, truncates the file or overwrites one frame with another.
 //
 // The input is one byte of flags, a fault {position u16, length u8, pattern u8}, and one byte per
-// record, which gives the payload length and whether the record starts a batch.
+// record, which gives the payload length.
 #include <algorithm>
 #include <bit>
 #include <string>
@@ -24,9 +24,8 @@ constexpr Seq kFirstSeq = 100;
 constexpr std::uint16_t kType = 1;
 
 enum : unsigned {
-  kBatchedFlag = 1,  // a segment written in batches with pwrite(), instead of a mapped one
   kSameBootFlag = 2,
-  kDiskFlag = 4,
+  kQuorumFlag = 4,
   kFaultFlag = 8,
   kTruncateFlag = 16,
   kOverwriteFlag = 32
@@ -35,9 +34,6 @@ enum : unsigned {
 struct Extent {
   std::size_t begin = 0;
   std::size_t end = 0;
-  [[nodiscard]] bool overlaps(std::size_t from, std::size_t size) const {
-    return begin < from + size && from < end;
-  }
 };
 
 struct Segment {
@@ -45,11 +41,6 @@ struct Segment {
   std::string file = std::string(kSegmentHeaderBytes, '\0');
   std::vector<std::string> payloads;
   std::vector<Extent> frames;
-  struct Batch {
-    std::size_t offset = 0;
-    Seq durable_up_to = 0;
-  };
-  std::vector<Batch> batches;
 
   [[nodiscard]] Seq last_seq() const { return kFirstSeq + payloads.size() - 1; }
 };
@@ -66,46 +57,14 @@ void append_frame(Segment& segment, unsigned char command) {
   segment.frames.push_back({.begin = offset, .end = segment.file.size()});
 }
 
-void append_batch(Segment& segment, std::string_view commands) {
-  const std::size_t offset = segment.file.size();
-  BatchHeader header;
-  header.first_seq = kFirstSeq + segment.payloads.size();
-  // All earlier batches are durable, unless bit 0x80 is set, in which case the durable sequence
-  // number does not advance.
-  const bool lags = (static_cast<unsigned char>(commands.front()) & 0x80U) != 0;
-  if (!segment.batches.empty()) {
-    header.durable_up_to = lags ? segment.batches.back().durable_up_to : segment.last_seq();
-  }
-  segment.batches.push_back({.offset = offset, .durable_up_to = header.durable_up_to});
-  segment.file.resize(offset + kBatchHeaderBytes);
-  for (const char command : commands) append_frame(segment, static_cast<unsigned char>(command));
-  header.payload_bytes = segment.file.size() - offset - kBatchHeaderBytes;
-  header.records = static_cast<std::uint32_t>(commands.size());
-  put_batch_header(segment.file.data() + offset, header, segment.identity.seed());
-  segment.file.resize(segment.file.size() + kBatchTrailerBytes);
-  char* const trailer = segment.file.data() + segment.file.size() - kBatchTrailerBytes;
-  put_batch_trailer(trailer, segment.file.data() + offset);
-}
-
 Segment build(unsigned flags, std::string_view commands) {
   Segment segment;
   segment.identity.nonce = 0x1122334455667788;
   segment.identity.incarnation = 3;
-  segment.identity.kind =
-      (flags & kBatchedFlag) != 0 ? SegmentKind::kBatched : SegmentKind::kMapped;
-  segment.identity.durability = (flags & kDiskFlag) != 0 ? Durability::kDisk : Durability::kProcess;
-  if ((flags & kBatchedFlag) == 0) {
-    for (const char command : commands) append_frame(segment, static_cast<unsigned char>(command));
-    vxs::store_integer<std::uint64_t>(segment.file.data() + kPublishedOffset, segment.file.size(),
-                                      std::endian::little);
-  }
-  while ((flags & kBatchedFlag) != 0 && !commands.empty()) {
-    const auto starts_batch = [](char c) { return (static_cast<unsigned char>(c) & 64U) != 0; };
-    const auto next = std::find_if(commands.begin() + 1, commands.end(), starts_batch);
-    const auto size = static_cast<std::size_t>(next - commands.begin());
-    append_batch(segment, commands.substr(0, size));
-    commands.remove_prefix(size);
-  }
+  segment.identity.needs_quorum = (flags & kQuorumFlag) != 0;
+  for (const char command : commands) append_frame(segment, static_cast<unsigned char>(command));
+  vxs::store_integer<std::uint64_t>(segment.file.data() + kPublishedOffset, segment.file.size(),
+                                    std::endian::little);
   segment.file.append(256, '\0');  // preallocated space
   return segment;
 }
@@ -145,28 +104,12 @@ void check_scan_result(const Segment& segment, unsigned flags, const Extent& fau
     check(last_read == segment.last_seq() && end == Step::kEnd,
           "an intact segment must be read completely");
   }
-  const bool is_same_boot = (flags & kSameBootFlag) != 0;
-  const bool is_disk = segment.identity.durability == Durability::kDisk;
-  if (segment.identity.kind == SegmentKind::kMapped) {
-    if (last_read == segment.last_seq()) return;
-    check(end == (is_same_boot ? Step::kDamaged : Step::kTorn),
-          "the loss of a published record must be reported");
-    return;
-  }
-  Seq certainly_durable = 0;  // according to the batch headers that are intact
-  Seq possibly_durable = 0;   // according to all batch headers
-  for (const Segment::Batch& batch : segment.batches) {
-    possibly_durable = std::max(possibly_durable, batch.durable_up_to);
-    if (!fault.overlaps(batch.offset, kBatchHeaderBytes)) {
-      certainly_durable = std::max(certainly_durable, batch.durable_up_to);
-    }
-  }
-  if (last_read < certainly_durable && (is_disk || is_same_boot)) {
-    check(end == Step::kDamaged, "the loss of a durable record must be reported as corruption");
-  }
-  if (last_read >= possibly_durable && is_disk) {
-    check(end != Step::kDamaged,
-          "the loss of non-durable records must not be reported as corruption");
+  if (last_read == segment.last_seq()) return;
+  const bool may_be_copy = (flags & kSameBootFlag) == 0 || segment.identity.needs_quorum;
+  check(end == Step::kDamaged || (end == Step::kTorn && may_be_copy),
+        "the loss of a published record must be reported");
+  if (may_be_copy && (flags & (kTruncateFlag | kOverwriteFlag)) == kTruncateFlag) {
+    check(end == Step::kTorn, "a truncated copy must not be reported as corruption");
   }
 }
 

@@ -30,7 +30,6 @@ class ManualClock final : public daemon::Clock {
 class CollectingObserver final : public daemon::Observer {
  public:
   std::vector<std::string> warnings, infos, errors;
-  std::vector<int> lost_errnos;     // errno of each journal loss (fatal in a real daemon)
   std::vector<std::string> traced;  // "acc" and "wrl" trace events, if enabled by enable_trace()
   void enable_trace(logging::TraceSwitch which) {
     enabled_switches_ |= static_cast<std::uint8_t>(which);
@@ -46,7 +45,6 @@ class CollectingObserver final : public daemon::Observer {
   void rate_limited(DomId domid, std::string_view message) override {
     traced.push_back(fmt::format("{} {}", domid, message));
   }
-  void records_lost(const Error& cause) override { lost_errnos.push_back(cause.code); }
   void warn(std::string_view message) override { warnings.emplace_back(message); }
   void info(std::string_view message) override { infos.emplace_back(message); }
   void error(std::string_view message) override { errors.emplace_back(message); }

@@ -1,5 +1,4 @@
-// Variants of CoreTest in which a record becomes durable only after its request has been executed:
-// either under the test's control or at the end of the loop iteration.
+// A variant of CoreTest in which records become durable under the test's control.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -40,12 +39,6 @@ class DeferredJournalTest : public CoreTest {
     make_durable();
     return static_cast<std::uint32_t>(std::stoul(take_output(connection).at(0)));
   }
-};
-
-// Records become durable at the end of the loop iteration, as with pwrite segments.
-class FlushedJournalTest : public CoreTest {
- protected:
-  FlushedJournalTest() : CoreTest(FakeJournal::Mode::kOnFlush) {}
 };
 
 }  // namespace vxs::test

@@ -18,14 +18,12 @@ class FakeJournal final : public store::Journal {
  public:
   enum class Mode {
     kImmediate,  // durable when append() returns
-    kOnFlush,    // durable when flush() returns, as with pwrite segments
-    kDeferred,   // durable when the test calls mark_durable(), as with a sync thread
+    kDeferred,   // durable when the test calls mark_durable(), as in an HA store
   };
   explicit FakeJournal(Mode mode) : mode_(mode) {}
 
   // If non-zero, append() fails with this errno.
   int append_errno = 0;
-  int flush_errno = 0;  // likewise for flush(); records that are not yet durable are lost
   bool is_damaged = false;
   std::uint64_t journal_bytes = 0;
   std::uint64_t appended_bytes = 0;
@@ -66,13 +64,6 @@ class FakeJournal final : public store::Journal {
     requests.push_back(completed_request(record));
     if (const auto* state = std::get_if<store::StateRecord>(&record)) note_refusal(state->change);
     if (append_is_durable()) durable_ = last_;
-    return {};
-  }
-  Result<void> flush() override {
-    if (flush_errno != 0) {
-      return os_error("write", "the fake journal", flush_errno);
-    }
-    if (mode_ != Mode::kDeferred) durable_ = last_;
     return {};
   }
   bool failing() const noexcept override { return failing_; }

@@ -215,8 +215,7 @@ class PreservedRingTest : public testing::Test {
         {.domid = 0}, {.domid = kDomIdAny, .access = protocol::Access::kBoth}};
     const auto list = perms.intern(world_writable);
     store::Tree tree(stats, list, list, list);
-    auto opened = store::open_journal(
-        *env_, options, perms, tree, report, [] {}, hook);
+    auto opened = store::open_journal(*env_, options, perms, tree, report, hook);
     ASSERT_TRUE(opened.has_value()) << opened.error().message;
     run = std::make_unique<DaemonRun>(*this, std::move(*opened), std::move(tree));
     run->sessions = std::move(sessions);

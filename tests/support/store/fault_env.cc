@@ -51,7 +51,6 @@ struct Fault {
   std::uint64_t countdown = 0;
   int code = 0;
   bool sticky = false;
-  bool full_write = false;
 };
 
 static std::string parent_of(const std::string& path) { return path.substr(0, path.rfind('/')); }
@@ -64,13 +63,10 @@ struct FaultEnv::State {
   Names durable_names;
   std::vector<Fault> faults;
   bool triggered = false;
-  bool full_write = false;  ///< copied from the most recently triggered fault
   bool frozen = false;
-  bool memory = false;
   std::uint64_t boot_count = 0;  ///< incremented by a power cut to invalidate older handles
   std::uint64_t capacity = 0;
   std::uint64_t operations = 0;
-  std::size_t largest_read = 0;
 
   // Returns the errno that the operation must fail with, or 0 if it may proceed.
   int check_fault(Op op) {
@@ -84,7 +80,6 @@ struct FaultEnv::State {
       }
       if (!fault.sticky) fault.countdown = 0;
       triggered = true;
-      full_write = fault.full_write;
       return fault.code;
     }
     return 0;
@@ -127,7 +122,7 @@ class MemoryFile final : public EnvFile {
       if (!state_->frozen && boot_count_ == state_->boot_count &&
           state_->fits(*inode_, offset + data.size())) {
         const std::size_t prefix = state_->random() % (data.size() + 1);
-        put(offset, data.substr(0, state_->full_write ? data.size() : prefix));
+        put(offset, data.substr(0, prefix));
       }
       return io_failure(code, "write", path_);
     }
@@ -140,7 +135,6 @@ class MemoryFile final : public EnvFile {
     const std::scoped_lock lock(state_->mutex);
     if (const int code = check_fault(kRead); code != 0) return io_failure(code, "read", path_);
     if (!inode_->can_read(offset, size)) return io_failure(EIO, "read", path_);
-    state_->largest_read = std::max(state_->largest_read, size);
     out.clear();
     if (offset < inode_->data.size()) out = inode_->data.substr(offset, size);
     return {};
@@ -215,9 +209,9 @@ FaultEnv::FaultEnv(std::uint64_t seed) : state_(std::make_shared<State>()) {
 }
 FaultEnv::~FaultEnv() = default;
 
-void FaultEnv::fail(unsigned ops, std::uint64_t nth, int code, bool sticky, bool full_write) {
+void FaultEnv::fail(unsigned ops, std::uint64_t nth, int code, bool sticky) {
   const std::scoped_lock lock(state_->mutex);
-  state_->faults.push_back({ops, nth, code, sticky, full_write});
+  state_->faults.push_back({ops, nth, code, sticky});
   state_->triggered = false;
 }
 
@@ -241,11 +235,6 @@ void FaultEnv::set_capacity(std::uint64_t bytes) {
   state_->capacity = bytes;
 }
 
-void FaultEnv::set_memory_file_system(bool memory) {
-  const std::scoped_lock lock(state_->mutex);
-  state_->memory = memory;
-}
-
 void FaultEnv::freeze() {
   const std::scoped_lock lock(state_->mutex);
   state_->frozen = true;
@@ -260,11 +249,6 @@ void FaultEnv::power_cut(bool keep_some) {
   const std::scoped_lock lock(state_->mutex);
   State& s = *state_;
   ++s.boot_count;
-  if (s.memory) {
-    s.names.clear();
-    s.durable_names.clear();
-    return;
-  }
   const auto flip_coin = [&s, keep_some] { return keep_some && (s.random() & 1) != 0; };
   Names surviving_names = s.durable_names;
   for (const auto& [name, inode] : s.names) {
@@ -320,11 +304,6 @@ std::string FaultEnv::contents(const std::string& path) const {
   const std::scoped_lock lock(state_->mutex);
   const auto inode = state_->find(path);
   return inode ? inode->data : std::string();
-}
-
-std::size_t FaultEnv::largest_read() const {
-  const std::scoped_lock lock(state_->mutex);
-  return state_->largest_read;
 }
 
 std::vector<std::string> FaultEnv::names() const {
@@ -426,10 +405,7 @@ bool FaultEnv::exists(const std::string& path) {
   return state_->find(path) != nullptr;
 }
 
-bool FaultEnv::is_memory_file_system(const std::string&) {
-  const std::scoped_lock lock(state_->mutex);
-  return state_->memory;
-}
+bool FaultEnv::is_memory_file_system(const std::string&) { return false; }
 
 DiskSpace FaultEnv::space(const std::string&) {
   const std::scoped_lock lock(state_->mutex);

@@ -38,8 +38,8 @@ class FaultEnv final : public Env {
 
   /// Makes the `nth` operation of a type in `ops` fail with errno `code`, counting from 1 and
   /// starting now. If `sticky` is true, all later operations of these types fail too. A failing
-  /// write stores a random prefix of its data, or all of it if `full_write` is true.
-  void fail(unsigned ops, std::uint64_t nth, int code, bool sticky, bool full_write = false);
+  /// write stores a random prefix of its data.
+  void fail(unsigned ops, std::uint64_t nth, int code, bool sticky);
   void clear_faults();
   /// Returns true if a fault has been triggered since the last call to fail().
   [[nodiscard]] bool fault_triggered() const;
@@ -48,15 +48,14 @@ class FaultEnv final : public Env {
 
   /// Limits the total size of all files. Exceeding the limit fails with ENOSPC. 0 means unlimited.
   void set_capacity(std::uint64_t bytes);
-  void set_memory_file_system(bool memory);
 
   /// Simulates a process crash: all further I/O fails and has no effect. Call thaw() after
   /// destroying the objects that belonged to the crashed process.
   void freeze();
   void thaw();
   /// Simulates a power cut. Unsynced data (in 512-byte sectors), file sizes and directory entries
-  /// are each kept or lost at random. If `keep_some` is false, all of them are lost. A memory file
-  /// system is emptied. Existing file handles and mappings become invalid.
+  /// are each kept or lost at random. If `keep_some` is false, all of them are lost. Existing file
+  /// handles and mappings become invalid.
   void power_cut(bool keep_some = true);
 
   /// XORs one byte of a file with `bits`, in both the cached and the durable contents.
@@ -66,8 +65,6 @@ class FaultEnv final : public Env {
   /// Creates or replaces a file and makes it durable.
   void put_file(const std::string& path, std::string contents);
   [[nodiscard]] std::string contents(const std::string& path) const;
-  /// Returns the size in bytes of the largest read requested from an open file.
-  [[nodiscard]] std::size_t largest_read() const;
   [[nodiscard]] std::vector<std::string> names() const;  ///< full paths of all files, sorted
 
   Result<std::unique_ptr<EnvFile>> create_file(const std::string& path) override;

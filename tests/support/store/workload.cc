@@ -1,21 +1,18 @@
 #include "tests/support/store/workload.hh"
 
-#include <chrono>
 #include <cstdlib>
 #include <stdexcept>
-#include <thread>
 #include <utility>
 
 #include "store/journal/format/record_codec.hh"
 #include "store/journal/writer/open_journal.hh"
-#include "tests/support/eventually.hh"
 
 namespace vxs::store::test {
 
-JournalOptions small_options(Durability durability) {
+JournalOptions small_options(bool needs_quorum) {
   JournalOptions options;
   options.directory = kDirectory;
-  options.durability = durability;
+  options.needs_quorum = needs_quorum;
   options.segment_bytes = 16384;
   options.budget_bytes = 64 * 16384;
   options.boot_id = kBoot;
@@ -42,8 +39,7 @@ Workload::Workload(Env& e, JournalOptions o, std::uint64_t seed)
 bool Workload::open() {
   journal.reset();
   store = std::make_shared<TestStore>();
-  auto opened = open_journal(
-      env, options, store->perms, store->tree, report, [] {}, replay);
+  auto opened = open_journal(env, options, store->perms, store->tree, report, replay);
   if (!opened) {
     error = opened.error();
     return false;
@@ -187,35 +183,14 @@ void Workload::update_acknowledged() {
   acknowledged = std::max(acknowledged, journal->durable_seq());
 }
 
-bool Workload::flush() {
-  const auto flushed = journal->flush();
-  update_acknowledged();
-  if (flushed) return true;
-  ++losses;
-  options.lost =
-      LostRecords{.start_number = report.start_count + 1, .durable_seq = journal->durable_seq()};
-  if (!open()) std::abort();  // recovery must work even on a failing disk
-  return false;
-}
-
-bool Workload::wait_durable() {
-  if (!flush()) return false;
+bool Workload::make_durable() {
   journal->set_replicated_seq(journal->last_seq());
-  while (journal->durable_seq() != journal->last_seq()) {
-    if (!flush()) return false;
-    std::this_thread::sleep_for(std::chrono::microseconds(50));
-  }
   update_acknowledged();
-  return true;
-}
-
-bool Workload::wait_until_writable() {
-  const auto probe = [this] { return journal->probe(); };
-  return options.durability == Durability::kDisk ? support::eventually(probe) : probe();
+  return journal->durable_seq() == journal->last_seq();
 }
 
 bool Workload::checkpoint() {
-  if (!wait_durable()) return false;
+  if (!make_durable()) return false;
   const CheckpointMeta meta{.seq = journal->last_seq(),
                             .time_us = 99,
                             .boot_id = options.boot_id,

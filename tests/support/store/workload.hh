@@ -21,7 +21,7 @@ inline constexpr const char* kBoot = "0a1b2c3d-0000-4000-8000-000000000001";
 inline constexpr const char* kOtherBoot = "0a1b2c3d-0000-4000-8000-000000000002";
 
 /// Returns options with small segments, so that a test crosses many segment boundaries.
-[[nodiscard]] JournalOptions small_options(Durability durability);
+[[nodiscard]] JournalOptions small_options(bool needs_quorum = false);
 
 /// A tree together with the permission table and statistics that must outlive it.
 struct TestStore {
@@ -46,15 +46,8 @@ class Workload {
   /// or state record. Returns false and leaves the tree unchanged if the journal rejects the
   /// record.
   bool commit(std::size_t changes = 3, std::size_t value_bytes = 20);
-  /// Flushes the journal. If records were lost, reopens the journal at the last durable record, as
-  /// a restarted daemon would, and returns false.
-  bool flush();
-  /// Flushes and waits until all records are durable. With kQuorum, marks all records as
-  /// replicated. Returns false if records were lost.
-  bool wait_durable();
-  /// Probes the journal in the expectation that it recovers. With kDisk, retries until the probe
-  /// succeeds, because probe() waits only 100 ms for the sync thread.
-  [[nodiscard]] bool wait_until_writable();
+  /// Marks all records as replicated, and returns true if they are then durable.
+  bool make_durable();
   /// Writes a checkpoint of the current tree and system state, and notifies the journal.
   bool checkpoint();
   /// Returns true if `system` equals the state saved when the journal's last record was appended.
@@ -91,7 +84,6 @@ class Workload {
   RecoveryReport report;
   Error error;
   ReplayHook replay;  ///< passed to open_journal()
-  int losses = 0;     ///< number of times that flush() returned false
 
  private:
   [[nodiscard]] bool commit_state(Seq seq);

@@ -63,16 +63,6 @@ TEST_F(Fleet, OpensLatestStateOfCrashedHost) {
               HasSubstr("write /vm/web1"));
 }
 
-TEST_F(Fleet, RefusesToUploadDiskJournal) {
-  const support::VxenstoredProcess disk({.args = {"--durability", "disk"}});
-  const CompletedProcess mirror = run_program(replicate_command(
-      etcd_.addresses(), "host-a", {"mirror", "--journal", "--journal-dir", disk.journal_dir()}));
-  EXPECT_NE(mirror.exit_code, 0);
-  EXPECT_THAT(mirror.err, HasSubstr("cannot upload the journal"));
-  EXPECT_THAT(fleet({"bootstrap", "ha", "--journal-dir", disk.journal_dir()}).err,
-              HasSubstr("cannot upload the journal"));
-}
-
 TEST_F(Fleet, MirrorResumesAfterRestart) {
   auto mirror = start_mirror();
   write("/a", "1");

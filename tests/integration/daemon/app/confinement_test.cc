@@ -299,7 +299,7 @@ TEST_F(Confinement, StateAndConnectionsSurviveRemovalOfRunDirectory) {
 
 TEST_F(Confinement, StateAndConnectionsSurviveRemovalOfStateDirectory) {
   const std::string state = outside_.path() + "/state";
-  start({"--state-dir", state, "--journal-dir", state + "/journal", "--durability", "disk"});
+  start({"--state-dir", state, "--journal-dir", state + "/journal"});
   const TempDir trash;
   fs::rename(state, trash.path() + "/state");
   remove_busy_directory(trash.path() + "/state");

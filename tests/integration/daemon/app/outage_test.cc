@@ -129,19 +129,6 @@ TEST_P(RunDirectory, HoldsOnlyTheSocket) {
   EXPECT_EQ(supervisor.wait(kDefaultTimeout), 0) << contents(path("output"));
 }
 
-TEST_F(Outage, RefusesToIgnoreJournalOfEarlierVersion) {
-  start({});
-  ASSERT_EQ(daemon_->terminate(), 0);
-  fs::rename(daemon_->journal_dir(), daemon_->dir() + "/journal");
-  EXPECT_THROW(daemon_->restart(), std::runtime_error);
-  const std::string command = "mv " + daemon_->dir() + "/journal/* " + daemon_->journal_dir();
-  ASSERT_THAT(daemon_->output(), HasSubstr(command));
-  ASSERT_EQ(run_in_shell(command).wait_status, 0);
-  daemon_->restart();
-  client_.emplace(daemon_->socket_path());
-  EXPECT_EQ(read(*client_, "/before"), "1");
-}
-
 INSTANTIATE_TEST_SUITE_P(Instance, RunDirectory, testing::Bool(),
                          [](const auto& info) { return info.param ? "Private" : "Host"; });
 

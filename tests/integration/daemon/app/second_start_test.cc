@@ -323,7 +323,7 @@ TEST(CheckConfig, IgnoresRunningDaemonAndCreatesNoFiles) {
   EXPECT_EQ(invalid.status, 1);
   EXPECT_THAT(invalid.text, HasSubstr(file + ":2: unknown key 'durabilty'"));
 
-  std::ofstream(file) << "durability = 'disk'\n";
+  std::ofstream(file) << "on-reboot = 'reset'\n";
   const auto valid = start_second_daemon(
       running, {"--check-config", "--config", file, "--state-dir", unused, "--journal-dir",
                 unused + "/journal", "--pid-file", unused, "--trace-file", unused});

@@ -27,7 +27,7 @@ class BootsTest : public ::testing::Test {
     journal_.reset();
     tree_.emplace(stats_, default_perms_, default_perms_, default_perms_);
     store::RecoveryReport report;
-    journal_ = store::open_journal(*env_, options_, perms_, *tree_, report, [] {}).value();
+    journal_ = store::open_journal(*env_, options_, perms_, *tree_, report).value();
     if (crash_immediately) return;
     EXPECT_EQ(tree_->node_count(), 1U);
     append(store::StartRecord{.seq = next_seq(), .boot_id = id, .version = "0"});
@@ -39,10 +39,7 @@ class BootsTest : public ::testing::Test {
     append(store::CommitRecord{.seq = next_seq(), .changes = changes});
   }
   [[nodiscard]] Seq next_seq() const { return journal_->last_seq() + 1; }
-  void append(const store::Record& record) {
-    ASSERT_TRUE(journal_->append(record));
-    ASSERT_TRUE(journal_->flush());
-  }
+  void append(const store::Record& record) { ASSERT_TRUE(journal_->append(record)); }
 
   // Leaves the marker of a history writer that was killed with an aggregate commit still pending.
   void lose_aggregate() {

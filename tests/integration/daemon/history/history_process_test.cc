@@ -34,13 +34,12 @@ class HistoryProcessTest : public testing::Test {
   HistoryProcessTest() : tree_(stats_, default_perms_, default_perms_, default_perms_) {
     store::JournalOptions options;
     options.directory = dir_.path() + "/journal";
-    options.durability = store::Durability::kProcess;
     options.boot_id = "boot";
     config_.journal_dir = options.directory;
     config_.state_dir = dir_.path() + "/state";
     config_.journal_max_bytes = 0;  // Reserves no space next to the history.
     store::RecoveryReport report;
-    journal_ = store::open_journal(*env_, options, perms_, tree_, report, [] {}).value();
+    journal_ = store::open_journal(*env_, options, perms_, tree_, report).value();
   }
 
   // Appends `count` commits to the journal, each of which creates a node.

@@ -69,7 +69,7 @@ TEST(Isolation, HistoryHoldsOnlyItsChannelRepositoryAndReadOnlySegments) {
   for (const auto& entry : fs::directory_iterator(process + "/fd")) {
     std::error_code closed;
     const std::string file = fs::read_symlink(entry, closed);
-    if (file.starts_with(daemon.journal_dir())) {
+    if (file.starts_with(fs::canonical(daemon.journal_dir()).string())) {
       ++segments;
       EXPECT_EQ(entry.symlink_status().permissions() & fs::perms::owner_write, fs::perms::none);
     } else {
@@ -81,11 +81,8 @@ TEST(Isolation, HistoryHoldsOnlyItsChannelRepositoryAndReadOnlySegments) {
   EXPECT_GT(segments, 0);
 }
 
-class KilledHistory : public testing::TestWithParam<const char*> {};
-
-TEST_P(KilledHistory, CatchesUpWithEveryChange) {
-  support::VxenstoredProcess daemon(
-      {.args = {"--durability", GetParam()}, .parent_dir = "/dev/shm"});
+TEST(KilledHistory, CatchesUpWithEveryChange) {
+  support::VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   WireClient client(daemon.socket_path());
   std::mt19937 random(1);
   int count = 0;
@@ -109,9 +106,6 @@ TEST_P(KilledHistory, CatchesUpWithEveryChange) {
     return daemon.output().find("history process terminated with signal 9") != std::string::npos;
   }));
 }
-
-INSTANTIATE_TEST_SUITE_P(Isolation, KilledHistory, testing::Values("memory", "process", "disk"),
-                         [](const auto& test) { return test.param; });
 
 TEST(Isolation, StoppedHistoryDelaysNoWriteAndRecordsGapOnceJournalIsFull) {
   const support::TempDir dir;

@@ -197,18 +197,6 @@ TEST(Supervisor, ExitsWithStatusOfDaemonThatWasNeverReady) {
   EXPECT_TRUE(exited_with(crashing.wait(), 128 + SIGKILL)) << crashing.output();
 }
 
-// A disk failure is not the binary's fault, and the next daemon can at least serve reads.
-TEST(Supervisor, RestartsAfterJournalFailureOnFirstStart) {
-  support::TempDir dir;
-  const std::string fail = dir.path() + "/fail";
-  std::ofstream(fail) << supervisor::kJournalFailureExitCode;
-  Supervised supervised({.env = {{"FAKE_FAIL", fail}}});
-  EXPECT_TRUE(eventually([&] { return supervised.starts() >= 3; }));
-  std::filesystem::remove(fail);
-  EXPECT_EQ(Client(supervised.socket()).call(Op::kPreviousStatus),
-            unsigned{supervisor::kJournalFailureExitCode} << 8);
-}
-
 TEST(Supervisor, ReportsMissingCommand) {
   Supervised missing({.command = {"no-such-program-anywhere"}});
   EXPECT_TRUE(exited_with(missing.wait(), 1));

@@ -1,4 +1,4 @@
-// Tests the journal with the POSIX Env on tmpfs and on disk, including real SIGKILLs. IDs such as
+// Tests the journal with the POSIX Env on a tmpfs, including real SIGKILLs. IDs such as
 // G4 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <poll.h>
@@ -25,17 +25,11 @@
 namespace vxs::store::test {
 namespace {
 
-struct PosixMode {
-  const char* name;
-  Durability durability;
-  const char* parent;
-};
-
-class PosixJournal : public ::testing::TestWithParam<PosixMode> {
+class PosixJournal : public ::testing::Test {
  protected:
   PosixJournal() : env(make_posix_env()) {}
   [[nodiscard]] JournalOptions options() const {
-    JournalOptions options = small_options(GetParam().durability);
+    JournalOptions options = small_options();
     options.directory = directory.path() + "/a/journal";
     options.segment_bytes = 65536;
     options.budget_bytes = 64U << 20;
@@ -43,29 +37,22 @@ class PosixJournal : public ::testing::TestWithParam<PosixMode> {
   }
 
   std::unique_ptr<Env> env;
-  const support::TempDir directory{GetParam().parent};
+  const support::TempDir directory{"/dev/shm"};
 };
 
-INSTANTIATE_TEST_SUITE_P(Policies, PosixJournal,
-                         ::testing::Values(PosixMode{"ProcessTmpfs", Durability::kProcess,
-                                                     "/dev/shm"},
-                                           PosixMode{"ProcessDisk", Durability::kProcess, "/tmp"},
-                                           PosixMode{"Disk", Durability::kDisk, "/tmp"}),
-                         [](const auto& info) { return info.param.name; });
-
-TEST_P(PosixJournal, RecoversAndKeepsFilesPrivate) {
+TEST_F(PosixJournal, RecoversAndKeepsFilesPrivate) {
   Workload w(*env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
   for (int i = 0; i < 3000; ++i) {
     ASSERT_TRUE(w.commit());
     if (i % 100 == 0) {
-      ASSERT_TRUE(w.wait_durable());
+      ASSERT_TRUE(w.make_durable());
     }
     if (i == 1000) {
       ASSERT_TRUE(w.checkpoint());
     }
   }
-  ASSERT_TRUE(w.wait_durable());
+  ASSERT_TRUE(w.make_durable());
   for (const auto& entry : std::filesystem::directory_iterator(w.options.directory)) {
     EXPECT_EQ(entry.status().permissions(), std::filesystem::perms(0600)) << entry.path();
   }
@@ -91,7 +78,7 @@ TEST(JournalOverflow, G4_FilesMoveBetweenDirectoryAndAreaWithoutLoss) {
   const support::TempDir directory("/dev/shm");
   const auto posix = make_posix_env();
   FullEnv full(*posix);
-  JournalOptions options = small_options(Durability::kProcess);
+  JournalOptions options = small_options();
   options.directory = directory.path();
   options.segment_bytes = 16384;
   options.budget_bytes = 64U << 20;
@@ -127,7 +114,7 @@ TEST(JournalOverflow, G4_FilesMoveBetweenDirectoryAndAreaWithoutLoss) {
       case 3:
         if (!overflow->can_move_back()) break;
         for (const auto files = overflow->files(); const std::string& file : files) {
-          ASSERT_TRUE(w.journal->reopen());
+          ASSERT_TRUE(w.journal->rotate());
           ASSERT_TRUE(overflow->move_back(file));
         }
         break;
@@ -145,7 +132,7 @@ TEST(JournalOverflow, G4_FilesMoveBetweenDirectoryAndAreaWithoutLoss) {
 
 // The child process reports each durable sequence number through a pipe, as the daemon would in a
 // reply, and is killed at a random point.
-TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
+TEST_F(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
   std::mt19937_64 random(42);
   Seq acknowledged = 0;
   for (int round = 0; round < 15; ++round) {
@@ -161,7 +148,7 @@ TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
         for (int i = 0; i < 3; ++i) {
           if (!w.commit()) ::_exit(2);
         }
-        if (!w.wait_durable()) ::_exit(3);
+        if (!w.make_durable()) ::_exit(3);
         const Seq durable = w.journal->durable_seq();
         if (::write(pipe_fds[1], &durable, sizeof durable) != sizeof durable) ::_exit(4);
       }
@@ -189,7 +176,7 @@ TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
   EXPECT_GT(acknowledged, 100U);
 }
 
-TEST_P(PosixJournal, FileSizeLimitCausesErrorInsteadOfSignal) {
+TEST_F(PosixJournal, FileSizeLimitCausesErrorInsteadOfSignal) {
   // A test cannot create a full disk without root, so use RLIMIT_FSIZE, which causes EFBIG.
   const pid_t child = ::fork();
   ASSERT_GE(child, 0);
@@ -201,7 +188,7 @@ TEST_P(PosixJournal, FileSizeLimitCausesErrorInsteadOfSignal) {
     ::setrlimit(RLIMIT_FSIZE, &limit);
     for (int i = 0; i < 5000 && !w.journal->failing(); ++i) {
       (void)w.commit();
-      (void)w.wait_durable();
+      (void)w.make_durable();
     }
     if (!w.journal->failing()) ::_exit(2);
     if (w.journal->probe()) ::_exit(3);

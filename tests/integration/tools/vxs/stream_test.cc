@@ -17,6 +17,7 @@
 #include <optional>
 #include <thread>
 
+#include "daemon/host/process/file_lock.hh"
 #include "store/migration/stream/stream_reader.hh"
 #include "store/migration/stream/stream_writer.hh"
 #include "tests/support/child_process.hh"
@@ -406,24 +407,23 @@ TEST_F(StreamTest, ImportRefusesToOverwriteExistingState) {
   EXPECT_THAT(vxs(vxenstored.dir(), {"import", file_}).err, HasSubstr("history.git is not empty"));
   std::filesystem::remove_all(vxenstored.state_dir());
   // A hot swap that cannot read its stream leaves only this lock file behind.
-  std::filesystem::create_directory(files_.path() + "/j");
-  std::ofstream(files_.path() + "/j/.lock") << "";
-  EXPECT_EQ(
-      vxs(vxenstored.dir(), {"import", "--journal-dir", files_.path() + "/j", file_}).exit_code, 0);
-  EXPECT_EQ(
-      vxs(vxenstored.dir(), {"import", "--journal-dir", files_.path() + "/j", file_}).exit_code, 1);
+  const support::TempDir journal("/dev/shm");
+  std::ofstream(journal.path() + "/.lock") << "";
+  EXPECT_EQ(vxs(vxenstored.dir(), {"import", "--journal-dir", journal.path(), file_}).exit_code, 0);
+  EXPECT_EQ(vxs(vxenstored.dir(), {"import", "--journal-dir", journal.path(), file_}).exit_code, 1);
 }
 
-// A memory-only daemon stores no state in its journal directory, so an empty directory does not
-// show that the import is safe.
-TEST_F(StreamTest, ImportRefusesWhileMemoryOnlyDaemonRuns) {
+// An empty directory does not show that the import is safe: a daemon may be starting.
+TEST_F(StreamTest, ImportRefusesWhileJournalIsLocked) {
   const VxenstoredProcess other({.parent_dir = "/dev/shm"});
   ASSERT_EQ(vxs(other.dir(), {"export", file_}).exit_code, 0);
-  const VxenstoredProcess vxenstored(
-      {.args = {"--durability", "memory", "--history", "off"}, .parent_dir = "/dev/shm"});
-  const VxsResult while_running = vxs(vxenstored.dir(), {"import", file_});
-  EXPECT_EQ(while_running.exit_code, 1);
-  EXPECT_THAT(while_running.err, HasSubstr("in use by pid " + std::to_string(vxenstored.pid())));
+  const support::TempDir journal("/dev/shm");
+  const auto lock = process::FileLock::acquire(journal.path() + "/.lock", "journal");
+  ASSERT_TRUE(lock);
+  const VxsResult while_locked =
+      vxs(files_.path(), {"import", "--journal-dir", journal.path(), file_});
+  EXPECT_EQ(while_locked.exit_code, 1);
+  EXPECT_THAT(while_locked.err, HasSubstr("in use by pid " + std::to_string(::getpid())));
 }
 
 TEST_F(StreamTest, InvalidStreamErrorIncludesRecordAndOffset) {
@@ -473,10 +473,14 @@ TEST_F(StreamTest, ExportFailsWithoutJournal) {
   EXPECT_EQ(vxs(files_.path(), {"export", "--stream-version", "3", file_}).exit_code, 2);
 }
 
-TEST_F(StreamTest, ExportRefusesWhileMemoryOnlyDaemonRuns) {
-  VxenstoredProcess vxenstored({.args = {"--durability", "memory"}, .parent_dir = "/dev/shm"});
+TEST_F(StreamTest, ExportRefusesJournalThatIsBehindRunningDaemon) {
+  VxenstoredProcess vxenstored({.parent_dir = "/dev/shm"});
   WireClient dom0(vxenstored.socket_path());
   write_ok(dom0, "/a", "value");
+  // Replace the segment with an empty file. The daemon continues to write to the original.
+  const std::string segment = vxenstored.journal_dir() + "/segment-0000000001";
+  write_file(segment + ".new", "");
+  std::filesystem::rename(segment + ".new", segment);
   const VxsResult run = vxs(vxenstored.dir(), {"export", file_});
   EXPECT_EQ(run.exit_code, 3);
   EXPECT_THAT(run.err, HasSubstr("stop the daemon first"));

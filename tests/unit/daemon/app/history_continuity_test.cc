@@ -40,7 +40,7 @@ TEST(HistoryContinuity, StoreCreatedWithoutHistoryDivergesFromOlderHistory) {
   EXPECT_EQ(mark_with_history(off, std::nullopt, 200), (HistoryMark{false, 201}));
 }
 
-// With --durability memory, the history can be ahead of the checkpoint from which a run with
+// If segments were lost, the history can be ahead of the checkpoint from which a run with
 // history disabled started.
 TEST(HistoryContinuity, RecordsLostBeforeDisablingCauseDivergence) {
   const HistoryMark off = mark_without_history({}, 500);

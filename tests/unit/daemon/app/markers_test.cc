@@ -5,7 +5,6 @@
 
 #include <fstream>
 
-#include "daemon/app/maintenance/journal_loss.hh"
 #include "daemon/app/startup/saved_configuration.hh"
 #include "daemon/app/startup/shutdown_marker.hh"
 #include "store/base/checksum_line.hh"
@@ -42,22 +41,6 @@ TEST(Markers, ShutdownMarkerIsUsedOnlyWithValidChecksum) {
   EXPECT_EQ(seq_from(with_changed_byte(bytes, 1, 2)), 120U);
   EXPECT_EQ(seq_from(with_changed_byte(bytes, 1, 3)), 0U);
   EXPECT_EQ(seq_from("120 b\n"), 0U);
-}
-
-TEST(Markers, JournalLossMarkerIsIgnoredIfCorrupt) {
-  std::string bytes;
-  const auto save = [&](int fd) { bytes = *read_text("/proc/self/fd/" + std::to_string(fd)); };
-  JournalLossHandler(save, nullptr).exit_process({.start_number = 3, .durable_seq = 120}, 5, false);
-  const auto seq_from = [](const std::string& text) {
-    auto inherited = inherit_file(kJournalLossName, text);
-    JournalLossHandler handler({}, nullptr);
-    handler.load_previous(inherited);
-    return handler.previous().value_or(JournalLossMarker{}).lost.durable_seq;
-  };
-  EXPECT_EQ(seq_from(bytes), 120U);
-  EXPECT_EQ(seq_from(with_changed_byte(bytes, 8, 8)), 120U);
-  EXPECT_EQ(seq_from(with_changed_byte(bytes, 8, 24)), 0U);
-  EXPECT_EQ(seq_from(bytes.substr(0, sizeof(JournalLossMarker))), 120U) << "an earlier version";
 }
 
 TEST(Markers, SavedConfigurationIsIgnoredIfCorrupt) {

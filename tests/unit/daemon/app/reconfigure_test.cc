@@ -62,7 +62,6 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"state-dir", "'/x'"},
                                                           {"journal-dir", "'/x'"},
                                                           {"log-dir", "'/x'"},
-                                                          {"durability", "'disk'"},
                                                           {"journal-max-size", "'300M'"},
                                                           {"on-reboot", "'restore'"},
                                                           {"preserve-connections", "false"},
@@ -110,7 +109,7 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
           << setting.name;
     }
     // These keys also change the defaults of other keys.
-    if (name != "run-dir" && name != "durability" && name != "history.storage") {
+    if (name != "run-dir" && name != "history.storage") {
       EXPECT_EQ(found.size(), 1U) << name;
     }
   }

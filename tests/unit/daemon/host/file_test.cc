@@ -45,7 +45,7 @@ class File : public ConfigTest {
 TEST_F(File, AppliesEveryKey) {
   const std::string file = write_file(
       "run-dir = '/r'\nsocket = '/so'\npid-file = '/p'\nstate-dir = '/s'\njournal-dir = '/j'\n"
-      "log-dir = '/l'\ndurability = 'disk'\non-reboot = 'reset'\nhistory = false\n"
+      "log-dir = '/l'\non-reboot = 'reset'\nhistory = false\n"
       "xen = 'off'\nkeep-orphans = true\nlarge-directory-replies = true\njournal-max-size = "
       "'300M'\n"
       "[trace]\nfile = '/t'\ncontrol = ['+acc', '-obj']\n"
@@ -61,7 +61,6 @@ TEST_F(File, AppliesEveryKey) {
   EXPECT_EQ(config.state_dir, "/s");
   EXPECT_EQ(config.journal_dir, "/j");
   EXPECT_EQ(config.log_dir, "/l");
-  EXPECT_EQ(config.durability, store::Durability::kDisk);
   EXPECT_EQ(config.on_reboot, OnReboot::kReset);
   EXPECT_FALSE(config.history_enabled);
   EXPECT_EQ(config.xen, XenMode::kOff);
@@ -244,8 +243,8 @@ TEST_F(File, IgnoresReplicatorTables) {
 TEST_F(File, BadValuesAreErrorsWithFileAndLine) {
   EXPECT_EQ(file_error("\nhistory = \"yes\"\n"),
             ":2: invalid value 'yes' for 'history': expected true or false, without quotes");
-  EXPECT_EQ(file_error("durability = 'fast'\n"),
-            ":1: invalid value 'fast' for 'durability': expected memory, process, disk or quorum");
+  EXPECT_EQ(file_error("on-reboot = 'fast'\n"),
+            ":1: invalid value 'fast' for 'on-reboot': expected reset or restore");
   EXPECT_EQ(file_error("xen = true\n"),
             ":1: invalid value 'true' for 'xen': expected auto, on or off");
   EXPECT_EQ(file_error("state-dir = 7\n"),
@@ -338,7 +337,6 @@ TEST_F(File, UncommentedExampleMatchesDefaults) {
   EXPECT_EQ(uncommented.state_dir, defaults.state_dir);
   EXPECT_EQ(uncommented.journal_dir, defaults.journal_dir);
   EXPECT_EQ(uncommented.log_dir, defaults.log_dir);
-  EXPECT_EQ(uncommented.durability, defaults.durability);
   EXPECT_EQ(uncommented.history_enabled, defaults.history_enabled);
   EXPECT_EQ(uncommented.redaction_rules(), defaults.redaction_rules());
   EXPECT_EQ(uncommented.keep_free, defaults.keep_free);

@@ -46,15 +46,9 @@ TEST_F(Locations, A1_EmptyVariablesCountAsUnset) {
   EXPECT_EQ(config.state_dir, "/var/lib/vxenstored");
 }
 
-TEST_F(Locations, JournalIsOnDiskForDurabilityDiskAndInRundirOtherwise) {
+TEST_F(Locations, JournalIsInRundir) {
   environment_.xenstored_rundir = "/r";
-  EXPECT_EQ(parse_valid({"--state-dir=/s", "--durability=disk"}).journal_dir, "/s/journal");
-  EXPECT_EQ(parse_valid({"--state-dir=/s", "--durability=process"}).journal_dir,
-            "/r/.vxenstored/journal");
-  EXPECT_EQ(parse_valid({"--state-dir=/s", "--durability=memory"}).journal_dir,
-            "/r/.vxenstored/journal");
-  const std::string file = write_file("durability = \"disk\"\n");
-  EXPECT_EQ(parse_valid({"--state-dir=/s", "--config", file}).journal_dir, "/s/journal");
+  EXPECT_EQ(parse_valid({"--state-dir=/s"}).journal_dir, "/r/.vxenstored/journal");
 }
 
 TEST_F(Locations, JournalAndStateDirectoryMustDiffer) {

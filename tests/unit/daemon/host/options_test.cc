@@ -25,7 +25,7 @@ TEST_F(Options, DefaultsMatchDocumentation) {
   EXPECT_TRUE(config.history_enabled);
   EXPECT_FALSE(config.keep_orphans);
   EXPECT_FALSE(config.large_directory_replies);
-  EXPECT_EQ(config.durability, store::Durability::kProcess);
+  EXPECT_FALSE(config.ha_store);
   EXPECT_EQ(config.on_reboot, OnReboot::kAuto);
   EXPECT_EQ(config.xen, XenMode::kAuto);
   EXPECT_EQ(config.watch_event_timeout, std::chrono::seconds(20));
@@ -39,7 +39,6 @@ TEST_F(Options, G1_QuotaDefaultsMatchDocumentation) {
   EXPECT_EQ(quotas[Quota::kNodes], 8192U);
   EXPECT_EQ(quotas[Quota::kWatches], 512U);
   EXPECT_EQ(quotas[Quota::kOutstanding], 20U);
-  EXPECT_EQ(quotas[Quota::kMemory], 8388608U);
   EXPECT_EQ(quotas[Quota::kSoftMemory], 6291456U);
   EXPECT_EQ(quotas[Quota::kTransactions], 64U);
   EXPECT_EQ(quotas[Quota::kTransactionNodes], 1024U);
@@ -113,12 +112,11 @@ TEST_F(Options, I1_AppliesLongOptions) {
 }
 
 TEST_F(Options, AppliesVxenstoredSpecificOptions) {
-  const Config config = parse_valid({"--state-dir=/s", "--journal-dir=/j", "--durability=disk",
-                                     "--on-reboot=reset", "--history=off", "--xen=off"});
+  const Config config = parse_valid(
+      {"--state-dir=/s", "--journal-dir=/j", "--on-reboot=reset", "--history=off", "--xen=off"});
   EXPECT_EQ(config.state_dir, "/s");
   EXPECT_EQ(config.history_dir(), "/s/history.git");
   EXPECT_EQ(config.journal_dir, "/j");
-  EXPECT_EQ(config.durability, store::Durability::kDisk);
   EXPECT_EQ(config.on_reboot, OnReboot::kReset);
   EXPECT_FALSE(config.history_enabled);
   EXPECT_EQ(config.xen, XenMode::kOff);
@@ -128,16 +126,16 @@ TEST_F(Options, AppliesVxenstoredSpecificOptions) {
 }
 
 // A quorum store is shared between hosts, so it is not tied to one host's guests or boot.
-TEST_F(Options, QuorumDurabilityDisablesXenAndSurvivesReboot) {
-  const Config config = parse_valid({"--durability=quorum"});
-  EXPECT_EQ(config.durability, store::Durability::kQuorum);
+TEST_F(Options, HaStoreDisablesXenAndSurvivesReboot) {
+  const Config config = parse_valid({"--ha-store"});
+  EXPECT_TRUE(config.ha_store);
   EXPECT_EQ(config.xen, XenMode::kOff);
   EXPECT_TRUE(config.restore_on_reboot(true));
   EXPECT_TRUE(config.replicate_journal);
-  EXPECT_THAT(parse_error({"--durability=quorum", "--xen=on"}), HasSubstr("with xen 'on'"));
-  EXPECT_THAT(parse_error({"--durability=quorum", "--on-reboot=reset"}),
+  EXPECT_THAT(parse_error({"--ha-store", "--xen=on"}), HasSubstr("with xen 'on'"));
+  EXPECT_THAT(parse_error({"--ha-store", "--on-reboot=reset"}),
               HasSubstr("with on-reboot 'reset'"));
-  EXPECT_THAT(parse_error({"--durability=quorum", "-U"}), HasSubstr("with --live-update"));
+  EXPECT_THAT(parse_error({"--ha-store", "-U"}), HasSubstr("with --live-update"));
 }
 
 TEST_F(Options, I1_EveryQuotaCanBeSetByName) {
@@ -180,8 +178,8 @@ TEST_F(Options, I1_RejectsAndReportsInvalidValues) {
   EXPECT_THAT(parse_error({"-w", "bad=3"}), HasSubstr("unknown timeout 'bad'"));
   EXPECT_THAT(parse_error({"--trace-control=io"}), HasSubstr("'io'"));
   EXPECT_THAT(parse_error({"--trace-control=+bad"}), HasSubstr("'+bad'"));
-  EXPECT_THAT(parse_error({"--durability=fast"}),
-              HasSubstr("'fast' for --durability: expected memory, process, disk or quorum"));
+  EXPECT_THAT(parse_error({"--on-reboot=fast"}),
+              HasSubstr("'fast' for --on-reboot: expected reset or restore"));
   EXPECT_THAT(parse_error({"--on-reboot=auto"}), HasSubstr("reset or restore"));
   EXPECT_THAT(parse_error({"--history=yes"}), HasSubstr("on or off"));
   EXPECT_THAT(parse_error({"--xen=maybe"}), HasSubstr("auto, on or off"));
@@ -265,7 +263,6 @@ TEST_F(Options, CheckConfigReportsResult) {
   EXPECT_EQ(check({"--check-config"}).exit_code, 0);
   EXPECT_THAT(check({"--check-config", "-V"}).message, HasSubstr("warning: option -V,--verbose"));
   EXPECT_EQ(check({"--frobnicate", "--check-config"}).exit_code, 1);
-  EXPECT_EQ(check({"--check-config", "--durability=quorum"}).exit_code, 1);
   EXPECT_THAT(check({"--check-config", "--state-dir=/etc/passwd"}).message,
               HasSubstr("not a directory"));
   EXPECT_THAT(check({"--check-config", "-M", "9999"}).message,
@@ -274,7 +271,7 @@ TEST_F(Options, CheckConfigReportsResult) {
                      write_file("[replication]\nbogus = 1\n", "other.toml").c_str()})
                   .message,
               HasSubstr("[replication] was not checked"));
-  EXPECT_EQ(check({"--check-config", "--durability=quorum", "--xen=on"}).exit_code, 1);
+  EXPECT_EQ(check({"--check-config", "--ha-store", "--xen=on"}).exit_code, 1);
   environment_.default_config_file = write_file("\nxen = 'maybe'\n");
   const EarlyExit invalid = check({"--check-config"});
   EXPECT_EQ(invalid.exit_code, 1);
@@ -298,7 +295,7 @@ TEST_F(Options, ParserErrorsAreReworded) {
   EXPECT_THAT(parse_error({"--log-level"}), HasSubstr("option --log-level requires a value"));
   EXPECT_THAT(parse_error({"-h"}), HasSubstr("unknown option '-h'"));
   EXPECT_THAT(parse_error({"c.toml"}), HasSubstr("did you mean '--config c.toml'?"));
-  EXPECT_THAT(parse_error({"--config", write_file("durability = disk\n")}),
+  EXPECT_THAT(parse_error({"--config", write_file("on-reboot = reset\n")}),
               HasSubstr("a string in quotes\nSee vxenstored.toml(5)."));
 }
 

@@ -93,7 +93,7 @@ TEST_F(SavedRings, WholeSessionSurvivesCleanShutdown) {
 }
 
 // Simulates another daemon that served the ring between the shutdown and this start, without
-// writing to the journal (--durability memory).
+// writing to this journal.
 TEST_F(SavedRings, DiscardsSavedSessionIfRingHasAdvanced) {
   auto& guest = introduce(1);
   const auto tx = begin(1);

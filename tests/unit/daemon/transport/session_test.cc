@@ -52,7 +52,7 @@ class HeldReplySession : public DeferredJournalTest {
   daemon::Session session{*sessions, *sessions->add(client.peer(), 1)};
 };
 
-// Regression test, found by the soak test with --durability disk. A reply that had been held behind
+// Regression test, found by the soak test. A reply that had been held behind
 // an event from another client was published during the next request, whose own reply was held. The
 // first request was not recorded as handled, so after a crash the next daemon replied to it again.
 TEST_F(HeldReplySession, Bug_ReplyHeldBehindEventIsNotSentTwice) {

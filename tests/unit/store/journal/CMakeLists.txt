@@ -3,7 +3,6 @@ vxs_test(journal_test
     checkpoint_test.cc
     earlier_boot_test.cc
     journal_test.cc
-    last_batch_test.cc
     quorum_test.cc
     record_codec_test.cc
     record_golden_test.cc

@@ -76,12 +76,11 @@ TEST(JournalMemory, CodecReleasesTheMemoryOfALargeRecord) {
 
 TEST(JournalMemory, AppendAndTailDoNotAllocateInSteadyState) {
   FaultEnv env;
-  env.set_memory_file_system(true);
-  JournalOptions options = small_options(Durability::kProcess);
+  JournalOptions options = small_options();
   options.segment_bytes = 1U << 20;
   TestStore store;
   RecoveryReport report;
-  auto journal = open_journal(env, options, store.perms, store.tree, report, [] {});
+  auto journal = open_journal(env, options, store.perms, store.tree, report);
   ASSERT_TRUE(journal.has_value());
   Change changes[2];
   changes[0].path = "/local/domain/1/name";

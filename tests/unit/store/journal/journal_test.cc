@@ -1,4 +1,4 @@
-// Tests the behaviour common to all durability modes, and the guarantees of each mode.
+// Tests appending, the size limit and the removal of segments, with and without a quorum.
 #include "store/journal/journal.hh"
 
 #include <gtest/gtest.h>
@@ -9,17 +9,13 @@
 #include "store/journal/format/segment_format.hh"
 #include "tests/support/store/fault_env.hh"
 #include "tests/support/store/workload.hh"
-#include "tests/unit/store/journal/modes.hh"
 
 namespace vxs::store::test {
 namespace {
 
-class JournalModes : public ::testing::TestWithParam<Mode> {
+class JournalTest : public ::testing::TestWithParam<bool> {
  protected:
-  JournalModes() { env.set_memory_file_system(GetParam().memory_file_system); }
-
-  [[nodiscard]] JournalOptions options() const { return small_options(GetParam().durability); }
-  [[nodiscard]] bool survives_kill() const { return GetParam().durability != Durability::kMemory; }
+  [[nodiscard]] JournalOptions options() const { return small_options(GetParam()); }
   void kill(Workload& w) {
     env.freeze();
     w.close_journal();
@@ -35,23 +31,10 @@ class JournalModes : public ::testing::TestWithParam<Mode> {
   FaultEnv env{1};
 };
 
-INSTANTIATE_TEST_SUITE_P(Policies, JournalModes,
-                         ::testing::Values(kMemory, kProcessMapped, kProcessFile, kDisk, kQuorum),
-                         mode_name);
+// The parameter is JournalOptions::needs_quorum.
+INSTANTIATE_TEST_SUITE_P(Quorum, JournalTest, ::testing::Bool());
 
-// The modes whose records survive a kill.
-class PersistentJournals : public JournalModes {};
-INSTANTIATE_TEST_SUITE_P(Policies, PersistentJournals,
-                         ::testing::Values(kProcessMapped, kProcessFile, kDisk, kQuorum),
-                         mode_name);
-
-// The modes in which the caller prepares segments. With `disk`, the sync thread does this.
-class PreparedJournals : public JournalModes {};
-INSTANTIATE_TEST_SUITE_P(Policies, PreparedJournals,
-                         ::testing::Values(kMemory, kProcessMapped, kProcessFile, kQuorum),
-                         mode_name);
-
-TEST_P(JournalModes, NewDirectoryStartsEmpty) {
+TEST_P(JournalTest, NewDirectoryStartsEmpty) {
   Workload w(env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_TRUE(w.report.is_fresh);
@@ -59,29 +42,24 @@ TEST_P(JournalModes, NewDirectoryStartsEmpty) {
   EXPECT_EQ(w.report.start_count, 0U);
   EXPECT_EQ(w.journal->last_seq(), 0U);
   EXPECT_FALSE(w.journal->failing());
-  EXPECT_EQ(w.journal->append_is_durable(),
-            GetParam().memory_file_system && GetParam().durability != Durability::kQuorum);
+  EXPECT_EQ(w.journal->append_is_durable(), !GetParam());
 }
 
-TEST_P(JournalModes, DurableRecordsSurviveKillAcrossManySegments) {
+TEST_P(JournalTest, DurableRecordsSurviveKillAcrossManySegments) {
   Workload w(env, options(), 2);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 1500; ++i) {
     ASSERT_TRUE(w.commit());
     if (i % 7 == 0) {
-      ASSERT_TRUE(w.wait_durable());
+      ASSERT_TRUE(w.make_durable());
     }
   }
-  ASSERT_TRUE(w.wait_durable());
+  ASSERT_TRUE(w.make_durable());
   const Seq durable = w.acknowledged;
   EXPECT_EQ(durable, 1500U);
   EXPECT_GT(w.journal->bytes(), 5 * w.options.segment_bytes);
   kill(w);
   ASSERT_TRUE(w.open()) << w.error.message;
-  if (!survives_kill()) {
-    EXPECT_TRUE(w.report.is_fresh);
-    return;
-  }
   EXPECT_EQ(w.journal->last_seq(), durable);
   EXPECT_EQ(w.report.records_replayed, durable);
   EXPECT_EQ(w.report.last_seq, durable);
@@ -91,7 +69,7 @@ TEST_P(JournalModes, DurableRecordsSurviveKillAcrossManySegments) {
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(durable));
 }
 
-TEST_P(JournalModes, RecordIsDurableOnAppendOrAfterFlush) {
+TEST_P(JournalTest, RecordIsDurableOnAppendOrAfterReplication) {
   Workload w(env, options(), 3);
   ASSERT_TRUE(w.open());
   ASSERT_TRUE(w.commit());
@@ -100,12 +78,12 @@ TEST_P(JournalModes, RecordIsDurableOnAppendOrAfterFlush) {
   } else {
     EXPECT_EQ(w.journal->durable_seq(), 0U);
     EXPECT_EQ(w.journal->last_seq(), 1U);
-    ASSERT_TRUE(w.wait_durable());
+    ASSERT_TRUE(w.make_durable());
     EXPECT_EQ(w.journal->durable_seq(), 1U);
   }
 }
 
-TEST_P(JournalModes, RejectsOutOfOrderOrInvalidRecordWithoutFailing) {
+TEST_P(JournalTest, RejectsOutOfOrderOrInvalidRecordWithoutFailing) {
   Workload w(env, options(), 4);
   ASSERT_TRUE(w.open());
   const auto out_of_order = w.journal->append(CommitRecord{.seq = 2});
@@ -120,11 +98,11 @@ TEST_P(JournalModes, RejectsOutOfOrderOrInvalidRecordWithoutFailing) {
   EXPECT_TRUE(w.commit());
 }
 
-TEST_P(JournalModes, FullBudgetReturnsEnospcUntilSegmentsAreFreed) {
+TEST_P(JournalTest, FullBudgetReturnsEnospcUntilSegmentsAreFreed) {
   Workload w(env, options(), 5);
   w.options.budget_bytes = 4 * w.options.segment_bytes;
   ASSERT_TRUE(w.open());
-  while (w.commit(3, 200)) ASSERT_TRUE(w.wait_durable());
+  while (w.commit(3, 200)) ASSERT_TRUE(w.make_durable());
   EXPECT_TRUE(w.journal->failing());
   EXPECT_FALSE(w.journal->probe());
   const Seq full = w.journal->last_seq();
@@ -135,34 +113,33 @@ TEST_P(JournalModes, FullBudgetReturnsEnospcUntilSegmentsAreFreed) {
   ASSERT_TRUE(w.checkpoint());
   EXPECT_FALSE(w.journal->probe()) << "history still needs the segments";
   w.journal->history_done(full);
-  EXPECT_TRUE(w.wait_until_writable());
+  EXPECT_TRUE(w.journal->probe());
   EXPECT_LT(w.journal->bytes(), w.options.budget_bytes);
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_durable());
+  ASSERT_TRUE(w.make_durable());
   const Seq last = w.journal->last_seq();
   kill(w);
   ASSERT_TRUE(w.open()) << w.error.message;
-  const Seq expected = survives_kill() ? last : full;  // the checkpoint survives in every mode
-  EXPECT_EQ(w.journal->last_seq(), expected);
+  EXPECT_EQ(w.journal->last_seq(), last);
   EXPECT_EQ(w.report.checkpoint_seq, full);
-  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(expected));
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(last));
 }
 
-TEST_P(JournalModes, RaisingFullBudgetResumesAppends) {
+TEST_P(JournalTest, RaisingFullBudgetResumesAppends) {
   Workload w(env, options(), 5);
   w.options.budget_bytes = 4 * w.options.segment_bytes;
   ASSERT_TRUE(w.open());
-  while (w.commit(3, 200)) ASSERT_TRUE(w.wait_durable());
+  while (w.commit(3, 200)) ASSERT_TRUE(w.make_durable());
   w.journal->raise_budget(w.options.segment_bytes);
   EXPECT_FALSE(w.journal->probe()) << "a smaller budget should be ignored";
   w.journal->raise_budget(8 * w.options.segment_bytes);
-  EXPECT_TRUE(w.wait_until_writable());
+  EXPECT_TRUE(w.journal->probe());
   EXPECT_TRUE(w.commit(3, 200));
-  EXPECT_TRUE(w.wait_durable());
+  EXPECT_TRUE(w.make_durable());
   EXPECT_GT(w.journal->bytes(), w.options.budget_bytes);
 }
 
-TEST_P(JournalModes, OversizedRecordGetsLargerSegment) {
+TEST_P(JournalTest, OversizedRecordGetsLargerSegment) {
   Workload w(env, options(), 6);
   ASSERT_TRUE(w.open());
   ASSERT_TRUE(w.commit());
@@ -173,12 +150,12 @@ TEST_P(JournalModes, OversizedRecordGetsLargerSegment) {
   const CommitRecord commit{.seq = 2, .kind = CommitKind::kSingle, .changes = {&change, 1}};
   // The tree has a separate limit on value size. This test only checks the journal.
   ASSERT_TRUE(w.journal->append(commit).has_value());
-  ASSERT_TRUE(w.wait_durable());
+  ASSERT_TRUE(w.make_durable());
   EXPECT_GE(w.journal->bytes(), 3 * w.options.segment_bytes);
   ASSERT_TRUE(w.commit());
 }
 
-TEST_P(JournalModes, RejectsRecordLargerThanBudgetWithoutFailing) {
+TEST_P(JournalTest, RejectsRecordLargerThanBudgetWithoutFailing) {
   Workload w(env, options(), 7);
   ASSERT_TRUE(w.open());
   const std::string value(w.options.budget_bytes, 'v');
@@ -193,32 +170,28 @@ TEST_P(JournalModes, RejectsRecordLargerThanBudgetWithoutFailing) {
   EXPECT_TRUE(w.commit());
 }
 
-TEST_P(JournalModes, RestartsAreCountedAndDoNotConsumeBudget) {
+TEST_P(JournalTest, RestartsAreCountedAndDoNotConsumeBudget) {
   Workload w(env, options(), 8);
   w.options.budget_bytes = 16 * w.options.segment_bytes;
   for (std::uint64_t start = 0; start < 40; ++start) {
     ASSERT_TRUE(w.open()) << w.error.message;
     ASSERT_FALSE(w.journal->failing()) << start;
-    if (survives_kill()) {
-      EXPECT_EQ(w.report.start_count, start);
-    }
+    EXPECT_EQ(w.report.start_count, start);
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_durable());
+    ASSERT_TRUE(w.make_durable());
     kill(w);
   }
   ASSERT_TRUE(w.open());
-  if (survives_kill()) {
-    EXPECT_EQ(w.journal->last_seq(), 40U);
-  }
+  EXPECT_EQ(w.journal->last_seq(), 40U);
 }
 
-TEST_P(PersistentJournals, StateFromAnotherBootIsRestoredOrReset) {
+TEST_P(JournalTest, StateFromAnotherBootIsRestoredOrReset) {
   Workload w(env, options(), 9);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(w.commit());
   ASSERT_TRUE(w.checkpoint());
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_durable());
+  ASSERT_TRUE(w.make_durable());
   kill(w);
 
   w.options.boot_id = kOtherBoot;
@@ -240,7 +213,7 @@ TEST_P(PersistentJournals, StateFromAnotherBootIsRestoredOrReset) {
   EXPECT_EQ(w.report.start_count, 2U);
   EXPECT_GT(w.report.last_connection, 0U);
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_durable());
+  ASSERT_TRUE(w.make_durable());
   kill(w);
 
   // A restart in the same boot recovers only the records appended since the reset.
@@ -251,7 +224,7 @@ TEST_P(PersistentJournals, StateFromAnotherBootIsRestoredOrReset) {
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(70));
 }
 
-TEST_P(JournalModes, StartsFromExternallyWrittenCheckpoint) {
+TEST_P(JournalTest, StartsFromExternallyWrittenCheckpoint) {
   const TestStore store;
   const CheckpointMeta meta{.seq = Seq{1} << 32,
                             .time_us = 1,
@@ -267,35 +240,33 @@ TEST_P(JournalModes, StartsFromExternallyWrittenCheckpoint) {
   EXPECT_EQ(w.report.start_count, 4U);
   EXPECT_EQ(w.report.last_connection, 9U);
   ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.wait_durable());
+  ASSERT_TRUE(w.make_durable());
   EXPECT_EQ(w.journal->durable_seq(), (Seq{1} << 32) + 1);
 }
 
-TEST_P(PreparedJournals, PreparedSegmentAvoidsFileCreationInAppend) {
+TEST_P(JournalTest, PreparedSegmentAvoidsFileCreationInAppend) {
   Workload w(env, options(), 11);
   ASSERT_TRUE(w.open());
   while (!w.journal->wants_preparation()) {
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_durable());
+    ASSERT_TRUE(w.make_durable());
   }
   const std::uint64_t before = w.journal->bytes();
   w.journal->prepare();
   // A background thread creates the segment, and the next prepare() call picks it up.
-  if (GetParam().memory_file_system) {
-    while (!w.journal->wants_preparation()) std::this_thread::yield();
-    w.journal->prepare();
-  }
+  while (!w.journal->wants_preparation()) std::this_thread::yield();
+  w.journal->prepare();
   EXPECT_FALSE(w.journal->wants_preparation());
   EXPECT_EQ(w.journal->bytes(), before + w.options.segment_bytes);
   env.fail(kCreate | kMap | kPreallocate, 1, EIO, true);
   while (!w.journal->wants_preparation()) {  // true again once the prepared segment is in use
     ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_durable());
+    ASSERT_TRUE(w.make_durable());
   }
   EXPECT_FALSE(env.fault_triggered());
 }
 
-TEST_P(JournalModes, CheckpointResetsBytesSinceCheckpoint) {
+TEST_P(JournalTest, CheckpointResetsBytesSinceCheckpoint) {
   Workload w(env, options(), 12);
   ASSERT_TRUE(w.open());
   EXPECT_EQ(w.journal->bytes_since_checkpoint(), 0U);
@@ -305,16 +276,16 @@ TEST_P(JournalModes, CheckpointResetsBytesSinceCheckpoint) {
   EXPECT_EQ(w.journal->bytes_since_checkpoint(), 0U);
 }
 
-TEST_P(PersistentJournals, DeletesSegmentsOnlyWhenCoveredByCheckpointAndHistory) {
+TEST_P(JournalTest, DeletesSegmentsOnlyWhenCoveredByCheckpointAndHistory) {
   Workload w(env, options(), 13);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 600; ++i) {
     ASSERT_TRUE(w.commit());
     if (i % 10 == 0) {
-      ASSERT_TRUE(w.wait_durable());
+      ASSERT_TRUE(w.make_durable());
     }
   }
-  ASSERT_TRUE(w.wait_durable());  // the last records may need another segment
+  ASSERT_TRUE(w.make_durable());  // the last records may need another segment
   const std::size_t before = segments();
   ASSERT_GT(before, 3U);
   w.journal->history_done(600);
@@ -328,14 +299,14 @@ TEST_P(PersistentJournals, DeletesSegmentsOnlyWhenCoveredByCheckpointAndHistory)
   EXPECT_LE(segments(), 2U);
 }
 
-TEST_P(PersistentJournals, DamagedNewestCheckpointLosesNoRecords) {
+TEST_P(JournalTest, DamagedNewestCheckpointLosesNoRecords) {
   Workload w(env, options(), 14);
   ASSERT_TRUE(w.open());
   const auto commit = [&w](int count) {
     for (int i = 0; i < count; ++i) {
       ASSERT_TRUE(w.commit());
       if (i % 10 == 9) {
-        ASSERT_TRUE(w.wait_durable());
+        ASSERT_TRUE(w.make_durable());
       }
     }
   };
@@ -370,14 +341,14 @@ TEST_P(PersistentJournals, DamagedNewestCheckpointLosesNoRecords) {
   ASSERT_NO_FATAL_FAILURE(damage_and_reopen(1650, 1200, 1700));
 }
 
-TEST_P(PersistentJournals, HalfFullBudgetDeletesFallbackSegments) {
+TEST_P(JournalTest, HalfFullBudgetDeletesFallbackSegments) {
   Workload w(env, options(), 15);
   w.options.budget_bytes = 8 * w.options.segment_bytes;
   ASSERT_TRUE(w.open());
   const auto fill_to = [&w](std::uint64_t count) {
     while (w.journal->bytes() < count * w.options.segment_bytes) {
       ASSERT_TRUE(w.commit());
-      ASSERT_TRUE(w.wait_durable());
+      ASSERT_TRUE(w.make_durable());
     }
   };
   fill_to(3);
@@ -389,7 +360,7 @@ TEST_P(PersistentJournals, HalfFullBudgetDeletesFallbackSegments) {
   ASSERT_TRUE(w.commit());
   EXPECT_FALSE(env.exists(file(segment_name(1))));
   // The whole budget is available for records that no checkpoint covers.
-  while (w.commit(3, 200)) ASSERT_TRUE(w.wait_durable());
+  while (w.commit(3, 200)) ASSERT_TRUE(w.make_durable());
   EXPECT_GT(w.journal->bytes(), 7 * w.options.segment_bytes);
   const Seq last = w.journal->last_seq();
   EXPECT_GT(last, covered);

@@ -1,4 +1,4 @@
-// Tests `quorum` durability: when records become durable, and recovery from a replicated copy.
+// Tests the HA store's journal: when records become durable, and recovery from a replicated copy.
 #include <gtest/gtest.h>
 
 #include <cerrno>
@@ -11,8 +11,6 @@ namespace {
 
 class QuorumTest : public RecoveryTest {
  protected:
-  QuorumTest() { env.set_memory_file_system(true); }
-
   /// Replaces `file` with the copy that would be restored if only the first `bytes` bytes of
   /// `original` had been replicated.
   void restore(const std::string& file, const std::string& original, std::uint64_t bytes) {
@@ -23,10 +21,9 @@ class QuorumTest : public RecoveryTest {
 };
 
 TEST_F(QuorumTest, RecordIsDurableOnlyOnceReplicated) {
-  Workload w(env, small_options(Durability::kQuorum), 1);
+  Workload w(env, small_options(/*needs_quorum=*/true), 1);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 300; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.journal->flush());
   EXPECT_EQ(w.journal->durable_seq(), 0U);
   w.journal->set_replicated_seq(120);
   EXPECT_EQ(w.journal->durable_seq(), 120U);
@@ -37,7 +34,7 @@ TEST_F(QuorumTest, RecordIsDurableOnlyOnceReplicated) {
 }
 
 TEST_F(QuorumTest, RecoveredRecordsAreNotInitiallyDurable) {
-  Workload w(env, small_options(Durability::kQuorum), 2);
+  Workload w(env, small_options(/*needs_quorum=*/true), 2);
   fill(w, 50);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 50U);
@@ -47,7 +44,7 @@ TEST_F(QuorumTest, RecoveredRecordsAreNotInitiallyDurable) {
 // The mirror's last transaction may end at any byte. Records beyond that point were never
 // acknowledged.
 TEST_F(QuorumTest, CopyEndingInsideRecordRecoversEarlierRecordsInAnyBoot) {
-  Workload w(env, small_options(Durability::kQuorum), 3);
+  Workload w(env, small_options(/*needs_quorum=*/true), 3);
   fill(w, 12);
   const std::string file = segments().front();
   const std::string original = env.contents(file);
@@ -80,13 +77,10 @@ TEST_F(QuorumTest, CopyEndingInsideRecordRecoversEarlierRecordsInAnyBoot) {
   }
 }
 
-// With `process` durability, a reboot could explain the damage. With `quorum`, the record was
-// acknowledged and must survive a reboot.
 TEST_F(QuorumTest, DamagedRecordIsNeverTruncatedInAnyBoot) {
   for (const char* boot : {kBoot, kOtherBoot}) {
     env = FaultEnv(9);
-    env.set_memory_file_system(true);
-    Workload w(env, small_options(Durability::kQuorum), 4);
+    Workload w(env, small_options(/*needs_quorum=*/true), 4);
     fill(w, 40);
     const std::string file = segments().front();
     env.damage(file, find_seq(file, 21) + 30);
@@ -95,14 +89,6 @@ TEST_F(QuorumTest, DamagedRecordIsNeverTruncatedInAnyBoot) {
     EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
     EXPECT_NE(w.error.message.find("#20 "), std::string::npos) << w.error.message;
   }
-}
-
-TEST_F(QuorumTest, RejectsJournalOutsideTmpfs) {
-  env.set_memory_file_system(false);
-  Workload w(env, small_options(Durability::kQuorum), 5);
-  ASSERT_FALSE(w.open());
-  EXPECT_EQ(w.error.code, EINVAL);
-  EXPECT_NE(w.error.message.find("requires a tmpfs"), std::string::npos) << w.error.message;
 }
 
 }  // namespace

@@ -21,10 +21,10 @@ class RecoveryTest : public ::testing::Test {
     for (int i = 0; i < records; ++i) {
       ASSERT_TRUE(w.commit());
       if (i % batch == batch - 1) {
-        ASSERT_TRUE(w.wait_durable());
+        ASSERT_TRUE(w.make_durable());
       }
     }
-    ASSERT_TRUE(w.wait_durable());
+    ASSERT_TRUE(w.make_durable());
     kill(w);
   }
   /// Simulates SIGKILL: destroys the journal without letting it write anything more.

@@ -14,8 +14,7 @@ namespace vxs::store::test {
 namespace {
 
 TEST_F(RecoveryTest, ReportsDamageWithinPublishedLengthOfMappedSegment) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 1);
+  Workload w(env, small_options(), 1);
   fill(w, 40);
   const std::string file = segments().front();
   const std::uint64_t offset = find_seq(file, 21);
@@ -49,42 +48,38 @@ TEST_F(RecoveryTest, ReportsDamageWithinPublishedLengthOfMappedSegment) {
 
 // In-flight ring data is valid only for the exact state in which the daemon shut down.
 TEST_F(RecoveryTest, RestoresRingDataOnlyDirectlyAfterCleanShutdown) {
-  for (const bool mapped : {true, false}) {
-    env = FaultEnv(9);
-    env.set_memory_file_system(mapped);
-    Workload w(env, small_options(Durability::kProcess), 3);
-    fill(w, 20);
-    const auto shut_down_with = [&](const std::string& rings) {
-      const CheckpointMeta meta{.seq = w.journal->last_seq(),
-                                .boot_id = w.options.boot_id,
-                                .clean_shutdown = true,
-                                .rings = rings};
-      EXPECT_TRUE(write_checkpoint(env, kDirectory, meta, w.store->tree, w.system).has_value());
-      kill(w);
-    };
-    ASSERT_TRUE(w.open()) << w.error.message;
-    EXPECT_EQ(w.report.rings, "");
-    shut_down_with("first");
-    ASSERT_TRUE(w.open());
-    EXPECT_EQ(w.report.rings, "first");
+  env = FaultEnv(9);
+  Workload w(env, small_options(), 3);
+  fill(w, 20);
+  const auto shut_down_with = [&](const std::string& rings) {
+    const CheckpointMeta meta{.seq = w.journal->last_seq(),
+                              .boot_id = w.options.boot_id,
+                              .clean_shutdown = true,
+                              .rings = rings};
+    EXPECT_TRUE(write_checkpoint(env, kDirectory, meta, w.store->tree, w.system).has_value());
     kill(w);
-    ASSERT_TRUE(w.open());
-    EXPECT_EQ(w.report.rings, "first") << "the previous run appended no records";
-    ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_durable());
-    kill(w);
-    ASSERT_TRUE(w.open());
-    EXPECT_EQ(w.report.rings, "") << "the state has changed since the shutdown";
-    shut_down_with("second");
-    w.options.boot_id = kOtherBoot;
-    ASSERT_TRUE(w.open());
-    EXPECT_EQ(w.report.rings, "") << "the guests did not survive the reboot";
-  }
+  };
+  ASSERT_TRUE(w.open()) << w.error.message;
+  EXPECT_EQ(w.report.rings, "");
+  shut_down_with("first");
+  ASSERT_TRUE(w.open());
+  EXPECT_EQ(w.report.rings, "first");
+  kill(w);
+  ASSERT_TRUE(w.open());
+  EXPECT_EQ(w.report.rings, "first") << "the previous run appended no records";
+  ASSERT_TRUE(w.commit());
+  ASSERT_TRUE(w.make_durable());
+  kill(w);
+  ASSERT_TRUE(w.open());
+  EXPECT_EQ(w.report.rings, "") << "the state has changed since the shutdown";
+  shut_down_with("second");
+  w.options.boot_id = kOtherBoot;
+  ASSERT_TRUE(w.open());
+  EXPECT_EQ(w.report.rings, "") << "the guests did not survive the reboot";
 }
 
 TEST_F(RecoveryTest, CorruptByteInMappedSegmentIsDetectedOrHarmless) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 2);
+  Workload w(env, small_options(), 2);
   fill(w, 12);
   const std::string file = segments().front();
   const std::string good = env.contents(file);
@@ -111,94 +106,43 @@ TEST_F(RecoveryTest, CorruptByteInMappedSegmentIsDetectedOrHarmless) {
   }
 }
 
-TEST_F(RecoveryTest, ProcessModeTruncatesDamagedRecordFromEarlierBoot) {
-  for (const bool mapped : {true, false}) {
-    env = FaultEnv(9);
-    env.set_memory_file_system(mapped);
-    Workload w(env, small_options(Durability::kProcess), 3);
-    fill(w, 300);
-    const auto files = segments();
-    ASSERT_GT(files.size(), 2U);
-    std::uint64_t offset = 0;
-    for (std::size_t i = 0; offset == 0 && i < files.size(); ++i) {
-      offset = find_seq(files[i], 40);
-      if (offset != 0) env.damage(files[i], offset + 2);
-    }
-    w.options.boot_id = kOtherBoot;
-    ASSERT_TRUE(w.open()) << w.error.message;
-    EXPECT_EQ(w.journal->last_seq(), 39U);
-    EXPECT_GT(w.report.bytes_truncated, 0U);
-    EXPECT_FALSE(w.report.notes.empty());
-    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(39));
-    ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_durable());
-    kill(w);
-    ASSERT_TRUE(w.open()) << w.error.message;
-    EXPECT_EQ(w.journal->last_seq(), 40U);
-    EXPECT_EQ(w.report.bytes_truncated, 0U)
-        << "the first recovery should have truncated the journal";
-    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(40));
-  }
-}
-
-TEST_F(RecoveryTest, DiskModeRejectsDurableDamageAndTruncatesTornBatch) {
-  Workload w(env, small_options(Durability::kDisk), 4);
+// The mirror of a host's journal may end at any byte, but the host's own files cannot.
+TEST_F(RecoveryTest, IncompleteLastRecordIsAcceptedOnlyInCopyFromAnotherBoot) {
+  Workload w(env, small_options(), 3);
   fill(w, 40);
-  const std::string file = segments().front();
-  const std::string good = env.contents(file);
-  // Damage in the middle is an error, because later batch headers show that the record was durable.
-  env.damage(file, find_seq(file, 12) + 25);
+  const std::string file = segments().back();
+  env.put_file(file, env.contents(file).substr(0, find_seq(file, 40) + 25));
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
-  EXPECT_NE(w.error.message.find("#11 "), std::string::npos) << w.error.message;
-  // The same applies to a damaged batch header in the middle.
-  env.put_file(file, good);
-  env.damage(file, find_seq(file, 11) - 10);
-  ASSERT_FALSE(w.open());
-  // Nothing shows that the last batch was durable, so damage there is treated as a torn write.
-  env.put_file(file, good);
-  env.damage(file, find_seq(file, 38) + 25);
+  w.options.boot_id = kOtherBoot;
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_EQ(w.journal->last_seq(), 37U);
-  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(37));
-  EXPECT_GT(w.report.bytes_truncated, 0U);
-}
-
-TEST_F(RecoveryTest, ProcessModeRejectsDamageInCompleteBatchOfCurrentBoot) {
-  Workload w(env, small_options(Durability::kProcess), 5);
-  fill(w, 40);
-  const std::string file = segments().front();
-  const std::string good = env.contents(file);
-  const std::uint64_t offset = find_seq(file, 38) + 10;
-  env.damage(file, offset + 15);
-  ASSERT_FALSE(w.open());
-  EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
-  // A batch whose write was interrupted by the kill consists of a valid prefix followed by zeros.
-  std::string torn = good;
-  std::fill(torn.begin() + static_cast<std::ptrdiff_t>(offset), torn.end(), '\0');
-  env.put_file(file, torn);
+  EXPECT_EQ(w.journal->last_seq(), 39U);
+  EXPECT_EQ(w.report.bytes_truncated, 25U);
+  EXPECT_FALSE(w.report.notes.empty());
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(39));
+  ASSERT_TRUE(w.commit());
+  kill(w);
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_EQ(w.journal->last_seq(), 37U);
-  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(37));
+  EXPECT_EQ(w.journal->last_seq(), 40U);
+  EXPECT_EQ(w.report.bytes_truncated, 0U) << "the first recovery should have truncated the journal";
+  EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(40));
 }
 
 TEST_F(RecoveryTest, MissingMiddleSegmentIsDamage) {
-  for (const Durability durability : {Durability::kProcess, Durability::kDisk}) {
-    env = FaultEnv(3);
-    Workload w(env, small_options(durability), 6);
-    fill(w, 400);
-    const auto files = segments();
-    ASSERT_GT(files.size(), 3U);
-    ASSERT_TRUE(env.remove_file(files[1]));
-    ASSERT_FALSE(w.open());
-    EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
-    EXPECT_NE(w.error.message.find(files[0]), std::string::npos) << w.error.message;
-    EXPECT_NE(w.error.message.find("a later segment continues"), std::string::npos);
-  }
+  env = FaultEnv(3);
+  Workload w(env, small_options(), 6);
+  fill(w, 400);
+  const auto files = segments();
+  ASSERT_GT(files.size(), 3U);
+  ASSERT_TRUE(env.remove_file(files[1]));
+  ASSERT_FALSE(w.open());
+  EXPECT_EQ(w.error.kind, Error::Kind::kDamaged);
+  EXPECT_NE(w.error.message.find(files[0]), std::string::npos) << w.error.message;
+  EXPECT_NE(w.error.message.find("a later segment continues"), std::string::npos);
 }
 
 TEST_F(RecoveryTest, CorruptHeaderIsDamageUnlessCoveredByCheckpoint) {
-  Workload w(env, small_options(Durability::kDisk), 7);
+  Workload w(env, small_options(), 7);
   fill(w, 400);
   const auto files = segments();
   ASSERT_GT(files.size(), 3U);
@@ -216,8 +160,7 @@ TEST_F(RecoveryTest, CorruptHeaderIsDamageUnlessCoveredByCheckpoint) {
 }
 
 TEST_F(RecoveryTest, DamagedCheckpointFallsBackToOlderCheckpointAndRecords) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 8);
+  Workload w(env, small_options(), 8);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 40; ++i) {
     ASSERT_TRUE(w.commit());
@@ -242,8 +185,7 @@ TEST_F(RecoveryTest, DamagedCheckpointFallsBackToOlderCheckpointAndRecords) {
 }
 
 TEST_F(RecoveryTest, InapplicableRecordIsDamageAndIsNotPartiallyApplied) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 9);
+  Workload w(env, small_options(), 9);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(w.commit());
   // The first change is valid and the second is not. The daemon never writes such a record.
@@ -265,8 +207,7 @@ TEST_F(RecoveryTest, InapplicableRecordIsDamageAndIsNotPartiallyApplied) {
 }
 
 TEST_F(RecoveryTest, RemovesPreparedSegmentsAndTemporaryFiles) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 10);
+  Workload w(env, small_options(), 10);
   fill(w, 5);
   env.put_file(std::string(kDirectory) + "/" + segment_name(9), std::string(16384, '\0'));
   env.put_file(std::string(kDirectory) + "/" + segment_name(10), "");
@@ -284,7 +225,7 @@ TEST_F(RecoveryTest, RemovesPreparedSegmentsAndTemporaryFiles) {
 }
 
 TEST_F(RecoveryTest, OtherSegmentVersionsAreRejectedAndLeftUnchanged) {
-  Workload w(env, small_options(Durability::kProcess), 11);
+  Workload w(env, small_options(), 11);
   fill(w, 5);
   const auto files = segments();
   for (const std::uint32_t version : {kJournalVersion - 1, kJournalVersion + 1}) {
@@ -303,8 +244,7 @@ TEST_F(RecoveryTest, OtherSegmentVersionsAreRejectedAndLeftUnchanged) {
 }
 
 TEST_F(RecoveryTest, OnlyRefusalIsMarkedSkippable) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 11);
+  Workload w(env, small_options(), 11);
   ASSERT_TRUE(w.open() && w.commit() && w.commit());
   ASSERT_TRUE(w.journal->append(
       StateRecord{.seq = 3, .change = RequestRefused{.request = "READ", .error = "EACCES"}}));
@@ -322,8 +262,7 @@ TEST_F(RecoveryTest, OnlyRefusalIsMarkedSkippable) {
 }
 
 TEST_F(RecoveryTest, SkipsUnknownRecordTypeOnlyIfMarkedSkippable) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 11);
+  Workload w(env, small_options(), 11);
   fill(w, 5);
   const std::string file = segments().front();
   SegmentIdentity identity;
@@ -357,38 +296,32 @@ TEST_F(RecoveryTest, SkipsUnknownRecordTypeOnlyIfMarkedSkippable) {
 }
 
 TEST_F(RecoveryTest, OpensAsFailingOnFullOrReadOnlyDiskAndResumes) {
-  for (const Durability durability : {Durability::kProcess, Durability::kDisk}) {
-    for (const bool mapped : {true, false}) {
-      for (const int code : {ENOSPC, EROFS}) {
-        env = FaultEnv(4);
-        env.set_memory_file_system(mapped);
-        Workload w(env, small_options(durability), 12);
-        fill(w, 25);
-        env.fail(kAnyModification, 1, code, true);
-        ASSERT_TRUE(w.open()) << w.error.message;
-        EXPECT_TRUE(w.journal->failing());
-        EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(25));
-        const auto rejected = w.journal->append(CommitRecord{.seq = 26});
-        ASSERT_FALSE(rejected);
-        EXPECT_EQ(rejected.error().code, code);
-        EXPECT_FALSE(w.journal->probe());
-        env.clear_faults();
-        EXPECT_TRUE(w.wait_until_writable());
-        EXPECT_FALSE(w.journal->failing());
-        ASSERT_TRUE(w.commit());
-        ASSERT_TRUE(w.wait_durable());
-        kill(w);
-        ASSERT_TRUE(w.open()) << w.error.message;
-        EXPECT_EQ(w.journal->last_seq(), 26U);
-        EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(26));
-      }
-    }
+  for (const int code : {ENOSPC, EROFS}) {
+    env = FaultEnv(4);
+    Workload w(env, small_options(), 12);
+    fill(w, 25);
+    env.fail(kAnyModification, 1, code, true);
+    ASSERT_TRUE(w.open()) << w.error.message;
+    EXPECT_TRUE(w.journal->failing());
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(25));
+    const auto rejected = w.journal->append(CommitRecord{.seq = 26});
+    ASSERT_FALSE(rejected);
+    EXPECT_EQ(rejected.error().code, code);
+    EXPECT_FALSE(w.journal->probe());
+    env.clear_faults();
+    EXPECT_TRUE(w.journal->probe());
+    EXPECT_FALSE(w.journal->failing());
+    ASSERT_TRUE(w.commit());
+    ASSERT_TRUE(w.make_durable());
+    kill(w);
+    ASSERT_TRUE(w.open()) << w.error.message;
+    EXPECT_EQ(w.journal->last_seq(), 26U);
+    EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(26));
   }
 }
 
 TEST_F(RecoveryTest, InapplicableStateRecordIsDamageAndEarlierStateIsServed) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 4);
+  Workload w(env, small_options(), 4);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(w.commit());
   ASSERT_TRUE(w.journal->append(StateRecord{31, 0, DomainRemoved{4000}}));  // unknown domain
@@ -405,9 +338,9 @@ TEST_F(RecoveryTest, InapplicableStateRecordIsDamageAndEarlierStateIsServed) {
 // segments. The count included segments that a checkpoint already covered and that were kept only
 // for the history, so every restart wrote another checkpoint.
 TEST_F(RecoveryTest, Bug_SegmentsCoveredByCheckpointAreNotCounted) {
-  Workload w(env, small_options(Durability::kDisk), 5);
+  Workload w(env, small_options(), 5);
   for (std::size_t starts = 0; starts < 4; ++starts) {
-    fill(w, 8);  // two batches, because recovery copies the last batch into the next segment
+    fill(w, 8);
     EXPECT_EQ(w.report.segments_replayed, starts);
   }
   ASSERT_TRUE(w.open());
@@ -420,13 +353,12 @@ TEST_F(RecoveryTest, Bug_SegmentsCoveredByCheckpointAreNotCounted) {
 }
 
 TEST_F(RecoveryTest, ResetOnRebootAlsoDropsSystemState) {
-  Workload w(env, small_options(Durability::kDisk), 5);
+  Workload w(env, small_options(), 5);
   fill(w, 40);
   ASSERT_TRUE(w.open());
   ASSERT_TRUE(w.checkpoint());
   ASSERT_NE(w.system, SystemState{});
   kill(w);
-  env.power_cut();
   w.options.boot_id = kOtherBoot;
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_TRUE(w.system_state_matches()) << "the state should be restored";

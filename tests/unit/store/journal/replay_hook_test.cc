@@ -77,18 +77,14 @@ class ReplayHookTest : public RecoveryTest {
 };
 
 TEST_F(ReplayHookTest, ReportsRecordsWithTreesAndExecutedRequests) {
-  for (const bool mapped : {true, false}) {
-    env = FaultEnv(21);
-    env.set_memory_file_system(mapped);
-    Workload w(env, small_options(Durability::kProcess), 13);
-    fill(w, 300);
-    expect_hook_calls(w, 300);
-  }
+  env = FaultEnv(21);
+  Workload w(env, small_options(), 13);
+  fill(w, 300);
+  expect_hook_calls(w, 300);
 }
 
 TEST_F(ReplayHookTest, ReportsNothingUnlessRequested) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 19);
+  Workload w(env, small_options(), 19);
   fill(w, 40);
   w.replay.on_record = [](const ReplayedRecord&) { ADD_FAILURE(); };
   ASSERT_TRUE(w.open());
@@ -96,18 +92,17 @@ TEST_F(ReplayHookTest, ReportsNothingUnlessRequested) {
 }
 
 TEST_F(ReplayHookTest, DoesNotReportTornTail) {
-  Workload w(env, small_options(Durability::kDisk), 14);
+  Workload w(env, small_options(/*needs_quorum=*/true), 14);
   fill(w, 60);
   for (const auto& file : segments()) {
     const std::uint64_t offset = find_seq(file, 58);
-    if (offset != 0) env.damage(file, offset + 25);
+    if (offset != 0) env.put_file(file, env.contents(file).substr(0, offset + 25));
   }
   expect_hook_calls(w, 57);
 }
 
 TEST_F(ReplayHookTest, DoesNotReportRecordsCoveredByCheckpoint) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 15);
+  Workload w(env, small_options(), 15);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 40; ++i) {
     ASSERT_TRUE(w.commit());
@@ -127,8 +122,7 @@ TEST_F(ReplayHookTest, DoesNotReportRecordsCoveredByCheckpoint) {
 }
 
 TEST_F(ReplayHookTest, SkipsInapplicableRecordAndReportsEarlierOnesOnce) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 16);
+  Workload w(env, small_options(), 16);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(w.commit());
   Change changes[2];
@@ -150,7 +144,7 @@ TEST_F(ReplayHookTest, SkipsInapplicableRecordAndReportsEarlierOnesOnce) {
 }
 
 TEST_F(ReplayHookTest, DoesNotReportDiscardedStateFromAnotherBoot) {
-  Workload w(env, small_options(Durability::kDisk), 17);
+  Workload w(env, small_options(), 17);
   fill(w, 40);
   w.options.boot_id = kOtherBoot;
   w.options.restore_on_reboot = false;
@@ -162,8 +156,7 @@ TEST_F(ReplayHookTest, DoesNotReportDiscardedStateFromAnotherBoot) {
 }
 
 TEST_F(ReplayHookTest, ReportsWhetherDomainWasAlreadyIntroduced) {
-  env.set_memory_file_system(true);
-  Workload w(env, small_options(Durability::kProcess), 18);
+  Workload w(env, small_options(), 18);
   ASSERT_TRUE(w.open());
   Seq seq = 0;
   const auto append = [&](const StateChange& change) {

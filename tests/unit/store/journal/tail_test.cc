@@ -7,26 +7,17 @@
 
 #include "tests/support/store/fault_env.hh"
 #include "tests/support/store/workload.hh"
-#include "tests/unit/store/journal/modes.hh"
 
 namespace vxs::store::test {
 namespace {
 
-class TailModes : public ::testing::TestWithParam<Mode> {
+class TailTest : public ::testing::TestWithParam<bool> {
  protected:
-  TailModes() { env.set_memory_file_system(GetParam().memory_file_system); }
   FaultEnv env{1};
 };
 
-INSTANTIATE_TEST_SUITE_P(Policies, TailModes,
-                         ::testing::Values(kMemory, kProcessMapped, kProcessFile, kDisk, kQuorum),
-                         mode_name);
-
-// The modes whose records survive a restart.
-class PersistentTails : public TailModes {};
-INSTANTIATE_TEST_SUITE_P(Policies, PersistentTails,
-                         ::testing::Values(kProcessMapped, kProcessFile, kDisk, kQuorum),
-                         mode_name);
+// The parameter is JournalOptions::needs_quorum.
+INSTANTIATE_TEST_SUITE_P(Quorum, TailTest, ::testing::Bool());
 
 // Applies the records from a tail to a separate tree.
 struct Follower {
@@ -44,8 +35,8 @@ struct Follower {
   Seq last = 0;
 };
 
-TEST_P(TailModes, FollowsWriterAcrossSegmentsFromAnotherThread) {
-  Workload w(env, small_options(GetParam().durability), 1);
+TEST_P(TailTest, FollowsWriterAcrossSegmentsFromAnotherThread) {
+  Workload w(env, small_options(GetParam()), 1);
   ASSERT_TRUE(w.open());
   std::atomic<Seq> final_seq{0};
   Follower follower;
@@ -69,21 +60,18 @@ TEST_P(TailModes, FollowsWriterAcrossSegmentsFromAnotherThread) {
   });
   for (int i = 0; i < 1500; ++i) {
     EXPECT_TRUE(w.commit());
-    if (i % 5 == 0) {
-      EXPECT_TRUE(w.flush());
-    }
     if (i % 50 == 0) {
-      EXPECT_TRUE(w.wait_durable());
+      EXPECT_TRUE(w.make_durable());
     }
   }
-  EXPECT_TRUE(w.wait_durable());
+  EXPECT_TRUE(w.make_durable());
   final_seq = w.journal->last_seq();
   thread.join();
   EXPECT_EQ(follower.store.tree.state_hash(), w.hash_at(1500));
 }
 
-TEST_P(TailModes, DeliversOnlyDurableRecords) {
-  Workload w(env, small_options(GetParam().durability), 2);
+TEST_P(TailTest, DeliversOnlyDurableRecords) {
+  Workload w(env, small_options(GetParam()), 2);
   ASSERT_TRUE(w.open());
   Follower follower;
   const auto tail = open_tail(env, *w.journal, follower.store.perms, 0);
@@ -93,46 +81,28 @@ TEST_P(TailModes, DeliversOnlyDurableRecords) {
   if (!w.journal->append_is_durable()) {
     EXPECT_EQ(follower.step(*tail), JournalTail::Next::kEnd);
   }
-  ASSERT_TRUE(w.wait_durable());
+  ASSERT_TRUE(w.make_durable());
   EXPECT_EQ(follower.step(*tail), JournalTail::Next::kRecord);
   EXPECT_EQ(follower.step(*tail), JournalTail::Next::kEnd);
 }
 
-// Regression test: a batch trailer that was read before the next batch had been written was parsed
-// as a frame, with part of its checksum as the length. The tail allocated and retained up to 256
-// MiB for that frame.
-TEST_P(TailModes, Bug_BatchTrailerIsNotParsedAsFrame) {
-  Workload w(env, small_options(GetParam().durability), 3);
-  ASSERT_TRUE(w.open());
-  Follower follower;
-  const auto tail = open_tail(env, *w.journal, follower.store.perms, 1);
-  for (int i = 0; i < 300; ++i) {
-    ASSERT_TRUE(w.commit());
-    ASSERT_TRUE(w.wait_durable());
-    while (follower.step(*tail) == JournalTail::Next::kRecord) {
-    }
-    ASSERT_EQ(follower.last, w.journal->last_seq());
-  }
-  EXPECT_LE(env.largest_read(), std::size_t{1} << 20);
-}
-
-TEST_P(PersistentTails, ReadsRecordsFromEarlierRuns) {
-  Workload w(env, small_options(GetParam().durability), 3);
+TEST_P(TailTest, ReadsRecordsFromEarlierRuns) {
+  Workload w(env, small_options(GetParam()), 3);
   for (int run = 0; run < 4; ++run) {
     ASSERT_TRUE(w.open()) << w.error.message;
     for (int i = 0; i < 120; ++i) {
       ASSERT_TRUE(w.commit());
       if (i % 11 == 0) {
-        ASSERT_TRUE(w.wait_durable());
+        ASSERT_TRUE(w.make_durable());
       }
     }
-    ASSERT_TRUE(w.wait_durable());
+    ASSERT_TRUE(w.make_durable());
     env.freeze();
     w.close_journal();
     env.thaw();
   }
   ASSERT_TRUE(w.open());
-  ASSERT_TRUE(w.wait_durable());
+  ASSERT_TRUE(w.make_durable());
   Follower follower;
   const auto tail = open_tail(env, *w.journal, follower.store.perms, 1);
   while (follower.step(*tail) == JournalTail::Next::kRecord) continue;
@@ -147,8 +117,8 @@ TEST_P(PersistentTails, ReadsRecordsFromEarlierRuns) {
   EXPECT_EQ(first, 250U);
 }
 
-TEST_P(TailModes, ReturnsLostWhenSegmentIsDeleted) {
-  Workload w(env, small_options(GetParam().durability), 4);
+TEST_P(TailTest, ReturnsLostWhenSegmentIsDeleted) {
+  Workload w(env, small_options(GetParam()), 4);
   ASSERT_TRUE(w.open());
   TestStore store;
   const auto tail = open_tail(env, *w.journal, store.perms, 1);

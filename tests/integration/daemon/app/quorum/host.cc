@@ -43,8 +43,7 @@ void Host::start() {
                   "--",
                   bin_dir + "vxenstored",
                   "-N",
-                  "--durability",
-                  "quorum",
+                  "--ha-store",
                   "--journal-dir",
                   journal()};
   command.argv.insert(command.argv.end(), args_.begin(), args_.end());

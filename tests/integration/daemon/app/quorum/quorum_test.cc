@@ -1,4 +1,4 @@
-// Tests --durability quorum with a fake replicator: output waits for replication and a valid lease,
+// Tests --ha-store with a fake replicator: output waits for replication and a valid lease,
 // and the daemon exits if it loses the replicator.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -249,7 +249,6 @@ TEST_F(Quorum, StatusReportsRemainingLeaseTime) {
     status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
     return testing::Matches(testing::ContainsRegex("lease-remaining-ms: [1-9][0-9]*\n"))(status);
   })) << status;
-  EXPECT_THAT(status, HasSubstr("durability: quorum\n"));
 }
 
 TEST_F(Quorum, LiveUpdateKeepsUsingReplicator) {

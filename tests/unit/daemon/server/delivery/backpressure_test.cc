@@ -343,7 +343,7 @@ TEST_F(SlowWatcher, G7_FloodCostIsIndependentOfQueueLength) {
   EXPECT_LT(cost(), 10 * empty_queue_cost);
 }
 
-// With --durability disk, output waits until its record is durable.
+// In an HA store, output waits until its record is durable.
 class SlowJournal : public CoreTest {
  protected:
   SlowJournal() : CoreTest(FakeJournal::Mode::kDeferred) {}

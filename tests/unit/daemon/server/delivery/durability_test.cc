@@ -13,8 +13,8 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::Not;
 
-// Regression test, found by crash testing with `--durability disk`: if the sync thread made a
-// reply's record durable between two checks by the server, the connection waited indefinitely.
+// Regression test: if a reply's record became durable between two checks by the server, the
+// connection waited indefinitely.
 TEST_F(DeferredJournalTest, ReleasesReplyWhoseRecordBecomesDurableWhileQueueing) {
   auto& writer = connect();
   auto& reader = connect();
@@ -209,23 +209,6 @@ TEST_F(DeferredJournalTest, HandlesDisconnectWhileReplyIsHeld) {
   EXPECT_EQ(read(other, "/a"), "1");
 }
 
-// A real daemon exits when its journal loses records (see tests/crash/preserved_disk_test.cc).
-TEST_F(DeferredJournalTest, ReleasesNothingAfterJournalLosesRecords) {
-  auto& writer = connect();
-  auto& watcher = connect();
-  watch(watcher, "/a", "t");
-  send_request(writer, wire::kWrite, zstrings({"/a"}) + "1");
-  server.end_iteration();
-  journal.flush_errno = EIO;
-  server.end_iteration();
-  EXPECT_THAT(observer.lost_errnos, ElementsAre(EIO));
-  journal.mark_durable(journal.last_seq());
-  server.end_iteration();
-  EXPECT_THAT(take_output(writer), IsEmpty());
-  EXPECT_THAT(take_output(watcher), IsEmpty());
-  EXPECT_EQ(server.log().durable_version().tree.find("/a"), nullptr);
-}
-
 // Regression test: the transaction was acknowledged immediately, so a power failure could bring
 // back a node that the client had successfully removed.
 TEST_F(DeferredJournalTest, Bug_RedundantTransactionWaitsForEarlierRecords) {
@@ -241,11 +224,12 @@ TEST_F(DeferredJournalTest, Bug_RedundantTransactionWaitsForEarlierRecords) {
   EXPECT_THAT(take_output(second), ElementsAre("OK"));
 }
 
-TEST_F(FlushedJournalTest, EndOfIterationReleasesReplies) {
+TEST_F(DeferredJournalTest, EndOfIterationReleasesReplies) {
   auto& client = connect();
   auto& reader = connect();
   send_request(client, wire::kWrite, zstrings({"/a"}) + "1");
   send_request(reader, wire::kRead, zstrings({"/a"}));
+  journal.mark_durable(journal.last_seq());
   EXPECT_THAT(take_output(client), IsEmpty());
   server.end_iteration();
   EXPECT_THAT(take_output(client), ElementsAre("OK"));

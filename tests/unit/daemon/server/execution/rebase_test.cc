@@ -26,6 +26,7 @@ class BaseCountLimit : public CoreTest {
       send_request(others, wire::kTransactionStart, zstrings({""}));
       server.end_iteration();
       send_request(others, wire::kWrite, zstrings({"/other"}) + std::to_string(i));
+      journal.mark_durable(journal.last_seq());
       server.end_iteration();
     }
     (void)take_output(others);
@@ -46,13 +47,13 @@ TEST_F(BaseCountLimit, Bug_TransactionStartDoesNotRebaseOtherTransactions) {
   EXPECT_EQ(slow.branches.at(id)->base_seq(), head.seq());
 }
 
-class BaseCountLimitOnDisk : public BaseCountLimit {
+class BaseCountLimitWithQuorum : public BaseCountLimit {
  protected:
-  BaseCountLimitOnDisk() : BaseCountLimit(FakeJournal::Mode::kOnFlush) {}
+  BaseCountLimitWithQuorum() : BaseCountLimit(FakeJournal::Mode::kDeferred) {}
 };
 
 // Regression test: the same rebase happened in every loop iteration that made a record durable.
-TEST_F(BaseCountLimitOnDisk, Bug_EndOfIterationDoesNotRebaseTransactions) {
+TEST_F(BaseCountLimitWithQuorum, Bug_EndOfIterationDoesNotRebaseTransactions) {
   auto& slow = connect();
   auto& others = connect();
   const auto id = start(slow);

@@ -50,7 +50,7 @@ class Restart : public LifecycleTest {
     journal_options.boot_id = "boot";
     report_ = {};
     store::Tree tree = initial_tree();
-    auto opened = store::open_journal(*env_, journal_options, perms, tree, report_, [] {});
+    auto opened = store::open_journal(*env_, journal_options, perms, tree, report_);
     ASSERT_TRUE(opened.has_value()) << opened.error().message;
     real_journal_ = std::move(*opened);
     ASSERT_TRUE(real_journal_->append_is_durable());
