@@ -5,7 +5,7 @@ add_subdirectory(session)
 add_subdirectory(supervisor)
 add_subdirectory(transport)
 
-# Makes writes and syncs fail or hang.
+# Makes the creation of journal files fail.
 vxs_preload_library(failing_disk failing_disk.cc)
 
 # Injects a crash for the poison request tests.
@@ -32,15 +32,15 @@ vxs_test(app_crash_test
     recovery_test.cc
     shutdown_test.cc
     stopped_rings_test.cc
-  LINK vxs_guest_modes vxs_test_history vxs_test_session
+  LINK vxs_fake_replicator vxs_guest_modes vxs_test_history vxs_test_session
   RUNS crash_runner failing_disk fakexen other_boot planted_bug vxenstored vxenstored-supervise
   SHARDS 5
   LABELS sanitize threads
-  TSAN_ONLY */DiskFault.* */FailingDiskTest.* */HangingDiskTest.* */HistoryFault.*
-    */PreservedClients.* */PreservedDiskFault.* */StoppedRings.* */UnpreservedRings.*
+  TSAN_ONLY DiskFault.* FailingDiskTest.* HistoryFault.*
+    */PreservedClients.* PreservedDiskFault.* StoppedRings.* UnpreservedRings.*
     CrashDuringClose.* DamagedSession.* HistoryCrash.* PoisonRequest.* RapidRestarts.* Shutdown.*
     UnpreservedClients.*
-  SANITIZERS_SKIP */FullDisk.* FullTraceDisk.* PowerCut.*)
+  SANITIZERS_SKIP FullDisk.* FullTraceDisk.* PowerCut.*)
 
 # The sanitizers replace memcpy() too, so these tests cannot use them.
 vxs_test(crash_attribution_test

@@ -3,7 +3,7 @@
 // fault and resume automatically afterwards. Requires root to create private mounts.
 #include <gtest/gtest.h>
 
-#include <array>
+#include <cerrno>
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
@@ -15,7 +15,6 @@
 #include "tests/crash/failing_disk.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
-#include "tests/support/helper_path.hh"
 #include "tests/support/history/repository.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
@@ -40,7 +39,7 @@ constexpr std::uint64_t kMiB = 1U << 20;
 const auto kResumeTimeout =
     std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kDefaultTimeout;
 
-class DiskFault : public testing::TestWithParam<std::string> {
+class DiskFault : public testing::Test {
  protected:
   static void SetUpTestSuite() { unshare_mount_namespace(); }
 
@@ -52,11 +51,8 @@ class DiskFault : public testing::TestWithParam<std::string> {
 
   // Starts a daemon with a tmpfs of size `bytes` mounted on `subdir` ("journal", "state" or
   // "state/history.git").
-  void start_on_tmpfs(const std::string& subdir, std::uint64_t bytes,
-                      const std::string& durability) {
-    VxenstoredOptions options;
-    options.args = {"--durability", durability};
-    daemon_ = std::make_unique<VxenstoredProcess>(options);
+  void start_on_tmpfs(const std::string& subdir, std::uint64_t bytes) {
+    daemon_ = std::make_unique<VxenstoredProcess>(disk_.options());
     daemon_->kill9();
     fs::remove_all(daemon_->journal_dir());
     fs::remove_all(daemon_->state_dir());
@@ -136,6 +132,7 @@ class DiskFault : public testing::TestWithParam<std::string> {
     return support::eventually([&] { return daemon_->output().find(text) != std::string::npos; });
   }
 
+  FailingDisk disk_;  // exhausts the overflow area
   std::unique_ptr<VxenstoredProcess> daemon_;
   std::unique_ptr<SmallMount> mount_;
   std::unique_ptr<ReadOnlyBindMount> read_only_mount_;
@@ -144,8 +141,8 @@ class DiskFault : public testing::TestWithParam<std::string> {
   std::uint64_t writes_ = 0;
 };
 
-TEST_P(DiskFault, JournalDiskFull_RejectsWritesThenResumesWithoutLoss) {
-  start_on_tmpfs("journal", 40 * kMiB, GetParam());
+TEST_F(DiskFault, JournalDiskFull_RejectsWritesThenResumesWithoutLoss) {
+  start_on_tmpfs("journal", 40 * kMiB);
   ASSERT_EQ(write_next(), "");
   mount_->fill();
   EXPECT_EQ(write_until_rejected(), "ENOSPC");
@@ -165,8 +162,8 @@ TEST_P(DiskFault, JournalDiskFull_RejectsWritesThenResumesWithoutLoss) {
   expect_history_catches_up();
 }
 
-TEST_P(DiskFault, JournalDiskFull_RestartsAfterKillAndServesReads) {
-  start_on_tmpfs("journal", 40 * kMiB, GetParam());
+TEST_F(DiskFault, JournalDiskFull_RestartsAfterKillAndServesReads) {
+  start_on_tmpfs("journal", 40 * kMiB);
   ASSERT_EQ(write_next(), "");
   mount_->fill();
   EXPECT_EQ(write_until_rejected(), "ENOSPC");
@@ -189,8 +186,8 @@ TEST_P(DiskFault, JournalDiskFull_RestartsAfterKillAndServesReads) {
 
 // Regression test: if the journal disk was full at the first start, the daemon never wrote the
 // start record and the initial tree, even after space was freed.
-TEST_P(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsFreed) {
-  start_on_tmpfs("journal", 40 * kMiB, GetParam());
+TEST_F(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsFreed) {
+  start_on_tmpfs("journal", 40 * kMiB);
   client_.reset();
   daemon_->kill9();
   fs::remove_all(daemon_->state_dir());
@@ -220,9 +217,9 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsF
 }
 
 // Regression test: with a full journal disk, start-up failed because the state restored from the
-// history had to be written to disk first. Without a supervisor, there is no overflow area.
-TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
-  start_on_tmpfs("journal", 40 * kMiB, GetParam());
+// history had to be written to disk first.
+TEST_F(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
+  start_on_tmpfs("journal", 40 * kMiB);
   ASSERT_NO_FATAL_FAILURE(write_and_lose_journal());
   // The killed daemon's history process keeps a deleted segment open until it exits.
   ASSERT_TRUE(support::eventually([this] {
@@ -246,8 +243,8 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
 
 // Regression test: the history is stale but has higher sequence numbers than the journal. Start-up
 // failed on a full journal disk, because the state first had to be rewritten with higher numbers.
-TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
-  start_on_tmpfs("journal", 40 * kMiB, GetParam());
+TEST_F(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
+  start_on_tmpfs("journal", 40 * kMiB);
   ASSERT_NO_FATAL_FAILURE(write_and_lose_journal());
   acknowledged_.clear();
   const auto args = daemon_->options().args;
@@ -257,34 +254,24 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
   daemon_->options().args = args;
   // Simulate the full disk with libfailing_disk.so. After mount_->fill(), the disk would not stay
   // full, because recovery frees space by truncating segments.
-  const std::string control_file = daemon_->dir() + "/failing-disk";
-  const auto set_fault = [&control_file](DiskFaultKind kind) {
-    const std::array<std::uint32_t, 4> fields{static_cast<std::uint32_t>(kind)};
-    static_assert(sizeof fields == sizeof(FailingDisk));
-    std::fstream(control_file, std::ios::in | std::ios::out | std::ios::binary)
-        .write(reinterpret_cast<const char*>(fields.data()), sizeof fields);
-  };
-  std::ofstream(control_file) << std::string(sizeof(FailingDisk), '\0');
-  daemon_->options().env["LD_PRELOAD"] = support::helper_path("libfailing_disk.so");
-  daemon_->options().env["FAILING_DISK"] = control_file;
   for (const bool is_full : {true, false}) {
     SCOPED_TRACE(is_full);
     client_.reset();
     daemon_->kill9();
-    set_fault(is_full ? DiskFaultKind::kNoSpace : DiskFaultKind::kNone);
+    disk_.set_errno(is_full ? ENOSPC : 0);
     restart();
     EXPECT_EQ(dump_store(*client_).count("/fault/k20"), acknowledged_.count("/fault/k20"));
     expect_acknowledged_writes();
     EXPECT_EQ(status_value(*client_, "history") == "unavailable", is_full);
-    set_fault(DiskFaultKind::kNone);
+    disk_.set_errno(0);
     expect_writes_resume();
   }
   expect_acknowledged_writes();
   expect_history_catches_up();
 }
 
-TEST_P(DiskFault, JournalDirectoryReadOnly_ReturnsEioWhenSegmentIsFullThenResumes) {
-  start_on_tmpfs("journal", 100 * kMiB, GetParam());
+TEST_F(DiskFault, JournalDirectoryReadOnly_ReturnsEioWhenSegmentIsFullThenResumes) {
+  start_on_tmpfs("journal", 100 * kMiB);
   ASSERT_EQ(write_next(), "");
   read_only_mount_ = std::make_unique<ReadOnlyBindMount>(daemon_->journal_dir());
   EXPECT_EQ(write_until_rejected(), "EIO");
@@ -297,8 +284,8 @@ TEST_P(DiskFault, JournalDirectoryReadOnly_ReturnsEioWhenSegmentIsFullThenResume
   expect_history_catches_up();
 }
 
-TEST_P(DiskFault, JournalReadOnlyAtStart_ServesReadsAndResumesWritesAfterRemount) {
-  start_on_tmpfs("journal", 60 * kMiB, GetParam());
+TEST_F(DiskFault, JournalReadOnlyAtStart_ServesReadsAndResumesWritesAfterRemount) {
+  start_on_tmpfs("journal", 60 * kMiB);
   ASSERT_EQ(write_next(), "");
   const auto before = dump_store(*client_);
   client_.reset();
@@ -315,13 +302,10 @@ TEST_P(DiskFault, JournalReadOnlyAtStart_ServesReadsAndResumesWritesAfterRemount
   expect_history_catches_up();
 }
 
-INSTANTIATE_TEST_SUITE_P(Durability, DiskFault, testing::Values("process", "disk"),
-                         [](const auto& info) { return info.param; });
-
 class HistoryFault : public DiskFault {};
 
-TEST_P(HistoryFault, HistoryDiskFull_KeepsServingAndHistoryResumes) {
-  start_on_tmpfs("state/history.git", 4 * kMiB, GetParam());
+TEST_F(HistoryFault, HistoryDiskFull_KeepsServingAndHistoryResumes) {
+  start_on_tmpfs("state/history.git", 4 * kMiB);
   ASSERT_EQ(write_next(), "");
   expect_history_catches_up();
   const auto head = main_head(daemon_->history_dir());
@@ -343,8 +327,8 @@ TEST_P(HistoryFault, HistoryDiskFull_KeepsServingAndHistoryResumes) {
   expect_history_catches_up();
 }
 
-TEST_P(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
-  start_on_tmpfs("state/history.git", 16 * kMiB, GetParam());
+TEST_F(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
+  start_on_tmpfs("state/history.git", 16 * kMiB);
   ASSERT_EQ(write_next(), "");
   expect_history_catches_up();
   const auto head = main_head(daemon_->history_dir());
@@ -366,13 +350,13 @@ TEST_P(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
 // Regression test: when the history is broken, records accumulate in the journal until a checkpoint
 // discards them. With a small size limit, the journal filled up before it held enough records to
 // trigger a checkpoint, so writes were rejected indefinitely.
-TEST_P(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
+TEST_F(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
   const support::TempDir config_dir("/dev/shm");
   const std::string config = config_dir.path() + "/vxenstored.toml";
   // Only a replicated journal can reach this limit before a regular checkpoint is due.
   std::ofstream(config) << "journal-max-size = '4M'\n[replication]\njournal = true\n";
-  daemon_ = std::make_unique<VxenstoredProcess>(VxenstoredOptions{
-      .args = {"--durability", GetParam(), "--config", config}, .parent_dir = "/dev/shm"});
+  daemon_ = std::make_unique<VxenstoredProcess>(
+      VxenstoredOptions{.args = {"--config", config}, .parent_dir = "/dev/shm"});
   client_ = std::make_unique<WireClient>(daemon_->socket_path());
   ASSERT_EQ(write_next(), "");
   expect_history_catches_up();
@@ -390,9 +374,6 @@ TEST_P(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
   expect_writes_resume();
   expect_acknowledged_writes();
 }
-
-INSTANTIATE_TEST_SUITE_P(Durability, HistoryFault, testing::Values("process", "disk"),
-                         [](const auto& info) { return info.param; });
 
 }  // namespace
 }  // namespace vxs::test

@@ -1,34 +1,29 @@
-// Control block for libfailing_disk.so, a preloaded library that injects faults into journal I/O.
-// The test and the daemon both map the file named by the FAILING_DISK environment variable.
+// Controls libfailing_disk.so, a preloaded library that makes the creation of journal files fail.
+// The library also denies memory to the overflow area, which would otherwise hide a full tmpfs.
 #pragma once
 
-#include <atomic>
-#include <cstdint>
+#include <fstream>
+#include <string>
+
+#include "tests/support/helper_path.hh"
+#include "tests/support/temp_dir.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::test {
 
-enum class DiskFaultKind : std::uint32_t {
-  kNone,
-  // These faults persist from the first affected call until the test changes `kind`.
-  kNoSpace,     // pwrite() and posix_fallocate() fail with ENOSPC.
-  kWriteFails,  // pwrite() fails with EIO.
-  kBatchFails,  // Record writes fail with EIO, but segment headers can be written.
-  kTornWrite,   // pwrite() writes half of the data, then fails with EIO.
-  kSyncFails,   // fdatasync() fails with EIO.
-  kSyncHangs,   // fdatasync() blocks until the fault is cleared.
-  // These faults kill the process and replace `kind` with `next`.
-  kDieInWrite,  // Killed after writing half of the data.
-  kDieAfterWrite,
-  kDieBeforeSync,
-  kDieAfterSync,
-};
+class FailingDisk {
+ public:
+  /// Returns the options for a daemon that this object controls.
+  [[nodiscard]] support::VxenstoredOptions options() const {
+    return {.env = {{"LD_PRELOAD", support::helper_path("libfailing_disk.so")},
+                    {"FAILING_DISK", file_}}};
+  }
+  /// Makes new segments and checkpoints fail with `error`, or succeed again if it is 0.
+  void set_errno(unsigned error) const { std::ofstream(file_) << std::string(error, ' '); }
 
-struct FailingDisk {
-  std::atomic<DiskFaultKind> kind;
-  std::atomic<DiskFaultKind> next;  // Becomes `kind` when a fault kills the process.
-  // Number of matching calls to let through before the fault starts.
-  std::atomic<std::int32_t> calls_to_skip;
-  std::atomic<std::uint32_t> injected;  // Number of faults injected.
+ private:
+  support::TempDir dir_;
+  std::string file_ = dir_.path() + "/errno";
 };
 
 }  // namespace vxs::test

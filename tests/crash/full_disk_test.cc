@@ -102,15 +102,15 @@ class Flood {
   std::uint64_t writes_ = 0;
 };
 
-class FullDisk : public testing::TestWithParam<std::string> {
+class FullDisk : public testing::Test {
  protected:
   static void SetUpTestSuite() { unshare_mount_namespace(); }
 
   FullDisk() : mount_(dir_.path() + "/disk", 128 * kMebibyte) {
     // The test deletes this ballast later to simulate an administrator freeing space.
     mount_.fill(80 * kMebibyte);
-    daemon_ = std::make_unique<VxenstoredProcess>(support::VxenstoredOptions{
-        .args = {"--durability", GetParam()}, .parent_dir = dir_.path() + "/disk"});
+    daemon_ = std::make_unique<VxenstoredProcess>(
+        support::VxenstoredOptions{.parent_dir = dir_.path() + "/disk"});
     client_ = std::make_unique<WireClient>(daemon_->socket_path());
   }
   ~FullDisk() override { daemon_->kill9(); }
@@ -141,7 +141,7 @@ class FullDisk : public testing::TestWithParam<std::string> {
   Flood flood_;
 };
 
-TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
+TEST_F(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   Neighbour neighbour(dir_.path() + "/disk/neighbour");
   const auto deadline = Clock::now() + kFloodTimeout;
   const auto baseline = p99_write_latency();
@@ -222,9 +222,6 @@ TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   }
   EXPECT_EQ(log.find("history suspended"), std::string::npos) << log;
 }
-
-INSTANTIATE_TEST_SUITE_P(Durability, FullDisk, testing::Values("process", "disk"),
-                         [](const auto& info) { return info.param; });
 
 // Guests control the volume of trace output, so the trace must leave free space too.
 TEST(FullTraceDisk, TraceLeavesFreeSpace) {

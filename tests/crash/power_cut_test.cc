@@ -67,7 +67,7 @@ class PowerCut : public testing::Test {
   std::string snapshot_ = dir_.path() + "/copy";
 };
 
-// Regression test: the history was only synced with --durability disk. With other settings, a power
+// Regression test: the history was not synced, so a power
 // cut left an invalid repository, in which HEAD and the packs of the last 30 s were empty files.
 TEST_F(PowerCut, Bug_HistoryStaysValidAndKeepsPublishedCommits) {
   const Ext4Disk disk(image_, dir_.path() + "/mounted");
@@ -97,49 +97,46 @@ TEST_F(PowerCut, Bug_HistoryStaysValidAndKeepsPublishedCommits) {
   }
 }
 
-// With --durability disk and --on-reboot restore, every acknowledged write survives a reboot with
-// its generation, and no commit disappears from `main`.
-TEST_F(PowerCut, AcknowledgedWritesSurviveReboot) {
+// A host without Xen restores its tree from the history, with every write up to the last
+// publication. No commit disappears from `main`.
+TEST_F(PowerCut, PublishedWritesSurviveReboot) {
   const Ext4Disk disk(image_, dir_.path() + "/mounted");
   const std::string boot_id_file = dir_.path() + "/boot";
   std::ofstream(boot_id_file) << "boot-1\n";
   const std::string library = support::helper_path("libother_boot.so");
-  VxenstoredProcess daemon({.args = {"--durability", "disk", "--on-reboot", "restore"},
-                            .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}},
+  VxenstoredProcess daemon({.env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}},
                             .parent_dir = dir_.path() + "/mounted"});
   for (int cut = 0; cut < 3; ++cut) {
     SCOPED_TRACE(cut);
     WireClient client(daemon.socket_path());
-    const auto write_for = [&](std::chrono::milliseconds duration) {
+    const auto write_for = [&](const std::string& root, std::chrono::milliseconds duration) {
       const auto deadline = std::chrono::steady_clock::now() + duration;
       for (int i = 0; std::chrono::steady_clock::now() < deadline; ++i) {
-        const std::string path = "/" + std::to_string(cut) + "/" + std::to_string(i % 50);
+        const std::string path = root + "/" + std::to_string(cut) + "/" + std::to_string(i % 50);
         ASSERT_EQ(client.call(support::kWrite, zstrings({path}) + std::to_string(i)).error(), "");
       }
     };
-    write_for(std::chrono::milliseconds(300));
+    write_for("/published", std::chrono::milliseconds(300));
     // A ref becomes visible shortly before its directory is synced. The daemon only advances
     // history-seq after the sync.
     const auto seq = status_number(client, "seq");
     ASSERT_TRUE(support::eventually([&] { return status_number(client, "history-seq") >= seq; }))
         << daemon.output();
     const std::string head = main_head(daemon.history_dir());
-    write_for(std::chrono::milliseconds(300));
+    write_for("/recent", std::chrono::milliseconds(300));
     snapshot_disk(daemon);
-    const StoreDump before = dump_store(client);
+    const StoreDump before = dump_store(client, "/published");
 
     std::ofstream(boot_id_file) << "boot-2\n";
     const Ext4Disk snapshot_mount(snapshot_, dir_.path() + "/snapshot");
     const std::string snapshot_dir =
         dir_.path() + "/snapshot/" + fs::path(daemon.dir()).filename().string();
-    VxenstoredProcess next(
-        {.args = {"--durability", "disk", "--on-reboot", "restore", "--state-dir",
-                  snapshot_dir + "/state", "--journal-dir", snapshot_dir + "/.vxenstored/journal"},
-         .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}}});
+    VxenstoredProcess next({.args = {"--state-dir", snapshot_dir + "/state"},
+                            .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot_id_file}}});
     WireClient new_client(next.socket_path());
     ASSERT_EQ(status_value(new_client, "boot-id"), "boot-2")
         << "libother_boot.so was not preloaded";
-    EXPECT_EQ(difference(before, dump_store(new_client)), "");
+    EXPECT_EQ(difference(before, dump_store(new_client, "/published"), false), "");
     EXPECT_EQ(next.terminate(), 0);
     EXPECT_EQ(fsck(snapshot_dir + "/state/history.git"), "");
     EXPECT_TRUE(history_commits(snapshot_dir + "/state/history.git").contains(head));

@@ -8,6 +8,7 @@
 #include <set>
 #include <thread>
 
+#include "tests/integration/daemon/app/quorum/replicator.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
@@ -27,12 +28,17 @@ using support::VxenstoredOptions;
 using support::WireClient;
 using support::zstrings;
 
-VxenstoredOptions options_for(std::string durability) {
-  return {.args = {"--durability", std::move(durability)}, .parent_dir = "/dev/shm"};
-}
-
-class PreservedClients : public testing::TestWithParam<const char*> {
+// The parameter selects an HA store, which holds replies until their records are replicated.
+class PreservedClients : public testing::TestWithParam<bool> {
  protected:
+  void SetUp() override {
+    if (!GetParam()) return;
+    ASSERT_EQ(supervised_.terminate(), 0);
+    std::filesystem::remove_all(supervised_.state_dir());
+    replicator_.emplace(remote_, supervised_.dir());
+    supervised_.options().args = {"--ha-store", "--journal-dir", supervised_.dir() + "/journal"};
+    supervised_.restart();
+  }
   void TearDown() override {
     if (HasFailure()) std::printf("daemon output:\n%s\n", supervised_.output().c_str());
   }
@@ -44,7 +50,9 @@ class PreservedClients : public testing::TestWithParam<const char*> {
     return at == std::string::npos ? text : text.substr(at + 13, text.find('\n', at) - at - 13);
   }
 
-  SupervisedDaemon supervised_{options_for(GetParam())};
+  RemoteStore remote_;
+  std::optional<Replicator> replicator_;
+  SupervisedDaemon supervised_{{.parent_dir = "/dev/shm"}};
 };
 
 TEST_P(PreservedClients, ConnectionSurvivesKill) {
@@ -294,13 +302,13 @@ TEST_P(PreservedClients, SigtermStopsSupervisorAndDaemon) {
   EXPECT_TRUE(conn.closed_by_peer(support::kDefaultTimeout));
 }
 
-INSTANTIATE_TEST_SUITE_P(Durability, PreservedClients, testing::Values("process", "disk"),
-                         [](const auto& info) { return std::string(info.param); });
+INSTANTIATE_TEST_SUITE_P(Store, PreservedClients, testing::Bool(),
+                         [](const auto& info) { return info.param ? "Ha" : "Host"; });
 
 // --- Connections that are not preserved ---
 
 TEST(UnpreservedClients, KillClosesConnectionsAndNewClientsAreServed) {
-  VxenstoredOptions options = options_for("process");
+  VxenstoredOptions options{.parent_dir = "/dev/shm"};
   options.args.insert(options.args.end(), {"--preserve-connections", "off"});
   SupervisedDaemon supervisor(options);
   WireClient conn(supervisor.socket_path());

@@ -28,7 +28,7 @@ using support::GuestPage;
 using support::WireClient;
 using support::zstrings;
 
-class PreservedRings : public testing::TestWithParam<const char*> {
+class PreservedRings : public testing::Test {
  protected:
   void TearDown() override {
     if (HasFailure()) std::printf("daemon output:\n%s\n", supervised_.output().c_str());
@@ -43,13 +43,12 @@ class PreservedRings : public testing::TestWithParam<const char*> {
   }
 
   support::FakeMachine machine_;
-  support::SupervisedDaemon supervised_{
-      {.args = {"--durability", GetParam()}, .parent_dir = "/dev/shm", .machine = machine_.dir()}};
+  support::SupervisedDaemon supervised_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}};
   WireClient dom0_{supervised_.socket_path()};
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 };
 
-TEST_P(PreservedRings, PreservesInFlightGuestState) {
+TEST_F(PreservedRings, PreservesInFlightGuestState) {
   FakeGuest& guest = add_guest(1);
   const std::string large(4000, 'l');
   ASSERT_EQ(write(dom0_, "/local/domain/1/large", large), "");
@@ -103,7 +102,7 @@ TEST_P(PreservedRings, PreservesInFlightGuestState) {
   }
 }
 
-TEST_P(PreservedRings, BusyGuestsGetCorrectRepliesAcrossManyKills) {
+TEST_F(PreservedRings, BusyGuestsGetCorrectRepliesAcrossManyKills) {
   constexpr std::uint32_t kGuests = 3;
   for (std::uint32_t domid = 1; domid <= kGuests; ++domid) add_guest(domid);
   std::atomic<bool> done = false;
@@ -135,7 +134,7 @@ TEST_P(PreservedRings, BusyGuestsGetCorrectRepliesAcrossManyKills) {
   EXPECT_GT(iterations, 50U);
 }
 
-TEST_P(PreservedRings, A24_PreservesDom0KernelRing) {
+TEST_F(PreservedRings, A24_PreservesDom0KernelRing) {
   FakeGuest kernel(machine_.machine(), 0);
   ASSERT_EQ(kernel.call(support::kWatch, zstrings({"backend", "k"})).error(), "");
   (void)kernel.drain();
@@ -151,7 +150,7 @@ TEST_P(PreservedRings, A24_PreservesDom0KernelRing) {
   }
 }
 
-TEST_P(PreservedRings, A20_ReconnectAfterKillResetsSession) {
+TEST_F(PreservedRings, A20_ReconnectAfterKillResetsSession) {
   FakeGuest& guest = add_guest(1);
   ASSERT_EQ(guest.call(support::kWatch, zstrings({"w", "t"})).error(), "");
   for (int i = 0; i < 3; ++i) {
@@ -167,7 +166,7 @@ TEST_P(PreservedRings, A20_ReconnectAfterKillResetsSession) {
   }
 }
 
-TEST_P(PreservedRings, F8_HandlesDomainDestructionAndDomidReuseAcrossKills) {
+TEST_F(PreservedRings, F8_HandlesDomainDestructionAndDomidReuseAcrossKills) {
   add_guest(1);
   add_guest(2);
   ASSERT_EQ(dom0_.call(support::kWatch, zstrings({"@releaseDomain", "release"})).error(), "");
@@ -190,7 +189,7 @@ TEST_P(PreservedRings, F8_HandlesDomainDestructionAndDomidReuseAcrossKills) {
   EXPECT_EQ(write(*guests_.at(2), "key", "1"), "");
 }
 
-TEST_P(PreservedRings, RepeatedKillsLeakNoEventChannels) {
+TEST_F(PreservedRings, RepeatedKillsLeakNoEventChannels) {
   FakeGuest& guest = add_guest(1);
   const auto count_bound_ports = [&] {
     int count = 0;
@@ -208,9 +207,6 @@ TEST_P(PreservedRings, RepeatedKillsLeakNoEventChannels) {
   }
   EXPECT_EQ(count_bound_ports(), before);
 }
-
-INSTANTIATE_TEST_SUITE_P(Durability, PreservedRings, testing::Values("process", "disk"),
-                         [](const auto& param_info) { return std::string(param_info.param); });
 
 }  // namespace
 }  // namespace vxs::test

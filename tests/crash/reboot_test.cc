@@ -31,8 +31,7 @@ using support::zstrings;
 struct RebootSetup {
   std::string name;
   std::string parent_dir;
-  std::string durability;
-  bool journal_survives;  // False simulates a journal on a tmpfs.
+  bool journal_survives;  // True simulates a journal that was copied from another boot.
 };
 
 class Reboot : public testing::TestWithParam<RebootSetup> {
@@ -42,7 +41,7 @@ class Reboot : public testing::TestWithParam<RebootSetup> {
   VxenstoredOptions options() {
     set_boot_id("boot-1");
     VxenstoredOptions options;
-    options.args = {"--durability", GetParam().durability, "--on-reboot", "reset"};
+    options.args = {"--on-reboot", "reset"};
     options.parent_dir = GetParam().parent_dir;
     options.env = {{"LD_PRELOAD", support::helper_path("libother_boot.so")},
                    {"FAKE_BOOT_ID_FILE", boot_id_file_}};
@@ -53,7 +52,11 @@ class Reboot : public testing::TestWithParam<RebootSetup> {
 
   void reboot(const std::string& id) {
     daemon_.kill9();
-    if (!GetParam().journal_survives) std::filesystem::remove_all(daemon_.journal_dir());
+    if (!GetParam().journal_survives) {
+      // A link on a disk outlives everything in /dev/shm.
+      const std::filesystem::path journal = daemon_.journal_dir();
+      remove_all(is_symlink(journal) ? read_symlink(journal).parent_path() : journal);
+    }
     set_boot_id(id);
     daemon_.restart();
   }
@@ -192,10 +195,9 @@ TEST_P(Reboot, Bug_NextDaemonRecordsMissedReset) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Kinds, Reboot,
-                         testing::Values(RebootSetup{"LostOnReboot", "/dev/shm", "process", false},
-                                         RebootSetup{"Mapped", "/dev/shm", "process", true},
-                                         RebootSetup{"File", "/tmp", "process", true},
-                                         RebootSetup{"Disk", "/tmp", "disk", true}),
+                         testing::Values(RebootSetup{"Tmpfs", "/dev/shm", false},
+                                         RebootSetup{"Linked", "/tmp", false},
+                                         RebootSetup{"Copied", "/dev/shm", true}),
                          [](const auto& info) { return info.param.name; });
 
 // The journal is lost without a reboot.
@@ -288,6 +290,14 @@ void wait_for_history(const VxenstoredProcess& daemon) {
   })) << daemon.output();
 }
 
+// Leaves only the checkpoints, which the history is ahead of.
+void kill_and_lose_segments(VxenstoredProcess& daemon) {
+  daemon.kill9();
+  for (const auto& entry : std::filesystem::directory_iterator(daemon.journal_dir())) {
+    if (entry.path().filename().string().starts_with("segment-")) std::filesystem::remove(entry);
+  }
+}
+
 // If the history is ahead of the last checkpoint, the state is restored from the history. Redacted
 // values are missing there and must be taken from the checkpoint.
 TEST(HistoryAhead, Bug_RestoresRedactedValuesFromCheckpoint) {
@@ -295,8 +305,7 @@ TEST(HistoryAhead, Bug_RestoresRedactedValuesFromCheckpoint) {
   const std::string config = dir.path() + "/vxenstored.toml";
   std::ofstream(config) << "[history]\nredact = [\"/secret\"]\n";
   VxenstoredProcess daemon(
-      {.args = {"--durability", "memory", "--on-reboot", "restore", "--config", config},
-       .parent_dir = "/dev/shm"});
+      {.args = {"--on-reboot", "restore", "--config", config}, .parent_dir = "/dev/shm"});
   const auto write = [&](const std::string& path) {
     WireClient client(daemon.socket_path());
     ASSERT_EQ(client.call(support::kWrite, zstrings({path}) + "v").error(), "");
@@ -306,6 +315,7 @@ TEST(HistoryAhead, Bug_RestoresRedactedValuesFromCheckpoint) {
   ASSERT_EQ(daemon.terminate(), 0);
   daemon.restart();
   write("/a");
+  kill_and_lose_segments(daemon);
   daemon.restart();
   WireClient client(daemon.socket_path());
   EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).payload, "v");
@@ -318,8 +328,7 @@ TEST(HistoryAhead, Bug_RestoresRedactedValuesFromCheckpoint) {
 
 // --on-reboot reset must not apply to a restart without a reboot.
 TEST(HistoryAhead, Bug_KillWithoutRebootKeepsCheckpointedState) {
-  VxenstoredProcess daemon(
-      {.args = {"--durability", "memory", "--on-reboot", "reset"}, .parent_dir = "/dev/shm"});
+  VxenstoredProcess daemon({.args = {"--on-reboot", "reset"}, .parent_dir = "/dev/shm"});
   const auto write = [&](const std::string& path) {
     WireClient client(daemon.socket_path());
     ASSERT_EQ(client.call(support::kWrite, zstrings({path}) + "v").error(), "");
@@ -330,6 +339,7 @@ TEST(HistoryAhead, Bug_KillWithoutRebootKeepsCheckpointedState) {
   write("/b");
   ASSERT_NO_FATAL_FAILURE(wait_for_history(daemon));
   for (int kill = 0; kill < 2; ++kill) {
+    kill_and_lose_segments(daemon);
     daemon.restart();
     WireClient client(daemon.socket_path());
     EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).payload, "v") << daemon.output();
@@ -340,8 +350,7 @@ TEST(HistoryAhead, Bug_KillWithoutRebootKeepsCheckpointedState) {
 // Regression test: the history was ahead of the checkpoint, but the daemon could not read it. Later
 // writes therefore got lower sequence numbers, and the history was mistaken for the newer state.
 TEST(HistoryAhead, Bug_KeepsWritesMadeWhileHistoryWasUnreadable) {
-  VxenstoredProcess daemon(
-      {.args = {"--durability", "memory", "--on-reboot", "restore"}, .parent_dir = "/dev/shm"});
+  VxenstoredProcess daemon({.args = {"--on-reboot", "restore"}, .parent_dir = "/dev/shm"});
   const auto write = [&](const std::string& value) {
     WireClient client(daemon.socket_path());
     ASSERT_EQ(client.call(support::kWrite, zstrings({"/a"}) + value).error(), "");
@@ -351,7 +360,12 @@ TEST(HistoryAhead, Bug_KeepsWritesMadeWhileHistoryWasUnreadable) {
   daemon.restart();
   for (int i = 0; i < 100; ++i) write(std::to_string(i));
   ASSERT_NO_FATAL_FAILURE(wait_for_history(daemon));
-  daemon.kill9();
+  kill_and_lose_segments(daemon);
+  // A journal of the current boot is assumed to be complete.
+  const std::string boot_id_file = daemon.dir() + "/boot";
+  std::ofstream(boot_id_file) << "boot-2\n";
+  daemon.options().env = {{"LD_PRELOAD", support::helper_path("libother_boot.so")},
+                          {"FAKE_BOOT_ID_FILE", boot_id_file}};
   const std::string packs = daemon.history_dir() + "/objects/pack";
   std::filesystem::rename(packs, packs + ".lost");
   daemon.restart();

@@ -7,7 +7,6 @@
 #include <fstream>
 #include <thread>
 
-#include "tests/support/disk_stall_monitor.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/history/repository.hh"
 #include "tests/support/store_dump.hh"
@@ -26,7 +25,6 @@ using support::zstrings;
 struct JournalSetup {
   std::string name;
   std::string parent_dir;
-  std::string durability;
 };
 
 std::string try_write(WireClient& client, const std::string& path, const std::string& value,
@@ -66,8 +64,7 @@ std::string read_file(const fs::path& file) {
   return bytes;
 }
 
-// Returns the offset of the last non-zero byte, which marks the end of the data in any kind of
-// segment.
+// Returns the offset of the last non-zero byte, which marks the end of the data in a segment.
 std::uint64_t end_of_data(const fs::path& file) {
   const std::string bytes = read_file(file);
   return bytes.find_last_not_of('\0');
@@ -79,7 +76,6 @@ class Recovery : public testing::TestWithParam<JournalSetup> {
 
   static VxenstoredOptions options() {
     VxenstoredOptions options;
-    options.args = {"--durability", GetParam().durability};
     options.parent_dir = GetParam().parent_dir;
     return options;
   }
@@ -186,8 +182,6 @@ TEST_P(Recovery, AfterCleanStop_SameTreeAndGenerations) {
   expect_still_on_main(head);
 }
 
-// Regression test: with --durability disk, the batch in flight at SIGTERM was stored, but its
-// replies were not sent.
 TEST_P(Recovery, AfterCleanStop_StoredWritesWereAcknowledged) {
   for (int i = 0; i < 6; ++i) {
     const std::string path = "/a/stop" + std::to_string(i);
@@ -195,10 +189,7 @@ TEST_P(Recovery, AfterCleanStop_StoredWritesWereAcknowledged) {
     conn.send(
         {.type = support::kWrite, .req_id = 1, .tx_id = 0, .payload = zstrings({path}) + "v"});
     std::this_thread::sleep_for(std::chrono::microseconds(300 * i));
-    const support::DiskStallMonitor disk(daemon_.dir());
     stop_cleanly();
-    // If the disk stalls for several seconds, the daemon exits without replying.
-    const bool timed_out = GetParam().durability == "disk" && disk.stall_detected();
     bool replied = false;
     try {
       replied = conn.receive().has_value();
@@ -206,8 +197,9 @@ TEST_P(Recovery, AfterCleanStop_StoredWritesWereAcknowledged) {
     }
     daemon_.restart();
     const bool stored = dump().contains(path);
-    EXPECT_TRUE(stored == replied || (stored && timed_out))
-        << path << (stored ? " was stored without a reply" : " was acknowledged but lost");
+    EXPECT_EQ(stored, replied) << path
+                               << (stored ? " was stored without a reply"
+                                          : " was acknowledged but lost");
   }
 }
 
@@ -458,16 +450,7 @@ TEST_P(Recovery, DamagedNewestCheckpoint_FallsBackToOlderCheckpoint) {
   expect_writes_continue(highest_generation(before));
 }
 
-INSTANTIATE_TEST_SUITE_P(Kinds, Recovery,
-                         testing::Values(JournalSetup{"Mapped", "/dev/shm", "process"},
-                                         JournalSetup{"File", "/tmp", "process"},
-                                         JournalSetup{"Disk", "/tmp", "disk"}),
-                         [](const auto& info) { return info.param.name; });
-
-// With --durability memory, a kill loses everything that is not yet in the history.
-class MemoryRecovery : public Recovery {};
-
-TEST_P(MemoryRecovery, AfterKill9_RestoresLatestCommitInsteadOfOlderCheckpoint) {
+TEST_P(Recovery, AfterLossOfSegments_RestoresLatestCommitInsteadOfOlderCheckpoint) {
   populate("/a");
   std::uint64_t highest = 0;
   for (int i = 0; i < 3; ++i) {
@@ -478,6 +461,8 @@ TEST_P(MemoryRecovery, AfterKill9_RestoresLatestCommitInsteadOfOlderCheckpoint) 
     wait_for_history_sync();
     const auto before = dump();
     const auto head = main_head(daemon_.history_dir());
+    daemon_.kill9();
+    for (const auto& file : files_with_prefix(daemon_.journal_dir(), "segment-")) fs::remove(file);
     daemon_.restart();
     const auto after = dump();
     EXPECT_EQ(difference(before, after, false), "") << "kill " << i;
@@ -488,17 +473,9 @@ TEST_P(MemoryRecovery, AfterKill9_RestoresLatestCommitInsteadOfOlderCheckpoint) 
   expect_writes_continue(highest);
 }
 
-TEST_P(MemoryRecovery, AfterCleanStop_SameTreeAndGenerations) {
-  populate("/a");
-  const auto before = dump();
-  stop_cleanly();
-  daemon_.restart();
-  EXPECT_EQ(difference(before, dump()), "");
-  expect_writes_continue(highest_generation(before));
-}
-
-INSTANTIATE_TEST_SUITE_P(Kinds, MemoryRecovery,
-                         testing::Values(JournalSetup{"Memory", "/dev/shm", "memory"}),
+INSTANTIATE_TEST_SUITE_P(Kinds, Recovery,
+                         testing::Values(JournalSetup{"Tmpfs", "/dev/shm"},
+                                         JournalSetup{"Linked", "/tmp"}),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

@@ -20,11 +20,7 @@ namespace {
 TEST(Shutdown, Bug_FlushesRecordsAddedWhileHistoryCatchesUp) {
   constexpr std::uint32_t kGuests = 60;
   FakeMachine machine;
-  // Use a tmpfs. Shutdown waits only two seconds for the journal to be written, and a slow disk
-  // could take longer.
-  const TempDir journal("/dev/shm");
-  VxenstoredProcess daemon({.args = {"--durability", "disk", "--journal-dir", journal.path()},
-                            .machine = machine.dir()});
+  VxenstoredProcess daemon({.machine = machine.dir()});
   {
     WireClient dom0(daemon.socket_path());
     for (std::uint32_t domid = 1; domid <= kGuests; ++domid) {

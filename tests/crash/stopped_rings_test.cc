@@ -39,15 +39,14 @@ std::string build_path(const std::string& program) {
   return support::required_env("VXS_BUILD_DIR") + program;
 }
 
-class StoppedRings : public testing::TestWithParam<const char*> {
+class StoppedRings : public testing::Test {
  protected:
   explicit StoppedRings(const std::string& preserve_connections = "on")
-      : process_(
-            {.args = {"--durability", GetParam(), "--preserve-connections", preserve_connections},
-             .parent_dir = "/dev/shm",
-             .wrapper = {build_path("/daemon/vxenstored-supervise"), "--backoff-max", "0", "--",
-                         support::helper_path("crash_runner"), control_file_},
-             .machine = machine_.dir()}) {
+      : process_({.args = {"--preserve-connections", preserve_connections},
+                  .parent_dir = "/dev/shm",
+                  .wrapper = {build_path("/daemon/vxenstored-supervise"), "--backoff-max", "0",
+                              "--", support::helper_path("crash_runner"), control_file_},
+                  .machine = machine_.dir()}) {
     connect();
   }
   void TearDown() override {
@@ -151,7 +150,7 @@ class StoppedRings : public testing::TestWithParam<const char*> {
   std::uint32_t tx_ = 0;
 };
 
-TEST_P(StoppedRings, PreservesInFlightGuestState) {
+TEST_F(StoppedRings, PreservesInFlightGuestState) {
   FakeGuest& guest = add_guest(1);
   FakeGuest& idle = add_guest(2);
   for (const std::string round : {"1", "2", "3"}) {
@@ -164,7 +163,7 @@ TEST_P(StoppedRings, PreservesInFlightGuestState) {
   }
 }
 
-TEST_P(StoppedRings, CrashDuringShutdownLosesNothing) {
+TEST_F(StoppedRings, CrashDuringShutdownLosesNothing) {
   FakeGuest& guest = add_guest(1);
   for (const std::string point : {"events-queued", "checkpoint-written", "checkpoint-renamed"}) {
     SCOPED_TRACE(point);
@@ -180,7 +179,7 @@ TEST_P(StoppedRings, CrashDuringShutdownLosesNothing) {
 
 // The ring state saved at shutdown is restored by only one start. A start that crashes before
 // writing its start record to the journal must not use up that state.
-TEST_P(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
+TEST_F(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
   FakeGuest& guest = add_guest(1);
   for (const std::string point : {"start-state-recovered", "start-rings-restored"}) {
     SCOPED_TRACE(point);
@@ -195,16 +194,13 @@ TEST_P(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Durability, StoppedRings, testing::Values("process", "disk"),
-                         [](const auto& param_info) { return std::string(param_info.param); });
-
 // With --preserve-connections off, sessions are stored in the daemon's private memory.
 class UnpreservedRings : public StoppedRings {
  protected:
   UnpreservedRings() : StoppedRings("off") {}
 };
 
-TEST_P(UnpreservedRings, PreservesGuestStateAcrossCleanShutdown) {
+TEST_F(UnpreservedRings, PreservesGuestStateAcrossCleanShutdown) {
   FakeGuest& guest = add_guest(1);
   create_in_flight_state(guest, "v1");
   if (HasFatalFailure()) return;
@@ -214,7 +210,7 @@ TEST_P(UnpreservedRings, PreservesGuestStateAcrossCleanShutdown) {
 }
 
 // A kill discards the session, so IDs of old transactions must not become valid again.
-TEST_P(UnpreservedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
+TEST_F(UnpreservedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
   FakeGuest& guest = add_guest(1);
   for (int round = 0; round < 4; ++round) {
     const std::uint32_t old_tx = begin(guest);
@@ -231,9 +227,6 @@ TEST_P(UnpreservedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
     EXPECT_EQ(read(guest, "a"), "ENOENT");
   }
 }
-
-INSTANTIATE_TEST_SUITE_P(Durability, UnpreservedRings, testing::Values("process"),
-                         [](const auto& param_info) { return std::string(param_info.param); });
 
 }  // namespace
 }  // namespace vxs::test

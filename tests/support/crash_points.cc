@@ -171,7 +171,7 @@ std::vector<DocumentedCrashPoint> parse_crash_point_list(const std::string& file
   std::vector<DocumentedCrashPoint> points;
   for (std::string line; std::getline(lines, line);) {
     if (!line.starts_with("| `")) continue;
-    std::string cells[3];
+    std::string cells[2];
     std::size_t from = 1;
     for (std::string& cell : cells) {
       const std::size_t to = line.find('|', from);
@@ -179,8 +179,7 @@ std::vector<DocumentedCrashPoint> parse_crash_point_list(const std::string& file
       cell = line.substr(from + 1, to - from - 2);
       from = to + 1;
     }
-    DocumentedCrashPoint point{
-        .name = cells[0].substr(1, cells[0].size() - 2), .phase = {}, .journal = cells[2]};
+    DocumentedCrashPoint point{.name = cells[0].substr(1, cells[0].size() - 2), .phase = {}};
     const auto phase = kPhasesByName.find(cells[1]);
     if (phase == kPhasesByName.end()) throw std::runtime_error(file + ": " + line);
     point.phase = phase->second;

@@ -54,7 +54,6 @@ struct DocumentedCrashPoint {
   };
   std::string name;
   Phase phase = Phase::kServing;
-  std::string journal;  // Journal type in which the point is reached: "any", "mapped" or "disk".
 };
 // Parses the tables in `file`. Throws std::runtime_error if the file is unreadable or malformed.
 std::vector<DocumentedCrashPoint> parse_crash_point_list(const std::string& file);

@@ -1,3 +1,7 @@
+vxs_test_library(vxs_fake_replicator
+  SOURCES quorum/replicator.cc
+  LINK vxs_journal_format vxs_transport)
+
 # Some of these tests use a mount namespace, and therefore require root.
 vxs_test(app_integration_test
   SOURCES
@@ -15,8 +19,7 @@ vxs_test(app_integration_test
     quorum/failover_test.cc
     quorum/host.cc
     quorum/quorum_test.cc
-    quorum/replicator.cc
-  LINK vxs_app_maintenance vxs_client vxs_test_history vxs_test_support
+  LINK vxs_app_maintenance vxs_client vxs_fake_replicator vxs_test_history vxs_test_support
   RUNS fakexen vxenstored vxenstored-supervise vxs
   SHARDS 4
   LABELS sanitize_long)

@@ -8,6 +8,7 @@ vxs_test(host_integration_test
     daemon_mode_test.cc
     heap_test.cc
     instance_test.cc
+    journal_directory_test.cc
     log_test.cc
     process_exit_test.cc
     process_test.cc

@@ -177,19 +177,6 @@ TEST_F(LiveUpdateGuests, H4_A24_CanBeRequestedOverDom0KernelRing) {
   EXPECT_EQ(write(*guests_.at(1), "x", "1"), "");
 }
 
-class LiveUpdateGuestsDisk : public LiveUpdateGuests {
- protected:
-  LiveUpdateGuestsDisk() : LiveUpdateGuests(slow_disk_options(), "/tmp") {}
-};
-
-TEST_F(LiveUpdateGuestsDisk, H5_PreservesInFlightGuestState) {
-  for (const std::uint32_t domid : {1U, 2U, 3U}) add_guest(domid);
-  start_in_flight("one");
-  const Result result = update({copy_vxenstored("next")});
-  EXPECT_EQ(result.code, 0) << result.output;
-  finish_in_flight();
-}
-
 // The guest receives its events and replies once its ring can be mapped again.
 TEST_F(LiveUpdateGuests, H12_UnmappableRingIsRetriedAndDomainIsKept) {
   for (const std::uint32_t domid : {1U, 2U}) add_guest(domid);

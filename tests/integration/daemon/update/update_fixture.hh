@@ -29,12 +29,6 @@ using support::kDefaultTimeout;
 using support::WireClient;
 using support::zstrings;
 
-/// Returns the daemon options for a journal on disk. The timeouts are long because a single sync
-/// can exceed the default update timeout, and guests read no events in the meantime.
-inline std::vector<std::string> slow_disk_options() {
-  return {"--durability", "disk", "-w", "update=60", "-w", "watch-event=120"};
-}
-
 /// A running `xenstore-control live-update`.
 class UpdateCommand {
  public:

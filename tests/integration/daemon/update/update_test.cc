@@ -130,29 +130,5 @@ TEST_F(LiveUpdate, H5_RepliesExactlyOnceIfDaemonIsKilled) {
   EXPECT_GT(failed, 0) << "no kill came early enough to make an update fail";
 }
 
-class LiveUpdateDisk : public LiveUpdate {
- protected:
-  LiveUpdateDisk() : LiveUpdate(slow_disk_options(), "/tmp") {}
-};
-
-TEST_F(LiveUpdateDisk, H5_WaitsForPendingDiskWrites) {
-  const std::string next = copy_vxenstored("next");
-  WireClient writer = client();
-  ASSERT_EQ(write(writer, "/a", "1"), "");
-  for (int i = 0; i < 3; ++i) {
-    const support::DiskStallMonitor disk(supervisor.dir());
-    UpdateCommand command(supervisor.dir(), {next});
-    for (int k = 0; k < 50; ++k) ASSERT_EQ(write(writer, "/a", std::to_string(k)), "");
-    Result result{.code = command.wait(), .output = command.output()};
-    // The daemon waits two seconds for a stalled disk write and then refuses the update.
-    if (disk.stall_detected() &&
-        result.output.find("waiting for the latest journal records") != std::string::npos) {
-      result = update({next});
-    }
-    EXPECT_EQ(result.code, 0) << result.output;
-    EXPECT_EQ(read(writer, "/a"), "49");
-  }
-}
-
 }  // namespace
 }  // namespace vxs::test

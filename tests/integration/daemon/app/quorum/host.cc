@@ -48,6 +48,10 @@ void Host::start() {
                   journal()};
   command.argv.insert(command.argv.end(), args_.begin(), args_.end());
   command.env["XENSTORED_RUNDIR"] = dir();
+  if (watchdog_) {
+    command.argv.insert(command.argv.begin() + 1,
+                        {"--watchdog", std::to_string(watchdog_->count())});
+  }
   command.output = dir() + "/output";
   supervisor_.emplace(command);
 }

@@ -36,6 +36,8 @@ class Host {
   /// daemon.
   void start();
   void wait_until_ready();
+  /// Sets the watchdog timeout of the supervisors that are started from now on.
+  void set_watchdog(std::chrono::milliseconds timeout) { watchdog_ = timeout; }
 
   [[nodiscard]] Replicator& replicator() { return *replicator_; }
   void stop_replicator() { replicator_.reset(); }
@@ -60,6 +62,7 @@ class Host {
 
   RemoteStore& remote_;
   std::vector<std::string> args_;
+  std::optional<std::chrono::milliseconds> watchdog_;
   support::TempDir dir_{"/dev/shm"};
   std::unique_ptr<Replicator> replicator_;
   std::optional<support::ChildProcess> supervisor_;

@@ -251,6 +251,42 @@ TEST_F(Quorum, StatusReportsRemainingLeaseTime) {
   })) << status;
 }
 
+// Regression test: the daemon waits up to two seconds for its records to become durable before a
+// shutdown or live update. A watchdog with a shorter timeout killed it during that wait.
+TEST_F(Quorum, Bug_WatchdogDoesNotKillDaemonWaitingForReplication) {
+  host_.set_watchdog(1800ms);
+  host_.become_leader();
+  WireClient client = host_.client();
+  host_.replicator().pause_copying();
+  write_without_reply(client, "/a", "1");
+  host_.supervisor().signal(SIGTERM);
+  expect_exit(0);
+  EXPECT_THAT(host_.output(), HasSubstr("the latest records are not durable"));
+  EXPECT_THAT(host_.output(), testing::Not(HasSubstr("the daemon is not responding")));
+}
+
+TEST_F(Quorum, H5_LiveUpdateWaitsForPendingWrites) {
+  host_.become_leader();
+  WireClient writer = host_.client();
+  WireClient toolstack = host_.client();
+  const pid_t before = host_.daemon();
+  const std::string program = std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
+  ASSERT_EQ(toolstack.call(support::kControl, zstrings({"live-update", "-f", program})).payload,
+            zstrings({"OK"}));
+  host_.replicator().pause_copying();
+  write_without_reply(writer, "/a", "1");
+  toolstack.send({.type = support::kControl,
+                  .req_id = 1,
+                  .payload = zstrings({"live-update", "-s", "-t", "60"})});
+  EXPECT_FALSE(writer.receive(kShortWait).has_value());
+  EXPECT_EQ(host_.daemon(), before);
+  host_.replicator().resume_copying();
+  EXPECT_EQ(writer.reply().error(), "");
+  EXPECT_EQ(toolstack.reply().payload, zstrings({"OK"}));
+  EXPECT_NE(host_.daemon(), before);
+  EXPECT_EQ(read(writer, "/a"), "1");
+}
+
 TEST_F(Quorum, LiveUpdateKeepsUsingReplicator) {
   host_.become_leader();
   WireClient client = host_.client();

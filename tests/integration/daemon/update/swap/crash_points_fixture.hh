@@ -50,7 +50,7 @@ inline std::vector<std::string> crash_points_for(preserved::DocumentedCrashPoint
   std::vector<std::string> names;
   for (const auto& point : preserved::parse_crash_point_list(
            support::required_env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
-    if (point.phase == when && point.journal != "disk") names.push_back(point.name);
+    if (point.phase == when) names.push_back(point.name);
   }
   return names;
 }
