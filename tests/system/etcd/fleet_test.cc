@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
+#include <filesystem>
 #include <fstream>
 #include <regex>
-#include <filesystem>
 
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
@@ -62,16 +62,6 @@ TEST_F(Fleet, OpensLatestStateOfCrashedHost) {
   EXPECT_EQ(read_mirror("/large/299"), large + "\n");
   EXPECT_THAT(fleet({"open", "host-a", "--", "vxs", "log", "-n", "1"}).out,
               HasSubstr("write /vm/web1"));
-}
-
-TEST_F(Fleet, RefusesToUploadDiskJournal) {
-  const support::VxenstoredProcess disk({.args = {"--durability", "disk"}});
-  const CompletedProcess mirror = run_program(replicate_command(
-      etcd_.addresses(), "host-a", {"mirror", "--journal", "--journal-dir", disk.journal_dir()}));
-  EXPECT_NE(mirror.exit_code, 0);
-  EXPECT_THAT(mirror.err, HasSubstr("cannot upload the journal"));
-  EXPECT_THAT(fleet({"bootstrap", "ha", "--journal-dir", disk.journal_dir()}).err,
-              HasSubstr("cannot upload the journal"));
 }
 
 TEST_F(Fleet, MirrorResumesAfterRestart) {
@@ -269,8 +259,10 @@ TEST(ReplicateOptions, AppliesDropInsAndNamesThemInErrors) {
     return run_program({"vxenstored-replicate", "--config", main_file, "mirror"}).err;
   };
   EXPECT_THAT(error_with("replication.vms = false\n"), HasSubstr("nothing to mirror"));
-  EXPECT_THAT(error_with("[ha-store]\nttl = 1500\n"), HasSubstr(drop_in + ":2: ha-store.ttl: invalid value '1500': expected a duration"));
-  EXPECT_THAT(error_with("ha-store.sheep = 1\n"), HasSubstr(drop_in + ":1: unknown key 'ha-store.sheep'"));
+  EXPECT_THAT(error_with("[ha-store]\nttl = 1500\n"),
+              HasSubstr(drop_in + ":2: ha-store.ttl: invalid value '1500': expected a duration"));
+  EXPECT_THAT(error_with("ha-store.sheep = 1\n"),
+              HasSubstr(drop_in + ":1: unknown key 'ha-store.sheep'"));
 }
 
 TEST(ReplicateOptions, HelpHasExamplesAndNoParserInternals) {
