@@ -1,30 +1,17 @@
 #include "daemon/server/server_status.hh"
 
 namespace vxs::daemon {
-namespace {
-
-client::Status::Incident incident_status(const EventLosses::Incident& incident) {
-  client::Status::Incident status;
-  status.count = incident.count;
-  if (incident.count == 0) return status;
-  status.time_us = incident.time_us;
-  status.domid = incident.domid;
-  status.watcher = incident.watcher;
-  return status;
-}
-
-}  // namespace
 
 client::Status server_status(Server& server) {
   client::Status status;
   status.seq = server.journal().last_seq();
   status.durable_seq = server.journal().durable_seq();
-  status.journal =
+  status.journal_state =
       server.journal().failing() ? client::JournalState::kFailing : client::JournalState::kOk;
   status.journal_bytes = server.journal().bytes();
   status.connections = server.connection_count();
   status.watches = server.watches().size();
-  status.transactions = server.branch_count();
+  status.open_transactions = server.branch_count();
   status.nodes = server.head().tree().node_count();
   status.tree_bytes = server.head().tree().bytes();
   status.snapshot_bytes = server.head().snapshot_bytes();
@@ -42,9 +29,20 @@ client::Status server_status(Server& server) {
   status.expired_events = losses.expired;
   status.dropped_events = losses.dropped;
   status.coalesced_events = losses.coalesced;
-  status.missed_events = incident_status(losses.missed);
-  status.guest_missed_events = incident_status(losses.missed_by_guests);
-  status.event_floods = incident_status(losses.floods);
+  const auto set_incident = [](const EventLosses::Incident& incident, auto& count, auto& time,
+                               auto& domid, auto& watcher) {
+    count = incident.count;
+    if (incident.count == 0) return;
+    time = client::Timestamp{incident.time_us};
+    domid = incident.domid;
+    watcher = incident.watcher;
+  };
+  set_incident(losses.missed, status.missed_events, status.missed_events_time,
+               status.missed_events_domid, status.missed_events_watcher);
+  set_incident(losses.missed_by_guests, status.guest_missed_events, status.guest_missed_events_time,
+               status.guest_missed_events_domid, status.guest_missed_events_watcher);
+  set_incident(losses.floods, status.event_floods, status.event_flood_time,
+               status.event_flood_domid, status.event_flood_watcher);
   return status;
 }
 

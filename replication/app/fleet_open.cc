@@ -121,7 +121,7 @@ bool is_ready(const std::string& directory) {
 void wait_for_history(const std::string& directory, Seq seq) {
   for (const Time deadline = now() + kHistoryTimeout; now() < deadline;) {
     const auto status = client::query_daemon_status(directory + "/socket");
-    if (!status || status->history.seq >= seq) return;
+    if (!status || status->history_seq >= seq) return;
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
 }

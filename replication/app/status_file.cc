@@ -80,7 +80,7 @@ void StatusFile::update(const Leader& leader, Etcd& etcd, const std::string& out
   if (!has_changed && time - kUpdateInterval < written_at_) return;
   written_at_ = time;
   client::ReplicatorStatus status = collect(leader, outage, time);
-  if (is_leader_unreachable) status.leader_unreachable = "yes";
+  if (is_leader_unreachable) status.leader_unreachable = true;
   const EtcdHealth health = etcd.health();
   status.etcd_database_bytes = health.database_bytes;
   if (health.database_bytes) status.etcd_quota_bytes = health.quota_bytes;
@@ -143,7 +143,7 @@ client::ReplicatorStatus StatusFile::collect(const Leader& leader, const std::st
     status.txn_latency_mean_ms = milliseconds(total_latency_) / static_cast<double>(transactions_);
     status.txn_latency_max_ms = milliseconds(max_latency_);
   }
-  if (leader.is_active() && leader.key().is_throttled) status.throttled = "yes";
+  if (leader.is_active() && leader.key().is_throttled) status.throttled = true;
   status.failovers = failovers_;
   std::string& errors = status.errors.emplace();
   for (const auto& [kind, count] : errors_) {

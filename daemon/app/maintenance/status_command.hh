@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 
 #include "daemon/app/maintenance/poison_reports.hh"
 #include "daemon/history/history_process.hh"
@@ -34,6 +35,8 @@ struct StatusSources {
   const RingServer* rings;               ///< null without Xen
   const Lease* lease;                    ///< null unless durability is quorum
   history::HistoryProcess* history;      ///< null if no history is written
+  /// The users of the daemon and the history process: the name, or the number if there is none.
+  std::string user{}, history_user{};
 };
 
 /// Returns the text of a client::Status. Also asks the history to publish its commits, because the

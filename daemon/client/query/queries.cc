@@ -114,7 +114,7 @@ Result<std::vector<DomainUsage>> query_domain_usage(const std::string& socket,
   for (std::uint64_t first = domid.value_or(0);;) {
     const std::string arguments = std::to_string(first) + '\0';
     const std::string text = VXS_TRY(send_control_command(socket, kQuotaCommand, arguments));
-    Page<DomainUsage> page = parse_domain_usage(text);
+    auto page = VXS_TRY(Page<DomainUsage>::parse(text));
     for (DomainUsage& domain : page.entries) {
       if (!domid || domain.domid == *domid) domains.push_back(std::move(domain));
     }
@@ -126,7 +126,8 @@ Result<std::vector<DomainUsage>> query_domain_usage(const std::string& socket,
 Result<std::vector<OwnedSubtree>> query_owned_subtrees(const std::string& socket, DomId domid) {
   const std::string text =
       VXS_TRY(send_control_command(socket, kNodesCommand, std::to_string(domid) + '\0'));
-  return parse_owned_subtrees(text);
+  auto page = VXS_TRY(Page<OwnedSubtree>::parse(text));
+  return std::move(page.entries);
 }
 
 Result<std::vector<ClientActivity>> query_client_activity(const std::string& socket) {
@@ -135,7 +136,7 @@ Result<std::vector<ClientActivity>> query_client_activity(const std::string& soc
   for (std::uint64_t first = 0;;) {
     const std::string text =
         VXS_TRY(send_control_command(socket, kClientsCommand, std::to_string(first) + '\0'));
-    Page<ClientActivity> page = parse_client_activity(text);
+    auto page = VXS_TRY(Page<ClientActivity>::parse(text));
     for (ClientActivity& client : page.entries) {
       if (seen.emplace(client.domid, client.command).second) clients.push_back(std::move(client));
     }
@@ -149,7 +150,7 @@ Result<std::vector<Watcher>> query_watchers(const std::string& socket, const std
   for (std::uint64_t first = 0;;) {
     const std::string arguments = path + '\0' + std::to_string(first) + '\0';
     const std::string text = VXS_TRY(send_control_command(socket, kWatchesCommand, arguments));
-    Page<Watcher> page = parse_watchers(text);
+    auto page = VXS_TRY(Page<Watcher>::parse(text));
     for (Watcher& watcher : page.entries) watchers.push_back(std::move(watcher));
     if (!page.next) return watchers;
     // If a line does not fit into a reply, the daemon returns the same index again. Skip that

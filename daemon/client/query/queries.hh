@@ -7,11 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "daemon/client/client_activity.hh"
-#include "daemon/client/domain_usage.hh"
-#include "daemon/client/owned_subtree.hh"
+#include "daemon/client/lists.hh"
 #include "daemon/client/status.hh"
-#include "daemon/client/watcher.hh"
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
 

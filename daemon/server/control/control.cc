@@ -2,10 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "daemon/client/client_activity.hh"
-#include "daemon/client/domain_usage.hh"
-#include "daemon/client/owned_subtree.hh"
-#include "daemon/client/watcher.hh"
+#include "daemon/client/lists.hh"
 #include "daemon/server/control/control_check.hh"
 #include "daemon/server/control/control_clients.hh"
 #include "daemon/server/control/control_nodes.hh"

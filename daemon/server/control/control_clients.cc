@@ -1,6 +1,6 @@
 #include "daemon/server/control/control_clients.hh"
 
-#include "daemon/client/client_activity.hh"
+#include "daemon/client/lists.hh"
 #include "protocol/arguments.hh"
 
 namespace vxs::daemon {

@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/client/owned_subtree.hh"
+#include "daemon/client/lists.hh"
 #include "daemon/server/connection/request.hh"
 #include "daemon/server/control/control_context.hh"
 

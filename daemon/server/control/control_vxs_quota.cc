@@ -6,7 +6,7 @@
 #include <map>
 #include <vector>
 
-#include "daemon/client/domain_usage.hh"
+#include "daemon/client/lists.hh"
 #include "protocol/arguments.hh"
 #include "store/base/result.hh"
 

@@ -1,6 +1,6 @@
 #include "daemon/server/control/control_watches.hh"
 
-#include "daemon/client/watcher.hh"
+#include "daemon/client/lists.hh"
 
 #include "protocol/arguments.hh"
 #include "protocol/path.hh"

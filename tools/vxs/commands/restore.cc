@@ -527,7 +527,7 @@ Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& o
 /// clone of another host's history), otherwise "".
 std::string foreign_history_error(const Location& location) {
   const auto status = client::query_daemon_status(location.socket);
-  const std::string daemon_repository(status ? status->history.repository.value_or("") : "");
+  const std::string daemon_repository(status ? status->history_repository.value_or("") : "");
   std::error_code error;
   if (daemon_repository.empty() ||
       std::filesystem::equivalent(daemon_repository, location.history_dir, error))

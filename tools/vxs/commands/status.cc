@@ -2,15 +2,16 @@
 #include "tools/vxs/commands/status.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <optional>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 #include "store/base/byte_size.hh"
-#include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/base/version.hh"
@@ -21,14 +22,34 @@
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/health/health_snapshot.hh"
 #include "tools/vxs/health/problems.hh"
-#include "tools/vxs/health/status_json.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
 namespace {
 
-using Lines = client::StatusLines;
+/// Returns every field. One that was not reported is null.
+template <typename AnyStatus>
+Json status_json(const AnyStatus& status) {
+  Json json;
+  AnyStatus::for_each_field(
+      status, [&]<typename T>(const client::Field& field, const std::optional<T>& value) {
+        Json& entry = json[field.name];
+        if (!value) return;
+        if constexpr (std::is_enum_v<T>) {
+          entry = to_text(*value);
+        } else if constexpr (std::is_same_v<T, client::Timestamp>) {
+          entry = reader::format_utc_time(value->us);
+        } else if constexpr (std::is_same_v<T, client::DomainList>) {
+          entry = value->domids;
+        } else if constexpr (std::is_same_v<T, client::Text>) {
+          entry = or_null(*value);
+        } else {
+          entry = *value;
+        }
+      });
+  return json;
+}
 
 /// The history as found on disk, whether or not a daemon is running.
 struct HistoryFiles {
@@ -64,20 +85,6 @@ Result<HistoryFiles> inspect_history(const HealthSnapshot& health) {
   return history;
 }
 
-Lines history_lines(const HistoryFiles& history) {
-  Lines lines{{"repository", history.repository}, {"seq", std::to_string(history.seq)}};
-  if (!history.commit.empty()) {
-    lines.emplace_back("commit", history.commit);
-    lines.emplace_back("time-us", std::to_string(history.time_us));
-  }
-  if (history.last_gap)
-    lines.emplace_back("last-gap-time-us", std::to_string(history.last_gap->time_us));
-  lines.emplace_back("failed-transactions", std::to_string(history.failed_transactions));
-  lines.emplace_back("packs", std::to_string(history.packs));
-  lines.emplace_back("size-bytes", std::to_string(history.size_bytes));
-  return lines;
-}
-
 Json history_files_json(const HistoryFiles& history) {
   return {
       {"repository", or_null(history.repository)},
@@ -95,15 +102,6 @@ FileTotals count_journal_files(const HealthSnapshot& health, std::string_view pr
   return health.is_state_dir_hung ? FileTotals() : count_files(health.journal_dir, prefix, "");
 }
 
-Lines journal_lines(const HealthSnapshot& health) {
-  const FileTotals segments = count_journal_files(health, "segment-");
-  const FileTotals checkpoints = count_journal_files(health, "checkpoint-");
-  return {{"directory", health.journal_dir},
-          {"segments", std::to_string(segments.count)},
-          {"checkpoints", std::to_string(checkpoints.count)},
-          {"size-bytes", std::to_string(segments.bytes + checkpoints.bytes)}};
-}
-
 Json journal_files_json(const HealthSnapshot& health) {
   const FileTotals segments = count_journal_files(health, "segment-");
   const FileTotals checkpoints = count_journal_files(health, "checkpoint-");
@@ -113,22 +111,26 @@ Json journal_files_json(const HealthSnapshot& health) {
           {"size_bytes", segments.bytes + checkpoints.bytes}};
 }
 
-/// Returns a size or timestamp in human-readable form, or "" for any other value.
-std::string format_value(std::string_view key, std::string_view value) {
-  const auto number = parse_integer<std::int64_t>(value);
-  if (!number || *number < 1024) return {};
-  if (key.ends_with("bytes")) return format_size(static_cast<std::uint64_t>(*number));
-  return key.ends_with("time-us") ? reader::format_local_time(*number) : "";
+std::string format_value(const Json& value) {
+  if (!value.is_array()) return value.is_string() ? value.get<std::string>() : serialise(value);
+  std::string text;
+  for (const Json& element : value) text += (text.empty() ? "" : " ") + format_value(element);
+  return text.empty() ? "none" : text;
 }
 
-void write_section(Output& out, std::string_view name, const Lines& lines) {
+/// Prints the fields that are not null, or `error` if there is one.
+void write_section(Output& out, std::string_view name, Json fields, const Json& error = {}) {
+  if (!error.is_null()) fields["error"] = error;
+  if (fields.is_null()) return;
   out.write(Colour::kBold, name);
   out.write("\n");
-  for (const auto& [key, value] : lines) {
-    out.write(fmt::format("  {:<28} ", fmt::format("{}:", key)));
-    out.write(value);
-    if (const auto readable = format_value(key, value); !readable.empty()) {
-      out.write(" (" + readable + ")");
+  for (const auto& [key, value] : fields.items()) {
+    if (value.is_null()) continue;
+    std::string label = key + ':';
+    std::ranges::replace(label, '_', '-');
+    out.write(fmt::format("  {:<28} {}", label, format_value(value)));
+    if (key.ends_with("bytes") && value >= 1024) {
+      out.write(" (" + format_size(value.get<std::uint64_t>()) + ")");
     }
     out.write("\n");
   }
@@ -224,41 +226,45 @@ class SummaryWriter {
   }
 
   void write_confinement(const client::Status& daemon) {
-    if (!daemon.confinement) return;
-    const auto describe = [](const std::string& text) { return text.empty() ? "off" : text; };
-    row("confinement", "daemon: " + describe(*daemon.confinement));
-    if (daemon.history.confinement) row("", "history: " + describe(*daemon.history.confinement));
+    const auto write_process = [this](std::string_view title, std::string_view process,
+                                      const auto& user, const auto& mechanisms) {
+      if (!mechanisms) return;
+      row(title, fmt::format("{} (user {}): {}{}", process, user.value_or("?"),
+                             fmt::join(*mechanisms, " "), mechanisms->empty() ? "off" : ""));
+    };
+    write_process("confinement", "daemon", daemon.user, daemon.confinement);
+    write_process("", "history", daemon.history_user, daemon.history_confinement);
   }
 
   void write_daemon(const client::Status& daemon) {
     using Number = std::optional<std::uint64_t>;
-    const auto number = [](Number value) { return value ? std::to_string(*value) : ""; };
-    const auto size = [](Number bytes) { return format_size(bytes.value_or(0)); };
+    const auto number = [](Number value) { return value ? std::to_string(*value) : "?"; };
+    const auto size = [](Number bytes) { return bytes ? format_size(*bytes) : "? bytes"; };
     const auto count = [](Number value, std::string_view noun) {
-      return plural(value.value_or(0), noun);
+      return value ? plural(*value, noun) : fmt::format("? {}s", noun);
     };
-    const auto state = [](auto value) { return std::string(value ? to_text(*value) : ""); };
+    const auto state = [](auto value) { return std::string(value ? to_text(*value) : "unknown"); };
     row("store", fmt::format("{}, {}, last change #{}", count(daemon.nodes, "node"),
                              size(daemon.tree_bytes), number(daemon.seq)));
-    row("clients", fmt::format("{}, {}, {}", count(daemon.connections, "connection"),
-                               plural(daemon.watches.value_or(0), "watch", "watches"),
-                               count(daemon.transactions, "open transaction")));
+    row("clients",
+        fmt::format("{}, {}, {}", count(daemon.connections, "connection"),
+                    daemon.watches ? plural(*daemon.watches, "watch", "watches") : "? watches",
+                    count(daemon.open_transactions, "open transaction")));
     row("since start",
         fmt::format("{}, {}, {}, {}", count(daemon.requests, "request"),
                     count(daemon.commits, "change"), count(daemon.conflicts, "conflict"),
                     count(daemon.rejected_writes, "rejected write")));
     row("journal", fmt::format("{} of {} in {}", size(daemon.journal_bytes),
                                size(daemon.journal_limit_bytes), health_.journal_dir));
-    const client::Status::History& history = daemon.history;
     row("history",
-        !history.repository
-            ? state(history.state)
-            : fmt::format("{}, {} behind, {} in {}", state(history.state),
-                          count(history.lag, "change"),
+        !daemon.history_repository
+            ? state(daemon.history_state)
+            : fmt::format("{}, {} behind, {} in {}", state(daemon.history_state),
+                          count(daemon.history_lag_records, "change"),
                           health_.is_state_dir_hung
                               ? "unknown size"
                               : format_size(history_disk_usage(health_.location.history_dir)),
-                          *history.repository));
+                          *daemon.history_repository));
     row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", daemon.version.value_or(""),
                               number(daemon.pid), state(daemon.supervisor),
                               count(daemon.restarts, "restart")));
@@ -317,33 +323,26 @@ int run(Context& context, const StatusOptions& options) {
   });
   const auto problems = find_all_problems(*health);
   const auto ha_member = health->ha_store ? health->ha_store->replicator : std::nullopt;
-  const Lines daemon_error{{"error", daemon ? "" : daemon.error().message}};
-  const Lines history_error{{"error", history ? "" : history.error().message}};
-  const auto sections = [&] {
-    std::vector<std::pair<std::string, Lines>> result{
-        {"daemon", daemon ? to_lines(*daemon) : daemon_error},
-        {"journal", journal_lines(*health)},
-        {"history", history ? history_lines(*history) : history_error}};
-    if (health->replicator) result.emplace_back("replication", to_lines(*health->replicator));
-    if (ha_member) result.emplace_back("HA store", to_lines(*ha_member));
-    return result;
-  };
+  const auto& replicator = health->replicator;
+  Json json;
+  json["vxs_version"] = std::string(vxs::version());
+  json["problems"] = problems_json(problems);
+  json["daemon"] = daemon ? status_json(*daemon) : Json();
+  json["daemon_error"] = daemon ? Json() : Json(daemon.error().message);
+  json["journal"] = journal_files_json(*health);
+  json["history"] = history ? history_files_json(*history) : Json();
+  json["history_error"] = history ? Json() : Json(history.error().message);
+  json["replication"] = replicator ? status_json(*replicator) : Json();
+  json["ha_store"] = ha_member ? status_json(*ha_member) : Json();
   if (context.json()) {
-    const auto& replicator = health->replicator;
-    Json json;
-    json["vxs_version"] = std::string(vxs::version());
-    json["problems"] = problems_json(problems);
-    json["daemon"] = daemon ? daemon_status_json(*daemon) : Json();
-    json["daemon_error"] = daemon ? Json() : Json(daemon.error().message);
-    json["journal"] = journal_files_json(*health);
-    json["history"] = history ? history_files_json(*history) : Json();
-    json["history_error"] = history ? Json() : Json(history.error().message);
-    json["replication"] = replicator ? replication_status_json(*replicator) : Json();
-    json["ha_store"] = ha_member ? replication_status_json(*ha_member) : Json();
     context.out.write(json_line("status", json));
   } else if (options.all) {
     write_problems(context.out, problems, health->permission_errors.empty(), ~std::size_t{0});
-    for (const auto& [name, lines] : sections()) write_section(context.out, name, lines);
+    write_section(context.out, "daemon", json["daemon"], json["daemon_error"]);
+    write_section(context.out, "journal", json["journal"]);
+    write_section(context.out, "history", json["history"], json["history_error"]);
+    write_section(context.out, "replication", json["replication"]);
+    write_section(context.out, "HA store", json["ha_store"]);
   } else {
     write_problems(context.out, problems, health->permission_errors.empty(), kMaxProblemRows);
     SummaryWriter(context.out, *health).write(history);

@@ -55,11 +55,11 @@ Result<bool> sync_history(const std::string& repository) {
   for (std::optional<Seq> target_seq;;) {
     // A status query also makes the daemon publish its history.
     const auto status = VXS_TRY(client::query_daemon_status(socket, kSyncTimeout));
-    if (!is_same_directory(status.history.repository.value_or(""), repository)) return false;
+    if (!is_same_directory(status.history_repository.value_or(""), repository)) return false;
     if (!target_seq) target_seq = status.durable_seq.value_or(0);
-    const Seq history_seq = status.history.seq.value_or(0);
+    const Seq history_seq = status.history_seq.value_or(0);
     if (history_seq >= *target_seq) return true;
-    const auto state = status.history.state.value_or(client::HistoryState::kUnknown);
+    const auto state = status.history_state.value_or(client::HistoryState::kUnknown);
     if (state != client::HistoryState::kOk) {
       return io_error(
           fmt::format("the history is {} at #{}, but the store is at #{}; see the daemon's log",

@@ -54,7 +54,7 @@ void query_processes(HealthSnapshot& health) {
     health.daemon =
         io_error("this host does not serve the HA store: " + describe_ha_member(*replicator));
   }
-  if (!replicator || !health.daemon || !replicator->lag_seconds) return;
+  if (!replicator || !health.daemon || !health.daemon->seq || !replicator->lag_seconds) return;
   const Seq daemon_seq = health.daemon->seq.value_or(0), etcd_seq = replicator->seq.value_or(0);
   replicator->lag_records = daemon_seq > etcd_seq ? daemon_seq - etcd_seq : 0;
 }
@@ -124,7 +124,7 @@ std::shared_ptr<const HealthSnapshot> take_ha_snapshot(const Location& host) {
   query_processes(*health);
   const client::Status daemon = health->daemon.value_or(client::Status());
   location.state_dir = daemon.state_dir.value_or(kHaStateDir);
-  location.history_dir = daemon.history.repository.value_or(location.state_dir + "/history.git");
+  location.history_dir = daemon.history_repository.value_or(location.state_dir + "/history.git");
   health->journal_dir = ha_journal_directory(socket);
   health->is_state_dir_hung = !state_dir_responds(location);
   inspect_files(*health);

@@ -7,6 +7,7 @@
 #include <array>
 #include <optional>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -22,66 +23,6 @@ namespace vxs::tools {
 namespace {
 
 using Labels = std::vector<std::pair<std::string_view, std::string_view>>;
-
-/// A metric whose value is copied from the daemon's status.
-struct StatusMetric {
-  std::optional<std::uint64_t> value;
-  std::string_view metric, help;
-};
-
-std::vector<StatusMetric> status_gauges(const client::Status& daemon) {
-  std::optional<std::uint64_t> disabled_guests;
-  if (const auto& guests = daemon.disabled_guests)
-    disabled_guests = guests->domids.size() + guests->omitted;
-  return {
-      {daemon.connections, "connections", "Number of open socket and ring connections."},
-      {daemon.watches, "watches", "Number of registered watches."},
-      {daemon.transactions, "open_transactions", "Number of open transactions."},
-      {daemon.nodes, "nodes", "Number of nodes in the store."},
-      {daemon.tree_bytes, "tree_bytes", "Memory used by the current tree in bytes."},
-      {daemon.snapshot_bytes, "snapshot_bytes",
-       "Memory used by the snapshots of open transactions in bytes."},
-      {daemon.journal_bytes, "journal_bytes", "Size of the journal in bytes."},
-      {daemon.journal_limit_bytes, "journal_limit_bytes", "Maximum size of the journal in bytes."},
-      {daemon.journal_overflow_bytes, "journal_overflow_bytes",
-       "Bytes of the journal that are held in memory because its filesystem is full."},
-      {daemon.poison_requests, "poison_requests",
-       "Number of saved requests that repeatedly crashed the daemon."},
-      {disabled_guests, "disabled_guests",
-       "Number of guests whose rings are disabled because they crashed the daemon."},
-      {daemon.unserved_rings.count, "unserved_guest_rings",
-       "Number of running guests whose rings could not be attached after a restart."},
-  };
-}
-
-std::vector<StatusMetric> status_counters(const client::Status& daemon) {
-  return {
-      {daemon.restarts, "restarts_total", "Total daemon restarts, including live updates."},
-      {daemon.requests, "requests_total", "Total requests received."},
-      {daemon.failed_requests, "failed_requests_total",
-       "Total requests that got an error reply, including ENOENT."},
-      {daemon.refused_requests, "refused_requests_total",
-       "Total guest requests refused because of a permission or a quota."},
-      {daemon.commits, "commits_total", "Total changes committed to the store."},
-      {daemon.merges, "merged_transactions_total",
-       "Total transactions merged with concurrent changes."},
-      {daemon.conflicts, "transaction_conflicts_total",
-       "Total transactions that failed with a conflict (EAGAIN)."},
-      {daemon.events, "watch_events_total", "Total watch events generated."},
-      {daemon.expired_events, "expired_watch_events_total",
-       "Total watch events discarded because a guest did not read them in time."},
-      {daemon.dropped_events, "dropped_watch_events_total",
-       "Total watch events dropped because a queue was full."},
-      {daemon.coalesced_events, "coalesced_watch_events_total",
-       "Total watch events replaced by an event for a common ancestor."},
-      {daemon.event_floods.count, "watch_event_floods_total",
-       "Total floods of watch events caused by guests."},
-      {daemon.rejected_writes, "rejected_writes_total",
-       "Total writes rejected because the journal could not store them."},
-      {daemon.delayed_writes, "delayed_writes_total",
-       "Total guest writes delayed by a dom0 transaction."},
-  };
-}
 
 std::string quote_label_value(std::string_view value) {
   std::string text = "\"";
@@ -137,6 +78,21 @@ class MetricsWriter {
   Labels common_labels_;
 };
 
+/// Exports the fields that define a metric. A field that is not set has no sample.
+template <typename AnyStatus>
+void add_fields(MetricsWriter& writer, const AnyStatus& status) {
+  AnyStatus::for_each_field(
+      status, [&]<typename T>(const client::Field& field, const std::optional<T>& value) {
+        if (!value || field.metric.name == nullptr) return;
+        writer.begin(field.metric.name, field.metric.type, field.help);
+        if constexpr (std::is_arithmetic_v<T>) {
+          writer.add(+*value);  // A bool becomes 0 or 1.
+        } else if constexpr (std::is_same_v<T, client::DomainList>) {
+          writer.add(value->domids.size() + value->omitted);
+        }
+      });
+}
+
 void add_process(MetricsWriter& writer, std::uint64_t pid) {
   // The format is "pid (comm) state ...", where comm may contain any character. Fields 14 and 15
   // are the user and system CPU time.
@@ -164,7 +120,7 @@ void add_process(MetricsWriter& writer, std::uint64_t pid) {
 void add_history(MetricsWriter& writer, const HealthSnapshot& health,
                  const client::Status& daemon) {
   using enum client::HistoryState;
-  client::HistoryState state = daemon.history.state.value_or(kUnknown);
+  client::HistoryState state = daemon.history_state.value_or(kUnknown);
   if (state == kUnavailable) state = kFailing;
   writer.begin("history_state", "gauge",
                "State of the history: 1 for the current state, otherwise 0.");
@@ -173,10 +129,6 @@ void add_history(MetricsWriter& writer, const HealthSnapshot& health,
     writer.add(candidate == state ? 1 : 0, {{"state", to_text(candidate)}});
   }
   if (state == kOff) return;
-  writer.gauge("history_lag_records", "Number of journal records not yet in the history.",
-               daemon.history.lag.value_or(0));
-  writer.gauge("history_lag_seconds", "Age in seconds of the oldest record not yet in the history.",
-               daemon.history.lag_seconds.value_or(0));
   if (health.history_gap) {
     writer.gauge("history_last_gap_timestamp_seconds", "Unix time of the history's newest gap.",
                  health.history_gap->time_us / 1'000'000);
@@ -185,9 +137,6 @@ void add_history(MetricsWriter& writer, const HealthSnapshot& health,
     writer.gauge("history_bytes", "Disk usage of the history in bytes.",
                  history_disk_usage(health.location.history_dir));
   }
-  writer.gauge("history_min_free_bytes",
-               "Free disk space in bytes below which the history is suspended (keep-free).",
-               daemon.history.min_free_bytes.value_or(0));
   if (health.location.history_max_bytes != 0) {
     writer.gauge("history_limit_bytes", "Maximum size of the history in bytes (max-size).",
                  health.location.history_max_bytes);
@@ -195,36 +144,26 @@ void add_history(MetricsWriter& writer, const HealthSnapshot& health,
 }
 
 void add_daemon(MetricsWriter& writer, const HealthSnapshot& health, const client::Status& daemon) {
-  writer.begin("build_info", "gauge", "Version and durability mode of the daemon. Always 1.");
-  writer.add(1, {{"version", daemon.version.value_or("")},
-                 {"durability", daemon.durability.value_or("")}});
-  if (daemon.supervisor && daemon.supervisor != client::SupervisorState::kDisabled) {
-    writer.gauge("supervised",
-                 "Whether a supervisor preserves connections across daemon restarts. Absent if "
-                 "preserve-connections is off.",
-                 daemon.supervisor == client::SupervisorState::kNone ? 0 : 1);
+  writer.begin("build_info", "gauge", "Version of the daemon. Always 1.");
+  writer.add(1, {{"version", daemon.version.value_or("")}});
+  if (daemon.supervisor) {
+    writer.gauge("supervised", "Whether a supervisor preserves connections across daemon restarts.",
+                 daemon.supervisor == client::SupervisorState::kRunning ? 1 : 0);
   }
-  writer.gauge("journal_failing",
-               "Whether all writes are rejected because the journal cannot be written.",
-               daemon.journal == client::JournalState::kFailing ? 1 : 0);
-  if (const auto ring = daemon.host_ring.state) {
+  if (daemon.journal_state) {
+    writer.gauge("journal_failing",
+                 "Whether all writes are rejected because the journal cannot be written.",
+                 daemon.journal_state == client::JournalState::kOk ? 0 : 1);
+  }
+  if (const auto ring = daemon.host_ring_state) {
     writer.gauge("host_ring_up", "Whether the ring of dom0's kernel is served. Absent without Xen.",
                  ring == client::RingState::kOk ? 1 : 0);
   }
-  for (const StatusMetric& entry : status_gauges(daemon)) {
-    writer.gauge(entry.metric, entry.help, entry.value.value_or(0));
-  }
-  for (const StatusMetric& entry : status_counters(daemon)) {
-    writer.begin(entry.metric, "counter", entry.help);
-    writer.add(entry.value.value_or(0));
-  }
-  writer.begin("missed_watch_events_total", "counter",
-               "Total watch events lost by dom0 or by a guest that reads its ring.");
-  writer.add(daemon.missed_events.count.value_or(0) + daemon.guest_missed_events.count.value_or(0));
-  if (daemon.ring_limit.value_or(0) != 0) {
-    writer.gauge("free_ring_slots",
-                 "Number of connection slots available to new domains. Absent without Xen.",
-                 daemon.free_ring_slots.value_or(0));
+  add_fields(writer, daemon);
+  if (daemon.missed_events && daemon.guest_missed_events) {
+    writer.begin("missed_watch_events_total", "counter",
+                 "Total watch events lost by dom0 or by a guest that reads its ring.");
+    writer.add(*daemon.missed_events + *daemon.guest_missed_events);
   }
   if (daemon.pid) add_process(writer, *daemon.pid);
   add_history(writer, health, daemon);
@@ -290,22 +229,7 @@ void add_problems(MetricsWriter& writer, const HealthSnapshot& health) {
 void add_replicator(MetricsWriter& writer, const client::ReplicatorStatus& replicator) {
   writer.gauge("replication_up", "Whether changes are being replicated to etcd.",
                replicator.etcd == client::ReplicatorStatus::kEtcdOk ? 1 : 0);
-  if (replicator.term) {
-    writer.gauge("replication_term", "Term of the newest leader that this host has seen.",
-                 *replicator.term);
-  }
-  if (replicator.etcd_database_bytes && replicator.etcd_quota_bytes) {
-    writer.gauge("etcd_database_bytes", "Size of etcd's database in bytes.",
-                 *replicator.etcd_database_bytes);
-    writer.gauge("etcd_quota_bytes", "Database size in bytes at which etcd rejects all writes.",
-                 *replicator.etcd_quota_bytes);
-  }
-  if (!replicator.lag_seconds) return;
-  writer.gauge("replication_lag_seconds", "Age of the state in etcd in seconds.",
-               *replicator.lag_seconds);
-  if (replicator.role == client::ReplicatorStatus::kStandby) return;
-  writer.gauge("replication_lag_records", "Number of journal records not yet in etcd.",
-               replicator.lag_records.value_or(0));
+  add_fields(writer, replicator);
 }
 
 void add_ha_member(MetricsWriter& writer, const client::ReplicatorStatus& member) {

@@ -1,8 +1,10 @@
 #include "tools/vxs/health/problems.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
+#include <type_traits>
 
 #include "daemon/client/query/queries.hh"
 #include "store/base/byte_size.hh"
@@ -43,12 +45,12 @@ class ProblemFinder {
     }
     check_crashes();
     if (health_.daemon) {
+      check_completeness(*health_.daemon);
       check_host_ring(*health_.daemon);
       check_guest_rings(*health_.daemon);
       check_disabled_guests(*health_.daemon);
       check_ring_slots(*health_.daemon);
-      check_missed_events(health_.daemon->missed_events, "host");
-      check_missed_events(health_.daemon->guest_missed_events, "guest");
+      check_missed_events(*health_.daemon);
       check_event_floods(*health_.daemon);
       check_journal(*health_.daemon);
       check_history(*health_.daemon);
@@ -117,7 +119,7 @@ class ProblemFinder {
                       health_.daemon.error().message),
           "Another member takes over if the daemon does not recover. See 'journalctl -u "
           "vxenstored-ha'.");
-    } else if (member.leader_unreachable) {
+    } else if (member.leader_unreachable == true) {
       add("ha-member-down",
           fmt::format("This host cannot reach {}, the HA store's leader.",
                       member.leader.value_or("")),
@@ -172,14 +174,30 @@ class ProblemFinder {
         crashes.last_crash_us);
   }
 
+  /// The other checks pass if their fields are not set.
+  void check_completeness(const client::Status& daemon) {
+    std::vector<std::string_view> names;
+    client::Status::for_each_field(
+        daemon, [&]<typename T>(const client::Field& field, const std::optional<T>& value) {
+          if (!value && field.presence == client::Field::kAlways) names.emplace_back(field.name);
+          if constexpr (std::is_enum_v<T>) {
+            if (value == T::kUnknown) names.emplace_back(field.name);
+          }
+        });
+    if (names.empty()) return;
+    add("status-incomplete",
+        fmt::format("The daemon's status has no valid value for {}.", fmt::join(names, ", ")),
+        "Problems may go undetected. Check that vxs and the daemon have the same version.");
+  }
+
   void check_host_ring(const client::Status& daemon) {
-    const RingState state = daemon.host_ring.state.value_or(RingState::kOk);
+    const RingState state = daemon.host_ring_state.value_or(RingState::kOk);
     if (state == RingState::kOk) return;
-    const std::int64_t since_us = daemon.host_ring.time_us.value_or(0);
+    const std::int64_t since_us = daemon.host_ring_time.value_or(client::Timestamp()).us;
     add("host-ring-unserved",
         fmt::format("The ring of dom{} has not been served since {}: {}.",
-                    daemon.host_ring.domid.value_or(0), format_time_to_second(since_us),
-                    daemon.host_ring.cause.value_or("")),
+                    daemon.host_ring_domid.value_or(0), format_time_to_second(since_us),
+                    daemon.host_ring_cause.value_or("")),
         fmt::format("Its kernel cannot use Xenstore, so its backends cannot connect devices. {}",
                     state == RingState::kDisabled
                         ? "The ring stays disabled until the kernel resets it; restarting the "
@@ -191,15 +209,15 @@ class ProblemFinder {
   }
 
   void check_guest_rings(const client::Status& daemon) {
-    const std::uint64_t count = daemon.unserved_rings.count.value_or(0);
+    const std::uint64_t count = daemon.unserved_rings.value_or(0);
     if (count == 0) return;
-    const std::int64_t since_us = daemon.unserved_rings.time_us.value_or(0);
+    const std::int64_t since_us = daemon.unserved_rings_time.value_or(client::Timestamp()).us;
     add("guest-rings-unserved",
         fmt::format("{} ({}) {} been unable to use Xenstore since {}: {}.",
                     plural(count, "running guest"),
-                    to_text(daemon.unserved_rings.domains.value_or(client::DomainList())),
+                    to_text(daemon.unserved_rings_domains.value_or(client::DomainList())),
                     count == 1 ? "has" : "have", format_time_to_second(since_us),
-                    daemon.unserved_rings.cause.value_or("")),
+                    daemon.unserved_rings_cause.value_or("")),
         "The daemon could not attach the ring after a restart, and retries every second. See "
         "'journalctl -t xenstored'. A guest can cause this by revoking the grant of its ring page. "
         "If the error persists, restart the guest.",
@@ -232,14 +250,22 @@ class ProblemFinder {
         "the number of slots.");
   }
 
+  void check_missed_events(const client::Status& daemon) {
+    check_missed_events("host", daemon.missed_events.value_or(0),
+                        daemon.missed_events_time.value_or(client::Timestamp()).us,
+                        daemon.missed_events_domid.value_or(0),
+                        daemon.missed_events_watcher.value_or(""));
+    check_missed_events("guest", daemon.guest_missed_events.value_or(0),
+                        daemon.guest_missed_events_time.value_or(client::Timestamp()).us,
+                        daemon.guest_missed_events_domid.value_or(0),
+                        daemon.guest_missed_events_watcher.value_or(""));
+  }
+
   /// `watchers` ("host" or "guest") becomes the metric label of that name. The count excludes
   /// events that a guest lost by not reading its own ring.
-  void check_missed_events(const client::Status::Incident& missed, const std::string& watchers) {
-    const std::uint64_t count = missed.count.value_or(0);
-    const std::int64_t time_us = missed.time_us.value_or(0);
+  void check_missed_events(const std::string& watchers, std::uint64_t count, std::int64_t time_us,
+                           DomId domid, const std::string& watcher) {
     if (count == 0 || !is_recent(time_us)) return;
-    const std::string watcher = missed.watcher.value_or("");
-    const std::uint64_t domid = missed.domid.value_or(0);
     std::string advice;
     if (domid != health_.location.control_domid && domid != health_.location.store_domid) {
       advice = fmt::format(
@@ -261,12 +287,12 @@ class ProblemFinder {
   }
 
   void check_event_floods(const client::Status& daemon) {
-    const std::uint64_t count = daemon.event_floods.count.value_or(0);
-    const std::int64_t time_us = daemon.event_floods.time_us.value_or(0);
+    const std::uint64_t count = daemon.event_floods.value_or(0);
+    const std::int64_t time_us = daemon.event_flood_time.value_or(client::Timestamp()).us;
     if (count == 0 || !is_recent(time_us)) return;
     add("event-flood",
         fmt::format("dom{} flooded {} with watch events at {} ({} in total).",
-                    daemon.event_floods.domid.value_or(0), daemon.event_floods.watcher.value_or(""),
+                    daemon.event_flood_domid.value_or(0), daemon.event_flood_watcher.value_or(""),
                     format_time_to_second(time_us), plural(count, "flood")),
         "Only the events that this guest caused were coalesced. Run 'vxs top' to see what it "
         "writes, and inspect the guest.",
@@ -277,7 +303,7 @@ class ProblemFinder {
     const std::uint64_t bytes = daemon.journal_bytes.value_or(0);
     const std::uint64_t limit = daemon.journal_limit_bytes.value_or(0);
     const DiskSpace& space = health_.journal_space;
-    if (daemon.journal == client::JournalState::kFailing) {
+    if (daemon.journal_state == client::JournalState::kFailing) {
       add("journal-failing",
           fmt::format("All writes are rejected: cannot write the journal in {}.",
                       health_.journal_dir),
@@ -310,14 +336,14 @@ class ProblemFinder {
   }
 
   void check_history(const client::Status& daemon) {
-    const std::optional<HistoryState> state = daemon.history.state;
+    const std::optional<HistoryState> state = daemon.history_state;
     const std::string& directory = health_.location.history_dir;
     const DiskSpace& space = health_.history_space;
-    const std::uint64_t min_free = daemon.history.min_free_bytes.value_or(0);
-    const double lag_seconds = daemon.history.lag_seconds.value_or(0);
+    const std::uint64_t min_free = daemon.history_min_free_bytes.value_or(0);
+    const double lag_seconds = daemon.history_lag_seconds.value_or(0);
     const std::string backlog =
         fmt::format("{} ({:.0f} s) behind the store",
-                    plural(daemon.history.lag.value_or(0), "change"), lag_seconds);
+                    plural(daemon.history_lag_records.value_or(0), "change"), lag_seconds);
     if (state == HistoryState::kOk && lag_seconds > kMaxHistoryLagSeconds) {
       add("history-lagging", fmt::format("The history is {}.", backlog),
           "Xenstore is unaffected, but the history will have a gap if the journal fills up. Check "
@@ -355,7 +381,7 @@ class ProblemFinder {
                       "disk space.",
                       format_size(min_free)));
     }
-    const auto& over_quota = daemon.history.over_quota_domains;
+    const auto& over_quota = daemon.history_over_quota_domains;
     if (over_quota && !over_quota->domids.empty()) {
       add("history-quota-exceeded",
           fmt::format("The history quota was exceeded by {}.", to_text(*over_quota)),
@@ -434,7 +460,7 @@ class ProblemFinder {
                lag > kMaxReplicationLagSeconds && !health_.replicator->no_leader_seconds) {
       add("replication-lagging", fmt::format("Replication to etcd lags by {:.1f} s.", lag),
           std::string("If this host fails, its latest changes are lost. ") +
-              (health_.replicator->throttled
+              (health_.replicator->throttled == true
                    ? "The mirror has exhausted its budget: find the busy guest with 'vxs top', or "
                      "raise budget in [replication]."
                    : "Check the health of etcd and the log of vxenstored-replicate."));

@@ -50,6 +50,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"history-lagging", Severity::kWarning},
     ProblemKind{"history-gap", Severity::kWarning},
     ProblemKind{"history-damaged", Severity::kWarning},
+    ProblemKind{"status-incomplete", Severity::kWarning},
     ProblemKind{"unsupervised", Severity::kWarning},
     ProblemKind{"poison-requests", Severity::kWarning},
     ProblemKind{"replication-lagging", Severity::kWarning},

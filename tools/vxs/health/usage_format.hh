@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "daemon/client/domain_usage.hh"
+#include "daemon/client/lists.hh"
 
 namespace vxs::tools {
 

@@ -175,7 +175,7 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInDaemon) {
 
 TEST_F(ConfinementAttack, ForbiddenActionsFailInHistoryProcess) {
   start_with_probe();
-  const auto pid = static_cast<pid_t>(status().history.pid.value());
+  const auto pid = static_cast<pid_t>(status().history_pid.value());
   const Outcomes outcomes = attack(pid);
   expect_confined(pid, outcomes);
   for (const char* name : {"unix-socket", "fexecve-shell", "find-process", "outlive-parent"}) {
@@ -187,8 +187,8 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInHistoryProcess) {
   EXPECT_EQ(outcomes.at("write-repository"), 0);
   ASSERT_EQ(write(*client_, "/a", "1"), "");
   wait_for_history();
-  EXPECT_EQ(status().history.pid, pid) << "the history process must survive";
-  EXPECT_EQ(status().history.confinement, expected_mechanisms());
+  EXPECT_EQ(status().history_pid, pid) << "the history process must survive";
+  EXPECT_EQ(status().history_confinement, expected_mechanisms());
 }
 
 // Shows that the failures in the other tests are caused by confinement.
@@ -201,7 +201,7 @@ TEST_F(ConfinementAttack, SameActionsSucceedWithConfinementOff) {
   EXPECT_EQ(outcomes.at("read-shadow"), 0);
   EXPECT_EQ(outcomes.at("tiocsti"), EBADF);
   EXPECT_EQ(status().confinement, "");
-  EXPECT_EQ(status().history.confinement, "");
+  EXPECT_EQ(status().history_confinement, "");
 }
 
 TEST_F(Confinement, VxsStatusShowsMechanisms) {

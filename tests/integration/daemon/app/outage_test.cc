@@ -258,7 +258,7 @@ TEST_F(Outage, NothingWaitsForHungStateDirectory) {
   try {
     for (int round = 0; round < 4; ++round) {
       write_large_values(1000);
-      EXPECT_GT(status().history.lag, 0U);
+      EXPECT_GT(status().history_lag_records, 0U);
       reload(log_dir + "[history]\nmax-size = '" + std::to_string(100 + round) + "M'\n");
       if (!logs(std::to_string(100 + round) + " MiB")) throw WireError("the reload was ignored");
       round == 2 ? live_update() : daemon_->kill_daemon();
@@ -284,8 +284,8 @@ TEST_F(Outage, ReloadAppliesHistoryQuotaAndLimitsInPlace) {
   // The new history process receives the limits in its task.
   EXPECT_TRUE(eventually([&] {
     write_large_values(1);
-    const auto pid = status().history.pid;
-    return pid && pid != before.history.pid;
+    const auto pid = status().history_pid;
+    return pid && pid != before.history_pid;
   }));
   EXPECT_TRUE(history_catches_up());
   EXPECT_EQ(status().pid, before.pid);
@@ -296,7 +296,7 @@ TEST_F(Outage, ReloadDisablesAndEnablesHistory) {
   start({});
   ASSERT_TRUE(history_catches_up());
   reload("[history]\nenabled = false\n");
-  ASSERT_TRUE(eventually([&] { return status().history.state == client::HistoryState::kOff; }));
+  ASSERT_TRUE(eventually([&] { return status().history_state == client::HistoryState::kOff; }));
   write_large_values(3);
   reload("");
   ASSERT_TRUE(history_catches_up());
@@ -349,7 +349,7 @@ TEST_F(Outage, ReloadNamesSettingsThatWaitForNextBoot) {
   reload("[history]\nstorage = 'memory'\n");
   EXPECT_TRUE(logs("history.storage: disk -> memory takes effect at the next boot"));
   daemon_->kill_daemon();
-  EXPECT_EQ(status().history.repository, daemon_->history_dir());
+  EXPECT_EQ(status().history_repository, daemon_->history_dir());
 }
 
 }  // namespace

@@ -156,7 +156,7 @@ TEST_F(SplitStoreWithDom0, A24_StoreDomainWithoutRingIsHealthy) {
     if (run != 0) daemon_->restart();
     auto client = socket();
     const auto status = client::parse_status(request(client, kControl, {client::kStatusCommand}));
-    EXPECT_EQ(status.host_ring.state, client::RingState::kOk);
+    EXPECT_EQ(status.host_ring_state, client::RingState::kOk);
     EXPECT_EQ(status.rings, 1U);
     EXPECT_THAT(daemon_->output(), Not(HasSubstr("cannot attach")));
   }

@@ -34,11 +34,11 @@ class RestoreTest : public testing::Test {
   }
   /// Waits until the history is complete, and returns its newest sequence number.
   std::string sync() {
-    EXPECT_TRUE(eventually([&] { return status().history.lag == 0; }));
-    return std::to_string(status().history.seq.value_or(0));
+    EXPECT_TRUE(eventually([&] { return status().history_lag_records == 0; }));
+    return std::to_string(status().history_seq.value_or(0));
   }
   void stop_history_process() {
-    ASSERT_EQ(::kill(static_cast<pid_t>(status().history.pid.value()), SIGSTOP), 0);
+    ASSERT_EQ(::kill(static_cast<pid_t>(status().history_pid.value()), SIGSTOP), 0);
   }
   void remove(const std::string& path) {
     ASSERT_EQ(client_.call(support::kRm, zstrings({path})).error(), "");

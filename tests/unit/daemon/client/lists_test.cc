@@ -4,8 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/client/domain_usage.hh"
-#include "daemon/client/watcher.hh"
+#include "daemon/client/lists.hh"
 
 namespace vxs::client {
 namespace {

@@ -98,7 +98,7 @@ TEST(StatusText, EveryKeyRoundTrips) {
   EXPECT_EQ(status.host_ring, (Status::HostRing{RingState::kUnattached, 33, 34,
                                                 "cannot map the ring: Invalid argument"}));
   EXPECT_EQ(status.trace_file, "");
-  EXPECT_EQ(status.history.over_quota_domains, DomainList{});
+  EXPECT_EQ(status.history_over_quota_domains, DomainList{});
 }
 
 TEST(StatusText, EveryHistoryStateRoundTrips) {
@@ -106,7 +106,7 @@ TEST(StatusText, EveryHistoryStateRoundTrips) {
   std::string names;
   for (const HistoryState state : {kOk, kSuspended, kFailing, kCrashed, kUnavailable, kOff}) {
     Status status;
-    status.history.state = state;
+    status.history_state = state;
     EXPECT_EQ(parse_status(to_text(status)), status);
     names.append(to_text(state)).append(" ");
   }

@@ -1,8 +1,7 @@
 // Tests CONTROL vxs-clients, and the subtrees that CONTROL vxs-nodes reports.
 #include <algorithm>
 
-#include "daemon/client/client_activity.hh"
-#include "daemon/client/watcher.hh"
+#include "daemon/client/lists.hh"
 #include "daemon/server/control/control_nodes.hh"
 #include "tests/support/daemon/quota_fixture.hh"
 

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <random>
 
-#include "daemon/client/owned_subtree.hh"
+#include "daemon/client/lists.hh"
 #include "store/base/env.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/writer/open_journal.hh"
