@@ -11,7 +11,7 @@ vxs_library(vxs_bench
     sample_tree.cc
     server.cc
     usage.cc
-  LINK vxs_base vxs_default_paths vxs_fake_machine Threads::Threads)
+  LINK vxs_test_status vxs_base vxs_default_paths vxs_fake_machine Threads::Threads)
 set(measured_programs fakexen vxenstored vxenstored-history vxenstored-supervise)
 
 vxs_executable(benchmark

@@ -170,7 +170,7 @@ TEST_F(Footprint, MemoryStaysFlatUnderChurn) {
   EXPECT_EQ(server.status("restarts"), "0");
   EXPECT_EQ(server.status("watches"), watches);
   EXPECT_LE(std::stoi(server.status("connections")), std::stoi(connections));
-  EXPECT_EQ(server.status("transactions"), "0");
+  EXPECT_EQ(server.status("open-transactions"), "0");
   if (requests <= kShortRun) return;
   // Memory rises and falls with the history's packs and epochs, so compare the maxima.
   const auto middle = mib.begin() + kPhases / 2;
@@ -251,7 +251,7 @@ TEST_F(Footprint, Serves500LargeVmsWithinMemoryLimit) {
   for (auto& [domid, guest] : host.guests()) guest.watch("data", "still-served");
   server.settle();
   EXPECT_EQ(server.status("restarts"), "1");
-  EXPECT_EQ(server.status("history"), "ok");
+  EXPECT_EQ(server.status("history-state"), "ok");
   EXPECT_FALSE(cgroup.had_oom_kill()) << server.log();
   fmt::print("{:.1f} MiB unpageable; the cgroup's peak with the page cache was {:.1f} MiB\n",
              server.unpageable_bytes() / kMib, cgroup.peak_mib());

@@ -9,6 +9,7 @@
 #include "tests/bench/error.hh"
 #include "tests/bench/usage.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/status_field.hh"
 
 namespace vxs::bench {
 
@@ -139,13 +140,12 @@ double Server::journal_bytes() const { return file_bytes(directory_.path() / "jo
 std::string Server::status(const std::string& field) {
   const pid_t pid = serving_pid();
   const double before = main_thread_cpu_us(pid);
-  const std::string text = "\n" + control_.call(request(MessageType::kControl, {"vxs-status"}));
+  const std::string text = control_.call(request(MessageType::kControl, {"vxs-status"}));
   std::this_thread::sleep_for(1ms);  // The kernel updates the counter when the thread sleeps.
   status_cpu_us_ += main_thread_cpu_us(pid) - before;
-  const std::size_t position = text.find("\n" + field + ": ");
-  if (position == std::string::npos) throw BenchError("the status has no field " + field);
-  const std::size_t begin = position + field.size() + 3;
-  return text.substr(begin, text.find('\n', begin) - begin);
+  std::string value = support::status_field(text, field);
+  if (value.empty()) throw BenchError("the status has no field " + field);
+  return value;
 }
 
 void Server::wait_until_idle() {
@@ -162,7 +162,7 @@ void Server::wait_until_idle() {
 void Server::settle() {
   repeat_until("the history to catch up", [&] {
     const bool is_published =
-        options_.kind != ServerKind::kVxenstored || status("history-lag") == "0";
+        options_.kind != ServerKind::kVxenstored || status("history-lag-records") == "0";
     if (!is_published) std::this_thread::sleep_for(30ms);
     wait_until_idle();
     return is_published;

@@ -220,8 +220,8 @@ TEST_F(CrashAttribution, RecordThatCrashesTheReplayIsDiscarded) {
     EXPECT_EQ(write(bystander(), "data", "after"), "");
     host_->kill_daemon();
   }
-  EXPECT_TRUE(eventually([&] { return status_value(*dom0_, "history-lag") == "0"; }));
-  EXPECT_EQ(status_value(*dom0_, "history"), "ok");
+  EXPECT_TRUE(eventually([&] { return status_value(*dom0_, "history-lag-records") == "0"; }));
+  EXPECT_EQ(status_value(*dom0_, "history-state"), "ok");
   EXPECT_THAT(host_->output(), HasSubstr("discarding the journal record"));
 }
 

@@ -119,12 +119,12 @@ class DiskFault : public testing::TestWithParam<std::string> {
     const auto elapsed = Clock::now() - begin;
     EXPECT_LT(elapsed, kResumeTimeout);
     RecordProperty("resume_ms", static_cast<int>(elapsed / 1ms));
-    EXPECT_EQ(status_value(*client_, "journal"), "ok");
+    EXPECT_EQ(status_value(*client_, "journal-state"), "ok");
   }
 
   void expect_history_catches_up() {
     ASSERT_TRUE(support::eventually([&] {
-      return status_value(*client_, "history") == "ok" &&
+      return status_value(*client_, "history-state") == "ok" &&
              status_number(*client_, "history-seq") >= status_number(*client_, "seq");
     })) << daemon_->output();
     EXPECT_EQ(fsck(daemon_->history_dir()), "");
@@ -151,7 +151,7 @@ TEST_P(DiskFault, JournalDiskFull_RejectsWritesThenResumesWithoutLoss) {
   EXPECT_EQ(write_until_rejected(), "ENOSPC");
   for (int i = 0; i < 50; ++i) EXPECT_EQ(write_next(), "ENOSPC");
   expect_acknowledged_writes();
-  EXPECT_EQ(status_value(*client_, "journal"), "failing");
+  EXPECT_EQ(status_value(*client_, "journal-state"), "failing");
   EXPECT_TRUE(wait_for_log("rejecting writes with ENOSPC")) << daemon_->output();
   const auto before = dump_store(*client_);
 
@@ -234,7 +234,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
   EXPECT_TRUE(wait_for_log("READ-ONLY: cannot write the state")) << daemon_->output();
   expect_acknowledged_writes();
   EXPECT_EQ(write_next(), "ENOSPC");
-  EXPECT_EQ(status_value(*client_, "journal"), "failing");
+  EXPECT_EQ(status_value(*client_, "journal-state"), "failing");
   mount_->remove_ballast();
   restart();
   expect_acknowledged_writes();
@@ -275,7 +275,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
     restart();
     EXPECT_EQ(dump_store(*client_).count("/fault/k20"), acknowledged_.count("/fault/k20"));
     expect_acknowledged_writes();
-    EXPECT_EQ(status_value(*client_, "history") == "unavailable", is_full);
+    EXPECT_EQ(status_value(*client_, "history-state") == "unavailable", is_full);
     set_fault(DiskFaultKind::kNone);
     expect_writes_resume();
   }
@@ -307,7 +307,7 @@ TEST_P(DiskFault, JournalReadOnlyAtStart_ServesReadsAndResumesWritesAfterRemount
   restart();
   EXPECT_EQ(difference(before, dump_store(*client_)), "");
   EXPECT_EQ(write_next(), "EIO");
-  EXPECT_EQ(status_value(*client_, "journal"), "failing");
+  EXPECT_EQ(status_value(*client_, "journal-state"), "failing");
   mount_->set_read_only(false);
   expect_writes_resume();
   restart();
@@ -328,7 +328,7 @@ TEST_P(HistoryFault, HistoryDiskFull_KeepsServingAndHistoryResumes) {
   mount_->fill();
   ASSERT_TRUE(support::eventually([&] {
     EXPECT_EQ(write_next(), "");
-    return status_value(*client_, "history") == "suspended";
+    return status_value(*client_, "history-state") == "suspended";
   })) << daemon_->output();
   EXPECT_TRUE(wait_for_log("history suspended")) << daemon_->output();
   // Write more data than the file system has space for.
@@ -351,7 +351,7 @@ TEST_P(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
   read_only_mount_ = std::make_unique<ReadOnlyBindMount>(daemon_->history_dir());
   ASSERT_TRUE(support::eventually([&] {
     EXPECT_EQ(write_next(), "");
-    return status_value(*client_, "history") == "failing";
+    return status_value(*client_, "history-state") == "failing";
   })) << daemon_->output();
   expect_acknowledged_writes();
   // The daemon must also start and serve requests while the history is read-only.

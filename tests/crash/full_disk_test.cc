@@ -123,7 +123,7 @@ class FullDisk : public testing::TestWithParam<std::string> {
     std::nth_element(latencies.begin(), latencies.end() - 2, latencies.end());
     return *(latencies.end() - 2);
   }
-  [[nodiscard]] std::string history_state() { return status_value(*client_, "history"); }
+  [[nodiscard]] std::string history_state() { return status_value(*client_, "history-state"); }
   [[nodiscard]] std::size_t count_in_log(const std::string& text) const {
     const std::string log = daemon_->output();
     std::size_t count = 0;

@@ -12,6 +12,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
 
@@ -39,9 +40,7 @@ class PreservedClients : public testing::TestWithParam<const char*> {
 
   [[nodiscard]] WireClient connect_client() const { return WireClient(supervised_.socket_path()); }
   static std::string connections(WireClient& client) {
-    const std::string text = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-    const auto at = text.find("connections: ");
-    return at == std::string::npos ? text : text.substr(at + 13, text.find('\n', at) - at - 13);
+    return test::status_value(client, "connections");
   }
 
   SupervisedDaemon supervised_{options_for(GetParam())};

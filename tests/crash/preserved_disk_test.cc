@@ -178,7 +178,7 @@ TEST_P(PreservedDiskFault, FullJournalDiskWithKills_OverflowsOrRejectsWrites) {
     send_all(kRequests);
     receive_all();
   }
-  EXPECT_EQ(status_value(writers_.front()->client(), "journal"), "ok");
+  EXPECT_EQ(status_value(writers_.front()->client(), "journal-state"), "ok");
 }
 
 // --- I/O errors and torn writes ---

@@ -139,7 +139,7 @@ TEST_F(WhileDown, F9_CleansUpDestroyedDomain) {
   EXPECT_EQ(read(dom0_, "/shared/in-tx"), "ENOENT");
   EXPECT_EQ(dom0_.call(support::kGetPerms, zstrings({"/acl-5"})).payload, zstrings({"n0"}));
   EXPECT_EQ(status("watches"), watches - 1);
-  EXPECT_EQ(status("transactions"), 0U);
+  EXPECT_EQ(status("open-transactions"), 0U);
   EXPECT_EQ(write(other_guest(), "/shared/dom6", "v"), "");
 }
 
@@ -340,7 +340,7 @@ TEST_F(WhileDown, A12_ExecutesCompleteRequestsOfClosedClientAndDropsItsSession) 
   resume_supervisor();
   EXPECT_TRUE(support::eventually([&] { return status("connections") == connections; }));
   EXPECT_EQ(status("watches"), watches);
-  EXPECT_EQ(status("transactions"), 0U);
+  EXPECT_EQ(status("open-transactions"), 0U);
   EXPECT_EQ(read(dom0_, "/shared/one"), "written");
   EXPECT_EQ(read(dom0_, "/shared/two"), "written");
   EXPECT_EQ(read(dom0_, "/shared/part"), "ENOENT");

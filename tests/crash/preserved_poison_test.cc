@@ -12,6 +12,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
 
@@ -70,11 +71,9 @@ TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
   expect_crashes(supervisor, 2);
   EXPECT_NE(output.find("with EIO"), std::string::npos) << output;
   // The request is saved for later investigation.
-  const std::string status = bystander.call(support::kControl, zstrings({"vxs-status"})).payload;
-  EXPECT_NE(status.find("poison-requests: 1\npoison-request-file: " + supervisor.runtime_dir() +
-                        "/poison/"),
-            std::string::npos)
-      << status;
+  EXPECT_EQ(test::status_value(bystander, "poison-requests"), "1");
+  const std::string file = test::status_value(bystander, "poison-request-file");
+  EXPECT_TRUE(file.starts_with(supervisor.runtime_dir() + "/poison/")) << file;
   for (const auto& entry :
        std::filesystem::directory_iterator(supervisor.runtime_dir() + "/poison")) {
     const std::string text = support::contents(entry.path());
@@ -108,11 +107,9 @@ class HistoryCrash : public testing::Test {
     options.env["PLANTED_BUG_THREAD"] = "vxs-history";
     return options;
   }
-  static bool wait_for_status(WireClient& client, const std::string& line) {
-    return eventually([&] {
-      const auto status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-      return status.find(line) != std::string::npos;
-    });
+  static bool wait_for_status(WireClient& client, const std::string& key,
+                              const std::string& value) {
+    return eventually([&] { return test::status_value(client, key) == value; });
   }
   static std::size_t count_history_exits(const SupervisedDaemon& supervisor) {
     return count_crashes(supervisor, "the history process terminated");
@@ -130,8 +127,8 @@ TEST_F(HistoryCrash, WritesGapAfterRecordCrashesWriterTwice) {
   for (int i = 0; i < 2; ++i) ASSERT_EQ(client.reply().error(), "");
   EXPECT_TRUE(eventually([&] { return count_history_exits(supervisor) >= 2; }));
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/d"}) + "after").error(), "");
-  EXPECT_TRUE(wait_for_status(client, "history-lag: 0\n")) << supervisor.output();
-  EXPECT_TRUE(wait_for_status(client, "history: ok\n")) << supervisor.output();
+  EXPECT_TRUE(wait_for_status(client, "history-lag-records", "0")) << supervisor.output();
+  EXPECT_TRUE(wait_for_status(client, "history-state", "ok")) << supervisor.output();
   EXPECT_EQ(count_history_exits(supervisor), 2U) << supervisor.output();
   EXPECT_EQ(count_crashes(supervisor), 0U) << supervisor.output();
   const std::string gap = "as a single gap commit (the history process crashed on these records)";
@@ -144,10 +141,10 @@ TEST_F(HistoryCrash, RepeatedCrashesAreReportedUntilTheCauseIsGone) {
   SupervisedDaemon supervisor(options(true));
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kTrigger).error(), "");
-  EXPECT_TRUE(wait_for_status(client, "history: crashed\n")) << supervisor.output();
+  EXPECT_TRUE(wait_for_status(client, "history-state", "crashed")) << supervisor.output();
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "fine").error(), "");
-  EXPECT_TRUE(wait_for_status(client, "history: ok\n")) << supervisor.output();
-  EXPECT_TRUE(wait_for_status(client, "history-lag: 0\n")) << supervisor.output();
+  EXPECT_TRUE(wait_for_status(client, "history-state", "ok")) << supervisor.output();
+  EXPECT_TRUE(wait_for_status(client, "history-lag-records", "0")) << supervisor.output();
   EXPECT_EQ(count_crashes(supervisor), 0U) << supervisor.output();
 }
 
@@ -157,15 +154,12 @@ TEST_F(HistoryCrash, ExternalKillsCauseNoGap) {
   WireClient client(supervisor.socket_path());
   for (std::size_t i = 0; i < 6; ++i) {
     ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kTrigger).error(), "");
-    const auto status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-    const auto at = status.find("\npid: ");
-    ASSERT_NE(at, std::string::npos);
     constexpr int kSignals[] = {SIGKILL, SIGSEGV, SIGABRT};
-    ASSERT_EQ(::kill(std::stoi(status.substr(at + 6)), kSignals[i % 3]), 0);
+    ASSERT_EQ(::kill(std::stoi(test::status_value(client, "pid")), kSignals[i % 3]), 0);
     EXPECT_TRUE(eventually([&] { return count_crashes(supervisor) > i; }));
     ASSERT_EQ(count_crashes(supervisor), i + 1) << supervisor.output();
   }
-  EXPECT_TRUE(wait_for_status(client, "history-lag: 0\n"));
+  EXPECT_TRUE(wait_for_status(client, "history-lag-records", "0"));
   EXPECT_EQ(supervisor.output().find("as a single gap commit"), std::string::npos)
       << supervisor.output();
 }

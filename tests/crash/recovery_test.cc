@@ -404,7 +404,7 @@ TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
     EXPECT_EQ(try_write(conn, "/a/refused", "x", id), "");
     EXPECT_EQ(conn.call(support::kTransactionEnd, zstrings({"T"}), id).error(), "EIO");
     EXPECT_EQ(difference(after, dump_store(conn)), "");
-    EXPECT_EQ(status_value(conn, "journal"), "failing");
+    EXPECT_EQ(status_value(conn, "journal-state"), "failing");
     expect_logged_since(log_offset, "error");
     expect_logged_since(log_offset, segment.filename().string());
   }

@@ -94,7 +94,7 @@ class Scenario {
   Sample sample_when_idle() {
     for (int i = 0; i < 3000; ++i) {
       WireClient status_client(process_.socket_path());
-      if (status_number(status_client, "history-lag") == 0 &&
+      if (status_number(status_client, "history-lag-records") == 0 &&
           status_number(status_client, "connections") == clients_.size() + guests_.size() + 2) {
         break;
       }

@@ -31,7 +31,7 @@ double wait_for_history_sync(WireClient& client) {
           [&] { return status_number(client, "history-seq") >= status_number(client, "seq"); })) {
     throw std::runtime_error("the history is stuck at #" + status_value(client, "history-seq") +
                              " of #" + status_value(client, "seq") + " (" +
-                             status_value(client, "history") + ")");
+                             status_value(client, "history-state") + ")");
   }
   return std::chrono::duration<double, std::milli>(Clock::now() - begin).count();
 }

@@ -7,6 +7,7 @@ problems are read from alerts.yml, which alerts_test.cc compares with the code.
 
 import pathlib
 import re
+import subprocess
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -18,7 +19,7 @@ RULES = (ROOT / "tools/monitoring/alerts.yml").read_text()
 METRIC = re.compile(r'"([a-z0-9_]+)",\s*(?:"(gauge|counter|histogram|summary)",\s*)?"[A-Z]')
 # A label is a pair such as {"state", each}.
 LABEL = re.compile(r'(?<!\w)\{"(\w+)", (?![&"])')
-METRIC_ROW = re.compile(r"^\| `vxenstored_(\w+)` \| (\w+) \|([^|]*)\| \S.* \|$", re.MULTILINE)
+METRIC_ROW = re.compile(r"^\| `vxenstored_(\w+)` \| (\w+) \|([^|\n]*)\| \S.* \|$", re.MULTILINE)
 ALERT_ROW = re.compile(r"^\| (?:\[`([\w-]+)`\])?.* \| `(Xenstore\w+)` \| (\w+) \| (\w+) \|$",
                        re.MULTILINE)
 
@@ -36,6 +37,9 @@ def alert_rules():
 
 
 class MetricsDocTest(unittest.TestCase):
+    def test_generated_tables_are_current(self):
+        subprocess.run([ROOT / "tools/schema/update", "--check"], check=True)
+
     def test_metrics_and_types_match_source(self):
         # promtool_checks ensures that only counters end in _total.
         defined = [(name, kind or ("counter" if name.endswith("_total") else "gauge"))

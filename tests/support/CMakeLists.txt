@@ -5,6 +5,10 @@ add_library(vxs_default_paths INTERFACE)
 target_link_libraries(vxs_default_paths INTERFACE $<TARGET_OBJECTS:vxs_default_paths_object>)
 add_dependencies(vxs_default_paths vxs_default_paths_object)
 
+vxs_test_library(vxs_test_status
+  SOURCES status_field.cc
+  LINK vxs_client)
+
 vxs_test_library(vxs_test_support
   SOURCES
     child_process.cc
@@ -26,7 +30,7 @@ vxs_test_library(vxs_test_support
     temp_dir.cc
     vxenstored_process.cc
     wire_client.cc
-  LINK vxs_base vxs_default_paths vxs_fake_machine util)
+  LINK vxs_base vxs_default_paths vxs_fake_machine vxs_test_status util)
 
 vxs_test_library(vxs_test_toolstack
   SOURCES

@@ -5,6 +5,8 @@
 #include <optional>
 #include <stdexcept>
 
+#include "tests/support/status_field.hh"
+
 namespace vxs::test {
 namespace {
 
@@ -100,14 +102,9 @@ std::string difference(const StoreDump& before, const StoreDump& after, bool com
 }
 
 std::string status_value(WireClient& client, const std::string& key) {
-  const std::string text =
-      "\n" +
-      payload_or_throw(client.call(support::kControl, zstrings({"vxs-status"})), "vxs-status");
-  const std::string start = "\n" + key + ": ";
-  const auto at = text.find(start);
-  if (at == std::string::npos) return "";
-  const auto begin = at + start.size();
-  return text.substr(begin, text.find('\n', begin) - begin);
+  return support::status_field(
+      payload_or_throw(client.call(support::kControl, zstrings({"vxs-status"})), "vxs-status"),
+      key);
 }
 
 std::uint64_t status_number(WireClient& client, const std::string& key) {

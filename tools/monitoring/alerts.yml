@@ -187,6 +187,14 @@ groups:
             New changes are still recorded. Check the disk, then delete the directory that `vxs
             status` names.
 
+      - alert: XenstoreStatusIncomplete
+        expr: vxenstored_problem{problem="status-incomplete"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The status of vxenstored on {{ $labels.instance }} is incomplete
+          description: Problems may go undetected. Check the versions of vxs and the daemon.
+
       - alert: XenstoreUnsupervised
         expr: vxenstored_problem{problem="unsupervised"} == 1
         for: 1m
@@ -257,12 +265,13 @@ groups:
             Xenstore rejected its requests, and its drivers may fail. `vxs quota {{ $labels.domid
             }}` shows its usage.
 
-  # Failures of the monitoring itself, during which the rules above see stale data.
+  # Failures of the monitoring itself, during which the rules above cannot fire.
   - name: vxenstored-monitoring
     rules:
-      - alert: XenstoreMetricsStale
-        expr: time() - node_textfile_mtime_seconds{file=~".*vxenstored[.]prom"} > 300
+      - alert: XenstoreExporterDown
+        expr: up{job="vxenstored"} == 0
+        for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The Xenstore metrics of {{ $labels.instance }} are stale
-          description: See `systemctl status vxenstored-metrics.timer vxenstored-metrics`.
+          summary: The Xenstore metrics of {{ $labels.instance }} cannot be scraped
+          description: See `systemctl status vxenstored-exporter`.

@@ -197,7 +197,7 @@ void Soak::wait_for_history_idle() {
   const Time begin = Clock::now();
   while (true) {
     WireClient client(host_.socket_path());
-    if (status_number(client, "history-lag") == 0) break;
+    if (status_number(client, "history-lag-records") == 0) break;
     if (Clock::now() - begin > 2 * pool_->shared_state().timeout) {
       throw Violation("timed out waiting for the history to catch up");
     }

@@ -106,7 +106,7 @@ class Collusion : public testing::Test {
     live_update();  // writes a checkpoint, so that every restart recovers the same records
     const long with_us = best();
     abort_all();
-    ASSERT_EQ(status(dom0_, "transactions"), 0);
+    ASSERT_EQ(status(dom0_, "open-transactions"), 0);
     const long without_us = best();
     std::printf("  restart: %ld us with transactions, %ld us without\n", with_us, without_us);
     EXPECT_LE(with_us, 2 * without_us + 10'000);

@@ -84,7 +84,7 @@ void Abuse::TearDown() {
     EXPECT_EQ(control(dom0(), {"check"}), "OK");
     EXPECT_EQ(status(dom0(), "nodes"), nodes_before_) << "nodes were leaked";
     EXPECT_EQ(status(dom0(), "watches"), watches_before_) << "watches were leaked";
-    EXPECT_EQ(status(dom0(), "transactions"), 0) << "transactions were leaked";
+    EXPECT_EQ(status(dom0(), "open-transactions"), 0) << "transactions were leaked";
     EXPECT_EQ(daemon_->terminate(), 0) << "the daemon did not shut down cleanly";
   } catch (const std::exception& error) {
     ADD_FAILURE() << error.what();

@@ -12,6 +12,7 @@
 #include "tests/support/history/history_fixture.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
+#include "tests/support/status_field.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -72,7 +73,7 @@ class HistoryLimits : public testing::Test {
     ASSERT_TRUE(eventually([&] { return log().find(released) != std::string::npos; }));
   }
   void catch_up() {
-    ASSERT_TRUE(eventually([&] { return status(*dom0, "history-lag") == 0; }));
+    ASSERT_TRUE(eventually([&] { return status(*dom0, "history-lag-records") == 0; }));
   }
   std::string git(const std::string& arguments) {
     catch_up();
@@ -126,7 +127,8 @@ TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
   boot(6, "web1");
   connect(6);
   catch_up();
-  EXPECT_THAT(control(*dom0, {"vxs-status"}), HasSubstr("history-over-quota-domains: dom6"));
+  EXPECT_THAT(support::status_field(control(*dom0, {"vxs-status"}), "history-over-quota-domains"),
+              testing::StartsWith("dom6"));
   const auto connected = vxs({"why", "web1"});
   EXPECT_EQ(connected.exit_code, 0) << connected.out << connected.err;
 

@@ -12,6 +12,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/history/repository.hh"
 #include "tests/support/shell.hh"
+#include "tests/support/status_field.hh"
 
 namespace vxs::abuse {
 namespace {
@@ -56,7 +57,7 @@ class History : public Abuse {
   }
   /// Waits until the history has caught up with the journal.
   bool wait_for_history() {
-    return eventually([&] { return status(dom0(), "history-lag") == 0; });
+    return eventually([&] { return status(dom0(), "history-lag-records") == 0; });
   }
 
   /// Checks that all writes of a well-behaved guest succeed while `attack` runs. One guest's flood
@@ -331,7 +332,7 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
                                                               : milliseconds(3000) + waited);
   reconnect_dom0();
   EXPECT_EQ(write(dom0(), domain_path(kBadDomid, "/control"), std::to_string(++dom0_writes)), kOk);
-  EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag") == 0; }));
+  EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag-records") == 0; }));
 
   const std::string dom0_log = vxs("log --domain 0 " + domain_path(kBadDomid, "/control"));
   EXPECT_EQ(std::count(dom0_log.begin(), dom0_log.end(), '\n'), dom0_writes) << dom0_log;
@@ -340,7 +341,8 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
   })) << "a write from before the crash is missing from the history: "
       << last_created_path;
   EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<omitted>\n");
-  EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-over-quota-domains: dom2"));
+  EXPECT_THAT(support::status_field(control(dom0(), {"vxs-status"}), "history-over-quota-domains"),
+              testing::StartsWith("dom2"));
   const std::string log = daemon().output();
   const std::size_t first_match = log.find("dom2 exceeded its history quota");
   EXPECT_NE(first_match, std::string::npos);

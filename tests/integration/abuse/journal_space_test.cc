@@ -99,7 +99,7 @@ class JournalSpace : public Abuse {
   /// Checks that each of dom0's writes has its own commit.
   void expect_all_writes_in_history() {
     const auto started = steady_clock::now();
-    EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag") == 0; }));
+    EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag-records") == 0; }));
     std::printf(
         "  history caught up after %ld ms\n",
         static_cast<long>(

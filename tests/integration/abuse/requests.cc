@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "tests/support/status_field.hh"
+
 namespace vxs::abuse {
 
 using support::Frame;
@@ -64,10 +66,8 @@ std::string control(FrameClient& client, std::initializer_list<std::string_view>
 }
 
 long status(FrameClient& client, const std::string& key) {
-  const std::string text = "\n" + control(client, {"vxs-status"});
-  const auto pos = text.find("\n" + key + ": ");
-  if (pos == std::string::npos) return -1;
-  return std::strtol(text.c_str() + pos + key.size() + 3, nullptr, 10);
+  const std::string value = support::status_field(control(client, {"vxs-status"}), key);
+  return value.empty() ? -1 : std::stol(value);
 }
 
 }  // namespace vxs::abuse

@@ -200,7 +200,7 @@ TEST_F(Rings, J25_XSA484_ResetWatchesAbortsOpenTransaction) {
     EXPECT_EQ(commit(bad_guest(), tx), "!ENOENT");
   });
   EXPECT_EQ(read(bad_guest(), "in-transaction"), "!ENOENT");
-  EXPECT_EQ(status(dom0(), "transactions"), 0);
+  EXPECT_EQ(status(dom0(), "open-transactions"), 0);
 }
 
 TEST_F(Rings, J27_XSA512_ReconnectLeaksNoWatches) {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/status_field.hh"
 
 namespace vxs::conformance {
 
@@ -37,11 +38,7 @@ std::string Conformance::test_path(const std::string& suffix) {
 }
 
 std::string Conformance::status(Client& client, const std::string& key) {
-  const std::string text = "\n" + client.control({"vxs-status"});
-  const auto begin = text.find("\n" + key + ": ");
-  if (begin == std::string::npos) return "no " + key + " in" + text;
-  const auto value_pos = begin + key.size() + 3;
-  return text.substr(value_pos, text.find('\n', value_pos) - value_pos);
+  return support::status_field(client.control({"vxs-status"}), key);
 }
 
 }  // namespace vxs::conformance

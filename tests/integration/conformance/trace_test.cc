@@ -197,17 +197,18 @@ TEST_F(TraceLines, I10_OutLinesReportPartialSends) {
 
 TEST_F(TraceLines, CountsLinesLostToWriteErrors) {
   start({"io"});
-  EXPECT_THAT(dom0().control({"vxs-status"}), HasSubstr("/trace\ntrace-lines-lost: 0\n"));
+  EXPECT_THAT(status(dom0(), "trace-file"), testing::EndsWith("/trace"));
+  EXPECT_EQ(status(dom0(), "trace-lines-lost"), "0");
   // Writes to a FIFO fail once its reader has gone.
   const std::string fifo = daemon().dir() + "/fifo";
   ASSERT_EQ(::mkfifo(fifo.c_str(), 0600), 0);
   const int reader = ::open(fifo.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
   ASSERT_EQ(dom0().control({"logfile", fifo}), "OK");
   ::close(reader);
-  EXPECT_THAT(dom0().control({"vxs-status"}),
-              testing::ContainsRegex("/fifo\ntrace-lines-lost: [1-9]"));
+  EXPECT_EQ(status(dom0(), "trace-file"), fifo);
+  EXPECT_GT(std::stoi(status(dom0(), "trace-lines-lost")), 0);
   ASSERT_EQ(dom0().control({"log", "off"}), "OK");
-  EXPECT_THAT(dom0().control({"vxs-status"}), HasSubstr("trace: off\n"));
+  EXPECT_EQ(status(dom0(), "trace-file"), "");
 }
 
 TEST_F(TraceLines, I10_A12_ReplyToDisconnectedClientIsTracedAsError) {

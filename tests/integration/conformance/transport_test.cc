@@ -211,16 +211,17 @@ TEST_F(Transport, A12_PartialRequestAtEofIsDiscarded) {
 TEST_F(Transport, A12_E7_DisconnectDropsWatchesAndTransactions) {
   Client other = connect();
   const std::string watches = status(other, "watches");
-  const std::string transactions = status(other, "transactions");
+  const std::string transactions = status(other, "open-transactions");
   {
     Client client = connect();
     ASSERT_EQ(client.watch(test_path(), "t"), kOk);
     ASSERT_EQ(client.write(test_path(), "x", client.start()), kOk);
     EXPECT_NE(status(other, "watches"), watches);
-    EXPECT_NE(status(other, "transactions"), transactions);
+    EXPECT_NE(status(other, "open-transactions"), transactions);
   }
   EXPECT_TRUE(eventually([&] {
-    return status(other, "watches") == watches && status(other, "transactions") == transactions;
+    return status(other, "watches") == watches &&
+           status(other, "open-transactions") == transactions;
   }));
   EXPECT_EQ(other.read(test_path()), "!ENOENT");
 }

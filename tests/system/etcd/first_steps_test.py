@@ -147,8 +147,8 @@ class FirstSteps(unittest.TestCase):
         name = leader.home.name
         status = standby.wait_for("vxs status", rf"^HA store +standby, leader {name}, term \d+, etcd ok, lag")
         self.assertEqual(status.returncode, 0, status.stdout)
-        collect = ("mkdir -p /var/lib/prometheus/node-exporter; systemctl start vxenstored-metrics; "
-                   "cat /var/lib/prometheus/node-exporter/vxenstored.prom")
+        collect = ("systemctl start vxenstored-exporter; bash -c 'exec 3<>/dev/tcp/127.0.0.1/9817 && "
+                   r"""printf "GET /metrics HTTP/1.0\r\n\r\n" >&3 && cat <&3'""")
         for machine, is_leader in ((leader, 1), (standby, 0)):
             metrics = machine.wait_for(collect, r'^vxenstored_etcd_database_bytes{store="ha"} [1-9]').stdout
             self.assertIn('\nvxenstored_up 1\nvxenstored_up{store="ha"} 1\n', metrics)

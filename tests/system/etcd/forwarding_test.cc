@@ -279,7 +279,7 @@ TEST_F(ForwardingWithTls, MemberAcceptsOnlyLeadersOwnCertificate) {
   EXPECT_EQ(get(client, "/ready"), "EBUSY");
   EXPECT_TRUE(eventually([&] {
     return support::contents(file("b", ".run/.vxenstored/replicator-status"))
-               .find("leader-unreachable") != std::string::npos;
+               .find("leader_unreachable") != std::string::npos;
   }));
 }
 

@@ -138,7 +138,7 @@ void write_section(Output& out, std::string_view name, Json fields, const Json& 
 
 /// Rows available for problems on a 24-row terminal. The rest are left for the summary and the
 /// shell prompt.
-constexpr std::size_t kMaxProblemRows = 12;
+constexpr std::size_t kMaxProblemRows = 11;
 constexpr std::size_t kColumns = 79;
 
 /// Wraps `text` into lines of at most kColumns bytes. The first line starts with `prefix`, and the
@@ -226,14 +226,14 @@ class SummaryWriter {
   }
 
   void write_confinement(const client::Status& daemon) {
-    const auto write_process = [this](std::string_view title, std::string_view process,
-                                      const auto& user, const auto& mechanisms) {
-      if (!mechanisms) return;
-      row(title, fmt::format("{} (user {}): {}{}", process, user.value_or("?"),
-                             fmt::join(*mechanisms, " "), mechanisms->empty() ? "off" : ""));
+    const auto describe = [](const client::Words& words) {
+      return words.empty() ? "off" : fmt::format("{}", fmt::join(words, " "));
     };
-    write_process("confinement", "daemon", daemon.user, daemon.confinement);
-    write_process("", "history", daemon.history_user, daemon.history_confinement);
+    row("users", "daemon: " + daemon.user.value_or("unknown") +
+                     (daemon.history_user ? ", history: " + *daemon.history_user : ""));
+    row("confinement",
+        "daemon: " + (daemon.confinement ? describe(*daemon.confinement) : "unknown"));
+    if (daemon.history_confinement) row("", "history: " + describe(*daemon.history_confinement));
   }
 
   void write_daemon(const client::Status& daemon) {

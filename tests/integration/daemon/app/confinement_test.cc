@@ -27,6 +27,7 @@
 #include "tests/support/helper_path.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
@@ -84,8 +85,8 @@ class Confinement : public testing::Test {
   /// Waits until the history process has committed everything, and is therefore confined.
   void wait_for_history() {
     ASSERT_TRUE(eventually([&] {
-      const client::Status::History history = status().history;
-      return history.pid && history.seq > 0U && history.lag == 0U;
+      const client::Status now = status();
+      return now.history_pid && now.history_seq > 0U && now.history_lag_records == 0U;
     }));
   }
   [[nodiscard]] bool wait_for_log(const std::string& text) const {
@@ -170,7 +171,7 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInDaemon) {
   EXPECT_EQ(outcomes.at("write-journal"), 0);
   EXPECT_EQ(outcomes.at("find-process"), landlock_version() >= 6 ? EPERM : 0);
   EXPECT_EQ(write(*client_, "/a", "1"), "") << "the daemon must survive";
-  EXPECT_EQ(status().confinement, expected_mechanisms());
+  EXPECT_EQ(test::status_value(*client_, "confinement"), expected_mechanisms());
 }
 
 TEST_F(ConfinementAttack, ForbiddenActionsFailInHistoryProcess) {
@@ -188,7 +189,7 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInHistoryProcess) {
   ASSERT_EQ(write(*client_, "/a", "1"), "");
   wait_for_history();
   EXPECT_EQ(status().history_pid, pid) << "the history process must survive";
-  EXPECT_EQ(status().history_confinement, expected_mechanisms());
+  EXPECT_EQ(test::status_value(*client_, "history-confinement"), expected_mechanisms());
 }
 
 // Shows that the failures in the other tests are caused by confinement.
@@ -200,8 +201,8 @@ TEST_F(ConfinementAttack, SameActionsSucceedWithConfinementOff) {
   for (const char* name : kFileAccess) EXPECT_EQ(outcomes.at(name), 0) << name;
   EXPECT_EQ(outcomes.at("read-shadow"), 0);
   EXPECT_EQ(outcomes.at("tiocsti"), EBADF);
-  EXPECT_EQ(status().confinement, "");
-  EXPECT_EQ(status().history_confinement, "");
+  EXPECT_EQ(status().confinement, client::Words());
+  EXPECT_EQ(status().history_confinement, client::Words());
 }
 
 TEST_F(Confinement, VxsStatusShowsMechanisms) {
@@ -239,7 +240,7 @@ TEST_F(Confinement, LiveUpdateLoadsBinaryFromAnyDirectory) {
   ASSERT_EQ(client_->call(kControl, zstrings({"live-update", "-s"})).payload, zstrings({"OK"}));
   const client::Status after = status();
   EXPECT_EQ(fs::read_symlink("/proc/" + std::to_string(after.pid.value()) + "/exe"), next);
-  EXPECT_EQ(after.confinement, expected_mechanisms());
+  EXPECT_EQ(test::status_value(*client_, "confinement"), expected_mechanisms());
   wait_for_history();
 }
 

@@ -19,6 +19,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
@@ -113,10 +114,8 @@ TEST_P(LostDirectory, RecreatesStateDirectoryAndPidFile) {
 
 TEST_P(LostDirectory, RecoversFromHistoryIfKilledBeforeJournalIsRecreated) {
   start("on");
-  ASSERT_TRUE(eventually([&] {
-    return client_->call(kControl, zstrings({"vxs-status"})).payload.find("history-lag: 0\n") !=
-           std::string::npos;
-  }));
+  ASSERT_TRUE(
+      eventually([&] { return test::status_value(*client_, "history-lag-records") == "0"; }));
   support::remove_busy_directory(daemon_->journal_dir());
   daemon_->kill_daemon();
   ASSERT_TRUE(eventually([&] {

@@ -58,8 +58,8 @@ class Outage : public testing::Test {
   }
   [[nodiscard]] bool history_catches_up() {
     return eventually([&] {
-      const client::Status::History history = status().history;
-      return history.seq > 0U && history.lag == 0U;
+      const client::Status now = status();
+      return now.history_seq > 0U && now.history_lag_records == 0U;
     });
   }
   [[nodiscard]] bool logs(const std::string& text) const {

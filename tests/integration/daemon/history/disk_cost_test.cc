@@ -12,6 +12,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/ext4_disk.hh"
 #include "tests/support/small_mount.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -38,12 +39,7 @@ class Nodes {
     for (int i = 0; i < count; ++i) send(std::to_string(++values_ % 1000));
     take_replies();
   }
-  std::uint64_t status(const std::string& key) {
-    const std::string text =
-        '\n' + client_.call(support::kControl, zstrings({"vxs-status"})).payload;
-    const std::size_t at = text.find('\n' + key + ": ");
-    return at == std::string::npos ? 0 : std::stoull(text.substr(at + key.size() + 3));
-  }
+  std::uint64_t status(const std::string& key) { return test::status_number(client_, key); }
 
  private:
   static constexpr int kVms = 50, kCount = kVms * 24;

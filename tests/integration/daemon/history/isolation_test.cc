@@ -37,7 +37,8 @@ std::string built_daemon_file(const std::string& name) {
 
 bool history_catches_up(WireClient& client) {
   return eventually([&] {
-    return status_value(client, "history-lag") == "0" && status_value(client, "history") == "ok";
+    return status_value(client, "history-lag-records") == "0" &&
+           status_value(client, "history-state") == "ok";
   });
 }
 
@@ -165,7 +166,7 @@ class ForeignHistory : public testing::Test {
     ASSERT_EQ(::renameat2(AT_FDCWD, other.history_dir().c_str(), AT_FDCWD,
                           daemon_.history_dir().c_str(), RENAME_EXCHANGE),
               0);
-    ASSERT_TRUE(eventually([&] { return status_value(client_, "history") == "failing"; }));
+    ASSERT_TRUE(eventually([&] { return status_value(client_, "history-state") == "failing"; }));
   }
 
   support::SupervisedDaemon daemon_{{.parent_dir = "/dev/shm"}};
@@ -177,7 +178,7 @@ TEST_F(ForeignHistory, Bug_NeverReplacesCompleteJournal) {
   EXPECT_EQ(support::read(client_, "/genuine"), "v");
   EXPECT_EQ(support::read(client_, "/forged"), "ENOENT");
   daemon_.kill_daemon();
-  ASSERT_TRUE(eventually([&] { return status_value(client_, "history") == "failing"; }));
+  ASSERT_TRUE(eventually([&] { return status_value(client_, "history-state") == "failing"; }));
   EXPECT_THAT(daemon_.output(), HasSubstr("move the repository aside"));
   WireClient new_client(daemon_.socket_path());
   EXPECT_EQ(support::read(new_client, "/genuine"), "v");
@@ -248,7 +249,7 @@ TEST_F(InstalledPrograms, OtherVersionIsNeverRun) {
   support::VxenstoredProcess supervisor(options());
   WireClient client(supervisor.socket_path());
   EXPECT_EQ(support::write(client, "/a", "v"), "");
-  EXPECT_EQ(status_value(client, "history"), "failing");
+  EXPECT_EQ(status_value(client, "history-state"), "failing");
   EXPECT_EQ(status_value(client, "history-pid"), "");
   EXPECT_EQ(status_value(client, "history-confinement"), "") << "unknown, not off";
   EXPECT_EQ(supervisor.terminate(), 0);

@@ -94,8 +94,7 @@ TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
   daemon.restart();
   WireClient client(daemon.socket_path());
   EXPECT_TRUE(support::eventually([&] {
-    return client.call(support::kControl, zstrings({"vxs-status"}))
-               .payload.find("\nhistory-lag: 0\n") != std::string::npos;
+    return test::status_value(client, "history-lag-records") == "0";
   })) << daemon.output();
   EXPECT_EQ(daemon.output().find("as a single gap commit"), std::string::npos) << daemon.output();
 }

@@ -16,6 +16,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/stock_daemon.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/xen_program.hh"
 
@@ -187,10 +188,7 @@ TEST_F(LiveUpdateRefused, H5_RollsBackIfTreeDiffersAtSameSeq) {
   support::VxenstoredOptions options;
   options.parent_dir = "/dev/shm";
   support::VxenstoredProcess other(options);
-  const auto seq = [](WireClient& client) {
-    const std::string text = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-    return std::stoul(text.substr(text.find("seq: ") + 5));
-  };
+  const auto seq = [](WireClient& client) { return test::status_number(client, "seq"); };
   WireClient live_client = client();
   WireClient other_client(other.socket_path());
   for (int i = 0; i < 20; ++i) {

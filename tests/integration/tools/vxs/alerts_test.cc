@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/integration/tools/vxs/healthy_status.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
@@ -24,7 +25,11 @@
 namespace vxs::test {
 namespace {
 
-using client::StatusLines;
+using client::DomainList;
+using client::HistoryState;
+using client::JournalState;
+using client::RingState;
+using client::SupervisorState;
 using testing::HasSubstr;
 using tools::HealthSnapshot;
 
@@ -32,22 +37,18 @@ constexpr std::int64_t kNowUs = 1'700'000'000'000'000;
 constexpr std::int64_t kOldestRecentUs = kNowUs - tools::kRecentWindowUs + 1;
 constexpr std::int64_t kTooOldUs = kNowUs - tools::kRecentWindowUs;
 
-/// Returns the snapshot of a healthy host, with `lines` overriding the daemon's status and `modify`
-/// applied to the result.
-HealthSnapshot host_with(StatusLines lines,
+/// Returns the snapshot of a healthy host, with `status` overriding the daemon's status and
+/// `modify` applied to the result.
+HealthSnapshot host_with(client::Status status,
                          const std::function<void(HealthSnapshot&)>& modify = {}) {
-  // The first occurrence of a key takes precedence, so append the defaults.
-  lines.insert(lines.end(), {{"supervisor", "running"},
-                             {"host-ring", "ok"},
-                             {"journal", "ok"},
-                             {"journal-bytes", "100"},
-                             {"journal-limit-bytes", "400"},
-                             {"history", "ok"},
-                             {"history-min-free-bytes", "100"},
-                             {"history-over-quota-domains", "none"}});
+  if (!status.host_ring_state) status.host_ring_state = RingState::kOk;
+  if (!status.journal_bytes) status.journal_bytes = 100;
+  if (!status.journal_limit_bytes) status.journal_limit_bytes = 400;
+  if (!status.history_min_free_bytes) status.history_min_free_bytes = 100;
+  if (!status.history_over_quota_domains) status.history_over_quota_domains.emplace();
   HealthSnapshot health;
   health.time_us = kNowUs;
-  health.daemon = client::parse_status(client::to_text(lines));
+  health.daemon = healthy_except(status);
   health.history_space = health.journal_space = {.free = 1000, .total = 2000};
   if (modify) modify(health);
   return health;
@@ -65,10 +66,14 @@ HealthSnapshot crashed_at(std::int64_t time_us, bool down = false) {
 }
 
 /// Adds a missed-events incident to `health`, for a dom0 watcher or for guest `domid`.
-HealthSnapshot events_missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0,
+HealthSnapshot events_missed_at(std::int64_t time_us, const std::string& watcher, DomId domid = 0,
                                 HealthSnapshot health = host_with({})) {
-  (domid == 0 ? health.daemon->missed_events : health.daemon->guest_missed_events) = {
-      .count = 3, .time_us = time_us, .domid = domid, .watcher = watcher};
+  client::Status& daemon = *health.daemon;
+  (domid == 0 ? daemon.missed_events : daemon.guest_missed_events) = 3;
+  (domid == 0 ? daemon.missed_events_time : daemon.guest_missed_events_time) =
+      client::Timestamp{time_us};
+  (domid == 0 ? daemon.missed_events_domid : daemon.guest_missed_events_domid) = domid;
+  (domid == 0 ? daemon.missed_events_watcher : daemon.guest_missed_events_watcher) = watcher;
   return health;
 }
 
@@ -77,16 +82,14 @@ HealthSnapshot events_missed_by_host_and_guest() {
 }
 
 HealthSnapshot with_ring_slots(int rings, int free) {
-  return host_with({{"rings", std::to_string(rings)},
-                    {"ring-limit", "100"},
-                    {"free-ring-slots", std::to_string(free)}});
+  return host_with({.rings = rings, .ring_limit = 100, .free_ring_slots = free});
 }
 
 HealthSnapshot flooded_at(std::int64_t time_us) {
-  return host_with({{"event-floods", "2"},
-                    {"event-flood-time-us", std::to_string(time_us)},
-                    {"event-flood-domid", "9"},
-                    {"event-flood-watcher", "dom4"}});
+  return host_with({.event_floods = 2,
+                    .event_flood_time = client::Timestamp{time_us},
+                    .event_flood_domid = 9,
+                    .event_flood_watcher = "dom4"});
 }
 
 HealthSnapshot over_quota_at(std::int64_t time_us) {
@@ -108,22 +111,23 @@ HealthSnapshot with_gap_at(std::int64_t time_us) {
   });
 }
 
-HealthSnapshot with_replicator(StatusLines lines) {
-  return host_with({}, [&](HealthSnapshot& health) {
-    health.replicator = client::parse_replicator_status(client::to_text(lines));
-  });
+HealthSnapshot with_replicator(client::ReplicatorStatus status) {
+  return host_with({}, [&](HealthSnapshot& health) { health.replicator = status; });
 }
 
 /// Returns the snapshot of an HA store on a host whose daemon is absent or does not reply.
-HealthSnapshot ha_member_with(StatusLines lines) {
-  lines.insert(lines.end(), {{"role", "standby"}, {"etcd", "ok"}, {"leader", "a"}, {"term", "3"}});
-  HealthSnapshot health = with_replicator(lines);
+HealthSnapshot ha_member_with(client::ReplicatorStatus status) {
+  if (!status.role) status.role = "standby";
+  status.etcd = "ok";
+  status.leader = "a";
+  status.term = 3;
+  HealthSnapshot health = with_replicator(status);
   health.daemon = vxs::io_error("no reply");
   return health;
 }
 
-HealthSnapshot with_etcd_size(const std::string& bytes) {
-  return with_replicator({{"etcd-database-bytes", bytes}, {"etcd-quota-bytes", "1000"}});
+HealthSnapshot with_etcd_size(std::uint64_t bytes) {
+  return with_replicator({.etcd_database_bytes = bytes, .etcd_quota_bytes = 1000});
 }
 
 struct Scenario {
@@ -141,10 +145,14 @@ std::vector<Scenario> scenarios() {
       {"crash", crashed_at(kOldestRecentUs), {"daemon-crashed"}},
       {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},
       {"old crash", crashed_at(kTooOldUs)},
-      {"many graceful restarts", host_with({{"restarts", "50"}})},
-      {"disabled host ring", host_with({{"host-ring", "disabled"}}), {"host-ring-unserved"}},
-      {"unattached host ring", host_with({{"host-ring", "unattached"}}), {"host-ring-unserved"}},
-      {"unattached guests", host_with({{"unserved-rings", "2"}}), {"guest-rings-unserved"}},
+      {"many graceful restarts", host_with({.restarts = 50})},
+      {"disabled host ring",
+       host_with({.host_ring_state = RingState::kDisabled}),
+       {"host-ring-unserved"}},
+      {"unattached host ring",
+       host_with({.host_ring_state = RingState::kUnattached}),
+       {"host-ring-unserved"}},
+      {"unattached guests", host_with({.unserved_rings = 2}), {"guest-rings-unserved"}},
       {"missed events", events_missed_at(kOldestRecentUs, "dom0"), {"events-missed"}},
       {"old missed events", events_missed_at(kTooOldUs, "dom0")},
       {"events missed by a guest", events_missed_at(kOldestRecentUs, "dom4", 4), {"events-missed"}},
@@ -157,27 +165,39 @@ std::vector<Scenario> scenarios() {
       {"flood", flooded_at(kOldestRecentUs), {"event-flood"}},
       {"old flood", flooded_at(kTooOldUs)},
       {"guest that does not read",
-       host_with({{"expired-events", "9"}, {"dropped-events", "9"}, {"coalesced-events", "9"}})},
-      {"journal failing", host_with({{"journal", "failing"}}), {"journal-failing"}},
-      {"journal at the threshold", host_with({{"journal-bytes", "300"}})},
-      {"journal nearly full", host_with({{"journal-bytes", "301"}}), {"journal-nearly-full"}},
-      {"journal disk at the threshold", host_with({{"journal-limit-bytes", "1100"}})},
-      {"journal disk low", host_with({{"journal-limit-bytes", "1101"}}), {"journal-disk-low"}},
-      {"history off", host_with({{"history", "off"}}), {"history-disabled"}},
-      {"history stalled", host_with({{"history", "stalled"}}), {"history-not-written"}},
-      {"history lag at the threshold", host_with({{"history-lag-seconds", "60.0"}})},
-      {"history lag", host_with({{"history-lag-seconds", "60.1"}}), {"history-lagging"}},
+       host_with({.expired_events = 9, .dropped_events = 9, .coalesced_events = 9})},
+      {"journal failing",
+       host_with({.journal_state = JournalState::kFailing}),
+       {"journal-failing"}},
+      {"journal at the threshold", host_with({.journal_bytes = 300})},
+      {"journal nearly full", host_with({.journal_bytes = 301}), {"journal-nearly-full"}},
+      {"journal disk at the threshold", host_with({.journal_limit_bytes = 1100})},
+      {"journal disk low", host_with({.journal_limit_bytes = 1101}), {"journal-disk-low"}},
+      {"history off", host_with({.history_state = HistoryState::kOff}), {"history-disabled"}},
+      {"history stalled",
+       host_with({.history_state = HistoryState::kStalled}),
+       {"history-not-written"}},
+      {"history lag at the threshold", host_with({.history_lag_seconds = 60.0})},
+      {"history lag", host_with({.history_lag_seconds = 60.1}), {"history-lagging"}},
       {"history gap", with_gap_at(kOldestRecentUs), {"history-gap"}},
       {"old history gap", with_gap_at(kTooOldUs)},
       {"hung state directory",
        host_with({}, [](HealthSnapshot& health) { health.is_state_dir_hung = true; }),
        {"state-dir-unresponsive"}},
-      {"history suspended", host_with({{"history", "suspended"}}), {"history-not-written"}},
-      {"history failing", host_with({{"history", "failing"}}), {"history-not-written"}},
-      {"history unavailable", host_with({{"history", "unavailable"}}), {"history-not-written"}},
-      {"history crashed", host_with({{"history", "crashed"}}), {"history-not-written"}},
-      {"history disk at the threshold", host_with({{"history-min-free-bytes", "500"}})},
-      {"history disk low", host_with({{"history-min-free-bytes", "501"}}), {"history-disk-low"}},
+      {"history suspended",
+       host_with({.history_state = HistoryState::kSuspended}),
+       {"history-not-written"}},
+      {"history failing",
+       host_with({.history_state = HistoryState::kFailing}),
+       {"history-not-written"}},
+      {"history unavailable",
+       host_with({.history_state = HistoryState::kUnavailable}),
+       {"history-not-written"}},
+      {"history crashed",
+       host_with({.history_state = HistoryState::kCrashed}),
+       {"history-not-written"}},
+      {"history disk at the threshold", host_with({.history_min_free_bytes = 500})},
+      {"history disk low", host_with({.history_min_free_bytes = 501}), {"history-disk-low"}},
       {"history damaged",
        host_with({},
                  [](HealthSnapshot& health) {
@@ -185,35 +205,40 @@ std::vector<Scenario> scenarios() {
                  }),
        {"history-damaged"}},
       {"history quota",
-       host_with({{"history-over-quota-domains", "dom5"}}),
+       host_with({.history_over_quota_domains = DomainList{{5}}}),
        {"history-quota-exceeded"}},
-      {"no supervisor", host_with({{"supervisor", "none"}}), {"unsupervised"}},
-      {"connections not preserved", host_with({{"supervisor", "disabled"}})},
-      {"disabled guest", host_with({{"disabled-guests", "dom5"}}), {"guests-disabled"}},
-      {"no disabled guest", host_with({{"disabled-guests", "none"}})},
-      {"poison request", host_with({{"poison-requests", "1"}}), {"poison-requests"}},
+      {"no supervisor", host_with({.supervisor = SupervisorState::kNone}), {"unsupervised"}},
+      {"missing field",
+       host_with({}, [](HealthSnapshot& health) { health.daemon->journal_state.reset(); }),
+       {"status-incomplete"}},
+      {"unknown state",
+       host_with({.history_state = HistoryState::kUnknown}),
+       {"status-incomplete"}},
+      {"disabled guest", host_with({.disabled_guests = DomainList{{5}}}), {"guests-disabled"}},
+      {"no disabled guest", host_with({.disabled_guests = DomainList()})},
+      {"poison request", host_with({.poison_requests = 1}), {"poison-requests"}},
       {"quota", over_quota_at(kOldestRecentUs), {"guest-quota-exceeded"}},
       {"old quota", over_quota_at(kTooOldUs)},
-      {"replication at the threshold", with_replicator({{"etcd", "ok"}, {"lag-seconds", "60.0"}})},
+      {"replication at the threshold", with_replicator({.etcd = "ok", .lag_seconds = 60.0})},
       {"replication lag",
-       with_replicator({{"etcd", "ok"}, {"lag-seconds", "60.1"}}),
+       with_replicator({.etcd = "ok", .lag_seconds = 60.1}),
        {"replication-lagging"}},
       {"replicator not responding",
-       with_replicator({{"error", "no reply"}}),
+       with_replicator({.error = "no reply"}),
        {"replication-lagging"}},
-      {"no quorum", with_replicator({{"etcd", "no quorum"}}), {"replication-no-quorum"}},
+      {"no quorum", with_replicator({.etcd = "no quorum"}), {"replication-no-quorum"}},
       {"healthy standby", ha_member_with({})},
-      {"healthy leader", with_replicator({{"role", "leader"}, {"etcd", "ok"}})},
+      {"healthy leader", with_replicator({.role = "leader", .etcd = "ok"})},
       {"no leader",
-       ha_member_with({{"no-leader-seconds", "90.0"}, {"lag-seconds", "91.5"}}),
+       ha_member_with({.no_leader_seconds = 90.0, .lag_seconds = 91.5}),
        {"ha-no-leader"}},
-      {"stopped member", ha_member_with({{"error", "exited"}}), {"ha-member-down"}},
-      {"leader without a daemon", ha_member_with({{"role", "leader"}}), {"ha-member-down"}},
-      {"ineligible member", ha_member_with({{"obstacle", "old version"}}), {"ha-member-down"}},
-      {"closed port", ha_member_with({{"leader-unreachable", "yes"}}), {"ha-member-down"}},
-      {"etcd at the threshold", with_etcd_size("700")},
-      {"etcd nearly full", with_etcd_size("701"), {"etcd-nearly-full"}},
-      {"stray endpoint", with_replicator({{"etcd-conflict", "x"}}), {"etcd-endpoint-conflict"}},
+      {"stopped member", ha_member_with({.error = "exited"}), {"ha-member-down"}},
+      {"leader without a daemon", ha_member_with({.role = "leader"}), {"ha-member-down"}},
+      {"ineligible member", ha_member_with({.obstacle = "old version"}), {"ha-member-down"}},
+      {"closed port", ha_member_with({.leader_unreachable = true}), {"ha-member-down"}},
+      {"etcd at the threshold", with_etcd_size(700)},
+      {"etcd nearly full", with_etcd_size(701), {"etcd-nearly-full"}},
+      {"stray endpoint", with_replicator({.etcd_conflict = "x"}), {"etcd-endpoint-conflict"}},
   };
 }
 
@@ -241,7 +266,7 @@ TEST(Alerts, ProblemsAndAlertsMatchOneToOneWithSameSeverity) {
   const std::string other_rules = std::regex_replace(rules, problem_rule, "");
   const auto other_alerts = matches(other_rules, std::regex(R"(\balert: *(\S+))"));
   ASSERT_EQ(other_alerts.size(), 1U) << other_rules;
-  EXPECT_EQ(other_alerts[0][1], "XenstoreMetricsStale")
+  EXPECT_EQ(other_alerts[0][1], "XenstoreExporterDown")
       << "only the self-monitoring alert may differ";
 }
 
@@ -347,9 +372,9 @@ TEST(WatchEventProblems, HostAndGuestLossesAreSeparateProblemsAndBothAreCounted)
 }
 
 TEST(RingProblems, UnservedGuestIsOnlyAWarning) {
-  const auto problem =
-      tools::find_problems(host_with({{"unserved-rings", "1"}, {"unserved-rings-domains", "dom5"}}))
-          .at(0);
+  const auto problem = tools::find_problems(host_with({.unserved_rings = 1,
+                                                       .unserved_rings_domains = DomainList{{5}}}))
+                           .at(0);
   EXPECT_EQ(problem.kind.severity, tools::Severity::kWarning);
   EXPECT_THAT(problem.message, HasSubstr("(dom5) has been unable to use Xenstore since"));
 }
@@ -367,16 +392,18 @@ TEST(DaemonDown, SuggestsStartingOnlyIfDaemonIsNotRunning) {
               testing::Not(HasSubstr("systemctl")));
 }
 
-TEST(WatchEventProblems, AllCountersAreExportedAndMissingOnesAreZero) {
-  const std::string metrics = tools::format_metrics(host_with({{"expired-events", "1"},
-                                                               {"dropped-events", "2"},
-                                                               {"coalesced-events", "3"},
-                                                               {"event-floods", "4"}}));
+TEST(WatchEventProblems, AllCountersAreExportedAndMissingOnesAreAbsent) {
+  const std::string metrics = tools::format_metrics(host_with(
+      {.expired_events = 1, .dropped_events = 2, .coalesced_events = 3, .event_floods = 4}));
   for (const char* sample : {"expired_watch_events_total 1", "dropped_watch_events_total 2",
                              "coalesced_watch_events_total 3", "watch_event_floods_total 4",
                              "missed_watch_events_total 0"}) {
     EXPECT_THAT(metrics, HasSubstr(fmt::format("\nvxenstored_{}\n", sample)));
   }
+  HealthSnapshot empty;
+  empty.daemon = client::Status();
+  EXPECT_THAT(tools::format_metrics(empty),
+              testing::Not(testing::ContainsRegex("_events_total|journal_failing|_supervised")));
 }
 
 }  // namespace

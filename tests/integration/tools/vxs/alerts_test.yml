@@ -1,18 +1,18 @@
-# Input for `promtool test rules`: the alert for stale metrics, and the templates in annotations.
+# Input for `promtool test rules`: the alert for failed scrapes, and the templates in annotations.
 # alerts_test.cc generates the cases for the problems that `vxs status` reports.
 rule_files: [../../../../tools/monitoring/alerts.yml]
 evaluation_interval: 1m
 tests:
-  - name: stale metrics
+  - name: failed scrapes
     interval: 1m
     input_series:
-      - {series: 'node_textfile_mtime_seconds{instance="a",file="/x/vxenstored.prom"}', values: '0+60x30'}
-      - {series: 'node_textfile_mtime_seconds{instance="b",file="/x/vxenstored.prom"}', values: '0x30'}
+      - {series: 'up{instance="a",job="vxenstored"}', values: '1x30'}
+      - {series: 'up{instance="b",job="vxenstored"}', values: '0x30'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples:
-          - {labels: '{alertname="XenstoreMetricsStale",instance="b"}', value: 1}
+          - {labels: '{alertname="XenstoreExporterDown",instance="b"}', value: 1}
 
   - name: the quota alert names the guest
     interval: 1m

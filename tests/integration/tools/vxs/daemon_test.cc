@@ -140,7 +140,7 @@ TEST_F(DaemonTest, StatusQueriesDaemon) {
   const VxsResult status = vxs({"status", "--all"});
   EXPECT_EQ(status.exit_code, 0) << status.out << status.err;
   for (const char* key :
-       {"journal:", "seq:", "durable-seq:", "connections:", "nodes:", "history-seq:"}) {
+       {"journal-state:", "seq:", "durable-seq:", "connections:", "nodes:", "history-seq:"}) {
     EXPECT_THAT(status.out, HasSubstr(key));
   }
   EXPECT_THAT(status.out, HasSubstr("! No supervisor is running"))

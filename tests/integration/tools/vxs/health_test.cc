@@ -10,12 +10,14 @@
 #include <string>
 #include <vector>
 
+#include "daemon/client/lists.hh"
 #include "daemon/host/process/crash_record.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/run_vxs.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
 
@@ -352,10 +354,7 @@ TEST_F(Health, MisbehavingGuestsAreNotAHostProblem) {
     const std::string path = "/local/domain/4/" + std::to_string(i);
     ASSERT_EQ(dom0.call(support::kWrite, zstrings({path})).error(), "");
   }
-  ASSERT_TRUE(eventually([&] {
-    const std::string status = dom0.call(support::kControl, zstrings({"vxs-status"})).payload;
-    return status.find("\nexpired-events: 0\n") == std::string::npos;
-  }));
+  ASSERT_TRUE(eventually([&] { return status_number(dom0, "expired-events") != 0; }));
   expect_healthy();
 
   // The guest's ring is full, so replies stay queued until the `outstanding` quota throttles it.
@@ -365,7 +364,9 @@ TEST_F(Health, MisbehavingGuestsAreNotAHostProblem) {
   for (int i = 0; i < 30; ++i) stalled_guest.send(request);
   ASSERT_TRUE(eventually([&] {
     const std::string usage = dom0.call(support::kControl, zstrings({"vxs-quota", "4"})).payload;
-    return usage.find("\nthrottled outstanding") != std::string::npos;
+    const auto page = client::Page<client::DomainUsage>::parse(usage.substr(0, usage.size() - 1));
+    return testing::Value(page.value().entries.at(0).throttle_reasons,
+                          testing::Contains("outstanding"));
   }));
   expect_healthy();
 }

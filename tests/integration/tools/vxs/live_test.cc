@@ -237,10 +237,8 @@ TEST_F(LiveTest, OutputFilesReplaceOnlyRegularFiles) {
   const std::string link = daemon_.dir() + "/link";
   std::filesystem::create_symlink("/dev/null", link);
   EXPECT_THAT(vxs({"export", link}).err, HasSubstr("not a regular file"));
-  EXPECT_THAT(vxs({"metrics", "--output", link}).err, HasSubstr("not a regular file"));
   EXPECT_TRUE(std::filesystem::is_symlink(link));
   EXPECT_THAT(vxs({"export", "/nonexistent/x"}).err, HasSubstr("cannot write /nonexistent/x: "));
-  EXPECT_THAT(vxs({"metrics", "--output", "-"}).out, HasSubstr("# HELP"));
 }
 
 TEST_F(LiveTest, VmNamesThatResembleOtherArguments) {

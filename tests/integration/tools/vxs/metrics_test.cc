@@ -4,7 +4,6 @@
 #include <gmock/gmock.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <array>
@@ -13,6 +12,7 @@
 #include <set>
 #include <string>
 
+#include "tests/integration/tools/vxs/healthy_status.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
@@ -41,9 +41,14 @@ std::set<std::string> find_metric_names(const std::string& text) {
 /// dashboard.
 tools::HealthSnapshot full_snapshot() {
   tools::HealthSnapshot health;
-  health.daemon = client::parse_status("pid: " + std::to_string(::getpid()) +
-                                       "\nsupervisor: none\nhost-ring: ok\nhistory: crashed\n");
-  health.replicator = client::parse_replicator_status("etcd: ok\nlag-seconds: 0.2\n");
+  health.daemon = healthy_except({.pid = ::getpid(),
+                                  .supervisor = client::SupervisorState::kNone,
+                                  .host_ring_state = client::RingState::kOk,
+                                  .history_state = client::HistoryState::kCrashed,
+                                  .history_lag_records = 0,
+                                  .history_lag_seconds = 0,
+                                  .history_min_free_bytes = 0});
+  health.replicator = {.etcd = "ok", .lag_seconds = 0.2, .lag_records = 0};
   health.location.history_max_bytes = 1;
   health.history_space.total = health.journal_space.total = 1;
   health.over_quota_domains.push_back(
@@ -113,28 +118,21 @@ class MetricsTest : public testing::Test {
   support::VxenstoredProcess daemon_;
 };
 
-TEST_F(MetricsTest, WritesTextfileForNodeExporter) {
+TEST_F(MetricsTest, PrintsMetricsOnce) {
   support::WireClient client(daemon_.socket_path());
   ASSERT_FALSE(client.call(support::kWrite, zstrings({"/a"}) + "1").is_error());
-  const std::string file = daemon_.dir() + "/vxenstored.prom";
-  const VxsResult run = run_vxs({"metrics", "--output", file}, environment());
+  const VxsResult run = run_vxs({"metrics"}, environment());
   EXPECT_EQ(run.exit_code, 0) << run.err;
-  EXPECT_EQ(run.out, "");
-  const std::string text = support::contents(file);
+  const std::string text = run.out;
   EXPECT_THAT(text, HasSubstr("vxenstored_up 1\n"));
   EXPECT_THAT(text, HasSubstr("vxenstored_history_state{state=\"ok\"} 1\n"));
   EXPECT_THAT(text, testing::ContainsRegex("vxenstored_resident_memory_bytes [1-9][0-9]+\n"));
   EXPECT_THAT(text, testing::ContainsRegex("vxenstored_commits_total [1-9]"));
-  struct stat info {};
-  ASSERT_EQ(::stat(file.c_str(), &info), 0);
-  EXPECT_EQ(info.st_mode & 0777U, 0644U) << "node_exporter runs as another user";
 
   daemon_.kill9();
-  EXPECT_EQ(run_vxs({"metrics", "--output", file}, environment()).exit_code, 0);
-  EXPECT_THAT(support::contents(file), HasSubstr("vxenstored_up 0\n"));
-  const VxsResult unwritable = run_vxs({"metrics", "--output", "/nowhere/x.prom"}, environment());
-  EXPECT_EQ(unwritable.exit_code, 3);
-  EXPECT_THAT(unwritable.err, HasSubstr("/nowhere/x.prom"));
+  const VxsResult down = run_vxs({"metrics"}, environment());
+  EXPECT_EQ(down.exit_code, 0);
+  EXPECT_THAT(down.out, HasSubstr("vxenstored_up 0\n"));
 }
 
 TEST_F(MetricsTest, ServesMetricsOverHttp) {

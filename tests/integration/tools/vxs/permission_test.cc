@@ -65,7 +65,6 @@ class Unprivileged : public testing::Test {
                                           {"status", "--all"},
                                           {"status", "--json"},
                                           {"metrics"},
-                                          {"metrics", "--output", file},
                                           {"metrics", "--listen", "127.0.0.1:9817"},
                                           {"why", "web1"},
                                           {"vms"},

@@ -17,7 +17,9 @@
 #include <thread>
 #include <utility>
 
+#include "daemon/client/lists.hh"
 #include "tests/integration/tools/vxs/fixture.hh"
+#include "tests/integration/tools/vxs/healthy_status.hh"
 
 namespace vxs::test {
 namespace {
@@ -80,6 +82,10 @@ class StatusTest : public SampleTest {
   [[nodiscard]] std::string socket_path() const { return dir_.path() + "/run/socket"; }
 };
 
+std::string status_reply(const client::Status& status) {
+  return to_text(healthy_except(status)) + '\0';
+}
+
 /// Undoes the line wrapping of `vxs status`.
 std::string unwrap_lines(std::string text) {
   for (std::size_t pos = 0; (pos = text.find("\n  ", pos)) != std::string::npos;) {
@@ -100,19 +106,25 @@ TEST_F(StatusTest, ReportsMissingDaemonAndShowsHistory) {
   EXPECT_THAT(all.out, HasSubstr("  failed-transactions:         1\n"));
 }
 
-TEST_F(StatusTest, AllPrintsEveryDaemonStatusLine) {
-  FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nlag: 0.2 s\nweird key: \x1b[31m\n\0"s);
+TEST_F(StatusTest, AllPrintsEveryDaemonStatusField) {
+  FakeDaemon daemon(socket_path(), 0,
+                    status_reply({.user = "a",
+                                  .trace_file = "\x1b[31m",
+                                  .history_user = "b",
+                                  .history_lag_seconds = 0.2}));
   const VxsResult run = vxs({"status", "--all"});
   EXPECT_EQ(run.exit_code, 0) << run.out;
   EXPECT_EQ(daemon.header[0], 0u);  // XS_CONTROL
   EXPECT_EQ(daemon.payload, std::string("vxs-status\0", 11));
   EXPECT_THAT(run.out, HasSubstr("No problems found.\n"));
-  EXPECT_THAT(run.out, HasSubstr("  lag:                         0.2 s\n"));
-  EXPECT_THAT(run.out, HasSubstr("  weird key:                   \\x1b[31m\n"));
+  EXPECT_THAT(run.out, HasSubstr("  history-lag-seconds:         0.2\n"));
+  EXPECT_THAT(run.out, HasSubstr("  trace-file:                  \\x1b[31m\n"));
+  EXPECT_THAT(vxs({"status"}).out, HasSubstr("users        daemon: a, history: b\n"));
 }
 
 TEST_F(StatusTest, JsonIsOneObjectWithAllSections) {
-  FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nhistory: suspended\n\0"s);
+  FakeDaemon daemon(socket_path(), 0,
+                    status_reply({.seq = 15, .history_state = client::HistoryState::kSuspended}));
   const auto entries = parse_json_lines(vxs({"status", "--json"}).out);
   ASSERT_EQ(entries.size(), 1u);
   EXPECT_EQ(entries[0]["daemon"]["seq"], 15);
@@ -125,11 +137,13 @@ TEST_F(StatusTest, JsonIsOneObjectWithAllSections) {
 TEST_F(StatusTest, JsonValuesAreTyped) {
   FakeDaemon daemon(
       socket_path(), 0,
-      "version: 1\nnodes: many\ntrace: off\nevent-flood-time-us: 1700000000000000\n"
-      "unserved-rings-domains: dom5 dom7 and 3 more\nquota-exceeded-domains: none\n\0"s);
+      R"({"version": "1", "seq": 0, "nodes": "many", "event_flood_time": 1700000000000000,
+          "unserved_rings_domains": {"domids": [5, 7], "omitted": 3},
+          "quota_exceeded_domains": {"domids": [], "omitted": 0}})"s +
+          '\0');
   std::filesystem::create_directories(dir_.path() + "/run/.vxenstored");
   std::ofstream(dir_.path() + "/run/.vxenstored/replicator-status")
-      << "etcd: ok\nseq: 0\nlag-seconds: 0.2\n";
+      << R"({"etcd": "ok", "seq": 0, "lag_seconds": 0.2})";
   const auto status = parse_json_lines(vxs({"status", "--json"}).out).at(0);
   const auto& fields = status.at("daemon");
   EXPECT_EQ(fields.at("version"), "1");
@@ -178,7 +192,7 @@ TEST_F(StatusTest, QuotaDetectsOxenstoredOkReply) {
 TEST_F(StatusTest, WarnsWhenFreeSpaceIsBelowJournalLimit) {
   std::filesystem::create_directory(dir_.path() + "/journal");
   FakeDaemon daemon(socket_path(), 0,
-                    "version: 1\njournal-bytes: 90\njournal-limit-bytes: 1000000000000000000\n\0"s);
+                    status_reply({.journal_bytes = 90, .journal_limit_bytes = 1ULL << 60}));
   EXPECT_THAT(vxs({"status"}).out, HasSubstr("! Low disk space for the journal"));
 }
 
@@ -186,22 +200,28 @@ TEST_F(StatusTest, WarnsWhenFreeSpaceIsBelowJournalLimit) {
 TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const auto now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
-  std::string status =
-      "version: 1\nseq: 15\njournal: ok\nnodes: 12034\njournal-bytes: 90\njournal-limit-bytes: "
-      "100\n"
-      "supervisor: none\npoison-requests: 2\npoison-request-file: "
-      "/var/lib/vxenstored/poison/20261220\n"
-      "history: suspended\nhistory-repository: /var/lib/vxenstored/history.git\n"
-      "history-over-quota-domains: dom5\nquota-exceeded-domains: ";
+  client::Status status{.supervisor = client::SupervisorState::kNone,
+                        .seq = 15,
+                        .journal_bytes = 90,
+                        .journal_limit_bytes = 100,
+                        .nodes = 12034,
+                        .quota_exceeded_domains = client::DomainList{{}, 3},
+                        .poison_requests = 2,
+                        .poison_request_file = "/var/lib/vxenstored/poison/20261220",
+                        .history_state = client::HistoryState::kSuspended,
+                        .history_repository = "/var/lib/vxenstored/history.git",
+                        .history_over_quota_domains = client::DomainList{{5}}};
   FakeDaemon daemon(socket_path(), 0, "");
-  for (int domid = 5; domid < 15; ++domid) {
-    status += "dom" + std::to_string(domid) + ' ';
+  for (DomId domid = 5; domid < 15; ++domid) {
+    status.quota_exceeded_domains->domids.push_back(domid);
     const std::string request = "vxs-quota" + std::string(1, '\0') + std::to_string(domid) + '\0';
-    daemon.reply_overrides[request] = "domid " + std::to_string(domid) +
-                                      "\nlimited 1\nnodes 1000 1000 1000 " + "12 " +
-                                      std::to_string(now_us) + "\n" + '\0';
+    const client::ResourceUsage nodes{"nodes", 1000, 1000,
+                                      1000,    12,   static_cast<std::uint64_t>(now_us)};
+    daemon.reply_overrides[request] =
+        to_text(client::DomainUsage{.domid = domid, .has_quotas = true, .resources = {nodes}}) +
+        '\0';
   }
-  daemon.reply_overrides[std::string("vxs-status\0", 11)] = status + "and 3 more\n" + '\0';
+  daemon.reply_overrides[std::string("vxs-status\0", 11)] = status_reply(status);
 
   const VxsResult run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1);

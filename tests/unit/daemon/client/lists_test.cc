@@ -1,4 +1,4 @@
-// Tests the text formats of the watch list and the quota usage.
+// Tests the wire formats of the watch list and the quota usage.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -18,22 +18,30 @@ TEST(WatcherText, HasFixedColumnsAndRoundTrips) {
                   .is_descendant = true,
                   .path = "/a",
                   .token = "t"};
-  EXPECT_EQ(to_text(watcher), "1\t2\t3\t4\t5\t7\t8\tbelow\t/a\tt\txl\t6\n");
+  EXPECT_EQ(to_text(watcher), "[1,2,3,\"xl\",[4,5,6,7,8],true,\"/a\",\"t\"]\n");
   watcher.token = "\t\nmore 1\\\xff";
   watcher.command = "a\tb";
-  const Page<Watcher> page = parse_watchers(to_text(watcher) + to_text(Watcher()) + more_line(9));
+  const auto page =
+      Page<Watcher>::parse(to_text(watcher) + to_text(Watcher()) + more_line(9)).value();
   EXPECT_EQ(page.entries, (std::vector{watcher, Watcher()}));
   EXPECT_EQ(page.next, 9U);
 }
 
-TEST(WatcherText, ToleratesMissingAndAdditionalColumns) {
-  const Page<Watcher> page = parse_watchers("1\t2\n3\t0\t0\t0\t0\t0\t0\there\t/\t\t\t0\tnew\n");
-  EXPECT_EQ(page.entries,
-            (std::vector<Watcher>{{.connection = 1, .domid = 2}, {.connection = 3, .path = "/"}}));
+TEST(ListText, IgnoresAdditionalColumns) {
+  const auto page = Page<OwnedSubtree>::parse(R"(["/a",1,2,"new"])").value();
+  EXPECT_EQ(page.entries, (std::vector<OwnedSubtree>{{"/a", 1, 2}}));
   EXPECT_EQ(page.next, std::nullopt);
+  EXPECT_TRUE(Page<OwnedSubtree>::parse("").value().entries.empty());
 }
 
-TEST(DomainUsageText, HasFixedLinesAndRoundTrips) {
+TEST(ListText, RejectsMissingAndMalformedColumns) {
+  for (const char* line :
+       {R"(["/a",1])", R"(["/a",1,-2])", "[0,1,2]", R"({"more":""})", "{}", "x"}) {
+    EXPECT_FALSE(Page<OwnedSubtree>::parse(line)) << line;
+  }
+}
+
+TEST(DomainUsageText, HasFixedColumnsAndRoundTrips) {
   const DomainUsage guest{.domid = 5,
                           .has_quotas = true,
                           .throttle_reasons = {"memory", "credits"},
@@ -41,20 +49,13 @@ TEST(DomainUsageText, HasFixedLinesAndRoundTrips) {
                           .memory = {.nodes = 1, .transactions = 2, .watches = 3, .queue = 4},
                           .resources = {{"nodes", 7, 8, 9, 10, 11}}};
   const DomainUsage orphan{.domid = 5};
-  EXPECT_EQ(to_text(guest),
-            "domid 5\nlimited 1\nthrottled memory credits\ncredits -6\nmemory-parts 1 2 3 4\n"
-            "nodes 7 8 9 10 11\n");
-  EXPECT_EQ(to_text(orphan), "domid 5\nlimited 0\nthrottled\ncredits 0\nmemory-parts 0 0 0 0\n");
-  const Page<DomainUsage> page = parse_domain_usage(to_text(guest) + to_text(orphan) +
-                                                    omitted_instances_line(2) + more_line(6));
+  EXPECT_EQ(to_text(guest), R"([5,true,["memory","credits"],-6,[1,2,3,4],[["nodes",7,8,9,10,11]]])"
+                            "\n");
+  const auto page = Page<DomainUsage>::parse(to_text(guest) + to_text(orphan) +
+                                             omitted_instances_line(2) + more_line(6))
+                        .value();
   EXPECT_EQ(page.entries, (std::vector{guest, orphan}));
   EXPECT_EQ(page.next, 6U);
-}
-
-TEST(DomainUsageText, SkipsUnknownLines) {
-  const Page<DomainUsage> page = parse_domain_usage("limited 1\n\ndomid 3\nnew 1 2\n");
-  EXPECT_EQ(page.entries, std::vector<DomainUsage>{{.domid = 3}});
-  EXPECT_EQ(page.next, std::nullopt);
 }
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include "tests/integration/daemon/app/quorum/host.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/store_dump.hh"
 
 namespace vxs::test {
 namespace {
@@ -224,10 +225,8 @@ TEST_F(Quorum, Bug_DoesNotRestoreStateFromHistoryOfEarlierTerm) {
   {
     WireClient client = host_.client();
     for (int i = 0; i < 30; ++i) ASSERT_EQ(write(client, "/a", std::to_string(i)), "");
-    ASSERT_TRUE(eventually([&] {
-      const auto status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-      return status.find("history-lag: 0\n") != std::string::npos;
-    }));
+    ASSERT_TRUE(
+        eventually([&] { return test::status_value(client, "history-lag-records") == "0"; }));
   }
   host_.crash();
   remote_.files.clear();
@@ -246,10 +245,10 @@ TEST_F(Quorum, StatusReportsRemainingLeaseTime) {
   std::string status;
   // On a busy machine, the lease may expire before it is renewed.
   EXPECT_TRUE(eventually([&] {
-    status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-    return testing::Matches(testing::ContainsRegex("lease-remaining-ms: [1-9][0-9]*\n"))(status);
+    status = test::status_value(client, "lease-remaining-ms");
+    return !status.empty() && status != "0";
   })) << status;
-  EXPECT_THAT(status, HasSubstr("durability: quorum\n"));
+  EXPECT_EQ(test::status_value(client, "ha-store"), "true");
 }
 
 TEST_F(Quorum, LiveUpdateKeepsUsingReplicator) {

@@ -6,6 +6,7 @@
 #include <gmock/gmock.h>
 #include <unistd.h>
 
+#include "daemon/client/lists.hh"
 #include "tests/integration/daemon/update/swap/synthetic_stream.hh"
 #include "tests/support/requests.hh"
 
@@ -153,9 +154,9 @@ TEST_F(SyntheticStream, Bug_ListsWatchWithLongPath) {
         dom0.call(support::kControl, zstrings({"vxs-watches", "/local/domain/3", first})).payload;
   }
   EXPECT_THAT(lines, HasSubstr("/xxx"));
-  EXPECT_THAT(lines, HasSubstr("\tlong\t"));
-  EXPECT_THAT(lines, HasSubstr("\tnext\t"));
-  EXPECT_THAT(lines, Not(HasSubstr("more 0\n")));
+  EXPECT_THAT(lines, HasSubstr(R"("long")"));
+  EXPECT_THAT(lines, HasSubstr(R"("next")"));
+  EXPECT_THAT(lines, Not(HasSubstr(client::more_line(0))));
 }
 
 TEST_F(SyntheticStream, ReleasesEventChannelsWhenXenIsOff) {

@@ -18,7 +18,9 @@ class ClientCounting : public QuotaTest {
   std::vector<ClientActivity> clients() {
     std::vector<ClientActivity> all;
     for (std::optional<std::uint64_t> first = 0; first;) {
-      auto page = client::parse_client_activity(control({"vxs-clients", std::to_string(*first)}));
+      auto page = client::Page<client::ClientActivity>::parse(
+                      control({"vxs-clients", std::to_string(*first)}))
+                      .value();
       all.insert(all.end(), page.entries.begin(), page.entries.end());
       first = page.next;
     }
@@ -86,7 +88,7 @@ TEST_F(ClientCounting, SumsConnectionsOfOneCommand) {
 
 TEST_F(ClientCounting, ListsAllClientsOverSeveralPages) {
   for (int i = 10; i < 70; ++i) run_command(std::string(13, '\xff') + std::to_string(i));
-  EXPECT_TRUE(client::parse_client_activity(control({"vxs-clients"})).next);
+  EXPECT_TRUE(client::Page<client::ClientActivity>::parse(control({"vxs-clients"})).value().next);
   EXPECT_EQ(clients().size(), 61U);
 }
 
@@ -172,7 +174,8 @@ TEST_F(ClientCounting, ListOfWatchesIsSplitIntoPages) {
   std::size_t pages = 0, watches = 0;
   for (std::optional<std::uint64_t> first = 0; first; ++pages) {
     const auto page =
-        client::parse_watchers(control({"vxs-watches", "/a", std::to_string(*first)}));
+        client::Page<client::Watcher>::parse(control({"vxs-watches", "/a", std::to_string(*first)}))
+            .value();
     watches += page.entries.size();
     first = page.next;
   }

@@ -248,8 +248,7 @@ TEST_F(SlowWatcher, A14_StalledDom0WatcherReleasesWritersAndIsReportedAtTheLimit
   EXPECT_LE(kernel.outbox.unsent_bytes(), kQueueLimit);
   EXPECT_EQ(take_output(kernel).front(), "event /shared/devices t");
   EXPECT_GT(losses().missed.count, 3000U);
-  EXPECT_THAT(client::to_text(server_status(server)),
-              HasSubstr("missed-events-watcher: dom0 connection 77\n"));
+  EXPECT_EQ(server_status(server).missed_events_watcher, "dom0 connection 77");
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("reached the limit of 1 MiB")));
 }
 

@@ -4,6 +4,7 @@
 #include <set>
 #include <sstream>
 
+#include "daemon/client/lists.hh"
 #include "daemon/server/control/control_quota.hh"
 #include "daemon/server/control/control_vxs_quota.hh"
 #include "tests/support/daemon/quota_fixture.hh"
@@ -314,22 +315,23 @@ TEST_F(QuotaTest, VxsQuotaReportsExceededQuotasInPages) {
   set_quota(5, "watches", 1);
   (void)watch(guest, "w", "1");
   (void)watch(guest, "w", "2");
-  const std::string text = control({"vxs-quota", "5"});
-  EXPECT_THAT(text, testing::StartsWith("domid 5\nlimited 1\nthrottled\ncredits 5\n"));
-  EXPECT_THAT(text, HasSubstr("\nwatches 1 1 1 1 " + std::to_string(clock.now_us)));
+  const auto usage =
+      client::Page<client::DomainUsage>::parse(control({"vxs-quota", "5"})).value().entries.at(0);
+  EXPECT_EQ(usage.domid, 5);
+  EXPECT_TRUE(usage.has_quotas);
+  EXPECT_THAT(usage.throttle_reasons, IsEmpty());
+  EXPECT_EQ(usage.credits, 5);
+  EXPECT_THAT(usage.resources,
+              testing::Contains(client::ResourceUsage{"watches", 1, 1, 1, 1,
+                                                      static_cast<std::uint64_t>(clock.now_us)}));
   for (DomId domid = 6; domid < 30; ++domid) (void)make_guest(domid);
-  std::set<std::string> seen;
+  std::set<DomId> seen;
   for (std::string first = "0"; !first.empty();) {
     const std::string page = control({"vxs-quota", first});
     EXPECT_LE(page.size(), 4096U);
-    first.clear();
-    std::istringstream lines(page);
-    for (std::string line; std::getline(lines, line);) {
-      if (line.starts_with("domid ")) {
-        EXPECT_TRUE(seen.insert(line).second) << line;
-      }
-      if (line.starts_with("more ")) first = line.substr(5);
-    }
+    const auto parsed = client::Page<client::DomainUsage>::parse(page).value();
+    first = parsed.next ? std::to_string(*parsed.next) : "";
+    for (const auto& entry : parsed.entries) EXPECT_TRUE(seen.insert(entry.domid).second) << page;
   }
   EXPECT_EQ(seen.size(), 26U);  // dom0 and 25 guests
 }
@@ -363,23 +365,22 @@ TEST_F(QuotaTest, Bug_VxsQuotaPagesEndAtDomidBoundaries) {
   }
   (void)make_guest(7);
   std::string first = "0";
-  std::vector<std::string> domids;
+  std::vector<DomId> domids;
+  std::string all_pages;
   for (int pages = 0; !first.empty(); ++pages) {
     ASSERT_LT(pages, 10);
     const std::string page = control({"vxs-quota", first});
     EXPECT_LE(page.size(), 4096U);
-    first.clear();
-    std::istringstream lines(page);
-    for (std::string line; std::getline(lines, line);) {
-      if (line.starts_with("domid ")) domids.push_back(line.substr(6));
-      if (line.starts_with("more ")) first = line.substr(5);
-      if (line.starts_with("omitted ")) domids.push_back(line);
-    }
+    const auto parsed = client::Page<client::DomainUsage>::parse(page).value();
+    first = parsed.next ? std::to_string(*parsed.next) : "";
+    for (const auto& entry : parsed.entries) domids.push_back(entry.domid);
+    all_pages += page;
   }
-  EXPECT_EQ(std::count(domids.begin(), domids.end(), "7"), 1);
-  const auto incarnation_count = std::count(domids.begin(), domids.end(), "6");
+  EXPECT_EQ(std::count(domids.begin(), domids.end(), 7), 1);
+  const auto incarnation_count = std::count(domids.begin(), domids.end(), 6);
   EXPECT_GT(incarnation_count, 3);
-  EXPECT_THAT(domids, testing::Contains("omitted " + std::to_string(20 - incarnation_count)));
+  EXPECT_THAT(all_pages, HasSubstr(client::omitted_instances_line(
+                             static_cast<std::uint64_t>(20 - incarnation_count))));
 }
 
 }  // namespace
