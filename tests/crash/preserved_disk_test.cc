@@ -171,7 +171,7 @@ TEST_F(PreservedDiskFault, FullJournalDiskWithKills_Overflows) {
     send_all(kRequests);
     receive_all();
   }
-  EXPECT_EQ(status_value(writers_.front()->client(), "journal"), "ok");
+  EXPECT_EQ(status_value(writers_.front()->client(), "journal-state"), "ok");
 }
 
 class FailingDiskTest : public PreservedDiskFault {
