@@ -121,7 +121,7 @@ bool is_ready(const std::string& directory) {
 void wait_for_history(const std::string& directory, Seq seq) {
   for (const Time deadline = now() + kHistoryTimeout; now() < deadline;) {
     const auto status = client::query_daemon_status(directory + "/socket");
-    if (!status || status->history.seq >= seq) return;
+    if (!status || status->history_seq >= seq) return;
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
 }
@@ -167,8 +167,7 @@ int run(Context& context, const OpenOptions& options) {
     return report_error(
         kExitRefused,
         fmt::format("cannot open store '{}': etcd has no journal records for it yet. A "
-                    "host uploads its journal only with journal = true in [replication], and only "
-                    "if the journal is on a tmpfs with durability = \"process\"",
+                    "host uploads its journal only with journal = true in [replication]",
                     options.store));
   }
 

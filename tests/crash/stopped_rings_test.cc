@@ -39,10 +39,10 @@ std::string build_path(const std::string& program) {
   return support::required_env("VXS_BUILD_DIR") + program;
 }
 
-class StoppedRings : public testing::TestWithParam<const char*> {
+class StoppedRings : public testing::Test {
  protected:
   StoppedRings()
-      : process_({.args = {"--durability", GetParam(), "--backoff-max", "0ms"},
+      : process_({.args = {"--backoff-max", "0ms"},
                   .env = {{"LD_PRELOAD", support::helper_path("libcrash_at_start.so")},
                           {"CRASH_AT_START", control_file_}},
                   .parent_dir = "/dev/shm",
@@ -141,7 +141,7 @@ class StoppedRings : public testing::TestWithParam<const char*> {
   std::uint32_t tx_ = 0;
 };
 
-TEST_P(StoppedRings, PreservesInFlightGuestState) {
+TEST_F(StoppedRings, PreservesInFlightGuestState) {
   FakeGuest& guest = add_guest(1);
   FakeGuest& idle = add_guest(2);
   for (const std::string round : {"1", "2", "3"}) {
@@ -154,7 +154,7 @@ TEST_P(StoppedRings, PreservesInFlightGuestState) {
   }
 }
 
-TEST_P(StoppedRings, CrashDuringShutdownLosesNothing) {
+TEST_F(StoppedRings, CrashDuringShutdownLosesNothing) {
   FakeGuest& guest = add_guest(1);
   for (const std::string point : {"events-queued", "checkpoint-written", "checkpoint-renamed"}) {
     SCOPED_TRACE(point);
@@ -170,7 +170,7 @@ TEST_P(StoppedRings, CrashDuringShutdownLosesNothing) {
 
 // The ring state saved at shutdown is restored by only one start. A start that crashes before
 // writing its start record to the journal must not use up that state.
-TEST_P(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
+TEST_F(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
   FakeGuest& guest = add_guest(1);
   for (const std::string point : {"start-state-recovered", "start-rings-restored"}) {
     SCOPED_TRACE(point);
@@ -185,12 +185,9 @@ TEST_P(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Durability, StoppedRings, testing::Values("process", "disk"),
-                         [](const auto& param_info) { return std::string(param_info.param); });
-
 // Killing all processes discards the session, so IDs of old transactions must not become valid
 // again.
-TEST_P(StoppedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
+TEST_F(StoppedRings, Bug_OldTransactionIdIsInvalidAfterKill) {
   FakeGuest& guest = add_guest(1);
   for (int round = 0; round < 4; ++round) {
     const std::uint32_t old_tx = begin(guest);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "tests/support/status_field.hh"
+
 namespace vxs::conformance {
 
 std::unique_ptr<VxenstoredProcess> Conformance::daemon_;
@@ -24,11 +26,7 @@ std::string Conformance::test_path(const std::string& suffix) {
 }
 
 std::string Conformance::status(Client& client, const std::string& key) {
-  const std::string text = "\n" + client.control({"vxs-status"});
-  const auto begin = text.find("\n" + key + ": ");
-  if (begin == std::string::npos) return "no " + key + " in" + text;
-  const auto value_pos = begin + key.size() + 3;
-  return text.substr(value_pos, text.find('\n', value_pos) - value_pos);
+  return support::status_field(client.control({"vxs-status"}), key);
 }
 
 }  // namespace vxs::conformance

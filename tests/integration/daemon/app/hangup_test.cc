@@ -166,6 +166,18 @@ TEST_F(Hangup, I9_InvalidFileChangesNothingAndReportsLine) {
   EXPECT_EQ(daemon_quota("nodes"), "200");
 }
 
+TEST_F(Hangup, DropInIsReloadedAndSurvivesCrashWhileInvalid) {
+  start("[quota]\nnodes = 100\n");
+  std::filesystem::create_directory(dir_.path() + "/vxenstored.d");
+  const std::string drop_in = dir_.path() + "/vxenstored.d/site.toml";
+  std::ofstream(drop_in) << "quota.nodes = 200\n";
+  (void)reload("quota.nodes: 100 -> 200");
+  std::ofstream(drop_in) << "bogus = 1\n";
+  (void)reload(drop_in + ":1: unknown key");
+  daemon_->kill_daemon();
+  EXPECT_EQ(daemon_quota("nodes"), "200");
+}
+
 TEST_F(Hangup, ReloadChangesLogLevel) {
   start("");
   ASSERT_TRUE(wait_for_log(" ready: ")) << daemon_->output();
@@ -188,11 +200,11 @@ TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
   start("");
   const std::string other_socket = dir_.path() + "/socket";
   const std::string messages =
-      reload("socket = '" + other_socket + "'\ndurability = 'disk'\n[quota]\nnodes = 7\n",
+      reload("socket = '" + other_socket + "'\njournal-dir = '/j'\n[quota]\nnodes = 7\n",
              "quota.nodes: 8192 -> 7");
   EXPECT_THAT(messages, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" +
                                   other_socket + "\" takes effect at the next boot\n"));
-  EXPECT_THAT(messages, HasSubstr("durability: process -> disk takes effect at the next boot\n"));
+  EXPECT_THAT(messages, HasSubstr(" -> \"/j\" takes effect at the next boot\n"));
   EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
   EXPECT_EQ(daemon_quota("nodes"), "7");
 }

@@ -84,9 +84,6 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
     random_.seed(GetParam() + (seed == nullptr ? 0 : 1000 * std::stoul(seed)));
     toolstack_.socket = connect_socket();
     socket_.socket = connect_socket();
-    // The fixture has no supervisor, so a socket logs its open transactions only after it has been
-    // resumed by a restart.
-    restart();
     kernel_.ring = &kernel_ring_;
     for (Client* client : clients_) {
       if (client->domid != 0) client->ring = &introduce(client->domid);
