@@ -9,8 +9,8 @@
 #include "tests/bench/error.hh"
 #include "tests/bench/usage.hh"
 #include "tests/support/contents.hh"
-#include "tests/support/vxenstored_process.hh"
 #include "tests/support/status_field.hh"
+#include "tests/support/vxenstored_process.hh"
 
 namespace vxs::bench {
 

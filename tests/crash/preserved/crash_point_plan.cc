@@ -47,8 +47,7 @@ std::vector<CrashStep> crash_steps(const Options& options) {
     const bool needs_hot_swap =
         point.phase == Phase::kHandover || point.phase == Phase::kTakeover ||
         point.phase == Phase::kSupervisorSwap;  // This test has no C xenstored.
-    return crashes_supervisor || needs_hot_swap || 
-            (needs_guests && options.guests == 0);
+    return crashes_supervisor || needs_hot_swap || (needs_guests && options.guests == 0);
   });
   std::vector<CrashStep> steps;
   for (const DocumentedCrashPoint& point : points) {

@@ -36,15 +36,9 @@ void Host::start() {
   const std::string bin_dir = support::required_env("VXS_BUILD_DIR") + "/daemon/";
   support::Command command;
   const std::string timeout_ms = std::to_string(kStartTimeout.count());
-  command.argv = {bin_dir + "vxenstored",
-                  "--backoff-max",
-                  "20ms",
-                  "--start-timeout",
-                  timeout_ms + "ms",
-                  "-N",
-                  "--ha-store",
-                  "--journal-dir",
-                  journal()};
+  command.argv = {bin_dir + "vxenstored", "--backoff-max",   "20ms",
+                  "--start-timeout",      timeout_ms + "ms", "-N",
+                  "--ha-store",           "--journal-dir",   journal()};
   command.argv.insert(command.argv.end(), args_.begin(), args_.end());
   command.env["XENSTORED_RUNDIR"] = dir();
   if (watchdog_) {
