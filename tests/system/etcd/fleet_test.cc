@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
+#include <filesystem>
 #include <fstream>
 #include <regex>
-#include <filesystem>
 
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
@@ -269,8 +269,10 @@ TEST(ReplicateOptions, AppliesDropInsAndNamesThemInErrors) {
     return run_program({"vxenstored-replicate", "--config", main_file, "mirror"}).err;
   };
   EXPECT_THAT(error_with("replication.vms = false\n"), HasSubstr("nothing to mirror"));
-  EXPECT_THAT(error_with("[ha-store]\nttl = 1500\n"), HasSubstr(drop_in + ":2: ha-store.ttl: invalid value '1500': expected a duration"));
-  EXPECT_THAT(error_with("ha-store.sheep = 1\n"), HasSubstr(drop_in + ":1: unknown key 'ha-store.sheep'"));
+  EXPECT_THAT(error_with("[ha-store]\nttl = 1500\n"),
+              HasSubstr(drop_in + ":2: ha-store.ttl: invalid value '1500': expected a duration"));
+  EXPECT_THAT(error_with("ha-store.sheep = 1\n"),
+              HasSubstr(drop_in + ":1: unknown key 'ha-store.sheep'"));
 }
 
 TEST(ReplicateOptions, HelpHasExamplesAndNoParserInternals) {

@@ -128,8 +128,7 @@ TEST(DistantEtcd, SlowEtcdNeedsTheTtlThatTheLogAdvises) {
   const TcpProxy slow(etcd.addresses()[0], 350ms);
   {
     const SingleHost host({slow.address()}, "a", 1500);
-    EXPECT_TRUE(
-        host.logs("no reply within 300 ms.* raise ttl in .ha-store. to at least 10 times"))
+    EXPECT_TRUE(host.logs("no reply within 300 ms.* raise ttl in .ha-store. to at least 10 times"))
         << host.log();
   }
   const SingleHost host({slow.address()}, "a", 3500);

@@ -79,8 +79,8 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"history.storage", "'memory'"},
                                                           {"history.redact-secrets", "false"},
                                                           {"timeout.watch-event", "'7s'"},
-{"timeout.update", "'7s'"},
-{"trace.file", "'/x'"},
+                                                          {"timeout.update", "'7s'"},
+                                                          {"trace.file", "'/x'"},
                                                           {"trace.control", "['+acc']"}};
   std::set<std::string> example_keys;
   std::istringstream lines(source_file("docs/vxenstored.toml.example"));

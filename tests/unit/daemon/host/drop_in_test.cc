@@ -91,8 +91,11 @@ TEST_F(DropIn, ReloadSeesAddedAndRemovedDropIn) {
 TEST_F(DropIn, OverridesAreReported) {
   write_file("history = false\nquota.transaction = 1\n");
   const std::string file = write_file("quota.transactions = 2\n", "test.d/a.toml");
-  EXPECT_EQ(output_of("--show-config"), main_ + ":1: history.enabled = false\n" + main_ + ":2: quota.transactions = 1 (overridden)\n" + file + ":1: quota.transactions = 2\n");
-  EXPECT_THAT(output_of("--check-config"), HasSubstr(file + ":1 overrides 'quota.transactions' in " + main_ + ":2\n"));
+  EXPECT_EQ(output_of("--show-config"), main_ + ":1: history.enabled = false\n" + main_ +
+                                            ":2: quota.transactions = 1 (overridden)\n" + file +
+                                            ":1: quota.transactions = 2\n");
+  EXPECT_THAT(output_of("--check-config"),
+              HasSubstr(file + ":1 overrides 'quota.transactions' in " + main_ + ":2\n"));
 }
 
 TEST_F(DropIn, EncodedFilesAreParsedWithoutBeingOpened) {

@@ -6,11 +6,11 @@
 #include <filesystem>
 #include <regex>
 
+#include "daemon/host/config/file.hh"
 #include "protocol/credentials.hh"
 #include "protocol/path_glob.hh"
 #include "tests/support/contents.hh"
 #include "tests/unit/daemon/host/config_fixture.hh"
-#include "daemon/host/config/file.hh"
 
 namespace vxs::config {
 namespace {
@@ -169,21 +169,25 @@ TEST_F(File, SizesAcceptUnits) {
   EXPECT_EQ(history("guest-burst = '1.5 MiB'").guest_burst_bytes, 3U << 19);
   EXPECT_EQ(history("guest-rate = '1M/hour'").guest_bytes_per_day, 24U << 20);
   for (const std::string rate : {"100M", "100/day", "100M/", "100M/2d", "1T/hour"}) {
-    EXPECT_THAT(file_error("[history]\nguest-rate = '" + rate + "'\n"), HasSubstr("\"100MiB/day\""));
+    EXPECT_THAT(file_error("[history]\nguest-rate = '" + rate + "'\n"),
+                HasSubstr("\"100MiB/day\""));
   }
   EXPECT_THAT(file_error("journal-max-size = 256\n"), HasSubstr("from 4 MiB to 1 TiB with a unit"));
 }
 
 TEST_F(File, TimeoutsNeedUnitAndAreRoundedUp) {
-  const Config config = parse_valid({"--config", write_file("[timeout]\nwatch-event = '500ms'\nupdate = '2m'\n")});
+  const Config config =
+      parse_valid({"--config", write_file("[timeout]\nwatch-event = '500ms'\nupdate = '2m'\n")});
   EXPECT_EQ(config.watch_event_timeout, std::chrono::seconds(1));
   EXPECT_EQ(config.update_timeout, std::chrono::minutes(2));
-  EXPECT_THAT(file_error("timeout.update = 20\n"), HasSubstr("expected a duration from 0 to 30d with a unit"));
+  EXPECT_THAT(file_error("timeout.update = 20\n"),
+              HasSubstr("expected a duration from 0 to 30d with a unit"));
   EXPECT_THAT(file_error("timeout.update = 20s\n"), HasSubstr("a string in quotes"));
 }
 
 TEST_F(File, OnlyQuotasOfBytesAcceptSizes) {
-  const Config config = parse_valid({"--config", write_file("quota.memory = '3MiB'\n"), "-S", "4KiB"});
+  const Config config =
+      parse_valid({"--config", write_file("quota.memory = '3MiB'\n"), "-S", "4KiB"});
   EXPECT_EQ(config.quotas[Quota::kMemory], 3U << 20);
   EXPECT_EQ(config.quotas[Quota::kNodeSize], 4096U);
   EXPECT_THAT(file_error("quota.memory = '2GiB'\n"), HasSubstr("a size below 2GiB"));
@@ -244,10 +248,11 @@ TEST_F(File, UnknownKeysAreErrorsWithFileAndLine) {
 
 // vxenstored-replicate reads the same file and validates its own keys.
 TEST_F(File, IgnoresReplicatorTables) {
-  const auto result =
-      parse_files({{"/f",
-                 "[replication]\netcd = ['http://[::1]:2379']\njournal = true\n[ha-store]\na = 1\n"
-                 "[fleet]\nb = 1\n"}}, {});
+  const auto result = parse_files(
+      {{"/f",
+        "[replication]\netcd = ['http://[::1]:2379']\njournal = true\n[ha-store]\na = 1\n"
+        "[fleet]\nb = 1\n"}},
+      {});
   ASSERT_TRUE(result) << result.error().message;
   EXPECT_TRUE(result->replicate_journal);
   EXPECT_EQ(

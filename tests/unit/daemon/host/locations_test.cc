@@ -137,7 +137,7 @@ TEST_F(Locations, RestoresAfterRebootByDefaultOnlyWithoutXen) {
 TEST_F(Locations, ResolveAppliesToolOverrides) {
   environment_.xenstored_rundir = "/r";
   const auto config =
-      resolve([](Config& overrides) { overrides.state_dir = "/s"; }, std::nullopt, environment_);
+      resolve([](Config& overrides) { overrides.state_dir = "/s"; }, {}, environment_);
   ASSERT_TRUE(config.has_value());
   EXPECT_EQ(config->state_dir, "/s");
   EXPECT_EQ(config->socket_path, "/r/socket");

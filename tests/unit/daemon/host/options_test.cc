@@ -284,13 +284,16 @@ TEST_F(Options, CheckConfigReportsResult) {
 TEST_F(Options, DurationsNeedUnitExceptInCXenstoredOption) {
   using namespace std::chrono_literals;
   EXPECT_EQ(parse_valid({}).watchdog, std::nullopt);
-  const Config config = parse_valid({"--watchdog", "0", "--backoff-max", "50ms", "--start-timeout=2m", "-w", "watch-event=90", "-w", "update=1m"});
+  const Config config =
+      parse_valid({"--watchdog", "0", "--backoff-max", "50ms", "--start-timeout=2m", "-w",
+                   "watch-event=90", "-w", "update=1m"});
   EXPECT_EQ(config.watchdog, 0ms);
   EXPECT_EQ(config.backoff_max, 50ms);
   EXPECT_EQ(config.start_timeout, 2min);
   EXPECT_EQ(config.watch_event_timeout, 90s);
   EXPECT_EQ(config.update_timeout, 1min);
-  EXPECT_THAT(parse_error({"--watchdog", "500"}), HasSubstr("invalid value '500' for --watchdog: expected a duration from 0 to 1d"));
+  EXPECT_THAT(parse_error({"--watchdog", "500"}),
+              HasSubstr("invalid value '500' for --watchdog: expected a duration from 0 to 1d"));
 }
 
 TEST_F(Options, HelpAndVersionExitSuccessfully) {
