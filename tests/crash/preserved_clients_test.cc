@@ -8,10 +8,12 @@
 #include <set>
 #include <thread>
 
+#include "tests/integration/daemon/app/quorum/replicator.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/store_dump.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
 
@@ -27,24 +29,29 @@ using support::VxenstoredOptions;
 using support::WireClient;
 using support::zstrings;
 
-VxenstoredOptions options_for(std::string durability) {
-  return {.args = {"--durability", std::move(durability)}, .parent_dir = "/dev/shm"};
-}
-
-class PreservedClients : public testing::TestWithParam<const char*> {
+// The parameter selects an HA store, which holds replies until their records are replicated.
+class PreservedClients : public testing::TestWithParam<bool> {
  protected:
+  void SetUp() override {
+    if (!GetParam()) return;
+    ASSERT_EQ(supervised_.terminate(), 0);
+    std::filesystem::remove_all(supervised_.state_dir());
+    replicator_.emplace(remote_, supervised_.dir());
+    supervised_.options().args = {"--ha-store", "--journal-dir", supervised_.dir() + "/journal"};
+    supervised_.restart();
+  }
   void TearDown() override {
     if (HasFailure()) std::printf("daemon output:\n%s\n", supervised_.output().c_str());
   }
 
   [[nodiscard]] WireClient connect_client() const { return WireClient(supervised_.socket_path()); }
   static std::string connections(WireClient& client) {
-    const std::string text = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-    const auto at = text.find("connections: ");
-    return at == std::string::npos ? text : text.substr(at + 13, text.find('\n', at) - at - 13);
+    return test::status_value(client, "connections");
   }
 
-  SupervisedDaemon supervised_{options_for(GetParam())};
+  RemoteStore remote_;
+  std::optional<Replicator> replicator_;
+  SupervisedDaemon supervised_{{.parent_dir = "/dev/shm"}};
 };
 
 TEST_P(PreservedClients, ConnectionSurvivesKill) {
@@ -294,13 +301,13 @@ TEST_P(PreservedClients, SigtermStopsSupervisorAndDaemon) {
   EXPECT_TRUE(conn.closed_by_peer(support::kDefaultTimeout));
 }
 
-INSTANTIATE_TEST_SUITE_P(Durability, PreservedClients, testing::Values("process", "disk"),
-                         [](const auto& info) { return std::string(info.param); });
+INSTANTIATE_TEST_SUITE_P(Store, PreservedClients, testing::Bool(),
+                         [](const auto& info) { return info.param ? "Ha" : "Host"; });
 
 // --- Connections that are not preserved ---
 
 TEST(UnpreservedClients, KillClosesConnectionsAndNewClientsAreServed) {
-  VxenstoredOptions options = options_for("process");
+  VxenstoredOptions options{.parent_dir = "/dev/shm"};
   options.args.insert(options.args.end(), {"--preserve-connections", "off"});
   SupervisedDaemon supervisor(options);
   WireClient conn(supervisor.socket_path());

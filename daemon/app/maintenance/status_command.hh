@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 
 #include "daemon/app/maintenance/poison_reports.hh"
 #include "daemon/history/history_process.hh"
@@ -32,8 +33,10 @@ struct StatusSources {
   std::uint64_t start_number;            ///< counted from 1
   const supervisor::Client* supervisor;  ///< null without a supervisor
   const RingServer* rings;               ///< null without Xen
-  const Lease* lease;                    ///< null unless durability is quorum
+  const Lease* lease;                    ///< null except in an HA store
   history::HistoryProcess* history;      ///< null if no history is written
+  /// The users of the daemon and the history process: the name, or the number if there is none.
+  std::string user{}, history_user{};
 };
 
 /// Returns the text of a client::Status. Also asks the history to publish its commits, because the

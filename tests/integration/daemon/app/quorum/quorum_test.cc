@@ -1,4 +1,4 @@
-// Tests --durability quorum with a fake replicator: output waits for replication and a valid lease,
+// Tests --ha-store with a fake replicator: output waits for replication and a valid lease,
 // and the daemon exits if it loses the replicator.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,6 +10,7 @@
 #include "tests/integration/daemon/app/quorum/host.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/store_dump.hh"
 
 namespace vxs::test {
 namespace {
@@ -224,10 +225,8 @@ TEST_F(Quorum, Bug_DoesNotRestoreStateFromHistoryOfEarlierTerm) {
   {
     WireClient client = host_.client();
     for (int i = 0; i < 30; ++i) ASSERT_EQ(write(client, "/a", std::to_string(i)), "");
-    ASSERT_TRUE(eventually([&] {
-      const auto status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-      return status.find("history-lag: 0\n") != std::string::npos;
-    }));
+    ASSERT_TRUE(
+        eventually([&] { return test::status_value(client, "history-lag-records") == "0"; }));
   }
   host_.crash();
   remote_.files.clear();
@@ -246,10 +245,46 @@ TEST_F(Quorum, StatusReportsRemainingLeaseTime) {
   std::string status;
   // On a busy machine, the lease may expire before it is renewed.
   EXPECT_TRUE(eventually([&] {
-    status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-    return testing::Matches(testing::ContainsRegex("lease-remaining-ms: [1-9][0-9]*\n"))(status);
+    status = test::status_value(client, "lease-remaining-ms");
+    return !status.empty() && status != "0";
   })) << status;
-  EXPECT_THAT(status, HasSubstr("durability: quorum\n"));
+  EXPECT_EQ(test::status_value(client, "ha-store"), "true");
+}
+
+// Regression test: the daemon waits up to two seconds for its records to become durable before a
+// shutdown or live update. A watchdog with a shorter timeout killed it during that wait.
+TEST_F(Quorum, Bug_WatchdogDoesNotKillDaemonWaitingForReplication) {
+  host_.set_watchdog(1800ms);
+  host_.become_leader();
+  WireClient client = host_.client();
+  host_.replicator().pause_copying();
+  write_without_reply(client, "/a", "1");
+  host_.supervisor().signal(SIGTERM);
+  expect_exit(0);
+  EXPECT_THAT(host_.output(), HasSubstr("the latest records are not durable"));
+  EXPECT_THAT(host_.output(), testing::Not(HasSubstr("the daemon is not responding")));
+}
+
+TEST_F(Quorum, H5_LiveUpdateWaitsForPendingWrites) {
+  host_.become_leader();
+  WireClient writer = host_.client();
+  WireClient toolstack = host_.client();
+  const pid_t before = host_.daemon();
+  const std::string program = std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
+  ASSERT_EQ(toolstack.call(support::kControl, zstrings({"live-update", "-f", program})).payload,
+            zstrings({"OK"}));
+  host_.replicator().pause_copying();
+  write_without_reply(writer, "/a", "1");
+  toolstack.send({.type = support::kControl,
+                  .req_id = 1,
+                  .payload = zstrings({"live-update", "-s", "-t", "60"})});
+  EXPECT_FALSE(writer.receive(kShortWait).has_value());
+  EXPECT_EQ(host_.daemon(), before);
+  host_.replicator().resume_copying();
+  EXPECT_EQ(writer.reply().error(), "");
+  EXPECT_EQ(toolstack.reply().payload, zstrings({"OK"}));
+  EXPECT_NE(host_.daemon(), before);
+  EXPECT_EQ(read(writer, "/a"), "1");
 }
 
 TEST_F(Quorum, LiveUpdateKeepsUsingReplicator) {
