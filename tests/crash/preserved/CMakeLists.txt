@@ -25,7 +25,7 @@ vxs_test_program(kill_soak
     main.cc
     options.cc
     soak.cc
-  LINK vxs_preserved_clients CLI11::CLI11
+  LINK vxs_fake_replicator vxs_preserved_clients CLI11::CLI11
   RUNS crash_at_start fakexen slow_disk vxenstored)
 
 function(vxs_kill_soak name)
@@ -35,6 +35,9 @@ vxs_kill_soak(load --kills 0 --seconds 5)
 vxs_kill_soak(guests_load --kills 0 --seconds 5 --clients 8 --guests 8)
 vxs_kill_soak(guests --kills 30 --clients 8 --guests 8)
 vxs_kill_soak(daemon --kills 100 --guests 32)
+# An HA store holds replies, and any output queued behind them, until their records are replicated.
+# This is a regression test: a kill used to lose some of that output.
+vxs_kill_soak(ha --kills 30 --ha-store)
 vxs_kill_soak(all --kills 50 --kill-all)
 vxs_kill_soak(all_on_disk --kills 20 --kill-all --clients 8 --directory /tmp)
 # Sanitizer builds have assertions enabled.
@@ -42,9 +45,9 @@ vxs_kill_soak(short --kills 10 --clients 4 --guests 4 LABELS sanitize)
 vxs_kill_soak(all_short --kills 10 --kill-all --clients 4 LABELS sanitize)
 
 # Crash once at every point in docs/internals/crash-points.md. `tests/long crash-points` adds runs
-# without guests.
+# without guests and on a slow disk.
 vxs_kill_soak(points --crash-points 1 --clients 8 --guests 8)
-vxs_kill_soak(points_slow_disk --crash-points 1 --clients 8 --guests 8 --directory /tmp --slow-disk)
+vxs_kill_soak(points_ha --crash-points 1 --clients 8 --ha-store)
 
 # Tests the soak's own checkers and crash points.
 vxs_test(preserved_checkers_test

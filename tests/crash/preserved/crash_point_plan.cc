@@ -115,6 +115,8 @@ bool CrashPointPlan::arm_next(const Pidfd& victim, Time now) {
 }
 
 std::string CrashPointPlan::check_update_reply(const std::string& reply) {
+  update_refused_ = options_.ha_store && reply.starts_with("Timed out waiting for the latest");
+  if (update_refused_) return "";
   const std::string expected = expected_reply(current_step_->point);
   if (reply.find(expected) != std::string::npos) return "";
   // The supervisor was stopped, so the new daemon may or may not have become ready before it was
@@ -124,6 +126,8 @@ std::string CrashPointPlan::check_update_reply(const std::string& reply) {
     return "";
   return "crash point " + current_step_->point.name + ": unexpected live-update reply: " + reply;
 }
+
+bool CrashPointPlan::consume_update_retry() { return std::exchange(update_refused_, false); }
 
 void CrashPointPlan::check_timeout(Time now) const {
   if (!deadline_ || now < *deadline_) return;

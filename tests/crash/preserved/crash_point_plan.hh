@@ -35,6 +35,9 @@ class CrashPointPlan {
   [[nodiscard]] const std::string& update_file() const { return program_; }
   // Checks the reply to `live-update -s`. Returns an error message, or "" if it is as expected.
   [[nodiscard]] std::string check_update_reply(const std::string& reply);
+  // Returns true, once, if the update was refused because replication is slow. This is allowed, and
+  // the caller should request the update again.
+  [[nodiscard]] bool consume_update_retry();
 
   // If the supervisor has just stopped at the armed point, kills the daemon, resumes the supervisor
   // and returns true. Throws Violation on a timeout, like check_timeout().
@@ -69,6 +72,7 @@ class CrashPointPlan {
   const CrashStep* current_step_ = nullptr;
   std::unique_ptr<CrashPointTracer> tracer_;
   std::optional<Time> deadline_;
+  bool update_refused_ = false;
   std::size_t crash_count_ = 0, unlogged_crash_count_ = 0;
 };
 

@@ -6,6 +6,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <filesystem>
 #include <stdexcept>
 #include <utility>
 
@@ -63,7 +64,17 @@ void Pidfd::signal(int number) const {
 }
 
 Host::Host(const Options& options, const std::string& machine)
-    : process_(process_options(options, machine)) {}
+    : process_(process_options(options, machine)) {
+  if (!options.ha_store) return;
+  // The replicator's socket is in the private directory, which did not exist before the first
+  // start.
+  (void)process_.terminate();
+  std::filesystem::remove_all(process_.state_dir());
+  replicator_.emplace(remote_, process_.dir());
+  auto& args = process_.options().args;
+  args.insert(args.end(), {"--ha-store", "--journal-dir", process_.dir() + "/journal"});
+  process_.restart();
+}
 
 Pidfd Host::daemon() const {
   const pid_t pid = support::daemon_of(supervisor());

@@ -5,10 +5,12 @@
 
 #include <chrono>
 #include <csignal>
+#include <optional>
 #include <set>
 #include <string>
 
 #include "tests/crash/preserved/options.hh"
+#include "tests/integration/daemon/app/quorum/replicator.hh"
 #include "tests/support/vxenstored_process.hh"
 
 namespace vxs::test::preserved {
@@ -69,6 +71,8 @@ class Host {
   [[nodiscard]] std::string output() const;
 
  private:
+  RemoteStore remote_;
+  std::optional<Replicator> replicator_;
   support::VxenstoredProcess process_;
   std::set<std::string> heads_;
 };

@@ -204,6 +204,7 @@ void Killer::receive(Time now) {
   // Kills during recovery can leave several probes in flight. Only the last one shows that the
   // daemon is serving.
   const bool all_replied = !bytes.empty() && tracker_->pending_count() == 0;
+  if (all_replied && plan_ && plan_->consume_update_retry()) return request_live_update();
   const bool awaiting_supervisor = plan_ && plan_->is_tracing_supervisor();
   if (phase_ == Phase::kDown && all_replied && !awaiting_supervisor) on_recovered(now);
   if (!open) throw Violation("the daemon closed the probe connection");

@@ -36,6 +36,8 @@ int parse_options(int argc, char** argv, Options& options) {
   app.add_flag("--kill-all", options.kill_all,
                "Kill all processes together; clients reconnect and check their data")
       ->excludes("--guests", "--crash-points");
+  app.add_flag("--ha-store", options.ha_store, "Run an HA store with a fake replicator")
+      ->excludes("--guests", "--kill-all", "--directory");
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
