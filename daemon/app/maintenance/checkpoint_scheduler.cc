@@ -125,7 +125,7 @@ void CheckpointScheduler::on_finished(Seq seq, const Result<void>& result) {
   // The open segment cannot be removed even if it is almost full, so start a new one.
   if (deps_.server.admission().has_space_waiters() && deps_.journal.append_is_durable() &&
       deps_.journal.last_seq() == seq) {
-    (void)deps_.journal.reopen();
+    (void)deps_.journal.rotate();
   }
   deps_.journal.checkpoint_done(seq);
   checkpoint_seq_ = seq;

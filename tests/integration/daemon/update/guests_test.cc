@@ -26,10 +26,8 @@ using testing::HasSubstr;
 
 class LiveUpdateGuests : public WithMachine, public LiveUpdate {
  protected:
-  explicit LiveUpdateGuests(std::vector<std::string> extra_args = {},
-                            const std::string& parent = "/dev/shm")
-      : LiveUpdate(std::move(extra_args), parent, machine_.dir()),
-        dom0_(supervisor.socket_path()) {}
+  LiveUpdateGuests()
+      : LiveUpdate({}, "/dev/shm", machine_.dir()), dom0_(supervisor.socket_path()) {}
 
   FakeGuest& add_guest(std::uint32_t domid) {
     machine_.create_domain(domid);

@@ -9,7 +9,6 @@
 #include <thread>
 
 #include "tests/integration/daemon/update/update_fixture.hh"
-#include "tests/support/disk_stall_monitor.hh"
 
 namespace vxs::test {
 namespace {

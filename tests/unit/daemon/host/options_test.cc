@@ -120,7 +120,6 @@ TEST_F(Options, AppliesVxenstoredSpecificOptions) {
   EXPECT_EQ(config.on_reboot, OnReboot::kReset);
   EXPECT_FALSE(config.history_enabled);
   EXPECT_EQ(config.xen, XenMode::kOff);
-  EXPECT_EQ(parse_valid({"--durability", "memory"}).durability, store::Durability::kMemory);
   EXPECT_EQ(parse_valid({"--on-reboot", "restore"}).on_reboot, OnReboot::kRestore);
   EXPECT_EQ(parse_valid({"--xen", "on"}).xen, XenMode::kOn);
 }

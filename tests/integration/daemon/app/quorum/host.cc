@@ -43,7 +43,7 @@ void Host::start() {
   command.env["XENSTORED_RUNDIR"] = dir();
   if (watchdog_) {
     command.argv.insert(command.argv.begin() + 1,
-                        {"--watchdog", std::to_string(watchdog_->count())});
+                        {"--watchdog", std::to_string(watchdog_->count()) + "ms"});
   }
   command.output = dir() + "/output";
   command.is_group = true;
