@@ -308,7 +308,7 @@ int main(int argc, char** argv) {
     } else if (role.kind != supervisor::Role::Kind::kDaemon) {
       code = daemon::supervise(
           argc, argv, *startup,
-          config ? *config : loader.read_with_file({}).value_or(config::Config()), role.channel);
+          config ? *config : loader.parse({}).value_or(config::Config()), role.channel);
     } else {
       code = serve(loader, config, *startup, times, role.channel);
     }
