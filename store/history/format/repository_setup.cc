@@ -16,9 +16,9 @@ std::string readme(const std::string& host, const std::string& version) {
          "a directory with the files .value and .meta (creation order and permissions). Large\n"
          "directories are split into buckets (~12xx/1234). Values are untrusted guest data: do\n"
          "not print them unescaped on a terminal.\n\n"
-         "    git log --oneline --graph main\n"
-         "    git log --full-history -p -- PATH\n"
-         "    git for-each-ref refs/conflicts\n\n"
+         "    vxs git log --oneline --graph main\n"
+         "    vxs git log --full-history -p -- PATH\n"
+         "    vxs git for-each-ref refs/conflicts\n\n"
          "Use vxs(1) to query the history. The vxenstored documentation describes the format.\n"
          "Only vxenstored may write to this repository; make any other changes in a clone.\n";
 }

@@ -9,6 +9,7 @@ vxs_library(vxs_tool_commands
     export.cc
     fleet.cc
     fsck.cc
+    git.cc
     import.cc
     ingest.cc
     lock.cc
@@ -39,3 +40,10 @@ vxs_library(vxs_tool_commands
     vxs_host_config vxs_host_process vxs_journal_checkpoint vxs_migration vxs_protocol vxs_tool_cli
     vxs_tool_commits vxs_tool_context vxs_tool_diagnosis vxs_tool_diagnosis_model vxs_tool_health
     vxs_tool_output vxs_tool_web PkgConfig::xenstore)
+
+# git.cc includes this script as a string, so that vxs also works without being installed.
+set(script ${PROJECT_SOURCE_DIR}/systemd/git-as-owner)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
+file(READ ${script} text)
+file(CONFIGURE OUTPUT git-as-owner.inc CONTENT "R\"script(@text@)script\"\n" @ONLY)
+target_include_directories(vxs_tool_commands PRIVATE ${CMAKE_CURRENT_BINARY_DIR})

@@ -15,6 +15,7 @@ Command diff_command();
 Command export_command();
 Command fleet_command();
 Command fsck_command();
+Command git_command();
 Command import_command();
 Command ingest_command();
 Command lock_command();
@@ -43,7 +44,7 @@ Command why_command();
       {"Diagnose VMs", {vms_command, names_command, why_command, report_command, ingest_command}},
       {"Browse the history",
        {log_command, show_command, diff_command, blame_command, at_command, top_command,
-        activity_command, conflicts_command, path_command, web_command}},
+        activity_command, conflicts_command, path_command, git_command, web_command}},
       {"Work with the live store", {wait_command, watches_command, restore_command, lock_command}},
       {"Monitor the daemon", {status_command, quota_command, metrics_command, fleet_command}},
       {"Manage the history and journal",

@@ -55,8 +55,7 @@ Command path_command() {
   PathOptions& options = command.runs<PathOptions>(run);
   command.add("PATH", &options.path, "Node to locate").required();
   command.add("--at", &options.revision, "Use this revision (default: HEAD)").takes("REV");
-  command.examples = {"vxs path web1:name",
-                      "git -C /var/lib/vxenstored/history.git show main:$(vxs path /tool/a)"};
+  command.examples = {"vxs path web1:name", "vxs git show main:$(vxs path /tool/a)"};
   return command;
 }
 

@@ -42,8 +42,15 @@ std::string find_daemon_socket(const std::string& repository) {
   // The first line is the socket and the second is the repository.
   const std::string text = read_text(repository + "/vxenstored/socket").value_or("");
   const auto lines = split_lines(text);
-  const bool has_writer = lines.size() >= 2 && is_same_directory(lines[1], repository);
-  return has_writer ? std::string(lines[0]) : std::string();
+  if (lines.size() < 2 || !is_same_directory(lines[1], repository)) return {};
+  // The history process chooses this path, and libxenstore would write its request to any kind of
+  // file. That process could also replace a file in the repository after this check.
+  namespace fs = std::filesystem;
+  std::error_code ignored;
+  const std::string socket = fs::weakly_canonical(lines[0], ignored);
+  const bool is_other_file = fs::exists(socket, ignored) && !fs::is_socket(socket, ignored);
+  const bool is_inside = socket.starts_with(fs::canonical(repository, ignored).string() + '/');
+  return is_other_file || is_inside ? "" : socket;
 }
 
 }  // namespace

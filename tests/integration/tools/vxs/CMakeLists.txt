@@ -63,3 +63,7 @@ vxs_add_test(quickstart
 vxs_add_test(tutorial
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test ${PROJECT_BINARY_DIR}
   RUNS vxenstored vxenstored-supervise vxs)
+
+vxs_add_test(git_as_owner
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/git_as_owner_test.py
+  RUNS vxs)

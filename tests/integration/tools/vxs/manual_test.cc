@@ -23,7 +23,7 @@ const std::vector<std::string> kCommands{
     "why",   "vms",     "log",      "show",   "at",        "diff",      "top",    "restore",
     "wait",  "watches", "report",   "blame",  "conflicts", "path",      "status", "metrics",
     "quota", "fsck",    "export",   "import", "fleet",     "retention", "pin",    "redact",
-    "web",   "ingest",  "activity", "names",  "lock"};
+    "web",   "ingest",  "activity", "names",  "lock",      "git"};
 
 /// Extracts the option names, such as "--follow" and "-p", from the option column of `help`.
 std::set<std::string> parse_help_options(const std::string& help) {
