@@ -107,8 +107,15 @@ Result<Subprocess> start_daemon(const std::string& directory) {
                      directory + "/journal", "--pid-file", directory + "/pid"},
        .environment = {{"XENSTORED_RUNDIR", directory}, {"XENSTORED_PATH", directory + "/socket"}},
        .descriptors = {{STDOUT_FILENO, log.get()}, {STDERR_FILENO, log.get()}},
-       .parent_death_signal = SIGKILL,
+       .parent_death_signal = SIGTERM,
+       .new_session = true,
        .exec_failure_prefix = kExecFailurePrefix});
+}
+
+void stop_daemon(Subprocess& supervisor) {
+  supervisor.signal(SIGTERM);
+  // Kill the whole process group, because the daemon would survive its supervisor.
+  if (!supervisor.wait_for(std::chrono::seconds(5))) (void)::kill(-supervisor.pid(), SIGKILL);
 }
 
 /// The daemon writes its pid file once it is ready to serve clients.
@@ -178,6 +185,7 @@ int run(Context& context, const OpenOptions& options) {
   while (!is_ready(directory.path())) {
     if (daemon->wait_for(std::chrono::milliseconds(5)) || now() > deadline ||
         context.signals.consume()) {
+      stop_daemon(*daemon);
       fmt::print(stderr, "{}", read_text(directory.path() + "/log").value_or(""));
       return report_error(kExitUnavailable,
                           "cannot start a temporary vxenstored on the copy; see its log above");
@@ -192,8 +200,7 @@ int run(Context& context, const OpenOptions& options) {
   auto program = Subprocess::start(user_command(options, directory.path()));
   const int status = program ? wait_for_exit(*program, context.signals)
                              : report_error(kExitUnavailable, program.error().message);
-  daemon->signal(SIGTERM);
-  (void)daemon->wait_for(std::chrono::seconds(5));
+  stop_daemon(*daemon);
   return status;
 }
 

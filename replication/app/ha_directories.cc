@@ -12,10 +12,11 @@
 namespace vxs::replication {
 
 Result<void> wait_for_daemon_exit(const HaDirectories& directories, Time timeout) {
+  VXS_TRY(process::make_directory(directories.state, kHaStateDirectoryMode));
+  VXS_TRY(process::make_directory(directories.journal(), process::kPrivateDirectoryMode));
   for (const auto& [directory, kind] :
        {std::pair(directories.state, process::DirectoryKind::kState),
         std::pair(directories.journal(), process::DirectoryKind::kJournal)}) {
-    VXS_TRY(process::make_directory(directory, process::kPrivateDirectoryMode));
     const std::string path = process::lock_path(directory, kind);
     for (const Time deadline = now() + timeout;;) {
       const auto lock = process::FileLock::try_acquire(path, "HA store lock file");

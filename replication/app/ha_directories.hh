@@ -1,12 +1,17 @@
 // Manages the local directories of an HA store's daemon.
 #pragma once
 
+#include <sys/types.h>
+
 #include <string>
 
 #include "replication/leader/leader.hh"
 #include "store/base/result.hh"
 
 namespace vxs::replication {
+
+/// Lets the daemon and the history process reach their own subdirectories.
+inline constexpr mode_t kHaStateDirectoryMode = 0711;
 
 struct HaDirectories {
   std::string run, state;  ///< the daemon's run and state directories

@@ -1,10 +1,13 @@
 #include "replication/app/leader_marker.hh"
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <cstdio>
-#include <fstream>
 
 #include "replication/app/os.hh"
 #include "store/base/checksum_line.hh"
+#include "store/base/descriptor.hh"
 #include "store/base/read_text.hh"
 
 namespace vxs::replication {
@@ -15,10 +18,12 @@ constexpr Time kMinSaveInterval = std::chrono::milliseconds(200);
 /// Atomically replaces the file. Returns false on failure.
 bool write_leader_key(const std::string& path, const LeaderKey& key) {
   const std::string temp_path = path + ".tmp";
-  std::ofstream file(temp_path, std::ios::trunc);
-  file << with_checksum(format_leader_key(key) + '\n');
-  file.close();
-  return file && std::rename(temp_path.c_str(), path.c_str()) == 0;
+  const std::string text = with_checksum(format_leader_key(key) + '\n');
+  // The directory belongs to the daemon's user, so never write through an existing link.
+  (void)::unlink(temp_path.c_str());
+  const Descriptor file(::open(temp_path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  return file && ::write(file.get(), text.data(), text.size()) == std::ssize(text) &&
+         std::rename(temp_path.c_str(), path.c_str()) == 0;
 }
 
 }  // namespace

@@ -246,8 +246,7 @@ int run(Context& context, const ServeOptions& options) {
     return report_error(kExitUnavailable, created.error().message);
   }
   const HaDirectories directories{options.run_dir, options.state_dir};
-  if (const auto created =
-          process::make_directory(options.state_dir, process::kPrivateDirectoryMode);
+  if (const auto created = process::make_directory(options.state_dir, kHaStateDirectoryMode);
       !created) {
     return report_error(kExitUnavailable, created.error().message);
   }

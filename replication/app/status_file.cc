@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "daemon/host/process/directories.hh"
 #include "replication/app/os.hh"
 
 namespace vxs::replication {
@@ -42,8 +43,7 @@ const char* role_name(const Leader& leader) {
 StatusFile::StatusFile(const std::string& directory)
     : path_(directory.empty() ? "" : client::replicator_status_path(directory)) {
   // An HA member may never have run a daemon, which would have created this directory.
-  std::error_code ignored;
-  std::filesystem::create_directory(std::filesystem::path(path_).parent_path(), ignored);
+  (void)process::make_directory(std::filesystem::path(path_).parent_path(), 0755);
 }
 
 StatusFile::~StatusFile() {
