@@ -40,7 +40,9 @@ BuildRequires: pkgconfig(xenstore)
 BuildRequires: pkgconfig(zlib)
 
 Requires: /usr/bin/xenstore-read
+Requires(post): /usr/sbin/useradd
 Recommends: git-core
+Recommends: /usr/bin/setpriv
 Provides: bundled(npm(htm)) = 3.1.1
 Provides: bundled(npm(preact)) = 10.5.14
 
@@ -89,6 +91,9 @@ tools/packaging/linked-in %{built} %{buildroot}%{_datadir}/doc/vxenstored/linked
   tools/vxs replication/vxenstored-replicate
 %endif
 
+%post
+%{_prefix}/lib/vxenstored/create-users || :
+
 %preun
 # If the daemon cannot be replaced now, it keeps running until the next boot. It holds its binaries
 # open, so they can be removed.
@@ -104,6 +109,7 @@ fi
 %{_sbindir}/vxenstored
 %{_sbindir}/vxenstored-{archive,disable,enable,history}
 %{_prefix}/lib/systemd/*/*
+%{_prefix}/lib/sysusers.d/vxenstored.conf
 %{_prefix}/lib/tmpfiles.d/vxenstored.conf
 %{_prefix}/lib/vxenstored/
 %{_libdir}/wireshark/
