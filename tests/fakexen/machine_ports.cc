@@ -222,6 +222,7 @@ Result<int> Machine::open_handle(bool close_on_exec, uint32_t domid) {
   const uint32_t serial = ++state_->last_serial;
   if (mkfifo(fifo_name(serial).c_str(), 0600) != 0) return tl::unexpected(errno);
   const int fd = open(fifo_name(serial).c_str(), O_RDWR | (close_on_exec ? O_CLOEXEC : 0));
+  if (fd >= 0) (void)fchmod(fd, 0666);  // the daemon reopens the FIFO after it has changed user
   struct stat info {};
   if (fd < 0 || fstat(fd, &info) != 0) return tl::unexpected(errno);
   *free_slot = {1, serial, info.st_ino, domid};

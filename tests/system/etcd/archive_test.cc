@@ -130,7 +130,7 @@ TEST_F(Archive, ReportsConfigurationAndConnectionErrors) {
 TEST(ReplicationUnits, PassSystemdVerifyAndUseValidCommands) {
   const TempDir dir;
   std::vector<std::string> verify{"/usr/bin/systemd-analyze", "verify", "--man=no"};
-  const std::regex command("ExecStart=/usr/sbin/(vxenstored-[a-z]+)( [a-z]+)?");
+  const std::regex command("ExecStart=/usr/(?:sbin|lib/vxenstored)/([a-z-]+)( [a-z]+)?");
   for (const char* unit :
        {"vxenstored-archive.service", "vxenstored-archive.timer", "vxenstored-replicate.service",
         "vxenstored-ha.service", "vxenstored-ha-locks.service", "vxenstored-ha-locks.timer",

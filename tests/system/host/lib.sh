@@ -131,17 +131,31 @@ install_replication() {
 
 unit() { systemctl show --value --property "$1" vxenstored; } # PROPERTY
 supervisor_pid() { cat /run/xenstore.pid; }
-daemon_pid() { pgrep --parent "$(supervisor_pid)"; }
+daemon_pid() { pgrep --parent "$(supervisor_pid)" --exact xenstored; }
 running_program() { readlink "/proc/$(supervisor_pid)/exe"; }
 # restarted_since PID: a daemon other than PID is serving requests.
 restarted_since() { [ "$(daemon_pid)" != "$1" ] && store exists /; }
 
-check_unit_owns_daemon() {
+# runs_as SUPERVISOR_PID NAME USER: the supervisor's child NAME has only that user's IDs.
+runs_as() {
+  local uid gid
+  uid=$(id -u "$3") gid=$(id -g "$3")
+  equal "$(ps -o ruid=,euid=,suid=,rgid=,egid=,sgid= "$(pgrep --parent "$1" --exact "$2")" | xargs)" \
+    "$uid $uid $uid $gid $gid $gid"
+}
+check_users() { # SUPERVISOR_PID [DAEMON_USER]
+  check 'the supervisor runs as root' equal "$(ps -o user= "$1")" root
+  check "the daemon runs as ${2:-vxenstored}" within 30 runs_as "$1" xenstored "${2:-vxenstored}"
+  check 'the history process has its own user' within 30 runs_as "$1" vxs-history vxenstored-history
+}
+
+check_unit_owns_daemon() { # [DAEMON_USER]
   check 'the unit is active' equal "$(unit ActiveState)" active
   check 'the pid file names its main process' equal "$(supervisor_pid)" "$(unit MainPID)"
   check 'the daemon runs in the unit' matches "$(<"/proc/$(daemon_pid)/cgroup")" /vxenstored.service
   check 'no other daemon is running' equal "$(pgrep --count --exact 'o?xenstored')" 1
   check 'systemd stores the connections' test "$(unit NFileDescriptorStore)" -gt 5
+  check_users "$(supervisor_pid)" "$@"
 }
 # starts_at_boot [DIRECTORY]: the unit's condition holds when /run/xenstored and DIRECTORY are empty.
 starts_at_boot() {

@@ -25,7 +25,9 @@ class CommitGraphUnit : public HistoryFixture {
     std::string command = unit.substr(begin, unit.find('\n', begin) - begin);
     const std::size_t at = command.find(default_path);
     if (at == std::string::npos) return -1;
-    return shell(command.replace(at, default_path.size(), "'" + repository + "'")).status;
+    command.replace(at, default_path.size(), "'" + repository + "'");
+    const std::string installed = "/usr/lib/vxenstored";
+    return shell(command.replace(0, installed.size(), "\"$VXS_SOURCE_DIR\"/systemd")).status;
   }
 };
 

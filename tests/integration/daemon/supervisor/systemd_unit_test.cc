@@ -87,7 +87,7 @@ TEST_F(Unit, ConfiguresNotificationsAndWatchdog) {
   EXPECT_GE(number("WatchdogSec"), 10) << "a busy machine must not trigger the watchdog";
   EXPECT_EQ(service("ExecStart"), "/usr/lib/vxenstored/launch");
   const std::string script = support::contents(unit_directory() + "/launch");
-  EXPECT_NE(script.find("\nexec /usr/sbin/vxenstored-supervise "), std::string::npos);
+  EXPECT_NE(script.find("\nexec $vxenstored "), std::string::npos);
   EXPECT_NE(script.find(" --no-fork "), std::string::npos);
 }
 
@@ -105,16 +105,36 @@ TEST_F(Unit, PassesSystemdAnalyzeVerify) {
   EXPECT_EQ(analysis.output.find("vxenstored.service:"), std::string::npos) << analysis.output;
 }
 
+// systemd-analyze cannot see that a process changes user itself. This test therefore lists each
+// unit's capabilities, and scores the rest of its sandbox.
 TEST(Units, HaveLowSecurityExposure) {
   if (::access(kAnalyze.c_str(), X_OK) != 0) GTEST_SKIP() << "systemd-analyze is not installed";
+  const std::string change_user =
+      "CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SETGID CAP_SETUID";
+  std::map<std::string, std::string> capabilities{
+      {"vxenstored", change_user + " CAP_SYS_RESOURCE"},
+      {"vxenstored-archive", "CAP_CHOWN CAP_DAC_READ_SEARCH CAP_SETGID CAP_SETUID"},
+      {"vxenstored-commit-graph", "CAP_SETGID CAP_SETUID"},
+      {"vxenstored-exporter", "CAP_DAC_READ_SEARCH"},
+      {"vxenstored-ha", change_user},
+      {"vxenstored-replicate", "CAP_DAC_OVERRIDE"},
+      {"vxenstored-web", "CAP_DAC_READ_SEARCH"}};
+  const support::TempDir dir;
   std::size_t services = 0;
   for (const auto& unit : std::filesystem::directory_iterator(unit_directory())) {
     if (unit.path().extension() != ".service") continue;
     // This unit only loads kernel modules and mounts a file system, which no sandbox permits.
     if (unit.path().filename() == "vxenstored-xenfs.service") continue;
     ++services;
-    const Analysis analysis = analyze(
-        {"security", "--offline=true", "--no-pager", "--threshold=20", unit.path().string()});
+    const std::string key = "\nCapabilityBoundingSet=";
+    const std::string& expected = capabilities[unit.path().stem()];
+    std::string text = support::contents(unit.path());
+    const std::size_t pos = text.find(key + expected + '\n');
+    ASSERT_NE(pos, std::string::npos) << unit.path() << " has unexpected capabilities";
+    const std::string copy = dir.path() / unit.path().filename();
+    std::ofstream(copy) << text.erase(pos + key.size(), expected.size());
+    const Analysis analysis =
+        analyze({"security", "--offline=true", "--no-pager", "--threshold=20", copy});
     EXPECT_TRUE(analysis.passed) << unit.path() << " has an exposure level above 2.0\n"
                                  << analysis.output;
   }

@@ -13,6 +13,7 @@ fence = "echo {host} >/run/fenced"
 EOF
 run systemctl enable --now vxenstored-ha
 check 'the HA store is available' within 120 vxs lock --timeout-ms 2000
+check_users "$(</run/vxenstored-ha/pid)"
 
 # host-b has its own name and run directory, and shares the store's socket.
 mkdir -p /etc/vxenstored/disks /run/host-b

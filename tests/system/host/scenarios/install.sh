@@ -3,6 +3,7 @@
 pid=$(supervisor_pid)
 run dpkg --install /test/vxenstored.deb
 check 'oxenstored is still running' matches "$(running_program)" /oxenstored$
+check 'the users exist' id vxenstored vxenstored-history
 check 'the unit is disabled' equal "$(unit UnitFileState)" disabled
 check 'at boot it would yield to oxenstored' not starts_at_boot
 check 'vxs status explains the next step' matches "$(vxs status || true)" vxenstored-enable

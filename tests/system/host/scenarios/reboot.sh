@@ -13,7 +13,7 @@ check 'the log has no warnings' equal "$(journalctl -q --boot --identifier xenst
 reset=$(vxs log -n 0 | grep -i 'host rebooted')
 echo "$reset"
 check 'no changes are missing' lacks "$(vxs log -n 0)" 'gap|missing'
-seq=$(git -C /var/lib/vxenstored/history.git log -1 --format='%(trailers:key=Seq,valueonly)' --grep '^reset')
+seq=$(vxs git log -1 --format='%(trailers:key=Seq,valueonly)' --grep '^reset')
 check 'sequence numbers continue without a jump' test "$seq" -lt 100000
 run vxs vms
 check 'dom0 is not listed as destroyed' lacks "$(vxs vms)" '(dom0|Domain-0).*(destroyed|removed|orphaned)'

@@ -8,7 +8,7 @@ check 'the old version is still running' matches "$(readlink "/proc/$(daemon_pid
 
 run vxenstored-enable
 check 'the daemon is the new version' equal "$(readlink "/proc/$(daemon_pid)/exe")" /usr/sbin/vxenstored
-is_supervisor_updated() { equal "$(running_program)" /usr/sbin/vxenstored-supervise; }
+is_supervisor_updated() { equal "$(running_program)" /usr/sbin/vxenstored; }
 check 'and so is the supervisor' within 20 is_supervisor_updated
 check_unit_owns_daemon
 check 'the unit is still enabled' equal "$(unit UnitFileState)" enabled

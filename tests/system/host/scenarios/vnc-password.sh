@@ -12,7 +12,7 @@ store write "$console/vnc-listen" 127.0.0.1 "$console/vnc-port" 5900 "$console/v
 
 # Searches all commits, trees, blobs and tags, even unreachable ones.
 in_git() {
-  git -C /var/lib/vxenstored/history.git cat-file --batch-all-objects --batch |
+  vxs git cat-file --batch-all-objects --batch |
     grep --text --count --fixed-strings -- "$1"
 }
 check_history() { # MARKER

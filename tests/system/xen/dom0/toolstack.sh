@@ -11,10 +11,13 @@ xl() { timeout -s KILL 90 /usr/sbin/xl "$@"; }
 
 daemon_pid() { tr -d ' \n' <"$daemon_pid_file"; }
 # Prints the pid of vxenstored itself. The pid file holds the pid of its supervisor.
-supervised_pid() {
-  local pid
-  pid=$(daemon_pid)
-  cut -d ' ' -f 1 "/proc/$pid/task/$pid/children"
+supervised_pid() { grep -lsx xenstored /proc/[0-9]*/comm | cut -d / -f 3; }
+# has_expected_users [RUNNER]: only the supervisor of vxenstored runs as root. RUNNER executes a
+# shell command in the daemon's domain.
+has_expected_users() {
+  [ "$("${1:-eval}" 'grep -hE "^(Name|Uid):" /proc/[0-9]*/status 2>&- | grep -A1 -E "xenstored|vxs-"' |
+    awk '/^Name/ { name = $2 } /^Uid/ { print name ":" $2 ":" $3 ":" $4 }' | sort | xargs |
+    tee /dev/stderr)" = 'vxenstored:0:0:0 vxs-history:902:902:902 xenstored:901:901:901' ]
 }
 daemon_alive() { kill -0 "$(daemon_pid)" 2>/dev/null; }
 daemon_responds() { xs read / >/dev/null 2>&1; }

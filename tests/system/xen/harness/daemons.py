@@ -1,5 +1,6 @@
 """The three daemons that dom0 can run, with their command lines and files."""
 
+import re
 import subprocess
 import tempfile
 from dataclasses import dataclass, field
@@ -45,15 +46,13 @@ def vxenstored_files(build, vxenstored, vxs):
     return files
 
 
-# Drops all capabilities, as systemd/vxenstored.service does. The absolute path bypasses busybox's
-# built-in setpriv, which lacks some of these options.
-WITHOUT_CAPABILITIES = "/usr/bin/setpriv --no-new-privs --inh-caps=-all --bounding-set=-all"
-
-
 def vxenstored_daemon(files):
-    return Daemon(
-        "vxs", f"{WITHOUT_CAPABILITIES} /usr/sbin/vxenstored --pid-file {PID_FILE}", files
-    )
+    """Returns vxenstored with only the capabilities of its systemd unit."""
+    unit = (Path(__file__).resolve().parents[4] / "systemd/vxenstored.service").read_text("utf-8")
+    kept = "".join(f",+{name.lower()}" for name in re.findall(r"\bCAP_(\w+)", unit))
+    # The absolute path bypasses busybox's built-in setpriv, which lacks some of these options.
+    setpriv = f"/usr/bin/setpriv --no-new-privs --inh-caps=-all --bounding-set=-all{kept}"
+    return Daemon("vxs", f"{setpriv} /usr/sbin/vxenstored --pid-file {PID_FILE}", files)
 
 
 def install(daemon, archive):

@@ -17,7 +17,7 @@ DOM0_MODULES = ["xen-privcmd", "xenfs", "xen-evtchn", "xen-gntdev", "xen-gntallo
 DOM0_MODULES += ["loop", "xen-netback", "llc", "stp", "bridge"]
 # The block hotplug script needs the full versions; busybox's differ in options and in locking.
 DOM0_FROM_HOST = ["/usr/bin/bash", "/usr/bin/flock", "/usr/sbin/losetup"]
-# Used to start vxenstored without capabilities.
+# Used to start vxenstored with the capabilities of its unit.
 DOM0_FROM_HOST += ["/usr/bin/setpriv"]
 GUEST_MODULES = ["xen-blkfront", "xen-netfront", "xen-evtchn", "xen-gntdev", "xen-gntalloc"]
 
@@ -103,6 +103,9 @@ def dom0(tree, boot, guest_image, daemon, scenarios):
     archive.text("/etc/xen/xl.conf", 'autoballoon="off"\n')
     for path in "lib/xen log/xen/console lib/vxenstored".split():
         archive.directory(f"/var/{path}")
+    users = {"root": 0, "vxenstored": 901, "vxenstored-history": 902}.items()
+    archive.text("/etc/passwd", "".join(f"{name}:x:{n}:{n}::/:/bin/sh\n" for name, n in users))
+    archive.text("/etc/group", "".join(f"{name}:x:{n}:\n" for name, n in users))
     daemons.install(daemon, archive)
 
     archive.add(boot["guest"], "/vxs/guest/kernel", 0o644)

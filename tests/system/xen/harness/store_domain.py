@@ -31,7 +31,6 @@ def add(archive, tree, daemon):
 def build(tree, daemon, directory):
     """Builds the domain from the guests' kernel and from stripped copies of the programs."""
     programs = {Path(path).name: source for path, source in daemon.files.items()}
-    programs["vxenstored-supervise"] = programs["vxenstored"].with_name("vxenstored-supervise")
     programs["busybox"] = tree.file("/bin/busybox")
     commands = [["strip", "-o", directory / name, source] for name, source in programs.items()]
     version = tree.kernel_version("guest")

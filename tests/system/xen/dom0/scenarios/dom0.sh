@@ -1,6 +1,6 @@
 # Starts the daemon and xenconsoled, and checks that the socket, dom0's ring and the toolstack work.
-# checks: daemon-responds toolstack-initialised kernel-ring console-daemon xl-list
-# shellcheck shell=dash
+# checks: daemon-responds toolstack-initialised kernel-ring console-daemon xl-list users
+# shellcheck shell=dash disable=SC2154
 
 is_listed() { xl list | tee /dev/stderr | grep -q '^Domain-0  *0 '; }
 # Reads through the kernel's xenbus device, which uses dom0's ring instead of the socket.
@@ -15,3 +15,4 @@ check console-daemon start_consoled
 # All domains share one CPU. Raise dom0's weight so that booting guests do not starve it.
 xl sched-credit2 -d 0 -w 4096
 check xl-list is_listed
+check users eval '[ "$daemon_name" != vxs ] || within 30 has_expected_users'

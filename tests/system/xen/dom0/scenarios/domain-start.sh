@@ -1,6 +1,6 @@
 # Starts vxenstored in a Linux Xenstore domain, as docs/how-to/xenstore-domain.md describes, and
 # checks that dom0's tools work. They have no socket, so they all use dom0's ring.
-# checks: domain-created toolstack-initialised no-socket console-daemon xl-list shell
+# checks: domain-created toolstack-initialised no-socket console-daemon xl-list shell users
 # shellcheck shell=dash disable=SC1091
 . /vxs/store-domain.sh
 
@@ -25,3 +25,4 @@ for id in 0 "$(store_domid)"; do xl sched-credit2 -d "$id" -w 4096; done
 check xl-list is_listed
 within 60 console_contains Xenstore '# '
 check shell domain_prints logread 'serving 1 ring'
+check users within 60 has_expected_users in_domain

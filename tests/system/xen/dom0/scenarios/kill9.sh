@@ -3,7 +3,7 @@
 # must be restored without manual intervention.
 # checks: guest killed daemon-restarted same-store pending-request-completed old-watch-fires
 # checks: xl-list console-daemon disk-attached new-guest-created new-guest-destroyed
-# checks: old-guest-shut-down old-guest-gone
+# checks: old-guest-shut-down old-guest-gone users
 # shellcheck shell=dash disable=SC2154
 
 guest_wrote() { [ "$(xs read "$(domain_path "$id")/data/delayed")" = 1 ]; }
@@ -24,6 +24,7 @@ check same-store nodes_unchanged "$id" /tmp/before
 check pending-request-completed within 20 guest_wrote
 check old-watch-fires expect_reply alpha 'ping 3' pong
 /vxs/domain channels "$id"
+check users within 30 has_expected_users
 check xl-list is_listed
 check console-daemon \
   eval 'kill -0 "$consoled" && [ "$(cat /run/xen/xenconsoled.pid)" = "$consoled" ]'

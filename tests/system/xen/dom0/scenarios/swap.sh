@@ -8,7 +8,7 @@
 # checks: forward-new-guest-gone back back-same-process back-same-store back-same-ports
 # checks: back-request-completed back-old-watch back-guest-replies back-kernel-ring back-xl-list
 # checks: back-console-daemon back-disk-attached back-new-guest back-new-guest-gone
-# checks: old-guest-shut-down old-guest-gone
+# checks: old-guest-shut-down old-guest-gone users
 # shellcheck shell=dash disable=SC2154
 
 daemon_binary() { readlink "/proc/$(daemon_pid)/exe"; }
@@ -45,6 +45,7 @@ swap() {
   check "$1-old-watch" wait "$watcher"
   check "$1-guest-replies" expect_reply alpha "ping $3" pong
   check "$1-kernel-ring" read_via_ring
+  [ "$2" != /usr/sbin/vxenstored ] || check users within 30 has_expected_users
   check "$1-xl-list" is_listed
   check "$1-console-daemon" \
     eval 'kill -0 "$consoled" && [ "$(cat /run/xen/xenconsoled.pid)" = "$consoled" ]'
