@@ -26,7 +26,6 @@
 #include "daemon/host/process/pid_file.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/base/crash_point.hh"
-#include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/base/version.hh"
@@ -79,7 +78,6 @@ std::string crash_cause(std::optional<int> wait_status) {
       {SIGILL, "SIGILL"},   {SIGFPE, "SIGFPE"},   {SIGSYS, "SIGSYS"},   {SIGTERM, "SIGTERM"}};
   if (!wait_status) return "cause unknown";
   std::string text = describe_status(*wait_status);
-  if (is_journal_failure(*wait_status)) return text + ", journal I/O error";
   for (const auto& [number, name] : kNames) {
     if (WIFSIGNALED(*wait_status) && WTERMSIG(*wait_status) == number) return text + ", " + name;
   }
@@ -129,18 +127,14 @@ void open_program_for_daemon(Channel reply) {
 
 Result<int> run(const Options& options) {
   // The process name would otherwise be "oxenstored" if Debian's launcher started this process.
-  (void)::prctl(PR_SET_NAME, "vxenstored-supervise");
-  const char* adopt_variable = std::getenv(kAdoptVariable);
-  const int channel = adopt_variable ? parse_integer<int>(adopt_variable).value_or(-1) : -1;
-  ::unsetenv(kAdoptVariable);
+  (void)::prctl(PR_SET_NAME, "vxenstored");
   const auto limit = process::raise_descriptor_limit();
-  auto binary =
-      VXS_TRY(Binary::open(options.binary.empty() ? options.command.front() : options.binary));
+  auto binary = VXS_TRY(Binary::open(options.binary));
   auto signals = VXS_TRY(open_signals());
   spdlog::info("supervisor: version {}", version());
   Supervisor supervisor(options, std::move(binary), std::move(signals),
                         limit - std::min(kReservedDescriptors, limit / 2));
-  VXS_TRY(channel >= 0 ? supervisor.adopt(channel) : supervisor.request_transfer());
+  VXS_TRY(options.channel >= 0 ? supervisor.adopt(options.channel) : supervisor.request_transfer());
   return supervisor.run();
 }
 
@@ -193,8 +187,8 @@ Result<void> Supervisor::adopt(int channel) {
 }
 
 Result<void> Supervisor::request_transfer() {
-  if (options_.transfer_from.empty()) return {};
-  auto arguments = VXS_TRY(receive_transfer(options_.transfer_from, kept_, manager_));
+  if (!manager_.is_managed()) return {};
+  auto arguments = VXS_TRY(receive_transfer(options_.socket, kept_, manager_));
   if (arguments.empty()) return {};
   selector_.set_arguments(std::move(arguments));
   for (const auto& [name, fd] : kept_.all()) acceptor_.reserve_name(name);
@@ -421,7 +415,7 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
   // (daemon/host/process/second_start.hh). Report readiness so that the service manager or parent
   // process stops waiting.
   if (status == 0 && !ever_ready_ && !stopping_) notify_ready();
-  const bool restartable = may_have_clients() || is_journal_failure(status);
+  const bool restartable = may_have_clients();
   // A shutdown that arrives during a planned restart is completed by the next daemon.
   if (is_planned_restart(status) && consume_restart() && schedule_planned_restart()) {
     previous_status_ = status;
@@ -628,8 +622,7 @@ void Supervisor::handle_signal() {
     // If every restart fails with an error status, SIGHUP probably means that the administrator has
     // corrected the configuration file.
     if (number == SIGHUP && !is_ready() && ever_ready_ && WIFEXITED(previous_status_) &&
-        WEXITSTATUS(previous_status_) != 0 && !is_journal_failure(previous_status_) &&
-        !is_planned_restart(previous_status_)) {
+        WEXITSTATUS(previous_status_) != 0 && !is_planned_restart(previous_status_)) {
       spdlog::info("supervisor: the configuration file will be reloaded at the next restart");
       release(std::string(kConfigurationName));
     }
@@ -666,9 +659,9 @@ void Supervisor::begin_shutdown() {
 }
 
 /// Returns true if another daemon must be started to complete the shutdown, because this one was
-/// killed, had a journal failure, or was preparing a hot swap that the shutdown has cancelled.
+/// killed or was preparing a hot swap that the shutdown has cancelled.
 bool Supervisor::must_resume_shutdown(int status) {
-  const bool interrupted = WIFSIGNALED(status) || is_journal_failure(status) || acceptor_.is_held();
+  const bool interrupted = WIFSIGNALED(status) || acceptor_.is_held();
   return stopping_ && may_have_clients() && interrupted && !watchdog_.has_aborted() &&
          consume_restart();
 }
@@ -739,8 +732,7 @@ void Supervisor::hand_over() {
 // --- Transfer ----------------------------------------------------------------
 
 void Supervisor::offer_transfer() {
-  // Without a kept listener, connections do not survive a restart of the daemon.
-  if (!options_.offer_transfer || manager_.is_managed() || kept_.listeners().empty()) return;
+  if (manager_.is_managed() || kept_.listeners().empty()) return;
   transfer_listener_.reset();
   if (auto listener = TransferListener::open(kept_.socket_path())) {
     transfer_listener_ = std::move(*listener);

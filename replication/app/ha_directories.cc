@@ -11,6 +11,12 @@
 
 namespace vxs::replication {
 
+std::string HaDirectories::journal() const {
+  std::error_code error;
+  const auto target = std::filesystem::read_symlink(journal_link(), error);
+  return error ? journal_link() : (run / target).string();
+}
+
 Result<void> wait_for_daemon_exit(const HaDirectories& directories, Time timeout) {
   VXS_TRY(process::make_directory(directories.state, kHaStateDirectoryMode));
   VXS_TRY(process::make_directory(directories.journal(), process::kPrivateDirectoryMode));

@@ -12,6 +12,7 @@
 #include "daemon/host/logging/log.hh"
 #include "daemon/host/process/crash_record.hh"
 #include "daemon/host/process/directories.hh"
+#include "daemon/host/process/journal_directory.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/daemon_watchdog.hh"
 #include "replication/app/driver.hh"
@@ -142,14 +143,14 @@ class ServingHost final : public Host {
     // --on-reboot overrides the configuration file, whose setting is for the host's own store. The
     // supervisor may outlive this process: it and its daemon exit when the lease socket is closed.
     Subprocess::Options command{
-        .arguments = {"vxenstored", "--no-fork", "--durability", "quorum", "--xen", "off",
-                      "--on-reboot", "restore", "--pid-file", options_.run_dir + "/pid",
-                      "--state-dir", options_.state_dir, "--journal-dir", directories_.journal(),
-                      "--min-seq", std::to_string(min_seq)},
+        .arguments = {"vxenstored", "--no-fork", "--ha-store", "--xen", "off", "--on-reboot",
+                      "restore", "--pid-file", options_.run_dir + "/pid", "--state-dir",
+                      options_.state_dir, "--journal-dir", directories_.journal(), "--min-seq",
+                      std::to_string(min_seq)},
         .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
                         {"XENSTORED_PATH", daemon_socket_path(options_)}},
         .exec_failure_prefix = kExecFailurePrefix};
-    if (std::filesystem::exists(context_.options.config)) {
+    if (!context_.options.files.empty()) {
       command.arguments.insert(command.arguments.end(), {"--config", context_.options.config});
     }
     watchdog_->configure(command);
@@ -249,6 +250,10 @@ int run(Context& context, const ServeOptions& options) {
   if (const auto created = process::make_directory(options.state_dir, kHaStateDirectoryMode);
       !created) {
     return report_error(kExitUnavailable, created.error().message);
+  }
+  if (const auto prepared = process::prepare_journal_directory(directories.journal_link());
+      !prepared) {
+    return report_error(kExitUnavailable, prepared.error().message);
   }
   const auto recorded = current_boot_id().and_then(
       [&options](const std::string& id) { return record_boot(options.state_dir, id); });

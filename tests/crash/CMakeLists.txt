@@ -5,7 +5,7 @@ add_subdirectory(session)
 add_subdirectory(supervisor)
 add_subdirectory(transport)
 
-# Makes writes and syncs fail or hang.
+# Makes the creation of journal files fail.
 vxs_preload_library(failing_disk failing_disk.cc)
 
 # Injects a crash for the poison request tests.
@@ -32,21 +32,21 @@ vxs_test(app_crash_test
     recovery_test.cc
     shutdown_test.cc
     stopped_rings_test.cc
-  LINK vxs_guest_modes vxs_test_history vxs_test_session
-  RUNS crash_runner failing_disk fakexen other_boot planted_bug vxenstored vxenstored-supervise
+  LINK vxs_fake_replicator vxs_guest_modes vxs_test_history vxs_test_session
+  RUNS crash_runner failing_disk fakexen other_boot planted_bug vxenstored
   SHARDS 5
   LABELS sanitize threads
-  TSAN_ONLY */DiskFault.* */FailingDiskTest.* */HangingDiskTest.* */HistoryFault.*
-    */PreservedClients.* */PreservedDiskFault.* */StoppedRings.* */UnpreservedRings.*
+  TSAN_ONLY DiskFault.* FailingDiskTest.* HistoryFault.*
+    */PreservedClients.* PreservedDiskFault.* StoppedRings.* UnpreservedRings.*
     CrashDuringClose.* DamagedSession.* HistoryCrash.* PoisonRequest.* RapidRestarts.* Shutdown.*
     UnpreservedClients.*
-  SANITIZERS_SKIP */FullDisk.* FullTraceDisk.* PowerCut.*)
+  SANITIZERS_SKIP FullDisk.* FullTraceDisk.* PowerCut.*)
 
 # The sanitizers replace memcpy() too, so these tests cannot use them.
 vxs_test(crash_attribution_test
   SOURCES crash_attribution_test.cc
   LINK vxs_test_support
-  RUNS fakexen planted_bug vxenstored vxenstored-supervise vxs)
+  RUNS fakexen planted_bug vxenstored vxs)
 
 vxs_test_library(vxs_crash_model
   SOURCES model.cc
@@ -72,11 +72,11 @@ vxs_add_test(kill_soak_short COMMAND kill_soak --kills 10 --journal /dev/shm LAB
 vxs_test_program(restart_leaks
   SOURCES restart_leaks.cc
   LINK vxs_preserved_clients CLI11::CLI11
-  RUNS fakexen vxenstored vxenstored-supervise)
+  RUNS fakexen vxenstored)
 vxs_add_test(restart_leaks COMMAND restart_leaks --restarts 50)
 
 vxs_test_program(swap_soak
   SOURCES swap_soak.cc
   LINK vxs_preserved_clients CLI11::CLI11
-  RUNS fakexen vxenstored vxenstored-supervise)
+  RUNS fakexen vxenstored)
 vxs_add_test(swap_soak COMMAND swap_soak --swaps 12 LABELS sanitize)

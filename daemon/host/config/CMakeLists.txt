@@ -2,9 +2,10 @@
 vxs_library(vxs_host_config
   SOURCES
     config.cc
+    config_files.cc
     file.cc
     options.cc
     quota.cc
     settings.cc
     values.cc
-  LINK vxs_base vxs_journal vxs_protocol CLI11::CLI11)
+  LINK vxs_base vxs_protocol CLI11::CLI11)

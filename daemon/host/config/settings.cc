@@ -4,11 +4,10 @@
 #include <cstring>
 #include <filesystem>
 #include <string_view>
-#include <system_error>
 #include <utility>
 
+#include "daemon/host/config/file.hh"
 #include "daemon/host/config/runtime_directory.hh"
-#include "store/base/read_text.hh"
 #include "store/base/result.hh"
 
 namespace vxs::config {
@@ -43,9 +42,7 @@ void set_default_paths(const Environment& environment, Config& config) {
   const std::string rundir = absolute(variable, environment.working_directory);
   const bool is_private = !variable.empty() && !is_xen_run_directory(rundir);
   set_if_empty(config.state_dir, is_private ? rundir + "/state" : "/var/lib/vxenstored");
-  const bool on_disk = config.durability == store::Durability::kDisk;
-  set_if_empty(config.journal_dir,
-               (on_disk ? config.state_dir : config.runtime_dir()) + "/journal");
+  set_if_empty(config.journal_dir, config.runtime_dir() + "/journal");
   set_if_empty(config.log_dir, "/var/lib/xen/xenstore");
   // Unlike the other paths, a relative trace file is resolved against the log directory (I12).
   if (!config.trace_file.empty()) config.trace_file = absolute(config.trace_file, config.log_dir);
@@ -64,22 +61,22 @@ std::uint64_t default_journal_max_bytes(const Environment& environment,
   return disk == 0 ? max_bytes : std::clamp(disk / 4, kSmallDiskJournalSizeMin, max_bytes);
 }
 
-/// Validates and adjusts the settings for durability quorum. An HA store has no guests, and its
+/// Validates and adjusts the settings for --ha-store. An HA store has no guests, and its
 /// state is independent of this host, so a reboot must not reset it.
-Result<void> apply_quorum_constraints(Config& config) {
+Result<void> apply_ha_store_constraints(Config& config) {
   if (config.xen == XenMode::kOn) {
     return invalid(
-        "cannot combine durability 'quorum' with xen 'on': an HA store cannot serve "
+        "cannot combine --ha-store with xen 'on': an HA store cannot serve "
         "guests, because their rings cannot wait for other hosts");
   }
   if (config.on_reboot == OnReboot::kReset) {
     return invalid(
-        "cannot combine durability 'quorum' with on-reboot 'reset': the state of an HA "
+        "cannot combine --ha-store with on-reboot 'reset': the state of an HA "
         "store outlives any single host");
   }
   if (config.live_update) {
     return invalid(
-        "cannot combine durability 'quorum' with --live-update: the state of the "
+        "cannot combine --ha-store with --live-update: the state of the "
         "previous daemon is not replicated");
   }
   config.xen = XenMode::kOff;
@@ -97,37 +94,31 @@ Config merge_after_crash(Config current, const Config& startup) {
   current.pid_file = startup.pid_file;
   current.state_dir = startup.state_dir;
   current.journal_dir = startup.journal_dir;
-  current.durability = startup.durability;
   current.journal_max_bytes = std::max(current.journal_max_bytes, startup.journal_max_bytes);
-  current.preserve_connections = startup.preserve_connections;
   current.xen = startup.xen;
   current.history_storage = startup.history_storage;
-  current.startup_config_file = startup.startup_config_file;
-  current.startup_config_text = startup.startup_config_text;
+  current.startup_files = startup.startup_files;
   return current;
 }
 
-Result<Config> resolve(const Options& options, const std::optional<std::string>& config_file,
+std::string selected_file(const std::optional<std::string>& config_option,
+                          const Environment& environment) {
+  return absolute(config_option.value_or(environment.default_config_file),
+                  environment.working_directory);
+}
+
+Result<ConfigFiles> read_selected_files(const std::optional<std::string>& config_option,
+                                        const Environment& environment) {
+  return read_config_files(selected_file(config_option, environment), config_option.has_value());
+}
+
+Result<Config> resolve(const Options& options, const ConfigFiles& files,
                        const Environment& environment) {
-  Config config;
-  config.journal_max_bytes = 0;  // 0 means not set; the default is computed below
-  std::error_code ignored;
-  if (config_file) {
-    config.config_file = absolute(*config_file, environment.working_directory);
-  } else if (std::filesystem::exists(environment.default_config_file, ignored)) {
-    config.config_file = environment.default_config_file;
-  }
-  if (!config.config_file.empty()) {
-    auto text = environment.config_text ? Result<std::string, int>(*environment.config_text)
-                                        : read_text(config.config_file);
-    if (!text) {
-      return os_error("cannot read", config.config_file, text.error());
-    }
-    VXS_TRY(parse_text(config.config_file, *text, config));
-    config.config_text = *std::move(text);
-    config.startup_config_file = config.config_file;
-    config.startup_config_text = config.config_text;
-  }
+  Config defaults;
+  defaults.journal_max_bytes = 0;  // 0 means not set; the default is computed below
+  Config config = VXS_TRY(parse_files(files, std::move(defaults)));
+  config.files = files;
+  config.startup_files = files;
   make_absolute(config, "/");
   const auto override_from_env = [](const std::optional<std::string>& variable, std::string& path) {
     if (variable && !variable->empty()) path = *variable;
@@ -138,7 +129,6 @@ Result<Config> resolve(const Options& options, const std::optional<std::string>&
   make_absolute(config, environment.working_directory);
 
   set_default_paths(environment, config);
-  if (config.durability == store::Durability::kMemory) config.preserve_connections = false;
   if (config.journal_max_bytes == 0) {
     config.journal_max_bytes = default_journal_max_bytes(environment, config.journal_dir);
   }
@@ -151,8 +141,8 @@ Result<Config> resolve(const Options& options, const std::optional<std::string>&
   if (config.journal_dir == config.state_dir) {
     return invalid("journal-dir and state-dir are both " + config.state_dir + "; they must differ");
   }
-  if (config.durability == store::Durability::kQuorum) {
-    VXS_TRY(apply_quorum_constraints(config));
+  if (config.ha_store) {
+    VXS_TRY(apply_ha_store_constraints(config));
   }
   return config;
 }

@@ -37,7 +37,8 @@ std::string built_daemon_file(const std::string& name) {
 
 bool history_catches_up(WireClient& client) {
   return eventually([&] {
-    return status_value(client, "history-lag") == "0" && status_value(client, "history") == "ok";
+    return status_value(client, "history-lag-records") == "0" &&
+           status_value(client, "history-state") == "ok";
   });
 }
 
@@ -69,7 +70,7 @@ TEST(Isolation, HistoryHoldsOnlyItsChannelRepositoryAndReadOnlySegments) {
   for (const auto& entry : fs::directory_iterator(process + "/fd")) {
     std::error_code closed;
     const std::string file = fs::read_symlink(entry, closed);
-    if (file.starts_with(daemon.journal_dir())) {
+    if (file.starts_with(fs::canonical(daemon.journal_dir()).string())) {
       ++segments;
       EXPECT_EQ(entry.symlink_status().permissions() & fs::perms::owner_write, fs::perms::none);
     } else {
@@ -81,11 +82,8 @@ TEST(Isolation, HistoryHoldsOnlyItsChannelRepositoryAndReadOnlySegments) {
   EXPECT_GT(segments, 0);
 }
 
-class KilledHistory : public testing::TestWithParam<const char*> {};
-
-TEST_P(KilledHistory, CatchesUpWithEveryChange) {
-  support::VxenstoredProcess daemon(
-      {.args = {"--durability", GetParam()}, .parent_dir = "/dev/shm"});
+TEST(KilledHistory, CatchesUpWithEveryChange) {
+  support::VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   WireClient client(daemon.socket_path());
   std::mt19937 random(1);
   int count = 0;
@@ -109,9 +107,6 @@ TEST_P(KilledHistory, CatchesUpWithEveryChange) {
     return daemon.output().find("history process terminated with signal 9") != std::string::npos;
   }));
 }
-
-INSTANTIATE_TEST_SUITE_P(Isolation, KilledHistory, testing::Values("memory", "process", "disk"),
-                         [](const auto& test) { return test.param; });
 
 TEST(Isolation, StoppedHistoryDelaysNoWriteAndRecordsGapOnceJournalIsFull) {
   const support::TempDir dir;
@@ -165,7 +160,7 @@ class ForeignHistory : public testing::Test {
     ASSERT_EQ(::renameat2(AT_FDCWD, other.history_dir().c_str(), AT_FDCWD,
                           daemon_.history_dir().c_str(), RENAME_EXCHANGE),
               0);
-    ASSERT_TRUE(eventually([&] { return status_value(client_, "history") == "failing"; }));
+    ASSERT_TRUE(eventually([&] { return status_value(client_, "history-state") == "failing"; }));
   }
 
   support::SupervisedDaemon daemon_{{.parent_dir = "/dev/shm"}};
@@ -177,7 +172,7 @@ TEST_F(ForeignHistory, Bug_NeverReplacesCompleteJournal) {
   EXPECT_EQ(support::read(client_, "/genuine"), "v");
   EXPECT_EQ(support::read(client_, "/forged"), "ENOENT");
   daemon_.kill_daemon();
-  ASSERT_TRUE(eventually([&] { return status_value(client_, "history") == "failing"; }));
+  ASSERT_TRUE(eventually([&] { return status_value(client_, "history-state") == "failing"; }));
   EXPECT_THAT(daemon_.output(), HasSubstr("move the repository aside"));
   WireClient new_client(daemon_.socket_path());
   EXPECT_EQ(support::read(new_client, "/genuine"), "v");
@@ -248,7 +243,7 @@ TEST_F(InstalledPrograms, OtherVersionIsNeverRun) {
   support::VxenstoredProcess supervisor(options());
   WireClient client(supervisor.socket_path());
   EXPECT_EQ(support::write(client, "/a", "v"), "");
-  EXPECT_EQ(status_value(client, "history"), "failing");
+  EXPECT_EQ(status_value(client, "history-state"), "failing");
   EXPECT_EQ(status_value(client, "history-pid"), "");
   EXPECT_EQ(status_value(client, "history-confinement"), "") << "unknown, not off";
   EXPECT_EQ(supervisor.terminate(), 0);

@@ -6,7 +6,6 @@
 #include <gmock/gmock.h>
 
 #include <cstdlib>
-#include <fstream>
 #include <map>
 #include <regex>
 #include <set>
@@ -33,9 +32,7 @@ std::string source_file(const std::string& name) {
 class Reconfigure : public QuotaTest {
  protected:
   Config read(const std::string& text) {
-    const std::string file = dir_.path() + "/file.toml";
-    std::ofstream(file) << text;
-    const auto config = config::resolve({}, file, {});
+    const auto config = config::resolve({}, {{"file.toml", text}}, {});
     if (!config) ADD_FAILURE() << config.error().message;
     return config.value_or(Config());
   }
@@ -62,7 +59,6 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"state-dir", "'/x'"},
                                                           {"journal-dir", "'/x'"},
                                                           {"log-dir", "'/x'"},
-                                                          {"durability", "'disk'"},
                                                           {"journal-max-size", "'300M'"},
                                                           {"on-reboot", "'restore'"},
                                                           {"preserve-connections", "false"},
@@ -81,6 +77,8 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"history.max-age", "'7d'"},
                                                           {"history.storage", "'memory'"},
                                                           {"history.redact-secrets", "false"},
+                                                          {"timeout.watch-event", "'7s'"},
+                                                          {"timeout.update", "'7s'"},
                                                           {"trace.file", "'/x'"},
                                                           {"trace.control", "['+acc']"}};
   std::set<std::string> example_keys;
@@ -110,7 +108,7 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
           << setting.name;
     }
     // These keys also change the defaults of other keys.
-    if (name != "run-dir" && name != "durability" && name != "history.storage") {
+    if (name != "run-dir" && name != "history.storage") {
       EXPECT_EQ(found.size(), 1U) << name;
     }
   }
@@ -180,7 +178,7 @@ TEST_F(Reconfigure, D15_EventsExpireAfterNewTimeout) {
   server.delivery().take_dirty_rings(dirty);  // simulates a full ring
   (void)server.tick();
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 0U);
-  reload("[timeout]\nwatch-event = 5\n");
+  reload("[timeout]\nwatch-event = '5s'\n");
   (void)server.tick();
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 1U);
 }

@@ -43,12 +43,15 @@ void Host::start() {
                   "--",
                   bin_dir + "vxenstored",
                   "-N",
-                  "--durability",
-                  "quorum",
+                  "--ha-store",
                   "--journal-dir",
                   journal()};
   command.argv.insert(command.argv.end(), args_.begin(), args_.end());
   command.env["XENSTORED_RUNDIR"] = dir();
+  if (watchdog_) {
+    command.argv.insert(command.argv.begin() + 1,
+                        {"--watchdog", std::to_string(watchdog_->count())});
+  }
   command.output = dir() + "/output";
   supervisor_.emplace(command);
 }
