@@ -63,6 +63,8 @@ class PrivateTree {
   [[nodiscard]] std::string compare(const StoreDump& dump) const {
     return acknowledged_.compare(dump);
   }
+  // Records the generations in `dump`, which must have passed compare().
+  void adopt_generations(const StoreDump& dump);
 
   struct Counts {
     std::uint64_t changes = 0;              // Acknowledged modifications.

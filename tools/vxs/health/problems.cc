@@ -429,8 +429,7 @@ class ProblemFinder {
     if (daemon.supervisor == client::SupervisorState::kNone) {
       add("unsupervised",
           "No supervisor is running: all clients will be disconnected if the daemon exits.",
-          "Start the daemon with vxenstored.service, or as 'vxenstored-supervise -- vxenstored -N "
-          "…'.");
+          "Restart the daemon, preferably in vxenstored.service.");
     }
     if (const auto count = daemon.poison_requests.value_or(0); count != 0) {
       add("poison-requests",

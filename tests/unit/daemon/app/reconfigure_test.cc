@@ -61,7 +61,6 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"log-dir", "'/x'"},
                                                           {"journal-max-size", "'300M'"},
                                                           {"on-reboot", "'restore'"},
-                                                          {"preserve-connections", "false"},
                                                           {"log-level", "'debug'"},
                                                           {"history.guest-burst", "'65537K'"},
                                                           {"history.guest-rate", "'7M/day'"},
