@@ -212,7 +212,7 @@ void Soak::check_daemon_counts(WireClient& client) {
                             pool_->connected_guest_count() + (killer_->connected() ? 1 : 0) +
                             (toolstack_ ? 1 : 0) + 1);
   expect("watches", pool_->watches() + (toolstack_ ? Toolstack::kWatches : 0));
-  expect("transactions", 0);
+  expect("open-transactions", 0);
 }
 
 void Soak::wait_for_history_idle() {
