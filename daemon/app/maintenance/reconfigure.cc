@@ -4,6 +4,7 @@
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <chrono>
 #include <concepts>
@@ -113,7 +114,8 @@ template <typename T>
 Setting needs_reboot(std::string_view name, T Config::*field) {
   return {.name = std::string(name),
           .format = [field](const Config& config) { return format_value(config.*field); },
-          .apply = {}};
+          .apply = {},
+          .copy = [field](const Config& from, Config& to) { to.*field = from.*field; }};
 }
 
 template <typename T, typename Apply>
@@ -241,6 +243,15 @@ std::vector<Setting> settings() {
   };
   for (const auto& info : config::quota_infos()) all.push_back(quota_setting(info));
   return all;
+}
+
+Config merge_after_crash(Config current, const Config& startup) {
+  for (const Setting& setting : settings()) {
+    if (!setting.apply) setting.copy(startup, current);
+  }
+  current.journal_max_bytes = std::max(current.journal_max_bytes, startup.journal_max_bytes);
+  current.startup_files = startup.startup_files;
+  return current;
 }
 
 bool reconfigure(const ReloadTargets& targets, const Config& next) {

@@ -33,6 +33,8 @@ struct Setting {
   /// ERESTART means that only a new daemon process can apply it. Empty if a change must wait for
   /// the next boot.
   std::function<Result<void>(const ReloadTargets&, const config::Config& next)> apply;
+  /// Copies the value. Set at least if `apply` is empty.
+  std::function<void(const config::Config& from, config::Config& to)> copy{};
 };
 
 /// Returns all keys, in the order in which they must be applied.
@@ -42,6 +44,12 @@ struct Setting {
 /// changed, failed or must wait. Returns true if the remaining changes need a new daemon process.
 /// Must not be called during a request.
 bool reconfigure(const ReloadTargets& targets, const config::Config& next);
+
+/// Returns the configuration for a daemon that is restarted after a crash: `current`, except that
+/// the settings that wait for the next boot are taken from `startup`, and journal-max-size is at
+/// least its value in `startup`.
+[[nodiscard]] config::Config merge_after_crash(config::Config current,
+                                               const config::Config& startup);
 
 /// Sets the log level of this process. Call it after logging::start().
 void set_log_level(config::LogLevel level);

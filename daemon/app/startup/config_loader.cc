@@ -26,7 +26,7 @@ Result<config::Config, config::EarlyExit> ConfigLoader::effective_config(
   const auto startup_config = parse(saved->startup);
   const auto latest_config = parsed ? Result<config::Config>(*parsed) : parse(saved->latest);
   if (!startup_config || !latest_config) return parsed;
-  return config::merge_after_crash(*latest_config, *startup_config);
+  return merge_after_crash(*latest_config, *startup_config);
 }
 
 void ConfigLoader::log_changes(const config::Config& effective,

@@ -88,19 +88,6 @@ Result<void> apply_ha_store_constraints(Config& config) {
 
 }  // namespace
 
-Config merge_after_crash(Config current, const Config& startup) {
-  current.run_dir = startup.run_dir;
-  current.socket_path = startup.socket_path;
-  current.pid_file = startup.pid_file;
-  current.state_dir = startup.state_dir;
-  current.journal_dir = startup.journal_dir;
-  current.journal_max_bytes = std::max(current.journal_max_bytes, startup.journal_max_bytes);
-  current.xen = startup.xen;
-  current.history_storage = startup.history_storage;
-  current.startup_files = startup.startup_files;
-  return current;
-}
-
 std::string selected_file(const std::optional<std::string>& config_option,
                           const Environment& environment) {
   return absolute(config_option.value_or(environment.default_config_file),

@@ -34,11 +34,6 @@ struct Environment {
 [[nodiscard]] Result<ConfigFiles> read_selected_files(
     const std::optional<std::string>& config_option, const Environment& environment);
 
-/// Returns the configuration for a daemon that is restarted after a crash: `current`, except that
-/// the settings that wait for the next boot are taken from `startup`, and journal-max-size is at
-/// least its value in `startup`.
-[[nodiscard]] Config merge_after_crash(Config current, const Config& startup);
-
 /// Applies command-line options to a Config; may be empty. Relative paths are resolved against the
 /// working directory.
 using Options = std::function<void(Config&)>;

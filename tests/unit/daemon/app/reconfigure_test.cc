@@ -102,7 +102,7 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
       if (setting.format(config_) != setting.format(next)) found.insert(setting.name);
     }
     EXPECT_THAT(found, Contains(name));
-    const Config after = config::merge_after_crash(next, config_);
+    const Config after = daemon::merge_after_crash(next, config_);
     for (const auto& setting : daemon::settings()) {
       EXPECT_EQ(setting.format(after), setting.format(setting.apply ? next : config_))
           << setting.name;
@@ -120,7 +120,7 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
 TEST_F(Reconfigure, CrashDoesNotReduceJournalMaxSize) {
   const Config small = read("journal-max-size = '8M'\n");
   const Config large = read("journal-max-size = '300M'\n");
-  EXPECT_EQ(config::merge_after_crash(small, large).journal_max_bytes, large.journal_max_bytes);
+  EXPECT_EQ(daemon::merge_after_crash(small, large).journal_max_bytes, large.journal_max_bytes);
 }
 
 TEST_F(Reconfigure, ManPageListsSettingsThatWaitForNextBoot) {
