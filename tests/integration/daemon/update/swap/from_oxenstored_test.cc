@@ -13,6 +13,7 @@
 #include <thread>
 
 #include "daemon/host/process/file_lock.hh"
+#include "daemon/host/process/journal_directory.hh"
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
@@ -263,7 +264,7 @@ TEST_F(FromOxenstored, H13_FailedProbeLeavesOxenstoredRunning) {
   ASSERT_EQ(write(conn, "/a", "1"), "");
   WireClient requester = client();
   // Hold the lock to simulate another daemon that is using the journal directory.
-  std::filesystem::create_directories(dir() + "/.vxenstored/journal");
+  ASSERT_TRUE(process::prepare_journal_directory(dir() + "/.vxenstored/journal"));
   {
     const auto lock = process::FileLock::acquire(dir() + "/.vxenstored/journal/.lock", "lock");
     ASSERT_TRUE(lock.has_value());
@@ -286,7 +287,7 @@ TEST_F(FromOxenstored, H13_FailedTakeoverResumesOxenstored) {
   WireClient requester = client();
   ASSERT_EQ(control(requester, {"-f", vxenstored_binary()}), "OK");
   ASSERT_EQ(control(requester, {"-s", "-t", "20"}), "BUSY");
-  std::filesystem::create_directories(dir() + "/.vxenstored/journal");
+  ASSERT_TRUE(process::prepare_journal_directory(dir() + "/.vxenstored/journal"));
   auto lock =
       std::make_optional(process::FileLock::acquire(dir() + "/.vxenstored/journal/.lock", "lock"));
   ASSERT_TRUE(lock->has_value());
