@@ -88,7 +88,7 @@ class Host {
 
  private:
   static std::unique_ptr<daemon::Sessions> open_sessions() {
-    auto area = daemon::SessionArea::create({.slots = 64, .is_private = true});
+    auto area = daemon::SessionArea::create({.slots = 64});
     if (!area) fail("session area");
     return daemon::Sessions::from_area(std::move(*area));
   }

@@ -17,7 +17,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
-#include "tests/support/supervised_daemon.hh"
+#include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
 // LD_PRELOAD interferes with the sanitizers' interceptors.
@@ -29,8 +29,8 @@ namespace {
 using namespace std::chrono_literals;
 using Clock = std::chrono::steady_clock;
 using support::Frame;
-using support::SupervisedDaemon;
 using support::VxenstoredOptions;
+using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
@@ -91,7 +91,7 @@ class PreservedDiskFault : public testing::Test {
   void TearDown() override {
     if (HasFailure() && process_) std::printf("daemon output:\n%s\n", process_->output().c_str());
     writers_.clear();
-    if (process_) process_->shut_down(support::kDefaultTimeout);
+    if (process_) process_->terminate(support::kDefaultTimeout);
     mount_.reset();
   }
 
@@ -131,14 +131,14 @@ class PreservedDiskFault : public testing::Test {
     RecordProperty("resume_ms", static_cast<int>(max_resume_ms_));
   }
 
-  std::unique_ptr<SupervisedDaemon> process_;
+  std::unique_ptr<VxenstoredProcess> process_;
   std::unique_ptr<SmallMount> mount_;
   std::vector<std::unique_ptr<Writer>> writers_;
   long max_resume_ms_ = 0;
 };
 
 TEST_F(PreservedDiskFault, FullJournalDiskWithKills_Overflows) {
-  process_ = std::make_unique<SupervisedDaemon>(VxenstoredOptions{});
+  process_ = std::make_unique<VxenstoredProcess>(VxenstoredOptions{});
   ASSERT_TRUE(process_->terminate(support::kDefaultTimeout).has_value());
   std::filesystem::remove_all(process_->journal_dir());
   std::filesystem::remove_all(process_->state_dir());
@@ -177,7 +177,7 @@ TEST_F(PreservedDiskFault, FullJournalDiskWithKills_Overflows) {
 class FailingDiskTest : public PreservedDiskFault {
  protected:
   void SetUp() override {
-    process_ = std::make_unique<SupervisedDaemon>(disk_.options());
+    process_ = std::make_unique<VxenstoredProcess>(disk_.options());
     connect();
   }
   // Injects `error`, and fills the segments that already exist.
@@ -248,8 +248,8 @@ TEST_F(FailingDiskTest, LiveUpdateDuringFaultFailsAndClientsContinue) {
 TEST_F(FailingDiskTest, ShutsDownCleanlyDuringFault) {
   fail_journal(EIO);
   send_all(1);
-  process_->process().signal(SIGTERM);
-  EXPECT_EQ(process_->process().wait(support::kDefaultTimeout), std::optional<int>(0));
+  process_->supervisor().signal(SIGTERM);
+  EXPECT_EQ(process_->supervisor().wait(support::kDefaultTimeout), std::optional<int>(0));
 }
 
 }  // namespace
