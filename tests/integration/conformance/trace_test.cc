@@ -12,6 +12,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/status_field.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::conformance {
@@ -196,19 +197,22 @@ TEST_F(TraceLines, I10_OutLinesReportPartialSends) {
 }
 
 TEST_F(TraceLines, CountsLinesLostToWriteErrors) {
+  const auto status = [&](const char* key) {
+    return support::status_field(dom0().control({"vxs-status"}), key);
+  };
   start({"io"});
-  EXPECT_THAT(status(dom0(), "trace-file"), testing::EndsWith("/trace"));
-  EXPECT_EQ(status(dom0(), "trace-lines-lost"), "0");
+  EXPECT_THAT(status("trace-file"), testing::EndsWith("/trace"));
+  EXPECT_EQ(status("trace-lines-lost"), "0");
   // Writes to a FIFO fail once its reader has gone.
   const std::string fifo = daemon().dir() + "/fifo";
   ASSERT_EQ(::mkfifo(fifo.c_str(), 0600), 0);
   const int reader = ::open(fifo.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
   ASSERT_EQ(dom0().control({"logfile", fifo}), "OK");
   ::close(reader);
-  EXPECT_EQ(status(dom0(), "trace-file"), fifo);
-  EXPECT_GT(std::stoi(status(dom0(), "trace-lines-lost")), 0);
+  EXPECT_EQ(status("trace-file"), fifo);
+  EXPECT_GT(std::stoi(status("trace-lines-lost")), 0);
   ASSERT_EQ(dom0().control({"log", "off"}), "OK");
-  EXPECT_EQ(status(dom0(), "trace-file"), "");
+  EXPECT_EQ(status("trace-file"), "");
 }
 
 TEST_F(TraceLines, I10_A12_ReplyToDisconnectedClientIsTracedAsError) {
