@@ -151,11 +151,11 @@ TEST_F(DaemonTest, StatusQueriesDaemon) {
        {"journal-state:", "seq:", "durable-seq:", "connections:", "nodes:", "history-seq:"}) {
     EXPECT_THAT(status.out, HasSubstr(key));
   }
-  EXPECT_THAT(vxs({"status"}).out,
-              HasSubstr(fmt::format("pid {}, supervisor {}, 0 restarts\n", daemon_->daemon_pid(),
-                                    daemon_->supervisor_pid())));
+  EXPECT_THAT(vxs({"status"}).out, HasSubstr(fmt::format("pid {}, supervisor running, 0 restarts\n",
+                                                         daemon_->daemon_pid())));
   const auto daemon = nlohmann::json::parse(vxs({"--json", "status"}).out).at("daemon");
   EXPECT_EQ(daemon.at("pid"), daemon_->daemon_pid());
+  EXPECT_EQ(daemon.at("supervisor_pid"), daemon_->supervisor_pid());
   for (const char* key : {"restarts", "durable_seq", "snapshot_bytes", "rejected_writes",
                           "journal_limit_bytes", "poison_requests", "history_min_free_bytes"}) {
     EXPECT_TRUE(daemon.at(key).is_number()) << key;

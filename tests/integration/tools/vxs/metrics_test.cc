@@ -44,6 +44,7 @@ tools::HealthSnapshot full_snapshot() {
   health.daemon = healthy_except({.pid = ::getpid(),
                                   .supervisor = client::SupervisorState::kNone,
                                   .host_ring_state = client::RingState::kOk,
+                                  .unserved_rings = 0,
                                   .history_state = client::HistoryState::kCrashed,
                                   .history_lag_records = 0,
                                   .history_lag_seconds = 0,
@@ -73,7 +74,7 @@ TEST(MetricsText, ExportsAllMetricsUsedByAlertsAndDashboard) {
   EXPECT_GT(names.size(), 10U);
   for (const std::string& name : names) EXPECT_TRUE(exported.contains(name)) << name;
   EXPECT_THAT(text, HasSubstr("vxenstored_history_state{state=\"crashed\"} 1\n"));
-  EXPECT_THAT(text, HasSubstr("vxenstored_supervised 1\n"));
+  EXPECT_THAT(text, HasSubstr("vxenstored_supervised 0\n"));
   EXPECT_THAT(text, HasSubstr("vxenstored_quota_last_exceeded_timestamp_seconds{domid=\"5\","
                               "name=\"a\\\\b\\\" \\\\xff\",quota=\"nodes\"} 1700000000\n"));
 }
