@@ -26,7 +26,6 @@ class NullJournal final : public store::Journal {
     ++last_;
     return {};
   }
-  [[nodiscard]] Result<void> flush() override { return {}; }
   [[nodiscard]] bool failing() const noexcept override { return false; }
   [[nodiscard]] bool probe() override { return true; }
   [[nodiscard]] bool wants_preparation() const noexcept override { return false; }
