@@ -105,8 +105,11 @@ Result<std::unique_ptr<SessionArea>> Sessions::create_area() {
   return area;
 }
 
-std::unique_ptr<Sessions> Sessions::from_area(std::unique_ptr<SessionArea> area) {
-  return std::unique_ptr<Sessions>(new Sessions(nullptr, std::move(area)));
+std::unique_ptr<Sessions> Sessions::from_area(std::unique_ptr<SessionArea> area,
+                                              supervisor::InheritedState clients) {
+  std::unique_ptr<Sessions> sessions(new Sessions(nullptr, std::move(area)));
+  sessions->take_clients(clients);
+  return sessions;
 }
 
 Sessions::Sessions(supervisor::Client* supervisor, std::unique_ptr<SessionArea> area)

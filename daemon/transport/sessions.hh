@@ -63,7 +63,8 @@ class Sessions {
   }
 
   /// Wraps an existing area, for tests that drive a transport in their own process.
-  [[nodiscard]] static std::unique_ptr<Sessions> from_area(std::unique_ptr<SessionArea> area);
+  [[nodiscard]] static std::unique_ptr<Sessions> from_area(std::unique_ptr<SessionArea> area,
+                                                           supervisor::InheritedState clients = {});
 
   /// Closes all restored socket clients and returns their number. Used when the store state that
   /// their slots refer to has been lost, so that they cannot resume transparently.

@@ -141,9 +141,7 @@ function(vxs_test name)
     if(VXS_SANITIZE STREQUAL "thread" AND arg_TSAN_ONLY)
       list(JOIN arg_TSAN_ONLY : only)
     endif()
-    # Many tests run once for each kind of journal. Skip the unsynced file journal, because the
-    # synced one executes a superset of its code.
-    string(JOIN : skip */process */File ${arg_SANITIZERS_SKIP})
+    string(JOIN : skip ${arg_SANITIZERS_SKIP})
     list(APPEND command --gtest_filter=${only}-${skip})
     set(environment ${arg_SANITIZERS_ENV})
   endif()

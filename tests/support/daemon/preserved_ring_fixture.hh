@@ -254,15 +254,12 @@ class PreservedRingTest : public testing::Test {
   }
   /// Starts a daemon that inherits the session area and the sockets.
   void start() {
-    if (sockets_.empty()) return open(daemon::test::adopt(area_fd_.get()));
     supervisor::InheritedState inherited;
-    const auto inherit = [&](const std::string& name, const Descriptor& fd) {
-      inherited.descriptors.push_back({.name = name, .fd = Descriptor(::dup(fd.get()))});
-    };
-    inherit(daemon::kSessionAreaName, area_fd_);
-    for (std::size_t i = 0; i < sockets_.size(); ++i)
-      inherit(supervisor::client_name(i + 1), sockets_[i]);
-    open(daemon::Sessions::open(nullptr, inherited).value());
+    for (std::size_t i = 0; i < sockets_.size(); ++i) {
+      inherited.descriptors.push_back(
+          {.name = supervisor::client_name(i + 1), .fd = Descriptor(::dup(sockets_[i].get()))});
+    }
+    open(daemon::Sessions::from_area(daemon::test::adopt(area_fd_.get()), std::move(inherited)));
   }
   // Returns the non-blocking client end of a new socket connection, which survives restart(). Its
   // buffer is small, so that unread output stays in the daemon.

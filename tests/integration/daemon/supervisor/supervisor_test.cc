@@ -200,8 +200,7 @@ TEST(Supervisor, ExitsWithStatusOfDaemonThatWasNeverReady) {
 TEST(Supervisor, ReportsMissingCommand) {
   Supervised missing({.command = {"no-such-program-anywhere"}});
   EXPECT_TRUE(exited_with(missing.wait(), 1));
-  EXPECT_NE(missing.output().find("cannot run no-such-program-anywhere"),
-            std::string::npos)
+  EXPECT_NE(missing.output().find("cannot run no-such-program-anywhere"), std::string::npos)
       << missing.output();
 }
 

@@ -147,7 +147,7 @@ TEST_F(LiveUpdateRefused, H5_RejectsIncompatibleVersions) {
   expect_refusal({copy_with("old-state", [](Note& note) { --note.state_format; })},
                  "The file is an older vxenstored: it supports state format");
   expect_refusal({copy_with("old-protocol", [](Note& note) { --note.protocol; })},
-                 "The file uses supervisor protocol version 1");
+                 "The file uses supervisor protocol version 2");
   expect_refusal(
       {copy_with("older", [](Note& note) { --note.session_area; })},
       "The file is an older vxenstored that cannot restore the running daemon's connections.");

@@ -26,7 +26,8 @@ TEST(ProtocolVersion, DaemonRefusesOlderSupervisor) {
   const auto client = Client::adopt(::dup(pair->second.get()), inherited);
   ASSERT_FALSE(client);
   EXPECT_THAT(client.error().message,
-              testing::HasSubstr("unsupported supervisor protocol version 1"));
+              testing::HasSubstr("unsupported supervisor protocol version " +
+                                 std::to_string(hello.version)));
   EXPECT_THAT(client.error().message, testing::HasSubstr("stop the daemon and its supervisor"));
 }
 
