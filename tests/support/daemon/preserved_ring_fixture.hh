@@ -124,7 +124,6 @@ class CrashingJournal final : public store::Journal {
     injector_.crash_point();
     return appended;
   }
-  Result<void> flush() override { return real_->flush(); }
   bool failing() const noexcept override { return real_->failing(); }
   bool probe() override { return real_->probe(); }
   bool wants_preparation() const noexcept override { return real_->wants_preparation(); }
