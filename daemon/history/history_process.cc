@@ -19,6 +19,7 @@
 #include "daemon/host/host_info.hh"
 #include "daemon/host/process/signals.hh"
 #include "daemon/supervisor/protocol/message.hh"
+#include "protocol/escape.hh"
 
 namespace vxs::daemon::history {
 namespace {
@@ -27,6 +28,7 @@ using namespace std::chrono_literals;
 
 /// Keeps a flood of messages from delaying requests.
 constexpr int kMessagesPerTurn = 8;
+constexpr std::size_t kMaxUserBytes = 32;
 
 // A crash counts as several failures, because SIGKILL may have an unrelated cause.
 constexpr unsigned kCrashFailures = 3;
@@ -63,7 +65,7 @@ store::OverflowEnv::Extent open_read_only(const store::LocatedSegment& segment,
 
 /// The state that belongs to one process.
 struct HistoryProcess::Running {
-  Subprocess process;
+  supervisor::RemoteProcess process;
   Channel channel;  ///< Closed once the process has exited or been killed.
   FixedSettings settings;
   /// The process has been told to publish and exit, so that the next one has the new settings.
@@ -85,14 +87,14 @@ HistoryProcess::HistoryProcess(Dependencies deps, HistoryStartInfo start_info)
 
 HistoryProcess::~HistoryProcess() {
   if (!running_) return;
-  running_->process.signal(SIGKILL);
+  running_->process.kill();
   // A process that is blocked on its disk cannot exit yet. Its lock keeps the next one waiting.
-  if (!running_->process.wait_for(1s)) (void)std::move(running_->process).release();
+  (void)running_->process.wait_for(1s);
 }
 
-pid_t HistoryProcess::pid() const noexcept {
-  return running_ && running_->channel ? running_->process.pid() : 0;
-}
+bool HistoryProcess::is_connected() const noexcept { return running_ && running_->channel; }
+
+pid_t HistoryProcess::pid() const { return is_connected() ? running_->process.pid() : 0; }
 
 bool HistoryProcess::is_progressing() const {
   return status_.state == State::kWriting &&
@@ -121,7 +123,7 @@ void HistoryProcess::tick() {
   const Clock::time_point now = Clock::now();
   if (!is_lagging()) last_progress_at_ = now;
   lag_meter_.sample(durable_seq(), deps_.journal.durable_seq(), now);
-  if (pid() != 0) {
+  if (is_connected()) {
     if (!is_lagging() && commands_.next() == nullptr && !running_->is_outdated) {
       running_->last_heard_at = now;
     }
@@ -134,7 +136,7 @@ void HistoryProcess::tick() {
     }
   }
   if (running_ && !running_->channel) {
-    if (const auto wait_status = running_->process.wait_for(0ms)) handle_exit(*wait_status);
+    if (auto outcome = running_->process.wait_for(0ms)) handle_exit(*std::move(outcome));
   }
   if (!running_ && !is_finished_ && now >= restart_at_) start();
   advance_snapshot();
@@ -142,7 +144,7 @@ void HistoryProcess::tick() {
 }
 
 bool HistoryProcess::needs_tick() const {
-  if (pid() == 0) return !is_finished_;
+  if (!is_connected()) return !is_finished_;
   return snapshot_ || running_->wants_snapshot || running_->reply || publish_requested_ ||
          commands_.next() != nullptr || has_awaited_record() || running_->is_outdated;
 }
@@ -189,18 +191,7 @@ void HistoryProcess::start() {
     is_directory_suspect_ = false;
     return deps_.program.start(std::move(task), directory);
   });
-  if (!child) {
-    if (!std::exchange(start_failed_, true)) {
-      spdlog::error(
-          "cannot write history: {}. Xenstore is unaffected; the history resumes automatically "
-          "once the problem is fixed",
-          child.error().message);
-    }
-    status_.state = State::kFailing;
-    restart_at_ = Clock::now() + kStartRetryDelay;
-    return;
-  }
-  if (std::exchange(start_failed_, false)) spdlog::info("history resumed");
+  if (!child) return handle_start_failure(child.error());
   running_ = std::make_unique<Running>(Running{.process = std::move(child->process),
                                                .channel = std::move(child->channel),
                                                .settings = fixed_settings(config)});
@@ -208,16 +199,33 @@ void HistoryProcess::start() {
   running_->readable.enable();
 }
 
+void HistoryProcess::handle_start_failure(const Error& error) {
+  if (!std::exchange(start_failed_, true)) {
+    spdlog::error(
+        "cannot write history: {}. Xenstore is unaffected; the history resumes automatically once "
+        "the problem is fixed",
+        error.message);
+  }
+  status_.state = State::kFailing;
+  restart_at_ = Clock::now() + kStartRetryDelay;
+}
+
 void HistoryProcess::disconnect() {
   running_->readable = {};
   running_->channel = {};
-  running_->process.signal(SIGKILL);
+  running_->process.kill();
 }
 
-void HistoryProcess::handle_exit(int wait_status) {
+void HistoryProcess::handle_exit(Result<int> outcome) {
   const bool was_stable = Clock::now() - running_->started_at > kStableAfter;
   const bool was_outdated = running_->is_outdated;
   running_.reset();
+  if (!outcome && outcome.error().code != ECONNRESET) return handle_start_failure(outcome.error());
+  if (!outcome) {  // The supervisor has re-executed itself or exited.
+    is_finished_ = stop_timeout_ && !is_lagging();
+    return;
+  }
+  const int wait_status = *outcome;
   if (wait_status == 0 && stop_timeout_) {
     is_finished_ = true;
     return;
@@ -251,7 +259,7 @@ void HistoryProcess::handle_exit(int wait_status) {
 // --- Messages ---------------------------------------------------------------
 
 void HistoryProcess::receive() {
-  for (int i = 0; i < kMessagesPerTurn && pid() != 0; ++i) {
+  for (int i = 0; i < kMessagesPerTurn && is_connected(); ++i) {
     pb::Report report;
     Descriptor file;
     const auto received = running_->channel.receive(report, file);
@@ -273,7 +281,9 @@ void HistoryProcess::handle(const pb::Report& report) {
 }
 
 void HistoryProcess::handle_progress(const pb::Progress& progress) {
+  if (std::exchange(start_failed_, false)) spdlog::info("history resumed");
   status_.confinement = progress.confinement();
+  status_.user = protocol::escaped(progress.user().substr(0, kMaxUserBytes));
   status_.file_system_bytes = progress.file_system_bytes();
   if (progress.has_durable_seq()) {
     if (std::exchange(status_.durable_seq, progress.durable_seq()) != progress.durable_seq()) {
@@ -341,13 +351,13 @@ void HistoryProcess::advance_snapshot() {
     auto file = snapshot_file_.get();
     snapshot_.reset();
     // A snapshot that was taken for an earlier process may be too old for this one.
-    if (pid() != 0 && std::exchange(running_->is_snapshot_started, false)) {
+    if (is_connected() && std::exchange(running_->is_snapshot_started, false)) {
       running_->wants_snapshot = false;
       running_->reply.emplace().set_error(file ? "" : file.error().message);
       running_->reply_file = file ? *std::move(file) : Descriptor();
     }
   }
-  if (!snapshot_ && pid() != 0 && running_->wants_snapshot) start_snapshot();
+  if (!snapshot_ && is_connected() && running_->wants_snapshot) start_snapshot();
 }
 
 void HistoryProcess::update_redaction_rules() {
@@ -385,7 +395,7 @@ pb::Update HistoryProcess::make_update() const {
 
 void HistoryProcess::send_update() {
   update_redaction_rules();
-  if (pid() == 0) return;
+  if (!is_connected()) return;
   if (has_awaited_record()) {
     awaited_seq_.reset();
     publish_requested_ = true;

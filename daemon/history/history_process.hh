@@ -90,6 +90,7 @@ class HistoryProcess {
     std::vector<DomId> over_quota_domains;
     std::uint64_t redact_written_bytes = 0, redact_total_bytes = 0;
     std::optional<std::uint32_t> confinement;  ///< Unknown until the first report.
+    std::string user;
   };
 
   /// The first tick() starts the process.
@@ -131,15 +132,17 @@ class HistoryProcess {
   [[nodiscard]] const Status& status() const noexcept { return status_; }
   [[nodiscard]] Seq durable_seq() const noexcept { return status_.durable_seq; }
   /// Returns 0 while no process is running.
-  [[nodiscard]] pid_t pid() const noexcept;
+  [[nodiscard]] pid_t pid() const;
 
  private:
   struct Running;
 
+  [[nodiscard]] bool is_connected() const noexcept;
   void start();
-  /// Kills the process, which tick() then reaps.
+  void handle_start_failure(const Error& error);
+  /// Kills the process, whose exit tick() then handles.
   void disconnect();
-  void handle_exit(int wait_status);
+  void handle_exit(Result<int> outcome);
 
   void receive();
   void handle(const pb::Report& report);

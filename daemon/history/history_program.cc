@@ -5,18 +5,15 @@
 #include <history.pb.h>
 #include <spdlog/spdlog.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <chrono>
-#include <csignal>
 #include <filesystem>
 #include <utility>
 
 #include "daemon/host/process/elf_note.hh"
-#include "daemon/host/process/oom_score.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
@@ -68,12 +65,12 @@ Result<pb::Answer> await_answer(Channel& channel, std::chrono::seconds timeout) 
 
 }  // namespace
 
-HistoryProgram::HistoryProgram(const config::Config& config, Descriptor inherited,
-                               const std::string& directory)
+HistoryProgram::HistoryProgram(const config::Config& config, supervisor::SubmitRequest submit,
+                               Descriptor inherited, const std::string& directory)
     : repository_(config.history_dir()),
       confine_(config.confinement),
       binary_(find_binary(std::move(inherited), directory)),
-      oom_score_(process::open_oom_score()) {}
+      submit_(std::move(submit)) {}
 
 std::string HistoryProgram::own_directory() {
   std::error_code ignored;
@@ -93,14 +90,8 @@ Result<HistoryProgram::Child> HistoryProgram::start(pb::Task task, int file) con
   if (const auto sent = channel.send(task, file); !sent) {
     return os_error("cannot send a message to", kFileName, sent.error());
   }
-  // The child cannot change the value itself, because it inherits the confinement.
-  const process::ScopedOomScore unprotected(oom_score_, 0);
-  // The path is only tried if the descriptor cannot be executed, and must not be found in PATH.
-  Subprocess process = VXS_TRY(Subprocess::start({.arguments = {kFileName},
-                                                  .program = std::string("/dev/null/") + kFileName,
-                                                  .program_fd = binary_->get(),
-                                                  .descriptors = {{STDIN_FILENO, child_end.get()}},
-                                                  .parent_death_signal = SIGKILL}));
+  auto process = VXS_TRY(
+      supervisor::RemoteProcess::start(submit_, kFileName, binary_->get(), child_end.get()));
   return Child{std::move(process), std::move(channel)};
 }
 
@@ -109,15 +100,14 @@ Result<pb::Answer> HistoryProgram::query(const pb::Task& task, std::chrono::seco
   Child child = VXS_TRY(start(task, file));
   auto answer = await_answer(child.channel, timeout);
   if (answer && answer->has_error()) return io_error(printable(answer->error()));
-  child.process.signal(SIGKILL);
-  if (answer) return answer;
-  if (answer.error().code == ETIMEDOUT) {
-    (void)std::move(child.process).release();  // It may be blocked in the kernel.
-    return answer;
-  }
-  return io_error(fmt::format("{} terminated with {}", kFileName,
-                              supervisor::describe_status(child.process.wait())),
-                  EAGAIN);
+  if (answer || answer.error().code == ETIMEDOUT) return answer;
+  child.process.kill();
+  const Result<int> status =
+      child.process.wait_for(std::chrono::seconds(1)).value_or(tl::unexpected(answer.error()));
+  return io_error(
+      status ? fmt::format("{} terminated with {}", kFileName, supervisor::describe_status(*status))
+             : status.error().message,
+      EAGAIN);
 }
 
 namespace {
@@ -133,8 +123,12 @@ auto with_retries(const Query& query) {
 
 }  // namespace
 
+bool HistoryProgram::may_have_repository() const {
+  return ::access(repository_.c_str(), F_OK) == 0 || errno == EACCES;
+}
+
 Result<Seq> HistoryProgram::newest_seq() const {
-  if (::access((repository_ + "/HEAD").c_str(), F_OK) != 0) return Seq{0};
+  if (!may_have_repository()) return Seq{0};
   return newest_seq_within(kReadHeadTimeout);
 }
 

@@ -8,9 +8,9 @@
 #include "daemon/history/protocol/channel.hh"
 #include "daemon/history/protocol/snapshot.hh"
 #include "daemon/host/config/config.hh"
+#include "daemon/supervisor/client/remote_process.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
-#include "store/base/subprocess.hh"
 
 namespace vxs::daemon::history {
 
@@ -29,8 +29,8 @@ class HistoryProgram {
  public:
   /// Uses `inherited`, the previous daemon's binary, if it has the right version, and otherwise the
   /// file in `directory`. If neither does, error() is set and every method fails with it.
-  explicit HistoryProgram(const config::Config& config, Descriptor inherited = {},
-                          const std::string& directory = own_directory());
+  HistoryProgram(const config::Config& config, supervisor::SubmitRequest submit,
+                 Descriptor inherited = {}, const std::string& directory = own_directory());
 
   /// Returns -1 if no binary was found.
   [[nodiscard]] int fd() const noexcept { return binary_ ? binary_->get() : -1; }
@@ -38,12 +38,15 @@ class HistoryProgram {
   [[nodiscard]] const Error& error() const noexcept { return binary_.error(); }
 
   struct Child {
-    Subprocess process;
+    supervisor::RemoteProcess process;
     Channel channel;
   };
-  /// Starts a process and sends it `task`, with a copy of `file` unless that is negative. The
-  /// process is killed when the calling thread exits, and is not protected from the OOM killer.
+  /// Requests a process and sends it `task`, with a copy of `file` unless that is negative. The
+  /// supervisor starts it, because only root can change to the history's user.
   [[nodiscard]] Result<Child> start(pb::Task task, int file = -1) const;
+
+  /// Returns false if the repository is known to be missing.
+  [[nodiscard]] bool may_have_repository() const;
 
   // Each query runs a process that cannot modify the repository, and waits for it with a timeout.
 
@@ -67,7 +70,7 @@ class HistoryProgram {
   std::string repository_;
   bool confine_;
   Result<Descriptor> binary_;
-  Descriptor oom_score_;
+  supervisor::SubmitRequest submit_;
 };
 
 /// Writes an untrusted message of the history process to the daemon's log.

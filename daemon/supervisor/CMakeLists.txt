@@ -4,6 +4,7 @@ add_subdirectory(protocol)
 vxs_library(vxs_supervisor
   SOURCES
     acceptor.cc
+    broker.cc
     child.cc
     kept_descriptors.cc
     program_selector.cc

@@ -11,7 +11,6 @@
 #include "daemon/supervisor/protocol/role.hh"
 #include "store/base/process_exit.hh"
 #include "store/base/read_text.hh"
-#include "store/base/subprocess.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -55,12 +54,16 @@ Result<Child> Child::start(const Binary& binary, const std::vector<std::string>&
       .program = binary.path(),
       .program_fd = binary.fd(),
       .environment = {{kRoleVariable, Role{Role::Kind::kDaemon, channel}.to_text()}},
-      .descriptors = {{channel, channel}},
-      .exec_failure_prefix = "vxenstored: cannot run "};
+      .descriptors = {{channel, channel}}};
   options.arguments.front() = kDaemonName;
+  return start(std::move(options));
+}
+
+Result<Child> Child::start(Subprocess::Options options) {
+  options.exec_failure_prefix = "vxenstored: cannot run ";
   Subprocess process = VXS_TRY(Subprocess::start(options));
   Descriptor exit_fd = open_exit_fd(process.pid());
-  if (!exit_fd) return os_error("cannot monitor the daemon process", errno);
+  if (!exit_fd) return os_error("cannot monitor the new process", errno);
   return Child(std::move(process).release(), std::move(exit_fd));
 }
 

@@ -1,4 +1,4 @@
-// Starting, signalling and reaping the supervised daemon process.
+// Starting, signalling and reaping the supervisor's children.
 #pragma once
 
 #include <sys/types.h>
@@ -9,6 +9,7 @@
 
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
+#include "store/base/subprocess.hh"
 
 namespace vxs::supervisor {
 
@@ -48,6 +49,8 @@ class Child {
   /// to standard error and exits with status 127.
   [[nodiscard]] static Result<Child> start(const Binary& binary,
                                            const std::vector<std::string>& arguments, int channel);
+  /// Starts any other program, with the same error handling.
+  [[nodiscard]] static Result<Child> start(Subprocess::Options options);
   /// Monitors a process that this process did not start. A process that no longer exists is treated
   /// as having just exited. Fails if a system call fails.
   [[nodiscard]] static Result<Child> adopt(pid_t pid);

@@ -105,23 +105,6 @@ bool is_runnable(const std::string& file) {
   return child->reap() == 0;
 }
 
-/// Answers OPEN_PROGRAM. Only executable files are opened, so that the confined daemon cannot use
-/// the request to read secrets.
-void open_program_for_daemon(Channel reply) {
-  Message request;
-  if (reply.receive(request) != Channel::ReceiveResult::kMessage) return;
-  const Descriptor found(::open(request.name.c_str(), O_PATH | O_CLOEXEC));
-  struct stat status {};
-  if (::fstat(found.get(), &status) != 0 || !S_ISREG(status.st_mode) ||
-      (status.st_mode & (S_IXUSR | S_IXGRP | S_IXOTH)) == 0) {
-    return;
-  }
-  const std::string link = "/proc/self/fd/" + std::to_string(found.get());
-  const Descriptor program(::open(link.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  reply.queue(Message{.type = MessageType::kKept, .name = std::string(kProgramName)});
-  reply.send_pending([&program](const std::string&) { return program.get(); });
-}
-
 }  // namespace
 
 // --- Start-up ----------------------------------------------------------------
@@ -318,8 +301,8 @@ void Supervisor::handle(Message& message) {
     case MessageType::kReexec:
       reexec_channel_ = std::move(message.fd);
       return;
-    case MessageType::kOpenProgram:
-      return open_program_for_daemon(Channel(std::move(message.fd)));
+    case MessageType::kRequest:
+      return broker_.handle(Channel(std::move(message.fd)));
     case MessageType::kArgument:
       return selector_.add_argument(std::move(message.name));
     case MessageType::kExec:
@@ -389,6 +372,7 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
       break;
   }
   channel_ = Channel();
+  broker_.kill_processes();
   VXS_CRASH_POINT("supervisor-reaped");
   watchdog_.stop();
   receive_at_.reset();
@@ -566,7 +550,9 @@ void Supervisor::run_once() {
                               {channel_.fd(), static_cast<short>(channel_events), 0},
                               {manager_.has_pending() ? manager_.fd() : -1, POLLOUT, 0},
                               {can_transfer() ? transfer_listener_->fd() : -1, POLLIN, 0}};
-  const auto first_listener = watched.size();
+  const auto first_process = std::ssize(watched);
+  broker_.watch(watched);
+  const auto first_listener = std::ssize(watched);
   if (acceptor_.is_active()) {
     for (const int fd : kept_.listeners()) watched.push_back({fd, POLLIN, 0});
   }
@@ -582,10 +568,13 @@ void Supervisor::run_once() {
   if (watched[0].revents != 0) handle_signal();
   if (const pid_t pid = child_.pid(); watched[1].revents != 0) handle_exit(pid, child_.reap());
   if (watched[4].revents != 0 && can_transfer()) begin_transfer();
+  if (std::any_of(watched.begin() + first_process, watched.begin() + first_listener,
+                  [](const pollfd& entry) { return entry.revents != 0; })) {
+    broker_.update_processes();
+  }
   // The handlers above may have released a listener.
   const auto& listening = kept_.listeners();
-  for (auto it = watched.begin() + static_cast<std::ptrdiff_t>(first_listener); it != watched.end();
-       ++it) {
+  for (auto it = watched.begin() + first_listener; it != watched.end(); ++it) {
     if (it->revents != 0 && !acceptor_.is_held() &&
         std::count(listening.begin(), listening.end(), it->fd) != 0) {
       accept(it->fd);
@@ -714,6 +703,7 @@ void Supervisor::hand_over() {
     }
     VXS_CRASH_POINT("supervisor-store-cleared");
   }
+  broker_.stop_processes();
   // Handle pending signals now. Later signals are delivered to the new program.
   handle_signal();
   // Pass the service manager's address on, for a later hot swap back to vxenstored.
@@ -784,6 +774,7 @@ void Supervisor::reexec() {
         file);
   }
   spdlog::info("supervisor: re-executing the updated binary {}", file);
+  broker_.stop_processes();  // The daemon asks the new supervisor for another history process.
   std::vector<std::string> variables = manager_.environment();
   variables.push_back(kept_.prepare_exec());
   const auto error = exec_supervisor(file, channel.get(), std::move(variables));

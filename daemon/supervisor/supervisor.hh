@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "daemon/supervisor/acceptor.hh"
+#include "daemon/supervisor/broker.hh"
 #include "daemon/supervisor/child.hh"
 #include "daemon/supervisor/kept_descriptors.hh"
 #include "daemon/supervisor/program_selector.hh"
@@ -152,6 +153,7 @@ class Supervisor {
   KeptDescriptors kept_{manager_};
   Acceptor acceptor_;
   ProgramSelector selector_;
+  Broker broker_;
 
   // State of the current daemon process.
   Child child_;

@@ -17,6 +17,7 @@
 #include "daemon/host/process/directories.hh"
 #include "daemon/host/process/instance.hh"
 #include "daemon/server/connection/connection.hh"
+#include "daemon/supervisor/broker.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "daemon/transport/sessions.hh"
 #include "daemon/update/from_oxenstored.hh"
@@ -103,7 +104,12 @@ class Takeover {
                               loaded.error().message, config_.journal_dir, kSetAsideDir));
     }
     if (config_.history_enabled && initial_.env.exists(config_.history_dir())) {
-      const auto newest = daemon::history::HistoryProgram(config_).newest_seq();
+      supervisor::Broker broker;  // This process is about to become the supervisor.
+      const auto submit = [&broker](Descriptor channel) -> Result<void> {
+        broker.handle(supervisor::Channel(std::move(channel)));
+        return {};
+      };
+      const auto newest = daemon::history::HistoryProgram(config_, submit).newest_seq();
       last_seq = std::max(last_seq, newest.value_or(last_seq + kUnknownSeqGap));
     }
     meta_.seq = last_seq + 1;

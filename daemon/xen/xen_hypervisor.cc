@@ -241,11 +241,18 @@ HypervisorResult<std::unique_ptr<RingPage>> XenHypervisor::map_ring(DomId domid)
   return std::make_unique<GrantedPage>(grants_, page);
 }
 
-HypervisorResult<LocalRing> XenHypervisor::map_local_ring() {
+HypervisorResult<XenHypervisor::RingFiles> XenHypervisor::open_ring_files() const {
   const auto port =
       VXS_TRY(paths_.port != 0 ? HypervisorResult<Port>(paths_.port) : read_port(paths_.port_file));
-  const Descriptor file(::open(paths_.page_file.c_str(), O_RDWR | O_CLOEXEC));
+  Descriptor file(::open(paths_.page_file.c_str(), O_RDWR | O_CLOEXEC));
   if (!file) return tl::unexpected(errno);
+  return RingFiles{std::move(file), port};
+}
+
+HypervisorResult<LocalRing> XenHypervisor::map_local_ring() {
+  if (!ring_files_) ring_files_ = open_ring_files();
+  if (!ring_files_) return tl::unexpected(ring_files_.error());
+  const auto& [file, port] = *ring_files_;
   void* const page =
       ::mmap(nullptr, protocol::kRingPageSize, PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
   if (page == MAP_FAILED) return tl::unexpected(errno);

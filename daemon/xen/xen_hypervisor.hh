@@ -56,7 +56,8 @@ class XenHypervisor final : public Hypervisor {
 
   /// The page shares ownership of the grant-table handle, so it may outlive this object.
   [[nodiscard]] HypervisorResult<std::unique_ptr<RingPage>> map_ring(DomId domid) override;
-  /// Also fails with EINVAL if the port file does not contain a valid port number.
+  /// Needs privileges only if the files were missing at open(). Also fails with EINVAL if the port
+  /// file does not contain a valid port number.
   [[nodiscard]] HypervisorResult<LocalRing> map_local_ring() override;
 
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) override;
@@ -77,7 +78,15 @@ class XenHypervisor final : public Hypervisor {
   [[nodiscard]] std::optional<Port> claim(DomId domid, const Match& match);
   [[nodiscard]] bool owns_port(Port local);
 
+  /// The files of the local ring, which only root can open.
+  struct RingFiles {
+    Descriptor page;
+    Port port;
+  };
+  [[nodiscard]] HypervisorResult<RingFiles> open_ring_files() const;
+
   Paths paths_;
+  HypervisorResult<RingFiles> ring_files_ = open_ring_files();
   Events events_;
   std::shared_ptr<xengntdev_handle> grants_;
   DomainList list_;

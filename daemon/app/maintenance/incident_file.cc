@@ -58,7 +58,7 @@ std::optional<EventLosses> decode_incidents(const std::string& text) {
 }  // namespace
 
 IncidentFile::IncidentFile(const std::string& socket)
-    : path_(config::runtime_file(socket, ".incidents")), saved_(encode_incidents({})) {}
+    : path_(config::report_file(socket, ".incidents")), saved_(encode_incidents({})) {}
 
 EventLosses IncidentFile::load() {
   EventLosses losses = decode_incidents(read_text(path_).value_or("")).value_or(EventLosses());

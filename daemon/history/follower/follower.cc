@@ -112,6 +112,7 @@ Follower::Follower(DaemonLink& daemon, const pb::Task& task, Descriptor state_di
       state_directory_(std::move(state_directory)),
       resync_from_(task.follow().resync_from()) {
   options_.stopping = &stopping_;
+  progress_.set_user(confinement::User::current().name);
   keep_free_env_.reserve(
       [this] { return shares_file_system_with_journal_ ? daemon_.state().journal_reserve() : 0; });
   if (task.follow().skip_pending()) skip_reason_ = "the history process crashed on these records";
@@ -145,9 +146,13 @@ Result<void> Follower::acquire_directory() {
       space);
   shares_file_system_with_journal_ =
       on_same_file_system(options_.repository, follow.journal_directory());
-  if (task_.confine()) {
-    progress_.set_confinement(confinement::confine_history(options_.repository, true).to_bits());
-  }
+  if (!task_.confine()) return {};
+  const auto [user, warning] =
+      confinement::assign_directories(confinement::kHistoryUser, {options_.repository});
+  if (!warning.empty()) daemon_.log(pb::Log::LEVEL_WARNING, "history: " + warning);
+  progress_.set_confinement(
+      confinement::confine_history(user, options_.repository, true).to_bits());
+  progress_.set_user(user.name);
   return {};
 }
 

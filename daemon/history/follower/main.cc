@@ -1,4 +1,4 @@
-// Entry point of vxenstored-history, which the daemon starts with its channel as standard input.
+// Entry point of vxenstored-history, whose standard input is a channel to the daemon.
 #include <fcntl.h>
 #include <git2/common.h>
 #include <sys/prctl.h>
@@ -23,7 +23,7 @@ namespace {
 constexpr int kFollowerNiceness = 5;
 constexpr const char* kUsage =
     "usage: vxenstored-history [--help | --version]\n\n"
-    "Writes vxenstored's Git history. The daemon starts this program itself.\n"
+    "Writes vxenstored's Git history. vxenstored starts this program itself.\n"
     "See vxenstored-history(8).\n";
 
 bool is_socket(int fd) {
@@ -31,14 +31,18 @@ bool is_socket(int fd) {
   return ::fstat(fd, &status) == 0 && S_ISSOCK(status.st_mode);
 }
 
-void detach_from_daemon() {
-  // The daemon may have inherited descriptors that are not close-on-exec.
+void detach_from_supervisor() {
+  // The supervisor may have inherited descriptors that are not close-on-exec.
   ::closefrom(STDERR_FILENO + 1);
   // A signal for the whole service must leave the daemon time to flush the history.
   for (const int number : {SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2, SIGPIPE, SIGXFSZ}) {
     (void)std::signal(number, SIG_IGN);
   }
   (void)::prctl(PR_SET_NAME, "vxs-history");
+  // Unlike the daemon, this process must not be protected from the OOM killer.
+  const vxs::Descriptor score(::open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC));
+  if (char sign = 0; ::read(score.get(), &sign, 1) == 1 && sign == '-')
+    (void)!::pwrite(score.get(), "0", 1, 0);
 }
 
 }  // namespace
@@ -56,7 +60,7 @@ int main(int argc, char** argv) {
     std::fputs(kUsage, wants_help ? stdout : stderr);
     return wants_help ? 0 : 2;
   }
-  detach_from_daemon();
+  detach_from_supervisor();
   process::limit_heaps();
 
   // The channel stays open until the process exits, so that the daemon never sees it closed while

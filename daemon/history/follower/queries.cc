@@ -43,7 +43,11 @@ Result<void> restore(DaemonLink& daemon, const std::string& repository, const De
 }  // namespace
 
 void answer_query(DaemonLink& daemon, const pb::Task& task, const Descriptor& file) {
-  if (task.confine()) (void)confinement::confine_history(task.repository(), false);
+  if (task.confine()) {
+    const auto owner =
+        confinement::assign_directories(confinement::kHistoryUser, {task.repository()});
+    (void)confinement::confine_history(owner.user, task.repository(), false);
+  }
   pb::Report report;
   pb::Answer& answer = *report.mutable_answer();
   const auto result =

@@ -28,10 +28,21 @@ inline constexpr const char* kHostRuntimeDirectory = "/run/vxenstored";
 }
 
 /// Returns the path of a file that belongs to the daemon on `socket`, such as
-/// /run/vxenstored/socket.crashes for the suffix ".crashes".
+/// /run/vxenstored/socket.lock for the suffix ".lock".
 [[nodiscard]] inline std::string runtime_file(const std::string& socket, std::string_view suffix) {
   const std::filesystem::path path = std::filesystem::path(socket).lexically_normal();
   return (runtime_directory(path.parent_path()) + '/' + path.filename().string()).append(suffix);
+}
+
+/// Returns the directory for the records of crashes, lost events and poison requests of the daemon
+/// on `socket`. Unlike the runtime directory, it belongs to the daemon's user.
+[[nodiscard]] inline std::string report_directory(const std::string& socket) {
+  return std::filesystem::path(runtime_file(socket, "")).replace_filename("reports");
+}
+
+/// Like runtime_file(), for a file in report_directory().
+[[nodiscard]] inline std::string report_file(const std::string& socket, std::string_view suffix) {
+  return report_directory(socket) / std::filesystem::path(runtime_file(socket, suffix)).filename();
 }
 
 }  // namespace vxs::config

@@ -4,4 +4,5 @@ vxs_library(vxs_host_confinement
     confinement.cc
     landlock.cc
     system_calls.cc
+    user.cc
   LINK vxs_base PkgConfig::libseccomp)

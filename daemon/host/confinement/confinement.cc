@@ -1,19 +1,22 @@
 #include "daemon/host/confinement/confinement.hh"
 
-#include <link.h>
+#include <grp.h>
 #include <linux/capability.h>
-#include <sys/auxv.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <array>
+#include <cerrno>
 #include <ctime>
-#include <filesystem>
+#include <optional>
 #include <system_error>
 
 #include "daemon/host/confinement/landlock.hh"
 #include "daemon/host/confinement/system_calls.hh"
+#include "store/base/numbers.hh"
+#include "store/base/read_text.hh"
+#include "store/base/text.hh"
 
 namespace vxs::confinement {
 namespace {
@@ -30,46 +33,55 @@ constexpr std::array<Mechanism, 5> kMechanisms{{{&Status::no_capabilities, "no-c
                                                 {&Status::signal_scope, "signal-scope"}}};
 
 bool drop_capabilities() {
-  // This needs CAP_SETPCAP. It is only a second defence, because no_new_privs already stops uid 0
-  // from regaining capabilities through exec.
-  for (unsigned long capability = 0; ::prctl(PR_CAPBSET_DROP, capability, 0UL, 0UL, 0UL) == 0;) {
-    ++capability;
-  }
   // Clearing the permitted set also clears the ambient set.
   __user_cap_header_struct header{.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
   const std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> none{};
   return ::syscall(SYS_capset, &header, none.data()) == 0;
 }
 
-/// Allows a dynamically linked program to start. The grants name directories, because a package
-/// upgrade replaces the files in them.
-void grant_shared_libraries(std::vector<Grant>& grants) {
-  for (const char* path : {"/etc/ld.so.cache", "/lib", "/lib64", "/usr/lib", "/usr/lib64",
-                           "/usr/local/lib", "/usr/local/lib64"}) {
-    grants.push_back({path, Access::kList});
+/// Returns the group that can see all processes if /proc is mounted with hidepid, unless that is
+/// root's group. The daemon needs it to identify its clients.
+std::optional<gid_t> find_proc_group() {
+  std::optional<gid_t> group;
+  const std::string mounts = read_text("/proc/self/mounts").value_or("");
+  for (const std::string_view line : split_lines(mounts)) {
+    const auto fields = split_words(line);
+    if (fields.size() < 4 || fields[1] != "/proc") continue;
+    for (std::string_view option : split(fields[3], ',')) {
+      if (consume_prefix(option, "gid=")) group = parse_integer<gid_t>(option);
+    }
   }
-  const auto add_object = [](dl_phdr_info* object, std::size_t /*size*/, void* context) {
-    if (object->dlpi_name[0] != '/') return 0;  // the program itself, or the vDSO
-    std::error_code ignored;
-    const bool is_loader = object->dlpi_addr == ::getauxval(AT_BASE);
-    static_cast<std::vector<Grant>*>(context)->push_back(
-        {std::filesystem::canonical(object->dlpi_name, ignored).parent_path(),
-         is_loader ? Access::kExecute : Access::kRead});
-    return 0;
-  };
-  (void)::dl_iterate_phdr(add_object, &grants);
+  return group;
 }
 
-Status confine(const std::vector<Grant>& grants, Role role) {
-  if (!kAvailable) return {};
-  ::tzset();  // loads the time zone while its file is accessible
+/// assign_directories() has established that these calls are permitted.
+void change_user(const User& user, Role role) {
+  if (user.uid == ::geteuid()) return;
+  const auto group = role == Role::kDaemon ? find_proc_group() : std::nullopt;
+  if (::setgroups(group ? 1 : 0, group ? &*group : nullptr) != 0 ||
+      ::setresgid(user.gid, user.gid, user.gid) != 0 ||
+      ::setresuid(user.uid, user.uid, user.uid) != 0) {
+    throw std::system_error(errno, std::generic_category(), "cannot become user " + user.name);
+  }
+  // The change has disabled core dumps and tracing by the same user. That must remain so for the
+  // history process, which holds unredacted values and shares its user with Git.
+  if (role == Role::kDaemon) (void)::prctl(PR_SET_DUMPABLE, 1UL);
+}
+
+Status confine(const User& user, const std::vector<Grant>& grants, Role role) {
   Status status;
-  status.no_new_privs = ::prctl(PR_SET_NO_NEW_PRIVS, 1UL, 0UL, 0UL, 0UL) == 0;
-  const LandlockResult landlock = restrict_files(grants);
-  status.landlock = landlock.files;
-  status.signal_scope = landlock.signals;
-  status.no_capabilities = drop_capabilities();
-  status.seccomp = restrict_system_calls(role);
+  if (kAvailable) {
+    ::tzset();  // loads the time zone while its file is accessible
+    status.no_new_privs = ::prctl(PR_SET_NO_NEW_PRIVS, 1UL, 0UL, 0UL, 0UL) == 0;
+    const LandlockResult landlock = restrict_files(grants);
+    status.landlock = landlock.files;
+    status.signal_scope = landlock.signals;
+  }
+  change_user(user, role);
+  if (kAvailable) {
+    status.no_capabilities = drop_capabilities();
+    status.seccomp = restrict_system_calls(role);
+  }
   return status;
 }
 
@@ -99,37 +111,22 @@ std::string Status::to_text() const {
   return text;
 }
 
-Status confine_daemon(const DaemonPolicy& policy) {
+Status confine_daemon(const User& user, const DaemonFiles& files) {
   // /proc identifies the clients. Landlock still denies the files that expose another process's
   // memory, environment or descriptors.
   std::vector<Grant> grants{{"/proc", Access::kRead},
-                            {"/dev/null", Access::kWrite},
+                            {"/dev/null", Access::kOwn},
                             {"/etc/localtime", Access::kRead},
-                            {"/usr/share/zoneinfo", Access::kRead}};
-  const auto add = [&grants](const std::vector<std::string>& paths, Access access) {
-    for (const std::string& path : paths) grants.push_back({path, access});
-  };
-  add(policy.directories, Access::kOwnWithSockets);
-  const auto add_open = [&grants](const std::vector<int>& directories, Access access) {
-    for (const int fd : directories) grants.push_back({{}, access, fd});
-  };
-  add_open(policy.open_directories, Access::kOwnWithSockets);
-  add_open(policy.open_writable, Access::kWrite);
-  add(policy.writable, Access::kWrite);
-  add(policy.readable, Access::kRead);
-  add(policy.programs, Access::kExecute);
-  if (policy.xen) {
-    add({"/dev/xen/evtchn", "/dev/xen/gntdev", "/dev/xen/privcmd", "/dev/xen/hypercall",
-         "/proc/xen/privcmd", "/proc/xen/xsd_kva"},
-        Access::kDevice);
-    add({"/sys/hypervisor"}, Access::kRead);
-  }
-  grant_shared_libraries(grants);
-  return confine(grants, Role::kDaemon);
+                            {"/usr/share/zoneinfo", Access::kRead},
+                            {"/usr/lib", Access::kRead},  // to suggest a binary for a hot swap
+                            {{}, Access::kOwn, files.state_directory}};
+  for (const std::string& path : files.own_directories) grants.push_back({path, Access::kOwn});
+  for (const std::string& path : files.configuration) grants.push_back({path, Access::kRead});
+  return confine(user, grants, Role::kDaemon);
 }
 
-Status confine_history(const std::string& repository, bool writable) {
-  return confine({{repository, writable ? Access::kOwn : Access::kList}},
+Status confine_history(const User& user, const std::string& repository, bool writable) {
+  return confine(user, {{repository, writable ? Access::kOwn : Access::kRead}},
                  writable ? Role::kHistoryWriter : Role::kHistoryReader);
 }
 

@@ -27,7 +27,6 @@ struct [[gnu::packed]] PathRule {
   std::int32_t fd;
 };
 
-constexpr std::uint64_t kExecuteFile = 1U << 0U;
 constexpr std::uint64_t kWriteFile = 1U << 1U;
 constexpr std::uint64_t kReadFile = 1U << 2U;
 constexpr std::uint64_t kReadDirectory = 1U << 3U;
@@ -35,13 +34,11 @@ constexpr std::uint64_t kRemoveDirectory = 1U << 4U;
 constexpr std::uint64_t kRemoveFile = 1U << 5U;
 constexpr std::uint64_t kMakeDirectory = 1U << 7U;
 constexpr std::uint64_t kMakeFile = 1U << 8U;
-constexpr std::uint64_t kMakeSocket = 1U << 9U;
 constexpr std::uint64_t kReparent = 1U << 13U;
 constexpr std::uint64_t kTruncate = 1U << 14U;
 constexpr std::uint64_t kDeviceIoctl = 1U << 15U;
 /// The only rights that a rule for a file other than a directory may contain.
-constexpr std::uint64_t kFileRights =
-    kExecuteFile | kWriteFile | kReadFile | kTruncate | kDeviceIoctl;
+constexpr std::uint64_t kFileRights = kWriteFile | kReadFile | kTruncate;
 
 constexpr std::uint64_t kScopeSignals = 1U << 1U;
 
@@ -55,26 +52,9 @@ RulesetAttributes restrictions_of(long version) {
 }
 
 std::uint64_t rights_of(Access access) {
-  constexpr std::uint64_t kWrite = kReadFile | kWriteFile | kTruncate | kMakeFile | kRemoveFile;
-  constexpr std::uint64_t kOwn =
-      kWrite | kReadDirectory | kMakeDirectory | kRemoveDirectory | kReparent;
-  switch (access) {
-    case Access::kRead:
-      break;
-    case Access::kList:
-      return kReadFile | kReadDirectory;
-    case Access::kExecute:
-      return kReadFile | kExecuteFile;
-    case Access::kDevice:
-      return kReadFile | kWriteFile | kDeviceIoctl;
-    case Access::kWrite:
-      return kWrite;
-    case Access::kOwn:
-      return kOwn;
-    case Access::kOwnWithSockets:
-      return kOwn | kMakeSocket;
-  }
-  return kReadFile;
+  constexpr std::uint64_t kModify = kWriteFile | kTruncate | kMakeFile | kRemoveFile |
+                                    kMakeDirectory | kRemoveDirectory | kReparent;
+  return kReadFile | kReadDirectory | (access == Access::kOwn ? kModify : 0);
 }
 
 }  // namespace

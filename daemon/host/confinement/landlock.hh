@@ -7,15 +7,9 @@
 
 namespace vxs::confinement {
 
-/// Each value includes reading files.
 enum class Access : std::uint8_t {
-  kRead,
-  kList,            ///< List directories.
-  kExecute,         ///< Execute files.
-  kDevice,          ///< Write to files, and use ioctl() on devices.
-  kWrite,           ///< Write, create and remove regular files.
-  kOwn,             ///< kList and kWrite, and create, remove and move files and directories.
-  kOwnWithSockets,  ///< kOwn, and create sockets.
+  kRead,  ///< Read files and list directories.
+  kOwn,   ///< Also write, create, remove and move files and directories.
 };
 
 /// Access to one file, or to everything below a directory.
@@ -31,7 +25,7 @@ struct LandlockResult {
 };
 
 /// Denies the calling thread all file access except `grants`, and all signals to processes other
-/// than its own and its future children. Ignores paths that cannot be opened. Descriptors that are
+/// than its own. Ignores paths that cannot be opened. Descriptors that are
 /// already open are unaffected. Requires no_new_privs. Returns what the kernel enforces.
 [[nodiscard]] LandlockResult restrict_files(const std::vector<Grant>& grants);
 

@@ -74,7 +74,7 @@ class AllowList {
 constexpr std::uint64_t kNamespaceFlags = CLONE_NEWCGROUP | CLONE_NEWIPC | CLONE_NEWNET |
                                           CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWUSER | CLONE_NEWUTS;
 
-/// Memory, clocks, signal handlers and the process's own attributes.
+/// Memory, threads, clocks, signal handlers and the process's own attributes.
 void allow_runtime(AllowList& list) {
   list.allow({"brk", "munmap", "mremap", "madvise", "msync"});
   for (const char* name : {"mmap", "mprotect"}) {  // never both writable and executable
@@ -88,6 +88,7 @@ void allow_runtime(AllowList& list) {
       {"rt_sigaction", "rt_sigprocmask", "rt_sigreturn", "sigaltstack", "exit", "exit_group"});
   list.allow({"getpid", "getppid", "gettid", "getuid", "geteuid", "getgid", "getegid", "getrusage",
               "getrlimit", "getrandom", "getcwd", "sysinfo", "uname", "umask"});
+  list.allow_if("clone", {masked(0, kNamespaceFlags | CLONE_THREAD, CLONE_THREAD)});
   list.allow_values("prlimit64", 0, {0});
   list.allow_if("setpriority", {int_equals(0, PRIO_PROCESS), int_equals(1, 0)});
   list.allow_values("prctl", 0, {PR_SET_NAME, PR_GET_NAME});
@@ -116,7 +117,7 @@ void allow_reading_files(AllowList& list) {
 }
 
 /// Omits the calls that change a file's mode, owner, times or attributes, and truncate(). Landlock
-/// does not restrict them, and uid 0 owns most files.
+/// does not restrict them.
 void allow_writing_files(AllowList& list) {
   list.allow_open(O_ACCMODE, O_WRONLY);
   list.allow_open(O_ACCMODE, O_RDWR);
@@ -125,11 +126,11 @@ void allow_writing_files(AllowList& list) {
 }
 
 /// Unix sockets without connect(), because services such as systemd and D-Bus obey any client that
-/// has uid 0. Datagram sockets are for syslog.
+/// has uid 0, which the daemon keeps if its user does not exist. Datagram sockets are for syslog.
 void allow_serving(AllowList& list) {
   list.allow_values("socket", 0, {AF_UNIX});
   list.allow_values("socketpair", 0, {AF_UNIX});
-  list.allow({"bind", "listen", "accept4", "getsockname", "getsockopt", "setsockopt", "sendmmsg"});
+  list.allow({"listen", "accept4", "getsockname", "getsockopt", "setsockopt", "sendmmsg"});
   list.allow({"epoll_create1", "epoll_ctl", "epoll_wait", "epoll_pwait", "epoll_pwait2",
               "signalfd4", "timerfd_create", "timerfd_settime", "memfd_create"});
 }
@@ -146,22 +147,6 @@ void allow_xen(AllowList& list) {
   list.allow_if("mknodat", {masked(2, S_IFMT, S_IFIFO)});
 }
 
-/// Starting and stopping a child, and the calls with which the child starts and confines itself.
-void allow_children(AllowList& list) {
-  list.allow_if("clone", {masked(0, kNamespaceFlags, 0)});
-  list.allow_values("execveat", 4, {AT_EMPTY_PATH});
-  list.allow({"vfork", "wait4", "waitid", "pidfd_open", "setsid", "close_range"});
-  // The child's pid is not known yet. The sign bit excludes process groups and "all processes".
-  constexpr std::uint64_t kSignBit = 0x8000'0000;
-  list.allow_if("kill", {masked(0, kSignBit, 0), int_equals(1, SIGKILL)});
-  list.allow_values("kill", 1, {0});
-  list.allow_values("tgkill", 2, {SIGABRT});  // abort() in the child
-  list.allow({"arch_prctl", "set_tid_address", "capset", "seccomp", "landlock_create_ruleset",
-              "landlock_add_rule", "landlock_restrict_self"});
-  // A confined history process must not be able to cancel its parent-death signal.
-  list.allow_values("prctl", 0, {PR_SET_NO_NEW_PRIVS, PR_SET_PDEATHSIG});
-}
-
 }  // namespace
 
 // clone3() is never allowed, because a filter cannot read its flags. The C library then uses
@@ -176,9 +161,6 @@ bool restrict_system_calls(Role role) {
   if (role == Role::kDaemon) {
     allow_serving(list);
     allow_xen(list);
-    allow_children(list);
-  } else {
-    list.allow_if("clone", {masked(0, kNamespaceFlags | CLONE_THREAD, CLONE_THREAD)});
   }
   return list.install();
 }

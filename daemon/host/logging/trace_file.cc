@@ -13,7 +13,6 @@
 #include <filesystem>
 #include <fstream>
 #include <limits>
-#include <system_error>
 #include <utility>
 
 #include "daemon/host/logging/packet_format.hh"
@@ -27,12 +26,6 @@ constexpr std::string_view kOpeningLine = "\n***\n";
 constexpr std::uint64_t kSpaceCheckInterval = 1U << 20;
 constexpr std::uint32_t kDefaultPcapngMib = 64;
 
-/// Uses O_NONBLOCK so that a FIFO without a reader cannot block the daemon.
-int open_for_append(const std::string& file) {
-  constexpr int kFlags = O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOCTTY | O_NONBLOCK;
-  return ::open(file.c_str(), kFlags, 0600);
-}
-
 std::string read_tail(const std::string& file, std::uint64_t size, std::uint64_t count) {
   std::ifstream stream(file, std::ios::binary);
   stream.seekg(static_cast<std::streamoff>(size - std::min(size, count)));
@@ -42,17 +35,28 @@ std::string read_tail(const std::string& file, std::uint64_t size, std::uint64_t
   return bytes;
 }
 
-/// The daemon creates the default log directory (I12), but no other directory for a trace file.
-void make_log_directory(const std::string& directory) {
-  std::error_code ignored;
-  if (std::filesystem::create_directories(directory, ignored)) {
-    (void)::chmod(directory.c_str(), 0755);
-  }
+bool needs_rotation(const std::string& path, std::uint64_t size_limit) {
+  struct stat file {};
+  if (::stat(path.c_str(), &file) != 0 || !S_ISREG(file.st_mode) || file.st_size == 0) return false;
+  const auto size = static_cast<std::uint64_t>(file.st_size);
+  if (size_limit != 0 && size >= size_limit) return true;
+  return path.ends_with(".pcapng") && !ends_with_block(read_tail(path, size, kMaxBlockBytes));
 }
 
 }  // namespace
 
-TraceFile::TraceFile(std::string log_dir) : log_dir_(std::move(log_dir)) {}
+Result<Descriptor> open_trace_file(const std::string& path, std::uint64_t size_limit, int flags) {
+  if (needs_rotation(path, size_limit) && std::rename(path.c_str(), (path + ".old").c_str()) != 0) {
+    return os_error("cannot rename", path, errno);
+  }
+  flags |= O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOCTTY | O_NONBLOCK;
+  Descriptor file(::open(path.c_str(), flags, 0600));
+  if (!file) return os_error("cannot open", path, errno);
+  return file;
+}
+
+TraceFile::TraceFile(std::string log_dir, Opener open)
+    : log_dir_(std::move(log_dir)), open_(std::move(open)) {}
 
 TraceFile::~TraceFile() { close(); }
 
@@ -113,7 +117,6 @@ Result<void, protocol::ErrorCode> TraceFile::set_file(std::string_view name, Tra
   file_ = (std::filesystem::path(log_dir_) / name).string();
   is_pcapng_ = name.ends_with(".pcapng");
   limits_ = limits;
-  if (std::filesystem::path(file_).parent_path() == log_dir_) make_log_directory(log_dir_);
   return control("on");
 }
 
@@ -138,11 +141,9 @@ Result<void, protocol::ErrorCode> TraceFile::control(std::string_view argument) 
 Result<void, protocol::ErrorCode> TraceFile::open() {
   close();
   if (file_.empty()) return tl::make_unexpected(protocol::ErrorCode::kInval);
-  if (needs_rotation() && std::rename(file_.c_str(), (file_ + ".old").c_str()) != 0) {
-    return tl::make_unexpected(protocol::error_from_errno(errno));
-  }
-  fd_ = open_for_append(file_);
-  if (fd_ < 0) return tl::make_unexpected(protocol::error_from_errno(errno));
+  auto opened = open_(file_, size_limit());
+  if (!opened) return tl::make_unexpected(protocol::error_from_errno(opened.error().code));
+  fd_ = opened->release();
   struct stat file {};
   const bool is_regular = ::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode);
   bytes_until_rotation_ = std::numeric_limits<std::uint64_t>::max();
@@ -160,16 +161,6 @@ Result<void, protocol::ErrorCode> TraceFile::open() {
 
 std::uint64_t TraceFile::size_limit() const noexcept {
   return std::uint64_t{limits_.max_size_mib.value_or(is_pcapng_ ? kDefaultPcapngMib : 0)} << 20U;
-}
-
-bool TraceFile::needs_rotation() const {
-  struct stat file {};
-  if (::stat(file_.c_str(), &file) != 0 || !S_ISREG(file.st_mode) || file.st_size == 0) {
-    return false;
-  }
-  const auto size = static_cast<std::uint64_t>(file.st_size);
-  if (size_limit() != 0 && size >= size_limit()) return true;
-  return is_pcapng_ && !ends_with_block(read_tail(file_, size, kMaxBlockBytes));
 }
 
 std::string TraceFile::settings_text() const {

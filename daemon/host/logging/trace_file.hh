@@ -12,6 +12,7 @@
 #include "daemon/host/logging/trace_format.hh"
 #include "protocol/error.hh"
 #include "protocol/wire.hh"
+#include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 
 namespace vxs::logging {
@@ -40,14 +41,24 @@ struct TraceMessage {
 /// Wireshark, with one packet per message and no other events. Otherwise it is a text file in C
 /// xenstored's format.
 ///
+/// Opens `path` for appending, and creates it with mode 0600 if necessary. First renames it to
+/// `path`.old if it has reached `size_limit` bytes (unless that is 0) or ends with a partial pcapng
+/// block. Never waits for the reader of a FIFO. `flags` are added to those of open().
+[[nodiscard]] Result<Descriptor> open_trace_file(const std::string& path, std::uint64_t size_limit,
+                                                 int flags = 0);
+
 /// Main thread only. While tracing is off, each call site costs a single byte test. Failed writes
 /// are counted and otherwise ignored, so tracing never stops the daemon. Because guests control the
 /// volume of the trace, a write that would use up the free space reserved by KeepFree is
 /// dropped and counted as failed.
 class TraceFile {
  public:
+  /// Calls open_trace_file() in a process that has access to the file.
+  using Opener =
+      std::function<Result<Descriptor>(const std::string& path, std::uint64_t size_limit)>;
+
   /// Relative file names are resolved against `log_dir` (I12). Does not open a file.
-  explicit TraceFile(std::string log_dir);
+  TraceFile(std::string log_dir, Opener open);
   ~TraceFile();
   TraceFile(const TraceFile&) = delete;
   TraceFile& operator=(const TraceFile&) = delete;
@@ -73,9 +84,6 @@ class TraceFile {
   /// error from open().
   [[nodiscard]] Result<void, protocol::ErrorCode> set_file(std::string_view name,
                                                            TraceLimits limits = {});
-
-  /// Sets the directory against which later relative names are resolved.
-  void set_log_dir(std::string log_dir) { log_dir_ = std::move(log_dir); }
 
   /// Executes the argument of CONTROL log: "on" reopens the file, "off" closes it, and "+SWITCH" or
   /// "-SWITCH" sets a switch. Returns kInval for any other argument, and for "on" if no file name
@@ -105,9 +113,6 @@ class TraceFile {
   [[nodiscard]] Result<void, protocol::ErrorCode> open();
   /// Size in bytes at which the file is rotated, or 0 if there is no limit.
   [[nodiscard]] std::uint64_t size_limit() const noexcept;
-  /// Returns true if the existing file has reached the size limit or ends with a partial pcapng
-  /// block.
-  [[nodiscard]] bool needs_rotation() const;
   void write_packet(const TraceMessage& message, const std::function<std::string()>& describe);
   /// Returns false if the data was dropped.
   bool write(std::string_view line);
@@ -118,6 +123,7 @@ class TraceFile {
   void update_active() noexcept;
 
   std::string log_dir_;
+  Opener open_;
   std::string file_;
   TraceLimits limits_;
   bool is_pcapng_ = false;  ///< true if the file name ends in ".pcapng"

@@ -11,7 +11,6 @@ vxs_library(vxs_host_process
     listen_socket.cc
     lock_holder.cc
     locked_directory.cc
-    oom_score.cc
     peer_process.cc
     pid_file.cc
     second_start.cc

@@ -26,7 +26,7 @@ std::string running_marker_path(const std::string& socket) {
 }  // namespace
 
 std::string crash_record_path(const std::string& socket) {
-  return config::runtime_file(socket, ".crashes");
+  return config::report_file(socket, ".crashes");
 }
 
 // The file is one line: TOTAL SERIES FIRST_US LAST_US CAUSE.

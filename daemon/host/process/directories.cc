@@ -7,13 +7,12 @@
 #include <cerrno>
 #include <filesystem>
 
+#include "daemon/host/config/runtime_directory.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"
 
 namespace vxs::process {
 namespace {
-
-constexpr mode_t kPublicDirectoryMode = 0755;
 
 bool is_directory(const std::string& path) {
   struct stat status {};
@@ -41,9 +40,8 @@ Result<void> make_directory(const std::string& path, mode_t mode) {
     const std::string name = prefix.string();
     if (is_directory(name)) continue;
     if (::mkdir(name.c_str(), mode) == 0) {
-      // mkdir() applies the umask, but the run directory must be accessible to all users. A
-      // confined process gets ENOSYS and keeps the stricter mode.
-      if (::chmod(name.c_str(), mode) != 0 && errno != ENOSYS)
+      // mkdir() applies the umask, but the run directory must be accessible to all users.
+      if (::chmod(name.c_str(), mode) != 0)
         return os_error("cannot set the permissions of " + name, errno);
       sync_parent(name);
     } else if (const int error = errno; error != EEXIST || !is_directory(name)) {
@@ -57,6 +55,7 @@ Result<void> prepare_directories(const config::Config& config) {
   VXS_TRY(make_directory(config.run_dir, kPublicDirectoryMode));
   VXS_TRY(make_directory(parent_directory(config.socket_path), kPublicDirectoryMode));
   VXS_TRY(make_directory(config.runtime_dir(), kPublicDirectoryMode));
+  VXS_TRY(make_directory(config::report_directory(config.socket_path), kPublicDirectoryMode));
   if (config.pid_file.empty()) return {};
   return make_directory(parent_directory(config.pid_file), kPublicDirectoryMode);
 }

@@ -44,6 +44,7 @@ class FileLock {
   /// another daemon may have created and locked a new one at the same path.
   [[nodiscard]] bool is_at(const std::string& path) const noexcept;
   [[nodiscard]] int fd() const noexcept { return file_.get(); }
+  [[nodiscard]] Descriptor take_descriptor() && noexcept { return std::move(file_); }
 
   /// Releases the lock for all processes that share the descriptor `fd`, without closing it. Does
   /// nothing if `fd` is -1.

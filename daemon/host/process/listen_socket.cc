@@ -18,9 +18,6 @@
 namespace vxs::process {
 namespace {
 
-/// Mode of the socket's directory, which all users must be able to search (A3).
-constexpr mode_t kDirectoryMode = 0755;
-
 struct Address {
   sockaddr_un un{};
   [[nodiscard]] const sockaddr* get() const noexcept {
@@ -55,16 +52,6 @@ bool hung_up(int fd) {
   return ::poll(&poll_fd, 1, 0) > 0 && (poll_fd.revents & POLLHUP) != 0;
 }
 
-/// Replaces connect_until_refused() in a confined process, which cannot call connect(). A datagram
-/// is rejected with EPROTOTYPE if a stream socket is bound to the path.
-Result<int> probe_with_datagram(const std::string& path, const Address& address) {
-  const Descriptor probe(::socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  if (!probe) return os_error("cannot create a socket", errno);
-  if (::sendto(probe.get(), "", 0, 0, address.get(), sizeof(address.un)) == 0) return EPROTOTYPE;
-  if (errno != EPROTOTYPE) return errno;
-  return rejected("socket " + path + " is in use by another process");
-}
-
 /// Connects repeatedly until connect() fails, and returns its errno. Returns an error if a process
 /// is listening and does not exit in time. If `waiter` is null, does not wait for the process to
 /// exit.
@@ -74,7 +61,7 @@ Result<int> connect_until_refused(const std::string& path, const Address& addres
     const Descriptor probe = stream_socket();
     if (!probe) return os_error("cannot create a socket", errno);
     if (::connect(probe.get(), address.get(), sizeof(address.un)) != 0) {
-      return errno == ENOSYS ? probe_with_datagram(path, address) : errno;
+      return errno;
     }
     const pid_t peer = peer_pid(probe.get());
     do {
@@ -120,7 +107,7 @@ int bind_private(int fd, const std::string& path, const Address& address) {
   const int error = errno;
   ::umask(old_umask);
   if (bound != 0) return error;
-  return ::chmod(path.c_str(), 0600) == 0 || errno == ENOSYS ? 0 : errno;  // ENOSYS if confined
+  return ::chmod(path.c_str(), 0600) == 0 ? 0 : errno;
 }
 
 /// Creates a socket that listens at `path`, provided that no other process does. If a concurrently
@@ -141,7 +128,7 @@ Result<BoundSocket> listen_at(const std::string& path, HolderWaiter* waiter) {
 }
 
 Result<void> make_parent_directory(const std::string& path) {
-  return make_directory(std::filesystem::path(path).parent_path(), kDirectoryMode);
+  return make_directory(std::filesystem::path(path).parent_path(), kPublicDirectoryMode);
 }
 
 Result<FileLock> lock_socket(const std::string& socket, Descriptor inherited) {
@@ -173,19 +160,17 @@ Result<ListenSocket> ListenSocket::open(const std::string& path, Descriptor inhe
   auto lock = VXS_TRY(lock_socket(path, std::move(inherited_lock)));
   HolderWaiter waiter;
   auto socket = VXS_TRY(listen_at(path, &waiter));
-  return ListenSocket(path, std::move(lock), std::move(socket));
+  return ListenSocket(std::move(lock), std::move(socket));
 }
 
 ListenSocket ListenSocket::adopt(const std::string& path, BoundSocket inherited, Descriptor lock) {
-  return ListenSocket(path, lock_socket(path, std::move(lock)), std::move(inherited));
+  return ListenSocket(lock_socket(path, std::move(lock)), std::move(inherited));
 }
 
-Result<Descriptor> ListenSocket::rebind_if_needed() {
-  const SocketFile current = SocketFile::at(path_);
-  if (current == socket_.file && current.inode != 0) return Descriptor();
-  VXS_TRY(make_parent_directory(path_));
-  auto next = VXS_TRY(listen_at(path_, nullptr));
-  return std::exchange(socket_, std::move(next)).fd;
+Result<BoundSocket> listen_again(const std::string& path, const SocketFile& file) {
+  if (file.is_at(path)) return BoundSocket{.fd = {}, .file = file};
+  VXS_TRY(make_parent_directory(path));
+  return listen_at(path, nullptr);
 }
 
 }  // namespace vxs::process

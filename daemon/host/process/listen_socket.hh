@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <utility>
 
 #include "daemon/host/process/file_lock.hh"
 #include "store/base/descriptor.hh"
@@ -23,6 +24,9 @@ struct SocketFile {
   /// Returns the identity of the socket file at `path`, or all zeros if `path` is missing or is not
   /// a socket.
   [[nodiscard]] static SocketFile at(const std::string& path) noexcept;
+  [[nodiscard]] bool is_at(const std::string& path) const noexcept {
+    return inode != 0 && at(path) == *this;
+  }
 };
 
 /// Returns true if connecting to `path` reaches the listening socket `fd`. Makes one test
@@ -37,6 +41,10 @@ struct BoundSocket {
   Descriptor fd;
   SocketFile file;
 };
+
+/// Binds a new socket at `path`, unless `file` is still there; the descriptor is then empty. Never
+/// waits. Fails as ListenSocket::open() does.
+[[nodiscard]] Result<BoundSocket> listen_again(const std::string& path, const SocketFile& file);
 
 /// A non-blocking, close-on-exec listening stream socket with mode 0600, and a lock that prevents
 /// two instances from binding the path concurrently. As with C xenstored, the socket file is not
@@ -61,19 +69,14 @@ class ListenSocket {
   /// Holds an error if adopt() could not acquire the lock.
   [[nodiscard]] const Result<FileLock>& lock() const noexcept { return lock_; }
 
-  /// Checks that the path still refers to this socket, and returns an empty Descriptor if it does.
-  /// If the file was deleted or replaced and no other process listens there, binds a new socket,
-  /// which becomes fd(), and returns the old one. The caller closes the old socket once it is no
-  /// longer polled.
-  ///
-  /// Never blocks, and makes one system call in the common case. Fails as open() does, in which
-  /// case new clients cannot reach the daemon.
-  [[nodiscard]] Result<Descriptor> rebind_if_needed();
+  /// Adopts the result of listen_again(), and returns the old socket.
+  [[nodiscard]] Descriptor replace(BoundSocket socket) {
+    return std::exchange(socket_, std::move(socket)).fd;
+  }
 
  private:
-  ListenSocket(std::string path, Result<FileLock> lock, BoundSocket socket)
-      : path_(std::move(path)), lock_(std::move(lock)), socket_(std::move(socket)) {}
-  std::string path_;
+  ListenSocket(Result<FileLock> lock, BoundSocket socket)
+      : lock_(std::move(lock)), socket_(std::move(socket)) {}
   Result<FileLock> lock_;  ///< lock on socket_lock_path(), which is never removed
   BoundSocket socket_;
 };

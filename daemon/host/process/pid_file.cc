@@ -32,11 +32,6 @@ Result<void> PidFile::clear() {
 }
 
 Result<void> PidFile::publish(pid_t pid) {
-  if (!lock_.is_at(path_)) {
-    auto lock = FileLock::try_acquire(path_, "pid file");
-    if (!lock) return {};  // another daemon owns the file, or its directory was removed
-    lock_ = *std::move(lock);
-  }
   const std::string text = std::to_string(pid) + "\n";
   if (content_equals(lock_.fd(), text)) return {};
   // Overwrite before truncating, so that a full file system cannot take the file's block.
@@ -55,8 +50,7 @@ void PidFile::remove_if_empty() noexcept {
 }
 
 void PidFile::remove() noexcept {
-  // A confined daemon may not modify a shared directory such as /run.
-  if (lock_.is_at(path_) && ::unlink(path_.c_str()) != 0) (void)!::ftruncate(lock_.fd(), 0);
+  if (!lock_.is_at(path_) || ::unlink(path_.c_str()) != 0) (void)!::ftruncate(lock_.fd(), 0);
 }
 
 void remove_emptied_pid_file(int fd) {

@@ -30,6 +30,8 @@ class PidFile {
   /// launch-xenstore script never reads a partial pid. Call this once the socket is listening.
   [[nodiscard]] Result<void> publish(pid_t pid);
 
+  /// Switches to a new file at the same path.
+  void replace(FileLock lock) { lock_ = std::move(lock); }
   [[nodiscard]] int fd() const noexcept { return lock_.fd(); }
 
   /// Removes the file on a clean shutdown, because launch-xenstore does not start a daemon while

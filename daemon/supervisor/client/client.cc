@@ -38,24 +38,6 @@ UpdateRole role_from_flags(std::uint16_t flags) {
   return (flags & kUpdateTimedOut) != 0 ? UpdateRole::kTimedOut : UpdateRole::kFailed;
 }
 
-/// Returns true if `fd` is ready for `events` now or becomes ready before `deadline`.
-bool wait_for(int fd, short events, std::chrono::steady_clock::time_point deadline) {
-  for (;;) {
-    const auto remaining = std::chrono::duration_cast<std::chrono::milliseconds>(
-        deadline - std::chrono::steady_clock::now());
-    pollfd watched{fd, events, 0};
-    const int ready = ::poll(&watched, 1, static_cast<int>(std::max(remaining.count(), 0L)));
-    if (ready > 0) return true;
-    if (remaining.count() <= 0 || (ready < 0 && errno != EINTR)) return false;
-  }
-}
-
-/// Returns true if all copies of the peer's end have been closed.
-bool is_closed(int fd) {
-  pollfd watched{fd, 0, 0};
-  return ::poll(&watched, 1, 0) > 0;
-}
-
 /// Returns true if `args` can be sent with an EXEC message without truncation.
 bool fits_in_exec(const std::vector<std::string>& args) {
   return !args.empty() && args.size() <= kMaxArguments &&
@@ -93,7 +75,7 @@ Result<void> Client::receive_inherited_state(InheritedState& inherited) {
     Message message;
     switch (channel_.receive(message)) {
       case Channel::ReceiveResult::kWouldBlock:
-        if (wait_for(channel_.fd(), POLLIN, deadline)) continue;
+        if (channel_.wait(POLLIN, deadline)) continue;
         return rejected("timed out waiting for descriptors from the supervisor");
       case Channel::ReceiveResult::kClosed:
         return rejected("the supervisor exited during start-up");
@@ -212,13 +194,49 @@ void Client::send_pending() {
       VXS_CRASH_POINT("exec-args-sent");
       return program_.get();
     }
-    if (name == kReplyName) return reply_peer_.get();
     if (name == kReexecName) return reexec_peer_.get();
     return find_kept(name);
   });
   if (!pending) reexec_peer_.reset();
   if (loop_ == nullptr || !channel_) return;
   pending ? writable_.enable() : writable_.disable();
+}
+
+// --- Privileged operations ---------------------------------------------------
+
+Result<void> Client::submit(Descriptor channel) {
+  const Message message{.type = MessageType::kRequest};
+  // The supervisor may have re-executed itself since the last loop iteration.
+  if (channel_.send_now(message, channel.get()) || reexec_channel_.send_now(message, channel.get()))
+    return {};
+  return io_error("the supervisor has exited or is not responding", EIO);
+}
+
+Result<Message> Client::request(const Message& message) {
+  if (message.name.size() > kMaxArgumentSize)
+    return os_error("cannot open", message.name, ENAMETOOLONG);
+  const auto deadline = std::chrono::steady_clock::now() + kDrainTimeout;
+  // A re-exec discards an unread request.
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    auto pair = VXS_TRY(Channel::make_pair());
+    Channel channel(std::move(pair.first));
+    if (!channel.send_now(message, permit_.get()))
+      return os_error("cannot open", message.name, errno);
+    if (channel_) (void)channel_.wait(POLLOUT, deadline);
+    VXS_TRY(submit(std::move(pair.second)));
+    if (!channel.wait(POLLIN, deadline)) break;
+    Message reply;
+    if (channel.receive(reply) != Channel::ReceiveResult::kMessage) continue;
+    if (reply.type == MessageType::kSucceeded) return reply;
+    return io_error(reply.name, static_cast<int>(reply.value));
+  }
+  return io_error("the supervisor is not responding", EIO);
+}
+
+Result<Descriptor> Client::open(MessageType type, const std::string& path, std::uint64_t value) {
+  Message reply = VXS_TRY(request({.type = type, .value = value, .name = path}));
+  if (!reply.fd) return os_error("cannot open", path, EMFILE);
+  return std::move(reply.fd);
 }
 
 // --- Hot swap ----------------------------------------------------------------
@@ -232,7 +250,7 @@ Result<std::map<std::string, int>> Client::hold() {
   // Stop waiting if the supervisor exits, or re-executes, because it will never reply to this HOLD.
   const auto initial_disconnects = disconnects_;
   while (channel_ && !held_ && disconnects_ == initial_disconnects &&
-         wait_for(channel_.fd(), POLLIN, deadline)) {
+         channel_.wait(POLLIN, deadline)) {
     on_readable();
   }
   if (disconnects_ != initial_disconnects)
@@ -263,7 +281,7 @@ bool Client::await_supervisor() {
   // Once a supervisor has sent HELLO, it will detect the exit of this process and read all earlier
   // messages. The loop is skipped before start(), because callbacks cannot be invoked yet.
   while (loop_ != nullptr && channel_ && std::chrono::steady_clock::now() < deadline &&
-         wait_for(channel_.fd(), POLLIN, hello_received_ ? begin : deadline)) {
+         channel_.wait(POLLIN, hello_received_ ? begin : deadline)) {
     on_readable();
   }
   return channel_ && hello_received_ && drain();
@@ -277,7 +295,7 @@ bool Client::drain() {
   while (channel_ && channel_.has_pending()) {
     // Under memory pressure the socket can be writable while sends keep failing.
     if (std::chrono::steady_clock::now() >= deadline) return false;
-    if (!wait_for(channel_.fd(), POLLOUT, deadline)) return false;
+    if (!channel_.wait(POLLOUT, deadline)) return false;
     send_pending();
   }
   // The queue is also empty if it was discarded because the supervisor exited.
@@ -289,22 +307,6 @@ void Client::queue_args(const std::vector<std::string>& args) {
   for (const auto& arg : args) {
     channel_.queue(Message{.type = MessageType::kArgument, .name = arg});
   }
-}
-
-Descriptor Client::open_program(const std::string& path) {
-  // A separate channel carries the reply, so that no other message is handled during the wait.
-  auto pair = Channel::make_pair();
-  if (!pair || path.size() > kMaxArgumentSize) return {};
-  Channel replies(std::move(pair->first));
-  if (!replies.send_now(Message{.type = MessageType::kArgument, .name = path})) return {};
-  reply_peer_ = std::move(pair->second);
-  send(Message{.type = MessageType::kOpenProgram, .name = std::string(kReplyName)});
-  reply_peer_.reset();  // cancels the request if it is still queued
-  Message reply;
-  if (wait_for(replies.fd(), POLLIN, std::chrono::steady_clock::now() + kHoldTimeout)) {
-    (void)replies.receive(reply);
-  }
-  return std::move(reply.fd);
 }
 
 bool Client::exec(Descriptor program, const std::vector<std::string>& args,
@@ -392,7 +394,7 @@ void Client::send_current_program() {
 void Client::request_reexec() {
   auto pair = Channel::make_pair();
   if (!pair) return spdlog::warn("cannot update the supervisor: {}", pair.error().message);
-  reexec_channel_ = std::move(pair->first);
+  reexec_channel_ = Channel(std::move(pair->first));
   reexec_peer_ = std::move(pair->second);
   send(Message{.type = MessageType::kReexec, .name = std::string(kReexecName)});
 }
@@ -407,9 +409,8 @@ void Client::handle_disconnect() {
   held_ = false;
   ++disconnects_;
   hello_received_ = false;
-  Descriptor socket = std::move(reexec_channel_);
-  if (socket && !is_closed(socket.get())) {
-    channel_ = Channel(std::move(socket));
+  if (Channel next = std::exchange(reexec_channel_, {}); next && !next.wait(POLLHUP, {})) {
+    channel_ = std::move(next);
     for (const auto& [name, fd] : kept_) {
       channel_.queue(Message{.type = MessageType::kKeep, .name = name});
     }

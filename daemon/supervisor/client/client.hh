@@ -111,11 +111,18 @@ class Client {
   /// shorter.
   [[nodiscard]] std::chrono::microseconds max_idle_time(std::chrono::microseconds limit) const;
 
+  // --- Privileged operations ---------------------------------------------------
+  /// Sets the permit that accompanies each request(). Call this before dropping privileges.
+  void set_permit(Descriptor permit) { permit_ = std::move(permit); }
+  /// Sends a request for a file, and returns the reply. Blocks for up to five seconds.
+  [[nodiscard]] Result<Message> request(const Message& message);
+  /// Like request(), but returns only the reply's descriptor.
+  [[nodiscard]] Result<Descriptor> open(MessageType type, const std::string& path,
+                                        std::uint64_t value = 0);
+  /// Sends a channel that holds a request. Fails if the supervisor has exited or is not reading.
+  [[nodiscard]] Result<void> submit(Descriptor channel);
+
   // --- Live update -------------------------------------------------------------
-  /// Asks the supervisor to open the executable file at `path` for reading, which the confined
-  /// daemon may be unable to do. Blocks for up to two seconds. Returns an empty descriptor on
-  /// failure.
-  [[nodiscard]] Descriptor open_program(const std::string& path);
   /// Asks the supervisor to start `program` with `args` (including argv[0]) after this process
   /// exits. If the new binary exits early or does not call ready() within `timeout`, the supervisor
   /// restarts the current binary. Unless `same_formats` is set, this rollback is possible only
@@ -185,8 +192,8 @@ class Client {
   bool held_ = false;                      ///< The current supervisor has sent HELD.
   std::uint64_t disconnects_ = 0;          ///< Number of times that the channel has been closed.
   Descriptor plan_fd_;                     ///< Attached to the queued HANDOVER.
-  Descriptor reply_peer_;                  ///< Attached to the queued OPEN_PROGRAM.
-  Descriptor program_;                     ///< Attached to the queued EXEC.
+  Descriptor permit_;
+  Descriptor program_;  ///< Attached to the queued EXEC.
   pid_t supervisor_pid_ = 0;
   std::chrono::microseconds watchdog_timeout_{0};  ///< Zero if the watchdog is disabled.
   std::chrono::steady_clock::time_point next_heartbeat_{};
@@ -194,9 +201,9 @@ class Client {
   bool hello_received_ = false;  ///< The current supervisor has sent HELLO.
   bool ready_ = false;
   bool reexec_when_ready_ =
-      false;                   ///< True in the new binary of a live update until ready() is called.
-  Descriptor reexec_channel_;  ///< Our end of the channel to use after REEXEC.
-  Descriptor reexec_peer_;     ///< The supervisor's end, until it has been sent.
+      false;                ///< True in the new binary of a live update until ready() is called.
+  Channel reexec_channel_;  ///< Our end of the channel to use after REEXEC.
+  Descriptor reexec_peer_;  ///< The supervisor's end, until it has been sent.
   std::uint64_t capacity_ = 0;             ///< The value passed to ready().
   logging::RateLimiter drop_log_limiter_;  ///< Limits log messages about dropped clients.
 };

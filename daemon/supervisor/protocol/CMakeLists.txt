@@ -3,5 +3,6 @@ vxs_library(vxs_supervisor_protocol
     channel.cc
     handover.cc
     message.cc
+    permit.cc
     role.cc
   LINK vxs_base)

@@ -1,8 +1,10 @@
 #include "daemon/supervisor/protocol/channel.hh"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -81,8 +83,19 @@ bool Channel::send_pending(const FindDescriptor& find) {
   return false;
 }
 
-bool Channel::send_now(const Message& message) {
-  return send_message(socket_.get(), message, -1).has_value();
+bool Channel::send_now(const Message& message, int fd) {
+  return send_message(socket_.get(), message, fd).has_value();
+}
+
+bool Channel::wait(short events, std::chrono::steady_clock::time_point deadline) const {
+  for (;;) {
+    const auto remaining = std::chrono::duration_cast<std::chrono::milliseconds>(
+        deadline - std::chrono::steady_clock::now());
+    pollfd watched{fd(), events, 0};
+    const int ready = ::poll(&watched, 1, static_cast<int>(std::max(remaining.count(), 0L)));
+    if (ready > 0) return true;
+    if (remaining.count() <= 0 || (ready < 0 && errno != EINTR)) return false;
+  }
 }
 
 Channel::ReceiveResult Channel::receive(Message& message) {

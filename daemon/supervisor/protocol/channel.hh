@@ -1,6 +1,7 @@
 // One end of the socket pair that connects the supervisor and the daemon.
 #pragma once
 
+#include <chrono>
 #include <deque>
 #include <functional>
 #include <string>
@@ -44,14 +45,16 @@ class Channel {
   /// caller should wait until the socket is writable. If the peer has closed its end, the queue is
   /// discarded and receive() reports kClosed.
   bool send_pending(const FindDescriptor& find);
-  /// Sends a message that has no descriptor, ahead of any queued ones. Returns true only if the
-  /// peer will receive it.
-  [[nodiscard]] bool send_now(const Message& message);
+  /// Sends a message, with a copy of `fd` unless that is negative, ahead of any queued ones.
+  /// Returns true only if the peer will receive it.
+  [[nodiscard]] bool send_now(const Message& message, int fd = -1);
   [[nodiscard]] bool has_pending() const noexcept { return !queue_.empty(); }
 
   /// Reads the next message. If this process has run out of descriptors (MSG_CTRUNC), the message
   /// is returned with an empty `fd`.
   [[nodiscard]] ReceiveResult receive(Message& message);
+  /// Returns true if the socket is ready for the poll() `events` now or before `deadline`.
+  [[nodiscard]] bool wait(short events, std::chrono::steady_clock::time_point deadline) const;
 
  private:
   Descriptor socket_;

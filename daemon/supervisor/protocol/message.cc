@@ -28,8 +28,7 @@ std::optional<std::uint64_t> client_number(std::string_view name) noexcept {
 bool carries_descriptor(MessageType type) noexcept {
   return type == MessageType::kKept || type == MessageType::kAccepted ||
          type == MessageType::kKeep || type == MessageType::kExec ||
-         type == MessageType::kHandover || type == MessageType::kReexec ||
-         type == MessageType::kOpenProgram;
+         type == MessageType::kHandover || type == MessageType::kReexec;
 }
 
 bool is_journal_failure(int wait_status) noexcept {

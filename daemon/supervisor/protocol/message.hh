@@ -19,6 +19,13 @@
 //                                                           waits at start-up)
 //                                           <--   STOPPING (no restart unless it is killed)
 //
+// The unprivileged daemon makes each request for a privileged operation on a new channel, so that
+// it need not handle other messages while it waits:
+//
+//   Daemon                                        Supervisor
+//   REQUEST  fd of the channel              -->   Reads the request from that channel.
+//                                           <--   SUCCEEDED or FAILED, on that channel
+//
 // In a hot swap, the supervisor executes another program (handover.hh):
 //
 //   Daemon                                        Supervisor
@@ -33,7 +40,6 @@
 // In a live update, the supervisor starts a new daemon binary:
 //
 //   Daemon                                        Supervisor
-//   OPEN_PROGRAM  if it cannot read the file -->
 //   KEEP     "update", fd of the marker     -->
 //   ARGUMENT text (one per argument)        -->
 //   EXEC     fd of the binary, timeout      -->   Holds both binaries open.
@@ -125,6 +131,7 @@ enum class MessageType : std::uint16_t {
   /// The previous daemon's crash has been attributed to a client and cannot repeat indefinitely.
   /// Resets the back-off.
   kCrashAttributed = 21,
+  kRequest = 22,  ///< Carries one end of a new channel that holds one of the requests below.
 
   // Daemon to supervisor, for a live update.
   /// Carries the descriptor of an executable, whose command line is given by the preceding ARGUMENT
@@ -132,16 +139,31 @@ enum class MessageType : std::uint16_t {
   /// kAlreadyRunningFlag or kSameFormats.
   kExec = 32,
   kTakenOver = 33,  ///< The new binary is about to modify the state.
-  /// Carries one end of a new channel that already holds an ARGUMENT with a path. If that is an
-  /// executable file, the supervisor replies on the new channel with KEPT and a read-only
-  /// descriptor. It then closes the channel.
-  kOpenProgram = 35,
-  kArgument = 34,  ///< `name` is one argument of up to kMaxArgumentSize bytes, without NULs.
+  kArgument = 34,   ///< `name` is one argument of up to kMaxArgumentSize bytes, without NULs.
 
   // Daemon to supervisor, for a hot swap or a supervisor re-exec.
   kHold = 40,      ///< Stops accepting clients, or resumes if `value` is 0.
   kHandover = 41,  ///< Carries a memfd that contains a HandoverPlan.
   kReexec = 42,    ///< Carries the channel to use after the re-exec.
+
+  // Requests for privileged operations. In the first five, `name` is a path, and the descriptor is
+  // the daemon's permit (permit.hh).
+  kOpenProgram =
+      48,        ///< Opens any executable file for reading. Fails with ENOEXEC for other files.
+  kAppend = 49,  ///< Calls logging::open_trace_file(). `value` is the size limit.
+  /// Binds a new socket, and returns the device and inode of its file in `value` and `extra`.
+  /// Returns no descriptor if the request's `value` and `extra` still identify the file.
+  kListen = 50,
+  kLock = 51,         ///< Creates and locks a file, or a directory if the path ends in a slash.
+  kLockJournal = 52,  ///< Creates and locks the journal directory.
+  /// Carries an executable, and `name` is its argv[0]. A KEPT with its standard input follows. The
+  /// reply's `value` is the pid. The process is killed when the daemon shuts the channel down.
+  kSpawn = 53,
+
+  // Replies to those requests.
+  kSucceeded = 64,
+  kFailed = 65,  ///< `value` is an errno value or 0, and `name` is the message.
+  kExited = 66,  ///< `value` is the wait status of the spawned process.
 };
 
 /// Limits on the length of one argument in bytes, and on the number of arguments per EXEC.
@@ -159,11 +181,9 @@ inline constexpr std::uint16_t kUpdateTimedOut = 4;
 inline constexpr std::uint16_t kAlreadyRunningFlag = 1;
 /// EXEC flag: the old binary can read the state that the new one writes.
 inline constexpr std::uint16_t kSameFormats = 4;
-/// Name of the descriptor attached to EXEC. This name and the next three are used only in transit;
+/// Name of the descriptor attached to EXEC. This name and the next two are used only in transit;
 /// the supervisor does not keep descriptors under them.
 inline constexpr std::string_view kProgramName = "program";
-/// Name of the descriptor attached to OPEN_PROGRAM.
-inline constexpr std::string_view kReplyName = "reply";
 /// Name of the descriptor attached to HANDOVER.
 inline constexpr std::string_view kHandoverName = "hand-over";
 /// Name of the descriptor attached to REEXEC.

@@ -20,7 +20,7 @@ class IncidentFileTest : public testing::Test {
 
   support::TempDir dir_;
   const std::string socket_ = dir_.path() + "/socket";
-  const std::string path_ = config::runtime_file(socket_, ".incidents");
+  const std::string path_ = config::report_file(socket_, ".incidents");
   IncidentFile file_{socket_};
   EventLosses losses_{.dropped = 7,
                       .missed = {1, 10, 0, "dom0 connection 7 (pid 12 a b)"},
