@@ -110,7 +110,7 @@ void report_already_running(const std::string& message, supervisor::ServiceManag
 /// with its own configuration and a package upgrade must not fail.
 int handle_config_error(const daemon::ConfigLoader& loader, const config::EarlyExit& exit) {
   const int code = print_early_exit(exit);
-  const auto without_file = loader.read_with_file(daemon::ConfigurationFile());
+  const auto without_file = loader.parse({});
   if (code == 0 || !without_file || without_file->live_update) return code;
   const auto running_message = process::check_already_served(without_file->socket_path);
   if (!running_message) return code;
@@ -149,7 +149,6 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   VXS_CRASH_POINT("start-executed");
   supervisor::InheritedState inherited;
   auto adopted = supervisor::Client::adopt(channel, inherited);
-  daemon::adopt_reexec_marker(inherited);
   logging::hold(detached ? logging::Target::kSyslog : logging::Target::kStandardError);
   if (!adopted) return fail(adopted.error().message);
   supervisor::Client* const supervisor = adopted->get();
@@ -203,26 +202,14 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
     if (supervisor != nullptr) register_locks(*supervisor, *instance);
   }
   times.mark("locks");
-  const auto exit_process = [&](int marker_fd) {
-    const bool marker_saved = supervisor != nullptr &&
-                              supervisor->keep(daemon::kJournalLossName, marker_fd) &&
-                              supervisor->await_supervisor();
-    // Report readiness to the waiting service manager or parent now, because the next daemon cannot
-    // notify them.
-    (void)manager.notify_sync("READY=1");
-    startup.succeed();
-    logging::stop();
-    if (!marker_saved && marker_fd >= 0) daemon::reexec_self(marker_fd);
-    ::_exit(supervisor::kJournalFailureExitCode);
-  };
   const bool is_restart = !inherited.descriptors.empty();
   if (manager.active()) (void)manager.connect();  // not possible after confinement
   auto daemon = daemon::Daemon::create(config, xen, *instance, listener, history_program, times,
-                                       exit_process, supervisor, std::move(inherited));
+                                       supervisor, std::move(inherited));
   if (!daemon) {
-    // With quorum durability the replicator decides whether to retry, because it may have to
+    // In an HA store, the replicator decides whether to retry, because it may have to
     // restore the state first.
-    const bool no_restart = config.durability == store::Durability::kQuorum && !update_marker;
+    const bool no_restart = config.ha_store && !update_marker;
     if (supervisor != nullptr && no_restart) supervisor->stopping();
     instance->abort_start();
     return fail(daemon.error().message);
@@ -234,11 +221,13 @@ int serve(daemon::ConfigLoader& loader, const Result<config::Config, config::Ear
   const auto write_pid_file = [&](pid_t pid) {
     if (const auto result = publish(pid); !result) spdlog::warn("{}", result.error().message);
   };
-  const auto reload = [&] { return loader.reload((*daemon)->reload_targets(), supervisor); };
+  const auto reload = [&] {
+    return loader.reload(loader.read_files(), (*daemon)->reload_targets(), supervisor);
+  };
   loader.save((*daemon)->reload_targets().config, supervisor);
   // If the file differs from the one in effect, reload it to log which changes were not applied and
   // why.
-  if (!parsed || parsed->config_text != config.startup_config_text) reload();
+  if (!parsed || parsed->files != config.startup_files) reload();
   // Send READY first. With Type=notify, the parent that succeed() releases must not exit before
   // systemd receives it.
   if (supervisor != nullptr) {

@@ -5,14 +5,15 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "daemon/host/config/config_files.hh"
 #include "daemon/host/config/quota.hh"
 #include "protocol/ids.hh"
 #include "store/base/keep_free.hh"
-#include "store/journal/journal.hh"
 
 namespace vxs::config {
 
@@ -53,15 +54,13 @@ enum class LogLevel : std::uint8_t { kError, kWarning, kInfo, kDebug };
 /// Built by parse_config() (options.hh) or resolve() (settings.hh), which make all paths absolute.
 /// The member initialisers are the defaults of the settings that have a fixed default.
 struct Config {
-  /// The TOML file that was read: --config, otherwise /etc/vxenstored/vxenstored.toml if it exists.
-  /// Empty if there is none.
+  /// The main file that the command line selects. It need not exist.
   std::string config_file;
-  /// The contents of config_file.
-  std::string config_text;
-  /// Name and contents of the file that supplied the settings that require a restart. After a
-  /// crash, this can be an earlier version of the file (see merge_after_crash()).
-  std::string startup_config_file;
-  std::string startup_config_text;
+  /// The files that were parsed.
+  ConfigFiles files;
+  /// The files that supplied the settings that wait for the next boot. After a crash, these can be
+  /// earlier versions (see merge_after_crash()).
+  ConfigFiles startup_files;
   /// Run directory: $XENSTORED_RUNDIR, then `run-dir` in the file, then /var/run/xenstored (A1).
   std::string run_dir;
   /// Listening socket: $XENSTORED_PATH, then `socket` in the file, then <run_dir>/socket (A1).
@@ -72,7 +71,7 @@ struct Config {
   /// file, then $XENSTORED_RUNDIR/state for a private run directory, then /var/lib/vxenstored.
   std::string state_dir;
   /// Directory for the journal and checkpoints: --journal-dir, then `journal-dir` in the file.
-  /// Defaults to <state_dir>/journal with durability disk, and otherwise to runtime_dir()/journal.
+  /// Defaults to runtime_dir()/journal. May be a symbolic link (process/journal_directory.hh).
   std::string journal_dir;
   /// Base directory for relative trace file names (-T, CONTROL logfile). Defaults to
   /// /var/lib/xen/xenstore.
@@ -111,8 +110,8 @@ struct Config {
   /// Per-guest history quota, a token bucket: its capacity (0 means unlimited) and its refill rate.
   std::uint64_t guest_burst_bytes = std::uint64_t{64} << 20U;
   std::uint64_t guest_bytes_per_day = std::uint64_t{100} << 20U;
-  /// Which failures a write must be able to survive before it is acknowledged.
-  store::Durability durability = store::Durability::kProcess;
+  /// --ha-store: a write is acknowledged only after the replicator has confirmed it.
+  bool ha_store = false;
   OnReboot on_reboot = OnReboot::kAuto;
   XenMode xen = XenMode::kAuto;
   /// Send socket clients a whole directory listing in one reply even if it exceeds 4,096 bytes.
@@ -121,7 +120,7 @@ struct Config {
   /// memory, clamped to between 64 MiB and 256 MiB, and reduces that on a small file system.
   std::uint64_t journal_max_bytes = 256U << 20;
   /// The journal is replicated to other hosts (`journal` in [replication]), which calls for small
-  /// segments. Always true with durability quorum.
+  /// segments. Always true in an HA store.
   bool replicate_journal = false;
   /// -m: the domain in which the daemon runs.
   DomId store_domid = 0;
@@ -136,6 +135,13 @@ struct Config {
   std::chrono::seconds watch_event_timeout{20};
   /// -w update: how long the new daemon of a live update may take to start serving.
   std::chrono::seconds update_timeout{10};
+  /// --watchdog: the supervisor kills a daemon that is unresponsive for this long. 0 disables the
+  /// watchdog. If unset, systemd's WatchdogSec= or the supervisor's default applies.
+  std::optional<std::chrono::milliseconds> watchdog;
+  /// --backoff-max: the longest delay before the supervisor restarts the daemon.
+  std::chrono::milliseconds backoff_max = std::chrono::seconds(5);
+  /// --start-timeout: how long a restarted daemon may take to become ready. 0 means indefinitely.
+  std::chrono::milliseconds start_timeout = std::chrono::minutes(5);
   /// Global quota values (conformance G).
   QuotaSettings quotas;
 

@@ -5,7 +5,6 @@
 
 #include <fstream>
 
-#include "daemon/app/maintenance/journal_loss.hh"
 #include "daemon/app/startup/saved_configuration.hh"
 #include "daemon/app/startup/shutdown_marker.hh"
 #include "store/base/checksum_line.hh"
@@ -44,27 +43,11 @@ TEST(Markers, ShutdownMarkerIsUsedOnlyWithValidChecksum) {
   EXPECT_EQ(seq_from("120 b\n"), 0U);
 }
 
-TEST(Markers, JournalLossMarkerIsIgnoredIfCorrupt) {
-  std::string bytes;
-  const auto save = [&](int fd) { bytes = *read_text("/proc/self/fd/" + std::to_string(fd)); };
-  JournalLossHandler(save, nullptr).exit_process({.start_number = 3, .durable_seq = 120}, 5, false);
-  const auto seq_from = [](const std::string& text) {
-    auto inherited = inherit_file(kJournalLossName, text);
-    JournalLossHandler handler({}, nullptr);
-    handler.load_previous(inherited);
-    return handler.previous().value_or(JournalLossMarker{}).lost.durable_seq;
-  };
-  EXPECT_EQ(seq_from(bytes), 120U);
-  EXPECT_EQ(seq_from(with_changed_byte(bytes, 8, 8)), 120U);
-  EXPECT_EQ(seq_from(with_changed_byte(bytes, 8, 24)), 0U);
-  EXPECT_EQ(seq_from(bytes.substr(0, sizeof(JournalLossMarker))), 120U) << "an earlier version";
-}
-
 TEST(Markers, SavedConfigurationIsIgnoredIfCorrupt) {
-  const std::string fields = "1:f5:a = 11:f5:a = 2";
+  const std::string fields = "1:f5:a = 1;1:f5:a = 2;";
   const auto text_from = [](const std::string& text) {
     const auto saved = load_saved_configuration(inherit_file(supervisor::kConfigurationName, text));
-    return saved ? saved->startup.text : "none";
+    return saved ? saved->startup.at(0).text : "none";
   };
   EXPECT_EQ(text_from(with_checksum(fields)), "a = 1");
   EXPECT_EQ(text_from(with_changed_byte(with_checksum(fields), 9, 2)), "a = 1");
