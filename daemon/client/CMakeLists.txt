@@ -5,4 +5,4 @@ vxs_library(vxs_client
     forwarding.cc
     lists.cc
     status.cc
-  LINK vxs_base vxs_host_config vxs_protocol nlohmann_json::nlohmann_json)
+  LINK vxs_base vxs_config vxs_protocol nlohmann_json::nlohmann_json)

@@ -10,7 +10,7 @@
 #include <type_traits>
 
 #include "daemon/client/json_codec.hh"
-#include "daemon/host/config/runtime_directory.hh"
+#include "daemon/config/runtime_directory.hh"
 #include "protocol/wire.hh"
 #include "store/base/read_text.hh"
 

@@ -16,8 +16,8 @@
 #include <tuple>
 #include <utility>
 
-#include "daemon/host/host_info.hh"
-#include "daemon/host/process/signals.hh"
+#include "daemon/process/host_info.hh"
+#include "daemon/process/signals.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "protocol/escape.hh"
 

@@ -13,12 +13,12 @@
 #include <string>
 #include <vector>
 
+#include "daemon/config/config.hh"
 #include "daemon/history/command_queue.hh"
 #include "daemon/history/history_program.hh"
 #include "daemon/history/lag_meter.hh"
 #include "daemon/history/protocol/snapshot.hh"
-#include "daemon/host/config/config.hh"
-#include "daemon/host/event_loop.hh"
+#include "daemon/loop/event_loop.hh"
 #include "store/journal/journal.hh"
 #include "store/journal/writer/overflow_env.hh"
 

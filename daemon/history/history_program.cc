@@ -13,8 +13,8 @@
 #include <filesystem>
 #include <utility>
 
-#include "daemon/host/process/elf_note.hh"
 #include "daemon/supervisor/protocol/message.hh"
+#include "daemon/update/elf_note/elf_note.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "protocol/wire.hh"

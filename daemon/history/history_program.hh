@@ -5,9 +5,9 @@
 #include <chrono>
 #include <string>
 
+#include "daemon/config/config.hh"
 #include "daemon/history/protocol/channel.hh"
 #include "daemon/history/protocol/snapshot.hh"
-#include "daemon/host/config/config.hh"
 #include "daemon/supervisor/client/remote_process.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string_view>
 
-#include "daemon/host/logging/rate_limiter.hh"
+#include "daemon/logging/rate_limiter.hh"
 #include "daemon/supervisor/kept_descriptors.hh"
 #include "daemon/supervisor/protocol/channel.hh"
 

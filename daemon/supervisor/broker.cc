@@ -9,11 +9,11 @@
 #include <filesystem>
 #include <utility>
 
-#include "daemon/host/logging/trace_file.hh"
-#include "daemon/host/process/directories.hh"
-#include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/journal_directory.hh"
-#include "daemon/host/process/listen_socket.hh"
+#include "daemon/logging/trace_file.hh"
+#include "daemon/process/directories.hh"
+#include "daemon/process/file_lock.hh"
+#include "daemon/process/journal_directory.hh"
+#include "daemon/process/listen_socket.hh"
 #include "daemon/supervisor/protocol/permit.hh"
 
 namespace vxs::supervisor {

@@ -12,7 +12,7 @@
 #include <cstring>
 #include <utility>
 
-#include "daemon/host/process/listen_socket.hh"
+#include "daemon/process/listen_socket.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"

@@ -20,11 +20,11 @@
 #include <string>
 #include <utility>
 
-#include "daemon/host/process/crash_record.hh"
-#include "daemon/host/process/instance.hh"
-#include "daemon/host/process/lock_holder.hh"
-#include "daemon/host/process/pid_file.hh"
-#include "daemon/host/process/signals.hh"
+#include "daemon/process/crash_record.hh"
+#include "daemon/process/instance.hh"
+#include "daemon/process/lock_holder.hh"
+#include "daemon/process/pid_file.hh"
+#include "daemon/process/signals.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
@@ -396,7 +396,7 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
   }
   if (selector_.is_on_trial()) return roll_back_update(status);
   // A clean exit before the first READY means that another instance is already running
-  // (daemon/host/process/second_start.hh). Report readiness so that the service manager or parent
+  // (daemon/process/second_start.hh). Report readiness so that the service manager or parent
   // process stops waiting.
   if (status == 0 && !ever_ready_ && !stopping_) notify_ready();
   const bool restartable = may_have_clients();

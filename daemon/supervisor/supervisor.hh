@@ -115,7 +115,7 @@ class Supervisor {
   void record_crash(std::string_view cause);
   /// Writes unsaved_crashes_ to the crash record, as far as possible.
   Result<void> save_crashes();
-  /// Sets the running marker (daemon/host/process/crash_record.hh), once the socket is known.
+  /// Sets the running marker (daemon/process/crash_record.hh), once the socket is known.
   /// Records a crash if the previous supervisor left it behind.
   void mark_running();
   void clear_running_marker();

@@ -1,6 +1,6 @@
 #include "daemon/supervisor/transfer.hh"
 
-#include "daemon/host/config/runtime_directory.hh"
+#include "daemon/config/runtime_directory.hh"
 #include "store/base/unix_socket.hh"
 
 #include <poll.h>

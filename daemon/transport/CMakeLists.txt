@@ -10,6 +10,6 @@ vxs_library(vxs_transport
     sessions.cc
     socket_server.cc
     transports.cc
-  LINK vxs_base vxs_client vxs_host vxs_host_logging vxs_host_process vxs_journal vxs_journal_checkpoint
+  LINK vxs_base vxs_client vxs_loop vxs_logging vxs_process vxs_journal vxs_journal_checkpoint
     vxs_migration vxs_protocol vxs_server vxs_server_common vxs_server_connection vxs_session
     vxs_supervisor_client vxs_supervisor_protocol vxs_transactions vxs_xen)

@@ -9,7 +9,7 @@
 #include <cstdlib>
 #include <utility>
 
-#include "daemon/host/logging/log.hh"
+#include "daemon/logging/log.hh"
 
 namespace vxs::daemon {
 namespace {

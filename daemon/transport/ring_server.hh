@@ -24,8 +24,8 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/event_loop.hh"
-#include "daemon/host/logging/rate_limiter.hh"
+#include "daemon/logging/rate_limiter.hh"
+#include "daemon/loop/event_loop.hh"
 #include "daemon/server/connection/rings.hh"
 #include "daemon/server/server.hh"
 #include "daemon/transport/ring.hh"

@@ -10,7 +10,7 @@
 #include <cstring>
 
 #include "daemon/client/forwarding.hh"
-#include "daemon/host/process/peer_process.hh"
+#include "daemon/process/peer_process.hh"
 #include "protocol/wire.hh"
 #include "store/base/crash_point.hh"
 

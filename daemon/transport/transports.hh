@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "daemon/host/event_loop.hh"
+#include "daemon/loop/event_loop.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client/client.hh"

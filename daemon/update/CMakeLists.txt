@@ -10,7 +10,7 @@ vxs_library(vxs_update
     take_over.cc
     update_marker.cc
     update_start.cc
-  LINK vxs_base vxs_history_process vxs_host_config vxs_host_logging vxs_host_process vxs_journal
+  LINK vxs_base vxs_history_process vxs_config vxs_logging vxs_process vxs_journal
     vxs_journal_checkpoint vxs_journal_format vxs_journal_recovery vxs_migration
     vxs_migration_stream vxs_protocol vxs_server vxs_server_connection vxs_server_domains
     vxs_server_execution vxs_server_quotas vxs_session vxs_state vxs_supervisor_client

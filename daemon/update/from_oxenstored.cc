@@ -17,11 +17,11 @@
 #include <system_error>
 #include <utility>
 
-#include "daemon/host/config/values.hh"
-#include "daemon/host/logging/log.hh"
-#include "daemon/host/process/directories.hh"
-#include "daemon/host/process/instance.hh"
-#include "daemon/host/process/xen_probe.hh"
+#include "daemon/config/values.hh"
+#include "daemon/logging/log.hh"
+#include "daemon/process/directories.hh"
+#include "daemon/process/instance.hh"
+#include "daemon/process/xen_probe.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "daemon/update/inherited_files.hh"

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/host/config/config.hh"
+#include "daemon/config/config.hh"
 #include "store/base/result.hh"
 #include "store/tree/tree.hh"
 

@@ -11,8 +11,8 @@
 #include <utility>
 
 #include "daemon/server/connection/connection.hh"
-#include "daemon/server/execution/live_update_messages.hh"
 #include "daemon/update/inherited_files.hh"
+#include "daemon/update/request/live_update_messages.hh"
 #include "store/base/crash_point.hh"
 #include "store/journal/format/segment_format.hh"
 #include "store/migration/import_state.hh"

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/config/config.hh"
+#include "daemon/config/config.hh"
 #include "daemon/session/session_slot.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "protocol/wire.hh"

@@ -11,10 +11,10 @@
 #include <cerrno>
 #include <utility>
 
-#include "daemon/host/logging/log.hh"
-#include "daemon/host/process/elf_note.hh"
+#include "daemon/logging/log.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/update/build_elf_note.hh"
+#include "daemon/update/elf_note/elf_note.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "protocol/escape.hh"
 #include "store/base/crash_point.hh"

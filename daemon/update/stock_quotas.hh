@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/config/quota.hh"
+#include "daemon/config/quota.hh"
 #include "daemon/server/domains/domains.hh"
 #include "daemon/server/quotas/accounts.hh"
 #include "store/state/system_state.hh"

@@ -8,14 +8,14 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "daemon/host/logging/log.hh"
-#include "daemon/host/process/daemonize.hh"
-#include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/instance.hh"
-#include "daemon/server/execution/live_update_messages.hh"
+#include "daemon/logging/log.hh"
+#include "daemon/process/daemonize.hh"
+#include "daemon/process/file_lock.hh"
+#include "daemon/process/instance.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "daemon/update/inherited_files.hh"
+#include "daemon/update/request/live_update_messages.hh"
 #include "daemon/update/slot_stream.hh"
 #include "daemon/update/stock_quotas.hh"
 #include "daemon/update/update_marker.hh"

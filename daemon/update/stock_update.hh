@@ -9,12 +9,12 @@
 #include <optional>
 #include <string>
 
-#include "daemon/host/config/config.hh"
-#include "daemon/server/execution/live_update.hh"
+#include "daemon/config/config.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/ring_server.hh"
 #include "daemon/transport/sessions.hh"
+#include "daemon/update/request/live_update.hh"
 #include "daemon/xen/hypervisor.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/env.hh"

@@ -14,8 +14,8 @@
 #include <set>
 
 #include "daemon/history/history_program.hh"
-#include "daemon/host/process/directories.hh"
-#include "daemon/host/process/instance.hh"
+#include "daemon/process/directories.hh"
+#include "daemon/process/instance.hh"
 #include "daemon/server/connection/connection.hh"
 #include "daemon/supervisor/broker.hh"
 #include "daemon/supervisor/protocol/message.hh"

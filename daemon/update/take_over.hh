@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/config/config.hh"
+#include "daemon/config/config.hh"
 #include "daemon/update/from_oxenstored.hh"
 #include "daemon/xen/domain_list.hh"
 #include "store/base/env.hh"

@@ -23,8 +23,8 @@ vxs_library(vxs_replication_app
     status_file.cc
     stores.cc
     vm_publisher.cc
-  LINK vxs_base vxs_base_json vxs_client vxs_client_query vxs_host_config vxs_host_logging
-    vxs_host_process vxs_protocol vxs_replication_etcd vxs_replication_grpc vxs_replication_leader
+  LINK vxs_base vxs_base_json vxs_client vxs_client_query vxs_config vxs_logging
+    vxs_process vxs_protocol vxs_replication_etcd vxs_replication_grpc vxs_replication_leader
     vxs_replication_locks vxs_replication_mirror vxs_replication_proxy vxs_replication_vms CLI11::CLI11)
 
 vxs_executable(vxenstored-replicate SOURCES main.cc LINK vxs_replication_app)

@@ -5,8 +5,8 @@
 #include <filesystem>
 #include <thread>
 
-#include "daemon/host/process/directories.hh"
-#include "daemon/host/process/instance.hh"
+#include "daemon/process/directories.hh"
+#include "daemon/process/instance.hh"
 #include "replication/app/os.hh"
 
 namespace vxs::replication {

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "daemon/host/process/file_lock.hh"
+#include "daemon/process/file_lock.hh"
 #include "replication/leader/leader.hh"
 #include "store/base/result.hh"
 

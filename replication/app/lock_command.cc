@@ -5,7 +5,7 @@
 #include <csignal>
 #include <filesystem>
 
-#include "daemon/host/logging/log.hh"
+#include "daemon/logging/log.hh"
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/fence_command.hh"

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <optional>
 
-#include "daemon/host/logging/log.hh"
+#include "daemon/logging/log.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/driver.hh"
 #include "replication/app/leader_marker.hh"

@@ -10,8 +10,8 @@
 #include <array>
 #include <limits>
 
-#include "daemon/host/config/file.hh"
-#include "daemon/host/config/options.hh"
+#include "daemon/config/file.hh"
+#include "daemon/config/options.hh"
 #include "protocol/path.hh"
 #include "replication/leader/leader_key.hh"
 #include "replication/mirror/byte_budget.hh"

@@ -8,7 +8,7 @@
 #include <variant>
 #include <vector>
 
-#include "daemon/host/config/config.hh"
+#include "daemon/config/config.hh"
 #include "replication/grpc/client.hh"
 #include "replication/locks/host_locks.hh"
 #include "store/base/result.hh"

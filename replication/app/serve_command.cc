@@ -9,10 +9,10 @@
 #include <optional>
 #include <utility>
 
-#include "daemon/host/logging/log.hh"
-#include "daemon/host/process/crash_record.hh"
-#include "daemon/host/process/directories.hh"
-#include "daemon/host/process/journal_directory.hh"
+#include "daemon/logging/log.hh"
+#include "daemon/process/crash_record.hh"
+#include "daemon/process/directories.hh"
+#include "daemon/process/journal_directory.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/daemon_watchdog.hh"
 #include "replication/app/driver.hh"

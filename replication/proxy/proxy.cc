@@ -10,7 +10,7 @@
 #include <cstring>
 #include <utility>
 
-#include "daemon/host/process/peer_process.hh"
+#include "daemon/process/peer_process.hh"
 #include "protocol/escape.hh"
 #include "store/base/unix_socket.hh"
 

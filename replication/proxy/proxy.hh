@@ -11,9 +11,9 @@
 #include <string>
 #include <thread>
 
-#include "daemon/host/event_loop.hh"
-#include "daemon/host/logging/rate_limiter.hh"
-#include "daemon/host/process/listen_socket.hh"
+#include "daemon/logging/rate_limiter.hh"
+#include "daemon/loop/event_loop.hh"
+#include "daemon/process/listen_socket.hh"
 #include "replication/proxy/proxy_session.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"

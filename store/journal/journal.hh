@@ -27,7 +27,7 @@ namespace vxs::store {
 
 struct JournalOptions {
   /// Holds the segments and checkpoints. Created with mode 0700. It must be on a tmpfs, because
-  /// segments are never synced (see daemon/host/process/journal_directory.hh).
+  /// segments are never synced (see daemon/process/journal_directory.hh).
   std::string directory;
   /// For the HA store: a record is durable only once Journal::set_replicated_seq() confirms it.
   bool needs_quorum = false;

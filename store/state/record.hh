@@ -37,7 +37,7 @@ struct Origin {
   std::string_view command{};
   /// Ordinal of the request that this record completes (see RequestId), or 0.
   std::uint64_t ordinal = 0;
-  /// Describes the parent of the peer's process (daemon/host/process/peer_process.hh). Only set in
+  /// Describes the parent of the peer's process (daemon/process/peer_process.hh). Only set in
   /// the connection's first record after each daemon start; later records refer to that record
   /// through `first_seq`.
   std::string_view started_by{};

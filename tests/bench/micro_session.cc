@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/host/event_loop.hh"
+#include "daemon/loop/event_loop.hh"
 #include "daemon/session/session_area.hh"
 #include "daemon/transport/socket_server.hh"
 #include "tests/support/daemon/fake_journal.hh"

@@ -82,7 +82,7 @@ vxs_test_library(vxs_test_session
 
 vxs_test_library(vxs_test_supervisor
   SOURCES supervisor/supervised.cc
-  LINK vxs_host_process vxs_test_support)
+  LINK vxs_process vxs_test_support)
 
 # Implements only the daemon's side of the supervisor protocol.
 vxs_test_program(fake_daemon

@@ -10,9 +10,9 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/config/history_size.hh"
+#include "daemon/confinement/confinement.hh"
 #include "daemon/history/follower/publish_scheduler.hh"
-#include "daemon/host/config/history_size.hh"
-#include "daemon/host/confinement/confinement.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/version.hh"
 #include "store/history/format/domain_file.hh"

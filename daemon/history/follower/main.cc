@@ -14,7 +14,7 @@
 #include "daemon/history/follower/daemon_link.hh"
 #include "daemon/history/follower/follower.hh"
 #include "daemon/history/follower/queries.hh"
-#include "daemon/host/process/heap.hh"
+#include "daemon/process/heap.hh"
 #include "store/base/version.hh"
 
 namespace {

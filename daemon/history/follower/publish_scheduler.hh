@@ -9,7 +9,7 @@
 #include <optional>
 #include <utility>
 
-#include "daemon/host/process/heap.hh"
+#include "daemon/process/heap.hh"
 #include "store/history/writer/history_writer.hh"
 
 namespace vxs::daemon::history {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/confinement/confinement.hh"
+#include "daemon/confinement/confinement.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/history/reader/load_tree.hh"
 

@@ -5,4 +5,4 @@ vxs_library(vxs_server_common
     peer.cc
     record_log.cc
     request_counters.cc
-  LINK vxs_base vxs_host_logging vxs_journal vxs_protocol vxs_transactions vxs_tree)
+  LINK vxs_base vxs_logging vxs_journal vxs_protocol vxs_transactions vxs_tree)

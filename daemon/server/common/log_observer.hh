@@ -4,7 +4,7 @@
 #include <functional>
 #include <utility>
 
-#include "daemon/host/logging/trace_file.hh"
+#include "daemon/logging/trace_file.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
 

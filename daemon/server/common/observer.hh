@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "daemon/host/logging/trace_format.hh"
+#include "daemon/logging/trace_format.hh"
 #include "daemon/server/common/peer.hh"
 #include "protocol/wire.hh"
 #include "store/base/result.hh"

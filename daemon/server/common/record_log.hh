@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <deque>
 
-#include "daemon/host/logging/rate_limiter.hh"
+#include "daemon/logging/rate_limiter.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
 #include "protocol/error.hh"

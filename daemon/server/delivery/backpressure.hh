@@ -17,7 +17,7 @@
 #include <string_view>
 #include <utility>
 
-#include "daemon/host/logging/rate_limiter.hh"
+#include "daemon/logging/rate_limiter.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
 #include "daemon/server/connection/connection.hh"

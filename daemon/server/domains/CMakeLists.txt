@@ -2,4 +2,4 @@ vxs_library(vxs_server_domains
   SOURCES
     domains.cc
     node_index.cc
-  LINK vxs_host_config vxs_protocol vxs_state vxs_tree)
+  LINK vxs_config vxs_protocol vxs_state vxs_tree)

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/config/quota.hh"
+#include "daemon/config/quota.hh"
 #include "protocol/ids.hh"
 #include "store/state/state_change.hh"
 #include "store/state/system_state.hh"

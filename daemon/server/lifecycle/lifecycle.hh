@@ -15,7 +15,7 @@
 #include <span>
 #include <string_view>
 
-#include "daemon/host/logging/rate_limiter.hh"
+#include "daemon/logging/rate_limiter.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
 #include "daemon/server/connection/connection.hh"

@@ -4,4 +4,4 @@ vxs_library(vxs_server_quotas
     fairness.cc
     read_set.cc
     refusal_limiter.cc
-  LINK vxs_base vxs_host_config vxs_protocol vxs_server_common vxs_server_domains vxs_transactions)
+  LINK vxs_base vxs_config vxs_protocol vxs_server_common vxs_server_domains vxs_transactions)

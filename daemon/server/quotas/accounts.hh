@@ -19,7 +19,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/host/config/quota.hh"
+#include "daemon/config/quota.hh"
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
 #include "daemon/server/domains/domains.hh"

@@ -18,7 +18,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/host/config/quota.hh"
+#include "daemon/config/quota.hh"
 #include "protocol/error.hh"
 #include "protocol/wire.hh"
 

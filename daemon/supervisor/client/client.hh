@@ -13,8 +13,8 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/host/event_loop.hh"
-#include "daemon/host/logging/rate_limiter.hh"
+#include "daemon/logging/rate_limiter.hh"
+#include "daemon/loop/event_loop.hh"
 #include "daemon/supervisor/protocol/channel.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/supervisor/protocol/role.hh"

@@ -23,7 +23,7 @@
 #include <stdexcept>
 #include <thread>
 
-#include "daemon/host/process/signals.hh"
+#include "daemon/process/signals.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/crash_points.hh"
 #include "tests/support/helper_path.hh"

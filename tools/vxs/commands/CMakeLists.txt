@@ -36,6 +36,6 @@ vxs_library(vxs_tool_commands
     why.cc
   LINK vxs_base vxs_client_query vxs_history_format vxs_history_git vxs_history_reader
     vxs_history_writer vxs_tool_ingest PkgConfig::zlib
-    vxs_host_config vxs_host_process vxs_journal_checkpoint vxs_migration vxs_protocol vxs_tool_cli
+    vxs_config vxs_process vxs_journal_checkpoint vxs_migration vxs_protocol vxs_tool_cli
     vxs_tool_commits vxs_tool_context vxs_tool_diagnosis vxs_tool_diagnosis_model vxs_tool_health
     vxs_tool_output vxs_tool_web PkgConfig::xenstore)

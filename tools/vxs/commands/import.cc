@@ -12,10 +12,10 @@
 #include <optional>
 #include <string>
 
-#include "daemon/host/config/quota.hh"
-#include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/instance.hh"
-#include "daemon/host/process/journal_directory.hh"
+#include "daemon/config/quota.hh"
+#include "daemon/process/file_lock.hh"
+#include "daemon/process/instance.hh"
+#include "daemon/process/journal_directory.hh"
 #include "protocol/ring_page.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"

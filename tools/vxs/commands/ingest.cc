@@ -12,7 +12,7 @@
 #include <iostream>
 #include <memory>
 
-#include "daemon/host/config/config.hh"
+#include "daemon/config/config.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/plural.hh"
 #include "store/base/time_text.hh"

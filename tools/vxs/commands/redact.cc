@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "daemon/client/query/queries.hh"
-#include "daemon/host/config/config.hh"
+#include "daemon/config/config.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/result.hh"
 #include "store/history/format/damaged_directory.hh"

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/host/config/config.hh"
+#include "daemon/config/config.hh"
 #include "store/base/read_text.hh"
 #include "store/base/result.hh"
 #include "store/base/subprocess.hh"

@@ -14,7 +14,7 @@
 
 #include "daemon/client/query/open_store.hh"
 #include "daemon/client/query/queries.hh"
-#include "daemon/host/config/config.hh"
+#include "daemon/config/config.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"

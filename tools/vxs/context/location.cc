@@ -7,8 +7,8 @@
 #include <string_view>
 #include <utility>
 
-#include "daemon/host/config/options.hh"
-#include "daemon/host/config/settings.hh"
+#include "daemon/config/options.hh"
+#include "daemon/config/settings.hh"
 #include "store/base/env.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "daemon/client/query/queries.hh"
-#include "daemon/host/config/quota.hh"
+#include "daemon/config/quota.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/ha_member.hh"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "daemon/client/status.hh"
-#include "daemon/host/process/crash_record.hh"
+#include "daemon/process/crash_record.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
 #include "store/history/format/damaged_directory.hh"

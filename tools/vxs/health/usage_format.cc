@@ -4,7 +4,7 @@
 
 #include <string_view>
 
-#include "daemon/host/config/quota.hh"
+#include "daemon/config/quota.hh"
 #include "protocol/escape.hh"
 #include "store/base/byte_size.hh"
 #include "store/history/reader/revision.hh"

@@ -19,7 +19,7 @@
 #include <thread>
 
 #include "daemon/client/status.hh"
-#include "daemon/host/confinement/confinement.hh"
+#include "daemon/confinement/confinement.hh"
 #include "store/base/descriptor.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"

@@ -22,7 +22,7 @@
 #include <thread>
 #include <vector>
 
-#include "daemon/app/maintenance/listener.hh"
+#include "daemon/files/listener.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"

@@ -14,8 +14,8 @@
 #include <string>
 #include <system_error>
 
-#include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/instance.hh"
+#include "daemon/process/file_lock.hh"
+#include "daemon/process/instance.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"

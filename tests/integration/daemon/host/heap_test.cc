@@ -1,4 +1,4 @@
-#include "daemon/host/process/heap.hh"
+#include "daemon/process/heap.hh"
 
 #include <gtest/gtest.h>
 #include <malloc.h>

@@ -12,7 +12,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "daemon/host/process/file_lock.hh"
+#include "daemon/process/file_lock.hh"
 #include "store/base/descriptor.hh"
 #include "tests/integration/daemon/host/tiny_daemon.hh"
 #include "tests/support/contents.hh"

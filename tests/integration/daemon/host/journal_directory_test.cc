@@ -1,5 +1,5 @@
 // Tests the placement of the journal in /dev/shm when its directory would be on a disk.
-#include "daemon/host/process/journal_directory.hh"
+#include "daemon/process/journal_directory.hh"
 
 #include <gmock/gmock.h>
 #include <unistd.h>
@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "daemon/host/process/file_lock.hh"
+#include "daemon/process/file_lock.hh"
 #include "store/base/env.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"

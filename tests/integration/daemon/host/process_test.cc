@@ -19,12 +19,12 @@
 #include <fstream>
 #include <thread>
 
-#include "daemon/host/process/directories.hh"
-#include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/listen_socket.hh"
-#include "daemon/host/process/lock_holder.hh"
-#include "daemon/host/process/signals.hh"
-#include "daemon/host/process/xen_probe.hh"
+#include "daemon/process/directories.hh"
+#include "daemon/process/file_lock.hh"
+#include "daemon/process/listen_socket.hh"
+#include "daemon/process/lock_holder.hh"
+#include "daemon/process/signals.hh"
+#include "daemon/process/xen_probe.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/temp_dir.hh"
 

@@ -24,11 +24,11 @@
 #include <string>
 #include <thread>
 
-#include "daemon/host/config/options.hh"
-#include "daemon/host/logging/log.hh"
-#include "daemon/host/process/daemonize.hh"
-#include "daemon/host/process/instance.hh"
-#include "daemon/host/process/signals.hh"
+#include "daemon/config/options.hh"
+#include "daemon/logging/log.hh"
+#include "daemon/process/daemonize.hh"
+#include "daemon/process/instance.hh"
+#include "daemon/process/signals.hh"
 #include "daemon/supervisor/service_manager.hh"
 
 namespace {

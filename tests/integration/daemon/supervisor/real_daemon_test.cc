@@ -21,7 +21,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/crash_record.hh"
+#include "daemon/process/crash_record.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"

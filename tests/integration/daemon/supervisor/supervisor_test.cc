@@ -13,7 +13,7 @@
 #include <memory>
 #include <thread>
 
-#include "daemon/host/process/crash_record.hh"
+#include "daemon/process/crash_record.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "tests/support/helper_path.hh"
 #include "tests/support/supervisor/supervised.hh"

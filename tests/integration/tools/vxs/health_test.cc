@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "daemon/client/lists.hh"
-#include "daemon/host/process/crash_record.hh"
+#include "daemon/process/crash_record.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_guest.hh"

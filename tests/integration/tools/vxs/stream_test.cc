@@ -17,7 +17,7 @@
 #include <optional>
 #include <thread>
 
-#include "daemon/host/process/file_lock.hh"
+#include "daemon/process/file_lock.hh"
 #include "store/migration/stream/stream_reader.hh"
 #include "store/migration/stream/stream_writer.hh"
 #include "tests/support/child_process.hh"

@@ -1,4 +1,4 @@
-#include "daemon/app/maintenance/checkpointer.hh"
+#include "daemon/checkpoint/checkpointer.hh"
 
 #include <gtest/gtest.h>
 #include <pthread.h>

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "daemon/app/startup/initial_tree.hh"
+#include "daemon/server/initial_tree.hh"
 #include "daemon/server/server.hh"
 #include "tests/support/daemon/output.hh"
 

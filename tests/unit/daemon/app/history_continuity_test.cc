@@ -1,4 +1,4 @@
-#include "daemon/app/startup/history_continuity.hh"
+#include "daemon/recovery/history_continuity.hh"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "daemon/app/maintenance/incident_file.hh"
+#include "daemon/diagnostics/incident_file.hh"
 
 #include <gtest/gtest.h>
 
@@ -6,7 +6,7 @@
 #include <fstream>
 #include <string>
 
-#include "daemon/host/config/runtime_directory.hh"
+#include "daemon/config/runtime_directory.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/temp_dir.hh"
 

@@ -1,4 +1,4 @@
-#include "daemon/app/maintenance/poison_reports.hh"
+#include "daemon/diagnostics/poison_reports.hh"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,7 +1,7 @@
 // Tests how a changed value of each configuration key is applied to a running daemon.
 //
 // IDs such as D15 in test names refer to docs/internals/conformance.md.
-#include "daemon/app/maintenance/reconfigure.hh"
+#include "daemon/config/reload/reconfigure.hh"
 
 #include <gmock/gmock.h>
 
@@ -11,7 +11,7 @@
 #include <set>
 #include <sstream>
 
-#include "daemon/host/config/settings.hh"
+#include "daemon/config/settings.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon/quota_fixture.hh"
 #include "tests/support/temp_dir.hh"

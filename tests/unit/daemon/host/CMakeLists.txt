@@ -8,5 +8,5 @@ vxs_test(host_test
     options_test.cc
     rate_limiter_test.cc
     trace_test.cc
-  LINK vxs_host_config vxs_host_logging vxs_host_process vxs_test_support
+  LINK vxs_config vxs_logging vxs_process vxs_test_support
   LABELS sanitize threads)

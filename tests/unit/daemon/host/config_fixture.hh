@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/config/options.hh"
+#include "daemon/config/options.hh"
 #include "tests/support/temp_dir.hh"
 
 #include <gtest/gtest.h>
@@ -31,9 +31,9 @@ class ConfigTest : public ::testing::Test {
     arguments.insert(arguments.begin(), "vxenstored");
     std::vector<const char*> argv;
     for (const std::string& argument : arguments) argv.push_back(argument.c_str());
-const int argc = static_cast<int>(argv.size());
-const ConfigFiles files = VXS_TRY(reread_files(argc, argv.data(), environment_));
-return reparse_config(argc, argv.data(), environment_, files, before.files);
+    const int argc = static_cast<int>(argv.size());
+    const ConfigFiles files = VXS_TRY(reread_files(argc, argv.data(), environment_));
+    return reparse_config(argc, argv.data(), environment_, files, before.files);
   }
 
   /// Parses arguments that must be valid. Fails the test if they are not.

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <regex>
 
-#include "daemon/host/config/file.hh"
+#include "daemon/config/file.hh"
 #include "protocol/credentials.hh"
 #include "protocol/path_glob.hh"
 #include "tests/support/contents.hh"

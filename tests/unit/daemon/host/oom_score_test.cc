@@ -1,5 +1,5 @@
 // Uses positive values, because a negative one needs CAP_SYS_RESOURCE.
-#include "daemon/host/process/oom_score.hh"
+#include "daemon/process/oom_score.hh"
 
 #include <gtest/gtest.h>
 

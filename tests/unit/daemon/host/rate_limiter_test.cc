@@ -1,7 +1,7 @@
 // Tests for the log rate limiter, using a simulated clock.
 //
 // IDs such as G6 in test names refer to docs/internals/conformance.md.
-#include "daemon/host/logging/rate_limiter.hh"
+#include "daemon/logging/rate_limiter.hh"
 
 #include <gtest/gtest.h>
 

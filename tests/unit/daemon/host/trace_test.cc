@@ -9,8 +9,8 @@
 #include <cstdlib>
 #include <fstream>
 
-#include "daemon/host/logging/packet_format.hh"
-#include "daemon/host/logging/trace_file.hh"
+#include "daemon/logging/packet_format.hh"
+#include "daemon/logging/trace_file.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/temp_dir.hh"
 

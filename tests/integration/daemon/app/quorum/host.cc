@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "daemon/host/process/file_lock.hh"
+#include "daemon/process/file_lock.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 

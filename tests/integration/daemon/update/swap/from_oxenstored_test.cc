@@ -12,7 +12,7 @@
 #include <fstream>
 #include <thread>
 
-#include "daemon/host/process/file_lock.hh"
+#include "daemon/process/file_lock.hh"
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"

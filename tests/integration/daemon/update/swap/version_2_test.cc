@@ -13,7 +13,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
-#include "daemon/host/config/quota.hh"
+#include "daemon/config/quota.hh"
 #include "store/migration/import_state.hh"
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/integration/daemon/update/swap/synthetic_stream.hh"

@@ -1,0 +1,30 @@
+// Parses the TOML of the configuration files. Performs no I/O. Errors start with "FILE:LINE: ".
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "daemon/config/config.hh"
+#include "daemon/config/config_files.hh"
+#include "store/base/result.hh"
+
+namespace vxs::config {
+
+/// Applies the daemon's keys in `files` to `defaults`. A later value replaces an earlier one,
+/// except that the arrays history.redact and trace.control accumulate. Fails on an unknown key, a
+/// wrong type or an invalid value.
+[[nodiscard]] Result<Config> parse_files(const ConfigFiles& files, Config defaults);
+
+/// One `key = value` of a configuration file.
+struct Assignment {
+  std::string key;                  ///< including its tables, such as "fleet.paris.etcd"
+  std::vector<std::string> values;  ///< unquoted; one for each element of an array
+  std::string location;             ///< "FILE:LINE"
+  std::string overridden_at;        ///< location of the assignment that replaces this one, or empty
+};
+
+/// Returns all assignments, in the order of `files`, without validating keys or values. Fails on
+/// invalid TOML, and on a value that is not a string, number, boolean or array of these.
+[[nodiscard]] Result<std::vector<Assignment>> list_assignments(const ConfigFiles& files);
+
+}  // namespace vxs::config

@@ -1,0 +1,1 @@
+vxs_library(vxs_files LINK)

@@ -1,0 +1,34 @@
+#include "daemon/history/history_storage.hh"
+
+#include <spdlog/spdlog.h>
+
+#include <string>
+
+namespace vxs::daemon {
+
+void prepare_history_storage(const config::Config& config, Env& env, std::int64_t now) {
+  if (config.history_storage != config::HistoryStorage::kMemory) return;
+  if (!env.is_memory_file_system(config.runtime_dir())) {
+    spdlog::warn("history.storage is \"memory\", but {} is not on a tmpfs", config.runtime_dir());
+  }
+  config::Config on_disk = config;
+  on_disk.history_storage = config::HistoryStorage::kDisk;
+  const std::string repository = on_disk.history_dir();
+  if (repository == config.history_dir() || !env.exists(repository)) return;
+  const std::string target = repository + ".before-" + std::to_string(now);
+  auto moved = env.rename_file(repository, target);
+  if (moved) moved = env.sync_directory(config.state_dir);
+  if (moved) {
+    spdlog::warn(
+        "the history is now kept in memory. The earlier history remains on disk in {}; delete it "
+        "if you do not need it",
+        target);
+  } else {
+    spdlog::error(
+        "cannot move the earlier history aside: {}. Move or delete {} before you set "
+        "history.storage to \"disk\" again",
+        moved.error().message, repository);
+  }
+}
+
+}  // namespace vxs::daemon

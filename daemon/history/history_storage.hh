@@ -1,0 +1,19 @@
+// Prepares the host for a history that is kept in memory (`storage` in [history]).
+#pragma once
+
+#include <cstdint>
+
+#include "daemon/config/config.hh"
+#include "store/base/env.hh"
+
+namespace vxs::daemon {
+
+/// Does nothing unless the history is kept in memory. Otherwise renames any history on disk, and
+/// logs a warning for that and if the run directory is not in memory. `now` is in seconds since the
+/// Unix epoch.
+///
+/// Sequence numbers restart at each boot while the history is in memory. If the setting were
+/// changed back, recovery would therefore mistake the history on disk for a newer state.
+void prepare_history_storage(const config::Config& config, Env& env, std::int64_t now);
+
+}  // namespace vxs::daemon

@@ -1,0 +1,108 @@
+#include "daemon/process/instance.hh"
+
+#include <fcntl.h>
+
+#include <filesystem>
+#include <utility>
+
+#include "daemon/process/directories.hh"
+#include "daemon/process/journal_directory.hh"
+#include "store/base/result.hh"
+
+namespace vxs::process {
+namespace {
+
+Result<FileLock> lock_directory(const std::string& directory, DirectoryKind kind,
+                                Descriptor inherited = {}) {
+  VXS_TRY(kind == DirectoryKind::kJournal ? prepare_journal_directory(directory)
+                                          : make_directory(directory, kPrivateDirectoryMode));
+  return FileLock::acquire(
+      lock_path(directory, kind),
+      kind == DirectoryKind::kState ? "state directory" : "journal directory lock",
+      std::move(inherited));
+}
+
+Descriptor open_linked_repository(const config::Config& config) {
+  const std::string path = config.history_dir();
+  std::error_code ignored;
+  if (!std::filesystem::is_symlink(path, ignored)) return {};
+  return Descriptor(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+}
+
+}  // namespace
+
+Result<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config,
+                                               InheritedLocks& inherited) {
+  const bool restarted = static_cast<bool>(inherited[kJournalLock]);
+  // The history process checks that an inherited lock still belongs to the state directory.
+  const bool is_state_inherited = static_cast<bool>(inherited[kStateLock]);
+  auto state = is_state_inherited
+                   ? Result<FileLock>(FileLock::adopt(std::move(inherited[kStateLock])))
+                   : lock_directory(config.state_dir, DirectoryKind::kState,
+                                    std::move(inherited[kUncheckedStateLock]));
+  // A code of 0 means that another process holds the lock, as opposed to an I/O error.
+  if (!state && state.error().code == 0 && !restarted) {
+    return tl::make_unexpected(std::move(state).error());
+  }
+  auto journal = VXS_TRY(lock_directory(config.journal_dir, DirectoryKind::kJournal,
+                                        std::move(inherited[kJournalLock])));
+  return DirectoryLocks{.state = std::move(state),
+                        .journal = std::move(journal),
+                        .is_state_inherited = is_state_inherited};
+}
+
+Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inherited,
+                                   InheritedLocks locks) {
+  VXS_TRY(prepare_directories(config));
+  auto directories = VXS_TRY(DirectoryLocks::acquire(config, locks));
+  const bool restarted = static_cast<bool>(inherited.fd);
+  std::vector<std::string> lock_errors;
+  std::optional<PidFile> pid_file;
+  if (!config.pid_file.empty()) {
+    auto opened = PidFile::open(config.pid_file, std::move(locks[kPidFileLock]));
+    if (!opened && !restarted) return tl::make_unexpected(std::move(opened).error());
+    opened ? void(pid_file = *std::move(opened)) : lock_errors.push_back(opened.error().message);
+  }
+  // The supervisor may hold the socket's lock even if the socket itself was lost.
+  Descriptor& socket_lock = locks[kSocketLock];
+  auto socket = restarted ? ListenSocket::adopt(config.socket_path, std::move(inherited),
+                                                std::move(socket_lock))
+                          : ListenSocket::open(config.socket_path, std::move(socket_lock));
+  if (!socket) {
+    if (pid_file) pid_file->remove_if_empty();
+    return tl::make_unexpected(std::move(socket).error());
+  }
+  // After a crash the pid file contains the supervisor's pid. Preserve it, so that an administrator
+  // can still stop the supervisor.
+  if (pid_file && !restarted) {
+    VXS_TRY(pid_file->clear());
+  }
+  if (!socket->lock()) lock_errors.push_back(socket->lock().error().message);
+  Instance instance(std::move(directories), std::move(pid_file), *std::move(socket),
+                    std::move(lock_errors));
+  instance.linked_repository_ = instance.is_state_inherited() ? std::move(locks[kLinkedRepository])
+                                                              : open_linked_repository(config);
+  return instance;
+}
+
+std::map<std::string, int> Instance::locks() const {
+  return {{kStateLock, state_fd()},
+          {kLinkedRepository, linked_repository_.get()},
+          {kJournalLock, journal_lock_fd()},
+          {kPidFileLock, pid_file_ ? pid_file_->fd() : -1},
+          {kSocketLock, socket_.lock() ? socket_.lock()->fd() : -1}};
+}
+
+Result<void> Instance::publish_pid(pid_t pid) {
+  return pid_file_ ? pid_file_->publish(pid) : Result<void>{};
+}
+
+void Instance::abort_start() noexcept {
+  if (pid_file_) pid_file_->remove_if_empty();
+}
+
+void Instance::remove_pid_file() noexcept {
+  if (pid_file_) pid_file_->remove();
+}
+
+}  // namespace vxs::process

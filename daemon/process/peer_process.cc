@@ -1,0 +1,79 @@
+#include "daemon/process/peer_process.hh"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+
+#include "protocol/escape.hh"
+#include "store/base/descriptor.hh"
+#include "store/base/numbers.hh"
+
+namespace vxs::process {
+namespace {
+
+/// Returns up to 1,024 bytes of /proc/PID/NAME, without the trailing newline.
+std::string read_proc_file(pid_t pid, std::string_view name) {
+  const std::string path = fmt::format("/proc/{}/{}", pid, name);
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  std::array<char, 1024> text{};
+  const ssize_t length = file ? ::read(file.get(), text.data(), text.size()) : 0;
+  if (length <= 0) return {};
+  std::string content(text.data(), static_cast<std::size_t>(length));
+  if (content.ends_with('\n')) content.pop_back();
+  return content;
+}
+
+/// Returns the last service or scope in the process's cgroup path, for example "ssh.service" for
+/// "0::/system.slice/ssh.service".
+std::string read_systemd_unit(pid_t pid) {
+  const std::string groups = read_proc_file(pid, "cgroup");
+  std::string_view unit;
+  for (std::string_view rest = groups; !rest.empty();) {
+    const std::string_view name = rest.substr(0, rest.find_first_of("/\n"));
+    rest.remove_prefix(std::min(rest.size(), name.size() + 1));
+    if (name.ends_with(".service") || name.ends_with(".scope")) unit = name;
+  }
+  constexpr std::size_t kMaxLength = 64;
+  return std::string(unit.substr(0, std::min(unit.find(' '), kMaxLength)));
+}
+
+}  // namespace
+
+std::string read_command_name(pid_t pid) { return read_proc_file(pid, "comm"); }
+
+/// /proc/PID/stat has the form "812 (name) S 790 …", where the name can contain any character.
+pid_t read_parent_pid(pid_t pid) {
+  const std::string stat = read_proc_file(pid, "stat");
+  constexpr std::size_t kPpidOffset = 4;  // length of ") S "
+  const std::size_t name_end = stat.rfind(')');
+  if (name_end == std::string::npos || name_end + kPpidOffset > stat.size()) return 0;
+  std::string_view fields = std::string_view(stat).substr(name_end + kPpidOffset);
+  return consume_integer<pid_t>(fields).value_or(0);
+}
+
+std::string describe_parent(pid_t pid, uid_t uid) {
+  struct stat process {};
+  if (::stat(fmt::format("/proc/{}", pid).c_str(), &process) != 0 || process.st_uid != uid) {
+    return {};
+  }
+  constexpr std::string_view kUnsetLoginUid = "4294967295";  // (uid_t)-1: no login session
+  std::string text;
+  if (const std::string login = read_proc_file(pid, "loginuid");
+      !login.empty() && login != kUnsetLoginUid) {
+    text += "login=" + login + ' ';
+  }
+  if (const std::string unit = read_systemd_unit(pid); !unit.empty()) {
+    text += "unit=" + protocol::escaped(unit) + ' ';
+  }
+  const pid_t parent = read_parent_pid(pid);
+  if (parent == 0) return text.substr(0, text.size() - (text.empty() ? 0 : 1));
+  return text +
+         fmt::format("pid={} command={}", parent, protocol::escaped(read_command_name(parent)));
+}
+
+}  // namespace vxs::process

@@ -1,0 +1,41 @@
+#include "daemon/recovery/shutdown_marker.hh"
+
+#include <fmt/format.h>
+
+#include <string_view>
+
+#include "store/base/checksum_line.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+
+namespace vxs::daemon {
+namespace {
+
+/// The file contains one line, SEQ BOOT_ID, and a checksum.
+std::string shutdown_marker_path(const std::string& state_dir) {
+  return state_dir + "/clean-shutdown";
+}
+
+}  // namespace
+
+Result<void> ShutdownMarker::write(Env& env, const std::string& state_dir) const {
+  VXS_TRY(write_file(env, shutdown_marker_path(state_dir),
+                     with_checksum(fmt::format("{} {}\n", last_seq, boot_id))));
+  return env.sync_directory(state_dir);
+}
+
+std::optional<ShutdownMarker> ShutdownMarker::take(Env& env, const std::string& state_dir) {
+  const std::string path = shutdown_marker_path(state_dir);
+  if (!env.exists(path)) return std::nullopt;
+  const auto text = env.read_file(path);
+  if (!env.remove_file(path) || !env.sync_directory(state_dir) || !text) return std::nullopt;
+  // Ignoring the marker only skips sequence numbers, whereas a wrong one could reuse them.
+  const CheckedContents file = verify_checksum(*text);
+  if (!file.is_verified()) return std::nullopt;
+  std::string_view rest = trim(file.contents);
+  const auto last_seq = parse_integer<Seq>(consume_until(rest, ' '));
+  if (!last_seq) return std::nullopt;
+  return ShutdownMarker{.last_seq = *last_seq, .boot_id = std::string(rest)};
+}
+
+}  // namespace vxs::daemon

@@ -1,0 +1,56 @@
+#include "daemon/update/elf_note/elf_note.hh"
+
+#include <elf.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+#include <string>
+#include <string_view>
+
+#include "store/base/version.hh"
+
+namespace vxs::process {
+namespace {
+
+/// Linkers place notes directly after the ELF headers.
+constexpr std::size_t kSearchBytes = 64 * 1024;
+constexpr std::string_view kName(kElfNoteName, sizeof kElfNoteName);
+constexpr std::size_t kDescriptorOffset = (kName.size() + 3) / 4 * 4;
+
+/// Returns the part of the file that may contain notes, or "" if it is not an ELF file.
+std::string read_elf_start(int fd) {
+  std::string file(kSearchBytes, '\0');
+  const ssize_t bytes_read = ::pread(fd, file.data(), file.size(), 0);
+  file.resize(static_cast<std::size_t>(std::max<ssize_t>(bytes_read, 0)));
+  return file.starts_with(ELFMAG) ? file : std::string();
+}
+
+}  // namespace
+
+static_assert(sizeof(ElfNote) == 20, "ElfNote must match the note's descriptor");
+
+std::optional<ElfNote> read_elf_note(int fd) {
+  const std::string file = read_elf_start(fd);
+  for (std::size_t pos = file.find(kName); pos != std::string::npos;
+       pos = file.find(kName, pos + 1)) {
+    Elf64_Nhdr header{};
+    ElfNote note;
+    if (pos < sizeof header || file.size() - pos < kDescriptorOffset + sizeof note) continue;
+    std::memcpy(&header, file.data() + pos - sizeof header, sizeof header);
+    std::memcpy(&note, file.data() + pos + kDescriptorOffset, sizeof note);
+    if (header.n_namesz == kName.size() && header.n_type == kElfNoteType &&
+        header.n_descsz >= sizeof note) {
+      return note;
+    }
+  }
+  return std::nullopt;
+}
+
+bool has_same_version(int fd) {
+  std::string note(kVersionNoteName, sizeof kVersionNoteName);
+  note.append(version()).push_back('\0');
+  return read_elf_start(fd).find(note) != std::string::npos;
+}
+
+}  // namespace vxs::process
