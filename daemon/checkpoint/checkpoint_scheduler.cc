@@ -15,9 +15,9 @@ namespace {
 /// makes the cost of checkpoints per journal byte independent of the tree's size.
 constexpr std::uint64_t kMinTriggerBytes = 1U << 20;
 constexpr std::uint64_t kTriggerBytes = 16U << 20;
-/// The daemon is idle if it appends at most kIdleRecords in kIdleIntervalUs. A quarter of the usual
+/// The daemon is idle if it appends at most kIdleRecords in kIdleInterval. A quarter of the usual
 /// growth then triggers a checkpoint.
-constexpr std::int64_t kIdleIntervalUs = 100'000;
+constexpr std::chrono::milliseconds kIdleInterval{100};
 constexpr std::uint64_t kIdleRecords = 2;
 /// A guest can appear idle and still write a lot, with a few large transactions.
 constexpr std::int64_t kMinIdleCheckpointIntervalUs = 60'000'000;
@@ -40,7 +40,7 @@ CheckpointScheduler::CheckpointScheduler(Dependencies deps, store::CheckpointMet
                      .now_us = [this] { return deps_.server.clock().monotonic_us(); }}),
       checkpoint_seq_(report.checkpoint_seq),
       old_segments_(report.segments_replayed),
-      idle_timer_(deps_.loop.timer([this] { start_if_idle(); })) {
+      idle_check_(deps_.scheduler, [this] { start_if_idle(); }) {
   if (!report.interrupted_checkpoint) return;
   checkpointer_.back_off();
   spdlog::warn(
@@ -68,17 +68,17 @@ bool CheckpointScheduler::is_expensive() const noexcept { return deps_.config.re
 
 void CheckpointScheduler::schedule_idle_check() {
   const store::Journal& journal = deps_.journal;
-  if (idle_check_seq_ || is_expensive() || journal.bytes_since_checkpoint() < trigger_bytes() / 4)
+  if (idle_check_.is_pending() || is_expensive() ||
+      journal.bytes_since_checkpoint() < trigger_bytes() / 4)
     return;
   if (deps_.server.clock().monotonic_us() < next_idle_checkpoint_us_) return;
   idle_check_seq_ = journal.last_seq();
-  idle_timer_.enable_after(kIdleIntervalUs);
+  idle_check_.run_within(kIdleInterval);
 }
 
 void CheckpointScheduler::start_if_idle() {
   const store::Journal& journal = deps_.journal;
-  const Seq appended =
-      journal.last_seq() - std::exchange(idle_check_seq_, std::nullopt).value_or(0);
+  const Seq appended = journal.last_seq() - idle_check_seq_;
   if (busy() || journal.failing()) return;
   if (appended > kIdleRecords) return schedule_idle_check();
   if (journal.bytes_since_checkpoint() < trigger_bytes() / 4) return;

@@ -4,12 +4,12 @@
 
 #include <cstddef>
 #include <functional>
-#include <optional>
 #include <string>
 
 #include "daemon/checkpoint/checkpointer.hh"
 #include "daemon/config/config.hh"
 #include "daemon/loop/event_loop.hh"
+#include "daemon/loop/scheduler.hh"
 #include "daemon/server/server.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
@@ -26,6 +26,7 @@ class CheckpointScheduler {
     const config::Config& config;
     Env& env;
     EventLoop& loop;
+    Scheduler& scheduler;
     Server& server;
     store::Journal& journal;
     /// Called when a new checkpoint covers all records up to the given one.
@@ -76,8 +77,8 @@ class CheckpointScheduler {
   Seq checkpoint_seq_;  ///< sequence number of the newest checkpoint
   /// Segments from earlier runs that no checkpoint of this run covers yet.
   std::size_t old_segments_;
-  EventHandle idle_timer_;
-  std::optional<Seq> idle_check_seq_;  ///< the last record when idle_timer_ was started
+  Scheduler::Task idle_check_;
+  Seq idle_check_seq_ = 0;  ///< the last record when idle_check_ was scheduled
   std::int64_t next_idle_checkpoint_us_ = 0;
 };
 

@@ -1,3 +1,5 @@
+add_subdirectory(reload)
+
 # Parses the command line, the TOML file and the environment into a Config.
 vxs_library(vxs_config
   SOURCES

@@ -25,6 +25,7 @@
 #include "store/base/env.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/base/version.hh"
 
 namespace vxs::config {
@@ -444,6 +445,12 @@ class CommandLine {
 };
 
 }  // namespace
+
+std::string EarlyExit::reason() const {
+  std::string_view text = message;
+  (void)consume_prefix(text, std::string(kProgram) + ": ");
+  return std::string(consume_until(text, '\n'));
+}
 
 Environment process_environment() {
   Environment environment;

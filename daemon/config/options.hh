@@ -16,6 +16,9 @@ namespace vxs::config {
 struct EarlyExit {
   std::string message;  ///< ends with a newline
   int exit_code = 0;
+
+  /// Returns the first line of `message`, without the program's name.
+  [[nodiscard]] std::string reason() const;
 };
 
 /// Environment variable that holds the original working directory, so that a daemon restarted from

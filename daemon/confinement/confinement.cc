@@ -111,17 +111,16 @@ std::string Status::to_text() const {
   return text;
 }
 
-Status confine_daemon(const User& user, const DaemonFiles& files) {
+Status confine_daemon(const User& user, const std::vector<std::string>& directories,
+                      int state_directory) {
   // /proc identifies the clients. Landlock still denies the files that expose another process's
   // memory, environment or descriptors.
-  std::vector<Grant> grants{{"/proc", Access::kRead},
-                            {"/dev/null", Access::kOwn},
-                            {"/etc/localtime", Access::kRead},
-                            {"/usr/share/zoneinfo", Access::kRead},
-                            {"/usr/lib", Access::kRead},  // to suggest a binary for a hot swap
-                            {{}, Access::kOwn, files.state_directory}};
-  for (const std::string& path : files.own_directories) grants.push_back({path, Access::kOwn});
-  for (const std::string& path : files.configuration) grants.push_back({path, Access::kRead});
+  std::vector<Grant> grants{
+      {"/proc", Access::kRead},           {"/dev/null", Access::kOwn},
+      {"/etc/localtime", Access::kRead},  {"/usr/share/zoneinfo", Access::kRead},
+      {"/usr/lib", Access::kRead},  // to suggest a binary for a hot swap
+      {{}, Access::kOwn, state_directory}};
+  for (const std::string& path : directories) grants.push_back({path, Access::kOwn});
   return confine(user, grants, Role::kDaemon);
 }
 

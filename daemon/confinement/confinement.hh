@@ -41,22 +41,15 @@ struct Status {
   friend bool operator==(const Status&, const Status&) = default;
 };
 
-/// The files that the daemon may open, apart from /proc, /dev/null and time zones. The supervisor
-/// opens all others for it.
-///
-/// A permission belongs to the inode that the path names when confine_daemon() is called, and for a
-/// directory it covers everything below. Paths that do not exist are ignored.
-struct DaemonFiles {
-  std::vector<std::string> own_directories;
-  /// One more of those, or -1. Its file system is not accessed.
-  int state_directory = -1;
-  std::vector<std::string> configuration;  ///< Read-only files and directories.
-};
-
 /// Makes the daemon run as `user`, and confines it. It can still use the descriptors that it holds
 /// or receives, accept Unix connections and send Unix datagrams. It cannot start or signal a
 /// process, call connect(), or change the mode or owner of a file.
-[[nodiscard]] Status confine_daemon(const User& user, const DaemonFiles& files);
+///
+/// Apart from a few fixed system files, it can open files only in `directories` and in the open
+/// `state_directory`, whose file system this call does not access. The permission belongs to their
+/// inodes, so it does not extend to a replacement.
+[[nodiscard]] Status confine_daemon(const User& user, const std::vector<std::string>& directories,
+                                    int state_directory);
 
 /// Makes the history process run as `user`, and confines it to the existing directory `repository`,
 /// in which it may read and, if `writable`, also write. It can still use descriptors that it holds

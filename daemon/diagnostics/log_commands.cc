@@ -1,10 +1,10 @@
 #include "daemon/diagnostics/log_commands.hh"
 
-#include <fcntl.h>
 #include <fmt/format.h>
 #include <malloc.h>
 #include <unistd.h>
 
+#include <filesystem>
 #include <string>
 
 #include "daemon/config/values.hh"
@@ -74,11 +74,10 @@ ControlResult memreport(logging::TraceFile& trace, const store::TreeStats& stats
     VXS_TRY(trace.append(text));
     return "OK";
   }
-  // Use O_NONBLOCK so that a FIFO without a reader cannot block the daemon.
-  constexpr int kFlags =
-      O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK;
-  const Descriptor file(::open(std::string(args[0]).c_str(), kFlags, 0600));
-  if (!file || ::write(file.get(), text.data(), text.size()) < 0) {
+  std::error_code ignored;
+  const auto file = trace.opener()(std::filesystem::absolute(args[0], ignored), 0);
+  if (!file) return tl::unexpected(protocol::error_from_errno(file.error().code));
+  if (::write(file->get(), text.data(), text.size()) < 0) {
     return tl::unexpected(protocol::error_from_errno(errno));
   }
   return "OK";

@@ -37,9 +37,9 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
   status.journal_dir = config.journal_dir;
   status.journal_limit_bytes = config.journal_max_bytes;
   status.journal_overflow_bytes = sources.overflow.bytes();
-  if (sources.supervisor != nullptr && sources.supervisor->connected()) {
+  if (sources.supervisor.connected()) {
     status.supervisor = SupervisorState::kRunning;
-    status.supervisor_pid = sources.supervisor->supervisor_pid();
+    status.supervisor_pid = sources.supervisor.supervisor_pid();
   } else {
     status.supervisor = SupervisorState::kNone;
   }
@@ -122,7 +122,7 @@ void add_history_status(const StatusSources& sources, Seq last_seq, client::Stat
     status.history_confinement =
         mechanism_names(confinement::Status::from_bits(*stats.confinement));
   }
-  status.history_user = sources.history_user;
+  if (!stats.user.empty()) status.history_user = stats.user;
   status.history_repository = config.history_dir();
   status.history_seq = history_seq;
   status.history_lag_records = last_seq - std::min(last_seq, history_seq);

@@ -30,13 +30,12 @@ struct StatusSources {
   const logging::TraceFile& trace;
   PoisonReports& poison_reports;
   confinement::Status confinement;
-  std::uint64_t start_number;            ///< counted from 1
-  const supervisor::Client* supervisor;  ///< null without a supervisor
-  const RingServer* rings;               ///< null without Xen
-  const Lease* lease;                    ///< null except in an HA store
-  history::HistoryProcess* history;      ///< null if no history is written
-  /// The users of the daemon and the history process: the name, or the number if there is none.
-  std::string user{}, history_user{};
+  std::uint64_t start_number;  ///< counted from 1
+  const supervisor::Client& supervisor;
+  const RingServer* rings;           ///< null without Xen
+  const Lease* lease;                ///< null except in an HA store
+  history::HistoryProcess* history;  ///< null if no history is written
+  std::string user;                  ///< confinement::User::name
 };
 
 /// Returns the text of a client::Status. Also asks the history to publish its commits, because the

@@ -18,32 +18,29 @@ namespace vxs::daemon {
 /// file, so that the next daemon can check whether the path still refers to it. Not thread-safe.
 class Listener {
  public:
-  /// `supervisor` may be nullptr; otherwise it must outlive this object.
-  Listener(const config::Config& config, supervisor::Client* supervisor);
+  /// `supervisor` must outlive this object.
+  Listener(const config::Config& config, supervisor::Client& supervisor);
 
   /// Takes the previous daemon's socket from `inherited`, for use by Instance::acquire(). The
   /// descriptor in the result is invalid if there is no such socket.
   [[nodiscard]] process::BoundSocket take_inherited(supervisor::InheritedState& inherited);
   /// Sets the socket that Instance::acquire() opened. `socket` must outlive this object.
   void set_socket(process::ListenSocket& socket) noexcept { socket_ = &socket; }
-  /// Passes the socket to the supervisor, which accepts clients on it if connections are preserved.
+  /// Passes the socket to the supervisor, which accepts clients on it.
   void register_with_supervisor();
 
   [[nodiscard]] int fd() const noexcept { return socket_->fd(); }
 
-  /// Binds a new socket if the path no longer refers to this one
-  /// (ListenSocket::rebind_if_needed()), logging each problem once. Returns the old socket if fd()
+  /// Obtains a new socket from the supervisor if the path no longer refers to this one,
+  /// logging each problem once. Returns the old socket if fd()
   /// has changed, otherwise an invalid descriptor.
   [[nodiscard]] Descriptor rebind_if_needed();
   /// Returns true if the last rebind_if_needed() failed.
   [[nodiscard]] bool is_unreachable() const noexcept { return reported_file_.has_value(); }
 
  private:
-  [[nodiscard]] std::string descriptor_name(const process::SocketFile& file) const;
-
   std::string path_;
-  std::string prefix_;  ///< prefix of the name registered with the supervisor
-  supervisor::Client* supervisor_;
+  supervisor::Client& supervisor_;
   process::ListenSocket* socket_ = nullptr;
   std::vector<std::string> names_;  ///< names under which the supervisor holds a listening socket
   /// The file that occupied the path when the daemon last logged that clients cannot connect.

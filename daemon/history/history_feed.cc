@@ -1,4 +1,4 @@
-#include "daemon/app/maintenance/history_support.hh"
+#include "daemon/history/history_feed.hh"
 
 #include <spdlog/spdlog.h>
 
@@ -10,6 +10,11 @@
 #include "store/base/numbers.hh"
 
 namespace vxs::daemon {
+namespace {
+
+/// The process is woken before its next publication if this much is waiting for it.
+constexpr Seq kBatchRecords = 1024;
+constexpr std::uint64_t kBatchBytes = 256U << 10;
 
 std::function<history::Snapshot()> snapshot_source(Server& server,
                                                    std::optional<history::Snapshot> imported) {
@@ -20,41 +25,92 @@ std::function<history::Snapshot()> snapshot_source(Server& server,
   };
 }
 
-ControlResult handle_history_command(history::HistoryProcess* history, ControlArgs args) {
+}  // namespace
+
+HistoryFeed::HistoryFeed(Dependencies deps, std::optional<history::HistoryStartInfo> start,
+                         std::optional<history::Snapshot> imported)
+    : config_(deps.config), server_(deps.server), journal_(deps.journal) {
+  if (!start) {
+    journal_.history_done(~Seq{0});  // old segments are not needed for the history
+    return;
+  }
+  const auto on_durable = [this](Seq seq) {
+    journal_.history_done(seq);
+    server_.accounts().trim_history_backlog(seq);
+  };
+  process_.emplace(
+      history::HistoryProcess::Dependencies{
+          .config = config_,
+          .program = deps.program,
+          .overflow = deps.overflow,
+          .state_directory = std::move(deps.state_directory),
+          .loop = deps.loop,
+          .journal = journal_,
+          .tree = server_.head().tree(),
+          .take_snapshot = snapshot_source(server_, std::move(imported)),
+          .on_durable = on_durable},
+      *start);
+}
+
+bool HistoryFeed::needs_update() const {
+  if (process_ && process_->needs_tick()) return true;
+  const Seq records = journal_.last_seq() - batch_start_seq_;
+  if (records == 0) return false;
+  // A checkpoint reduces the byte count.
+  const std::uint64_t bytes = journal_.bytes_since_checkpoint();
+  return records >= kBatchRecords || bytes < batch_start_bytes_ ||
+         bytes - batch_start_bytes_ >= kBatchBytes;
+}
+
+void HistoryFeed::update() {
+  batch_start_seq_ = journal_.last_seq();
+  batch_start_bytes_ = journal_.bytes_since_checkpoint();
+  if (process_) process_->tick();
+}
+
+bool HistoryFeed::awaits(Seq seq) const {
+  return process_ && process_->is_progressing() && process_->durable_seq() < seq;
+}
+
+void HistoryFeed::stop(std::chrono::milliseconds timeout, const std::function<void()>& pump) {
+  if (process_) process_->stop(timeout, pump);
+}
+
+ControlResult HistoryFeed::handle_command(ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::ErrorCode::kInval);
-  if (history == nullptr) return "error history is disabled in this daemon";
+  if (!process_) return "error history is disabled in this daemon";
   if (args.size() == 2 && args[0] == "status") {
     const auto command_id = parse_integer<std::uint64_t>(args[1]);
     if (!command_id) return tl::unexpected(protocol::ErrorCode::kInval);
-    return history->command_status(*command_id).substr(0, protocol::kMaxPayload - 1);
+    return process_->command_status(*command_id).substr(0, protocol::kMaxPayload - 1);
   }
-  return std::to_string(history->add_command({args.begin(), args.end()}));
+  return std::to_string(process_->add_command({args.begin(), args.end()}));
 }
 
-void relieve_history_backlog(history::HistoryProcess& history, Server& server,
-                             const store::Journal& journal) {
-  if (!history.is_progressing()) server.accounts().trim_history_backlog(journal.last_seq());
+void HistoryFeed::relieve_backlog() {
+  if (!process_) return;
+  if (!process_->is_progressing()) server_.accounts().trim_history_backlog(journal_.last_seq());
   // Guests may be waiting for journal space, which is freed only once the history has the records.
-  if (server.accounts().journal_space_low()) history.publish_soon();
+  if (server_.accounts().journal_space_low()) process_->publish_soon();
 }
 
-void release_checkpointed_records(history::HistoryProcess* history, store::Journal& journal,
-                                  std::uint64_t max_bytes, Seq seq) {
-  if (history == nullptr || history->status().state == history::HistoryProcess::State::kSuspended) {
-    return journal.history_done(seq);
+void HistoryFeed::release_checkpointed_records(Seq seq) {
+  if (!process_ || process_->status().state == history::HistoryProcess::State::kSuspended) {
+    return journal_.history_done(seq);
   }
   // A lagging history must never make writes fail, so records that it has not consumed in time are
   // discarded and become a single gap commit. The threshold for discarding is higher while the
   // history is making progress, because guests are then throttled to wait for it and only other
   // clients can fill the remaining space.
+  const std::uint64_t max_bytes = config_.journal_max_bytes;
   const bool low_on_space =
-      journal.bytes() > (history->is_progressing() ? max_bytes / 8 * 7 : max_bytes / 2);
-  if (low_on_space && history->durable_seq() < seq) {
+      journal_.bytes() > (process_->is_progressing() ? max_bytes / 8 * 7 : max_bytes / 2);
+  if (low_on_space && process_->durable_seq() < seq) {
     spdlog::error(
         "history is lagging (at #{} of #{}) and the journal is close to journal-max-size: "
         "discarding records up to #{}; the history will show a gap commit",
-        history->durable_seq(), journal.last_seq(), seq);
-    journal.history_done(seq);
+        process_->durable_seq(), journal_.last_seq(), seq);
+    journal_.history_done(seq);
   }
 }
 

@@ -1,7 +1,8 @@
-// Connects the history process to the server and the journal, and stops a lagging history from
-// filling the journal.
+// Connects the history process to the server and the journal: decides when to wake it, and stops a
+// lagging history from filling the journal.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -13,26 +14,55 @@
 
 namespace vxs::daemon {
 
-/// Returns a function for HistoryProcess::Dependencies::take_snapshot. `imported` is the state at
-/// HistoryStartInfo::imported_seq. It becomes the first snapshot, so that every later change has
-/// its own commit.
-[[nodiscard]] std::function<history::Snapshot()> snapshot_source(
-    Server& server, std::optional<history::Snapshot> imported);
+/// Every method also works if no history is written. Main thread only.
+class HistoryFeed {
+ public:
+  /// The referenced objects must outlive the feed. See HistoryProcess::Dependencies.
+  struct Dependencies {
+    const config::Config& config;
+    const history::HistoryProgram& program;
+    const store::OverflowEnv& overflow;
+    std::function<Result<int>(bool)> state_directory;
+    EventLoop& loop;
+    Server& server;
+    store::Journal& journal;
+  };
+  /// Writes no history if `start` is nullopt. `imported` is the state at `start->imported_seq`. It
+  /// becomes the first snapshot, so that every later change has its own commit.
+  HistoryFeed(Dependencies deps, std::optional<history::HistoryStartInfo> start,
+              std::optional<history::Snapshot> imported);
 
-/// Implements CONTROL vxs-history: queues a command for the history process, or reports the
-/// progress of a queued command. `history` is nullptr if no history is written.
-[[nodiscard]] ControlResult handle_history_command(history::HistoryProcess* history,
-                                                   ControlArgs args);
+  /// Returns nullptr if no history is written.
+  [[nodiscard]] history::HistoryProcess* process() noexcept {
+    return process_ ? &*process_ : nullptr;
+  }
 
-/// Stops guests from waiting for a history that has stalled, and hurries one that holds journal
-/// space that they need. Call it periodically.
-void relieve_history_backlog(history::HistoryProcess& history, Server& server,
-                             const store::Journal& journal);
+  /// Returns true if update() cannot wait for the next publication.
+  [[nodiscard]] bool needs_update() const;
+  /// Passes the new records and the configuration to the process.
+  void update();
+  /// Stops guests from waiting for a history that has stalled, and hurries one that holds journal
+  /// space that they need. Call it periodically.
+  void relieve_backlog();
+  /// Returns true if the history is making progress but does not contain record `seq` yet.
+  [[nodiscard]] bool awaits(Seq seq) const;
+  /// Call this when a checkpoint covers the records up to `seq`. Allows the journal to discard them
+  /// unless it can afford to keep them for the history.
+  void release_checkpointed_records(Seq seq);
 
-/// Call when a checkpoint covers the records up to `seq`. Allows the journal, whose size limit is
-/// `max_bytes`, to discard them unless it can afford to keep them for `history`, which may be
-/// nullptr.
-void release_checkpointed_records(history::HistoryProcess* history, store::Journal& journal,
-                                  std::uint64_t max_bytes, Seq seq);
+  /// Implements CONTROL vxs-history: queues a command for the process, or reports its progress.
+  [[nodiscard]] ControlResult handle_command(ControlArgs args);
+  /// See HistoryProcess::stop().
+  void stop(std::chrono::milliseconds timeout, const std::function<void()>& pump);
+
+ private:
+  const config::Config& config_;
+  Server& server_;
+  store::Journal& journal_;
+  std::optional<history::HistoryProcess> process_;
+  /// The journal's position at the last update().
+  Seq batch_start_seq_ = 0;
+  std::uint64_t batch_start_bytes_ = 0;
+};
 
 }  // namespace vxs::daemon

@@ -102,6 +102,7 @@ class TraceFile {
   /// a text trace is open.
   [[nodiscard]] Result<void, protocol::ErrorCode> append(std::string_view text);
 
+  [[nodiscard]] const Opener& opener() const noexcept { return open_; }
   [[nodiscard]] bool is_open() const noexcept { return fd_ >= 0; }
   /// The absolute path of the file, or an empty string if no name has been set.
   [[nodiscard]] const std::string& file() const noexcept { return file_; }

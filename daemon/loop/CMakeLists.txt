@@ -1,1 +1,5 @@
-vxs_library(vxs_loop LINK PkgConfig::libevent)
+vxs_library(vxs_loop
+  SOURCES
+    event_loop.cc
+    scheduler.cc
+  LINK PkgConfig::libevent)

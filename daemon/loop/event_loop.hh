@@ -1,13 +1,10 @@
 // The main thread's event loop: RAII wrappers around libevent.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <mutex>
-#include <optional>
-#include <utility>
 #include <vector>
 
 struct event;
@@ -72,31 +69,6 @@ class EventLoop {
   EventHandle wake_;
   std::mutex mutex_;
   std::vector<Callback> posted_;
-};
-
-/// A one-shot timer that tracks its deadline. All times are in microseconds and must come from the
-/// same monotonic clock.
-class Alarm {
- public:
-  Alarm(EventLoop& loop, EventLoop::Callback callback)
-      : timer_(loop.timer([this, callback = std::move(callback)] {
-          deadline_us_.reset();
-          callback();
-        })) {}
-  Alarm(Alarm&&) = delete;
-
-  /// Returns true if the alarm is armed with a deadline at or before `us`.
-  [[nodiscard]] bool fires_by(std::int64_t us) const noexcept {
-    return deadline_us_ && *deadline_us_ <= us;
-  }
-  void set(std::int64_t deadline_us, std::int64_t now_us) {
-    deadline_us_ = deadline_us;
-    timer_.enable_after(std::max<std::int64_t>(deadline_us - now_us, 0));
-  }
-
- private:
-  EventHandle timer_;
-  std::optional<std::int64_t> deadline_us_;
 };
 
 }  // namespace vxs::daemon

@@ -4,14 +4,13 @@ vxs_library(vxs_process
     crash_record.cc
     daemonize.cc
     directories.cc
-    elf_note.cc
     file_lock.cc
     heap.cc
+    host_info.cc
     instance.cc
     journal_directory.cc
     listen_socket.cc
     lock_holder.cc
-    locked_directory.cc
     peer_process.cc
     pid_file.cc
     second_start.cc

@@ -1,8 +1,7 @@
 #include "daemon/process/instance.hh"
 
-#include <fcntl.h>
+#include <sys/stat.h>
 
-#include <filesystem>
 #include <utility>
 
 #include "daemon/process/directories.hh"
@@ -15,18 +14,11 @@ namespace {
 Result<FileLock> lock_directory(const std::string& directory, DirectoryKind kind,
                                 Descriptor inherited = {}) {
   VXS_TRY(kind == DirectoryKind::kJournal ? prepare_journal_directory(directory)
-                                          : make_directory(directory, kPrivateDirectoryMode));
+                                          : make_directory(directory, kStateDirectoryMode));
   return FileLock::acquire(
       lock_path(directory, kind),
       kind == DirectoryKind::kState ? "state directory" : "journal directory lock",
       std::move(inherited));
-}
-
-Descriptor open_linked_repository(const config::Config& config) {
-  const std::string path = config.history_dir();
-  std::error_code ignored;
-  if (!std::filesystem::is_symlink(path, ignored)) return {};
-  return Descriptor(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
 }
 
 }  // namespace
@@ -40,6 +32,10 @@ Result<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config,
                    ? Result<FileLock>(FileLock::adopt(std::move(inherited[kStateLock])))
                    : lock_directory(config.state_dir, DirectoryKind::kState,
                                     std::move(inherited[kUncheckedStateLock]));
+  if (struct stat status{};
+      state && !is_state_inherited && ::fstat(state->fd(), &status) == 0 && status.st_uid == 0) {
+    (void)::fchmod(state->fd(), status.st_mode | S_IXGRP | S_IXOTH);  // see kStateDirectoryMode
+  }
   // A code of 0 means that another process holds the lock, as opposed to an I/O error.
   if (!state && state.error().code == 0 && !restarted) {
     return tl::make_unexpected(std::move(state).error());
@@ -78,16 +74,12 @@ Result<Instance> Instance::acquire(const config::Config& config, BoundSocket inh
     VXS_TRY(pid_file->clear());
   }
   if (!socket->lock()) lock_errors.push_back(socket->lock().error().message);
-  Instance instance(std::move(directories), std::move(pid_file), *std::move(socket),
-                    std::move(lock_errors));
-  instance.linked_repository_ = instance.is_state_inherited() ? std::move(locks[kLinkedRepository])
-                                                              : open_linked_repository(config);
-  return instance;
+  return Instance(std::move(directories), std::move(pid_file), *std::move(socket),
+                  std::move(lock_errors));
 }
 
 std::map<std::string, int> Instance::locks() const {
   return {{kStateLock, state_fd()},
-          {kLinkedRepository, linked_repository_.get()},
           {kJournalLock, journal_lock_fd()},
           {kPidFileLock, pid_file_ ? pid_file_->fd() : -1},
           {kSocketLock, socket_.lock() ? socket_.lock()->fd() : -1}};

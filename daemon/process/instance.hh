@@ -31,8 +31,6 @@ inline constexpr const char* kStateLock = "lock-state";
 inline constexpr const char* kJournalLock = "lock-journal";
 inline constexpr const char* kPidFileLock = "lock-pid-file";
 inline constexpr const char* kSocketLock = "lock-socket";
-/// Not a lock, but kept in the same way: see Instance::linked_repository().
-inline constexpr const char* kLinkedRepository = "linked-repository";
 /// Replaces kStateLock in InheritedLocks if that lock may belong to another directory.
 inline constexpr const char* kUncheckedStateLock = "lock-state-unchecked";
 
@@ -85,8 +83,6 @@ class Instance {
   /// Returns true if the previous daemon has passed on the state directory. This daemon then starts
   /// without accessing that file system, which may not be responding.
   [[nodiscard]] bool is_state_inherited() const noexcept { return directories_.is_state_inherited; }
-  /// If the repository is a symbolic link, returns the directory that it refers to; otherwise -1.
-  [[nodiscard]] int linked_repository() const noexcept { return linked_repository_.get(); }
 
   /// Error messages for the pid file and socket locks that could not be reacquired after a crash.
   /// This happens if the file was deleted and another process created and locked a new one.
@@ -97,6 +93,9 @@ class Instance {
   /// Writes `pid`, the process that should receive signals, to the pid file if one is configured.
   /// Call this once the daemon is ready to serve requests.
   [[nodiscard]] Result<void> publish_pid(pid_t pid);
+
+  /// Switches to a new pid file at the same path. REQUIRES: a pid file is locked.
+  void replace_pid_file(FileLock lock) { pid_file_->replace(std::move(lock)); }
 
   /// Cleans up after a failed start: removes the pid file unless it contains the pid of another
   /// process.
@@ -116,7 +115,6 @@ class Instance {
   std::optional<PidFile> pid_file_;
   ListenSocket socket_;
   std::vector<std::string> lock_errors_;
-  Descriptor linked_repository_;
 };
 
 }  // namespace vxs::process

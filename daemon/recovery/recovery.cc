@@ -59,9 +59,9 @@ Result<RecoveredState> Recovery::run() {
   VXS_TRY(open_journal());
   const bool is_hot_swap =
       state_.report.is_imported && state_.report.last_seq == state_.report.checkpoint_seq;
-  state_.is_restart = deps_.instance.is_state_inherited() && !is_hot_swap;
-  if (!state_.is_restart) {
-    shutdown_marker_ = ShutdownMarker::take(deps_.env, deps_.config.state_dir);
+  // A restarted daemon must not wait for the state directory.
+  if (!deps_.instance.is_state_inherited() || is_hot_swap) {
+    shutdown_marker_ = ShutdownMarker::take(deps_.env, deps_.shutdown_directory);
   }
   if (state_.journal->last_seq() < deps_.config.min_seq) {
     VXS_TRY(renumber(deps_.config.min_seq));
@@ -167,7 +167,7 @@ Result<void> Recovery::open_journal() {
 
 /// Describes what a restart will do once the damaged journal directory has been moved away.
 std::string_view Recovery::describe_restart_without_journal() const {
-  if (!state_.writes_history || !deps_.env.exists(deps_.config.history_dir())) {
+  if (!state_.writes_history || !deps_.history_program.may_have_repository()) {
     return "the store will start empty because there is no history to restore it from, so save any "
            "data you need first";
   }
@@ -189,8 +189,8 @@ std::optional<HistoryContinuity> Recovery::compare_with_history() {
   const store::RecoveryReport& report = state_.report;
   if (!state_.writes_history || !report.damage.empty()) return HistoryContinuity::kContinuous;
   if (report.is_fresh) {
-    return deps_.env.exists(deps_.config.history_dir()) ? HistoryContinuity::kAhead
-                                                        : HistoryContinuity::kContinuous;
+    return deps_.history_program.may_have_repository() ? HistoryContinuity::kAhead
+                                                       : HistoryContinuity::kContinuous;
   }
   const Seq journal_seq = state_.journal->last_seq();
   if (is_confirmed_by_sessions()) {

@@ -29,8 +29,6 @@ struct RecoveredState {
   std::unique_ptr<store::Journal> journal;
   std::unique_ptr<transactions::Head> head;
   store::RecoveryReport report;
-  /// True if this daemon succeeds another one, and so must not wait for the state directory.
-  bool is_restart = false;
   /// True if this is the state that the previous daemon's clients last saw, so that their
   /// connections can be resumed.
   bool can_resume_connections = false;
@@ -56,7 +54,8 @@ class Recovery {
     const config::Config& config;
     Env& env;
     const process::Instance& instance;
-    bool is_journal_incomplete;  ///< the files in its overflow area were lost
+    std::string shutdown_directory;  ///< holds the ShutdownMarker
+    bool is_journal_incomplete;      ///< the files in its overflow area were lost
     const history::HistoryProgram& history_program;
     store::PermTable& perms;
     store::TreeStats& stats;

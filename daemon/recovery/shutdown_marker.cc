@@ -12,23 +12,23 @@ namespace vxs::daemon {
 namespace {
 
 /// The file contains one line, SEQ BOOT_ID, and a checksum.
-std::string shutdown_marker_path(const std::string& state_dir) {
-  return state_dir + "/clean-shutdown";
+std::string shutdown_marker_path(const std::string& directory) {
+  return directory + "/clean-shutdown";
 }
 
 }  // namespace
 
-Result<void> ShutdownMarker::write(Env& env, const std::string& state_dir) const {
-  VXS_TRY(write_file(env, shutdown_marker_path(state_dir),
+Result<void> ShutdownMarker::write(Env& env, const std::string& directory) const {
+  VXS_TRY(write_file(env, shutdown_marker_path(directory),
                      with_checksum(fmt::format("{} {}\n", last_seq, boot_id))));
-  return env.sync_directory(state_dir);
+  return env.sync_directory(directory);
 }
 
-std::optional<ShutdownMarker> ShutdownMarker::take(Env& env, const std::string& state_dir) {
-  const std::string path = shutdown_marker_path(state_dir);
+std::optional<ShutdownMarker> ShutdownMarker::take(Env& env, const std::string& directory) {
+  const std::string path = shutdown_marker_path(directory);
   if (!env.exists(path)) return std::nullopt;
   const auto text = env.read_file(path);
-  if (!env.remove_file(path) || !env.sync_directory(state_dir) || !text) return std::nullopt;
+  if (!env.remove_file(path) || !env.sync_directory(directory) || !text) return std::nullopt;
   // Ignoring the marker only skips sequence numbers, whereas a wrong one could reuse them.
   const CheckedContents file = verify_checksum(*text);
   if (!file.is_verified()) return std::nullopt;

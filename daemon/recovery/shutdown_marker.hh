@@ -17,11 +17,11 @@ struct ShutdownMarker {
   std::string boot_id;
 
   /// Durably writes the marker. No record may be appended afterwards.
-  [[nodiscard]] Result<void> write(Env& env, const std::string& state_dir) const;
+  [[nodiscard]] Result<void> write(Env& env, const std::string& directory) const;
 
   /// Durably removes the marker and returns it. Call this before appending any record. Returns
   /// nullopt if the marker is missing, has no valid checksum or cannot be removed.
-  [[nodiscard]] static std::optional<ShutdownMarker> take(Env& env, const std::string& state_dir);
+  [[nodiscard]] static std::optional<ShutdownMarker> take(Env& env, const std::string& directory);
 };
 
 }  // namespace vxs::daemon

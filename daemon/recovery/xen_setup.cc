@@ -47,13 +47,13 @@ DomId find_store_domid(const config::Config& config) {
   return list ? list->local_domid().value_or(0) : DomId{0};
 }
 
-Result<std::unique_ptr<Hypervisor>> open_xen(const config::Config& config, const Domains& domains,
-                                             supervisor::Client* supervisor,
+Result<std::unique_ptr<Hypervisor>> open_xen(const config::Config& config,
+                                             supervisor::Client& supervisor,
                                              supervisor::InheritedState& inherited, bool required) {
   XenHypervisor::Paths paths;
   // If the daemon runs outside the control domain (a split store), --event is the port of the
   // control domain's ring, not of the daemon's own ring.
-  if (!domains.is_split()) paths.port = config.event_port;
+  if (config.store_domid == config.control_domid) paths.port = config.event_port;
   auto opened = XenHypervisor::open(std::move(paths), inherited.take(kEventFdName));
   if (!opened) {
     if (required) {
@@ -71,7 +71,7 @@ Result<std::unique_ptr<Hypervisor>> open_xen(const config::Config& config, const
         "the history will not show their UUIDs or shutdown reasons. hint: upgrade vxenstored");
   }
   std::unique_ptr<Hypervisor> hypervisor = std::move(*opened);
-  supervisor->keep(kEventFdName, hypervisor->event_fd());
+  supervisor.keep(kEventFdName, hypervisor->event_fd());
   return hypervisor;
 }
 

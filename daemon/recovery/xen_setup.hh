@@ -21,10 +21,9 @@ namespace vxs::daemon {
 [[nodiscard]] DomId find_store_domid(const config::Config& config);
 
 /// Opens the Xen devices, reusing the event channel descriptor in `inherited`. If that fails and
-/// Xen is not `required`, logs a warning and returns null. `supervisor` may be nullptr.
+/// Xen is not `required`, logs a warning and returns null.
 [[nodiscard]] Result<std::unique_ptr<Hypervisor>> open_xen(const config::Config& config,
-                                                           const Domains& domains,
-                                                           supervisor::Client* supervisor,
+                                                           supervisor::Client& supervisor,
                                                            supervisor::InheritedState& inherited,
                                                            bool required);
 

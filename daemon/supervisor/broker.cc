@@ -9,12 +9,15 @@
 #include <filesystem>
 #include <utility>
 
+#include "daemon/config/options.hh"
 #include "daemon/logging/trace_file.hh"
 #include "daemon/process/directories.hh"
 #include "daemon/process/file_lock.hh"
 #include "daemon/process/journal_directory.hh"
 #include "daemon/process/listen_socket.hh"
 #include "daemon/supervisor/protocol/permit.hh"
+#include "store/base/c_strings.hh"
+#include "store/base/memory_file.hh"
 
 namespace vxs::supervisor {
 namespace {
@@ -83,6 +86,13 @@ Result<Descriptor> open_for_daemon(const Message& request, Message& reply) {
   }
 }
 
+Result<Descriptor> read_configuration(std::vector<std::string> arguments) {
+  const auto files =
+      VXS_TRY(config::reread_files(static_cast<int>(arguments.size()), c_strings(arguments).data(),
+                                   config::process_environment()));
+  return make_memory_file("configuration", config::encode_config_files(files));
+}
+
 Result<Child> spawn(const Message& request, Channel& channel) {
   Message input;
   if (channel.receive(input) != Channel::ReceiveResult::kMessage || !input.fd || !request.fd) {
@@ -96,7 +106,7 @@ Result<Child> spawn(const Message& request, Channel& channel) {
 
 }  // namespace
 
-void Broker::handle(Channel channel) {
+void Broker::handle(Channel channel, const std::vector<std::string>& arguments) {
   Message request;
   if (channel.receive(request) != Channel::ReceiveResult::kMessage) return;
   const auto fail = [&channel](const Error& error) {
@@ -106,7 +116,9 @@ void Broker::handle(Channel channel) {
   };
   Message reply{.type = MessageType::kSucceeded};
   if (request.type != MessageType::kSpawn) {
-    const auto file = open_for_daemon(request, reply);
+    const auto file = request.type == MessageType::kReadConfiguration
+                          ? read_configuration(arguments)
+                          : open_for_daemon(request, reply);
     return file ? void(channel.send_now(reply, file->get())) : fail(file.error());
   }
   if (channel.wait(POLLRDHUP, {})) return;  // The daemon has exited or given up.

@@ -4,6 +4,7 @@
 
 #include <poll.h>
 
+#include <string>
 #include <vector>
 
 #include "daemon/supervisor/child.hh"
@@ -19,8 +20,8 @@ class Broker {
   Broker(const Broker&) = delete;
   Broker& operator=(const Broker&) = delete;
 
-  /// Reads one request from `channel`, and replies to it.
-  void handle(Channel channel);
+  /// Reads one request from `channel`, and replies to it. `arguments` is the daemon's command line.
+  void handle(Channel channel, const std::vector<std::string>& arguments = {});
 
   /// Appends the descriptors whose events require a call to update_processes().
   void watch(std::vector<pollfd>& watched) const;

@@ -69,8 +69,6 @@ class ServiceManager {
     if (is_managed()) stored_.insert(name);
   }
 
-  /// Connects now instead of when the first message is sent. REQUIRES: active().
-  bool connect();
   /// Returns the socket to poll for writability while has_pending(). Returns -1 if it is not
   /// connected, in which case send_pending() should be retried later.
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }
@@ -86,6 +84,7 @@ class ServiceManager {
     enum class Kind : std::uint8_t { kState, kStore, kRemove } kind;
     std::string text;  ///< The state string or the descriptor name.
   };
+  bool connect();
   void receive_stored(std::vector<KeptDescriptor>& passed);
 
   std::string address_;  ///< A path, or '@' followed by a name in the abstract namespace.

@@ -94,10 +94,7 @@ constexpr int kVersionCheckTimeoutMs = 5000;
 
 /// Returns true if `file --version` succeeds before the timeout.
 bool is_runnable(const std::string& file) {
-  const auto binary = Binary::open(file);
-  const auto pair = Channel::make_pair();
-  if (!binary || !pair) return false;
-  auto child = Child::start(*binary, {file, "--version"}, pair->second.get());
+  auto child = Child::start({.arguments = {file, "--version"}});
   if (!child) return false;
   pollfd exited{child->fd(), POLLIN, 0};
   if (::poll(&exited, 1, kVersionCheckTimeoutMs) != 1) child->signal(SIGKILL);
@@ -301,7 +298,7 @@ void Supervisor::handle(Message& message) {
       reexec_channel_ = std::move(message.fd);
       return;
     case MessageType::kRequest:
-      return broker_.handle(Channel(std::move(message.fd)));
+      return broker_.handle(Channel(std::move(message.fd)), selector_.current().arguments);
     case MessageType::kArgument:
       return selector_.add_argument(std::move(message.name));
     case MessageType::kExec:

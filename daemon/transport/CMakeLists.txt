@@ -1,5 +1,6 @@
 vxs_library(vxs_transport
   SOURCES
+    forwarding_commands.cc
     lease.cc
     quorum.cc
     ring.cc
@@ -10,6 +11,7 @@ vxs_library(vxs_transport
     sessions.cc
     socket_server.cc
     transports.cc
-  LINK vxs_base vxs_client vxs_loop vxs_logging vxs_process vxs_journal vxs_journal_checkpoint
-    vxs_migration vxs_protocol vxs_server vxs_server_common vxs_server_connection vxs_session
-    vxs_supervisor_client vxs_supervisor_protocol vxs_transactions vxs_xen)
+  LINK vxs_base vxs_client vxs_journal vxs_journal_checkpoint vxs_journal_writer vxs_logging
+    vxs_loop vxs_migration vxs_process vxs_protocol vxs_server vxs_server_common
+    vxs_server_connection vxs_session vxs_supervisor_client vxs_supervisor_protocol
+    vxs_transactions vxs_xen)

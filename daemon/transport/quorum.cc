@@ -30,7 +30,7 @@ Result<void> apply_lease_messages(Lease& lease, store::Journal& journal) {
 }  // namespace
 
 Result<void> await_quorum(Lease& lease, store::Journal& journal, Clock& clock,
-                          supervisor::Client* supervisor) {
+                          supervisor::Client& supervisor) {
   constexpr int kPollTimeoutMs = 100;
   const Seq last_seq = journal.last_seq();
   const std::int64_t warn_at_us = clock.monotonic_us() + 1'000'000;
@@ -46,16 +46,16 @@ Result<void> await_quorum(Lease& lease, store::Journal& journal, Clock& clock,
           "then",
           last_seq);
     }
-    if (supervisor != nullptr) supervisor->heartbeat();
+    supervisor.heartbeat();
   }
 }
 
-void receive_lease_or_exit(Lease& lease, store::Journal& journal, supervisor::Client* supervisor) {
+void receive_lease_or_exit(Lease& lease, store::Journal& journal, supervisor::Client& supervisor) {
   const auto applied = apply_lease_messages(lease, journal);
   if (applied) return;
   spdlog::critical("{}; exiting immediately because the store cannot be served without a lease",
                    applied.error().message);
-  if (supervisor != nullptr) supervisor->stopping();
+  supervisor.stopping();
   logging::stop();
   ::_exit(EXIT_FAILURE);
 }

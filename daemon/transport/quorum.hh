@@ -13,17 +13,16 @@ namespace vxs::daemon {
 
 /// Blocks until a quorum has stored all records of the recovered `journal`. The local journal may
 /// contain records that the other hosts do not have. If this host was partitioned from them,
-/// another host may even be the leader by now. Sends heartbeats to `supervisor`, which may be
-/// nullptr.
+/// another host may even be the leader by now. Sends heartbeats to `supervisor`.
 [[nodiscard]] Result<void> await_quorum(Lease& lease, store::Journal& journal, Clock& clock,
-                                        supervisor::Client* supervisor);
+                                        supervisor::Client& supervisor);
 
 /// Reads the pending lease messages and marks the records that they cover as durable.
 ///
 /// Without the replicator no record can become durable, and another host may become the leader. On
 /// an error, this function therefore exits the process without a clean shutdown and tells
-/// `supervisor`, which may be nullptr, not to restart the daemon. Clients that are waiting for a
+/// `supervisor` not to restart the daemon. Clients that are waiting for a
 /// reply are disconnected.
-void receive_lease_or_exit(Lease& lease, store::Journal& journal, supervisor::Client* supervisor);
+void receive_lease_or_exit(Lease& lease, store::Journal& journal, supervisor::Client& supervisor);
 
 }  // namespace vxs::daemon

@@ -50,7 +50,7 @@ bool Transports::sync_and_flush() {
   const auto deadline = deps_.clock.monotonic_us() + kSyncTimeoutUs;
   while (journal.durable_seq() < journal.last_seq() && !journal.failing() &&
          deps_.clock.monotonic_us() < deadline) {
-    send_heartbeat();
+    deps_.supervisor.heartbeat();
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
     if (deps_.lease != nullptr) receive_lease();
   }
@@ -63,7 +63,7 @@ void Transports::finish_backlog() {
   deps_.sockets.drain();
   while ((has_backlog() || deps_.server.admission().has_space_waiters()) &&
          deps_.clock.monotonic_us() < deadline) {
-    send_heartbeat();
+    deps_.supervisor.heartbeat();
     deps_.sockets.serve_backlog();
     if (deps_.rings != nullptr) deps_.rings->serve_backlog();
     flush();
@@ -109,10 +109,6 @@ std::string Transports::save_rings() {
 void Transports::receive_lease() {
   receive_lease_or_exit(*deps_.lease, deps_.journal, deps_.supervisor);
   deps_.sockets.on_lease_renewed();
-}
-
-void Transports::send_heartbeat() {
-  if (deps_.supervisor != nullptr) deps_.supervisor->heartbeat();
 }
 
 }  // namespace vxs::daemon

@@ -29,7 +29,7 @@ class Transports {
     SocketServer& sockets;
     RingServer* rings;               ///< nullptr without Xen
     Lease* lease;                    ///< nullptr except in an HA store
-    supervisor::Client* supervisor;  ///< receives heartbeats during long waits; may be nullptr
+    supervisor::Client& supervisor;  ///< receives heartbeats during long waits
   };
   explicit Transports(const Dependencies& deps) : deps_(deps) {}
   Transports(const Transports&) = delete;
@@ -63,7 +63,6 @@ class Transports {
 
  private:
   void receive_lease();
-  void send_heartbeat();
 
   const Dependencies deps_;
   EventHandle lease_readable_;

@@ -11,7 +11,6 @@
 #include <utility>
 
 #include "daemon/server/connection/connection.hh"
-#include "daemon/update/inherited_files.hh"
 #include "daemon/update/request/live_update_messages.hh"
 #include "store/base/crash_point.hh"
 #include "store/journal/format/segment_format.hh"
@@ -142,7 +141,7 @@ std::string installed_daemons() {
   return names;
 }
 
-Result<store::migration::ExportResult> write_stream(const HandoverState& state) {
+Result<store::migration::ExportResult> write_stream(const HandoverState& state, EnvFile& file) {
   auto exported =
       VXS_TRY(store::migration::export_state(state.tree, state.system, state.connections,
                                              {.version = state.version,
@@ -151,17 +150,12 @@ Result<store::migration::ExportResult> write_stream(const HandoverState& state) 
                                               .offered_features = daemon::kOfferedFeatures,
                                               .known_features = state.features,
                                               .watch_depths = false}));
-  const std::string path = stream_path();
-  const std::string temp_path = path + ".tmp";
-  auto result = write_file(state.env, temp_path, exported.stream);
-  if (!result) return rejected(result.error().message);
-  VXS_CRASH_POINT("swap-stream-written");
-  result = state.env.rename_file(temp_path, path);
-  if (!result) {
-    (void)state.env.remove_file(temp_path);
-    return rejected(result.error().message);
+  VXS_TRY(file.truncate(0));
+  if (auto written = file.write_at(0, exported.stream); !written) {
+    (void)file.truncate(0);  // The file system is probably full.
+    return tl::unexpected(std::move(written).error());
   }
-  VXS_CRASH_POINT("swap-stream-renamed");
+  VXS_CRASH_POINT("swap-stream-written");
   return exported;
 }
 

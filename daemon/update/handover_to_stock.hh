@@ -54,7 +54,6 @@ namespace vxs::swap {
 /// The quiesced state to hand over to C xenstored.
 struct HandoverState {
   const config::Config& config;
-  Env& env;
   const store::Tree& tree;
   const store::SystemState& system;
   /// Sockets are identified by the supervisor's descriptor numbers, and rings by the local event
@@ -66,9 +65,10 @@ struct HandoverState {
   std::uint32_t features = 0;
 };
 
-/// Writes the state stream to stream_path() with mode 0600. Fails on an I/O error or if a
+/// Replaces the contents of `file` with the state stream. Fails on an I/O error or if a
 /// connection does not fit in a stream record.
-[[nodiscard]] Result<store::migration::ExportResult> write_stream(const HandoverState& state);
+[[nodiscard]] Result<store::migration::ExportResult> write_stream(const HandoverState& state,
+                                                                  EnvFile& file);
 
 /// Writes a checkpoint of an empty store under a temporary name, and returns the rename (from, to)
 /// that activates it. After the rename, a vxenstored that is later started on this host begins with

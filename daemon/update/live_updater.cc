@@ -1,9 +1,7 @@
 #include "daemon/update/live_updater.hh"
 
-#include <fcntl.h>
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
-#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -30,30 +28,29 @@ constexpr int kHandoverExitStatus = supervisor::kPlannedRestartExitCode;
 
 }  // namespace
 
-LiveUpdater::LiveUpdater(LiveUpdate& session, supervisor::Client* supervisor,
+LiveUpdater::LiveUpdater(LiveUpdate& session, supervisor::Client& supervisor,
                          std::chrono::seconds timeout, Hooks hooks)
     : session_(session), supervisor_(supervisor), hooks_(std::move(hooks)) {
   set_start_timeout(timeout);
 }
 
 UpdateHost::FileStatus LiveUpdater::check_file(const std::string& file) {
-  struct stat status {};
-  if (::stat(file.c_str(), &status) != 0) return FileStatus::kNotAccessible;
-  const bool executable = (status.st_mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0;
-  return executable ? FileStatus::kOk : FileStatus::kNotExecutable;
+  const auto program = supervisor_.open(supervisor::MessageType::kOpenProgram, file);
+  // If the supervisor is unavailable, begin() reports that.
+  if (program || program.error().code == EIO) return FileStatus::kOk;
+  return program.error().code == ENOEXEC ? FileStatus::kNotExecutable : FileStatus::kNotAccessible;
 }
 
 Result<void> LiveUpdater::begin(const UpdateRequest& request) {
-  // O_NONBLOCK prevents a hang if the file has been replaced by a FIFO since `live-update -f`.
-  Descriptor program(::open(request.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  if (!program && errno == EACCES && supervisor_ != nullptr) {
-    program = supervisor_->open_program(request.file);
+  auto opened = supervisor_.open(supervisor::MessageType::kOpenProgram, request.file);
+  if (!opened) {
+    VXS_TRY(hooks_.check_update_allowed());
+    if (opened.error().code == EIO)
+      return rejected("Cannot open the file: " + opened.error().message + '.');
+    return rejected(opened.error().code == ENOEXEC ? "File not executable."
+                                                   : "File not accessible.");
   }
-  if (!program) return rejected("File not accessible.");
-  struct stat status {};
-  if (::fstat(program.get(), &status) != 0 || !S_ISREG(status.st_mode)) {
-    return rejected("File not executable.");
-  }
+  Descriptor program = *std::move(opened);
   const auto note = process::read_elf_note(program.get());
   spdlog::info("live update to {} ({})", protocol::escaped(request.file),
                note ? "vxenstored" : "not vxenstored");
@@ -156,10 +153,10 @@ void LiveUpdater::hand_over() {
   marker->version = version();
   const auto fd = marker->write();
   if (!fd) return fail("Cannot create the update marker: out of memory or file descriptors.");
-  (void)supervisor_->keep(kUpdateMarkerName, fd.get());
+  (void)supervisor_.keep(kUpdateMarkerName, fd.get());
   VXS_CRASH_POINT("update-marker-stored");
-  if (!supervisor_->exec(std::move(program_), new_command_line(), start_timeout_, same_formats_)) {
-    supervisor_->release(kUpdateMarkerName);
+  if (!supervisor_.exec(std::move(program_), new_command_line(), start_timeout_, same_formats_)) {
+    supervisor_.release(kUpdateMarkerName);
     return fail(
         "Cannot send the new binary to the supervisor: the supervisor is not responding, or the "
         "command line is too long.");

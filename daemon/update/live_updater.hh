@@ -41,9 +41,9 @@ class LiveUpdater final : public UpdateHost {
     /// Requests a call to step() at the end of the current loop iteration.
     std::function<void()> schedule_step;
   };
-  /// `supervisor` may be null. `timeout` is the time that the new binary has to become ready.
+  /// `timeout` is the time that the new binary has to become ready.
   /// `session` and `supervisor` must outlive this object.
-  LiveUpdater(LiveUpdate& session, supervisor::Client* supervisor, std::chrono::seconds timeout,
+  LiveUpdater(LiveUpdate& session, supervisor::Client& supervisor, std::chrono::seconds timeout,
               Hooks hooks);
 
   /// Sets the start-up timeout for the next update. The minimum is one second.
@@ -75,7 +75,7 @@ class LiveUpdater final : public UpdateHost {
   [[nodiscard]] std::vector<std::string> new_command_line() const;
 
   LiveUpdate& session_;
-  supervisor::Client* supervisor_;
+  supervisor::Client& supervisor_;
   std::chrono::seconds start_timeout_{};
   Hooks hooks_;
   std::unique_ptr<StockUpdate> swap_;

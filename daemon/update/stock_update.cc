@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdlib>
 
 #include "daemon/logging/log.hh"
@@ -117,7 +118,9 @@ Result<bool> StockUpdate::transactions_finished() const {
 /// Until the daemon is quiesced, the handover can be rejected without side effects.
 std::string StockUpdate::hand_over() {
   struct stat status {};
-  if (::stat(request_->file.c_str(), &status) != 0 ||
+  const auto binary = deps_.supervisor.open(supervisor::MessageType::kOpenProgram, request_->file);
+  if (!binary && binary.error().code == EIO) return binary.error().message;
+  if (!binary || ::fstat(binary->get(), &status) != 0 ||
       supervisor::file_identity(status) != identity_) {
     return "The file has changed since it was validated. Try again.";
   }
@@ -183,7 +186,6 @@ Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_nu
       request_->version == 2U ? kOfferedFeatures & ~kFeatureReconnect : 0;
   swap::HandoverState state{
       .config = deps_.config,
-      .env = deps_.env,
       .tree = deps_.server.head().tree(),
       .system = quotas.system,
       .connections = {},
@@ -215,7 +217,13 @@ Result<void> StockUpdate::write_handover(const std::map<std::string, int>& fd_nu
     const auto& request = deps_.server.live_update().parked_header();
     if (entry.id == request_->connection && request) swap::append_ok_reply(*request, entry);
   }
-  auto exported = VXS_TRY(swap::write_stream(state));
+  // Only the supervisor can create and rename files in Xen's run directory.
+  const std::string staged_stream = swap::stream_path() + ".tmp";
+  Descriptor stream =
+      VXS_TRY(deps_.supervisor.open(supervisor::MessageType::kAppend, staged_stream));
+  auto exported =
+      VXS_TRY(swap::write_stream(state, *make_posix_file(std::move(stream), staged_stream)));
+  plan.renames.emplace_back(staged_stream, swap::stream_path());
   // The command line carries the global quotas.
   std::erase_if(exported.losses, [](const store::migration::Loss& loss) {
     return loss.kind == store::migration::Loss::Kind::kGlobalQuota;

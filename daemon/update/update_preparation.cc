@@ -12,12 +12,12 @@ constexpr std::chrono::milliseconds kSwapHistoryTimeout{200};
 }  // namespace
 
 Result<void> UpdatePreparation::check_allowed() const {
-  if (!deps_.supervisor->connected())
+  if (!deps_.supervisor.connected())
     return rejected("The supervisor is not running, so the new binary cannot be started.");
   if (deps_.journal.failing()) {
     return rejected("The journal is not writable, so the new daemon could not recover the state.");
   }
-  if (deps_.directories.is_journal_lost(deps_.journal)) {
+  if (deps_.journal_files.is_lost(deps_.journal)) {
     return rejected(
         "The journal was removed, so the new daemon could not recover the state. Try again in a "
         "few seconds.");
@@ -25,7 +25,7 @@ Result<void> UpdatePreparation::check_allowed() const {
   return {};
 }
 
-Result<UpdateMarker> UpdatePreparation::stop() {
+Result<UpdateMarker> UpdatePreparation::stop() const {
   UpdateMarker marker;
   marker.stopped_us = deps_.server.clock().monotonic_us();
   if (!save_state()) {
@@ -38,7 +38,7 @@ Result<UpdateMarker> UpdatePreparation::stop() {
   return marker;
 }
 
-Result<void> UpdatePreparation::quiesce() {
+Result<void> UpdatePreparation::quiesce() const {
   deps_.transports.finish_backlog();
   deps_.transports.stop_reading();
   deps_.transports.drain_rings();
@@ -47,15 +47,11 @@ Result<void> UpdatePreparation::quiesce() {
   }
   // The history may still lag. It catches up from the journal when vxenstored next runs on this
   // host.
-  if (deps_.history != nullptr) {
-    deps_.history->stop(kSwapHistoryTimeout, [this] {
-      if (deps_.supervisor != nullptr) deps_.supervisor->heartbeat();
-    });
-  }
+  deps_.history.stop(kSwapHistoryTimeout, [this] { deps_.supervisor.heartbeat(); });
   return {};
 }
 
-bool UpdatePreparation::save_state() {
+bool UpdatePreparation::save_state() const {
   deps_.server.lifecycle().refresh_handles();
   const bool durable = deps_.transports.sync_and_flush();
   deps_.incidents.save(deps_.server.delivery().backpressure().losses());

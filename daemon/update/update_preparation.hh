@@ -1,16 +1,13 @@
-// Brings the running daemon to rest for a live update or a hot swap to C xenstored. daemon/update
-// decides when that happens and performs the handover.
+// Brings the running daemon to rest for a live update or a hot swap to C xenstored.
 #pragma once
 
-#include <memory>
 #include <string>
 
-#include "daemon/app/maintenance/directory_monitor.hh"
 #include "daemon/diagnostics/incident_file.hh"
-#include "daemon/history/history_process.hh"
+#include "daemon/files/journal_files.hh"
+#include "daemon/history/history_feed.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client/client.hh"
-#include "daemon/transport/sessions.hh"
 #include "daemon/transport/transports.hh"
 #include "daemon/update/update_marker.hh"
 #include "store/base/result.hh"
@@ -25,12 +22,11 @@ class UpdatePreparation {
   struct Dependencies {
     Server& server;
     const store::Journal& journal;
-    const Sessions& sessions;
     Transports& transports;
-    const DirectoryMonitor& directories;
+    const JournalFiles& journal_files;
     IncidentFile& incidents;
-    supervisor::Client* supervisor;                           ///< nullptr if there is none
-    const std::unique_ptr<history::HistoryProcess>& history;  ///< null if no history is written
+    supervisor::Client& supervisor;
+    HistoryFeed& history;
   };
   explicit UpdatePreparation(const Dependencies& deps) : deps_(deps) {}
 
@@ -38,15 +34,15 @@ class UpdatePreparation {
   [[nodiscard]] Result<void> check_allowed() const;
   /// For a live update: sends the replies to all executed requests. Returns the update marker with
   /// the sequence number and hashes that the new daemon must reproduce.
-  [[nodiscard]] Result<UpdateMarker> stop();
+  [[nodiscard]] Result<UpdateMarker> stop() const;
   /// For a hot swap: executes and replies to every request that was already read, because C
   /// xenstored would never see those requests. The daemon cannot resume serving afterwards.
-  [[nodiscard]] Result<void> quiesce();
+  [[nodiscard]] Result<void> quiesce() const;
 
  private:
   /// Saves everything that the next daemon needs. Returns false if some records did not become
   /// durable in time.
-  [[nodiscard]] bool save_state();
+  [[nodiscard]] bool save_state() const;
 
   const Dependencies deps_;
 };

@@ -34,7 +34,7 @@ Result<void> UpdateStart::load_marker(supervisor::InheritedState& inherited) {
     if (role_ == UpdateRole::kTrial) {
       return rejected("cannot read the update marker from the old daemon");
     }
-    if (marker_fd_) supervisor_->release(kUpdateMarkerName);
+    if (marker_fd_) supervisor_.release(kUpdateMarkerName);
     return {};
   }
   if (role_ == UpdateRole::kTrial || marker_->stage == Stage::kFailed) return {};
@@ -68,7 +68,7 @@ Result<void> UpdateStart::confirm(const store::Tree& tree, const store::Recovery
   marker_->text = "OK";
   bool notified = marker_->write_to(marker_fd_.get());
   VXS_CRASH_POINT("trial-marked");
-  notified = notified && supervisor_->taken_over();
+  notified = notified && supervisor_.taken_over();
   VXS_CRASH_POINT("trial-taken-over");
   if (!notified) return io_error("cannot confirm the takeover to the supervisor");
   confirmed_ = true;
@@ -99,7 +99,7 @@ void UpdateStart::log_pause(std::int64_t now_us) const {
 }
 
 void UpdateStart::release_marker() {
-  if (supervisor_ != nullptr) supervisor_->release(kUpdateMarkerName);
+  supervisor_.release(kUpdateMarkerName);
   marker_fd_.reset();
 }
 

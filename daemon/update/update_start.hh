@@ -19,8 +19,8 @@ namespace vxs::daemon {
 /// Tracks the live update, if any, that caused this daemon to be started. Not thread-safe.
 class UpdateStart {
  public:
-  /// `supervisor` may be null. It must outlive this object.
-  explicit UpdateStart(supervisor::Client* supervisor) noexcept : supervisor_(supervisor) {}
+  /// `supervisor` must outlive this object.
+  explicit UpdateStart(supervisor::Client& supervisor) noexcept : supervisor_(supervisor) {}
 
   /// Takes the update marker from `inherited` and reads it. Fails if this is the new binary and the
   /// marker cannot be read.
@@ -40,7 +40,7 @@ class UpdateStart {
   void release_marker();
 
  private:
-  supervisor::Client* supervisor_;
+  supervisor::Client& supervisor_;
   supervisor::UpdateRole role_ = supervisor::UpdateRole::kNone;
   bool confirmed_ = false;  ///< TAKEN_OVER has been sent to the supervisor.
   Descriptor marker_fd_;    ///< The memfd that contains marker_, until it is released.

@@ -7,6 +7,7 @@ vxs_library(vxs_base
     duration.cc
     env.cc
     keep_free.cc
+    memory_file.cc
     packet.cc
     posix_env.cc
     process_exit.cc

@@ -4,14 +4,23 @@
 
 #include <utility>
 
+#include "store/base/memory_file.hh"
+
 namespace vxs::daemon {
+namespace {
+
+Result<config::ConfigFiles> fetch_files(supervisor::Client& supervisor) {
+  const Descriptor file = VXS_TRY(supervisor.open(supervisor::MessageType::kReadConfiguration, {}));
+  const std::string contents = read_memory_file(file.get());
+  std::string_view bytes = contents;
+  if (auto files = config::consume_config_files(bytes)) return *std::move(files);
+  return damaged("cannot decode the supervisor's copy of the files");
+}
+
+}  // namespace
 
 Result<config::Config, config::EarlyExit> ConfigLoader::read() const {
   return config::parse_config(argc_, argv_, environment_);
-}
-
-Result<config::ConfigFiles> ConfigLoader::read_files() const {
-  return config::reread_files(argc_, argv_, environment_);
 }
 
 Result<config::Config> ConfigLoader::parse(const config::ConfigFiles& files) const {
@@ -44,14 +53,12 @@ void ConfigLoader::log_changes(const config::Config& effective,
   }
 }
 
-void ConfigLoader::save(const config::Config& config, supervisor::Client* supervisor) {
-  if (supervisor == nullptr) return;
-  if (auto fd = save_configuration(*supervisor, config)) saved_fd_ = std::move(fd);
+void ConfigLoader::save(const config::Config& config, supervisor::Client& supervisor) {
+  if (auto fd = save_configuration(supervisor, config)) saved_fd_ = std::move(fd);
 }
 
-bool ConfigLoader::reload(const Result<config::ConfigFiles>& files, const ReloadTargets& targets,
-                          supervisor::Client* supervisor) {
-  const auto next = files.and_then([&](const config::ConfigFiles& current) {
+bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client& supervisor) {
+  const auto next = fetch_files(supervisor).and_then([&](const config::ConfigFiles& current) {
     return config::reparse_config(argc_, argv_, environment_, current, targets.config.files);
   });
   if (!next) {

@@ -14,8 +14,8 @@
 
 namespace vxs::daemon {
 
-/// Builds a Config from the command line, the environment and the configuration file. Wherever a
-/// method takes a `supervisor`, it may be nullptr. Not thread-safe.
+/// Builds a Config from the command line, the environment and the configuration file. Not
+/// thread-safe.
 class ConfigLoader {
  public:
   /// `argv` must outlive this object.
@@ -26,8 +26,6 @@ class ConfigLoader {
     return environment_.working_directory;
   }
   [[nodiscard]] Result<config::Config, config::EarlyExit> read() const;
-  /// Reads the current configuration files. Only this method and read() open files.
-  [[nodiscard]] Result<config::ConfigFiles> read_files() const;
   /// Builds a Config from `files` instead of the files on disk.
   [[nodiscard]] Result<config::Config> parse(const config::ConfigFiles& files) const;
   /// Returns the configuration to use for this start. `parsed` is the result of read(). After a
@@ -38,14 +36,13 @@ class ConfigLoader {
       const supervisor::InheritedState& inherited) const;
 
   /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.
-  void save(const config::Config& config, supervisor::Client* supervisor);
+  void save(const config::Config& config, supervisor::Client& supervisor);
   /// Logs the settings in `effective` that differ from those of the previous daemon.
   void log_changes(const config::Config& effective,
                    const supervisor::InheritedState& inherited) const;
-  /// Applies `files`, a result of read_files(), or logs why it cannot. Must not be called during a
-  /// request. Returns true if some changes need a new daemon process.
-  bool reload(const Result<config::ConfigFiles>& files, const ReloadTargets& targets,
-              supervisor::Client* supervisor);
+  /// Fetches the files from `supervisor` and applies them, or logs why it cannot. Must not be
+  /// called during a request. Returns true if some changes need a new daemon process.
+  bool reload(const ReloadTargets& targets, supervisor::Client& supervisor);
 
  private:
   int argc_;

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
-#include <unistd.h>
 
 #include <cerrno>
 #include <chrono>
@@ -49,26 +48,21 @@ std::string format_value(const std::vector<std::string>& values) {
 
 Result<void> restart() { return io_error("a new daemon process is needed", ERESTART); }
 
-Result<void> apply_log_dir(const ReloadTargets& targets, const Config& next) {
-  targets.trace.set_log_dir(next.log_dir);
-  return targets.has_landlock ? restart() : Result<void>();
-}
-
 Result<void> apply_trace_file(const ReloadTargets& targets, const Config& next) {
   logging::TraceFile& trace = targets.trace;
   const std::string previous_file = trace.is_open() ? trace.file() : std::string();
   const logging::TraceLimits limits = trace.limits();
-  const bool result = next.trace_file.empty() ? trace.control("off").has_value()
-                                              : trace.set_file(next.trace_file).has_value();
+  const auto result =
+      next.trace_file.empty() ? trace.control("off") : trace.set_file(next.trace_file);
   if (result) return {};
   const bool is_reopened = previous_file.empty() || trace.set_file(previous_file, limits);
-  // Landlock does not affect access(), so it shows whether another process could create the file.
+  // The supervisor opens traces only in the directories that were configured at start-up.
   const std::filesystem::path file = next.trace_file;
   std::error_code ignored;
-  if (targets.has_landlock && ::access(file.parent_path().c_str(), W_OK) == 0 &&
-      !std::filesystem::is_directory(file, ignored)) {
-    return restart();
-  }
+  const bool is_impossible =
+      is_directory(file, ignored) ||
+      status(file.parent_path(), ignored).type() == std::filesystem::file_type::not_found;
+  if (result.error() == protocol::error_from_errno(EACCES) && !is_impossible) return restart();
   return rejected(is_reopened ? "cannot open the file"
                               : "cannot open the new or the previous file; tracing is disabled");
 }
@@ -213,7 +207,7 @@ std::vector<Setting> settings() {
                              [](Targets targets, bool allowed) {
                                targets.server.delivery().set_large_directory_replies(allowed);
                              }),
-      reloadable("log-dir", &Config::log_dir, apply_log_dir),
+      needs_restart("log-dir", &Config::log_dir),
       reloadable_with_setter("log-level", &Config::log_level,
                              [](Targets, config::LogLevel level) { set_log_level(level); }),
       needs_restart("history.enabled", &Config::history_enabled),

@@ -22,7 +22,6 @@ struct ReloadTargets {
   store::Journal& journal;
   logging::TraceFile& trace;
   LiveUpdater& updater;
-  bool has_landlock = false;  ///< new directories are inaccessible to this process
 };
 
 /// Describes one key of the configuration file.

@@ -1,47 +1,28 @@
 #include "daemon/config/reload/saved_configuration.hh"
 
 #include <spdlog/spdlog.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <array>
-#include <cerrno>
-#include <cstring>
 #include <string_view>
 #include <utility>
 
 #include "daemon/supervisor/protocol/message.hh"
 #include "store/base/checksum_line.hh"
+#include "store/base/memory_file.hh"
 
 namespace vxs::daemon {
-namespace {
-
-std::string read_all(int fd) {
-  std::string content;
-  std::array<char, 4096> chunk;
-  ssize_t count = 0;
-  while ((count = ::pread(fd, chunk.data(), chunk.size(), static_cast<off_t>(content.size()))) >
-         0) {
-    content.append(chunk.data(), static_cast<std::size_t>(count));
-  }
-  return content;
-}
-
-}  // namespace
 
 Descriptor save_configuration(supervisor::Client& supervisor, const config::Config& config) {
   const std::string name(supervisor::kConfigurationName);
   const std::string content = with_checksum(config::encode_config_files(config.startup_files) +
                                             config::encode_config_files(config.files));
-  Descriptor file(::memfd_create(name.c_str(), MFD_CLOEXEC));
-  if (!file ||
-      ::write(file.get(), content.data(), content.size()) != static_cast<ssize_t>(content.size())) {
-    spdlog::warn("cannot save the configuration for crash recovery: {}", std::strerror(errno));
+  auto file = make_memory_file(name.c_str(), content);
+  if (!file) {
+    spdlog::warn("cannot save the configuration for crash recovery: {}", file.error().message);
     return {};
   }
-  supervisor.keep(name, file.get());
-  return file;
+  supervisor.keep(name, file->get());
+  return *std::move(file);
 }
 
 std::optional<SavedConfiguration> load_saved_configuration(
@@ -50,7 +31,7 @@ std::optional<SavedConfiguration> load_saved_configuration(
   const auto entry = std::ranges::find(inherited.descriptors, supervisor::kConfigurationName,
                                        &supervisor::KeptDescriptor::name);
   if (entry == inherited.descriptors.end()) return std::nullopt;
-  const CheckedContents file = verify_checksum(read_all(entry->fd.get()));
+  const CheckedContents file = verify_checksum(read_memory_file(entry->fd.get()));
   if (file.is_corrupt()) return std::nullopt;
   std::string_view remaining = file.contents;
   auto startup = config::consume_config_files(remaining);

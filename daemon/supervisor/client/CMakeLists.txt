@@ -2,4 +2,4 @@ vxs_library(vxs_supervisor_client
   SOURCES
     client.cc
     remote_process.cc
-  LINK vxs_base vxs_loop vxs_process vxs_logging vxs_supervisor_protocol)
+  LINK vxs_base vxs_logging vxs_loop vxs_supervisor_protocol)

@@ -155,6 +155,9 @@ enum class MessageType : std::uint16_t {
   /// Carries an executable, and `name` is its argv[0]. A KEPT with its standard input follows. The
   /// reply's `value` is the pid. The process is killed when the daemon shuts the channel down.
   kSpawn = 53,
+  /// Returns a memfd with the files that the daemon's command line selects, as encoded by
+  /// config::encode_config_files().
+  kReadConfiguration = 54,
 
   // Replies to those requests.
   kSucceeded = 64,

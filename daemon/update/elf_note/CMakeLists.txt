@@ -1,1 +1,4 @@
-vxs_library(vxs_elf_note LINK)
+vxs_library(vxs_elf_note
+  SOURCES
+    elf_note.cc
+  LINK vxs_base)

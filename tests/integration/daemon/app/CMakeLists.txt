@@ -19,7 +19,7 @@ vxs_test(app_integration_test
     quorum/failover_test.cc
     quorum/host.cc
     quorum/quorum_test.cc
-  LINK vxs_app_maintenance vxs_client vxs_fake_replicator vxs_test_history vxs_test_support
+  LINK vxs_files vxs_client vxs_fake_replicator vxs_test_history vxs_test_support
   RUNS fakexen vxenstored vxs
   SHARDS 4
   LABELS sanitize_long)

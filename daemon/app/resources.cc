@@ -1,0 +1,114 @@
+#include "daemon/app/resources.hh"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <ctime>
+#include <filesystem>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "daemon/config/runtime_directory.hh"
+#include "daemon/history/history_storage.hh"
+#include "daemon/process/directories.hh"
+#include "daemon/process/xen_probe.hh"
+#include "daemon/recovery/xen_setup.hh"
+#include "daemon/supervisor/protocol/permit.hh"
+#include "daemon/update/inherited_files.hh"
+#include "daemon/xen/xen_hypervisor.hh"
+
+namespace vxs::daemon {
+namespace {
+
+/// Returns 0 if the local ring's file can be opened, and otherwise an errno value.
+int ring_file_error() {
+  const Descriptor file(::open(XenHypervisor::Paths().page_file.c_str(), O_RDWR | O_CLOEXEC));
+  return file ? 0 : errno;
+}
+
+supervisor::Permit make_permit(const config::Config& config) {
+  namespace fs = std::filesystem;
+  supervisor::Permit permit{
+      .log_directory = config.log_dir,
+      .paths = {config.socket_path, config.pid_file, config.journal_dir, config.state_dir + '/',
+                config.trace_file, swap::stream_path() + ".tmp"}};
+  std::vector<fs::path> trace_directories{config.log_dir, config.run_dir, "/var/log/xen"};
+  std::error_code ignored;
+  if (const auto trace = fs::symlink_status(config.trace_file, ignored);
+      !exists(trace) || is_regular_file(trace)) {
+    trace_directories.push_back(fs::path(config.trace_file).parent_path());
+  }
+  if (!config.confinement) trace_directories.emplace_back("/");
+  for (const fs::path& directory : trace_directories) permit.paths.insert(directory / "");
+  return permit;
+}
+
+}  // namespace
+
+Resources::Resources(config::Config initial_config, supervisor::Client& client,
+                     supervisor::InheritedState& inherited)
+    : config(std::move(initial_config)),
+      supervisor(client),
+      history_program(
+          config, [&client](Descriptor channel) { return client.submit(std::move(channel)); },
+          inherited.take(history::kProgramName)),
+      files(config, client) {}
+
+Result<void> Resources::acquire(supervisor::InheritedState& inherited) {
+  const bool is_trial = inherited.update == supervisor::UpdateRole::kTrial;
+  if (is_trial && config.history_enabled && history_program.fd() < 0)
+    return tl::unexpected(history_program.error());
+  VXS_TRY(files.acquire(inherited));
+  journal_files.emplace(config, files.instance().journal_lock_fd(), supervisor, inherited);
+  supervisor.set_permit(make_permit(config).seal().value_or(Descriptor()));
+
+  const bool is_hot_swap = config.live_update && inherited.starts == 1;
+  may_access_state_ = !files.instance().is_state_inherited() || is_hot_swap;
+  if (may_access_state_)
+    (void)process::make_directory(files.shutdown_directory(), process::kPrivateDirectoryMode);
+  if (may_access_state_ || is_trial)
+    prepare_history_storage(config, journal_files->env(), std::time(nullptr));
+
+  const auto xen = process::detect_xen(config.xen);
+  spdlog::info("{}", xen.message);
+  if (xen.present) {
+    config.store_domid = find_store_domid(config);
+    lacked_ring_file_ = ring_file_error() == ENOENT;
+    hypervisor = VXS_TRY(open_xen(config, supervisor, inherited, xen.required));
+  }
+  if (config.ha_store) lease = VXS_TRY(Lease::connect(config.run_dir));
+  return {};
+}
+
+void Resources::drop_privileges() {
+  if (!config.confinement) return spdlog::info("confinement is off");
+  const std::vector<std::string> directories{config.journal_dir,
+                                             config::report_directory(config.socket_path)};
+  const auto owner = confinement::assign_directories(confinement::kDaemonUser, directories);
+  if (!owner.warning.empty()) spdlog::warn("{}", owner.warning);
+  user = owner.user;
+  if (may_access_state_) (void)confinement::change_owner(files.shutdown_directory(), user);
+  // OverflowEnv::share() reopens the area.
+  (void)!::fchown(journal_files->env().descriptor(), user.uid, user.gid);
+  confinement = confinement::confine_daemon(user, directories, files.instance().state_fd());
+  spdlog::info("running as {}; confinement: {}", user.name, confinement.to_text());
+  if (confinement::kAvailable && !confinement.seccomp) {
+    spdlog::warn("cannot install a seccomp filter; all system calls are allowed");
+  }
+}
+
+void Resources::release() {
+  supervisor.release(std::string(supervisor::kConfigurationName));
+  supervisor.release(kOverflowAreaName);
+  supervisor.release(history::kProgramName);
+  files.release();
+}
+
+bool Resources::has_new_ring_file() const {
+  return lacked_ring_file_ && ring_file_error() == EACCES;
+}
+
+}  // namespace vxs::daemon
