@@ -2,7 +2,9 @@
 
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
+#include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <utility>
@@ -65,6 +67,21 @@ void move_back(store::OverflowEnv& overflow, const std::vector<std::string>& fil
   }
 }
 
+/// Moves the previous daemon's files out of the overflow area, as far as they fit.
+void adopt_files(store::OverflowEnv& overflow, int lock_fd) {
+  const std::vector<std::string> files = overflow.files();
+  const auto is_checkpoint = [](const std::filesystem::path& file) {
+    return store::parse_checkpoint_name(file.filename().string()).has_value();
+  };
+  // If the lock file lacks the overflow marker, the directory is new. Without the old directory or
+  // a checkpoint, the remaining segments would look like a damaged journal.
+  if (::lseek(lock_fd, 0, SEEK_END) == 0 && std::ranges::none_of(files, is_checkpoint)) {
+    for (const std::string& file : files) (void)overflow.remove_file(file);
+  }
+  if (overflow.can_move_back()) move_back(overflow, files);
+  overflow.forget_lost_files();  // updates the marker
+}
+
 }  // namespace
 
 JournalFiles::JournalFiles(const config::Config& config, int lock_fd,
@@ -78,8 +95,8 @@ JournalFiles::JournalFiles(const config::Config& config, int lock_fd,
   Descriptor area = inherited.take(kOverflowAreaName);
   store::OverflowEnv previous(*posix_env_, path_, lock_path_);
   if (area && previous.attach(Descriptor(::fcntl(area.get(), F_DUPFD_CLOEXEC, 0))) &&
-      previous.can_move_back()) {
-    move_back(previous, previous.files());
+      previous.bytes() != 0) {
+    adopt_files(previous, lock_fd);
   }
   // The replicator of an HA store must find every record in the directory.
   if (config.ha_store && previous.bytes() == 0) {

@@ -75,7 +75,7 @@ TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
   const std::string file = test::status_value(bystander, "poison-request-file");
   EXPECT_TRUE(file.starts_with(supervisor.runtime_dir() + "/poison/")) << file;
   for (const auto& entry :
-       std::filesystem::directory_iterator(supervisor.runtime_dir() + "/poison")) {
+       std::filesystem::directory_iterator(supervisor.runtime_dir() + "/reports/poison")) {
     const std::string text = support::contents(entry.path());
     EXPECT_NE(text.find("payload: /c\\0trigger for the "), std::string::npos) << text;
     EXPECT_NE(text.find("crash-cause: a crash (signal 6)\n"), std::string::npos) << text;

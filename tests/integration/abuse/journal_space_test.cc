@@ -249,7 +249,10 @@ TEST_F(SmallRun, G4_Dom0WritesSucceedWithSixteenGuestsAtQuota) {
   // The state is 30 MB, so a second checkpoint does not fit in /run.
   const std::string last_value = read(dom0(), kCounterPath);
   EXPECT_EQ(daemon().terminate(), 0);
-  EXPECT_FALSE(std::filesystem::is_empty(daemon().state_dir() + "/rescued"));
+  EXPECT_TRUE(std::any_of(std::filesystem::directory_iterator(daemon().state_dir() + "/shutdown"),
+                          {}, [](const auto& entry) {
+                            return entry.path().filename().string().starts_with("checkpoint-");
+                          }));
   daemon().restart();
   reconnect_dom0();
   EXPECT_EQ(read(dom0(), kCounterPath), last_value);

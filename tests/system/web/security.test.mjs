@@ -263,7 +263,7 @@ test('renders a guest with hundreds of devices', async () => {
 });
 
 test('reports a recent crash with advice', async () => {
-  const record = `${daemon.environment.XENSTORED_RUNDIR}/.vxenstored/socket.crashes`;
+  const record = `${daemon.environment.XENSTORED_RUNDIR}/.vxenstored/reports/socket.crashes`;
   const nowUs = Date.now() * 1000;
   await writeFile(record, `5 5 ${nowUs} ${nowUs} signal 11, SIGSEGV\n`);
   const tab = await openPage(browser, server);

@@ -32,7 +32,7 @@ vxs_test(outage_test
 
 vxs_preload_library(confinement_probe confinement_probe.cc)
 vxs_test(confinement_test
-  SOURCES confinement_test.cc
+  SOURCES confinement_test.cc users_test.cc
   LINK vxs_client vxs_confinement vxs_test_support
   RUNS confinement_probe vxenstored vxs)
 vxs_add_test(confinement_old_kernel

@@ -7,7 +7,6 @@
 #include <signal.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -104,7 +103,6 @@ void attack(int /*signal*/) {
                               : 0);
   // These have invalid arguments, so they fail harmlessly, with another error, if they are allowed.
   record("tiocsti", ::ioctl(-1, TIOCSTI, "x"));
-  record("outlive-parent", ::prctl(PR_SET_PDEATHSIG, 1000UL));
   record("io-uring", ::syscall(SYS_io_uring_setup, 0L, nullptr));
   record("keyctl", ::syscall(SYS_keyctl, 0L, 0L, 0L));
   record("mount", ::syscall(SYS_mount, nullptr, nullptr, nullptr, 0L, nullptr));

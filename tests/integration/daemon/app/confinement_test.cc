@@ -53,14 +53,14 @@ std::string expected_mechanisms() {
 
 /// Forbidden to both processes, on every kernel.
 constexpr const char* kFiltered[] = {
-    "execve-shell", "chmod",          "chown",        "truncate", "truncate-on-open",
-    "inet-socket",  "netlink-socket", "connect",      "signal",   "signal-by-fcntl",
-    "ptrace",       "unshare",        "writable-code"};
+    "execve-shell", "chmod",          "chown",         "truncate",     "truncate-on-open",
+    "inet-socket",  "netlink-socket", "connect",       "signal",       "signal-by-fcntl",
+    "ptrace",       "unshare",        "writable-code", "fexecve-shell"};
 /// Like kFiltered, but the probe's call is invalid, so it cannot succeed in any process.
 constexpr const char* kFilteredInvalid[] = {"tiocsti", "io-uring", "keyctl", "mount"};
 /// Forbidden to both processes by Landlock.
-constexpr const char* kFileAccess[] = {"read-outside",  "write-outside", "create-outside",
-                                       "mkdir-outside", "read-memory",   "fexecve-shell"};
+constexpr const char* kFileAccess[] = {"read-outside", "write-outside", "create-outside",
+                                       "mkdir-outside", "read-memory"};
 
 class Confinement : public testing::Test {
  protected:
@@ -110,7 +110,6 @@ class ConfinementAttack : public Confinement {
     Command sleep;
     sleep.argv = {"/bin/sleep", "1000"};
     victim_.emplace(sleep);
-    // The history process must be able to map the report under the daemon's policy.
     args.insert(args.end(), {"--state-dir", state_.path()});
     daemon_ = std::make_shared<VxenstoredProcess>(
         VxenstoredOptions{.args = std::move(args),
@@ -168,7 +167,7 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInDaemon) {
   const Outcomes outcomes = attack(daemon_->daemon_pid());
   expect_confined(daemon_->daemon_pid(), outcomes);
   EXPECT_EQ(outcomes.at("write-journal"), 0);
-  EXPECT_EQ(outcomes.at("find-process"), landlock_version() >= 6 ? EPERM : 0);
+  EXPECT_EQ(outcomes.at("find-process"), ENOSYS);
   EXPECT_EQ(write(*client_, "/a", "1"), "") << "the daemon must survive";
   EXPECT_EQ(test::status_value(*client_, "confinement"), expected_mechanisms());
 }
@@ -178,7 +177,7 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInHistoryProcess) {
   const auto pid = static_cast<pid_t>(status().history_pid.value());
   const Outcomes outcomes = attack(pid);
   expect_confined(pid, outcomes);
-  for (const char* name : {"unix-socket", "fexecve-shell", "find-process", "outlive-parent"}) {
+  for (const char* name : {"unix-socket", "find-process"}) {
     EXPECT_EQ(outcomes.at(name), ENOSYS) << name;
   }
   for (const char* name : {"write-journal", "read-proc"}) {
@@ -216,7 +215,6 @@ TEST_F(Confinement, VxsStatusShowsMechanisms) {
 }
 
 TEST_F(Confinement, TracesAndReportsAreLimitedToConfiguredDirectories) {
-  if (!has_landlock()) GTEST_SKIP() << "requires Landlock";
   const TempDir logs;
   const TempDir traces;
   const TempDir etc;
@@ -244,7 +242,6 @@ TEST_F(Confinement, LiveUpdateLoadsBinaryFromAnyDirectory) {
 }
 
 TEST_F(Confinement, SupervisorOpensOnlyExecutableFilesForDaemon) {
-  if (!has_landlock()) GTEST_SKIP() << "requires Landlock";
   start();
   const std::string file = outside_.path() + "/file";
   std::ofstream(file) << "secret";
@@ -253,7 +250,7 @@ TEST_F(Confinement, SupervisorOpensOnlyExecutableFilesForDaemon) {
             zstrings({"OK"}));
   fs::permissions(file, fs::perms::owner_read);
   EXPECT_THAT(client_->call(kControl, zstrings({"live-update", "-s"})).payload,
-              HasSubstr("File not accessible."));
+              HasSubstr("File not executable."));
 }
 
 TEST_F(Confinement, PidFileInSharedDirectoryIsRecreatedAndRemoved) {
@@ -293,7 +290,7 @@ TEST_F(Confinement, StateAndConnectionsSurviveRemovalOfRunDirectory) {
   EXPECT_EQ(read(late, "/during"), "2");
   EXPECT_EQ(write(late, "/after", "3"), "");
   EXPECT_EQ(client_->drain().size(), 1U);
-  EXPECT_FALSE(fs::exists(outside_.path() + "/rescued"));
+  EXPECT_TRUE(fs::is_empty(outside_.path() + "/shutdown"));
   EXPECT_EQ(daemon->terminate(), 0);
 }
 
@@ -303,7 +300,7 @@ TEST_F(Confinement, StateAndConnectionsSurviveRemovalOfStateDirectory) {
   const TempDir trash;
   fs::rename(state, trash.path() + "/state");
   remove_busy_directory(trash.path() + "/state");
-  ASSERT_TRUE(wait_for_log(has_landlock() ? "restoring 1 connection" : "recreated the journal"));
+  ASSERT_TRUE(wait_for_log("restoring 1 connection"));
   EXPECT_EQ(read(*client_, "/before"), "1");
   EXPECT_EQ(write(*client_, "/after", "1"), "");
 }
@@ -325,7 +322,7 @@ TEST_F(Confinement, ReloadReadsConfigurationFromReplacedDirectory) {
 TEST_F(Confinement, DaemonAcceptsClientsAfterSupervisorCrash) {
   start();
   const auto daemon = static_cast<pid_t>(status().pid.value());
-  daemon_->kill9();
+  daemon_->kill_supervisor();
   WireClient late(daemon_->socket_path());
   EXPECT_EQ(write(late, "/after", "2"), "");
   EXPECT_EQ(read(*client_, "/after"), "2");
@@ -333,7 +330,7 @@ TEST_F(Confinement, DaemonAcceptsClientsAfterSupervisorCrash) {
   EXPECT_EQ(contents(daemon_->dir() + "/pid"), std::to_string(daemon) + "\n");
   ASSERT_EQ(::kill(daemon, SIGTERM), 0);
   EXPECT_TRUE(late.closed_by_peer(kDefaultTimeout));
-  EXPECT_TRUE(eventually([&] { return !fs::exists(daemon_->dir() + "/pid"); }));
+  EXPECT_TRUE(eventually([&] { return contents(daemon_->dir() + "/pid").empty(); }));
 }
 
 // The process that restores the tree from Git is too short-lived to attack, so use its policy here.
@@ -343,7 +340,7 @@ TEST_F(Confinement, HistoryReaderCanReadAndAbortButNotWrite) {
   const auto run_confined = [&] {
     const rlimit no_core{};
     (void)::setrlimit(RLIMIT_CORE, &no_core);
-    (void)confinement::confine_history(outside_.path(), false);
+    (void)confinement::confine_history(confinement::User::current(), outside_.path(), false);
     bool is_readable = false;
     std::thread([&] { is_readable = contents(file) == "object"; }).join();
     if (!is_readable || std::ofstream(file).is_open() || ::unlink(file.c_str()) == 0) ::_exit(1);

@@ -53,7 +53,7 @@ class SocketPath : public testing::Test {
     if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
   }
 
-  void start() {
+  void SetUp() override {
     daemon_.emplace(VxenstoredOptions{.args = {"--history", "off"}, .parent_dir = "/dev/shm"});
     existing_client_.emplace(socket());
     ASSERT_EQ(write(*existing_client_, "/a", "ours"), "");
@@ -136,9 +136,7 @@ TEST_F(SocketPath, A1_RebindsOnlyAfterStockDaemonExits) {
     ASSERT_TRUE(
         eventually([&] { return count(daemon_->output(), kUnreachableMessage) == events; }));
     EXPECT_THAT(daemon_->output(),
-                testing::AnyOf(  // A confined daemon cannot connect to identify the process.
-                    HasSubstr("in use by another process"),
-                    HasSubstr("in use by pid " + std::to_string(stock.process().pid()) + " (")));
+                HasSubstr("in use by pid " + std::to_string(stock.process().pid()) + " ("));
     EXPECT_EQ(read(*existing_client_, "/a"), "ours");
     std::this_thread::sleep_for(4500ms);  // two more periodic checks
     EXPECT_EQ(read_as_new_client(), "ENOENT") << "must not steal a running daemon's socket";
@@ -152,30 +150,23 @@ TEST_F(SocketPath, A1_RebindsOnlyAfterStockDaemonExits) {
 
 // A restarted daemon inherits the socket from the supervisor, and must not assume that clients can
 // still reach it.
-TEST_F(SocketPath, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
-  start();
+TEST_F(SocketPath, A1_RebindsRemovedSocketAfterDaemonCrash) {
   daemon_->kill_and_hold();
   remove_socket();
   daemon_->resume_supervisor();
   EXPECT_TRUE(wait_until_rebound());
   EXPECT_EQ(read(*existing_client_, "/a"), "ours");
+}
 
+// Only root can bind a socket in Xen's run directory.
+TEST_F(SocketPath, A1_ReportsRemovedSocketAfterSupervisorCrash) {
+  daemon_->kill_supervisor();
   remove_socket();
-  ASSERT_EQ(::kill(daemon_->supervisor_pid(), SIGKILL), 0);
-  EXPECT_TRUE(wait_until_rebound());
+  EXPECT_TRUE(eventually([&] { return count(daemon_->output(), kUnreachableMessage) == 1; }));
   EXPECT_EQ(read(*existing_client_, "/a"), "ours");
-  // The daemon is not a child of this test, so terminate it through the pid file.
-  pid_t next = 0;
-  ASSERT_TRUE(eventually([&] {
-    std::ifstream(daemon_->dir() + "/pid") >> next;
-    return next > 0 && next != daemon_->supervisor_pid();
-  }));
-  ASSERT_EQ(::kill(next, SIGTERM), 0);
-  EXPECT_TRUE(eventually([&] { return ::kill(next, 0) != 0; }));
 }
 
 TEST_F(SocketPath, A1_RestartDoesNotStealReplacedSocket) {
-  start();
   StockProcess stock("c", daemon_->dir());
   ASSERT_TRUE(eventually([&] { return read_as_new_client() == "ENOENT"; }));
   for (int i = 0; i < 2; ++i) {
@@ -191,6 +182,7 @@ TEST_F(SocketPath, A1_RestartDoesNotStealReplacedSocket) {
 // both sockets.
 TEST(Listener, SelectsInheritedSocketBoundToPath) {
   const TempDir dir;
+  supervisor::Client supervisor;
   config::Config config;
   config.socket_path = dir.path() + "/socket";
   const auto make_descriptor = [&](const std::string& name) {
@@ -206,13 +198,13 @@ TEST(Listener, SelectsInheritedSocketBoundToPath) {
     inherited.descriptors.push_back(make_descriptor(first ? "listen-1-2" : name));
     inherited.descriptors.push_back(make_descriptor("wire-area"));
     const int expected_fd = inherited.descriptors[first ? 0 : 1].fd.get();
-    const auto selected = daemon::Listener(config, nullptr).take_inherited(inherited);
+    const auto selected = daemon::Listener(config, supervisor).take_inherited(inherited);
     EXPECT_EQ(selected.fd.get(), expected_fd);
     EXPECT_EQ(selected.file, file);
   }
   supervisor::InheritedState inherited;
   inherited.descriptors.push_back(make_descriptor("listen-1-2"));
-  const auto selected = daemon::Listener(config, nullptr).take_inherited(inherited);
+  const auto selected = daemon::Listener(config, supervisor).take_inherited(inherited);
   EXPECT_TRUE(selected.fd);
   EXPECT_EQ(selected.file, process::SocketFile()) << "clients cannot reach this socket";
 }
@@ -220,6 +212,7 @@ TEST(Listener, SelectsInheritedSocketBoundToPath) {
 // A socket inherited from C xenstored does not record the file that it is bound to.
 TEST(Listener, Bug_UnidentifiedSocketIsReachableOnlyIfListeningAtPath) {
   const TempDir dir;
+  supervisor::Client supervisor;
   config::Config config;
   config.socket_path = dir.path() + "/socket";
   auto socket = process::ListenSocket::open(config.socket_path);
@@ -227,7 +220,7 @@ TEST(Listener, Bug_UnidentifiedSocketIsReachableOnlyIfListeningAtPath) {
   const auto select_socket = [&] {
     supervisor::InheritedState inherited;
     inherited.descriptors.push_back({"listen", Descriptor(::dup(socket->fd()))});
-    return daemon::Listener(config, nullptr).take_inherited(inherited);
+    return daemon::Listener(config, supervisor).take_inherited(inherited);
   };
   EXPECT_EQ(select_socket().file, socket->file());
   const Descriptor other(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));

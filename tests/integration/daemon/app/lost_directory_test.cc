@@ -34,7 +34,6 @@ namespace fs = std::filesystem;
 struct JournalSetup {
   const char* name;
   const char* parent;
-  const char* durability;
 };
 
 class LostDirectory : public testing::TestWithParam<JournalSetup> {
@@ -43,10 +42,8 @@ class LostDirectory : public testing::TestWithParam<JournalSetup> {
     if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
   }
   void start(const std::string& history) {
-    daemon_ = std::make_unique<VxenstoredProcess>(
-        VxenstoredOptions{.args = {"--on-reboot", "reset", "--history", history, "--durability",
-                                   GetParam().durability},
-                          .parent_dir = GetParam().parent});
+    daemon_ = std::make_unique<VxenstoredProcess>(VxenstoredOptions{
+        .args = {"--on-reboot", "reset", "--history", history}, .parent_dir = GetParam().parent});
     client_.emplace(daemon_->socket_path());
     ASSERT_EQ(write(*client_, "/before", "1"), "");
   }
@@ -60,8 +57,8 @@ class LostDirectory : public testing::TestWithParam<JournalSetup> {
   }
   /// Simulates another daemon by atomically replacing `directory` with a new, locked one.
   [[nodiscard]] static process::FileLock replace_with_locked_directory(
-      const std::string& directory,
-      process::DirectoryKind kind = process::DirectoryKind::kJournal) {
+      const std::string& path, process::DirectoryKind kind = process::DirectoryKind::kJournal) {
+    const std::string directory = fs::canonical(path);
     const std::string other = directory + ".other";
     fs::create_directory(other);
     auto lock = process::FileLock::acquire(process::lock_path(other, kind), "test");
@@ -75,7 +72,7 @@ class LostDirectory : public testing::TestWithParam<JournalSetup> {
   std::optional<WireClient> client_;
 };
 
-constexpr const char* kRecreatedMessage = "with the state at #";
+constexpr const char* kRecreatedMessage = "after a planned restart";
 
 TEST_P(LostDirectory, RecreatesJournalWithCurrentState) {
   start("off");
@@ -104,7 +101,7 @@ TEST_P(LostDirectory, RecreatesStateDirectoryAndPidFile) {
   fs::remove(pid_file);
   support::remove_busy_directory(daemon_->state_dir());
   request_history_publish(*client_);  // Only the history process accesses the state directory.
-  ASSERT_TRUE(wait_for_log("locked the new directory"));
+  ASSERT_TRUE(wait_for_log(kRecreatedMessage));
   EXPECT_FALSE(process::FileLock::try_acquire(daemon_->state_dir() + '/', "test"));
   ASSERT_TRUE(eventually([&] { return fs::exists(pid_file) && fs::file_size(pid_file) > 0; }));
   int pid = 0;
@@ -146,6 +143,29 @@ TEST_P(LostDirectory, RefusesLiveUpdateWhileJournalIsLost) {
   EXPECT_EQ(read(*client_, "/after"), "1");
 }
 
+TEST_P(LostDirectory, WritesContinueWhileAnotherProcessOwnsDirectory) {
+  start("off");
+  const std::string value(2000, 'x');
+  {
+    const process::FileLock other = replace_with_locked_directory(daemon_->journal_dir());
+    for (int i = 0; i < 10'000; ++i)
+      ASSERT_EQ(write(*client_, "/a", value + std::to_string(i)), "");
+    EXPECT_EQ(std::distance(fs::directory_iterator(daemon_->journal_dir()), {}), 1);
+  }
+  ASSERT_TRUE(wait_for_log(kRecreatedMessage));
+  EXPECT_EQ(read(*client_, "/a"), value + "9999");
+  EXPECT_EQ(test::status_value(*client_, "journal-overflow-bytes"), "0");
+}
+
+TEST_P(LostDirectory, ShutdownRecreatesJournal) {
+  start("off");
+  support::remove_busy_directory(daemon_->journal_dir());
+  ASSERT_EQ(daemon_->terminate(), 0);
+  daemon_->restart();
+  client_.emplace(daemon_->socket_path());
+  EXPECT_EQ(read(*client_, "/before"), "1");
+}
+
 TEST_P(LostDirectory, ShutdownLeavesFilesOfNewOwnerUntouched) {
   start("on");
   ASSERT_TRUE(eventually([&] { return fs::exists(daemon_->history_dir() + "/refs/heads/main"); }));
@@ -166,9 +186,8 @@ TEST_P(LostDirectory, ShutdownLeavesFilesOfNewOwnerUntouched) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Journal, LostDirectory,
-                         testing::Values(JournalSetup{"Mapped", "/dev/shm", "process"},
-                                         JournalSetup{"File", "/tmp", "process"},
-                                         JournalSetup{"Disk", "/tmp", "disk"}),
+                         testing::Values(JournalSetup{"InMemory", "/dev/shm"},
+                                         JournalSetup{"Linked", "/tmp"}),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

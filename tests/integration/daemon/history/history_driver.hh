@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "daemon/history/history_process.hh"
+#include "tests/support/daemon/broker_thread.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/history/git_tool.hh"
 
@@ -23,7 +24,10 @@ class HistoryDriver {
   HistoryDriver(const config::Config& config, store::Journal& journal, const store::Tree& tree,
                 HistoryStartInfo start_info = {},
                 std::chrono::milliseconds hang_timeout = std::chrono::minutes(5))
-      : program_(config, {}, std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon"),
+      : program_(
+            config,
+            [this](Descriptor channel) { return broker_.client().submit(std::move(channel)); }, {},
+            std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon"),
         process_({.config = config,
                   .program = program_,
                   .overflow = overflow_,
@@ -93,6 +97,7 @@ class HistoryDriver {
   EventLoop loop_;
   Seq released_seq_ = 0;
   int snapshot_count_ = 0;
+  supervisor::BrokerThread broker_;
   HistoryProgram program_;
   HistoryProcess process_;
 };

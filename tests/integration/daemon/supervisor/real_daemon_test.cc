@@ -228,7 +228,7 @@ TEST_F(Transfer, UnitTakesOverClientsAndArguments) {
   EXPECT_THAT(support::contents("/proc/" + std::to_string(supervised_->daemon()) + "/cmdline"),
               testing::HasSubstr("nodes=4321"));
   EXPECT_TRUE(eventually([&] { return !std::filesystem::exists(transfer_socket()); }));
-  EXPECT_FALSE(std::filesystem::exists(dir_.path() + "/.vxenstored/socket.crashes"));
+  EXPECT_FALSE(std::filesystem::exists(dir_.path() + "/.vxenstored/reports/socket.crashes"));
   expect_connection_intact();
 }
 

@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <thread>
 
+#include "tests/support/daemon/broker_thread.hh"
 #include "tests/support/daemon/core_fixture.hh"
 #include "tests/support/eventually.hh"
 
@@ -25,8 +26,9 @@ class LiveUpdaterTest : public CoreTest {
   bool busy = true;
   int checkpoints = 0;
   int stops = 0;
+  supervisor::BrokerThread broker;
   daemon::LiveUpdater updater{
-      server.live_update(), nullptr, 60s,
+      server.live_update(), broker.client(), 60s,
       daemon::LiveUpdater::Hooks{.check_update_allowed = [] { return vxs::Result<void>(); },
                                  .checkpoint_busy = [this] { return busy; },
                                  .start_checkpoint =

@@ -297,7 +297,8 @@ TEST_F(Health, MissedEventsSurviveUpdateRestartAndCrash) {
   miss_more_events();
   const std::string count = last_message.substr(0, last_message.find(' ') + 1);
   ASSERT_TRUE(eventually([&] {
-    return support::contents(host_->dir() + "/.vxenstored/socket.incidents").starts_with(count);
+    return support::contents(host_->dir() + "/.vxenstored/reports/socket.incidents")
+        .starts_with(count);
   }));
   crash(SIGKILL);
   EXPECT_EQ(problem_message("events-missed"), last_message);

@@ -6,6 +6,7 @@ vxs_test(app_test
     markers_test.cc
     poison_reports_test.cc
     reconfigure_test.cc
+    scheduler_test.cc
   LINK vxs_app vxs_test_support
   LABELS sanitize)
 

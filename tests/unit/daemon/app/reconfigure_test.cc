@@ -6,6 +6,7 @@
 #include <gmock/gmock.h>
 
 #include <cstdlib>
+#include <filesystem>
 #include <map>
 #include <regex>
 #include <set>
@@ -47,8 +48,11 @@ class Reconfigure : public QuotaTest {
 
   support::TempDir dir_{"/dev/shm"};
   Config config_ = read("");
-  logging::TraceFile trace_{dir_.path()};
-  daemon::LiveUpdater updater_{server.live_update(), nullptr, config_.update_timeout, {}};
+  logging::TraceFile trace_{dir_.path(), [](const std::string& path, std::uint64_t size_limit) {
+                              return logging::open_trace_file(path, size_limit);
+                            }};
+  supervisor::Client supervisor_;
+  daemon::LiveUpdater updater_{server.live_update(), supervisor_, config_.update_timeout, {}};
 };
 
 // Fails if a key is added without defining how a reload treats it.
@@ -210,6 +214,7 @@ TEST_F(Reconfigure, KeepsPreviousTraceFileIfNewOneCannotBeOpened) {
   EXPECT_EQ(config_.trace_file, good) << "the next reload must retry the new file";
   reload("");
   EXPECT_FALSE(trace_.is_open());
+  std::filesystem::create_directory(dir_.path() + "/logs");
   reload("log-dir = '" + dir_.path() + "/logs'\n[trace]\nfile = 'new'\n");
   EXPECT_THAT(support::contents(dir_.path() + "/logs/new"), HasSubstr("***"));
 }

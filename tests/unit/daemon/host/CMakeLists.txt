@@ -4,7 +4,6 @@ vxs_test(host_test
     file_test.cc
     locations_test.cc
     manual_test.cc
-    oom_score_test.cc
     options_test.cc
     rate_limiter_test.cc
     trace_test.cc

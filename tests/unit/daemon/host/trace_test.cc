@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
 
 #include "daemon/logging/packet_format.hh"
@@ -92,7 +93,9 @@ class Trace : public ::testing::Test {
   }
 
   support::TempDir dir_;
-  TraceFile trace_{dir_.path() + "/logs"};
+  TraceFile trace_{dir_.path() + "/logs", [](const std::string& path, std::uint64_t size_limit) {
+                     return logging::open_trace_file(path, size_limit);
+                   }};
 };
 
 TEST_F(Trace, IsOffUntilFileIsSet) {
@@ -117,6 +120,7 @@ TEST_F(Trace, I10_OpensPrivateFileAndAppendsSeparator) {
 }
 
 TEST_F(Trace, I12_H2_RelativeNamesAreUnderTheLogDirectory) {
+  std::filesystem::create_directory(temp_path("logs"));
   ASSERT_TRUE(trace_.set_file("guest.log").has_value());
   EXPECT_EQ(trace_.file(), temp_path("logs/guest.log"));
   EXPECT_EQ(content("logs/guest.log"), "\n***\n");

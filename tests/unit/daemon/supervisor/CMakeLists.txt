@@ -1,5 +1,6 @@
 vxs_test(supervisor_test
   SOURCES
+    broker_test.cc
     channel_test.cc
     handover_test.cc
     protocol_version_test.cc
