@@ -4,6 +4,7 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 #include <utility>
 
 #include "daemon/config/reload/config_loader.hh"
@@ -91,6 +92,13 @@ int run_supervisor(std::vector<std::string> arguments, supervisor::Role role) {
   }
   if (oxenstored && oxenstored->probe_only)
     return reply_to_oxenstored_probe(swap::check_takeover(*config));
+
+  // Each daemon reads the files again, and would find a pipe empty.
+  if (std::error_code ignored;
+      !is_reexec && std::filesystem::is_fifo(config->config_file, ignored)) {
+    return print_early_exit(
+        {"vxenstored: cannot use " + config->config_file + ": it is a pipe\n", 1});
+  }
 
   supervisor::Options options;
   options.command = arguments;

@@ -98,6 +98,7 @@ Result<void> prepare_journal_directory(const std::string& path) {
       return make_directory(target, kPrivateDirectoryMode);
     if (::unlink(link.c_str()) != 0) return os_error("cannot remove", path, errno);
   }
+  VXS_TRY(make_directory(link.parent_path(), kPublicDirectoryMode));
   const auto env = make_posix_env();
   if (env->is_memory_file_system(config::nearest_existing_path(link))) {
     return make_directory(path, kPrivateDirectoryMode);
@@ -107,7 +108,6 @@ Result<void> prepare_journal_directory(const std::string& path) {
                         " nor /dev/shm is on a tmpfs. hint: mount one, or set journal-dir",
                     ENOTSUP);
   }
-  VXS_TRY(make_directory(link.parent_path(), kPrivateDirectoryMode));
   if (::rmdir(link.c_str()) != 0 && errno != ENOENT) {
     const int error = errno;
     if (!fs::is_directory(link, ignored)) return os_error("cannot create directory", path, error);

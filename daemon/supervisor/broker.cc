@@ -77,8 +77,6 @@ Result<Descriptor> open_for_daemon(const Message& request, Message& reply) {
     case MessageType::kLock:
       return create_and_lock(path);
     case MessageType::kLockJournal:
-      VXS_TRY(process::make_directory(std::filesystem::path(path).parent_path(),
-                                      process::kPublicDirectoryMode));
       VXS_TRY(process::prepare_journal_directory(path));
       return create_and_lock(path + '/' + process::kLockName);
     default:
