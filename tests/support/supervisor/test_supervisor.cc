@@ -7,9 +7,9 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "daemon/host/logging/log.hh"
-#include "daemon/host/process/daemonize.hh"
-#include "daemon/host/process/signals.hh"
+#include "daemon/logging/log.hh"
+#include "daemon/process/daemonize.hh"
+#include "daemon/process/signals.hh"
 #include "daemon/supervisor/protocol/role.hh"
 #include "daemon/supervisor/supervisor.hh"
 

@@ -4,9 +4,8 @@ vxs_test(host_test
     file_test.cc
     locations_test.cc
     manual_test.cc
-    oom_score_test.cc
     options_test.cc
     rate_limiter_test.cc
     trace_test.cc
-  LINK vxs_host_config vxs_host_logging vxs_host_process vxs_test_support
+  LINK vxs_config vxs_logging vxs_process vxs_test_support
   LABELS sanitize threads)

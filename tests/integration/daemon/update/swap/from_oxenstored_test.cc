@@ -12,8 +12,8 @@
 #include <fstream>
 #include <thread>
 
-#include "daemon/host/process/file_lock.hh"
-#include "daemon/host/process/journal_directory.hh"
+#include "daemon/process/file_lock.hh"
+#include "daemon/process/journal_directory.hh"
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"

@@ -1,0 +1,118 @@
+#include "daemon/app/supervisor_role.hh"
+
+#include <fmt/format.h>
+
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <utility>
+
+#include "daemon/config/reload/config_loader.hh"
+#include "daemon/logging/log.hh"
+#include "daemon/process/daemonize.hh"
+#include "daemon/process/second_start.hh"
+#include "daemon/supervisor/supervisor.hh"
+#include "daemon/update/incoming_swap.hh"
+#include "store/base/c_strings.hh"
+
+namespace vxs::daemon {
+namespace {
+
+int print_early_exit(const config::EarlyExit& exit) {
+  std::fputs(exit.message.c_str(), exit.exit_code == 0 ? stdout : stderr);
+  return exit.exit_code;
+}
+
+/// Returns 0 if a daemon is already serving the socket, because that daemon continues with its own
+/// configuration and a package upgrade must not fail.
+int handle_config_error(const ConfigLoader& loader, const config::EarlyExit& exit) {
+  const int code = print_early_exit(exit);
+  const auto without_files = loader.parse({});
+  if (code == 0 || !without_files || without_files->live_update) return code;
+  const auto message = process::check_already_served(without_files->socket_path);
+  if (!message) return code;
+  std::printf("vxenstored: %s\n", message->c_str());
+  std::fflush(stdout);
+  std::vector<supervisor::KeptDescriptor> unused;
+  (void)supervisor::ServiceManager::from_environment(unused).notify_sync("READY=1");
+  return 0;
+}
+
+void start_logging(const config::Config& config) {
+  logging::start(process::is_daemon_mode() ? logging::Target::kSyslog
+                                           : logging::Target::kStandardError);
+  set_log_level(config.log_level);
+}
+
+/// Returns `failure_code` if the supervisor itself cannot start.
+int supervise(supervisor::Options options, const config::Config& config, int failure_code) {
+  // A supervisor that has re-executed itself is already in the background.
+  auto startup = config.daemonize && options.channel < 0 ? process::Startup::in_background()
+                                                         : process::Startup::in_foreground();
+  if (!startup) return print_early_exit({"vxenstored: " + startup.error().message + '\n', 1});
+  start_logging(config);
+  options.on_ready = [&startup] { startup->succeed(); };
+  const auto status = supervisor::run(options);
+  if (!status) {
+    startup->fail(status.error().message);
+  } else if (startup->background()) {
+    startup->fail(fmt::format("the daemon exited with status {} during start-up", *status));
+  }
+  return status.value_or(failure_code);
+}
+
+}  // namespace
+
+int run_supervisor(std::vector<std::string> arguments, supervisor::Role role) {
+  const auto oxenstored = swap::parse_oxenstored_invocation(static_cast<int>(arguments.size()),
+                                                            c_strings(arguments).data());
+  if (oxenstored) arguments = oxenstored->daemon_args;
+  const auto argc = static_cast<int>(arguments.size());
+  std::vector<char*> argv = c_strings(arguments);
+  if (const auto result = config::check_config(argc, argv.data(), config::process_environment())) {
+    return print_early_exit(*result);
+  }
+  const ConfigLoader loader(argc, argv.data());
+  // The daemon resolves relative paths after this process has changed its directory.
+  ::setenv(config::kWorkingDirectoryVariable, loader.working_directory().c_str(), 1);
+
+  const bool is_reexec = role.kind == supervisor::Role::Kind::kReexecutedSupervisor;
+  const bool has_clients = is_reexec || std::getenv("LISTEN_FDS") != nullptr;
+  auto config = loader.read();
+  if (!config) {
+    if (oxenstored && !is_reexec)
+      return handle_oxenstored_config_error(*oxenstored, config.error().reason());
+    // Invalid files must not disconnect the clients of a predecessor, whose configuration is among
+    // its descriptors. Under our unit, those may also arrive in a transfer.
+    auto without_files = loader.parse({});
+    const bool may_inherit = has_clients || std::getenv(supervisor::kManagedVariable) != nullptr;
+    if (!is_reexec && !(may_inherit && without_files))
+      return handle_config_error(loader, config.error());
+    config = std::move(without_files).value_or(config::Config());
+  }
+  if (oxenstored && oxenstored->probe_only)
+    return reply_to_oxenstored_probe(swap::check_takeover(*config));
+
+  // Each daemon reads the files again, and would find a pipe empty.
+  if (std::error_code ignored;
+      !is_reexec && std::filesystem::is_fifo(config->config_file, ignored)) {
+    return print_early_exit(
+        {"vxenstored: cannot use " + config->config_file + ": it is a pipe\n", 1});
+  }
+
+  supervisor::Options options;
+  options.command = arguments;
+  options.channel = role.channel;
+  options.socket = config->socket_path;
+  options.backoff_max = config->backoff_max;
+  options.watchdog = config->watchdog;
+  options.start_timeout = config->start_timeout;
+  if (is_reexec || !config->live_update) {
+    return supervise(std::move(options), *config, has_clients ? supervisor::kRestartExitCode : 1);
+  }
+  if (config->daemonize) process::set_daemon_mode();  // The stock daemon has already detached.
+  start_logging(*config);
+  return take_over(std::move(options), *config, oxenstored ? &*oxenstored : nullptr);
+}
+
+}  // namespace vxs::daemon
