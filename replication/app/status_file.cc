@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "daemon/host/process/directories.hh"
+#include "daemon/process/directories.hh"
 #include "replication/app/os.hh"
 
 namespace vxs::replication {

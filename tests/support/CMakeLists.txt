@@ -82,7 +82,7 @@ vxs_test_library(vxs_test_session
 
 vxs_test_library(vxs_test_supervisor
   SOURCES supervisor/supervised.cc
-  LINK vxs_host_process vxs_test_support)
+  LINK vxs_process vxs_test_support)
 
 # The supervisor without the rest of vxenstored, for fake_daemon.
 vxs_test_program(test_supervisor

@@ -19,7 +19,7 @@ vxs_test(app_integration_test
     quorum/failover_test.cc
     quorum/host.cc
     quorum/quorum_test.cc
-  LINK vxs_app_maintenance vxs_client vxs_fake_replicator vxs_test_history vxs_test_support
+  LINK vxs_files vxs_client vxs_fake_replicator vxs_test_history vxs_test_support
   RUNS fakexen vxenstored vxs
   SHARDS 4
   LABELS sanitize_long)
@@ -32,8 +32,8 @@ vxs_test(outage_test
 
 vxs_preload_library(confinement_probe confinement_probe.cc)
 vxs_test(confinement_test
-  SOURCES confinement_test.cc
-  LINK vxs_client vxs_host_confinement vxs_test_support
+  SOURCES confinement_test.cc users_test.cc
+  LINK vxs_client vxs_confinement vxs_test_support
   RUNS confinement_probe vxenstored vxs)
 vxs_add_test(confinement_old_kernel
   COMMAND old_kernel $<TARGET_FILE:confinement_test>

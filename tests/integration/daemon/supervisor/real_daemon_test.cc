@@ -21,7 +21,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/host/process/crash_record.hh"
+#include "daemon/process/crash_record.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
@@ -228,7 +228,7 @@ TEST_F(Transfer, UnitTakesOverClientsAndArguments) {
   EXPECT_THAT(support::contents("/proc/" + std::to_string(supervised_->daemon()) + "/cmdline"),
               testing::HasSubstr("nodes=4321"));
   EXPECT_TRUE(eventually([&] { return !std::filesystem::exists(transfer_socket()); }));
-  EXPECT_FALSE(std::filesystem::exists(dir_.path() + "/.vxenstored/socket.crashes"));
+  EXPECT_FALSE(std::filesystem::exists(dir_.path() + "/.vxenstored/reports/socket.crashes"));
   expect_connection_intact();
 }
 
