@@ -52,6 +52,7 @@ class PrivateDevMount {
       devices[name] = Descriptor(::open(("/dev/" + name).c_str(), O_PATH | O_CLOEXEC));
     }
     mount("vxs-test", "/dev", "tmpfs", 0);
+    std::filesystem::create_directory("/dev/shm");  // for the journal
     for (const auto& [name, device] : devices) {
       std::ofstream("/dev/" + name).flush();
       mount("/proc/self/fd/" + std::to_string(device.get()), "/dev/" + name, nullptr, MS_BIND);
