@@ -73,7 +73,7 @@ TEST(PoisonRequest, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
   // The request is saved for later investigation.
   EXPECT_EQ(test::status_value(bystander, "poison-requests"), "1");
   const std::string file = test::status_value(bystander, "poison-request-file");
-  EXPECT_TRUE(file.starts_with(supervisor.runtime_dir() + "/poison/")) << file;
+  EXPECT_TRUE(file.starts_with(supervisor.runtime_dir() + "/reports/poison/")) << file;
   for (const auto& entry :
        std::filesystem::directory_iterator(supervisor.runtime_dir() + "/reports/poison")) {
     const std::string text = support::contents(entry.path());
@@ -102,7 +102,7 @@ TEST(PoisonRequest, Bug_ExternalKillsAreNotBlamedOnRequest) {
 class HistoryCrash : public testing::Test {
  protected:
   static VxenstoredOptions options(bool with_bug) {
-    if (!with_bug) return {.parent_dir = "/dev/shm"};
+    if (!with_bug) return {.parent_dir = "/dev/shm", .expects_crashes = true};
     VxenstoredOptions options = with_planted_bug();
     options.env["PLANTED_BUG_THREAD"] = "vxs-history";
     return options;

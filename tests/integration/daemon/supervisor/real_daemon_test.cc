@@ -47,6 +47,9 @@ bool is_client(const std::string& name) { return supervisor::client_number(name)
 
 class RealDaemonUnderSystemd : public ::testing::Test {
  protected:
+  ~RealDaemonUnderSystemd() override {
+    if (HasFailure() && supervised_) std::printf("log:\n%s\n", supervised_->output().c_str());
+  }
   [[nodiscard]] LaunchOptions launch() const {
     return {.options = {"--backoff-max", "0ms", "--no-fork", "--xen", "off", "--state-dir",
                         dir_.path() + "/state", "--journal-dir", dir_.path() + "/journal",
@@ -72,7 +75,11 @@ class RealDaemonUnderSystemd : public ::testing::Test {
     EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
     // The reply above proves that systemd's notification has arrived: the supervisor notifies
     // systemd of a new connection before it notifies the daemon, and systemd's queue was empty.
-    (void)systemd_.read();
+    // Only a first start sends enough descriptors to fill that queue.
+    EXPECT_TRUE(eventually([&] {
+      (void)systemd_.read();
+      return !supervised_ || std::ranges::any_of(std::views::keys(systemd_.store), is_client);
+    }));
     return conn;
   }
   /// Makes the supervisor reach the crash point `point`. Does not wait for replies to the requests

@@ -8,6 +8,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstring>
+#include <filesystem>
 #include <stdexcept>
 #include <utility>
 
@@ -59,7 +60,8 @@ void CrashPointOnExec::await_exec(pid_t pid) const {
 void CrashPointOnExec::wait_and_arm() {
   await_exec(pid_);
   pid_t target_pid = pid_;
-  if (target_ == Target::kChild) {
+  // The supervisor may run the history program before it starts the daemon.
+  while (target_ == Target::kChild && target_pid == pid_) {
     (void)ptrace(PTRACE_CONT, pid_, nullptr, 0);
     int status = next_stop(pid_);
     while (!is_event(status, PTRACE_EVENT_FORK)) {
@@ -68,9 +70,11 @@ void CrashPointOnExec::wait_and_arm() {
     }
     unsigned long child = 0;
     (void)ptrace(PTRACE_GETEVENTMSG, pid_, nullptr, &child);
-    (void)ptrace(PTRACE_DETACH, pid_, nullptr, 0);
-    target_pid = static_cast<pid_t>(child);
-    await_exec(target_pid);
+    const auto child_pid = static_cast<pid_t>(child);
+    await_exec(child_pid);
+    if (std::filesystem::equivalent("/proc/" + std::to_string(child) + "/exe", program_))
+      target_pid = child_pid;
+    (void)ptrace(PTRACE_DETACH, target_pid == child_pid ? pid_ : child_pid, nullptr, 0);
   }
   const bool armed = preserved::set_crash_point(target_pid, program_, addresses_);
   (void)ptrace(PTRACE_DETACH, target_pid, nullptr, 0);
