@@ -37,6 +37,10 @@ supervisor::Permit make_permit(const config::Config& config) {
                 config.trace_file, swap::stream_path() + ".tmp"}};
   std::vector<fs::path> trace_directories{config.log_dir, config.run_dir, "/var/log/xen"};
   std::error_code ignored;
+  // The default run directory is reached through the link /var/run.
+  if (auto real = fs::canonical(config.run_dir, ignored); !real.empty()) {
+    trace_directories.push_back(std::move(real));
+  }
   if (const auto trace = fs::symlink_status(config.trace_file, ignored);
       !exists(trace) || is_regular_file(trace)) {
     trace_directories.push_back(fs::path(config.trace_file).parent_path());
