@@ -6,7 +6,7 @@ denied() { matches "$(not as "$@" 2>&1)" 'Permission denied'; } # USER COMMAND..
 
 run systemd-tmpfiles --create vxenstored.conf
 for user in vxenstored vxenstored-history; do
-  check "$user cannot connect" denied $user xenstore-read /
+  check "$user cannot connect" denied $user env XENSTORED_PATH=/run/xenstored/socket xenstore-read /
   for directory in /run/xenstored /run/vxenstored /var/lib/vxenstored; do
     check "$user cannot write to $directory" denied $user touch $directory/file
   done
