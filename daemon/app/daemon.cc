@@ -292,6 +292,8 @@ bool Daemon::check_files() {
     restart_reason_ = "to recreate the journal in " + resources_.config.journal_dir;
   } else if (files.has_new_state_directory()) {
     restart_reason_ = "to use the new directory " + resources_.config.state_dir;
+  } else if (resources_.has_lost_report_directory()) {
+    restart_reason_ = "to recreate the report directory";
   } else if (has_unattached_ring && resources_.has_new_ring_file()) {
     restart_reason_ = "to open the local ring in /proc/xen";
   }

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -23,6 +24,26 @@
 namespace vxs::daemon {
 namespace {
 
+namespace fs = std::filesystem;
+
+/// Returns true if the administrator may keep other files in `directory`.
+bool is_shared(const std::string& directory) {
+  struct stat status {};
+  return ::stat(directory.c_str(), &status) == 0 && status.st_uid == 0 &&
+         (status.st_mode & (S_IRWXG | S_IRWXO)) != 0;
+}
+
+/// Undoes a chmod that root would ignore, but that locks out a process without capabilities.
+void restore_owner_access(const std::string& directory) {
+  std::error_code error;
+  fs::permissions(directory, fs::perms::owner_all, fs::perm_options::add, error);
+  for (fs::directory_iterator entry(directory, error), end; entry != end; entry.increment(error)) {
+    if (!is_regular_file(entry->symlink_status(error))) continue;
+    fs::permissions(*entry, fs::perms::owner_read | fs::perms::owner_write, fs::perm_options::add,
+                    error);
+  }
+}
+
 /// Returns 0 if the local ring's file can be opened, and otherwise an errno value.
 int ring_file_error() {
   const Descriptor file(::open(XenHypervisor::Paths().page_file.c_str(), O_RDWR | O_CLOEXEC));
@@ -30,7 +51,6 @@ int ring_file_error() {
 }
 
 supervisor::Permit make_permit(const config::Config& config) {
-  namespace fs = std::filesystem;
   supervisor::Permit permit{
       .log_directory = config.log_dir,
       .paths = {config.socket_path, config.pid_file, config.journal_dir, config.state_dir + '/',
@@ -65,6 +85,8 @@ Result<void> Resources::acquire(supervisor::InheritedState& inherited) {
   const bool is_trial = inherited.update == supervisor::UpdateRole::kTrial;
   if (is_trial && config.history_enabled && history_program.fd() < 0)
     return tl::unexpected(history_program.error());
+  restore_owner_access(config.journal_dir);
+  restore_owner_access(config::report_directory(config.socket_path));
   VXS_TRY(files.acquire(inherited));
   journal_files.emplace(config, files.instance().journal_lock_fd(), supervisor, inherited);
   supervisor.set_permit(make_permit(config).seal().value_or(Descriptor()));
@@ -88,15 +110,28 @@ Result<void> Resources::acquire(supervisor::InheritedState& inherited) {
 }
 
 void Resources::drop_privileges() {
-  if (!config.confinement) return spdlog::info("confinement is off");
-  const std::vector<std::string> directories{config.journal_dir,
-                                             config::report_directory(config.socket_path)};
-  const auto owner = confinement::assign_directories(confinement::kDaemonUser, directories);
+  const std::string reports = config::report_directory(config.socket_path);
+  config.confinement ? confine({config.journal_dir, reports}) : spdlog::info("confinement is off");
+  report_directory_.reset(::open(reports.c_str(), O_PATH | O_CLOEXEC));
+}
+
+void Resources::confine(const std::vector<std::string>& directories) {
+  const bool keeps_root = user.uid == 0 && is_shared(config.journal_dir);
+  if (keeps_root)
+    spdlog::warn("keeping root, because {} may be shared. hint: give it mode 0700",
+                 config.journal_dir);
+  const auto owner =
+      confinement::assign_directories(keeps_root ? "" : confinement::kDaemonUser, directories);
   if (!owner.warning.empty()) spdlog::warn("{}", owner.warning);
   user = owner.user;
-  if (may_access_state_) (void)confinement::change_owner(files.shutdown_directory(), user);
-  // OverflowEnv::share() reopens the area.
-  (void)!::fchown(journal_files->env().descriptor(), user.uid, user.gid);
+  // The overflow area belongs to the previous daemon's user, because OverflowEnv::share() reopens
+  // it.
+  const int area = journal_files->env().descriptor();
+  struct stat status {};
+  const bool is_new_user = ::fstat(area, &status) == 0 && status.st_uid != user.uid;
+  if (may_access_state_ || is_new_user)
+    (void)confinement::change_owner(files.shutdown_directory(), user);
+  (void)!::fchown(area, user.uid, user.gid);
   confinement = confinement::confine_daemon(user, directories, files.instance().state_fd());
   spdlog::info("running as {}; confinement: {}", user.name, confinement.to_text());
   if (confinement::kAvailable && !confinement.seccomp) {
@@ -113,6 +148,11 @@ void Resources::release() {
 
 bool Resources::has_new_ring_file() const {
   return lacked_ring_file_ && ring_file_error() == EACCES;
+}
+
+bool Resources::has_lost_report_directory() const {
+  return report_directory_ && !process::is_same_file(report_directory_.get(),
+                                                     config::report_directory(config.socket_path));
 }
 
 }  // namespace vxs::daemon

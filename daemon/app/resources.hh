@@ -3,6 +3,8 @@
 
 #include <memory>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "daemon/config/config.hh"
 #include "daemon/confinement/confinement.hh"
@@ -33,6 +35,8 @@ struct Resources {
   /// Returns true if xenfs was mounted after the start, so that only a new daemon process can open
   /// the local ring.
   [[nodiscard]] bool has_new_ring_file() const;
+  /// Returns true if the report directory was removed or replaced, with the same consequence.
+  [[nodiscard]] bool has_lost_report_directory() const;
 
   config::Config config;  ///< The active configuration, which a reload changes.
   supervisor::Client& supervisor;
@@ -45,9 +49,12 @@ struct Resources {
   confinement::Status confinement;
 
  private:
+  void confine(const std::vector<std::string>& directories);
+
   /// False after a restart, which must not wait for the state directory's file system.
   bool may_access_state_ = true;
   bool lacked_ring_file_ = false;
+  Descriptor report_directory_;
 };
 
 }  // namespace vxs::daemon

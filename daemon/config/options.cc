@@ -128,8 +128,7 @@ void add_named_quota_option(CLI::App& app, const char* names, const std::string&
 }
 
 void add_general_options(CLI::App& app, std::optional<std::string>& config_file, Config& config) {
-  add_value_option(app, "-F,--pid-file", "FILE",
-                   "Write the pid to FILE (the supervisor's pid if connections are preserved)",
+  add_value_option(app, "-F,--pid-file", "FILE", "Write the supervisor's pid to FILE",
                    [&](const std::string& file) { config.pid_file = file; });
   app.add_flag_callback(
       "-N,--no-fork", [&] { config.daemonize = false; },

@@ -129,4 +129,6 @@ Status confine_history(const User& user, const std::string& repository, bool wri
                  writable ? Role::kHistoryWriter : Role::kHistoryReader);
 }
 
+void change_history_user(const User& user) { change_user(user, Role::kHistoryWriter); }
+
 }  // namespace vxs::confinement

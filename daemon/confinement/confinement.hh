@@ -58,4 +58,8 @@ struct Status {
 [[nodiscard]] Status confine_history(const User& user, const std::string& repository,
                                      bool writable);
 
+/// Makes the history process run as `user` without confining it. Even then it must not keep root,
+/// because that user controls the contents of the repository.
+void change_history_user(const User& user);
+
 }  // namespace vxs::confinement

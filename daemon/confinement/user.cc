@@ -46,6 +46,14 @@ bool may_change_user() {
          (sets[0].effective & kNeeded) == kNeeded && ::setgroups(0, nullptr) == 0;
 }
 
+/// A system call filter or a user namespace can deny the change despite the capabilities. The saved
+/// IDs have no other effect on this process.
+bool may_become(const User& user) {
+  constexpr auto kSame = static_cast<uid_t>(-1);
+  return ::setresgid(kSame, kSame, user.gid) == 0 && ::setresgid(kSame, kSame, ::getegid()) == 0 &&
+         ::setresuid(kSame, kSame, user.uid) == 0 && ::setresuid(kSame, kSame, 0) == 0;
+}
+
 /// The result does not depend on the mode of `path` itself, which `user` could change in order to
 /// make its next process keep root.
 bool can_reach(const User& user, const std::string& path) {
@@ -67,6 +75,12 @@ bool change_entry_owner(const Descriptor& entry, const User& user, bool was_owne
         ::fdopendir(::openat(entry.get(), ".", O_RDONLY | O_CLOEXEC)), &::closedir);
     while (const dirent* child = directory ? ::readdir(directory.get()) : nullptr) {
       if (const std::string_view name = child->d_name; name == "." || name == "..") continue;
+      // Root would follow a link that the previous owner has planted.
+      if (struct stat link{};
+          user.uid == 0 && ::fstatat(entry.get(), child->d_name, &link, AT_SYMLINK_NOFOLLOW) == 0 &&
+          S_ISLNK(link.st_mode) && link.st_uid != 0) {
+        (void)::unlinkat(entry.get(), child->d_name, 0);
+      }
       (void)change_entry_owner(
           Descriptor(::openat(entry.get(), child->d_name, O_PATH | O_NOFOLLOW | O_CLOEXEC)), user,
           was_owned || status.st_uid == user.uid, depth + 1);
@@ -80,6 +94,7 @@ bool change_entry_owner(const Descriptor& entry, const User& user, bool was_owne
 
 Result<void> give_directories(const User& user, const std::vector<std::string>& directories) {
   if (!may_change_user()) return rejected("the process lacks the capabilities to change its user");
+  if (!may_become(user)) return os_error("cannot change the user", errno);
   for (const std::string& directory : directories) {
     if (!can_reach(user, directory)) return rejected("that user cannot reach " + directory);
   }

@@ -36,7 +36,8 @@ struct DirectoryOwner {
                                                 const std::vector<std::string>& directories);
 
 /// Makes `user` the owner of `directory` and its contents, which may be hostile: symbolic links
-/// inside it are not followed. Returns false if the directory itself has another owner afterwards.
+/// inside it are not followed, and those of other users are deleted if `user` is root.
+/// Returns false if the directory itself has another owner afterwards.
 bool change_owner(const std::string& directory, const User& user);
 
 }  // namespace vxs::confinement

@@ -19,21 +19,24 @@ namespace vxs::daemon {
 namespace {
 
 /// Makes a removed or replaced journal directory appear empty and full. Another daemon may own the
-/// new one.
+/// new one. A directory on a disk also appears full, because a mapping of it could block or fault.
 class DirectoryEnv final : public EnvWrapper {
  public:
   DirectoryEnv(Env& env, const JournalFiles& files, const std::string& directory)
-      : EnvWrapper(env), files_(files), prefix_(directory + '/') {}
+      : EnvWrapper(env),
+        files_(files),
+        prefix_(directory + '/'),
+        is_on_disk_(!env.is_memory_file_system(directory)) {}
 
   Result<std::unique_ptr<EnvFile>> create_file(const std::string& path) override {
-    return is_gone(path) ? full(path) : target().create_file(path);
+    return is_full(path) ? full(path) : target().create_file(path);
   }
   Result<std::unique_ptr<EnvFile>> open_file(const std::string& path, bool writable) override {
     return writable && is_gone(path) ? full(path) : target().open_file(path, writable);
   }
   Result<std::unique_ptr<EnvMapping>> create_mapping(const std::string& path,
                                                      std::size_t size) override {
-    return is_gone(path) ? full(path) : target().create_mapping(path, size);
+    return is_full(path) ? full(path) : target().create_mapping(path, size);
   }
   Result<void> rename_file(const std::string& from, const std::string& to) override {
     return is_gone(to) ? full(to) : target().rename_file(from, to);
@@ -49,16 +52,28 @@ class DirectoryEnv final : public EnvWrapper {
   }
   bool exists(const std::string& path) override { return target().exists(path) && !is_gone(path); }
 
+  DiskSpace space(const std::string& path) override {
+    DiskSpace space = target().space(path);
+    if (is_full(path)) space.free = 0;
+    return space;
+  }
+
  private:
+  [[nodiscard]] bool is_full(const std::string& path) const {
+    return (is_on_disk_ && path.starts_with(prefix_)) || is_gone(path);
+  }
   [[nodiscard]] bool is_gone(const std::string& path) const {
     return (path + '/').starts_with(prefix_) && !files_.has_directory();
   }
   static tl::unexpected<Error> full(const std::string& path) {
-    return io_error("cannot write " + path + ": its directory was removed or replaced", ENOSPC);
+    return io_error(
+        "cannot write " + path + ": its directory was removed or replaced, or is not on a tmpfs",
+        ENOSPC);
   }
 
   const JournalFiles& files_;
   std::string prefix_;
+  bool is_on_disk_;
 };
 
 void move_back(store::OverflowEnv& overflow, const std::vector<std::string>& files) {
@@ -93,7 +108,7 @@ JournalFiles::JournalFiles(const config::Config& config, int lock_fd,
       directory_env_(std::make_unique<DirectoryEnv>(*posix_env_, *this, path_)),
       overflow_(*directory_env_, path_, lock_path_) {
   Descriptor area = inherited.take(kOverflowAreaName);
-  store::OverflowEnv previous(*posix_env_, path_, lock_path_);
+  store::OverflowEnv previous(*directory_env_, path_, lock_path_);
   if (area && previous.attach(Descriptor(::fcntl(area.get(), F_DUPFD_CLOEXEC, 0))) &&
       previous.bytes() != 0) {
     adopt_files(previous, lock_fd);
@@ -133,8 +148,8 @@ void JournalFiles::end_overflow_if_possible(store::Journal& journal) {
   if (journal.damaged() || is_lost(journal)) return;
   if (overflow_.bytes() != 0 && !std::exchange(is_overflow_logged_, true)) {
     spdlog::warn(
-        "the file system of {} is full; the supervisor holds {} of the journal in memory. "
-        "Xenstore is unaffected. Free some space to move the journal back",
+        "the file system of {} is full or not a tmpfs; the supervisor holds {} of the journal in "
+        "memory. Xenstore is unaffected. Free some space to move the journal back",
         path_, format_size(overflow_.bytes()));
   }
   // Rotation ends the writes to the files that are listed first.

@@ -55,7 +55,7 @@ Result<void> prepare_directories(const config::Config& config) {
   VXS_TRY(make_directory(config.run_dir, kPublicDirectoryMode));
   VXS_TRY(make_directory(parent_directory(config.socket_path), kPublicDirectoryMode));
   VXS_TRY(make_directory(config.runtime_dir(), kPublicDirectoryMode));
-  VXS_TRY(make_directory(config::report_directory(config.socket_path), kPublicDirectoryMode));
+  (void)make_directory(config::report_directory(config.socket_path), kPublicDirectoryMode);
   if (config.pid_file.empty()) return {};
   return make_directory(parent_directory(config.pid_file), kPublicDirectoryMode);
 }

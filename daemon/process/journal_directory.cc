@@ -103,11 +103,8 @@ Result<void> prepare_journal_directory(const std::string& path) {
   if (env->is_memory_file_system(config::nearest_existing_path(link))) {
     return make_directory(path, kPrivateDirectoryMode);
   }
-  if (!env->is_memory_file_system(config::kSharedMemoryDirectory)) {
-    return io_error("cannot create the journal: neither " + path +
-                        " nor /dev/shm is on a tmpfs. hint: mount one, or set journal-dir",
-                    ENOTSUP);
-  }
+  // An earlier daemon found no tmpfs.
+  if (env->list_directory(link) == std::vector<std::string>{kLockName}) return {};
   if (::rmdir(link.c_str()) != 0 && errno != ENOENT) {
     const int error = errno;
     if (!fs::is_directory(link, ignored)) return os_error("cannot create directory", path, error);
@@ -116,7 +113,9 @@ Result<void> prepare_journal_directory(const std::string& path) {
                         "it, or copy it to a tmpfs and set journal-dir",
                     error);
   }
-  return link_to_new_holder(*env, link);
+  if (env->is_memory_file_system(config::kSharedMemoryDirectory) && link_to_new_holder(*env, link))
+    return {};
+  return make_directory(path, kPrivateDirectoryMode);
 }
 
 }  // namespace vxs::process

@@ -19,7 +19,8 @@ inline constexpr const char* kLockName = ".lock";
 /// Creating a link also deletes this user's abandoned journals from /dev/shm: those that are not
 /// locked, and to which no link in their original directory refers.
 ///
-/// Fails if `path` is a non-empty directory on a disk, or if no tmpfs is available.
+/// If no tmpfs is writable, `path` becomes an ordinary directory that holds only the lock. Fails if
+/// it is a directory on a disk with other contents.
 [[nodiscard]] Result<void> prepare_journal_directory(const std::string& path);
 
 }  // namespace vxs::process

@@ -60,11 +60,16 @@ void StoreCloser::operator()(xs_handle* handle) const noexcept { xs_close(handle
 
 Result<StoreHandle> open_store(const std::string& socket) {
   if (auto denied = connect_permission_error(socket)) return io_error(*std::move(denied), EACCES);
-  const ScopedSocketPath environment(socket);
+  // libxenstore would write its requests to any kind of file. If the socket is missing, it would
+  // fall back to the kernel's xenbus device, which may lead to a different store.
+  const Descriptor file(::open(socket.c_str(), O_PATH | O_CLOEXEC));
   struct stat info {};
-  // If the socket is missing, libxenstore would fall back to the kernel's xenbus device, which may
-  // lead to a different store.
-  StoreHandle handle(stat(socket.c_str(), &info) == 0 ? xs_open(0) : nullptr);
+  if (!file || ::fstat(file.get(), &info) != 0) return connect_error(socket, errno);
+  const bool is_xenbus = socket == "/dev/xen/xenbus" || socket == "/proc/xen/xenbus";
+  if (!S_ISSOCK(info.st_mode) && !is_xenbus) return connect_error(socket, ECONNREFUSED);
+  // Unlike `socket`, this path cannot be redirected after the check.
+  const ScopedSocketPath environment("/proc/self/fd/" + std::to_string(file.get()));
+  StoreHandle handle(xs_open(0));
   if (handle) return handle;
   // xs_open() falls back to the kernel's device, so its errno does not describe the socket.
   const int fallback_error = errno;

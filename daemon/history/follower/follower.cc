@@ -146,12 +146,15 @@ Result<void> Follower::acquire_directory() {
       space);
   shares_file_system_with_journal_ =
       on_same_file_system(options_.repository, follow.journal_directory());
-  if (!task_.confine()) return {};
   const auto [user, warning] =
       confinement::assign_directories(confinement::kHistoryUser, {options_.repository});
   if (!warning.empty()) daemon_.log(pb::Log::LEVEL_WARNING, "history: " + warning);
-  progress_.set_confinement(
-      confinement::confine_history(user, options_.repository, true).to_bits());
+  if (task_.confine()) {
+    progress_.set_confinement(
+        confinement::confine_history(user, options_.repository, true).to_bits());
+  } else {
+    confinement::change_history_user(user);
+  }
   progress_.set_user(user.name);
   return {};
 }

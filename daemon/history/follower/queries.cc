@@ -43,10 +43,12 @@ Result<void> restore(DaemonLink& daemon, const std::string& repository, const De
 }  // namespace
 
 void answer_query(DaemonLink& daemon, const pb::Task& task, const Descriptor& file) {
+  const auto owner =
+      confinement::assign_directories(confinement::kHistoryUser, {task.repository()});
   if (task.confine()) {
-    const auto owner =
-        confinement::assign_directories(confinement::kHistoryUser, {task.repository()});
     (void)confinement::confine_history(owner.user, task.repository(), false);
+  } else {
+    confinement::change_history_user(owner.user);
   }
   pb::Report report;
   pb::Answer& answer = *report.mutable_answer();

@@ -21,7 +21,7 @@ constexpr std::chrono::milliseconds kStartTimeout{10'000};
 constexpr int kMessagesPerWakeup = 64;
 /// Heartbeat interval during start-up. The supervisor does not announce its start-up timeout.
 constexpr std::chrono::seconds kStartHeartbeatInterval{1};
-constexpr std::chrono::milliseconds kHoldTimeout{2'000};
+constexpr std::chrono::milliseconds kReplyTimeout{2'000};
 /// Timeout for flushing the send queue. The supervisor performs no slow operations, so it should
 /// read promptly.
 constexpr std::chrono::milliseconds kDrainTimeout{5'000};
@@ -215,16 +215,20 @@ Result<void> Client::submit(Descriptor channel) {
 Result<Message> Client::request(const Message& message) {
   if (message.name.size() > kMaxArgumentSize)
     return os_error("cannot open", message.name, ENAMETOOLONG);
-  const auto deadline = std::chrono::steady_clock::now() + kDrainTimeout;
+  const auto deadline = std::chrono::steady_clock::now() + kReplyTimeout;
+  if (unanswered_request_ && unanswered_request_.wait(POLLIN, {})) unanswered_request_ = Channel();
   // A re-exec discards an unread request.
-  for (int attempt = 0; attempt < 2; ++attempt) {
+  for (int attempt = 0; attempt < 2 && !unanswered_request_; ++attempt) {
     auto pair = VXS_TRY(Channel::make_pair());
     Channel channel(std::move(pair.first));
     if (!channel.send_now(message, permit_.get()))
       return os_error("cannot open", message.name, errno);
     if (channel_) (void)channel_.wait(POLLOUT, deadline);
     VXS_TRY(submit(std::move(pair.second)));
-    if (!channel.wait(POLLIN, deadline)) break;
+    if (!channel.wait(POLLIN, deadline)) {
+      unanswered_request_ = std::move(channel);
+      break;
+    }
     Message reply;
     if (channel.receive(reply) != Channel::ReceiveResult::kMessage) continue;
     if (reply.type == MessageType::kSucceeded) return reply;
@@ -242,7 +246,7 @@ Result<Descriptor> Client::open(MessageType type, const std::string& path, std::
 // --- Hot swap ----------------------------------------------------------------
 
 Result<std::map<std::string, int>> Client::hold() {
-  const auto deadline = std::chrono::steady_clock::now() + kHoldTimeout;
+  const auto deadline = std::chrono::steady_clock::now() + kReplyTimeout;
   fd_numbers_.clear();
   held_ = false;
   send(Message{.type = MessageType::kHold, .value = 1});

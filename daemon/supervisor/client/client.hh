@@ -114,7 +114,9 @@ class Client {
   // --- Privileged operations ---------------------------------------------------
   /// Sets the permit that accompanies each request(). Call this before dropping privileges.
   void set_permit(Descriptor permit) { permit_ = std::move(permit); }
-  /// Sends a request for a file, and returns the reply. Blocks for up to five seconds.
+  /// Sends a request for a file, and returns the reply. Blocks for up to two seconds. After a
+  /// timeout,
+  /// fails immediately until the supervisor has caught up.
   [[nodiscard]] Result<Message> request(const Message& message);
   /// Like request(), but returns only the reply's descriptor.
   [[nodiscard]] Result<Descriptor> open(MessageType type, const std::string& path,
@@ -193,6 +195,7 @@ class Client {
   std::uint64_t disconnects_ = 0;          ///< Number of times that the channel has been closed.
   Descriptor plan_fd_;                     ///< Attached to the queued HANDOVER.
   Descriptor permit_;
+  Channel unanswered_request_;
   Descriptor program_;  ///< Attached to the queued EXEC.
   pid_t supervisor_pid_ = 0;
   std::chrono::microseconds watchdog_timeout_{0};  ///< Zero if the watchdog is disabled.

@@ -1,5 +1,6 @@
 #include "tools/vxs/context/history_sync.hh"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <poll.h>
 #include <sys/inotify.h>
@@ -7,6 +8,7 @@
 
 #include <array>
 #include <chrono>
+#include <climits>
 #include <filesystem>
 #include <optional>
 #include <string_view>
@@ -14,7 +16,6 @@
 #include <utility>
 
 #include "daemon/client/query/queries.hh"
-#include "store/base/read_text.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
 #include "tools/vxs/context/daemon_state.hh"
@@ -39,18 +40,14 @@ bool is_same_directory(std::string_view path, const std::string& repository) {
 /// Returns the socket of the daemon that writes to `repository`, or "" if there is no such daemon
 /// or the repository is a copy.
 std::string find_daemon_socket(const std::string& repository) {
-  // The first line is the socket and the second is the repository.
-  const std::string text = read_text(repository + "/vxenstored/socket").value_or("");
-  const auto lines = split_lines(text);
-  if (lines.size() < 2 || !is_same_directory(lines[1], repository)) return {};
-  // The history process chooses this path, and libxenstore would write its request to any kind of
-  // file. That process could also replace a file in the repository after this check.
-  namespace fs = std::filesystem;
-  std::error_code ignored;
-  const std::string socket = fs::weakly_canonical(lines[0], ignored);
-  const bool is_other_file = fs::exists(socket, ignored) && !fs::is_socket(socket, ignored);
-  const bool is_inside = socket.starts_with(fs::canonical(repository, ignored).string() + '/');
-  return is_other_file || is_inside ? "" : socket;
+  // The first line is the socket and the second is the repository. The file is not trusted.
+  const std::string path = repository + "/vxenstored/socket";
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  std::array<char, std::size_t{2} * PATH_MAX> text;
+  const ssize_t size = ::read(file.get(), text.data(), text.size());
+  if (size < 0) return {};
+  const auto lines = split_lines({text.data(), static_cast<std::size_t>(size)});
+  return lines.size() >= 2 && is_same_directory(lines[1], repository) ? std::string(lines[0]) : "";
 }
 
 }  // namespace

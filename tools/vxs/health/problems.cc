@@ -312,9 +312,9 @@ class ProblemFinder {
     }
     if (const std::uint64_t overflow = daemon.journal_overflow_bytes.value_or(0); overflow != 0) {
       add("journal-disk-low",
-          fmt::format(
-              "The filesystem of {} is full. The supervisor holds {} of the journal in memory.",
-              health_.journal_dir, format_size(overflow)),
+          fmt::format("The filesystem of {} is full or not a tmpfs. The supervisor holds {} of the "
+                      "journal in memory.",
+                      health_.journal_dir, format_size(overflow)),
           "Xenstore is unaffected, but 'vxs export', a rollback and the journal mirror do not "
           "work. "
           "Free some space; the journal then moves back automatically.");

@@ -191,10 +191,14 @@ TEST_F(Users, DaemonAndHistoryContinueWithoutSupervisor) {
 TEST_F(Users, FilesFollowUsersThatAreRemovedAndAdded) {
   start();
   expect_users(kDaemonId, kHistoryId);
+  const std::string link = daemon_->history_dir() + "/planted";
+  ASSERT_TRUE(succeeds_as(kHistoryId, "ln -s /etc " + link));
   std::ofstream(passwd_) << kRoot;
   daemon_->kill_daemon();
   expect_users(0, 0);
   EXPECT_EQ(status().user, "root");
+  EXPECT_FALSE(fs::is_symlink(link));
+  EXPECT_EQ(owner_of(daemon_->state_dir() + "/shutdown"), 0U);
   std::ofstream(passwd_) << kRoot << kOurUsers;
   daemon_->kill_daemon();
   expect_users(kDaemonId, kHistoryId);
@@ -211,6 +215,32 @@ TEST_F(Users, DaemonKeepsServingIfItsDirectoryBecomesUnreachable) {
   start();
   fs::permissions(daemon_->runtime_dir(), fs::perms::owner_all);
   ASSERT_TRUE(logs("running as root instead of vxenstored:"));
+  expect_users(0, kHistoryId);
+}
+
+TEST_F(Users, OddModesAreRepairedWithOneRestart) {
+  start();
+  ASSERT_EQ(run_in_shell("chmod -R 400 " + daemon_->journal_dir()).wait_status, 0);
+  ASSERT_TRUE(eventually([&] { return status().restarts > 0U; }));
+  expect_users(kDaemonId, kHistoryId);
+  EXPECT_EQ(status().restarts, 1U);
+}
+
+TEST_F(Users, RemovedReportDirectoryIsRecreated) {
+  start();
+  fs::remove_all(daemon_->runtime_dir() + "/reports");
+  ASSERT_TRUE(eventually([&] { return status().restarts > 0U; }));
+  EXPECT_EQ(owner_of(daemon_->runtime_dir() + "/reports"), kDaemonId);
+}
+
+TEST_F(Users, SharedJournalDirectoryKeepsItsOwner) {
+  start({}, "mkdir -p -m 755 $XENSTORED_RUNDIR/.vxenstored/journal && exec");
+  expect_users(0, kHistoryId);
+  EXPECT_EQ(owner_of(daemon_->journal_dir()), 0U);
+}
+
+TEST_F(Users, UnconfinedHistoryDoesNotKeepRoot) {
+  start({"--confinement", "off"});
   expect_users(0, kHistoryId);
 }
 
@@ -247,6 +277,35 @@ TEST_F(Users, OnlyHistoryLosesProtectionFromOomKiller) {
   expect_users(kDaemonId, kHistoryId);
   EXPECT_EQ(proc_file(daemon_->daemon_pid(), "oom_score_adj"), "-900\n");
   EXPECT_EQ(proc_file(daemon_->history_pid(), "oom_score_adj"), "0\n");
+}
+
+TEST_F(Users, StoppedSupervisorDelaysOnlyOneRequest) {
+  start();
+  const auto trace = [&] {
+    return client_->call(kControl, zstrings({"logfile", daemon_->dir() + "/trace"})).error();
+  };
+  daemon_->supervisor().signal(SIGSTOP);
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+  for (int i = 0; i < 10; ++i) EXPECT_NE(trace(), "");
+  EXPECT_LT(std::chrono::steady_clock::now(), deadline);
+  daemon_->supervisor().signal(SIGCONT);
+  EXPECT_TRUE(eventually([&] { return trace().empty(); }));
+}
+
+TEST(WithoutTmpfs, WritesSurviveCrashAndShutdown) {
+  if (::geteuid() != 0) GTEST_SKIP() << "requires root";
+  VxenstoredProcess daemon(
+      VxenstoredOptions{.parent_dir = "/var/tmp",
+                        .wrapper = {"/usr/bin/unshare", "--mount", "sh", "-c",
+                                    R"(mount -t tmpfs -o ro none /dev/shm && exec "$0" "$@")"}});
+  WireClient client(daemon.socket_path());
+  ASSERT_EQ(write(client, "/a", "1"), "");
+  daemon.kill_daemon();
+  EXPECT_EQ(read(client, "/a"), "1");
+  ASSERT_EQ(daemon.terminate(), 0);
+  daemon.restart();
+  WireClient next(daemon.socket_path());
+  EXPECT_EQ(read(next, "/a"), "1") << daemon.output();
 }
 
 }  // namespace
