@@ -75,10 +75,11 @@ class RealDaemonUnderSystemd : public ::testing::Test {
     EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
     // The reply above proves that systemd's notification has arrived: the supervisor notifies
     // systemd of a new connection before it notifies the daemon, and systemd's queue was empty.
-    // Only a first start sends enough descriptors to fill that queue.
+    // At the first start, the daemon may reply before its session area has reached the store.
     EXPECT_TRUE(eventually([&] {
       (void)systemd_.read();
-      return !supervised_ || std::ranges::any_of(std::views::keys(systemd_.store), is_client);
+      return !supervised_ || (systemd_.store.contains("wire-area") &&
+                              std::ranges::any_of(std::views::keys(systemd_.store), is_client));
     }));
     return conn;
   }
