@@ -23,6 +23,7 @@
 
 #include "daemon/process/crash_record.hh"
 #include "daemon/supervisor/protocol/message.hh"
+#include "store/base/read_text.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/crash_point_tracer.hh"
@@ -153,7 +154,8 @@ TEST_F(RealDaemonUnderSystemd, KilledSupervisorCountsAsOneCrash) {
   ASSERT_TRUE(supervised_->wait());
   EXPECT_TRUE(eventually([&] { return crashes() == 2; }));
   ASSERT_EQ(::kill(daemon, SIGTERM), 0);
-  ASSERT_TRUE(eventually([&] { return !std::filesystem::exists(dir_.path() + "/pid"); }));
+  // The daemon empties the pid file if it lacks the privileges to remove it.
+  ASSERT_TRUE(eventually([&] { return read_text(dir_.path() + "/pid").value_or("").empty(); }));
   systemd_.store.clear();
   supervised_->restart(launch());
   (void)client();
