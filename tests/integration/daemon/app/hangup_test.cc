@@ -200,11 +200,11 @@ TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
   start("");
   const std::string other_socket = dir_.path() + "/socket";
   const std::string messages =
-      reload("socket = '" + other_socket + "'\njournal-dir = '/j'\n[quota]\nnodes = 7\n",
+      reload("socket = '" + other_socket + "'\nconfinement = false\n[quota]\nnodes = 7\n",
              "quota.nodes: 8192 -> 7");
   EXPECT_THAT(messages, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" +
                                   other_socket + "\" takes effect at the next boot\n"));
-  EXPECT_THAT(messages, HasSubstr(" -> \"/j\" takes effect at the next boot\n"));
+  EXPECT_THAT(messages, HasSubstr("confinement: true -> false takes effect at the next boot\n"));
   EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
   EXPECT_EQ(daemon_quota("nodes"), "7");
 }
