@@ -342,7 +342,9 @@ void Daemon::shut_down() {
   if (service_.sockets().dismiss_forwarded_clients()) sync_and_flush();
   const bool is_history_complete = stop_history();
   if (const auto written = write_final_state(); !written) {
-    spdlog::error("the final state is lost: {}", written.error().message);
+    spdlog::error("the final state is lost: neither {} nor {} can hold it: {}",
+                  resources_.config.journal_dir, resources_.config.state_dir,
+                  written.error().message);
   }
   // This comes last, because the state directory may not be responding.
   if (is_history_complete) {

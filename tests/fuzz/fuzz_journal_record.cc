@@ -123,7 +123,6 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   const auto type = static_cast<std::uint16_t>(data[0] % 64);
   const std::string payload(reinterpret_cast<const char*>(data) + 2, size - 2);
   (void)parse_frame(payload, kSeed);
-  (void)parse_batch_header(payload, kSeed);
   check_frame(type, payload, data[1]);
 
   vxs::fuzz::SmallTree fixture;

@@ -61,6 +61,10 @@ class RootOwner(unittest.TestCase):
         self.shell(f"{self.git} log -p --ext-diff; {self.git} fsck --strict")
         self.shell(f"{self.git} commit-graph write --reachable")
 
+    def test_does_not_discard_output_files(self):
+        self.assertEqual(self.shell(f"{self.git} bundle create b main || echo $?"), "128")
+        self.shell(f"{self.git} bundle create - main >b; git bundle list-heads b")
+
     def test_clones_and_fetches(self):
         for url in (f"file://{self.history}", f"xen1:{self.history}"):
             self.assertEqual(self.shell(f"""
