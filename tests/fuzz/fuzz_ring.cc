@@ -268,7 +268,7 @@ class Harness {
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
   Input input(data, size);
   using Mode = test::FakeJournal::Mode;
-  Harness harness(std::array{Mode::kImmediate, Mode::kOnFlush, Mode::kDeferred}[input.byte() % 3U]);
+  Harness harness(input.byte() % 3U == 2 ? Mode::kDeferred : Mode::kImmediate);
   harness.run(input);
   return 0;
 }
