@@ -64,7 +64,11 @@ Result<Descriptor> open_for_daemon(const Message& request, Message& reply) {
   const std::string& path = request.name;
   if (request.type == MessageType::kOpenProgram) return open_program(path);
   const Permit permit = Permit::read(request.fd.get());
-  if (!permit.covers(path)) return os_error("cannot open", path, EACCES);
+  if (!permit.covers(path)) {
+    // As with open(), a missing directory takes precedence.
+    const bool exists = ::access(std::filesystem::path(path).parent_path().c_str(), F_OK) == 0;
+    return os_error("cannot open", path, exists ? EACCES : errno);
+  }
   switch (request.type) {
     case MessageType::kAppend:
       return open_to_append(permit, path, request.value);

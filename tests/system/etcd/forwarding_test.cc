@@ -160,11 +160,14 @@ TEST_F(Forwarding, CutOffMemberFailsRequestsAndLaterFiresEachWatchOnce) {
   WireClient writer(a_->socket());
   const std::string position = writer.call(support::kControl, zstrings({"vxs-position"})).payload;
   ASSERT_EQ(put(writer, "/w/missed", "1"), "");
-  ASSERT_TRUE(eventually([&] {
+  // That takes about 30 rounds, however slow the machine is.
+  for (int round = 0;
+       writer.call(support::kControl, zstrings({"vxs-replay"}) + position).error() != "ENOENT";
+       ++round) {
+    ASSERT_LT(round, 300);
     for (int i = 0; i < 300; ++i) (void)put(writer, "/filler", std::string(4000, 'x'));
     (void)writer.call(support::kControl, zstrings({"vxs-status"}));  // publishes the history
-    return writer.call(support::kControl, zstrings({"vxs-replay"}) + position).error() == "ENOENT";
-  }));
+  }
   b_->heal_partition();
   EXPECT_THAT(events_until(client, "/w"), testing::ElementsAre("/w"));
   EXPECT_EQ(get(client, "/never"), "ENOENT");

@@ -200,11 +200,12 @@ TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
   start("");
   const std::string other_socket = dir_.path() + "/socket";
   const std::string messages =
-      reload("socket = '" + other_socket + "'\nconfinement = false\n[quota]\nnodes = 7\n",
+      reload("socket = '" + other_socket + "'\nhistory.storage = 'memory'\n[quota]\nnodes = 7\n",
              "quota.nodes: 8192 -> 7");
   EXPECT_THAT(messages, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" +
                                   other_socket + "\" takes effect at the next boot\n"));
-  EXPECT_THAT(messages, HasSubstr("confinement: true -> false takes effect at the next boot\n"));
+  EXPECT_THAT(messages,
+              HasSubstr("history.storage: disk -> memory takes effect at the next boot\n"));
   EXPECT_NE(::access(other_socket.c_str(), F_OK), 0);
   EXPECT_EQ(daemon_quota("nodes"), "7");
 }

@@ -143,7 +143,7 @@ TEST_F(Directories, A3_I12_AreCreatedWithTheirModes) {
   EXPECT_EQ(file_mode("run"), 0755U);
   EXPECT_EQ(file_mode("run/socket"), 0600U);
   EXPECT_EQ(file_mode("pids/deep"), 0755U);
-  EXPECT_EQ(file_mode("run/state"), 0700U);
+  EXPECT_EQ(file_mode("run/state"), 0711U);
   EXPECT_EQ(file_mode("run/.vxenstored/journal"), 0700U);
 }
 

@@ -63,7 +63,7 @@ class RealDaemonUnderSystemd : public ::testing::Test {
   }
   [[nodiscard]] std::string socket() const { return dir_.path() + "/socket"; }
   // Connects a client and makes sure that its connection is in systemd's descriptor store.
-  std::unique_ptr<WireClient> client() {
+  std::unique_ptr<WireClient> client(bool is_managed = true) {
     std::unique_ptr<WireClient> conn;
     (void)systemd_.read();
     EXPECT_TRUE(eventually([&] {
@@ -79,8 +79,9 @@ class RealDaemonUnderSystemd : public ::testing::Test {
     // At the first start, the daemon may reply before its session area has reached the store.
     EXPECT_TRUE(eventually([&] {
       (void)systemd_.read();
-      return !supervised_ || (systemd_.store.contains("wire-area") &&
-                              std::ranges::any_of(std::views::keys(systemd_.store), is_client));
+      return !supervised_ || !is_managed ||
+             (systemd_.store.contains("wire-area") &&
+              std::ranges::any_of(std::views::keys(systemd_.store), is_client));
     }));
     return conn;
   }
@@ -145,7 +146,7 @@ TEST_F(RealDaemonUnderSystemd, KilledSupervisorCountsAsOneCrash) {
   LaunchOptions unmanaged = launch();
   unmanaged.env.erase("VXENSTORED_MANAGED");
   supervised_->restart(unmanaged);
-  (void)client();
+  (void)client(/*is_managed=*/false);
   EXPECT_EQ(crashes(), 1U);
 
   // Outside the unit, the daemon records the crash and continues.

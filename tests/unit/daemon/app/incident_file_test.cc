@@ -15,7 +15,7 @@ namespace {
 
 class IncidentFileTest : public testing::Test {
  protected:
-  IncidentFileTest() { std::filesystem::create_directory(config::runtime_directory(dir_.path())); }
+  IncidentFileTest() { std::filesystem::create_directories(config::report_directory(socket_)); }
   [[nodiscard]] EventLosses reload() const { return IncidentFile(socket_).load(); }
 
   support::TempDir dir_;

@@ -56,10 +56,10 @@ TEST_F(BrokerTest, RefusesPathsOutsidePermit) {
   const std::string outside = dir_.path() + "/file";
   using enum MessageType;
   for (const MessageType type : {kAppend, kListen, kLock, kLockJournal}) {
-    for (const std::string& path :
-         {outside, logs_ + "2", logs_ + "/../file", outside + '\0' + "/../logs/file"}) {
+    for (const std::string& path : {outside, logs_ + "2", logs_ + "/../file"}) {
       EXPECT_EQ(error_of(path, type), EACCES) << path;
     }
+    EXPECT_EQ(error_of(outside + '\0' + "/../logs/file", type), ENOENT);
   }
   std::filesystem::create_symlink(outside, logs_ + "/link");
   EXPECT_EQ(error_of(logs_ + "/link"), ELOOP);
@@ -67,6 +67,7 @@ TEST_F(BrokerTest, RefusesPathsOutsidePermit) {
 }
 
 TEST_F(BrokerTest, RefusesPermitThatDaemonCouldHaveWritten) {
+  std::filesystem::create_directory(logs_);
   Descriptor unsealed(::memfd_create("permit", MFD_CLOEXEC));
   const std::string text = read_memory_file(permit().get());
   ASSERT_GT(::write(unsealed.get(), text.data(), text.size()), 0);
