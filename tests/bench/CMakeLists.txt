@@ -51,6 +51,8 @@ string(TOLOWER "${CMAKE_CXX_COMPILER_ID}" compiler_id)
 set(baseline_name baselines/${CMAKE_SYSTEM_PROCESSOR}-${compiler_id}-${compiler_major}.txt)
 file(GLOB baseline CONFIGURE_DEPENDS ${baseline_name})  # Reconfigures when the file is added.
 vxs_add_test(instructions COMMAND instructions ${PROJECT_BINARY_DIR} ${baseline} --limit 1.05)
+# The number of system calls depends on the load of the machine.
+set_tests_properties(instructions PROPERTIES RUN_SERIAL ON)
 if(NOT (baseline AND CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo"
     AND "${CMAKE_CXX_FLAGS}${CMAKE_CXX_FLAGS_RELWITHDEBINFO}" STREQUAL "-O2 -g1 -DNDEBUG"
     AND CMAKE_UNITY_BUILD AND CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 16))
