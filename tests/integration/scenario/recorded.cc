@@ -10,6 +10,7 @@
 #include "tests/integration/scenario/events.hh"
 #include "tests/integration/scenario/scripts.hh"
 #include "tests/integration/scenario/starts.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::scenario {
 namespace {
@@ -26,6 +27,11 @@ class Recording : public ::testing::Environment {
       if (i < healthy.size()) run_start(healthy[i]);
       if (i < failing.size()) run_start(failing[i]);
     }
+    // The daemon records the repeated refusals of perms1 after a delay. They must not come last.
+    ASSERT_TRUE(support::eventually([&] {
+      return host_->vxs({"log", "--oneline"}).out.find("times: permission denied") !=
+             std::string::npos;
+    }));
     simulate_events(*host_, vms_);
     host_->advance_clock(600);
     host_->wait_for_history();
