@@ -165,6 +165,8 @@ void Soak::resume_load() {
 
 void Soak::quiesce() {
   pool_->set_quiescing(true);
+  // A client stops reading for up to 150 ms, and would miss that a kill closed its connection.
+  if (options_.kill_all) std::this_thread::sleep_for(milliseconds(150));
   run_once(milliseconds(0), {});  // Lets idle clients notice a closed connection.
   const Time begin = Clock::now();
   while (!is_quiesced()) {
