@@ -278,6 +278,7 @@ TEST_P(PreservedClients, RepeatedRestartsLeakNoDescriptors) {
   };
   supervised_.kill_daemon();
   ASSERT_EQ(write(conn, "/a", "0"), "");
+  (void)supervised_.history_pid();  // The supervisor holds two descriptors for that process.
   const auto supervisor_fds = descriptors(supervised_.supervisor_pid());
   const auto daemon_fds = descriptors(supervised_.daemon_pid());
   for (int i = 1; i <= 30; ++i) {
