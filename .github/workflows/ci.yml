@@ -32,7 +32,7 @@ jobs:
           git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 50 # tools/lint looks for recently changed files
+          fetch-depth: 50 # tools/dev/lint looks for recently changed files
       - uses: actions/cache@v4
         with:
           path: /ccache

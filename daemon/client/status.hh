@@ -5,7 +5,7 @@
 //   VXS_FIELD(name, type, presence, metric, help)
 //
 // The struct members, the wire form, `vxs status --all`, `vxs status --json` and the metrics are
-// derived from these definitions. Run tools/schema/update to regenerate the documentation.
+// derived from these definitions.
 //
 // The reader may be older or newer than the writer, so every member is optional: it is nullopt if
 // the field does not apply, is missing or is malformed.

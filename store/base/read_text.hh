@@ -15,7 +15,7 @@ namespace vxs {
 /// Returns the contents of a file, even one that does not report its size. Thread-safe. On failure,
 /// returns the errno from opening or reading, such as EISDIR for a directory or ESRCH for a /proc
 /// file of a process that has just exited. Stream iterators throw in those cases, so
-/// tools/docs-check rejects their use.
+/// tools/dev/docs-check rejects their use.
 [[nodiscard]] inline Result<std::string, int> read_text(const std::string& path) {
   const auto close = [](std::FILE* file) { (void)std::fclose(file); };
   const std::unique_ptr<std::FILE, decltype(close)> file(std::fopen(path.c_str(), "re"), close);

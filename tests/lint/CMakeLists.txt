@@ -1,14 +1,14 @@
 set(VXS_TIER lint)
 
 # The product's #include lines follow its libraries, and there are no cycles.
-vxs_add_test(check_layers COMMAND ${PROJECT_SOURCE_DIR}/tools/check-layers)
+vxs_add_test(check_layers COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-layers)
 
 # Every conformance item has a test or a reason for not having one, and
 # docs/internals/conformance.md is up to date.
-vxs_add_test(conformance_doc COMMAND ${PROJECT_SOURCE_DIR}/tools/conformance-doc --check)
+vxs_add_test(conformance_doc COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/conformance-doc --check)
 
 # The files, functions and tests mentioned in the documentation exist.
-vxs_add_test(docs_check COMMAND ${PROJECT_SOURCE_DIR}/tools/docs-check)
+vxs_add_test(docs_check COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/docs-check)
 
 # docs/reference/metrics.md lists every metric, problem and alert.
 vxs_add_test(metrics_doc COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/metrics_doc_test.py)

@@ -38,7 +38,7 @@ def alert_rules():
 
 class MetricsDocTest(unittest.TestCase):
     def test_generated_tables_are_current(self):
-        subprocess.run([ROOT / "tools/schema/update", "--check"], check=True)
+        subprocess.run([ROOT / "tools/dev/schema-doc", "--check"], check=True)
 
     def test_metrics_and_types_match_source(self):
         # promtool_checks ensures that only counters end in _total.

@@ -26,7 +26,7 @@ target_precompile_headers(vxs_precompiled PRIVATE ${CMAKE_CURRENT_LIST_DIR}/prec
 #
 # Adds the library of the current directory. It may include only the headers of its own directory
 # and of the libraries that it links, and libraries must not depend on each other in a cycle.
-# tools/check-layers verifies both rules.
+# tools/dev/check-layers verifies both rules.
 function(vxs_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LINK")
   if(NOT arg_SOURCES)

@@ -135,7 +135,7 @@ def prepare_tools(arguments):
     if os.geteuid() != 0:
         raise SetupError("must be run as root")
     run_tool("install QEMU and the other tools", "bash", "-c",
-             '. tools/packages.sh && install_missing "${host_packages[@]}"')
+             '. tools/dev/packages.sh && install_missing "${host_packages[@]}"')
     arguments.cache = arguments.cache.resolve()
     arguments.cache.mkdir(parents=True, exist_ok=True)
 

@@ -1,8 +1,8 @@
 # Functions for cross-compiling for arm64. Sourced by arm64 and by the harness in tests/system/xen.
 # shellcheck shell=bash
 
-# shellcheck source=tools/packages.sh
-. "$(dirname "${BASH_SOURCE[0]}")/../../../tools/packages.sh"
+# shellcheck source=tools/dev/packages.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../../../tools/dev/packages.sh"
 release=$(. /etc/os-release && echo "$VERSION_CODENAME")
 
 # unpack_arm64 DIRECTORY PACKAGE...: unpacks Debian's arm64 packages and their dependencies into an

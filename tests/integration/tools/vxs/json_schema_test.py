@@ -101,7 +101,7 @@ class SchemaTest(unittest.TestCase):
                 self.assertEqual(name in schema["required"], not name.endswith("_base64"), name)
 
     def test_man_page_is_up_to_date(self):
-        subprocess.run([ROOT / "tools/schema/update", "--check"], check=True)
+        subprocess.run([ROOT / "tools/dev/schema-doc", "--check"], check=True)
 
 
 class OutputTest(unittest.TestCase):

@@ -17,7 +17,7 @@ from .errors import SetupError
 
 # The Xen version in the host's Debian release, such as "4.17".
 XEN = subprocess.check_output(
-    ["bash", "-c", '. tools/packages.sh && echo -n "$xen"'],
+    ["bash", "-c", '. tools/dev/packages.sh && echo -n "$xen"'],
     cwd=Path(__file__).resolve().parents[4],
     text=True,
 )
@@ -64,12 +64,12 @@ def apt(*command):
 
 
 def install_host_tools(root, name="xen_packages"):
-    """Installs QEMU and the other host tools in the list `name` in tools/packages.sh."""
-    script = f'. tools/packages.sh && install_missing "${{{name}[@]}}"'
+    """Installs QEMU and the other host tools in the list `name` in tools/dev/packages.sh."""
+    script = f'. tools/dev/packages.sh && install_missing "${{{name}[@]}}"'
     result = subprocess.run(["bash", "-c", script], cwd=root, check=False)
     if result.returncode != 0:
         raise SetupError(
-            f"cannot install QEMU and the other host tools ({name} in tools/packages.sh): "
+            f"cannot install QEMU and the other host tools ({name} in tools/dev/packages.sh): "
             "the first run needs root and network access"
         )
 

@@ -21,7 +21,7 @@ build_packages=(
 check_packages=("xen-utils-$xen" e2fsprogs mold mandoc tshark fish zsh python3-jsonschema curl
   bindfs)
 
-# For the sanitizers, the fuzzers, tools/lint and the instruction counts.
+# For the sanitizers, the fuzzers, tools/dev/lint and the instruction counts.
 analysis_packages=(
   "clang-$clang" "clang-tidy-$clang" "clang-format-$clang" "libclang-rt-$clang-dev"
   "lld-$clang" "llvm-$clang" valgrind)
