@@ -19,7 +19,7 @@ namespace vxs::tools {
 namespace {
 
 struct WebOptions {
-  std::string listen;  ///< default: a socket in the daemon's runtime directory
+  std::string listen;  ///< Empty for default_listen_address().
 };
 
 /// Local port of the suggested SSH tunnel if the server listens on a Unix socket.
@@ -40,6 +40,12 @@ std::vector<std::string> subprocess_args(const CommonOptions& common) {
   if (!common.repository.empty()) args.push_back("--repository=" + common.repository);
   if (common.trust_index) args.emplace_back("--trust-index");
   return args;
+}
+
+/// A saved history is usually read on a workstation, which has a browser but no daemon and
+/// therefore no runtime directory.
+std::string default_listen_address(const CommonOptions& common, const Location& location) {
+  return common.repository.empty() ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
 }
 
 void print_instructions(Context& context, const web::Listener& listener, const std::string& token) {
@@ -73,7 +79,7 @@ int run(Context& context, const WebOptions& options) {
   // that error.
   if (const auto history = open_history(context); !history) return report(context, history.error());
   const std::string listen_address =
-      options.listen.empty() ? location->runtime_dir + "/web.socket" : options.listen;
+      options.listen.empty() ? default_listen_address(context.common, *location) : options.listen;
   auto listener = web::listen_on(listen_address);
   if (!listener) return report(context, listener.error());
   const std::string token = web::make_token();
@@ -100,10 +106,10 @@ Command web_command() {
   command
       .add("--listen", &options.listen,
            "Listen on this port of 127.0.0.1 (0: any free port) or on this Unix socket "
-           "(default: web.socket in /run/vxenstored)")
+           "(default: web.socket in /run/vxenstored; with --repository, any free port)")
       .takes("PORT|SOCKET")
       .normalised_by(web::with_loopback_host);
-  command.examples = {"vxs web", "vxs web --listen 8080"};
+  command.examples = {"vxs web", "vxs web --listen 8080", "vxs --repository saved.git web"};
   return command;
 }
 
