@@ -26,15 +26,12 @@ using GitOdbObject = std::unique_ptr<git_odb_object, GitFree<git_odb_object_free
 using GitTree = std::unique_ptr<git_tree, GitFree<git_tree_free>>;
 using GitBlob = std::unique_ptr<git_blob, GitFree<git_blob_free>>;
 
-/// Keeps libgit2 initialised for the lifetime of the object. libgit2 counts initialisations, so
-/// several instances may exist.
-class GitLibrary {
- public:
-  GitLibrary() noexcept { git_libgit2_init(); }
-  ~GitLibrary() { git_libgit2_shutdown(); }
-  GitLibrary(const GitLibrary&) = delete;
-  GitLibrary& operator=(const GitLibrary&) = delete;
-};
+/// Call this before opening an object database. Thread-safe. libgit2 is never shut down, because
+/// each initialisation also sets up TLS, which takes milliseconds and leaks memory in some
+/// versions.
+inline void initialise_libgit2() noexcept {
+  [[maybe_unused]] static const int kInitialised = git_libgit2_init();
+}
 
 [[nodiscard]] inline git_oid to_git(const ObjectId& id) noexcept {
   git_oid oid;

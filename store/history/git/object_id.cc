@@ -1,7 +1,7 @@
 #include "store/history/git/object_id.hh"
 
-// Use OpenSSL's deprecated low-level SHA-1 functions. They do not depend on the rest of the
-// library, so they can be linked statically.
+// Use OpenSSL's deprecated low-level SHA-1 functions. Unlike the EVP interface, they load no
+// configuration or provider, which a confined process cannot do.
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include <git2/odb.h>
 #include <openssl/sha.h>

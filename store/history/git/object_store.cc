@@ -30,6 +30,7 @@ tl::unexpected<Error> object_database_error(int code, const std::string& action)
 }  // namespace
 
 Result<ObjectStore> ObjectStore::open(const std::string& path) {
+  initialise_libgit2();
   ObjectStore store(path);
   // The shadow tree caches the objects that it reads, so libgit2's cache (256 MB) is redundant.
   git_libgit2_opts(GIT_OPT_ENABLE_CACHING, 0);

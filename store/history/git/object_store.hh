@@ -43,7 +43,6 @@ class ObjectStore {
   std::string path_;
   std::unique_ptr<PackBuilder> pack_ = std::make_unique<PackBuilder>();
   std::unique_ptr<ObjectHasher> hasher_ = std::make_unique<ObjectHasher>();
-  std::unique_ptr<GitLibrary> library_ = std::make_unique<GitLibrary>();
   GitOdb database_;
   std::uint64_t read_bytes_ = 0;  // since the database was last opened
 };

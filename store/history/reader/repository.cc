@@ -20,7 +20,7 @@ Result<Repository> Repository::open(const std::string& path, Index index) {
   Repository result;
   result.path_ = path;
   result.index_ = index;
-  result.library_ = std::make_unique<GitLibrary>();
+  initialise_libgit2();
   for (const char* const part : {"/HEAD", "/objects", "/refs"}) {
     if (::access((path + part).c_str(), R_OK) == 0) continue;
     const int error = errno;

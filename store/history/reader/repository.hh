@@ -67,7 +67,6 @@ class Repository {
   std::string path_;
   Index index_ = Index::kIgnored;
   std::unique_ptr<Env> env_ = make_posix_env();
-  std::unique_ptr<GitLibrary> library_;  // Must outlive odb_.
   GitOdb odb_;
   std::unique_ptr<Parts> parts_ = std::make_unique<Parts>();
 };

@@ -25,6 +25,7 @@ std::size_t group_rank(std::string_view group) noexcept {
 }  // namespace
 
 Result<void> PackGroupFinder::reload() {
+  initialise_libgit2();
   groups_.clear();
   for (const auto& [pack, name] : compactor_.packs()) {
     auto group = std::ranges::find(groups_, name, &Group::name);

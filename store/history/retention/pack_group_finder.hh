@@ -41,7 +41,6 @@ class PackGroupFinder {
 
   const RepositoryFiles& files_;
   const PackCompactor& compactor_;
-  GitLibrary library_;
   // In the order in which find() searches them. Among groups of equal rank, the most recent match
   // comes first.
   std::vector<Group> groups_;
