@@ -305,6 +305,7 @@ bool Daemon::check_files() {
 void Daemon::restart(const std::string& reason) {
   const auto prepare = [this]() -> Result<void> {
     if (!resources_.supervisor.await_supervisor()) return rejected("the supervisor has exited");
+    VXS_TRY(resources_.supervisor.check_restart());
     if (journal().damaged() || !sync_and_flush()) return rejected("the journal is not writable");
     if (!journal_files().is_lost(journal())) return {};
     VXS_TRY(journal_files().prepare_for_successor());

@@ -223,6 +223,11 @@ void HistoryProcess::handle_exit(Result<int> outcome) {
     return;
   }
   const int wait_status = *outcome;
+  // This is not a crash, so it must not cause any record to be skipped.
+  if (supervisor::is_load_failure(wait_status)) {
+    return handle_start_failure(
+        {.message = "cannot load vxenstored-history: a shared library may be missing"});
+  }
   if (wait_status == 0 && stop_timeout_) {
     is_finished_ = true;
     return;

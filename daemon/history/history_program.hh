@@ -24,7 +24,8 @@ class Task;
 inline constexpr const char* kProgramName = "history-program";
 
 /// An open binary of vxenstored-history that has exactly this daemon's version. It remains usable
-/// after a package upgrade has replaced the file. Not thread-safe.
+/// after a package upgrade has replaced the file. If it can no longer be loaded, the supervisor
+/// starts the installed version instead. Not thread-safe.
 class HistoryProgram {
  public:
   /// Uses `inherited`, the previous daemon's binary, if it has the right version, and otherwise the

@@ -11,4 +11,4 @@ vxs_library(vxs_supervisor
     service_manager.cc
     supervisor.cc
     transfer.cc
-  LINK vxs_base vxs_config vxs_logging vxs_process vxs_supervisor_protocol)
+  LINK vxs_base vxs_config vxs_elf_note vxs_logging vxs_process vxs_supervisor_protocol)

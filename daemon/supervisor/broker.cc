@@ -95,20 +95,22 @@ Result<Descriptor> read_configuration(std::vector<std::string> arguments) {
   return make_memory_file("configuration", config::encode_config_files(files));
 }
 
-Result<Child> spawn(const Message& request, Channel& channel) {
+Result<Child> spawn(Message& request, Channel& channel, const Program* daemon) {
   Message input;
   if (channel.receive(input) != Channel::ReceiveResult::kMessage || !input.fd || !request.fd) {
     return os_error("cannot run", request.name, EMFILE);
   }
+  Binary binary(std::move(request.fd));
+  if (daemon != nullptr) replace_if_unloadable(binary, daemon->binary);
   return Child::start({.arguments = {request.name},
-                       .program = "/proc/self/fd/" + std::to_string(request.fd.get()),
-                       .program_fd = request.fd.get(),
+                       .program = "/proc/self/fd/" + std::to_string(binary.fd()),
+                       .program_fd = binary.fd(),
                        .descriptors = {{STDIN_FILENO, input.fd.get()}}});
 }
 
 }  // namespace
 
-void Broker::handle(Channel channel, const std::vector<std::string>& arguments) {
+void Broker::handle(Channel channel, const Program* daemon) {
   Message request;
   if (channel.receive(request) != Channel::ReceiveResult::kMessage) return;
   const auto fail = [&channel](const Error& error) {
@@ -117,14 +119,18 @@ void Broker::handle(Channel channel, const std::vector<std::string>& arguments) 
                             .name = error.message.substr(0, kMaxArgumentSize)});
   };
   Message reply{.type = MessageType::kSucceeded};
+  if (request.type == MessageType::kCheckRestart && daemon != nullptr) {
+    const auto found = find_replacement(daemon->binary, daemon->binary);
+    return found ? void(channel.send_now(reply)) : fail(found.error());
+  }
   if (request.type != MessageType::kSpawn) {
-    const auto file = request.type == MessageType::kReadConfiguration
-                          ? read_configuration(arguments)
+    const auto file = request.type == MessageType::kReadConfiguration && daemon != nullptr
+                          ? read_configuration(daemon->arguments)
                           : open_for_daemon(request, reply);
     return file ? void(channel.send_now(reply, file->get())) : fail(file.error());
   }
   if (channel.wait(POLLRDHUP, {})) return;  // The daemon has exited or given up.
-  auto child = spawn(request, channel);
+  auto child = spawn(request, channel, daemon);
   if (!child) return fail(child.error());
   reply.value = static_cast<std::uint64_t>(child->pid());
   (void)channel.send_now(reply);

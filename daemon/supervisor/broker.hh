@@ -4,10 +4,10 @@
 
 #include <poll.h>
 
-#include <string>
 #include <vector>
 
 #include "daemon/supervisor/child.hh"
+#include "daemon/supervisor/program_selector.hh"
 #include "daemon/supervisor/protocol/channel.hh"
 
 namespace vxs::supervisor {
@@ -20,8 +20,9 @@ class Broker {
   Broker(const Broker&) = delete;
   Broker& operator=(const Broker&) = delete;
 
-  /// Reads one request from `channel`, and replies to it. `arguments` is the daemon's command line.
-  void handle(Channel channel, const std::vector<std::string>& arguments = {});
+  /// Reads one request from `channel`, and replies to it. `daemon` is the sender, if one is
+  /// running.
+  void handle(Channel channel, const Program* daemon = nullptr);
 
   /// Appends the descriptors whose events require a call to update_processes().
   void watch(std::vector<pollfd>& watched) const;

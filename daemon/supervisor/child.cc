@@ -1,13 +1,20 @@
 #include "daemon/supervisor/child.hh"
 
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
+#include <chrono>
+#include <string_view>
 
+#include "daemon/process/file_lock.hh"
+#include "daemon/supervisor/protocol/message.hh"
 #include "daemon/supervisor/protocol/role.hh"
 #include "store/base/process_exit.hh"
 #include "store/base/read_text.hh"
@@ -45,6 +52,30 @@ Binary::Binary(Descriptor fd) : fd_(std::move(fd)) {
   const std::string link = "/proc/self/fd/" + std::to_string(fd_.get());
   const ssize_t size = ::readlink(link.c_str(), target, sizeof target);
   path_ = size > 0 ? std::string(target, static_cast<std::size_t>(size)) : link;
+  constexpr std::string_view kUnlinked = " (deleted)";
+  if (path_.ends_with(kUnlinked)) path_.resize(path_.size() - kUnlinked.size());
+}
+
+bool Binary::is_replaced() const noexcept { return !process::is_same_file(fd(), path_); }
+
+Result<void> Binary::check_loadable() const {
+  constexpr std::chrono::seconds kTimeout{5};
+  const Pipe output = VXS_TRY(make_pipe());
+  const int sink = output.write_end.get();
+  const Subprocess::Options options{.arguments = {path_, "--version"},
+                                    .program_fd = fd(),
+                                    .descriptors = {{STDOUT_FILENO, sink}, {STDERR_FILENO, sink}}};
+  Subprocess probe = VXS_TRY(Subprocess::start(options));
+  const std::optional<int> status = probe.wait_for(kTimeout);
+  if (!status) return os_error("cannot run", path_, ETIMEDOUT);
+  if (*status == 0) return {};
+  std::array<char, 512> bytes{};
+  (void)::fcntl(output.read_end.get(), F_SETFL, O_NONBLOCK);
+  (void)!::read(output.read_end.get(), bytes.data(), bytes.size() - 1);
+  const std::string text = bytes.data();  // The dynamic loader's messages start with the path.
+  return io_error(text.empty() ? fmt::format("{}: {}", path_, describe_status(*status))
+                               : text.substr(0, text.find('\n')),
+                  WIFEXITED(*status) ? ENOEXEC : EINTR);
 }
 
 Result<Child> Child::start(const Binary& binary, const std::vector<std::string>& arguments,

@@ -22,7 +22,14 @@ class Binary {
   /// Takes ownership of an executable that is already open.
   explicit Binary(Descriptor fd);
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
+  /// Returns the path at which the executable was installed. It may now name another file.
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
+  /// Returns true if path() no longer names this executable.
+  [[nodiscard]] bool is_replaced() const noexcept;
+  /// Runs the executable with --version, and waits for up to five seconds. If it exits with an
+  /// error, as when a shared library is missing, Error::code is ENOEXEC and the message includes
+  /// its output. Any other error, such as a timeout, may be temporary.
+  [[nodiscard]] Result<void> check_loadable() const;
 
  private:
   std::string path_;

@@ -1,12 +1,62 @@
 #include "daemon/supervisor/program_selector.hh"
 
-#include <cassert>
-
+#include <fcntl.h>
+#include <fmt/format.h>
 #include <spdlog/spdlog.h>
 
+#include <cassert>
+#include <cerrno>
+
+#include "daemon/update/elf_note/elf_note.hh"
 #include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {
+namespace {
+
+std::optional<process::ElfNote> read_note(const std::string& path) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  return process::read_elf_note(file.get());
+}
+
+Result<Binary> open_installed(const Binary& binary, const Binary& daemon) {
+  if (!binary.is_replaced()) return rejected("no other version is installed");
+  Binary installed = VXS_TRY(Binary::open(binary.path()));
+  // The history program is installed together with the daemon, and has the same formats.
+  const auto running_note = read_note(fmt::format("/proc/self/fd/{}", daemon.fd()));
+  const auto installed_note = read_note(daemon.path());
+  if (!running_note || !installed_note || !process::check_successor(*running_note, *installed_note))
+    return rejected("the installed version cannot use its state");
+  if (const auto loaded = installed.check_loadable(); !loaded)
+    return rejected("the installed version fails too (" + loaded.error().message + ')');
+  return installed;
+}
+
+}  // namespace
+
+Result<std::optional<Binary>> find_replacement(const Binary& binary, const Binary& daemon) {
+  const auto loaded = binary.check_loadable();
+  if (loaded || loaded.error().code != ENOEXEC) return std::optional<Binary>();
+  auto installed = open_installed(binary, daemon);
+  if (installed) return std::optional(*std::move(installed));
+  return io_error(fmt::format("the running version can no longer be loaded ({}), and {}",
+                              loaded.error().message, installed.error().message),
+                  ENOEXEC);
+}
+
+void replace_if_unloadable(Binary& binary, const Binary& daemon) {
+  if (!binary.is_replaced()) return;
+  auto replacement = find_replacement(binary, daemon);
+  if (!replacement) return spdlog::error("supervisor: {}", replacement.error().message);
+  if (!*replacement) return;
+  spdlog::warn("supervisor: the running version can no longer be loaded; starting the installed {}",
+               binary.path());
+  binary = std::move(**replacement);
+}
+
+void ProgramSelector::prepare_start() {
+  pending_args_.clear();
+  if (!is_on_trial()) replace_if_unloadable(current_.binary, current_.binary);
+}
 
 void ProgramSelector::add_argument(std::string argument) {
   if (pending_args_.size() < kMaxArguments) pending_args_.push_back(std::move(argument));

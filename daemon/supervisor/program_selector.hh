@@ -1,5 +1,5 @@
 // Selects the binary that the supervisor starts as the daemon. The selection changes in a live
-// update.
+// update, and if a library upgrade has made the running version unloadable.
 #pragma once
 
 #include <chrono>
@@ -19,6 +19,17 @@ struct Program {
   std::vector<std::string> arguments;
 };
 
+/// Returns the file that is now installed at the path of `binary` if `binary` can no longer be
+/// loaded, and otherwise nullopt. `binary` is the running `daemon` or its history program.
+///
+/// Fails with ENOEXEC if a replacement is needed but there is none, it cannot be loaded either, or
+/// the installed version cannot use the state of `daemon`. Blocks like Binary::check_loadable().
+[[nodiscard]] Result<std::optional<Binary>> find_replacement(const Binary& binary,
+                                                             const Binary& daemon);
+/// Applies and logs the result of find_replacement(). Call this before starting `binary`, so that
+/// no failed start counts as a crash. Runs nothing unless the file has been replaced.
+void replace_if_unloadable(Binary& binary, const Binary& daemon);
+
 /// During a live update the new binary runs on trial and the old one is retained, so that the
 /// supervisor can roll back if the new one does not take over in time. message.hh describes the
 /// sequence. Not thread-safe.
@@ -32,13 +43,14 @@ class ProgramSelector {
   [[nodiscard]] const Program& current() const noexcept { return current_; }
   [[nodiscard]] std::uint16_t start_flags() const noexcept { return start_flags_; }
 
+  /// Call this before each start. Switches to the installed version if necessary.
+  void prepare_start();
   /// Replaces the command line of the current program.
   void set_arguments(std::vector<std::string> arguments) {
     current_.arguments = std::move(arguments);
   }
 
   // --- Messages from the daemon ----------------------------------------------
-  void clear_arguments() { pending_args_.clear(); }  ///< Call this whenever a daemon is started.
   void add_argument(std::string argument);
   void handle_exec(Message& message);
   /// Cancels the update requested by EXEC. A daemon normally exits after EXEC. If it sends another

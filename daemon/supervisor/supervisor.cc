@@ -89,17 +89,6 @@ std::string crash_cause(std::optional<int> wait_status) {
 constexpr int kMaxShutdownRestarts = 3;
 /// How long a hot swap waits for a busy service manager.
 constexpr std::chrono::seconds kManagerTimeout{2};
-/// Timeout for the --version check. No clients are accepted while it runs.
-constexpr int kVersionCheckTimeoutMs = 5000;
-
-/// Returns true if `file --version` succeeds before the timeout.
-bool is_runnable(const std::string& file) {
-  auto child = Child::start({.arguments = {file, "--version"}});
-  if (!child) return false;
-  pollfd exited{child->fd(), POLLIN, 0};
-  if (::poll(&exited, 1, kVersionCheckTimeoutMs) != 1) child->signal(SIGKILL);
-  return child->reap() == 0;
-}
 
 }  // namespace
 
@@ -197,6 +186,7 @@ void Supervisor::start_child() {
   restart_at_.reset();
   auto pair = Channel::make_pair();
   VXS_CRASH_POINT("supervisor-restarting");
+  selector_.prepare_start();
   const Program& program = selector_.current();
   auto child = pair ? Child::start(program.binary, program.arguments, pair->second.get())
                     : Result<Child>(tl::unexpected(pair.error()));
@@ -215,7 +205,6 @@ void Supervisor::start_child() {
   handover_plan_.reset();
   handover_invalid_ = false;
   ++starts_;
-  selector_.clear_arguments();
   send_hello();
   for (const auto& [name, fd] : kept_.all()) {
     channel_.queue(Message{.type = MessageType::kKept, .name = name});
@@ -298,7 +287,7 @@ void Supervisor::handle(Message& message) {
       reexec_channel_ = std::move(message.fd);
       return;
     case MessageType::kRequest:
-      return broker_.handle(Channel(std::move(message.fd)), selector_.current().arguments);
+      return broker_.handle(Channel(std::move(message.fd)), &selector_.current());
     case MessageType::kArgument:
       return selector_.add_argument(std::move(message.name));
     case MessageType::kExec:
@@ -401,6 +390,14 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
   if (is_planned_restart(status) && consume_restart() && schedule_planned_restart()) {
     previous_status_ = status;
     return;
+  }
+  // The loader's message went to standard error, which may be /dev/null.
+  if (is_load_failure(status) && !is_ready() && restartable && !stopping_) {
+    if (const auto loaded = selector_.current().binary.check_loadable(); !loaded) {
+      spdlog::error("supervisor: cannot restart the daemon: {}; clients stay connected; retrying",
+                    loaded.error().message);
+    }
+    return schedule_restart();  // No daemon has run, so previous_status_ still applies.
   }
   if (status != 0 && (restartable || WIFSIGNALED(status)))
     record_crash((watchdog_.has_aborted() ? "not responding, " : "") + crash_cause(known_status));
@@ -762,7 +759,7 @@ void Supervisor::reexec() {
   // Check that the new binary runs. If it crashed after the exec, the service manager would
   // terminate the daemon and then restart the broken binary in a loop. Without a service manager,
   // the daemon would be left unsupervised.
-  if (!is_runnable(file)) {
+  if (const auto binary = Binary::open(file); !binary || !binary->check_loadable()) {
     return spdlog::error(
         "supervisor: cannot re-execute {}: its --version check failed; continuing with the current "
         "version",

@@ -65,26 +65,12 @@ Result<void> LiveUpdater::begin(const UpdateRequest& request) {
     if (swapping_) hooks_.schedule_step();
     return started;
   }
-  if (note->state_format < kBuildElfNote.state_format) {
-    return rejected(
-        fmt::format("The file is an older vxenstored: it supports state format {}, but the running "
-                    "daemon uses format {}.",
-                    note->state_format, kBuildElfNote.state_format));
-  }
-  if (note->session_area < kBuildElfNote.session_area ||
-      note->oldest_session_area > kBuildElfNote.session_area) {
-    return rejected(
-        fmt::format("The file is {} vxenstored that cannot restore the running daemon's "
-                    "connections. Stop the daemon and start the new binary instead.",
-                    note->session_area < kBuildElfNote.session_area ? "an older" : "a newer"));
-  }
-  if (note->protocol < kBuildElfNote.protocol) {
-    return rejected(fmt::format(
-        "The file uses supervisor protocol version {}, but the running daemon uses version {}. "
-        "Stop the daemon and start the new binary instead.",
-        note->protocol, kBuildElfNote.protocol));
-  }
+  VXS_TRY(process::check_successor(kBuildElfNote, *note));
   VXS_TRY(hooks_.check_update_allowed());
+  if (const auto restartable = supervisor_.check_restart(); !restartable) {
+    return rejected(
+        fmt::format("A failed update could not be rolled back: {}.", restartable.error().message));
+  }
   request_ = request;
   program_ = std::move(program);
   same_formats_ = note->state_format == kBuildElfNote.state_format &&

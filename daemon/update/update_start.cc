@@ -7,6 +7,7 @@
 #include <sys/wait.h>
 
 #include "store/base/crash_point.hh"
+#include "store/base/version.hh"
 #include "store/state/system_state.hh"
 
 namespace vxs::daemon {
@@ -45,6 +46,10 @@ Result<void> UpdateStart::load_marker(supervisor::InheritedState& inherited) {
   if (is_prepared && !marker_->text.empty()) reason += ": " + marker_->text;
   marker_->stage = Stage::kFailed;
   marker_->text = "The update failed and was rolled back: " + reason + ".";
+  if (!marker_->version.empty() && marker_->version != version()) {
+    marker_->text += fmt::format(" The installed version, {}, is now running instead of {}.",
+                                 version(), marker_->version);
+  }
   (void)marker_->write_to(marker_fd_.get());
   return {};
 }

@@ -243,6 +243,12 @@ Result<Descriptor> Client::open(MessageType type, const std::string& path, std::
   return std::move(reply.fd);
 }
 
+Result<void> Client::check_restart() {
+  const auto reply = request({.type = MessageType::kCheckRestart});
+  if (!reply && reply.error().code == ENOEXEC) return tl::unexpected(reply.error());
+  return {};
+}
+
 // --- Hot swap ----------------------------------------------------------------
 
 Result<std::map<std::string, int>> Client::hold() {

@@ -115,12 +115,14 @@ class Client {
   /// Sets the permit that accompanies each request(). Call this before dropping privileges.
   void set_permit(Descriptor permit) { permit_ = std::move(permit); }
   /// Sends a request for a file, and returns the reply. Blocks for up to two seconds. After a
-  /// timeout,
-  /// fails immediately until the supervisor has caught up.
+  /// timeout, fails immediately until the supervisor has caught up.
   [[nodiscard]] Result<Message> request(const Message& message);
   /// Like request(), but returns only the reply's descriptor.
   [[nodiscard]] Result<Descriptor> open(MessageType type, const std::string& path,
                                         std::uint64_t value = 0);
+  /// Fails if the supervisor reports that it could not load another daemon, in which case this one
+  /// must not exit voluntarily. Blocks like request().
+  [[nodiscard]] Result<void> check_restart();
   /// Sends a channel that holds a request. Fails if the supervisor has exited or is not reading.
   [[nodiscard]] Result<void> submit(Descriptor channel);
 

@@ -35,6 +35,10 @@ bool is_planned_restart(int wait_status) noexcept {
   return WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == kPlannedRestartExitCode;
 }
 
+bool is_load_failure(int wait_status) noexcept {
+  return WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == 127;
+}
+
 std::string describe_status(int wait_status) {
   if (WIFSIGNALED(wait_status)) return "signal " + std::to_string(WTERMSIG(wait_status));
   return "exit status " + std::to_string(WEXITSTATUS(wait_status));

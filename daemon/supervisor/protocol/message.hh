@@ -158,6 +158,9 @@ enum class MessageType : std::uint16_t {
   /// Returns a memfd with the files that the daemon's command line selects, as encoded by
   /// config::encode_config_files().
   kReadConfiguration = 54,
+  /// Fails with ENOEXEC if the supervisor could load neither the running nor the installed version
+  /// after the daemon's exit.
+  kCheckRestart = 55,
 
   // Replies to those requests.
   kSucceeded = 64,
@@ -221,6 +224,9 @@ struct KeptDescriptor {
 
 /// Returns true if the process exited with status kPlannedRestartExitCode.
 [[nodiscard]] bool is_planned_restart(int wait_status) noexcept;
+/// Returns true if the process exited with status 127, as after a failure of exec or of the dynamic
+/// loader.
+[[nodiscard]] bool is_load_failure(int wait_status) noexcept;
 /// Formats a wait status, for example as "exit status 1" or "signal 9".
 [[nodiscard]] std::string describe_status(int wait_status);
 

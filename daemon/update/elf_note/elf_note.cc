@@ -1,6 +1,7 @@
 #include "daemon/update/elf_note/elf_note.hh"
 
 #include <elf.h>
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -45,6 +46,28 @@ std::optional<ElfNote> read_elf_note(int fd) {
     }
   }
   return std::nullopt;
+}
+
+Result<void> check_successor(const ElfNote& running, const ElfNote& next) {
+  if (next.state_format < running.state_format) {
+    return rejected(
+        fmt::format("The file is an older vxenstored: it supports state format {}, but the running "
+                    "daemon uses format {}.",
+                    next.state_format, running.state_format));
+  }
+  if (next.session_area < running.session_area || next.oldest_session_area > running.session_area) {
+    return rejected(
+        fmt::format("The file is {} vxenstored that cannot restore the running daemon's "
+                    "connections. Stop the daemon and start the new binary instead.",
+                    next.session_area < running.session_area ? "an older" : "a newer"));
+  }
+  if (next.protocol < running.protocol) {
+    return rejected(fmt::format(
+        "The file uses supervisor protocol version {}, but the running daemon uses version {}. "
+        "Stop the daemon and start the new binary instead.",
+        next.protocol, running.protocol));
+  }
+  return {};
 }
 
 bool has_same_version(int fd) {

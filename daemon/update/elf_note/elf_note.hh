@@ -8,6 +8,8 @@
 #include <cstdint>
 #include <optional>
 
+#include "store/base/result.hh"
+
 namespace vxs::process {
 
 inline constexpr char kElfNoteName[] = "vxenstored";
@@ -28,6 +30,10 @@ struct ElfNote {
 /// file is not an ELF file or has no such note in its first 64 KiB. If the file is modified
 /// concurrently, the result is unspecified.
 [[nodiscard]] std::optional<ElfNote> read_elf_note(int fd);
+
+/// Fails unless the binary `next` can continue with the state and the connections of `running`. The
+/// message is a reply to a live update request.
+[[nodiscard]] Result<void> check_successor(const ElfNote& running, const ElfNote& next);
 
 /// Returns true if the binary `fd` has the same version() as this program, according to the note
 /// that store/base/version.hh describes.
