@@ -19,6 +19,7 @@
 #include "tests/bench/host.hh"
 #include "tests/bench/usage.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/long_run.hh"
 
 namespace vxs::bench {
 namespace {
@@ -42,11 +43,6 @@ double best_of(int attempts, double limit, const std::function<double()>& measur
 double process_bytes(const Server& server) {
   const std::vector<pid_t> processes = server.processes();
   return private_bytes(processes) + memfd_bytes(processes);
-}
-
-std::uint64_t from_environment(const char* name, std::uint64_t otherwise) {
-  const char* const value = std::getenv(name);
-  return value == nullptr ? otherwise : std::stoull(value);
 }
 
 class Footprint : public testing::Test {
@@ -144,12 +140,12 @@ std::uint64_t churn(Host& host, std::deque<std::uint32_t>& domids, std::mt19937&
   return kVmRequests + kRounds * kRequestsPerRound;
 }
 
-// `tests/long churn` sets VXS_REQUESTS. In a short run the caches are still filling, so only the
+// `tests/long churn` sends more requests. In a short run the caches are still filling, so only the
 // daemon's counters are checked.
 TEST_F(Footprint, MemoryStaysFlatUnderChurn) {
   constexpr std::size_t kPhases = 20;
   constexpr std::uint64_t kShortRun = 40'000;
-  const std::uint64_t requests = from_environment("VXS_REQUESTS", kShortRun);
+  const std::uint64_t requests = support::run_size(kShortRun);
   Host host;
   Server& server = host.server();
   std::deque<std::uint32_t> domids;
@@ -226,16 +222,16 @@ class MemoryCgroup {
   bool is_v1_ = false;
 };
 
-// `tests/long memory-limit` sets VXS_MEMORY_LIMIT_MIB. The limit covers all processes, the journal
+// `tests/long memory-limit` sets the limit, which covers all processes, the journal
 // in its tmpfs, the page cache and the kernel's memory for them.
 TEST_F(Footprint, Serves500LargeVmsWithinMemoryLimit) {
-  const std::uint64_t limit_mib = from_environment("VXS_MEMORY_LIMIT_MIB", 0);
+  const std::uint64_t limit_mib = support::run_size<std::uint64_t>(0);
   if (limit_mib == 0) GTEST_SKIP() << "creates a cgroup; run tests/long memory-limit as root";
   const MemoryCgroup cgroup(limit_mib << 20U);
   Host host({.cgroup = cgroup.path()});
   Server& server = host.server();
   ASSERT_NE(support::contents(cgroup.path() / "cgroup.procs"), "");
-  const auto vms = static_cast<unsigned>(from_environment("VXS_DOMAINS", 500));
+  const unsigned vms = 500;
   for (unsigned i = 0; i < vms; ++i) {
     host.add_large_vms(1);
     ASSERT_FALSE(cgroup.had_oom_kill()) << "after " << i << " VMs";

@@ -1,5 +1,5 @@
 // Kills a server that uses a session area at random times, and checks that its successor continues
-// without any effect on the peers. VXS_WIRE_KILLS sets the number of kills.
+// without any effect on the peers. VXS_SIZE sets the number of kills.
 #include <gtest/gtest.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -13,6 +13,7 @@
 
 #include "tests/crash/session/peer.hh"
 #include "tests/support/daemon/session_area.hh"
+#include "tests/support/long_run.hh"
 
 namespace vxs::daemon::test {
 namespace {
@@ -97,14 +98,13 @@ class SessionKill : public testing::Test {
   std::vector<Descriptor> server_sockets_;
   std::vector<int> sockets_;
   std::vector<Peer> peers_;
-  std::mt19937_64 random_{20261122};
+  std::mt19937_64 random_{support::run_seed(20261122)};
   int unrecorded_receives_ = 0;
   int unrecorded_sends_ = 0;
 };
 
 TEST_F(SessionKill, NoBytesLostDuplicatedOrReordered) {
-  const char* env = std::getenv("VXS_WIRE_KILLS");
-  const int kills = env != nullptr ? std::atoi(env) : 200;
+  const int kills = support::run_size(200);
   for (int i = 0; i < kills; ++i) {
     const auto lifetime = std::chrono::microseconds(i % 50 == 0 ? 30'000 : random_() % 3000);
     ASSERT_TRUE(run_server(random_(), lifetime, i % 8 == 0, true)) << "at kill " << i;

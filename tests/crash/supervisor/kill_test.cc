@@ -13,17 +13,13 @@
 #include <thread>
 
 #include "tests/support/contents.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/supervisor/supervised.hh"
 
 namespace vxs::supervisor_test {
 namespace {
 
 constexpr unsigned kMaxKillDelayUs = 40'000;
-
-int int_from_env(const char* variable, int default_value) {
-  const char* text = std::getenv(variable);
-  return text ? std::atoi(text) : default_value;
-}
 
 /// Client load, shared by several threads. Each thread has one long-lived connection and repeatedly
 /// opens short-lived ones that send a few requests.
@@ -53,7 +49,7 @@ struct Load {
 };
 
 TEST(Supervisor, LosesNoConnectionWhenDaemonIsKilledAtRandomTimes) {
-  const int kills = int_from_env("VXS_SUPERVISOR_KILLS", 200);
+  const int kills = support::run_size(200);
   Supervised supervised({.options = {"--backoff-max", "5"}});
   Client idle_client(supervised.socket());
   ASSERT_EQ(idle_client.call(Op::kPing, 1), 1U);
@@ -63,7 +59,7 @@ TEST(Supervisor, LosesNoConnectionWhenDaemonIsKilledAtRandomTimes) {
   for (unsigned i = 0; i < 4; ++i) {
     threads.emplace_back([&load, i, path = supervised.socket()] { load.run(path, i + 1); });
   }
-  std::mt19937 random(20261122);
+  std::mt19937 random(support::run_seed(20261122));
   pid_t killed = 0;
   for (int i = 0; i < kills; ++i) {
     // Let every second daemon serve a request first. The others may be killed at any point during
@@ -107,7 +103,7 @@ std::size_t resident_kib(pid_t pid) {
 }
 
 TEST(Supervisor, DoesNotLeakOverManyRestarts) {
-  const int restarts = int_from_env("VXS_SUPERVISOR_RESTARTS", 200);
+  const int restarts = support::run_size(200);
   Supervised supervised({.options = {"--backoff-max", "0"}});
   std::vector<std::unique_ptr<Client>> clients;
   for (int i = 0; i < 5; ++i) {

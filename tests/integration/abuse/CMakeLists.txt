@@ -27,7 +27,7 @@ vxs_test(collusion_test
   RUNS fakexen vxenstored
   LABELS sanitize
   SANITIZERS_SKIP Collusion.Bug_*
-  SANITIZERS_ENV VXS_COLLUSION_STEPS=40)
+  SANITIZERS_ENV VXS_SIZE=40)
 
 vxs_test(history_limits_test
   SOURCES

@@ -1,7 +1,7 @@
 // Guests that stay within the default quotas, but cooperate to make the daemon replay, retain and
 // restore as much as possible.
 //
-// VXS_COLLUSION_SEED and VXS_COLLUSION_STEPS control the randomised test.
+// VXS_SEED and VXS_SIZE control the randomised test.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -17,6 +17,7 @@
 #include "tests/integration/abuse/requests.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -34,11 +35,6 @@ constexpr long kSnapshotLimit = 16 * kMiB;
 std::string chain(std::string path, unsigned levels) {
   while (levels-- > 0) path += "/a";
   return path;
-}
-
-unsigned number_from_environment(const char* name, unsigned fallback) {
-  const char* text = std::getenv(name);
-  return text != nullptr ? static_cast<unsigned>(std::stoul(text)) : fallback;
 }
 
 class Collusion : public testing::Test {
@@ -184,8 +180,8 @@ TEST_F(Collusion, LongTransactionsAreRestoredOnTheRecoveredTree) {
 
 TEST_F(Collusion, RandomRequestsKeepTheHeapAndTheRestartBounded) {
   constexpr unsigned kGuests = 3;
-  const unsigned seed = number_from_environment("VXS_COLLUSION_SEED", 1);
-  SCOPED_TRACE(fmt::format("VXS_COLLUSION_SEED={}", seed));
+  const std::uint64_t seed = support::run_seed(1);
+  SCOPED_TRACE(fmt::format("VXS_SEED={}", seed));
   std::mt19937 random(seed);
   const auto below = [&](std::size_t bound) { return static_cast<unsigned>(random() % bound); };
   const auto one_of = [&](std::initializer_list<unsigned> values) {
@@ -195,7 +191,7 @@ TEST_F(Collusion, RandomRequestsKeepTheHeapAndTheRestartBounded) {
   for (unsigned i = 0; i < kGuests; ++i) add_guest();
 
   pid_t expected_daemon = daemon_.daemon_pid();
-  for (unsigned step = number_from_environment("VXS_COLLUSION_STEPS", 400); step > 0; --step) {
+  for (unsigned step = support::run_size(400U); step > 0; --step) {
     const unsigned index = below(kGuests);
     FakeGuest& guest = guests_[index];
     auto& transactions = open[index];

@@ -11,6 +11,7 @@
 #include "tests/integration/abuse/fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/history/repository.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/status_field.hh"
 
@@ -241,19 +242,19 @@ TEST_F(History, GuestDataCannotInjectIntoMessagesRefsOrTerminals) {
 
 /// Tests the per-guest history quota. By default, the test scales the quota and the allowed disk
 /// usage down to a sixteenth, and the flood writes four times that disk usage.
-/// VXS_FLOOD_SECONDS=600 runs the full test: ten minutes with the standard quota must use less than
+/// `tests/long flood` runs the full test: ten minutes with the standard quota must use less than
 /// 200 MB.
 class HistoryQuota : public History {
  protected:
   static constexpr int kScaleDivisor = 16;
   HistoryQuota()
       : History({"--config",
-                 write_config(kFloodSeconds != nullptr
+                 write_config(kFloodSeconds != 0
                                   ? ""
                                   : "[history]\nguest-burst = '4M'\nguest-rate = '6M/day'\n")}) {}
 
   static std::string random_text(std::size_t size) {
-    static std::mt19937_64 random{1};
+    static std::mt19937_64 random{support::run_seed(1)};
     std::string text(size, ' ');
     for (char& c : text) c = static_cast<char>('a' + random() % 26);
     return text;
@@ -269,9 +270,8 @@ class HistoryQuota : public History {
       }
     });
     std::uintmax_t peak = before;
-    const auto until =
-        steady_clock::now() + seconds(kFloodSeconds != nullptr ? std::atoi(kFloodSeconds) : 0);
-    while (kFloodSeconds != nullptr ? steady_clock::now() < until : writes < kShortFloodWrites) {
+    const auto until = steady_clock::now() + seconds(kFloodSeconds);
+    while (kFloodSeconds != 0 ? steady_clock::now() < until : writes < kShortFloodWrites) {
       std::this_thread::sleep_for(milliseconds(100));
       EXPECT_EQ(write(dom0(), domain_path(kBadDomid, "/control"), std::to_string(++dom0_writes)),
                 kOk);
@@ -282,14 +282,14 @@ class HistoryQuota : public History {
     return peak - before;
   }
 
-  static inline const char* const kFloodSeconds = std::getenv("VXS_FLOOD_SECONDS");
+  static inline const int kFloodSeconds = support::run_size(0);
   static constexpr long kShortFloodWrites = 25'000;  // writes of 2,000 bytes each
   std::atomic<long> writes = 0;
   int dom0_writes = 0;
 };
 
 TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
-  const bool is_full_test = kFloodSeconds != nullptr;
+  const bool is_full_test = kFloodSeconds != 0;
   const auto peak = flood();
   std::printf("  %ld writes, peak growth %ju KiB\n", writes.load(), peak / kKiB);
   EXPECT_LT(peak, 200'000'000U / (is_full_test ? 1 : kScaleDivisor));

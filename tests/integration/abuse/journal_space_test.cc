@@ -11,6 +11,7 @@
 #include <random>
 
 #include "tests/integration/abuse/fixture.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
@@ -18,11 +19,8 @@
 namespace vxs::abuse {
 namespace {
 
-/// Returns the duration of a flood. tests/long sets VXS_LOW_SPACE_SECONDS=600.
-seconds flood_time(int default_seconds) {
-  const char* const env = std::getenv("VXS_LOW_SPACE_SECONDS");
-  return seconds(env != nullptr ? std::atoi(env) : default_seconds);
-}
+/// Returns the duration of a flood. `tests/long low-space` extends it.
+seconds flood_time(int default_seconds) { return seconds(support::run_size(default_seconds)); }
 
 std::string random_text(std::mt19937_64& random, std::size_t size) {
   std::string text(size, ' ');
@@ -171,7 +169,7 @@ TEST_F(MinimalJournal, G3_DeepPathFloodHidesNoDom0Writes) {
 }
 
 TEST_F(MinimalJournal, G3_LargeValueFloodHidesNoDom0Writes) {
-  std::mt19937_64 random{1};
+  std::mt19937_64 random{support::run_seed(1)};
   int iteration = 0;
   {
     const CpuLoad cpu_load;

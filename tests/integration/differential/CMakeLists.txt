@@ -14,4 +14,4 @@ vxs_test(differential_test
   RUNS fakexen vxenstored
   SHARDS 2
   LABELS sanitize
-  SANITIZERS_ENV VXS_DIFF_STEPS=3000)
+  SANITIZERS_ENV VXS_SIZE=3000)

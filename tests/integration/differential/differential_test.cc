@@ -13,6 +13,7 @@
 #include "tests/integration/differential/runner.hh"
 #include "tests/integration/differential/servers.hh"
 #include "tests/support/fake_guest.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -21,23 +22,14 @@
 namespace vxs::differential {
 namespace {
 
-uint64_t number_from_env(const char* name, uint64_t default_value) {
-  const char* text = std::getenv(name);
-  return text == nullptr ? default_value : std::strtoull(text, nullptr, 0);
-}
-
-uint64_t seed() { return number_from_env("VXS_DIFF_SEED", 20260803); }
+uint64_t seed() { return support::run_seed(20260803); }
 // Enough steps for a run to produce all required outcomes.
 constexpr size_t kSteps = 10'000;
 constexpr size_t kQuotaSteps = 5'000;
-size_t steps(size_t default_value = kSteps) {
-  return number_from_env("VXS_DIFF_STEPS", default_value);
-}
+size_t steps(size_t default_value = kSteps) { return support::run_size(default_value); }
 // Length of the runs between two stock daemons, which check the harness for false positives.
 constexpr size_t kStockSteps = 2'000;
-std::chrono::seconds shrink_time() {
-  return std::chrono::seconds(number_from_env("VXS_DIFF_SHRINK_SECONDS", 60));
-}
+constexpr std::chrono::seconds kShrinkTime{60};
 
 RunResult expect_no_difference(const DaemonPair& daemons, uint64_t run_seed, size_t count,
                                Workload workload = Workload::kSockets) {
@@ -46,8 +38,8 @@ RunResult expect_no_difference(const DaemonPair& daemons, uint64_t run_seed, siz
     std::cout << "intended difference (" << occurrences << "x): " << entry << "\n";
   }
   if (!result.difference) return result;
-  const auto shrunk = shrink(daemons, result, shrink_time());
-  ADD_FAILURE() << "VXS_DIFF_SEED=" << run_seed << ", step " << result.steps.size() << ": "
+  const auto shrunk = shrink(daemons, result, kShrinkTime);
+  ADD_FAILURE() << "VXS_SEED=" << run_seed << ", step " << result.steps.size() << ": "
                 << result.difference->signature() << "\n"
                 << transcript(daemons, shrunk);
   return result;
@@ -241,9 +233,9 @@ void expect_matches_model(const StartServer& start, Overlap overlap, size_t coun
     if (rerun.failure.empty()) return std::nullopt;
     return std::move(rerun.steps);
   };
-  const auto shrunk = shrink(result.steps, still_fails, shrink_time());
+  const auto shrunk = shrink(result.steps, still_fails, kShrinkTime);
   const ModelResult last = run_against_model(start, shrunk);
-  FAIL() << "VXS_DIFF_SEED=" << seed() << "\n" << last.transcript << last.failure;
+  FAIL() << "VXS_SEED=" << seed() << "\n" << last.transcript << last.failure;
 }
 
 TEST_F(DifferentialTest, StockMatchesModelWithoutOverlappingTransactions) {

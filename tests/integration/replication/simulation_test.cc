@@ -1,5 +1,6 @@
 // Runs the replicators of an HA store through many simulated fault schedules. See simulation.hh.
 #include "tests/integration/replication/simulation.hh"
+#include "tests/support/long_run.hh"
 
 #include <gmock/gmock.h>
 
@@ -9,12 +10,10 @@ namespace vxs::test {
 namespace {
 
 std::uint64_t schedule_count() {
-  const char* const value = std::getenv("VXS_SCHEDULES");
-  if (value != nullptr) return std::strtoull(value, nullptr, 10);
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
-  return 1'000;
+  return support::run_size<std::uint64_t>(1'000);
 #else
-  return 40'000;
+  return support::run_size<std::uint64_t>(40'000);
 #endif
 }
 
@@ -26,7 +25,8 @@ INSTANTIATE_TEST_SUITE_P(Simulation, Schedules, testing::Range<std::uint64_t>(0,
 TEST_P(Schedules, RepliesAreLinearizable) {
   const std::uint64_t count = schedule_count() / kParts;
   std::size_t replies = 0, failovers = 0, recovered = 0, fences = 0, repaired = 0, accepted = 0;
-  for (std::uint64_t seed = GetParam() * count + 1; seed <= (GetParam() + 1) * count; ++seed) {
+  const std::uint64_t first_seed = support::run_seed(1) + GetParam() * count;
+  for (std::uint64_t seed = first_seed; seed < first_seed + count; ++seed) {
     const SimulationResult result = simulate({.seed = seed});
     ASSERT_EQ(result.violation, "") << "seed " << seed;
     replies += result.replies;

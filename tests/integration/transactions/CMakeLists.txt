@@ -2,4 +2,4 @@ vxs_test(transactions_integration_test
   SOURCES oracle_test.cc
   LINK vxs_test_oracle rapidcheck
   LABELS sanitize
-  SANITIZERS_ENV VXS_ORACLE_STEPS=10000)
+  SANITIZERS_ENV VXS_SIZE=10000)

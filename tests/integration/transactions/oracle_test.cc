@@ -1,6 +1,6 @@
 // Compares transactions with the oracle on random histories. Checks that every committed history
 // equals its serial execution in commit order, and that a transaction never conflicts if its replay
-// produces the same replies. VXS_ORACLE_STEPS sets the number of random steps; the default is a
+// produces the same replies. VXS_SIZE sets the number of random steps; the default is a
 // short run for CI.
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 
+#include "tests/support/long_run.hh"
 #include "tests/support/transactions/oracle.hh"
 #include "tests/support/transactions/steps.hh"
 #include "transactions/branch.hh"
@@ -184,8 +185,7 @@ constexpr std::size_t kSteps = 1'000'000;
 #endif
 
 TEST(Oracle, Transactions_CommitsIfAndOnlyIfReplayGivesSameReplies) {
-  const char* text = std::getenv("VXS_ORACLE_STEPS");
-  const std::size_t steps = text != nullptr ? std::strtoull(text, nullptr, 10) : kSteps;
+  const std::size_t steps = support::run_size(kSteps);
   const auto cases = static_cast<int>(steps / kMeanSteps);
   std::size_t steps_run = 0;
   const std::string report = check_histories(cases, 4 * kMeanSteps, [&](const auto& history) {

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/long_run.hh"
 #include "tests/support/transactions/oracle.hh"
 
 namespace vxs::transactions::test {
@@ -80,6 +81,7 @@ inline Operation make_operation(const OracleRequest& request, store::PermTable& 
 template <typename Property>
 std::string check_histories(int cases, int max_length, const Property& property) {
   rc::detail::TestParams params = rc::detail::configuration().testParams;
+  params.seed = support::run_seed(params.seed);
   params.maxSuccess = cases;
   params.maxSize = max_length;
   const auto generator = rc::gen::container<std::vector<Step>>(

@@ -21,6 +21,7 @@
 #include "store/base/descriptor.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/ha_host.hh"
@@ -401,13 +402,12 @@ class Racers {
   }
 
   std::vector<std::string> sockets_;
-  std::mt19937 random_{1};
+  std::mt19937 random_{support::run_seed(1)};
   LockHost* writer_ = nullptr;
 };
 
 TEST(DiskLockRace, NeverHasTwoWinnersUnderFaults) {
-  const char* const configured = std::getenv("VXS_RACES");
-  const std::size_t races = configured == nullptr ? 1000 : std::strtoull(configured, nullptr, 10);
+  const auto races = support::run_size<std::size_t>(1000);
   constexpr std::size_t kRacesPerFault = 100;
   EtcdCluster etcd(3, {"--election-timeout", "500", "--heartbeat-interval", "50"});
   HaHost members[]{{etcd, "a"}, {etcd, "b"}, {etcd, "c"}};

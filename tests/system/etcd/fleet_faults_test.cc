@@ -12,6 +12,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/replication/fake_toolstack.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
@@ -224,11 +225,10 @@ TEST_F(FleetFaults, GarbageInOneHostsKeysIsOneUnreadableRow) {
   EXPECT_THAT(output("watch"), HasSubstr(R"("vm":"web","host":"host-a")"));
 }
 
-// VXS_FLEET_VMS sets the number of VMs per host.
+// VXS_SIZE sets the number of VMs per host.
 TEST_F(FleetFaults, ListsThousandHostsInFewRequestsAtOneRevision) {
   constexpr int kHosts = 1'000;
-  const char* const setting = std::getenv("VXS_FLEET_VMS");
-  const int vm_count = setting == nullptr ? 5 : std::atoi(setting);
+  const int vm_count = support::run_size(5);
   Puts puts;
   for (int host = 0; host < kHosts; ++host) {
     std::vector<replication::VmEntry> vms;

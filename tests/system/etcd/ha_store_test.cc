@@ -13,6 +13,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
@@ -304,9 +305,7 @@ void fill_etcd_temporarily(const EtcdCluster& etcd, const LoadGenerator& load) {
 }
 
 TEST(HaStore, StaysLinearizableUnderFaults) {
-  const char* const configured = std::getenv("VXS_FAULTS");
-  const std::size_t fault_count =
-      configured == nullptr ? 2 * std::size(kFaults) : std::strtoull(configured, nullptr, 10);
+  const std::size_t fault_count = support::run_size(2 * std::size(kFaults));
   HaCluster cluster;
   std::vector<std::string> sockets;
   sockets.reserve(std::size(cluster.hosts));

@@ -12,6 +12,7 @@
 #include "tests/bench/sample_tree.hh"
 #include "tests/bench/server.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
 #include "tests/system/etcd/ha_host.hh"
@@ -23,10 +24,7 @@ namespace {
 
 using support::eventually;
 
-std::uint64_t domain_count() {
-  const char* const value = std::getenv("VXS_DOMAINS");
-  return value == nullptr ? 500 : std::strtoull(value, nullptr, 10);
-}
+std::uint64_t domain_count() { return support::run_size<std::uint64_t>(500); }
 
 // Bootstraps an HA store that contains `count` domains with 60 nodes each.
 void bootstrap_store(const EtcdCluster& etcd, std::uint64_t count) {

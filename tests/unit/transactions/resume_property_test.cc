@@ -1,5 +1,5 @@
 // Checks on random histories that a branch which is repeatedly resumed from its log gives the same
-// replies and outcome as a branch in a process that never restarts. VXS_ORACLE_STEPS sets the
+// replies and outcome as a branch in a process that never restarts. VXS_SIZE sets the
 // number of random steps; the default is a short run for CI.
 #include <gtest/gtest.h>
 
@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/long_run.hh"
 #include "tests/support/transactions/steps.hh"
 #include "tests/unit/transactions/fake_limits.hh"
 #include "tests/unit/transactions/resume_helpers.hh"
@@ -170,8 +171,7 @@ class BranchPair {
 };
 
 TEST(ResumeProperty, ResumedBranchBehavesLikeRebasedBranch) {
-  const char* steps_env = std::getenv("VXS_ORACLE_STEPS");
-  const std::size_t steps = steps_env != nullptr ? std::strtoull(steps_env, nullptr, 10) : 40'000;
+  const auto steps = support::run_size<std::size_t>(40'000);
   const auto cases = static_cast<int>(steps / kMeanSteps);
   const std::string report = check_histories(cases, 4 * kMeanSteps, [](const auto& history) {
     if (history.empty()) return;

@@ -11,6 +11,7 @@
 
 #include "tests/support/eventually.hh"
 #include "tests/support/ext4_disk.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
@@ -63,7 +64,7 @@ class Nodes {
   int next_ = 0, pending_ = 0, values_ = 0;
 };
 
-// With VXS_COST_SECONDS=1640, the test runs in real time for that many seconds. By default it sends
+// With VXS_SIZE=1640, the test runs in real time for that many seconds. By default it sends
 // ten seconds' worth of changes in a burst and triggers publication with a status request, which
 // writes the same data.
 TEST(DiskCost, AtMostTenKilobytesPerChangeAtFiveChangesPerSecond) {
@@ -84,15 +85,15 @@ TEST(DiskCost, AtMostTenKilobytesPerChangeAtFiveChangesPerSecond) {
   publish();
   const std::uint64_t before = disk.bytes_written();
   int changes = 0;
-  const char* const env_seconds = std::getenv("VXS_COST_SECONDS");
-  if (env_seconds == nullptr) {
+  const int real_seconds = support::run_size(0);
+  if (real_seconds == 0) {
     for (int i = 0; i < 40 && !HasFatalFailure(); ++i, changes += kChangesPerTenSeconds) {
       nodes.change(kChangesPerTenSeconds);
       publish();
     }
   } else {
     const auto begin = steady_clock::now();
-    for (; changes < 5 * std::atoi(env_seconds); ++changes) {
+    for (; changes < 5 * real_seconds; ++changes) {
       std::this_thread::sleep_until(begin + changes * std::chrono::milliseconds(200));
       nodes.change(1);
     }

@@ -16,6 +16,7 @@
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -38,11 +39,8 @@ constexpr int kCommitsPerMs = 5;
 constexpr milliseconds kMaxLatency{1000};
 constexpr milliseconds kPollInterval{5};
 
-// Returns the duration of the measurement: 3 seconds, or VXS_VISIBLE_SECONDS if set.
-std::chrono::seconds measurement_duration() {
-  const char* const env_seconds = std::getenv("VXS_VISIBLE_SECONDS");
-  return std::chrono::seconds(env_seconds != nullptr ? std::atoi(env_seconds) : 3);
-}
+// Returns the duration of the measurement: 3 seconds, or VXS_SIZE if set.
+std::chrono::seconds measurement_duration() { return std::chrono::seconds(support::run_size(3)); }
 
 // Generates 5,000 single-write commits per second until it is stopped or destroyed.
 class Writer {

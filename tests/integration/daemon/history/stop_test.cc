@@ -16,6 +16,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
@@ -74,10 +75,9 @@ class Flood {
 };
 
 // Shutdown once took 7.5 s after a million commits, because it waited for unread records and for
-// pack compaction. Set VXS_STOP_COMMITS=1000000 to test at that scale.
+// pack compaction. `tests/long shutdown` tests at that scale.
 TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
-  const char* const env_commits = std::getenv("VXS_STOP_COMMITS");
-  const long commits = env_commits != nullptr ? std::atol(env_commits) : 30'000;
+  const long commits = support::run_size(30'000L);
   VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   Flood flood(daemon.socket_path());
   ASSERT_TRUE(

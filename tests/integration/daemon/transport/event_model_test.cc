@@ -13,6 +13,7 @@
 #include <random>
 
 #include "tests/support/daemon/preserved_ring_fixture.hh"
+#include "tests/support/long_run.hh"
 
 namespace vxs::test {
 namespace {
@@ -80,8 +81,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
                           kQueueLimit) {}
 
   void SetUp() override {
-    const char* const seed = std::getenv("VXS_SEED");
-    random_.seed(GetParam() + (seed == nullptr ? 0 : 1000 * std::stoul(seed)));
+    random_.seed(GetParam() + 1000 * support::run_seed(0));
     toolstack_.socket = connect_socket();
     socket_.socket = connect_socket();
     kernel_.ring = &kernel_ring_;

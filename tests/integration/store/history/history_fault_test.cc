@@ -12,6 +12,7 @@
 #include "tests/integration/store/history/git_readers.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/history/history_fixture.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/store/failing_env.hh"
 
 namespace vxs::history_test {
@@ -158,12 +159,9 @@ TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
   _exit(0);
 }
 
-// Minimum test duration, from VXS_READER_SECONDS (set by `tests/long readers`). By default the test
+// Minimum test duration, from VXS_SIZE (set by `tests/long readers`). By default the test
 // ends after kMinKills kills.
-std::chrono::seconds min_duration() {
-  const char* const value = std::getenv("VXS_READER_SECONDS");
-  return std::chrono::seconds(value != nullptr ? std::atoi(value) : 0);
-}
+std::chrono::seconds min_duration() { return std::chrono::seconds(support::run_size(0)); }
 
 // Sanitizers slow the writer down without changing what readers observe, so use fewer kills.
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
@@ -175,7 +173,7 @@ constexpr int kMinKills = 12;
 TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
   const support::TempDir scratch("/dev/shm");
   const std::string repository = scratch.path() + "/h.git";
-  std::mt19937_64 random(99);
+  std::mt19937_64 random(support::run_seed(99));
   Scenario scenario;
   for (int i = 0; i < 1500; ++i) scenario.random_step(random);
 

@@ -8,6 +8,7 @@
 
 #include "tests/integration/store/history/power_cut_env.hh"
 #include "tests/support/history/history_fixture.hh"
+#include "tests/support/long_run.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -15,10 +16,7 @@ namespace {
 // Kept low because the check after each cut gets slower as the history grows. `tests/long
 // power-cuts` repeats the test with other seeds.
 constexpr int kCuts = 25;
-unsigned seed() {
-  const char* const value = std::getenv("VXS_POWER_CUT_SEED");
-  return value != nullptr ? static_cast<unsigned>(std::atoi(value)) : 7;
-}
+unsigned seed() { return static_cast<unsigned>(support::run_seed(7)); }
 
 Seq seq_of(const OwnedRecord& record) {
   return record.commit.seq + record.conflict.seq + record.start.seq;

@@ -10,6 +10,7 @@
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tests/support/history/history_fixture.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/store/failing_env.hh"
 
 namespace vxs::history_test {
@@ -273,7 +274,7 @@ TEST_F(HistorySizeTest, FailoverWithinEpochProducesSameCommits) {
 }
 
 /// Scale factor for the number of records: 10 under `tests/long retention`, otherwise 1.
-int scale_factor() { return std::getenv("VXS_WHOLE_MONTH") != nullptr ? 10 : 1; }
+int scale_factor() { return support::run_size(1); }
 
 // Models a host with 50 changes per second and an 8 GiB limit, at 1/40 of the change rate and
 // 1/1200 of the size. One simulated day then goes through as many epochs as a month on that host.

@@ -7,4 +7,4 @@ vxs_test(journal_integration_test
   SHARDS 4
   LABELS sanitize threads_long
   SANITIZERS_SKIP */JournalFaults.* */LossyJournals.*
-  SANITIZERS_ENV VXS_CRASH_ROUNDS=4)
+  SANITIZERS_ENV VXS_SIZE=4)

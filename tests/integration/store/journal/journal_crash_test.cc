@@ -2,12 +2,13 @@
 // every acknowledged record must be recovered, the state hash must match, and no record may be
 // partially applied.
 //
-// VXS_CRASH_ROUNDS sets the number of sequences (default 60).
+// VXS_SIZE sets the number of sequences (default 60).
 #include <gtest/gtest.h>
 
 #include <cerrno>
 #include <cstdlib>
 
+#include "tests/support/long_run.hh"
 #include "tests/support/store/fault_env.hh"
 #include "tests/support/store/local_tail.hh"
 #include "tests/support/store/workload.hh"
@@ -15,10 +16,7 @@
 namespace vxs::store::test {
 namespace {
 
-std::uint64_t rounds() {
-  const char* value = std::getenv("VXS_CRASH_ROUNDS");
-  return value != nullptr ? std::strtoull(value, nullptr, 10) : 60;
-}
+std::uint64_t rounds() { return support::run_size<std::uint64_t>(60); }
 
 class JournalCrashes : public ::testing::TestWithParam<bool> {
  protected:
@@ -67,7 +65,8 @@ class JournalCrashes : public ::testing::TestWithParam<bool> {
 INSTANTIATE_TEST_SUITE_P(Quorum, JournalCrashes, ::testing::Bool());
 
 TEST_P(JournalCrashes, AcknowledgedRecordsSurviveEveryCrash) {
-  for (std::uint64_t seed = 1; seed <= rounds(); ++seed) {
+  const std::uint64_t first_seed = support::run_seed(1);
+  for (std::uint64_t seed = first_seed; seed < first_seed + rounds(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     FaultEnv env(seed);
     Workload w(env, small_options(GetParam()), seed * 7919);

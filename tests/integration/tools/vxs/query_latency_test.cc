@@ -8,6 +8,7 @@
 #include <cstdlib>
 
 #include "tests/support/history/busy_history.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/run_vxs.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -47,7 +48,7 @@ class QueryLatencyTest : public ::testing::Test {
 
 TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
   BusyHistoryOptions options;
-  if (const char* const changes = std::getenv("VXS_CHANGES")) options.changes = std::atoi(changes);
+  options.changes = support::run_size(options.changes);
   const std::string middle = std::to_string(write_busy_history(repository, options) / 2);
   measure({"log", "-n", "20"}, "data/key");
   measure({"log", "/tool/seldom"}, "create /tool/seldom 1");

@@ -6,6 +6,7 @@
 #include <random>
 #include <thread>
 
+#include "tests/support/long_run.hh"
 #include "tests/unit/daemon/transport/ring_fixture.hh"
 
 namespace vxs::test {
@@ -223,12 +224,9 @@ TEST_F(HostileRingTest, A27_IgnoresSpuriousSignals) {
   EXPECT_FALSE(rings.has_backlog());
 }
 
-// Returns the amount of random data to test with: VXS_RING_BYTES, or a default that takes one or
+// Returns the amount of random data to test with: VXS_SIZE, or a default that takes one or
 // two seconds.
-std::uint64_t random_byte_count() {
-  const char* const text = std::getenv("VXS_RING_BYTES");
-  return text == nullptr ? 8'000'000 : std::strtoull(text, nullptr, 10);
-}
+std::uint64_t random_byte_count() { return support::run_size<std::uint64_t>(8'000'000); }
 
 // Regression test: a request that is larger than the ring is consumed in parts. While the daemon
 // waited for the next part, it treated every signal from the guest as progress and signalled back,
@@ -257,7 +255,7 @@ TEST_F(HostileRingTest, A16_RandomPageContentsDoNotAffectOtherGuests) {
   constexpr DomId kAttackers = 16;
   Guest& victim = introduce(kVictim);
   for (DomId domid = 1; domid <= kAttackers; ++domid) introduce(domid);
-  Random random(7);
+  Random random(static_cast<std::uint32_t>(support::run_seed(7)));
   const std::uint64_t total_bytes = random_byte_count();
   std::uint64_t bytes_done = 0;
   for (int round = 0; bytes_done < total_bytes; ++round) {
@@ -306,7 +304,7 @@ TEST_F(HostileRingTest, A16_ConcurrentPageChangesDoNotAffectOtherGuests) {
   Guest& attacker = introduce(2);
   std::atomic<bool> stop = false;
   std::thread hammer([&, view = page(attacker)] {
-    Random random(3);
+    Random random(static_cast<std::uint32_t>(support::run_seed(3)));
     while (!stop.load(std::memory_order_relaxed)) {
       for (int i = 0; i < 64; ++i) view.store(random() % 512 * 4, random());
       const std::uint32_t index = random();

@@ -1,7 +1,7 @@
 // Runs many clients against an HA store while its daemons and hosts fail, and checks that no
 // acknowledged write is lost and no read is stale.
 //
-// VXS_FAULTS=N sets the number of faults (default 15). VXS_SEED=N sets the random seed.
+// VXS_SIZE=N sets the number of faults (default 15). VXS_SEED=N sets the random seed.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "tests/integration/daemon/app/quorum/host.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/requests.hh"
 
 namespace vxs::test {
@@ -28,11 +29,6 @@ using support::WireError;
 
 constexpr std::size_t kWriters = 8;
 constexpr std::size_t kClients = 24;
-
-std::uint64_t env_number(const char* variable, std::uint64_t default_value) {
-  const char* text = std::getenv(variable);
-  return text != nullptr ? std::strtoull(text, nullptr, 10) : default_value;
-}
 
 /// Tracks a node to which a single client writes increasing numbers. A read is correct if and only
 /// if it returns at least the highest value that any client had observed when the read started.
@@ -150,8 +146,8 @@ class Failover : public testing::Test {
 };
 
 TEST_F(Failover, NoLostWritesOrStaleReadsUnderFaults) {
-  const std::uint64_t seed = env_number("VXS_SEED", std::random_device()());
-  const std::uint64_t faults = env_number("VXS_FAULTS", 15);
+  const std::uint64_t seed = support::run_seed(std::random_device()());
+  const std::uint64_t faults = support::run_size<std::uint64_t>(15);
   SCOPED_TRACE("VXS_SEED=" + std::to_string(seed));
   std::mt19937_64 random(seed);
   RemoteStore remote;
