@@ -56,13 +56,17 @@ endif()
 
 # Runs the quickstart demonstration, skipping its install and build steps.
 vxs_add_test(quickstart
-  COMMAND ${PROJECT_SOURCE_DIR}/tools/quickstart --exit --built ${PROJECT_BINARY_DIR}
+  COMMAND ${PROJECT_SOURCE_DIR}/tools/quickstart --built ${PROJECT_BINARY_DIR}
   RUNS vxenstored vxs)
 
 # Runs the commands in docs/tutorial.md and compares their output with the tutorial's samples.
 vxs_add_test(tutorial
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test ${PROJECT_BINARY_DIR}
   RUNS vxenstored vxs)
+
+vxs_add_test(offline_web
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/offline_web_test.py
+  RUNS vxs)
 
 vxs_add_test(git_as_owner
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/git_as_owner_test.py
