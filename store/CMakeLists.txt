@@ -1,6 +1,181 @@
-add_subdirectory(base)
-add_subdirectory(history)
-add_subdirectory(journal)
-add_subdirectory(migration)
-add_subdirectory(state)
-add_subdirectory(tree)
+vxs_library(vxs_base
+  SOURCES
+    base/checksum_line.cc
+    base/crc32c.cc
+    base/duration.cc
+    base/env.cc
+    base/keep_free.cc
+    base/memory_file.cc
+    base/packet.cc
+    base/posix_env.cc
+    base/process_exit.cc
+    base/replace_file.cc
+    base/result.cc
+    base/subprocess.cc
+    base/text.cc
+    base/time_text.cc
+    base/json/json_line.cc
+  LINK nlohmann_json::nlohmann_json)
+
+# The version is a separate object file, so that a new commit recompiles nothing else.
+set(version ${CMAKE_CURRENT_BINARY_DIR}/version.cc)
+add_custom_target(vxs_update_version BYPRODUCTS ${version}
+  COMMAND ${CMAKE_COMMAND} -DVERSION=${PROJECT_VERSION} -DSOURCE_DIR=${PROJECT_SOURCE_DIR}
+    -DINPUT=${CMAKE_CURRENT_SOURCE_DIR}/base/version.cc.in -DOUTPUT=${version}
+    -P ${PROJECT_SOURCE_DIR}/tools/cmake/VxsVersion.cmake
+  COMMENT "Checking the version" VERBATIM)
+add_dependencies(vxs_base vxs_update_version)
+target_sources(vxs_base PRIVATE ${version})
+set_source_files_properties(${version} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+
+vxs_library(vxs_cli11
+  SOURCES base/cli11/cli11.cc
+  LINK CLI11::CLI11)
+
+vxs_library(vxs_tree
+  SOURCES
+    tree/child_index.cc
+    tree/child_order.cc
+    tree/child_set.cc
+    tree/node.cc
+    tree/perm_set.cc
+    tree/toolstack_nodes.cc
+    tree/tree.cc
+    state/record.cc
+    state/system_state.cc
+    state/watch_set.cc
+  LINK vxs_base vxs_protocol)
+
+vxs_library(vxs_journal
+  SOURCES
+    journal/unreadable.cc
+    journal/format/checkpoint_format.cc
+    journal/format/record_codec.cc
+    journal/format/segment_format.cc
+    journal/format/system_codec.cc
+    journal/checkpoint/checkpoint_reader.cc
+    journal/checkpoint/checkpoint_writer.cc
+    journal/recovery/journal_scan.cc
+    journal/recovery/load_state.cc
+    journal/recovery/recovery.cc
+    journal/recovery/segment_scan.cc
+    journal/writer/local_source.cc
+    journal/writer/mapped_journal.cc
+    journal/writer/open_journal.cc
+    journal/writer/overflow_env.cc
+    journal/writer/segment_preparer.cc
+    journal/writer/segment_store.cc
+    journal/writer/tail.cc
+  LINK vxs_tree)
+vxs_protobuf_sources(vxs_journal journal/format/record.proto)
+# The Impl classes have members of file-local types, which g++ accepts only in a main source file.
+set_source_files_properties(journal/format/record_codec.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+
+vxs_library(vxs_migration
+  SOURCES
+    migration/stream/dump_reader.cc
+    migration/stream/records.cc
+    migration/stream/stream_reader.cc
+    migration/stream/stream_writer.cc
+    migration/stream/watch_layout.cc
+    migration/export_state.cc
+    migration/finalise_import.cc
+    migration/import_state.cc
+    migration/loss.cc
+  LINK vxs_tree)
+
+# The format of the Git history, and its readers.
+vxs_library(vxs_history
+  SOURCES
+    history/git/commit_object.cc
+    history/git/object_id.cc
+    history/git/object_store.cc
+    history/git/pack_builder.cc
+    history/git/pack_file.cc
+    history/git/pack_merger.cc
+    history/git/pack_stream.cc
+    history/git/repository_files.cc
+    history/git/tree_copy.cc
+    history/git/tree_object.cc
+    history/format/change_description.cc
+    history/format/commit_message.cc
+    history/format/credential_names.cc
+    history/format/damaged_directory.cc
+    history/format/device_name.cc
+    history/format/domain_file.cc
+    history/format/git_path.cc
+    history/format/history_source.cc
+    history/format/last_gap.cc
+    history/format/layout_version.cc
+    history/format/message_builder.cc
+    history/format/message_parts.cc
+    history/format/meta_file.cc
+    history/format/newest_seq.cc
+    history/format/pack_group_times.cc
+    history/format/pin_names.cc
+    history/format/placeholders.cc
+    history/format/redaction.cc
+    history/format/refusal.cc
+    history/format/repair_state.cc
+    history/format/repository_setup.cc
+    history/format/rollup_message.cc
+    history/format/subject.cc
+    history/format/trailer.cc
+    history/format/write_coalescer.cc
+    history/format/xen_path.cc
+    history/index/commit_keys.cc
+    history/index/index_part.cc
+    history/index/indexer.cc
+    history/reader/blame.cc
+    history/reader/change_log.cc
+    history/reader/check.cc
+    history/reader/commit.cc
+    history/reader/commit_chain.cc
+    history/reader/commit_records.cc
+    history/reader/disk_usage.cc
+    history/reader/load_tree.cc
+    history/reader/path_trace.cc
+    history/reader/repository.cc
+    history/reader/requests.cc
+    history/reader/revision.cc
+    history/reader/revision_lookup.cc
+    history/reader/tree_diff.cc
+    history/reader/tree_view.cc
+    history/reader/vm.cc
+    history/reader/vm_nodes.cc
+  LINK vxs_journal PkgConfig::libcrypto PkgConfig::libgit2 PkgConfig::zlib)
+
+vxs_library(vxs_history_writer
+  SOURCES
+    history/refs/commit_window.cc
+    history/refs/conflict_ring.cc
+    history/refs/main_branch.cc
+    history/shadow/shadow_dir.cc
+    history/shadow/shadow_tree.cc
+    history/shadow/snapshot_builder.cc
+    history/shadow/vm_names.cc
+    history/retention/age_limit.cc
+    history/retention/chain_writer.cc
+    history/retention/commit_copier.cc
+    history/retention/epoch_copy.cc
+    history/retention/pack_compactor.cc
+    history/retention/pack_group_finder.cc
+    history/retention/pins.cc
+    history/retention/retention.cc
+    history/retention/rollup_branch.cc
+    history/retention/rollup_trimmer.cc
+    history/redact/history_rewrite.cc
+    history/redact/redacted_message.cc
+    history/redact/redactor.cc
+    history/redact/tree_redactor.cc
+    history/writer/change_formatter.cc
+    history/writer/commit_writer.cc
+    history/writer/device_changes.cc
+    history/writer/history_quota.cc
+    history/writer/history_writer.cc
+    history/writer/pending_aggregate.cc
+    history/writer/pending_squash.cc
+    history/writer/quota_file.cc
+    history/writer/repair.cc
+    history/writer/squash_policy.cc
+  LINK vxs_history)

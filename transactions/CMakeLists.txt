@@ -15,4 +15,4 @@ vxs_library(vxs_transactions
     rights.cc
     working_tree.cc
     write_deduplicator.cc
-  LINK vxs_base vxs_protocol vxs_state vxs_tree)
+  LINK vxs_tree)

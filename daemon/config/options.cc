@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 #include <unistd.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
 #include <cassert>
@@ -13,6 +12,7 @@
 #include <filesystem>
 #include <functional>
 #include <iterator>
+#include <memory>
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -22,6 +22,7 @@
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/values.hh"
 #include "protocol/escape.hh"
+#include "store/base/cli11/cli11.hh"
 #include "store/base/env.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
@@ -380,20 +381,20 @@ std::string format_assignments(const std::vector<Assignment>& assignments) {
 class CommandLine {
  public:
   CommandLine(int argc, const char* const* argv) : argc_(argc), argv_(argv) {
-    app_.set_help_flag("-H,--help", "Print this help and exit");
-    app_.footer("See vxenstored(8) and vxenstored.toml(5) for details.");
-    app_.set_version_flag("--version", std::string(kProgram) + " " + std::string(vxs::version()),
-                          "Print the version and exit");
-    add_general_options(app_, config_file_, config_);
-    add_supervisor_options(app_, config_);
-    add_trace_options(app_, config_);
-    add_quota_options(app_, config_);
-    add_obsolete_options(app_, config_.warnings);
+    app_->set_help_flag("-H,--help", "Print this help and exit");
+    app_->footer("See vxenstored(8) and vxenstored.toml(5) for details.");
+    app_->set_version_flag("--version", std::string(kProgram) + " " + std::string(vxs::version()),
+                           "Print the version and exit");
+    add_general_options(*app_, config_file_, config_);
+    add_supervisor_options(*app_, config_);
+    add_trace_options(*app_, config_);
+    add_quota_options(*app_, config_);
+    add_obsolete_options(*app_, config_.warnings);
   }
 
   Result<void, EarlyExit> parse() {
     try {
-      app_.parse(argc_, argv_);
+      cli11::parse(*app_, argc_, argv_);
     } catch (const CLI::CallForHelp&) {
       // oxenstored probes a live update candidate by running it with its own options plus --help,
       // and executes it if that succeeds. Reject invalid options even with --help, or this binary
@@ -408,11 +409,11 @@ class CommandLine {
             CommandLine(static_cast<int>(other_arguments.size()), other_arguments.data()).parse();
         if (!result && result.error().exit_code != 0) return result;
       }
-      return tl::make_unexpected(EarlyExit{app_.help(), 0});
+      return tl::make_unexpected(EarlyExit{app_->help(), 0});
     } catch (const CLI::CallForVersion& version) {
       return tl::make_unexpected(EarlyExit{std::string(version.what()) + "\n", 0});
     } catch (const CLI::ParseError& error) {
-      return tl::make_unexpected(usage_error(describe_parse_error(app_, error)));
+      return tl::make_unexpected(usage_error(describe_parse_error(*app_, error)));
     }
     return {};
   }
@@ -422,11 +423,11 @@ class CommandLine {
 
   /// REQUIRES: parse() has succeeded.
   Result<Config> build_config(const Environment& environment, const ConfigFiles& files) {
-    assert(app_.parsed());
+    assert(app_->parsed());
     const auto apply_options = [&](Config& config) {
       config.config_file = selected_file(config_file_, environment);
       config_ = std::move(config);
-      app_.parse(argc_, argv_);
+      cli11::parse(*app_, argc_, argv_);
       config = std::move(config_);
     };
     return resolve(apply_options, files, environment);
@@ -437,10 +438,10 @@ class CommandLine {
   const char* const* argv_;
   std::optional<std::string> config_file_;
   Config config_;
-  CLI::App app_{
+  std::shared_ptr<CLI::App> app_ = cli11::make_app(
       "A drop-in replacement for Xen's xenstored that survives crashes and records every change in "
       "Git",
-      std::string(kProgram)};
+      std::string(kProgram));
 };
 
 }  // namespace

@@ -19,7 +19,6 @@ namespace {
 
 using session_layout::Control;
 using session_layout::Geometry;
-using session_layout::Header;
 using session_layout::kCountBits;
 using session_layout::kFree;
 using session_layout::kOrdinalBits;
@@ -102,12 +101,13 @@ Result<void, const char*> check_slot(const Control& control, std::uint32_t state
   return {};
 }
 
-Geometry geometry_of(const Header& header) noexcept {
+Geometry geometry_of(const session_layout::Header& header) noexcept {
   return {
       .slots = header.slots, .output_limit = header.output_limit, .log_limit = header.log_limit};
 }
 
-Result<void, const char*> check_header(const Header& header, std::uint64_t size) noexcept {
+Result<void, const char*> check_header(const session_layout::Header& header,
+                                       std::uint64_t size) noexcept {
   if (header.magic != session_layout::kMagic) return tl::make_unexpected("not a session area");
   if (header.version < session_layout::kOldestVersion ||
       header.version > session_layout::kVersion || header.control_size != sizeof(Control)) {
@@ -129,7 +129,7 @@ Result<void, const char*> check_header(const Header& header, std::uint64_t size)
 }  // namespace
 
 SessionArea::SessionArea(AreaFile file)
-    : file_(std::move(file)), header_(reinterpret_cast<Header*>(file_.at(0))) {
+    : file_(std::move(file)), header_(reinterpret_cast<session_layout::Header*>(file_.at(0))) {
   pool_.spare.reserve(SessionRegion::kMaxSpare);
 }
 
@@ -150,8 +150,8 @@ Result<std::unique_ptr<SessionArea>> SessionArea::create(const Options& options)
     return io_error("cannot allocate the session area header: out of memory");
   }
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(file)));
-  Header& header = area->header();
-  header = Header{};
+  session_layout::Header& header = area->header();
+  header = session_layout::Header{};
   header.magic = session_layout::kMagic;
   header.version = session_layout::kVersion;
   header.control_size = sizeof(Control);
@@ -271,7 +271,7 @@ void SessionArea::adopt_crash() {
 
 Result<std::unique_ptr<SessionArea>> SessionArea::adopt(Descriptor fd, bool requires_all) {
   auto file = VXS_TRY(AreaFile::adopt(std::move(fd)));
-  Header header{};
+  session_layout::Header header{};
   if (::pread(file.fd(), &header, sizeof header, 0) != sizeof header) header = {};
   const auto valid = check_header(header, file.size());
   if (!valid) return damaged(fmt::format("invalid session area: {}", valid.error()));

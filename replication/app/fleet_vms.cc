@@ -2,6 +2,7 @@
 #include "replication/vms/fleet_vms.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

@@ -2,9 +2,8 @@
 #include "replication/app/options.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
-
-#include <CLI/CLI.hpp>
 
 #include <algorithm>
 #include <array>
@@ -17,6 +16,7 @@
 #include "replication/mirror/byte_budget.hh"
 #include "replication/vms/vm_entry.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/cli11/cli11.hh"
 #include "store/base/duration.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
@@ -186,7 +186,8 @@ void add_common(CLI::App& app, ParsedArgs& parsed) {
 }
 
 void add_mirror(CLI::App& app, ParsedArgs& parsed) {
-  CLI::App* mirror = app.add_subcommand("mirror", "Mirror this host's VM list and journal to etcd");
+  CLI::App* mirror =
+      cli11::add_subcommand(app, "mirror", "Mirror this host's VM list and journal to etcd");
   mirror->footer(
       "Runs until it receives a signal.\n\n"
       "Examples:\n"
@@ -227,7 +228,8 @@ void add_mirror(CLI::App& app, ParsedArgs& parsed) {
 
 void add_serve(CLI::App& app, ParsedArgs& parsed) {
   ServeOptions& options = parsed.serve;
-  CLI::App* serve = app.add_subcommand("serve", "Serve an HA store as its leader, or stand by");
+  CLI::App* serve =
+      cli11::add_subcommand(app, "serve", "Serve an HA store as its leader, or stand by");
   serve->footer(
       "Run this command on every host of the HA store. One host becomes the leader,\n"
       "and the others stand by for failover.\n\n"
@@ -278,8 +280,8 @@ void add_leadership_commands(CLI::App& fleet, ParsedArgs& parsed) {
     add_duration(command, "--timeout", options.timeout, {100ms, 1h},
                  "Wait this long for the new leader (default: 60s)");
   };
-  CLI::App* transfer =
-      fleet.add_subcommand("transfer", "Move the leadership of an HA store to another member");
+  CLI::App* transfer = cli11::add_subcommand(
+      fleet, "transfer", "Move the leadership of an HA store to another member");
   transfer->footer(
       "Waits until the new leader is serving. The old leader remains a member.\n\n"
       "Examples:\n"
@@ -289,7 +291,7 @@ void add_leadership_commands(CLI::App& fleet, ParsedArgs& parsed) {
       ->check(check_name);
   add_shared(*transfer, parsed.transfer);
   CLI::App* recover =
-      fleet.add_subcommand("recover", "Resume an HA store after etcd has lost data");
+      cli11::add_subcommand(fleet, "recover", "Resume an HA store after etcd has lost data");
   recover->footer(
       "Without --accept-loss, prints the newest state of each member and changes\nnothing.\n\n"
       "Examples:\n"
@@ -305,7 +307,8 @@ void add_leadership_commands(CLI::App& fleet, ParsedArgs& parsed) {
 }
 
 void add_fleet(CLI::App& app, ParsedArgs& parsed) {
-  CLI::App* fleet = app.add_subcommand("fleet", "Inspect the hosts, VMs and stores in etcd");
+  CLI::App* fleet =
+      cli11::add_subcommand(app, "fleet", "Inspect the hosts, VMs and stores in etcd");
   fleet->footer(
       "Without a command, lists the stores.\n\n"
       "Examples:\n"
@@ -313,7 +316,7 @@ void add_fleet(CLI::App& app, ParsedArgs& parsed) {
       "  vxs fleet vms 'web*'              Find the hosts that run these VMs\n"
       "  vxs fleet open host-a -- vxs log  Show the last changes on host-a\n");
   fleet->add_flag("--json", parsed.list.json, "Print one JSON object per line");
-  CLI::App* vms = fleet->add_subcommand("vms", "List VMs and the hosts they run on");
+  CLI::App* vms = cli11::add_subcommand(*fleet, "vms", "List VMs and the hosts they run on");
   vms->footer(
       "Examples:\n"
       "  vxs fleet vms 'web*'         Find the hosts that run these VMs\n"
@@ -325,9 +328,10 @@ void add_fleet(CLI::App& app, ParsedArgs& parsed) {
       ->check(check_store);
   vms->add_flag("--last-boot", parsed.vms.last_boot,
                 "List the VMs that ran before the last reboot");
-  fleet->add_subcommand("watch", "Print all VMs, then each change, as JSON lines")
+  cli11::add_subcommand(*fleet, "watch", "Print all VMs, then each change, as JSON lines")
       ->footer("Examples:\n  vxs fleet watch | jq .vm\n");
-  CLI::App* open = fleet->add_subcommand("open", "Run a command on a temporary copy of a store");
+  CLI::App* open =
+      cli11::add_subcommand(*fleet, "open", "Run a command on a temporary copy of a store");
   open->footer(
       "Starts a temporary vxenstored on the copy. Writes affect only the copy.\n\n"
       "Examples:\n"
@@ -339,7 +343,7 @@ void add_fleet(CLI::App& app, ParsedArgs& parsed) {
       ->check(check_store);
   open->add_option("COMMAND", parsed.open.command, "Run this command (default: a shell)");
   CLI::App* bootstrap =
-      fleet->add_subcommand("bootstrap", "Create an HA store in etcd from a journal");
+      cli11::add_subcommand(*fleet, "bootstrap", "Create an HA store in etcd from a journal");
   bootstrap->footer(
       "Examples:\n"
       "  vxs fleet bootstrap ha --journal-dir /run/vxenstored-ha/journal\n");
@@ -366,7 +370,8 @@ std::string check_device(const std::string& device) {
 
 void add_lock_attach(CLI::App& lock, LockOptions& options) {
   Attachment& attachment = options.attachment;
-  CLI::App* attach = lock.add_subcommand("attach", "Lock a disk (used by the hotplug script)");
+  CLI::App* attach =
+      cli11::add_subcommand(lock, "attach", "Lock a disk (used by the hotplug script)");
   attach->footer(
       "Examples:\n"
       "  vxs lock attach /dev/vg0/web1 --device vbd/7/51712 --domid 7 --vm web1 --uuid UUID\n");
@@ -394,7 +399,7 @@ void add_lock_attach(CLI::App& lock, LockOptions& options) {
 
 void add_lock(CLI::App& app, ParsedArgs& parsed) {
   LockOptions& options = parsed.lock;
-  CLI::App* lock = app.add_subcommand("lock", "List and release the pool-wide disk locks");
+  CLI::App* lock = cli11::add_subcommand(app, "lock", "List and release the pool-wide disk locks");
   lock->require_subcommand(0, 1);
   lock->footer(
       "Without a command, lists the locks.\n\n"
@@ -404,8 +409,10 @@ void add_lock(CLI::App& app, ParsedArgs& parsed) {
   lock->add_flag("--json", options.json, "List one JSON object per line");
   add_duration(*lock, "--timeout", options.timeout, {1ms, 10min},
                "Wait this long for the HA store (default: 15s)");
-  lock->add_subcommand("list", "List the locks")->footer("Examples:\n  vxs lock list --json\n");
-  CLI::App* release = lock->add_subcommand("release", "Fence a host, and then release its locks");
+  cli11::add_subcommand(*lock, "list", "List the locks")
+      ->footer("Examples:\n  vxs lock list --json\n");
+  CLI::App* release =
+      cli11::add_subcommand(*lock, "release", "Fence a host, and then release its locks");
   release->footer("Examples:\n  vxs lock release host-a\n");
   release->add_option("HOST", options.host, "Release all locks of this host")
       ->required()
@@ -413,10 +420,11 @@ void add_lock(CLI::App& app, ParsedArgs& parsed) {
   release->add_flag("--already-fenced", options.already_fenced,
                     "Do not run the fence command; use only if the host is\n"
                     "known to be powered off");
-  lock->add_subcommand("sync", "Retry this host's pending releases and locks")
+  cli11::add_subcommand(*lock, "sync", "Retry this host's pending releases and locks")
       ->footer("Examples:\n  vxs lock sync\n");
   add_lock_attach(*lock, options);
-  CLI::App* detach = lock->add_subcommand("detach", "Unlock a disk (used by the hotplug script)");
+  CLI::App* detach =
+      cli11::add_subcommand(*lock, "detach", "Unlock a disk (used by the hotplug script)");
   detach->footer("Examples:\n  vxs lock detach vbd/7/51712\n");
   detach->add_option("DEVICE", options.attachment.device, "Release the lock of this device")
       ->required()
@@ -728,7 +736,9 @@ Result<config::Config> Options::daemon_config() const {
 }
 
 Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv) {
-  CLI::App app("Replicate Xenstore to etcd and inspect the replicas", "vxenstored-replicate");
+  const auto parser = cli11::make_app("Replicate Xenstore to etcd and inspect the replicas",
+                                      "vxenstored-replicate");
+  CLI::App& app = *parser;
   app.footer(
       "Examples:\n"
       "  vxenstored-replicate mirror --journal  Mirror this host's store to etcd\n"
@@ -747,7 +757,7 @@ Result<Options, EarlyExit> parse_command_line(int argc, const char* const* argv)
   add_lock(app, parsed);
   if (argc <= 1) return tl::unexpected(EarlyExit{0, help_text(app, app)});
   try {
-    app.parse(argc, argv);
+    cli11::parse(app, argc, argv);
   } catch (const CLI::ParseError& error) {
     return tl::unexpected(make_early_exit(app, error));
   }

@@ -1,6 +1,7 @@
 #include "replication/leader/ha_keys.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,7 @@
 #include "replication/leader/recovery.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>

@@ -1,6 +1,7 @@
 #include "replication/locks/disk_identity.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
@@ -25,9 +26,6 @@ bool is_identity_text(std::string_view text) {
 }
 
 /// Returns "" if the attribute does not exist.
-std::string read_attribute(const std::string& path) {
-  return std::string(trim(read_text(path).value_or("")));
-}
 
 /// `wwid` is in the notation of multipath: "3" (NAA) or "2" (EUI-64) followed by hexadecimal digits
 /// for SCSI, and "eui." or "uuid." followed by the identifier for NVMe. Other kinds consist of
@@ -63,6 +61,10 @@ bool is_same_disk(const struct stat& a, const struct stat& b) {
 }
 
 }  // namespace
+
+std::string read_attribute(const std::string& path) {
+  return std::string(trim(read_text(path).value_or("")));
+}
 
 std::optional<std::string> hardware_identity(const std::string& sysfs_dir) {
   if (const std::string number = read_attribute(sysfs_dir + "/partition"); !number.empty()) {

@@ -20,4 +20,7 @@ namespace vxs::replication {
 /// nullopt if the device has no globally unique identifier.
 [[nodiscard]] std::optional<std::string> hardware_identity(const std::string& sysfs_dir);
 
+/// Returns the trimmed contents of a sysfs attribute, or "" if it cannot be read.
+[[nodiscard]] std::string read_attribute(const std::string& path);
+
 }  // namespace vxs::replication

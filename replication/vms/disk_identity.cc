@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/locks/disk_identity.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
@@ -27,10 +28,6 @@ std::string hashed_identity(std::string_view text) {
   std::uint64_t hash = 0xcbf29ce484222325;
   for (const char c : text) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3;
   return fmt::format("hash:{:016x}", hash);
-}
-
-std::string read_attribute(const std::string& path) {
-  return std::string(trim(read_text(path).value_or("")));
 }
 
 /// Returns the identity of the block device with the sysfs directory `device`, if it has one.

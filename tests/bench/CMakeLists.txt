@@ -16,12 +16,12 @@ set(measured_programs fakexen vxenstored vxenstored-history)
 
 vxs_executable(benchmark
   SOURCES benchmark.cc report.cc scenarios.cc workloads.cc
-  LINK vxs_bench fmt::fmt CLI11::CLI11 nlohmann_json::nlohmann_json)
+  LINK vxs_bench fmt::fmt vxs_cli11)
 add_dependencies(benchmark ${measured_programs} vxs)
 
 vxs_executable(instructions
   SOURCES instructions.cc
-  LINK vxs_bench fmt::fmt CLI11::CLI11)
+  LINK vxs_bench fmt::fmt vxs_cli11)
 add_dependencies(instructions ${measured_programs})
 
 vxs_test(bench_test SOURCES bench_test.cc LINK vxs_bench RUNS ${measured_programs})
@@ -31,7 +31,8 @@ file(GLOB VXS_MICRO_BENCHMARKS CONFIGURE_DEPENDS micro_*.cc)
 foreach(source ${VXS_MICRO_BENCHMARKS})
   get_filename_component(name ${source} NAME_WE)
   vxs_executable(${name} SOURCES ${source}
-    LINK vxs_app vxs_history_writer vxs_test_journal benchmark::benchmark benchmark::benchmark_main)
+    LINK vxs_daemon vxs_history_writer vxs_test_journal benchmark::benchmark
+    benchmark::benchmark_main)
 endforeach()
 
 # The smoke test. It checks no times, because they vary too much on a shared machine.
@@ -55,7 +56,7 @@ vxs_add_test(instructions COMMAND instructions ${PROJECT_BINARY_DIR} ${baseline}
 set_tests_properties(instructions PROPERTIES RUN_SERIAL ON)
 if(NOT (baseline AND CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo"
     AND "${CMAKE_CXX_FLAGS}${CMAKE_CXX_FLAGS_RELWITHDEBINFO}" STREQUAL "-O2 -g1 -DNDEBUG"
-    AND CMAKE_UNITY_BUILD AND CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 16))
+    AND CMAKE_UNITY_BUILD))
   # ctest lists a disabled test in its summary, so a missing baseline does not go unnoticed.
   set_tests_properties(instructions PROPERTIES DISABLED ON)
 endif()

@@ -5,12 +5,12 @@
 
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <chrono>
 #include <csignal>
 #include <fstream>
 
+#include "store/base/cli11/cli11.hh"
 #include "tests/bench/error.hh"
 #include "tests/bench/report.hh"
 #include "tests/bench/scenarios.hh"
@@ -92,7 +92,9 @@ int run(const std::vector<Row>& rows, Settings settings, const std::filesystem::
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Compare vxenstored with an echo server, C xenstored and oxenstored");
+  const auto parser =
+      vxs::cli11::make_app("Compare vxenstored with an echo server, C xenstored and oxenstored");
+  CLI::App& app = *parser;
   Settings settings;
   std::vector<std::string> names;
   std::filesystem::path output = default_build() / "benchmark";
@@ -113,7 +115,7 @@ int main(int argc, char** argv) {
   app.add_flag("--test-c-xenstored", test_c,
                "Measure C xenstored instead of vxenstored, to show that a target can be missed");
   try {
-    app.parse(argc, argv);
+    vxs::cli11::parse(app, argc, argv);
     if (settings.quick) settings.runs = 1;
     if (test_c) settings.subject.kind = ServerKind::kStockC;
     settings.subject.build = std::filesystem::absolute(settings.subject.build);

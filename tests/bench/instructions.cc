@@ -9,7 +9,6 @@
 
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
 #include <cctype>
@@ -27,6 +26,7 @@
 #include <thread>
 #include <vector>
 
+#include "store/base/cli11/cli11.hh"
 #include "tests/bench/error.hh"
 #include "tests/bench/server.hh"
 #include "tests/support/contents.hh"
@@ -282,7 +282,9 @@ void print_files(const Costs& costs) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Count the instructions and system calls per request in vxenstored's main thread");
+  const auto parser = vxs::cli11::make_app(
+      "Count the instructions and system calls per request in vxenstored's main thread");
+  CLI::App& app = *parser;
   std::string build;
   std::string baseline;
   unsigned operations = 2000;
@@ -306,7 +308,7 @@ int main(int argc, char** argv) {
   app.add_option("--sidecar", extra.command,
                  "Run a shell command alongside BUILD's daemon; $1 is the daemon's directory");
   try {
-    app.parse(argc, argv);
+    vxs::cli11::parse(app, argc, argv);
     const Costs costs = measure(build, operations, extra);
     if (files) print_files(costs);
     if (baseline.empty()) {

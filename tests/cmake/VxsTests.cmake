@@ -28,12 +28,19 @@ elseif(VXS_SANITIZE STREQUAL "thread")
     TSAN_OPTIONS=halt_on_error=1:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan.supp)
 endif()
 
-# vxs_compile_quickly(TARGET): optimising test code takes longer than it saves when the tests run.
-# Unoptimised code also gains from a precompiled header with g++ (see VxsCompiler.cmake).
+add_library(vxs_test_precompiled OBJECT ${CMAKE_CURRENT_LIST_DIR}/precompiled.cc)
+target_link_libraries(vxs_test_precompiled PRIVATE vxs_flags GTest::gmock)
+target_precompile_headers(vxs_test_precompiled PRIVATE ${CMAKE_CURRENT_LIST_DIR}/precompiled.hh)
+
+# Optimising test code takes longer than it saves when the tests run. Use the dev preset to debug it.
+set(VXS_TEST_OPTIONS -O0 $<$<NOT:$<CONFIG:Debug>>:-g0>)
+target_compile_options(vxs_test_precompiled PRIVATE ${VXS_TEST_OPTIONS})
+
+# vxs_compile_quickly(TARGET): uses these options and the precompiled header.
 function(vxs_compile_quickly name)
-  target_compile_options(${name} PRIVATE -O0)
-  if(CMAKE_UNITY_BUILD)
-    set_target_properties(${name} PROPERTIES DISABLE_PRECOMPILE_HEADERS OFF)
+  target_compile_options(${name} PRIVATE ${VXS_TEST_OPTIONS})
+  if(NOT CMAKE_DISABLE_PRECOMPILE_HEADERS)
+    target_precompile_headers(${name} REUSE_FROM vxs_test_precompiled)
   endif()
 endfunction()
 
@@ -45,12 +52,6 @@ function(vxs_optimise name)
   endif()
 endfunction()
 
-add_library(vxs_test_precompiled STATIC ${CMAKE_CURRENT_LIST_DIR}/precompiled.cc)
-vxs_compile_quickly(vxs_test_precompiled)
-target_link_libraries(vxs_test_precompiled PRIVATE vxs_flags GTest::gmock)
-target_precompile_headers(vxs_test_precompiled PRIVATE
-  ${PROJECT_SOURCE_DIR}/tools/cmake/precompiled.hh <random> <regex> <gmock/gmock.h>)
-
 # vxs_test_library(NAME SOURCES file... LINK library...)
 #
 # Adds a library of code that several test programs share.
@@ -58,7 +59,6 @@ function(vxs_test_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LINK")
   add_library(${name} STATIC ${arg_SOURCES})
   target_link_libraries(${name} PUBLIC vxs_flags ${arg_LINK} GTest::gmock)
-  target_precompile_headers(${name} REUSE_FROM vxs_test_precompiled)
   vxs_compile_quickly(${name})
 endfunction()
 
@@ -70,7 +70,6 @@ function(vxs_test_program name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LINK;RUNS")
   add_executable(${name} ${arg_SOURCES})
   target_link_libraries(${name} PRIVATE vxs_flags ${arg_LINK} GTest::gmock)
-  target_precompile_headers(${name} REUSE_FROM vxs_test_precompiled)
   vxs_compile_quickly(${name})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${VXS_TEST_BIN})
   if(arg_RUNS)
@@ -90,11 +89,14 @@ function(vxs_preload_library name)
   set_target_properties(${name} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${VXS_TEST_BIN})
 endfunction()
 
+# Seconds. The timeout only catches hangs, and is long enough for a heavily loaded machine.
+set(VXS_TEST_TIMEOUT 1500)
+
 # vxs_add_test(NAME COMMAND argument... [RUNS target...] [LABELS label...]
 #              [ENVIRONMENT name=value...] [PROPERTIES name value...])
 #
 # Registers a command with ctest. RUNS lists the targets that it needs, apart from the command
-# itself. The timeout only catches hangs, and is long enough for a heavily loaded machine.
+# itself. Exit status 77 means that the test was skipped.
 function(vxs_add_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "COMMAND;RUNS;LABELS;ENVIRONMENT;PROPERTIES")
   if(NOT VXS_TIER)
@@ -104,7 +106,8 @@ function(vxs_add_test name)
   set(environment ${VXS_TEST_ENVIRONMENT} ${arg_ENVIRONMENT})
   add_test(NAME ${name} COMMAND ${arg_COMMAND})
   set_tests_properties(${name} PROPERTIES
-    LABELS "${labels}" ENVIRONMENT "${environment}" TIMEOUT 1500 ${arg_PROPERTIES})
+    LABELS "${labels}" ENVIRONMENT "${environment}" TIMEOUT ${VXS_TEST_TIMEOUT} SKIP_RETURN_CODE 77
+    ${arg_PROPERTIES})
 
   list(GET arg_COMMAND 0 program)
   if(TARGET ${program})
@@ -117,48 +120,41 @@ function(vxs_add_test name)
   endif()
 endfunction()
 
-# vxs_test(NAME SOURCES file... LINK library... [RUNS target...] [SHARDS n] [LABELS label...]
+# vxs_test(NAME SOURCES file... LINK library... [RUNS target...] [LABELS label...]
 #          [TSAN_ONLY pattern...] [SANITIZERS_SKIP pattern...] [SANITIZERS_ENV name=value...])
 #
-# Adds a GoogleTest program and registers it with ctest.
+# Adds a GoogleTest program and registers each of its suites with ctest, as NAME.SUITE.
 #
-#   SHARDS           Splits a program that takes more than a minute into the tests NAME/1 to NAME/n.
 #   TSAN_ONLY        The test cases to run in a TSan build. The default is all.
 #   SANITIZERS_SKIP  The test cases to leave out in ASan and TSan builds, which are unoptimised.
 #   SANITIZERS_ENV   Variables for those builds, usually to reduce the number of iterations.
 function(vxs_test name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" SHARDS
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" ""
     "SOURCES;LINK;RUNS;LABELS;TSAN_ONLY;SANITIZERS_SKIP;SANITIZERS_ENV")
   vxs_test_program(${name}
     SOURCES ${arg_SOURCES}
     LINK ${arg_LINK} vxs_default_paths GTest::gtest_main
     RUNS ${arg_RUNS})
 
-  set(command ${name})
-  set(environment "")
+  set(labels ${VXS_TIER} ${arg_LABELS})
+  foreach(label ${labels})
+    add_dependencies(${label}_tests ${name})
+  endforeach()
+
+  set(filter *)
+  set(environment ${VXS_TEST_ENVIRONMENT})
+  if(VXS_SANITIZE STREQUAL "thread" AND arg_TSAN_ONLY)
+    list(JOIN arg_TSAN_ONLY : filter)
+  endif()
   if(VXS_SANITIZE)
-    set(only *)
-    if(VXS_SANITIZE STREQUAL "thread" AND arg_TSAN_ONLY)
-      list(JOIN arg_TSAN_ONLY : only)
-    endif()
     string(JOIN : skip ${arg_SANITIZERS_SKIP})
-    list(APPEND command --gtest_filter=${only}-${skip})
-    set(environment ${arg_SANITIZERS_ENV})
+    string(APPEND filter -${skip})
+    list(APPEND environment ${arg_SANITIZERS_ENV})
   endif()
 
-  if(NOT arg_SHARDS)
-    vxs_add_test(${name} COMMAND ${command} LABELS ${arg_LABELS} ENVIRONMENT ${environment})
-    return()
-  endif()
-  foreach(shard RANGE 1 ${arg_SHARDS})
-    math(EXPR index "${shard} - 1")
-    # ctest starts tests with a high cost first, so that they do not run alone at the end.
-    vxs_add_test(${name}/${shard}
-      COMMAND ${command}
-      LABELS ${arg_LABELS}
-      ENVIRONMENT ${environment} GTEST_TOTAL_SHARDS=${arg_SHARDS} GTEST_SHARD_INDEX=${index}
-      PROPERTIES COST 50)
-  endforeach()
+  set(script ${CMAKE_CURRENT_BINARY_DIR}/${name}_suites.cmake)
+  configure_file(${CMAKE_CURRENT_FUNCTION_LIST_DIR}/suites.cmake.in ${script} @ONLY)
+  set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${script})
 endfunction()
 
 # vxs_replaces_operator_new(PROGRAM): clang's TSan runtime also defines operator new.

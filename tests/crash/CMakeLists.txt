@@ -37,7 +37,6 @@ vxs_test(app_crash_test
     stopped_rings_test.cc
   LINK vxs_fake_replicator vxs_guest_modes vxs_test_history vxs_test_session
   RUNS crash_at_start failing_disk fakexen other_boot planted_bug vxenstored
-  SHARDS 5
   LABELS sanitize threads
   TSAN_ONLY DiskFault.* FailingDiskTest.* HistoryFault.*
     */PreservedClients.* PreservedDiskFault.* StoppedRings.*
@@ -56,12 +55,12 @@ vxs_test_library(vxs_crash_model
 
 vxs_test_program(restart_leaks
   SOURCES restart_leaks.cc
-  LINK vxs_preserved_clients CLI11::CLI11
+  LINK vxs_preserved_clients vxs_cli11
   RUNS fakexen vxenstored)
 vxs_add_test(restart_leaks COMMAND restart_leaks --restarts 50)
 
 vxs_test_program(swap_soak
   SOURCES swap_soak.cc
-  LINK vxs_preserved_clients CLI11::CLI11
+  LINK vxs_preserved_clients vxs_cli11
   RUNS fakexen vxenstored)
 vxs_add_test(swap_soak COMMAND swap_soak --swaps 12 LABELS sanitize)

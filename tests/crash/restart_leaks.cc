@@ -2,7 +2,6 @@
 // connected. The resource usage of both processes must not grow with the number of restarts.
 //
 // Exit status: 0 on success, 1 if a leak was found, 2 if the test could not run.
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
@@ -11,6 +10,7 @@
 #include <thread>
 #include <vector>
 
+#include "store/base/cli11/cli11.hh"
 #include "tests/crash/preserved/resources.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
@@ -223,13 +223,15 @@ int run(const Options& options) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Repeatedly kill and restart vxenstored, and check for resource leaks");
+  const auto parser =
+      vxs::cli11::make_app("Repeatedly kill and restart vxenstored, and check for resource leaks");
+  CLI::App& app = *parser;
   Options options;
   app.add_option("--restarts", options.restarts)->check(CLI::Range(1, 1'000'000));
   app.add_option("--clients", options.clients)->check(CLI::Range(0, 1000));
   app.add_option("--guests", options.guests)->check(CLI::Range(0, 100));
   try {
-    app.parse(argc, argv);
+    vxs::cli11::parse(app, argc, argv);
     return run(options);
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : 2;

@@ -1,7 +1,6 @@
 // swap_soak: swaps repeatedly between the packaged C xenstored and this build under load. Socket
 // clients and guests verify every reply and watch event, while a simulated toolstack creates and
 // destroys guests (see tests/crash/preserved).
-#include <CLI/CLI.hpp>
 #include <atomic>
 #include <chrono>
 #include <cstdio>
@@ -11,6 +10,7 @@
 #include <string>
 #include <thread>
 
+#include "store/base/cli11/cli11.hh"
 #include "tests/crash/preserved/client_pool.hh"
 #include "tests/crash/preserved/toolstack.hh"
 #include "tests/support/requests.hh"
@@ -209,14 +209,19 @@ class Soak {
 int main(int argc, char** argv) {
   using namespace vxs::test;
   Options options;
-  CLI::App app{"Swap between C xenstored and vxenstored under load"};
+  const auto parser = vxs::cli11::make_app("Swap between C xenstored and vxenstored under load");
+  CLI::App& app = *parser;
   app.add_option("--soak,--swaps", options.swaps, "Number of swaps");
   app.add_option("--clients", options.clients, "Number of socket clients");
   app.add_option("--guests", options.guests, "Number of guests");
   app.add_option("--seed", options.seed, "Random seed (0 picks a new one for each run)");
   app.add_option("--longest-ms", options.max_delay_ms, "Maximum delay between swaps in ms")
       ->check(CLI::PositiveNumber);
-  CLI11_PARSE(app, argc, argv);
+  try {
+    vxs::cli11::parse(app, argc, argv);
+  } catch (const CLI::ParseError& error) {
+    return app.exit(error);
+  }
   if (options.seed == 0) options.seed = std::random_device()();
   std::printf("swap_soak: seed %llu\n", static_cast<unsigned long long>(options.seed));
   (void)std::fflush(stdout);

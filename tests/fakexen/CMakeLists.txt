@@ -21,15 +21,15 @@ target_link_options(fakexen PRIVATE -fno-sanitize=all -static-libstdc++ -static-
   -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/exports.map)
 set_target_properties(fakexen PROPERTIES LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/exports.map)
 # Xen's public headers require GNU extensions (aligned 64-bit types).
-set_target_properties(fakexen PROPERTIES CXX_EXTENSIONS ON DISABLE_PRECOMPILE_HEADERS ON)
+set_target_properties(fakexen PROPERTIES CXX_EXTENSIONS ON)
 
 # The simulated machine for guests and tests, built with the same sanitizers as they are.
 vxs_library(vxs_fake_machine
   SOURCES
     machine.cc
     machine_ports.cc)
-set_target_properties(vxs_fake_machine PROPERTIES CXX_EXTENSIONS ON DISABLE_PRECOMPILE_HEADERS ON)
+set_target_properties(vxs_fake_machine PROPERTIES CXX_EXTENSIONS ON)
 
 # Well-behaved and malicious guest workloads. fake-guest runs one of them in a separate process.
 vxs_test_library(vxs_guest_modes SOURCES guest_modes.cc LINK vxs_test_support)
-vxs_executable(fake-guest SOURCES fake_guest.cc LINK vxs_guest_modes CLI11::CLI11)
+vxs_executable(fake-guest SOURCES fake_guest.cc LINK vxs_guest_modes vxs_cli11)

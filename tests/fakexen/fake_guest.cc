@@ -1,7 +1,6 @@
 // fake-guest: runs one guest of the fake machine in a separate process and prints a one-line
 // summary. The exit status is 0 on success, 1 if the daemon replied incorrectly or not at all, and
 // 2 for a usage error.
-#include <CLI/CLI.hpp>
 #include <chrono>
 #include <csignal>
 #include <cstdint>
@@ -10,6 +9,7 @@
 #include <random>
 #include <string>
 
+#include "store/base/cli11/cli11.hh"
 #include "tests/fakexen/guest_modes.hh"
 
 namespace vxs::fakexen {
@@ -89,7 +89,9 @@ int run(const Options& options) {
 
 int main(int argc, char** argv) {
   vxs::fakexen::Options options;
-  CLI::App app("Run a well-behaved or malicious guest on the fake machine");
+  const auto parser =
+      vxs::cli11::make_app("Run a well-behaved or malicious guest on the fake machine");
+  CLI::App& app = *parser;
   app.add_option("--machine", options.machine, "Directory of the machine (FAKEXEN_DIR)")
       ->required();
   app.add_option("--domid", options.domid, "ID of an existing, already introduced domain")
@@ -100,7 +102,7 @@ int main(int argc, char** argv) {
   app.add_option("--bytes", options.bytes, "In a hostile mode, stop after writing this many bytes");
   app.add_option("--seed", options.seed);
   try {
-    app.parse(argc, argv);
+    vxs::cli11::parse(app, argc, argv);
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : 2;
   }

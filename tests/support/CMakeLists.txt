@@ -59,7 +59,7 @@ vxs_test_library(vxs_test_journal
     store/local_tail.cc
     store/state_changes.cc
     store/workload.cc
-  LINK vxs_journal_writer vxs_test_env)
+  LINK vxs_journal vxs_test_env)
 
 vxs_test_library(vxs_test_history
   SOURCES
@@ -70,7 +70,7 @@ vxs_test_library(vxs_test_history
     history/sample_history.cc
     history/scenario.cc
     history/tree_image.cc
-  LINK vxs_history_reader vxs_history_writer vxs_test_support)
+  LINK vxs_history vxs_history_writer vxs_test_support)
 
 vxs_test_library(vxs_test_oracle
   SOURCES transactions/oracle.cc
@@ -78,11 +78,11 @@ vxs_test_library(vxs_test_oracle
 
 vxs_test_library(vxs_test_session
   SOURCES daemon/session_area.cc
-  LINK vxs_session)
+  LINK vxs_server)
 
 vxs_test_library(vxs_test_supervisor
   SOURCES supervisor/supervised.cc
-  LINK vxs_process vxs_test_support)
+  LINK vxs_runtime vxs_test_support)
 
 # The supervisor without the rest of vxenstored, for fake_daemon.
 vxs_test_program(test_supervisor
@@ -92,7 +92,7 @@ vxs_test_program(test_supervisor
 # Implements only the daemon's side of the supervisor protocol.
 vxs_test_program(fake_daemon
   SOURCES supervisor/fake_daemon.cc
-  LINK vxs_supervisor_client)
+  LINK vxs_supervisor)
 
 # Runs a program without the system calls that were added after Linux 4.19.
 vxs_test_program(old_kernel

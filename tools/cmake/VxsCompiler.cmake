@@ -1,10 +1,8 @@
-# Settings that apply to every target: precompiled headers, ccache and the sanitizers.
+# Settings that apply to every target: ccache, linking and the sanitizers.
 
-# With a precompiled header, g++ 12 reports false -Warray-bounds warnings in std::string, and an
-# optimised unity build is hardly any faster.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT DEFINED CMAKE_DISABLE_PRECOMPILE_HEADERS)
-  set(CMAKE_DISABLE_PRECOMPILE_HEADERS ON)
-endif()
+# Each library is one object file. A program keeps only the parts and shared libraries that it uses.
+add_compile_options(-ffunction-sections -fdata-sections)
+add_link_options(LINKER:--gc-sections LINKER:--as-needed)
 
 find_program(VXS_CCACHE ccache)
 if(VXS_CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)

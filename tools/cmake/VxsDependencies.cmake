@@ -1,35 +1,88 @@
-# External libraries. All of them are packaged in Debian 12 and 13.
-find_package(PkgConfig REQUIRED)
-find_package(Threads REQUIRED)
-find_package(OpenSSL REQUIRED COMPONENTS Crypto)
-find_package(Protobuf REQUIRED)
-find_package(CLI11 REQUIRED)
-find_package(nlohmann_json REQUIRED)
-find_path(VXS_EXPECTED_HEADERS tl/expected.hpp REQUIRED)
-find_path(VXS_TOML_HEADERS toml++/toml.h REQUIRED)
-if(BUILD_TESTING)
-  find_package(GTest REQUIRED)
-  find_package(benchmark REQUIRED)
-  find_package(rapidcheck REQUIRED)
-endif()
-pkg_check_modules(libgit2 REQUIRED IMPORTED_TARGET libgit2)
-pkg_check_modules(libevent REQUIRED IMPORTED_TARGET libevent_core)
-pkg_check_modules(libseccomp REQUIRED IMPORTED_TARGET libseccomp>=2.5.2)
-pkg_check_modules(zlib REQUIRED IMPORTED_TARGET zlib)
-pkg_check_modules(xenstore REQUIRED IMPORTED_TARGET xenstore)
-pkg_check_modules(xenevtchn REQUIRED IMPORTED_TARGET xenevtchn)
-pkg_check_modules(xengnttab REQUIRED IMPORTED_TARGET xengnttab)
-pkg_check_modules(xencall REQUIRED IMPORTED_TARGET xencall)
+# Finds the external libraries, and reports all missing ones in one message.
 
-# Both branches provide fmt::fmt, spdlog::spdlog, vxs_http and vxs_hashes.
-if(VXS_LINK_SHARED)
-  find_package(fmt REQUIRED)
-  find_package(spdlog REQUIRED)
-  pkg_check_modules(libevent_extra REQUIRED IMPORTED_TARGET libevent_extra)
-  add_library(vxs_http INTERFACE)
-  target_link_libraries(vxs_http INTERFACE PkgConfig::libevent_extra)
-  add_library(vxs_hashes INTERFACE)
-  target_link_libraries(vxs_hashes INTERFACE OpenSSL::Crypto)
-else()
-  include(VxsLinkedIn)
+set(missing "")
+
+# vxs_require(VARIABLE NAME PACKAGE): records the dependency NAME, which Debian ships in PACKAGE, as
+# missing unless VARIABLE is true.
+macro(vxs_require variable name package)
+  if(NOT ${variable})
+    string(APPEND missing "  ${name} (Debian package: ${package})\n")
+  endif()
+endmacro()
+
+# vxs_find_package(NAME PACKAGE): finds a library through its CMake files.
+macro(vxs_find_package name package)
+  find_package(${name} CONFIG QUIET)
+  vxs_require(${name}_FOUND ${name} ${package})
+endmacro()
+
+# vxs_find_module(NAME PACKAGE [>=VERSION]): finds a library through pkg-config, as PkgConfig::NAME.
+macro(vxs_find_module name package)
+  pkg_check_modules(${name} QUIET IMPORTED_TARGET ${name}${ARGN})
+  vxs_require(${name}_FOUND ${name}${ARGN} ${package})
+endmacro()
+
+# vxs_find_header(NAME HEADER PACKAGE): finds a header-only library.
+macro(vxs_find_header name header package)
+  find_path(${name}_INCLUDE_DIR ${header})
+  vxs_require(${name}_INCLUDE_DIR ${name} ${package})
+  include_directories(SYSTEM ${${name}_INCLUDE_DIR})
+endmacro()
+
+find_package(Threads REQUIRED)
+find_package(PkgConfig QUIET)
+vxs_require(PKG_CONFIG_FOUND pkg-config pkg-config)
+
+vxs_find_header(tl-expected tl/expected.hpp libexpected-dev)
+vxs_find_header(tomlplusplus toml++/toml.h libtomlplusplus-dev)
+vxs_find_module(libcrypto libssl-dev)
+vxs_find_module(libevent_core libevent-dev)
+vxs_find_module(libevent_extra libevent-dev)
+vxs_find_module(libgit2 libgit2-dev)
+vxs_find_module(libseccomp libseccomp-dev >=2.5.2)
+vxs_find_module(xencall libxen-dev)
+vxs_find_module(xenevtchn libxen-dev)
+vxs_find_module(xengnttab libxen-dev)
+vxs_find_module(xenstore libxen-dev)
+vxs_find_module(zlib zlib1g-dev)
+vxs_find_package(CLI11 libcli11-dev)
+vxs_find_package(fmt libfmt-dev)
+vxs_find_package(nlohmann_json nlohmann-json3-dev)
+vxs_find_package(spdlog libspdlog-dev)
+
+# Since version 22, protobuf works only with its own CMake files. Debian's version 21 has none.
+find_package(Protobuf CONFIG QUIET)
+if(NOT Protobuf_FOUND)
+  find_package(Protobuf MODULE QUIET)
+  vxs_require(Protobuf_PROTOC_EXECUTABLE protoc protobuf-compiler)
+endif()
+vxs_require(Protobuf_FOUND protobuf libprotobuf-dev)
+
+if(BUILD_TESTING)
+  set(missing_for_product "${missing}")
+  find_package(GTest CONFIG QUIET)
+  if(TARGET GTest::gmock)
+    set(has_gmock TRUE)
+  endif()
+  vxs_require(has_gmock "GoogleTest with GoogleMock" libgmock-dev)
+  vxs_find_package(benchmark libbenchmark-dev)
+  vxs_find_package(rapidcheck librapidcheck-dev)
+  if(NOT missing STREQUAL missing_for_product)
+    string(APPEND missing
+      "hint: with -DBUILD_TESTING=OFF, GoogleTest, benchmark and rapidcheck are not required")
+  endif()
+endif()
+
+if(missing)
+  message(FATAL_ERROR "cannot find these dependencies:\n${missing}")
+endif()
+
+# gRPC is optional. Its CMake files fail if the plugin is not installed, so search for that first.
+find_program(VXS_GRPC_PLUGIN grpc_cpp_plugin)
+if(VXS_GRPC_PLUGIN)
+  find_package(gRPC CONFIG QUIET)
+endif()
+if(NOT gRPC_FOUND)
+  message(STATUS "vxenstored-replicate is not built: it requires gRPC "
+    "(Debian packages: libgrpc++-dev, protobuf-compiler-grpc)")
 endif()

@@ -33,6 +33,4 @@ endif()
 if(CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel)$"
     AND NOT CMAKE_CXX_FLAGS MATCHES "_FORTIFY_SOURCE")
   add_compile_options("SHELL:-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2")
-  # Some targets in tests/ share the product's precompiled header, which needs identical macros.
-  set(CMAKE_DISABLE_PRECOMPILE_HEADERS ON)
 endif()

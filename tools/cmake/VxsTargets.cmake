@@ -17,26 +17,15 @@ if(VXS_COVERAGE)
   target_link_options(vxs_flags INTERFACE "$<${counted}:-fprofile-instr-generate>")
 endif()
 
-# One precompiled header serves all targets. CMAKE_DISABLE_PRECOMPILE_HEADERS turns it off.
-add_library(vxs_precompiled STATIC ${CMAKE_CURRENT_LIST_DIR}/precompiled.cc)
-target_link_libraries(vxs_precompiled PRIVATE vxs_flags)
-target_precompile_headers(vxs_precompiled PRIVATE ${CMAKE_CURRENT_LIST_DIR}/precompiled.hh)
-
 # vxs_library(NAME SOURCES file... LINK library...)
 #
-# Adds the library of the current directory. It may include only the headers of its own directory
-# and of the libraries that it links, and libraries must not depend on each other in a cycle.
-# tools/dev/check-layers verifies both rules.
+# Adds a library that consists of whole directories. SOURCES lists them from the lowest layer to the
+# highest. A file may include headers from its own directory, from the directories before it, and
+# from the libraries that are linked. tools/dev/check-layers verifies this.
 function(vxs_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LINK")
-  if(NOT arg_SOURCES)
-    add_library(${name} INTERFACE)
-    target_link_libraries(${name} INTERFACE vxs_flags ${arg_LINK})
-    return()
-  endif()
   add_library(${name} STATIC ${arg_SOURCES})
   target_link_libraries(${name} PUBLIC vxs_flags ${arg_LINK})
-  target_precompile_headers(${name} REUSE_FROM vxs_precompiled)
 endfunction()
 
 # vxs_executable(NAME SOURCES file... LINK library...)
@@ -44,8 +33,43 @@ function(vxs_executable name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LINK")
   add_executable(${name} ${arg_SOURCES})
   target_link_libraries(${name} PRIVATE vxs_flags ${arg_LINK})
-  target_precompile_headers(${name} REUSE_FROM vxs_precompiled)
 endfunction()
 
 # The output of protoc. Tools that parse the sources, such as clang-tidy and clangd, need it.
 add_custom_target(generated_headers)
+
+# vxs_protobuf_sources(LIBRARY [GRPC] file.proto...)
+#
+# Adds the generated classes, and with GRPC the services, to LIBRARY. A program must load only one
+# protobuf runtime: the lite one, or gRPC's full one if the program has the property VXS_USES_GRPC.
+function(vxs_protobuf_sources library)
+  cmake_parse_arguments(PARSE_ARGV 1 arg GRPC "" "")
+  set(directory ${CMAKE_CURRENT_BINARY_DIR}/generated)
+  file(MAKE_DIRECTORY ${directory})
+  set(options --cpp_out=${directory})
+  set(extensions pb.cc pb.h)
+  if(arg_GRPC)
+    list(APPEND options --grpc_out=${directory} --plugin=protoc-gen-grpc=${VXS_GRPC_PLUGIN})
+    list(APPEND extensions grpc.pb.cc grpc.pb.h)
+  endif()
+
+  set(generated "")
+  foreach(proto ${arg_UNPARSED_ARGUMENTS})
+    cmake_path(ABSOLUTE_PATH proto)
+    cmake_path(GET proto PARENT_PATH parent)
+    cmake_path(GET proto STEM stem)
+    list(TRANSFORM extensions PREPEND ${directory}/${stem}. OUTPUT_VARIABLE outputs)
+    add_custom_command(OUTPUT ${outputs}
+      COMMAND protobuf::protoc ${options} -I${parent} ${proto} DEPENDS ${proto} VERBATIM)
+    list(APPEND generated ${outputs})
+  endforeach()
+  add_custom_target(${library}_generated DEPENDS ${generated})
+  add_dependencies(${library} ${library}_generated)
+  add_dependencies(generated_headers ${library}_generated)
+
+  set_source_files_properties(${generated} PROPERTIES COMPILE_OPTIONS -w)
+  target_sources(${library} PRIVATE ${generated})
+  target_include_directories(${library} SYSTEM PUBLIC ${directory})
+  target_link_libraries(${library} PUBLIC
+    protobuf::libprotobuf$<$<NOT:$<BOOL:$<TARGET_PROPERTY:VXS_USES_GRPC>>>:-lite>)
+endfunction()

@@ -1,14 +1,112 @@
-add_subdirectory(cli)
-add_subdirectory(commands)
-add_subdirectory(commits)
-add_subdirectory(context)
-add_subdirectory(diagnosis)
-add_subdirectory(health)
-add_subdirectory(ingest)
-add_subdirectory(output)
 add_subdirectory(web)
 
+vxs_library(vxs_ingest
+  SOURCES
+    ingest/access_log.cc
+    ingest/dump.cc
+    ingest/ingest.cc
+    ingest/input.cc
+    ingest/log_event.cc
+    ingest/log_time.cc
+    ingest/replay.cc
+    ingest/trace_log.cc
+  LINK vxs_history vxs_transactions)
+
+vxs_library(vxs_tool
+  SOURCES
+    output/display.cc
+    output/json.cc
+    output/output.cc
+    output/pager.cc
+    output/permission.cc
+    output/report_filter.cc
+    context/context.cc
+    context/daemon_state.cc
+    context/ha_member.cc
+    context/history_command.cc
+    context/history_sync.cc
+    context/live_store.cc
+    context/location.cc
+    context/since.cc
+    commits/entry.cc
+    commits/entry_summary.cc
+    commits/refusal_format.cc
+    commits/terminal_log.cc
+    diagnosis/model/device_record.cc
+    diagnosis/model/device_rules.cc
+    diagnosis/model/diagnosis.cc
+    diagnosis/model/findings.cc
+    diagnosis/model/lifecycle.cc
+    diagnosis/model/node_role.cc
+    diagnosis/model/operations.cc
+    diagnosis/model/permission.cc
+    diagnosis/model/silence.cc
+    diagnosis/model/vm_rules.cc
+    diagnosis/explanation.cc
+    diagnosis/instance_finder.cc
+    diagnosis/instance_format.cc
+    diagnosis/instance_reader.cc
+    diagnosis/investigator.cc
+    diagnosis/orphans.cc
+    health/health_snapshot.cc
+    health/metrics_text.cc
+    health/probe.cc
+    health/problems.cc
+    health/usage_format.cc
+    web/access.cc
+    web/command_response.cc
+    web/listen.cc
+    web/metrics_server.cc
+    web/query.cc
+    web/server.cc
+  LINK vxs_client_query vxs_history vxs_web_assets PkgConfig::libevent_extra)
+
 vxs_executable(vxs
-  SOURCES main.cc
-  LINK vxs_tool_cli vxs_tool_commands vxs_tool_context vxs_tool_output)
+  SOURCES
+    cli/command_line.cc
+    cli/help.cc
+    commands/activity.cc
+    commands/at.cc
+    commands/blame.cc
+    commands/conflicts.cc
+    commands/diff.cc
+    commands/diff_starts.cc
+    commands/export.cc
+    commands/fleet.cc
+    commands/fsck.cc
+    commands/git.cc
+    commands/import.cc
+    commands/ingest.cc
+    commands/lock.cc
+    commands/log.cc
+    commands/log_matcher.cc
+    commands/mapped_input.cc
+    commands/metrics.cc
+    commands/names.cc
+    commands/path.cc
+    commands/pin.cc
+    commands/quota.cc
+    commands/redact.cc
+    commands/replicator.cc
+    commands/report.cc
+    commands/restore.cc
+    commands/retention.cc
+    commands/show.cc
+    commands/status.cc
+    commands/top.cc
+    commands/top_requests.cc
+    commands/vms.cc
+    commands/wait.cc
+    commands/watches.cc
+    commands/web.cc
+    commands/why.cc
+    main.cc
+  LINK vxs_history_writer vxs_ingest vxs_migration vxs_tool)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tools)
+
+# commands/git.cc includes this script as a string, so that vxs also works without being installed.
+set(script ${PROJECT_SOURCE_DIR}/systemd/git-as-owner)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
+file(READ ${script} text)
+file(CONFIGURE OUTPUT git-as-owner.inc CONTENT "R\"script(@text@)script\"\n" @ONLY)
+target_include_directories(vxs PRIVATE ${CMAKE_CURRENT_BINARY_DIR})

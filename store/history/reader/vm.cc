@@ -1,6 +1,7 @@
 #include "store/history/reader/vm.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cctype>

@@ -31,7 +31,7 @@ std::optional<std::string> link_after(const Repository& repository, const Histor
   // The tree of a squashed commit shows only the result of its last record.
   std::optional<std::string> value;
   for (const RequestTrailer& request : commit.message.requests) {
-    if (request.op == "rm" && may_touch({CommitKey::Kind::kSubtree, request.path}, link)) {
+    if (request.op == "rm" && may_touch(CommitKey{CommitKey::Kind::kSubtree, request.path}, link)) {
       value.emplace();
     } else if (request.path == link && request.op != "perms") {
       value.emplace(request.new_value());

@@ -25,7 +25,7 @@ vxs_test_program(kill_soak
     main.cc
     options.cc
     soak.cc
-  LINK vxs_fake_replicator vxs_preserved_clients CLI11::CLI11
+  LINK vxs_fake_replicator vxs_preserved_clients vxs_cli11
   RUNS crash_at_start fakexen slow_disk vxenstored)
 
 function(vxs_kill_soak name)
@@ -60,5 +60,4 @@ vxs_test(preserved_checkers_test
     simulation.cc
     units_test.cc
   LINK vxs_preserved_clients
-  RUNS test_supervisor vxenstored
-  SHARDS 2)
+  RUNS test_supervisor vxenstored)

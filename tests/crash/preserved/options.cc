@@ -1,15 +1,16 @@
 #include "tests/crash/preserved/options.hh"
 
-#include <CLI/CLI.hpp>
-
 #include <cstdio>
 #include <random>
+
+#include "store/base/cli11/cli11.hh"
 
 namespace vxs::test::preserved {
 
 int parse_options(int argc, char** argv, Options& options) {
-  CLI::App app(
+  const auto parser = vxs::cli11::make_app(
       "Kill vxenstored repeatedly under load, and check that clients see no errors or data loss");
+  CLI::App& app = *parser;
   app.add_option("--kills", options.kills, "Kill the daemon this many times (0: load only)")
       ->check(CLI::Range(0, 10'000'000));
   app.add_option("--seconds", options.seconds,
@@ -39,7 +40,7 @@ int parse_options(int argc, char** argv, Options& options) {
   app.add_flag("--ha-store", options.ha_store, "Run an HA store with a fake replicator")
       ->excludes("--guests", "--kill-all", "--directory");
   try {
-    app.parse(argc, argv);
+    vxs::cli11::parse(app, argc, argv);
   } catch (const CLI::ParseError& error) {
     return app.exit(error);
   }

@@ -13,7 +13,6 @@ vxs_test(abuse_test
     rings_test.cc
   LINK vxs_guest_modes vxs_test_history
   RUNS fakexen vxenstored vxs
-  SHARDS 5
   LABELS sanitize
   SANITIZERS_SKIP */Flood.* HistoryQuota.* MinimalJournal.* SmallJournal.* SmallRun.*
     # The flood must end before the driver domain's unread events expire, after 20 s.

@@ -12,6 +12,5 @@ vxs_test(differential_test
     step_filter.cc
   LINK vxs_test_support
   RUNS fakexen vxenstored
-  SHARDS 2
   LABELS sanitize
   SANITIZERS_ENV VXS_DIFF_STEPS=3000)

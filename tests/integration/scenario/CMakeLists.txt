@@ -15,6 +15,6 @@ vxs_test(scenario_test
     starts.cc
     vm.cc
     why_test.cc
-  LINK vxs_test_toolstack nlohmann_json::nlohmann_json
+  LINK vxs_test_toolstack
   RUNS fakexen scenario-process scenario_clock vxenstored vxs
   LABELS sanitize_long)

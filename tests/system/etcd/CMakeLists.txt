@@ -6,8 +6,7 @@ vxs_test_program(fake_vm
 # The setup commands in the guides, on simulated machines.
 vxs_add_test(first_steps
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/first_steps_test.py
-  RUNS vxenstored vxenstored-replicate vxs
-  PROPERTIES SKIP_RETURN_CODE 77)
+  RUNS vxenstored vxenstored-replicate vxs)
 
 # Replication with real etcd servers.
 vxs_test(replication_system_test
@@ -28,7 +27,6 @@ vxs_test(replication_system_test
     operations_test.cc
     replicate.cc
     tcp_proxy.cc
-  LINK vxs_replication_grpc vxs_replication_leader vxs_replication_vms vxs_bench vxs_test_support
-    vxs_replication_locks
-  RUNS fakexen other_boot vxenstored vxenstored-replicate vxs
-  SHARDS 4)
+  LINK vxs_replication_grpc vxs_replication vxs_bench vxs_test_support
+  RUNS fakexen other_boot vxenstored vxenstored-replicate vxs)
+set_target_properties(replication_system_test PROPERTIES VXS_USES_GRPC ON)

@@ -7,7 +7,4 @@ if(TARGET static_programs)
   vxs_add_test(packages_static
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/static ${PROJECT_BINARY_DIR}
     RUNS old_kernel static_programs)
-  # Unlike the other programs that tests run, the static ones are not built by default.
-  add_custom_target(packages_static ALL)
-  add_dependencies(packages_static static_programs)
 endif()

@@ -5,5 +5,5 @@ foreach(part clicks keys recordings security performance)
   vxs_add_test(web_ui_${part}
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run ${part}
     RUNS scenario_test vxenstored vxs web_make_history
-    PROPERTIES COST 50 PROCESSORS 2 TIMEOUT 1800 SKIP_RETURN_CODE 77)
+    PROPERTIES COST 50 PROCESSORS 2 TIMEOUT 1800)
 endforeach()

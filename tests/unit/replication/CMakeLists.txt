@@ -8,6 +8,5 @@ vxs_test(replication_test
     leader_test.cc
     proxy_session_test.cc
     vm_list_test.cc
-  LINK vxs_replication_etcd vxs_replication_leader vxs_replication_locks vxs_replication_proxy
-    vxs_replication_vms vxs_test_env vxs_test_support
+  LINK vxs_replication vxs_test_env vxs_test_support
   LABELS sanitize)

@@ -11,8 +11,7 @@
 #include <utility>
 #include <variant>
 
-#include <CLI/CLI.hpp>
-
+#include "store/base/cli11/cli11.hh"
 #include "store/base/version.hh"
 #include "tools/vxs/cli/help.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -82,7 +81,7 @@ using CommandMap = std::map<const CLI::App*, Command>;
 /// Adds `command` and its subcommands to `parent` and to `commands`.
 CLI::App& add_command(CLI::App& parent, Command command, GlobalOptions& globals,
                       CommandMap& commands) {
-  CLI::App& app = *parent.add_subcommand(command.name, command.description);
+  CLI::App& app = *cli11::add_subcommand(parent, command.name, command.description);
   if (!command.alias.empty()) app.alias(command.alias);
   for (const Option& option : command.options) add_option(app, option);
   if (command.forwarded_arguments != nullptr) {
@@ -167,7 +166,8 @@ int print_help_topic(const CLI::App& app, const std::vector<std::string>& topic)
 
 std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& groups, int argc,
                                              const char* const* argv, int& exit_code) {
-  CLI::App app("Inspect and manage vxenstored and its history", "vxs");
+  const auto parser = cli11::make_app("Inspect and manage vxenstored and its history", "vxs");
+  CLI::App& app = *parser;
   const std::string version = "vxs " + std::string(vxs::version());
   app.set_help_flag("-h,--help", "Show help");
   app.require_subcommand(1);
@@ -201,7 +201,7 @@ std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& gr
     return std::nullopt;
   }
   try {
-    app.parse(argc, expand_bare_colour(app, argc, argv).data());
+    cli11::parse(app, argc, expand_bare_colour(app, argc, argv).data());
   } catch (const CLI::ParseError& error) {
     const CLI::App& command = selected_command(app);
     // `vxs lgo --help` and `vxs export --version 1 FILE` are mistakes and must not succeed.

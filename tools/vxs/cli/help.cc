@@ -1,6 +1,7 @@
 #include "tools/vxs/cli/help.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -8,8 +9,7 @@
 #include <string_view>
 #include <utility>
 
-#include <CLI/CLI.hpp>
-
+#include "store/base/cli11/cli11.hh"
 #include "store/base/text.hh"
 
 namespace vxs::tools {

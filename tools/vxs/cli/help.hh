@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include <CLI/App.hpp>
+#include "store/base/cli11/cli11.hh"
 
 namespace vxs::tools {
 

@@ -2,6 +2,7 @@
 #include "tools/vxs/commands/why.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>

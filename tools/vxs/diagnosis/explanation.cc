@@ -1,6 +1,7 @@
 #include "tools/vxs/diagnosis/explanation.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <string>

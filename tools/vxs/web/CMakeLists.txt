@@ -37,14 +37,3 @@ target_link_libraries(vxs_web_assets PRIVATE vxs_flags)
 # Bypass ccache, which does not track files included with .incbin. A unity build would lose
 # OBJECT_DEPENDS, and keep the old files after an edit.
 set_target_properties(vxs_web_assets PROPERTIES CXX_COMPILER_LAUNCHER "" UNITY_BUILD OFF)
-
-vxs_library(vxs_tool_web
-  SOURCES
-    access.cc
-    command_response.cc
-    listen.cc
-    metrics_server.cc
-    query.cc
-    server.cc
-  LINK vxs_base PkgConfig::libevent nlohmann_json::nlohmann_json vxs_http)
-target_link_libraries(vxs_tool_web PRIVATE vxs_web_assets)

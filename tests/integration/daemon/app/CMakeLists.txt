@@ -1,6 +1,6 @@
 vxs_test_library(vxs_fake_replicator
   SOURCES quorum/replicator.cc
-  LINK vxs_journal_format vxs_transport)
+  LINK vxs_journal vxs_transport)
 
 # Some of these tests use a mount namespace, and therefore require root.
 vxs_test(app_integration_test
@@ -19,9 +19,8 @@ vxs_test(app_integration_test
     quorum/failover_test.cc
     quorum/host.cc
     quorum/quorum_test.cc
-  LINK vxs_files vxs_client vxs_fake_replicator vxs_test_history vxs_test_support
+  LINK vxs_daemon vxs_client vxs_fake_replicator vxs_test_history vxs_test_support
   RUNS fakexen vxenstored vxs
-  SHARDS 4
   LABELS sanitize_long)
 
 vxs_test(outage_test
@@ -33,14 +32,14 @@ vxs_test(outage_test
 vxs_preload_library(confinement_probe confinement_probe.cc)
 vxs_test(confinement_test
   SOURCES confinement_test.cc users_test.cc
-  LINK vxs_client vxs_confinement vxs_test_support
+  LINK vxs_client vxs_runtime vxs_test_support
   RUNS confinement_probe vxenstored vxs)
 vxs_add_test(confinement_old_kernel
   COMMAND old_kernel $<TARGET_FILE:confinement_test>
   RUNS confinement_test)
 
 # Checks which shared libraries the daemon requires. The sanitizers add their own.
-if(NOT VXS_SANITIZE AND NOT VXS_LINK_SHARED)
+if(NOT VXS_SANITIZE)
   vxs_add_test(needed_libraries
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/needed_libraries
       $<TARGET_FILE:vxenstored>

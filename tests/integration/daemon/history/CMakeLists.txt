@@ -10,8 +10,7 @@ vxs_test(history_process_integration_test
     layout_version_test.cc
     publish_latency_test.cc
     stop_test.cc
-  LINK vxs_history_process vxs_journal_writer vxs_supervisor vxs_test_history
+  LINK vxs_daemon vxs_journal vxs_supervisor vxs_test_history
   RUNS fakexen slow_disk vxenstored
-  SHARDS 2
   LABELS sanitize threads
   SANITIZERS_SKIP DiskCost.* Rotation.* Stop.*)

@@ -12,7 +12,7 @@ vxs_test(host_integration_test
     log_test.cc
     process_exit_test.cc
     process_test.cc
-  LINK vxs_process vxs_test_support
+  LINK vxs_runtime vxs_test_support
   RUNS tiny_daemon
   LABELS sanitize threads)
 

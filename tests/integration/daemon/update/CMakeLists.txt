@@ -2,7 +2,7 @@ vxs_test_program(update_dummy
   SOURCES
     update_dummy.cc
     ${PROJECT_SOURCE_DIR}/daemon/app/embedded_elf_note.cc
-  LINK vxs_update)
+  LINK vxs_daemon)
 
 vxs_test_program(fake_xenstored_4_22
   SOURCES swap/fake_xenstored_4_22.cc)
@@ -28,9 +28,8 @@ vxs_test(update_integration_test
     swap/synthetic_stream_test.cc
     swap/take_over_test.cc
     swap/version_2_test.cc
-  LINK vxs_update vxs_guest_modes vxs_test_support
+  LINK vxs_daemon vxs_guest_modes vxs_test_support
   RUNS fake_xenstored_4_22 fakexen update_dummy vxenstored vxs
-  SHARDS 2
   LABELS sanitize_long)
 
 # Repeats some of these tests on a Xen that offers the daemon only XEN_DOMCTL_get_domain_state.

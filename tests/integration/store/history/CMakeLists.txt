@@ -26,7 +26,6 @@ vxs_test(history_integration_test
     redaction_test.cc
     subject_test.cc
   LINK vxs_test_history
-  SHARDS 10
   LABELS sanitize_long
   SANITIZERS_SKIP HistoryFaults.* HistoryFixture.* HistoryMemory* HistorySize*
     HistoryDamageTest.RepairResumes*
@@ -38,5 +37,4 @@ vxs_test(history_power_cut_test
   SOURCES
     history_power_cut_test.cc
     power_cut_env.cc
-  LINK vxs_test_env vxs_test_history
-  SHARDS 2)
+  LINK vxs_test_env vxs_test_history)

@@ -4,7 +4,6 @@ vxs_test(journal_integration_test
     journal_fault_test.cc
     journal_posix_test.cc
   LINK vxs_test_journal vxs_test_support
-  SHARDS 4
   LABELS sanitize threads_long
   SANITIZERS_SKIP */JournalFaults.* */LossyJournals.*
   SANITIZERS_ENV VXS_CRASH_ROUNDS=4)

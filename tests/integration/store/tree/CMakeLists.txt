@@ -8,10 +8,10 @@ vxs_test(tree_integration_test
 
 # The same tests on a copy of the tree that has 3-bit name hashes, to force collisions.
 get_target_property(tree_sources vxs_tree SOURCES)
-list(TRANSFORM tree_sources PREPEND ${PROJECT_SOURCE_DIR}/store/tree/)
+list(FILTER tree_sources INCLUDE REGEX ^tree/)
+list(TRANSFORM tree_sources PREPEND ${PROJECT_SOURCE_DIR}/store/)
 vxs_library(vxs_colliding_tree SOURCES ${tree_sources} LINK vxs_base vxs_protocol)
 target_compile_definitions(vxs_colliding_tree PUBLIC VXS_TREE_HASH_BITS=3)
-set_target_properties(vxs_colliding_tree PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
 
 vxs_test(tree_collision_test
   SOURCES

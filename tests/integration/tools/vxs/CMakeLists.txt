@@ -27,10 +27,8 @@ vxs_test(vxs_integration_test
     terminal_test.cc
     untrusted_config_test.cc
     vm_test.cc
-  LINK vxs_migration_stream vxs_tool_health vxs_tool_web vxs_test_history
-    nlohmann_json::nlohmann_json
+  LINK vxs_migration vxs_tool vxs_test_history
   RUNS fakexen vxenstored vxs
-  SHARDS 3
   LABELS sanitize_long
   SANITIZERS_SKIP QueryLatencyTest.* VxsDiagnosisTest.MemoryIsBounded*)
 
@@ -44,8 +42,7 @@ vxs_add_test(promtool_checks
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/promtool_checks
     $<TARGET_FILE:vxs> $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxs_integration_test>
   RUNS vxenstored vxs vxs_integration_test
-  LABELS sanitize_long
-  PROPERTIES SKIP_RETURN_CODE 77)
+  LABELS sanitize_long)
 
 vxs_add_test(json_schema
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/json_schema_test.py

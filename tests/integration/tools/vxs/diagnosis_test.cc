@@ -1,6 +1,7 @@
 // Tests how `vxs why` and `vxs vms` read a history: related domains, orphaned nodes, gaps, and the
 // limits on hostile input. tests/recordings and the unit tests cover the rules themselves.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <gmock/gmock.h>
 
 #include <fstream>

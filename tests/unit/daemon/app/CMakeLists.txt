@@ -7,12 +7,12 @@ vxs_test(app_test
     poison_reports_test.cc
     reconfigure_test.cc
     scheduler_test.cc
-  LINK vxs_app vxs_test_support
+  LINK vxs_daemon vxs_test_support
   LABELS sanitize)
 
 # Replaces operator new to inject allocation failures.
 vxs_test(checkpointer_test
   SOURCES checkpointer_test.cc
-  LINK vxs_checkpoint vxs_test_journal
+  LINK vxs_daemon vxs_test_journal
   LABELS sanitize threads)
 vxs_replaces_operator_new(checkpointer_test)

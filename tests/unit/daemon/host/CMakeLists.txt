@@ -7,5 +7,5 @@ vxs_test(host_test
     options_test.cc
     rate_limiter_test.cc
     trace_test.cc
-  LINK vxs_config vxs_logging vxs_process vxs_test_support
+  LINK vxs_runtime vxs_test_support
   LABELS sanitize threads)

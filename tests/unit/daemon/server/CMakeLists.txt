@@ -28,5 +28,5 @@ vxs_test(server_test
     quotas/refusals_test.cc
     watches/watch_index_test.cc
     watches/watch_model_test.cc
-  LINK vxs_journal_writer vxs_server vxs_test_support rapidcheck rapidcheck_gtest
+  LINK vxs_journal vxs_server vxs_test_support rapidcheck rapidcheck_gtest
   LABELS guest_input sanitize)

@@ -4,5 +4,5 @@ vxs_test(supervisor_test
     channel_test.cc
     handover_test.cc
     protocol_version_test.cc
-  LINK vxs_supervisor vxs_supervisor_client vxs_test_support
+  LINK vxs_supervisor vxs_test_support
   LABELS sanitize)

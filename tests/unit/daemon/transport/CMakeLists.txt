@@ -11,6 +11,6 @@ vxs_test(transport_test
     session_test.cc
     slots_test.cc
     waiting_ring_test.cc
-  LINK vxs_journal_writer vxs_transport vxs_test_session vxs_test_support
+  LINK vxs_journal vxs_transport vxs_test_session vxs_test_support
   LABELS guest_input sanitize threads
   TSAN_ONLY *Hostile*)

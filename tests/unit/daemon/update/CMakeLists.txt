@@ -4,5 +4,5 @@ vxs_test(update_test
     oxenstored_start_test.cc
     slot_stream_test.cc
     update_marker_test.cc
-  LINK vxs_update vxs_test_support
+  LINK vxs_daemon vxs_test_support
   LABELS sanitize)

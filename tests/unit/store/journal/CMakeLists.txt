@@ -11,11 +11,11 @@ vxs_test(journal_test
     state_codec_test.cc
     tail_test.cc
     unreadable_test.cc
-  LINK vxs_journal_proto vxs_test_journal
+  LINK vxs_journal vxs_test_journal
   LABELS sanitize threads)
 
 # Replaces operator new to count allocations.
 vxs_test(journal_memory_test
   SOURCES journal_memory_test.cc
-  LINK vxs_journal_proto vxs_test_journal)
+  LINK vxs_journal vxs_test_journal)
 vxs_replaces_operator_new(journal_memory_test)

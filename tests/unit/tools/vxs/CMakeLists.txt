@@ -6,10 +6,10 @@ vxs_test(vxs_test
     diagnosis/scenario.cc
     diagnosis/vm_rules_test.cc
     web/server_test.cc
-  LINK vxs_tool_diagnosis vxs_tool_web vxs_test_support
+  LINK vxs_tool vxs_test_support
   LABELS sanitize)
 
 vxs_test(ingest_test
   SOURCES ingest/access_log_test.cc ingest/dump_test.cc ingest/trace_log_test.cc
-  LINK vxs_tool_ingest
+  LINK vxs_ingest
   LABELS sanitize)

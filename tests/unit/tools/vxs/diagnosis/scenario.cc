@@ -1,6 +1,7 @@
 #include "tests/unit/tools/vxs/diagnosis/scenario.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <utility>
 

@@ -1,8 +1,9 @@
-// Commonly used headers, precompiled by VxsTargets.cmake. Each source file must still include what
-// it uses, because the dev preset builds without this header.
+// Headers that most tests use, precompiled by VxsTests.cmake. Each source file must still include
+// what it uses, because the dev preset builds without this header.
 #pragma once
 
 #include <fmt/format.h>
+#include <gmock/gmock.h>
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
@@ -16,6 +17,8 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <random>
+#include <regex>
 #include <set>
 #include <span>
 #include <string>

@@ -1,5 +1,5 @@
 // Builds the parts of spdlog that are needed for asynchronous logging to standard error or syslog
-// from its headers. See ../VxsLinkedIn.cmake.
+// from its headers. See ../VxsStatic.cmake.
 #include <spdlog/async.h>
 #include <spdlog/async_logger-inl.h>
 #include <spdlog/common-inl.h>

@@ -1,4 +1,4 @@
-// Builds the fmt library from its headers. See ../VxsLinkedIn.cmake.
+// Builds the fmt library from its headers. See ../VxsStatic.cmake.
 #include <fmt/format-inl.h>
 
 FMT_BEGIN_NAMESPACE
