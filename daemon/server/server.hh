@@ -1,7 +1,7 @@
 // The request processing core. Executing a request produces a reply, and possibly watch events and
 // a journal record. Start reading at Server::execute() in server.cc.
 //
-// Server owns and connects the components in the sub-directories (see README.md), and is the
+// Server owns and connects the components in the sub-directories, and is the
 // interface through which the transports and the event loop use them. No component refers back to
 // it.
 //

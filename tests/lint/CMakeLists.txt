@@ -3,8 +3,7 @@ set(VXS_TIER lint)
 # The product's #include lines follow its libraries, and there are no cycles.
 vxs_add_test(check_layers COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-layers)
 
-# Every conformance item has a test or a reason for not having one, and
-# docs/internals/conformance.md is up to date.
+# Every conformance item has a test or a reason for not having one.
 vxs_add_test(conformance_doc COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/conformance-doc --check)
 
 # The files, functions and tests mentioned in the documentation exist.

@@ -7,7 +7,6 @@ problems are read from alerts.yml, which alerts_test.cc compares with the code.
 
 import pathlib
 import re
-import subprocess
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -37,9 +36,6 @@ def alert_rules():
 
 
 class MetricsDocTest(unittest.TestCase):
-    def test_generated_tables_are_current(self):
-        subprocess.run([ROOT / "tools/dev/schema-doc", "--check"], check=True)
-
     def test_metrics_and_types_match_source(self):
         # promtool_checks ensures that only counters end in _total.
         defined = [(name, kind or ("counter" if name.endswith("_total") else "gauge"))

@@ -4,6 +4,7 @@ if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
   set_property(CACHE CMAKE_INSTALL_PREFIX PROPERTY VALUE /usr)
 endif()
 include(GNUInstallDirs)
+include(VxsDocs)
 
 install(TARGETS vxenstored vxenstored-history
   DESTINATION ${CMAKE_INSTALL_SBINDIR})
@@ -23,8 +24,9 @@ endif()
 
 foreach(section 1 5 8)
   install(DIRECTORY tools/man/ DESTINATION ${CMAKE_INSTALL_MANDIR}/man${section}
-    FILES_MATCHING PATTERN "*.${section}")
+    FILES_MATCHING PATTERN "*.${section}" PATTERN vxs-json.5 EXCLUDE)
 endforeach()
+install(FILES ${VXS_DOCS_DIR}/vxs-json.5 DESTINATION ${CMAKE_INSTALL_MANDIR}/man5)
 
 install(FILES tools/completion/vxs DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 install(FILES tools/completion/vxs.fish
@@ -44,9 +46,11 @@ install(FILES systemd/vxenstored.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME
 
 install(FILES docs/README.md docs/tutorial.md TYPE DOC)
 install(DIRECTORY docs/how-to docs/reference docs/explanation docs/internals tools/monitoring
-  TYPE DOC)
+  TYPE DOC PATTERN metrics.md EXCLUDE PATTERN conformance.md EXCLUDE)
+install(FILES ${VXS_DOCS_DIR}/metrics.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/reference)
+install(FILES ${VXS_DOCS_DIR}/conformance.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/internals)
 install(FILES docs/vxenstored.toml.example DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
-install(FILES tools/schema/vxs.schema.json DESTINATION ${CMAKE_INSTALL_DATADIR}/vxenstored)
+install(FILES ${VXS_DOCS_DIR}/vxs.schema.json DESTINATION ${CMAKE_INSTALL_DATADIR}/vxenstored)
 install(PROGRAMS tools/xenstore-domain/build tools/xenstore-domain/init
   DESTINATION ${CMAKE_INSTALL_DATADIR}/vxenstored/xenstore-domain)
 install(FILES tools/wireshark/xenstore.lua DESTINATION ${CMAKE_INSTALL_LIBDIR}/wireshark/plugins)

@@ -19,6 +19,7 @@ BuildRequires: gcc-c++ >= 12
 BuildRequires: /usr/bin/grpc_cpp_plugin
 BuildRequires: /usr/bin/ninja
 BuildRequires: /usr/bin/protoc
+BuildRequires: /usr/bin/python3
 BuildRequires: cmake(CLI11)
 BuildRequires: cmake(fmt)
 BuildRequires: cmake(gRPC)

@@ -1,5 +1,5 @@
 // Converts journal records into Git commits (docs/explanation/architecture.md, "History").
-// ../README.md defines the terms "publish" and "gap commit".
+// docs/reference/glossary.md defines the terms "publish" and "gap commit".
 #pragma once
 
 #include <atomic>

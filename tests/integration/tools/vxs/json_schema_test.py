@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs every vxs command with --json and validates each line against tools/schema/vxs.schema.json.
+"""Runs every vxs command with --json and validates each line against the installable schema.
 
 The commands run on the recorded host of tests/integration/scenario, on a live daemon and, if
 replication is built, on an etcd server. The test fails if the schema defines a kind that no command
@@ -22,9 +22,8 @@ import unittest
 
 import jsonschema
 
-ROOT = pathlib.Path(__file__).resolve().parents[4]
 BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
-SCHEMA = json.loads((ROOT / "tools/schema/vxs.schema.json").read_text())
+SCHEMA = json.loads((BUILD / "docs/vxs.schema.json").read_text())
 KINDS = {kind["$ref"].split("/")[-1] for kind in SCHEMA["oneOf"]}
 REPLICATE = BUILD / "replication/vxenstored-replicate"
 TIMEOUT = 60  # seconds
@@ -100,8 +99,10 @@ class SchemaTest(unittest.TestCase):
                 self.assertTrue(field.keys() & {"description", "$ref", "const"}, name)
                 self.assertEqual(name in schema["required"], not name.endswith("_base64"), name)
 
-    def test_man_page_is_up_to_date(self):
-        subprocess.run([ROOT / "tools/dev/schema-doc", "--check"], check=True)
+    def test_man_page_describes_every_kind(self):
+        page = (BUILD / "docs/vxs-json.5").read_text()
+        for kind in KINDS:
+            self.assertIn(f"\n.Ss {kind}\n", page)
 
 
 class OutputTest(unittest.TestCase):
