@@ -15,7 +15,7 @@
 #include "store/journal/format/checkpoint_format.hh"
 #include "tests/fuzz/check.hh"
 #include "tests/fuzz/small_tree.hh"
-#include "tests/support/store/memory_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace {
 
@@ -102,7 +102,7 @@ std::string build_file(std::string_view input, bool add_end) {
 
 void check_round_trip(const CheckpointMeta& meta, vxs::fuzz::SmallTree& loaded,
                       const SystemState& system) {
-  vxs::fuzz::MemoryEnv env;
+  vxs::store::test::FaultEnv env;
   check(write_checkpoint(env, "", meta, loaded.tree, system).has_value(),
         "a loaded tree must be writable");
   const std::string path = "/" + checkpoint_name(meta.seq);
@@ -124,8 +124,9 @@ void check_round_trip(const CheckpointMeta& meta, vxs::fuzz::SmallTree& loaded,
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
   if (size == 0) return 0;
   const std::string_view input(reinterpret_cast<const char*>(data) + 1, size - 1);
-  vxs::fuzz::MemoryEnv env;
-  env.put(kPath, (data[0] & 1U) != 0 ? std::string(input) : build_file(input, (data[0] & 2U) != 0));
+  vxs::store::test::FaultEnv env;
+  env.put_file(kPath,
+               (data[0] & 1U) != 0 ? std::string(input) : build_file(input, (data[0] & 2U) != 0));
 
   vxs::fuzz::SmallTree fixture;
   const std::uint64_t before = fixture.tree.state_hash();

@@ -47,7 +47,6 @@ vxs_test_library(vxs_test_toolstack
 vxs_test_library(vxs_test_env
   SOURCES
     store/fault_env.cc
-    store/memory_env.cc
   LINK vxs_base)
 
 vxs_test_library(vxs_test_tree

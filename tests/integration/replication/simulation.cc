@@ -19,7 +19,7 @@
 #include "store/base/bytes.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
-#include "tests/support/store/memory_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::test {
 namespace {
@@ -87,7 +87,7 @@ struct SimulatedHost {
   int number = 0;
   double clock_rate = 1;
   Time clock_offset{};
-  fuzz::MemoryEnv env;
+  store::test::FaultEnv env;
   std::optional<LeaderKey> leader_marker;
   Lineage saved_lineage;  // survives a reboot
   std::optional<Leader> leader;

@@ -1,12 +1,14 @@
-// An in-memory Env for tests that injects I/O errors, torn writes and power cuts.
+// The Env for tests. It injects I/O errors, torn writes and power cuts, and keeps its files on a
+// simulated disk in memory, in a real file system, or in both.
 //
-// Every file has two versions: the cached contents that readers see, and the durable contents on
+// A simulated file has two versions: the cached contents that readers see, and the contents on
 // the simulated disk. sync() and sync_directory() make cached data and directory entries durable.
 // power_cut() reverts to the durable state plus a random subset of the unsynced changes.
 // Thread-safe, like every Env.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -27,24 +29,39 @@ enum Op : unsigned {
   kSyncDirectory = 128,
   kTruncate = 256,
   kRead = 512,
+  kMakeDirectory = 1024,  ///< only with real files
   kAnyModification = kCreate | kWrite | kSync | kPreallocate | kMap | kRename | kRemove |
-                     kSyncDirectory | kTruncate,
+                     kSyncDirectory | kTruncate | kMakeDirectory,
 };
 
 class FaultEnv final : public Env {
  public:
-  explicit FaultEnv(std::uint64_t seed = 1);
-  ~FaultEnv() override;
+  /// Uses a simulated disk, on which every directory exists.
+  explicit FaultEnv(std::uint64_t seed);
+  FaultEnv() : FaultEnv(1) {}
+  /// Uses the files of `real`, which must outlive the result. There is no simulated disk.
+  [[nodiscard]] static FaultEnv wrapping(Env& real);
+  /// Uses a simulated disk and repeats each change in `real`, where other programs can read it.
+  /// All files must be in subdirectories of the empty directory `root`. Mappings are not supported.
+  [[nodiscard]] static FaultEnv mirroring(Env& real, std::string root, std::uint64_t seed);
 
   /// Makes the `nth` operation of a type in `ops` fail with errno `code`, counting from 1 and
   /// starting now. If `sticky` is true, all later operations of these types fail too. A failing
   /// write stores a random prefix of its data.
   void fail(unsigned ops, std::uint64_t nth, int code, bool sticky);
+  /// Lets `index` modifications succeed, and makes the next `count` fail with ENOSPC.
+  void fail_at(std::uint64_t index, std::uint64_t count = UINT64_MAX);
   void clear_faults();
-  /// Returns true if a fault has been triggered since the last call to fail().
+  /// Returns true if a fault has been triggered since the last call to fail() or fail_at().
   [[nodiscard]] bool fault_triggered() const;
-  /// Returns the number of modifying operations so far.
-  [[nodiscard]] std::uint64_t operations() const;
+  /// Sets the result of space() without enforcing it. By default, the space is unknown.
+  void set_space(DiskSpace space);
+
+  /// Optional hooks, which may use this object. Set them before other threads use it.
+  std::function<void(const std::string& path)> before_create;
+  std::function<void(const std::string& new_path)> after_rename;
+
+  // The functions from here to names() require a simulated disk.
 
   /// Limits the total size of all files. Exceeding the limit fails with ENOSPC. 0 means unlimited.
   void set_capacity(std::uint64_t bytes);
@@ -55,8 +72,12 @@ class FaultEnv final : public Env {
   void thaw();
   /// Simulates a power cut. Unsynced data (in 512-byte sectors), file sizes and directory entries
   /// are each kept or lost at random. If `keep_some` is false, all of them are lost. Existing file
-  /// handles and mappings become invalid.
+  /// handles and mappings become invalid. A mirror is reset to the result, and can also lose
+  /// unsynced directories.
   void power_cut(bool keep_some = true);
+  /// Makes the subdirectories of `path` in a mirror durable. The real make_directories() calls
+  /// fsync() directly, so the test must intercept those calls and report them here.
+  void note_directory_sync(const std::string& path);
 
   /// XORs one byte of a file with `bits`, in both the cached and the durable contents.
   void damage(const std::string& path, std::uint64_t offset, unsigned char bits = 0x40);
@@ -79,7 +100,7 @@ class FaultEnv final : public Env {
   Result<void> sync_directory(const std::string& path) override;
   bool exists(const std::string& path) override;
   bool is_memory_file_system(const std::string& path) override;
-  /// Returns the free space within the limit given to set_capacity().
+  /// Returns the free space within the limit given to set_capacity(), if there is one.
   DiskSpace space(const std::string& path) override;
   std::uint64_t random_bits() override;
 

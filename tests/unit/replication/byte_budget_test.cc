@@ -12,7 +12,7 @@
 #include "replication/vms/vm_list.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
-#include "tests/support/store/memory_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::test {
 namespace {
@@ -88,7 +88,7 @@ class ByteBudgetTest : public testing::Test {
         mirror_->resume_from(etcd_.read({.from = "/j/", .to = "/j0", .keys_only = true})->keys));
   }
 
-  fuzz::MemoryEnv env_;
+  store::test::FaultEnv env_;
   FakeEtcd etcd_;
   JournalBuilder journal_{env_, "/d"};
   std::optional<replication::MirrorBudget> budget_{std::in_place, kLimit, std::chrono::seconds(1)};

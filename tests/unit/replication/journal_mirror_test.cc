@@ -11,7 +11,7 @@
 #include "replication/mirror/journal_restorer.hh"
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
-#include "tests/support/store/memory_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::test {
 namespace {
@@ -68,7 +68,7 @@ class JournalMirrorTest : public testing::Test {
     return content("/r/" + store::segment_name(number));
   }
 
-  fuzz::MemoryEnv env_;
+  store::test::FaultEnv env_;
   FakeEtcd etcd_;
   JournalBuilder journal_{env_, "/d"};
   std::optional<JournalMirror> mirror_{std::in_place, env_, "/d", kPrefix};

@@ -12,7 +12,7 @@
 #include "tests/support/replication/fake_etcd.hh"
 #include "tests/support/replication/journal_builder.hh"
 #include "tests/support/replication/linearizable.hh"
-#include "tests/support/store/memory_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::test {
 namespace {
@@ -91,7 +91,7 @@ struct Host {
 
   FakeEtcd& etcd;
   std::string name;
-  fuzz::MemoryEnv env;
+  store::test::FaultEnv env;
   JournalBuilder journal{env, "/d"};
   std::optional<LeaderKey> leader_marker;
   std::optional<Leader> leader;

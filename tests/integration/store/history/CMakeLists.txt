@@ -25,7 +25,7 @@ vxs_test(history_integration_test
     reader_writer_test.cc
     redaction_test.cc
     subject_test.cc
-  LINK vxs_test_history
+  LINK vxs_test_env vxs_test_history
   SHARDS 10
   LABELS sanitize_long
   SANITIZERS_SKIP HistoryFaults.* HistoryFixture.* HistoryMemory* HistorySize*
@@ -37,6 +37,5 @@ vxs_test(history_integration_test
 vxs_test(history_power_cut_test
   SOURCES
     history_power_cut_test.cc
-    power_cut_env.cc
   LINK vxs_test_env vxs_test_history
   SHARDS 2)

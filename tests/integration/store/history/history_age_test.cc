@@ -7,7 +7,7 @@
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/check.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -231,14 +231,14 @@ TEST_F(HistoryAgeTest, FailureAtAnyStepOnlyDelaysExpiry) {
     writer.reset();
     std::filesystem::remove_all(repository);
     std::filesystem::copy(original, repository, std::filesystem::copy_options::recursive);
-    auto failing = std::make_unique<FailingEnv>(*posix);
-    FailingEnv& faults = *failing;
+    auto failing = std::make_unique<store::test::FaultEnv>(store::test::FaultEnv::wrapping(*posix));
+    auto& faults = *failing;
     env = std::move(failing);
     reopen();
-    faults.fail_at(index, 1'000'000);
+    faults.fail_at(index);
     while (writer->maintain().value_or(false)) {
     }
-    reached_end = faults.operations() <= index;
+    reached_end = !faults.fault_triggered();
     writer.reset();
     env = make_posix_env();
     reopen();

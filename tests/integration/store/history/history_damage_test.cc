@@ -12,7 +12,7 @@
 #include "store/history/format/state_files.hh"
 #include "store/history/reader/check.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -308,13 +308,13 @@ TEST_F(HistoryDamageTest, RepairResumesAfterCrashAtAnyStep) {
     SCOPED_TRACE(fail_index);
     restore();
     flip(pack, 40);
-    FailingEnv failing(*env);
-    failing.fail_at(fail_index, 1'000'000);
+    auto failing = store::test::FaultEnv::wrapping(*env);
+    failing.fail_at(fail_index);
     store::HistoryOptions options{
         .repository = repository, .host = "h", .boot_id = "b", .version = "0"};
     adjust_options(options);
     (void)store::open_history_writer(failing, options);
-    reached_end = failing.operations() <= fail_index;
+    reached_end = !failing.fault_triggered();
     EXPECT_EQ(store::newest_history_seq(*env, repository), old_seq);
     ASSERT_NO_FATAL_FAILURE(expect_history_continues());
     EXPECT_TRUE(has_ref("refs/epochs/31"));

@@ -12,7 +12,7 @@
 #include "tests/integration/store/history/git_readers.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -36,7 +36,7 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
     for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
       const support::TempDir scratch("/dev/shm");
       const std::string repository = scratch.path() + "/h.git";
-      FailingEnv env(*real);
+      auto env = store::test::FaultEnv::wrapping(*real);
       auto writer = store::open_history_writer(env, options_for(repository, true));
       ASSERT_TRUE(writer);
       Scenario scenario;
@@ -48,9 +48,9 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
       ASSERT_TRUE((*writer)->add(scenario.records().back().view(changes)));
       scenario.conflict({{store::ChangeKind::kWrite, "/a", "3", {}, false}}, 3, 1, "/a", 2);
       ASSERT_TRUE((*writer)->add(scenario.records().back().view(changes)));
-      env.fail_at(fail_index, 2);
+      env.fail_at(fail_index, 3);
       const auto publish_result = (*writer)->publish();
-      reached_end = env.operations() <= fail_index;
+      reached_end = !env.fault_triggered();
       EXPECT_EQ(publish_result.has_value(), reached_end) << fail_index;
       if (!reopen_writer) {  // The state is identical in both passes, so check it only once.
         EXPECT_EQ(fsck_errors(repository), "") << fail_index;
@@ -92,7 +92,7 @@ TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
       SCOPED_TRACE(command + " before " + lock);
       const support::TempDir scratch("/dev/shm");
       const std::string repository = scratch.path() + "/h.git";
-      FailingEnv env(*real);
+      auto env = store::test::FaultEnv::wrapping(*real);
       auto writer = store::open_history_writer(env, options_for(repository, false));
       ASSERT_TRUE(writer);
       env.before_create = [&](const std::string& path) {
@@ -123,8 +123,8 @@ TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
   bool created = false;
   for (int fail_index = 0; !created && fail_index < 100; ++fail_index) {
     const support::TempDir scratch("/dev/shm");
-    FailingEnv env(*real);
-    env.fail_at(fail_index);
+    auto env = store::test::FaultEnv::wrapping(*real);
+    env.fail_at(fail_index, 1);
     created =
         store::open_history_writer(env, options_for(scratch.path() + "/h.git", true)).has_value();
     env.clear_faults();

@@ -10,7 +10,7 @@
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -250,17 +250,17 @@ TEST_F(HistoryIndexTest, CrashAtAnyStepPreservesResults) {
     SCOPED_TRACE(fail_index);
     std::filesystem::remove_all(repository);
     std::filesystem::copy(original, repository, std::filesystem::copy_options::recursive);
-    FailingEnv failing(*env);
+    auto failing = store::test::FaultEnv::wrapping(*env);
     store::HistoryOptions options;
     options.repository = repository;
     options.sync = false;
     auto crashing_writer = *store::open_history_writer(failing, options);
-    failing.fail_at(fail_index, 1'000'000);
+    failing.fail_at(fail_index);
     while (true) {
       const auto more = crashing_writer->maintain();
       if (!more || !*more) break;
     }
-    reached_end = failing.operations() <= fail_index;
+    reached_end = !failing.fault_triggered();
     crashing_writer.reset();
     EXPECT_EQ(query_results(), before);
     reopen();

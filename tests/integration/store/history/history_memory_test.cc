@@ -6,7 +6,7 @@
 #include <random>
 
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -214,7 +214,7 @@ TEST(HistoryMemory, RecoversFromAnyWriteErrorInStreamedPack) {
     options.host = "testhost";
     options.boot_id = "boot-0";
     options.pack_bytes = 300;
-    FailingEnv env(*real);
+    auto env = store::test::FaultEnv::wrapping(*real);
     auto writer = store::open_history_writer(env, options);
     ASSERT_TRUE(writer);
     Scenario scenario;
@@ -225,10 +225,10 @@ TEST(HistoryMemory, RecoversFromAnyWriteErrorInStreamedPack) {
       }
     };
     for (int i = 0; i < 5; ++i) scenario.write("/a/b" + std::to_string(i), std::to_string(i));
-    env.fail_at(fail_index, 2);
+    env.fail_at(fail_index, 3);
     add_all();
     const auto publish_result = (*writer)->publish();
-    reached_end = env.operations() <= fail_index;
+    reached_end = !env.fault_triggered();
     if (reached_end) {
       EXPECT_TRUE(publish_result) << fail_index;
     }

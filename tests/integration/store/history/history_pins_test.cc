@@ -6,7 +6,7 @@
 #include "store/history/reader/check.hh"
 #include "store/history/reader/repository.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -263,17 +263,17 @@ TEST_F(HistoryPinsTest, WriterCrashWhileRewritingPinLosesNothing) {
   for (int fail_index = 0; !reached_end && !HasFailure(); fail_index += 1 + fail_index / 6) {
     SCOPED_TRACE(fail_index);
     copy_to(copy, repository);
-    FailingEnv failing(*env);
+    auto failing = store::test::FaultEnv::wrapping(*env);
     auto crashing_writer = *store::open_history_writer(failing, options);
     std::vector<store::Change> changes;
     for (std::size_t i = first_record; i < added_records; ++i) {
       ASSERT_TRUE(crashing_writer->add(scenario.records()[i].view(changes)));
     }
-    failing.fail_at(fail_index, 1'000'000);
+    failing.fail_at(fail_index);
     bool keep_going = crashing_writer->publish().has_value();
     for (int i = 0; i < 3 && keep_going; ++i)
       keep_going = crashing_writer->maintain().value_or(false);
-    reached_end = failing.operations() <= fail_index;
+    reached_end = !failing.fault_triggered();
     crashing_writer.reset();
     ASSERT_EQ(fsck_errors(repository), "");
     ASSERT_EQ(recent_log(name), before);

@@ -1,13 +1,27 @@
 // Checks that after a power cut the repository contains everything that was reported as durable and
 // needs no repair.
+#include <sys/syscall.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <cstdlib>
+#include <filesystem>
 #include <random>
 #include <set>
 #include <sstream>
 
-#include "tests/integration/store/history/power_cut_env.hh"
 #include "tests/support/history/history_fixture.hh"
+#include "tests/support/store/fault_env.hh"
+
+static vxs::store::test::FaultEnv* mirrored_env = nullptr;
+
+// Reports the directories that the real make_directories() syncs.
+extern "C" int fsync(int fd) {
+  std::error_code error;
+  const auto name = std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd), error);
+  if (!error && mirrored_env != nullptr) mirrored_env->note_directory_sync(name);
+  return static_cast<int>(::syscall(SYS_fsync, fd));
+}
 
 namespace vxs::history_test {
 namespace {
@@ -34,7 +48,23 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
     options_.sync = true;
     options_.squash_rate = 0;       // Replay would squash records into different commits.
     options_.pack_bytes = 1 << 14;  // Makes some packs stream to a file.
+    env_.after_rename = [this](const std::string& path) {
+      if (path.ends_with("/refs/heads/main")) heads_.push_back(env_.contents(path).substr(0, 40));
+    };
+    mirrored_env = &env_;
   }
+  ~HistoryPowerCut() override { mirrored_env = nullptr; }
+
+  // Cuts the power at the `nth` modification of a run, or at its end.
+  void run_until_power_cut(std::uint64_t nth) {
+    env_.fail(store::test::kAnyModification, nth, EIO, true);
+    expects_cut_ = true;
+    run_daemon();
+    expects_cut_ = false;
+    env_.clear_faults();
+    env_.power_cut(/*keep_some=*/!GetParam());
+  }
+  [[nodiscard]] bool is_cut() const { return expects_cut_ && env_.fault_triggered(); }
 
   // Simulates one run of the daemon, which ends when all records are written or the power fails.
   // Records that an earlier run reported as durable are skipped, as if the journal no longer had
@@ -56,7 +86,7 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
   }
 
   void expect_complete_packs() const {
-    if (env_.is_cut()) return;  // The cut may have interrupted the removal of a superseded pack.
+    if (is_cut()) return;  // The cut may have interrupted the removal of a superseded pack.
     const std::string packs = "cd '" + repository_ + "'/objects/pack && ls ";
     EXPECT_EQ(shell(packs + "| grep '^pack.*idx$' | sed 's/idx$/pack/'").text,
               shell(packs + "| grep '^pack.*pack$'").text);
@@ -68,7 +98,7 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
       return false;
     }
     durable_ = writer.durable_seq();
-    if (!env_.heads().empty()) durable_head_ = env_.heads().back();
+    if (!heads_.empty()) durable_head_ = heads_.back();
     for (;;) {
       const auto more = writer.maintain();
       if (!more) expect_cut(more.error());
@@ -76,7 +106,7 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
     }
   }
 
-  void expect_cut(const Error& error) const { EXPECT_TRUE(env_.is_cut()) << error.message; }
+  void expect_cut(const Error& error) const { EXPECT_TRUE(is_cut()) << error.message; }
 
   // Makes the next run delete superseded packs at start-up instead of five minutes later.
   void expire_grace_period() {
@@ -95,7 +125,10 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
 
   support::TempDir scratch_{"/dev/shm"};
   std::string repository_ = scratch_.path() + "/state/history.git";
-  PowerCutEnv env_{scratch_.path(), seed()};
+  std::unique_ptr<Env> posix_ = make_posix_env();
+  store::test::FaultEnv env_ = store::test::FaultEnv::mirroring(*posix_, scratch_.path(), seed());
+  bool expects_cut_ = false;
+  std::vector<std::string> heads_;  // Every commit that `main` has pointed to.
   store::HistoryOptions options_;
   std::mt19937_64 random_{seed() + 1};
   Scenario scenario_;
@@ -107,9 +140,7 @@ TEST_P(HistoryPowerCut, DurableCommitsSurviveAndRepositoryStaysValid) {
   for (int cut = 0; cut < kCuts && !HasFailure(); ++cut) {
     SCOPED_TRACE("power cut " + std::to_string(cut));
     for (int i = 0; i < 40; ++i) scenario_.random_step(random_);
-    env_.cut_power_at(1 + random_() % (cut < kCuts / 4 ? 60 : 400));
-    run_daemon();
-    env_.restore_power(GetParam());
+    run_until_power_cut(1 + random_() % (cut < kCuts / 4 ? 60 : 400));
     if (durable_ != 0) {
       EXPECT_EQ(fsck_errors(repository_), "");
       EXPECT_TRUE(commits_on_main().contains(durable_head_)) << "a durable commit was lost";
@@ -121,7 +152,7 @@ TEST_P(HistoryPowerCut, DurableCommitsSurviveAndRepositoryStaysValid) {
   run_daemon();
   EXPECT_EQ(durable_, scenario_.last_seq());
   const auto commits = commits_on_main();
-  for (const std::string& head : env_.heads()) EXPECT_TRUE(commits.contains(head));
+  for (const std::string& head : heads_) EXPECT_TRUE(commits.contains(head));
   EXPECT_EQ(image_of_commit(repository_, "main"), image_of(scenario_.tree()));
   EXPECT_EQ(repository_errors(repository_), "");
 }

@@ -7,7 +7,7 @@
 #include "store/history/reader/repository.hh"
 #include "store/history/redact/redacted_message.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -286,7 +286,7 @@ TEST_F(HistoryRedactTest, CrashLeavesEitherOldOrNewHistory) {
     writer.reset();
     std::filesystem::remove_all(repository);
     std::filesystem::copy(original, repository, std::filesystem::copy_options::recursive);
-    FailingEnv failing(*env);
+    auto failing = store::test::FaultEnv::wrapping(*env);
     store::HistoryOptions options;
     options.repository = repository;
     options.host = "testhost";
@@ -295,7 +295,7 @@ TEST_F(HistoryRedactTest, CrashLeavesEitherOldOrNewHistory) {
     options.max_size = max_size;
     auto crashing_writer = *store::open_history_writer(failing, options);
     ASSERT_TRUE(crashing_writer->redact_history("/local/domain/*/data/pw"));
-    failing.fail_at(fail_index, 1'000'000);
+    failing.fail_at(fail_index);
     while (crashing_writer->maintain().value_or(false)) {
     }
     crashing_writer.reset();

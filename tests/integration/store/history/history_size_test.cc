@@ -10,7 +10,7 @@
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -186,12 +186,12 @@ class HistorySizeTest : public HistoryFixture {
       SCOPED_TRACE(fail_index);
       std::filesystem::remove_all(repository);
       std::filesystem::copy(before, repository, std::filesystem::copy_options::recursive);
-      FailingEnv failing(*env);
+      auto failing = store::test::FaultEnv::wrapping(*env);
       auto crashing_writer = open_writer(failing, repository);
-      failing.fail_at(fail_index, 1'000'000);
+      failing.fail_at(fail_index);
       auto result = try_add_records(*crashing_writer, last_publish_start, added_records);
       if (result) result = crashing_writer->publish();
-      reached_end = failing.operations() <= fail_index;
+      reached_end = !failing.fault_triggered();
       EXPECT_TRUE(result || !reached_end);  // Compaction errors do not fail publish().
       crashing_writer.reset();
       EXPECT_EQ(fsck_errors(repository), "");

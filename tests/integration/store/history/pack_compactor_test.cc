@@ -11,7 +11,7 @@
 #include "store/history/git/tree_object.hh"
 #include "tests/integration/store/history/packs_fixture.hh"
 #include "tests/support/eventually.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -94,7 +94,7 @@ TEST_F(PackCompactionTest, RemovesPacksWhoseGracePeriodEndedBeforeOpen) {
 TEST_F(PackCompactionTest, SkipsCompactionWithoutEnoughFreeSpace) {
   make_packs(8, 200);
   writer.reset();
-  FailingEnv disk(*env);
+  auto disk = store::test::FaultEnv::wrapping(*env);
   StandaloneCompactor packs(disk, repository);
   const std::size_t before = packs.compactor.pack_count();
   disk.set_space({.free = 100, .total = 1'000'000});
@@ -201,7 +201,7 @@ TEST_F(PackCompactionTest, Bug_GracePeriodSurvivesReopen) {
 // full disk.
 TEST_F(PackCompactionTest, Bug_RemovesSupersededPacksOnFullDisk) {
   make_packs(8, 200);
-  FailingEnv failing(*env);
+  auto failing = store::test::FaultEnv::wrapping(*env);
   store::RepositoryFiles files(failing, repository, false);
   auto objects = store::ObjectStore::open(repository);
   ASSERT_TRUE(objects);
@@ -213,7 +213,7 @@ TEST_F(PackCompactionTest, Bug_RemovesSupersededPacksOnFullDisk) {
   store::PackCompactor compactor(files, *objects);
   ASSERT_TRUE(compactor.open());
   const auto later = store::PackCompactor::Clock::now() + store::PackCompactor::kGracePeriod;
-  failing.set_disk_full(true);
+  failing.fail(store::test::kCreate, 1, ENOSPC, true);
   EXPECT_FALSE(compactor.remove_expired(later)) << "writing the list of obsolete packs should fail";
   EXPECT_EQ(packs_on_disk(repository), 1U);
   EXPECT_EQ(repository_errors(repository), "");
@@ -325,12 +325,12 @@ TEST_F(PackCompactionTest, MergesLargePacksWithDuplicates) {
 // Regression test. Non-delta objects were still appended in memory after writing had failed.
 TEST_F(PackCompactionTest, Bug_MergeFailsImmediatelyOnWriteError) {
   make_packs(1, 20'000);
-  FailingEnv failing(*env);
+  auto failing = store::test::FaultEnv::wrapping(*env);
   store::RepositoryFiles files(failing, repository, false);
   auto objects = store::ObjectStore::open(repository);
   ASSERT_TRUE(objects);
   const std::string name = pack_names().at(0);
-  failing.set_disk_full(true);
+  failing.fail(store::test::kCreate, 1, ENOSPC, true);
   store::PackMerger merge(*objects, files.spool("merge", 1000), {pack_path(name)});
   std::uint64_t budget = 100'000;
   const auto result = merge.copy(budget);

@@ -18,6 +18,7 @@
 #include "store/journal/checkpoint/checkpoint.hh"
 #include "store/journal/format/segment_format.hh"
 #include "store/journal/writer/overflow_env.hh"
+#include "tests/support/store/fault_env.hh"
 #include "tests/support/store/local_tail.hh"
 #include "tests/support/store/workload.hh"
 #include "tests/support/temp_dir.hh"
@@ -64,25 +65,19 @@ TEST_F(PosixJournal, RecoversAndKeepsFilesPrivate) {
   EXPECT_EQ(w.store->tree.state_hash(), w.hash_at(3000));
 }
 
-/// Reports no free space while `is_full` is set.
-class FullEnv final : public EnvWrapper {
- public:
-  using EnvWrapper::EnvWrapper;
-  DiskSpace space(const std::string& path) override {
-    return is_full ? DiskSpace{.free = 0, .total = 1U << 30} : target().space(path);
-  }
-  std::atomic<bool> is_full = false;
-};
-
 TEST(JournalOverflow, G4_FilesMoveBetweenDirectoryAndAreaWithoutLoss) {
   const support::TempDir directory("/dev/shm");
   const auto posix = make_posix_env();
-  FullEnv full(*posix);
+  auto disk = FaultEnv::wrapping(*posix);
+  const auto set_full = [&](bool full) {
+    disk.set_space({.free = full ? 0 : 1U << 30, .total = 1U << 30});
+  };
+  set_full(false);
   JournalOptions options = small_options();
   options.directory = directory.path();
   options.segment_bytes = 16384;
   options.budget_bytes = 64U << 20;
-  std::optional<OverflowEnv> overflow(std::in_place, full, options.directory);
+  std::optional<OverflowEnv> overflow(std::in_place, disk, options.directory);
   ASSERT_TRUE(overflow->attach({}));
   Workload w(*overflow, options, 1);
   ASSERT_TRUE(w.open()) << w.error.message;
@@ -93,18 +88,18 @@ TEST(JournalOverflow, G4_FilesMoveBetweenDirectoryAndAreaWithoutLoss) {
     peak = std::max(peak, overflow->bytes());
     switch (w.random() % 5) {
       case 0:
-        full.is_full = !full.is_full;
+        set_full(disk.space(options.directory).free != 0);
         break;
       case 1:  // The second checkpoint replaces the first, which may be in the other place.
         ASSERT_TRUE(w.checkpoint());
-        full.is_full = w.random() % 2 == 0;
+        set_full(w.random() % 2 == 0);
         ASSERT_TRUE(w.checkpoint());
         w.journal->history_done(seq);
         break;
       case 2: {  // A new daemon inherits only the descriptor.
         w.close_journal();
         Descriptor area(::dup(overflow->descriptor()));
-        overflow.emplace(full, options.directory);
+        overflow.emplace(disk, options.directory);
         ASSERT_TRUE(overflow->attach(std::move(area)));
         ASSERT_TRUE(w.open()) << w.error.message;
         ASSERT_EQ(w.journal->last_seq(), seq);
