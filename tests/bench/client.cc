@@ -33,21 +33,15 @@ constexpr std::chrono::seconds kReplyTimeout{120};
 // The requests and replies of one batch must fit into the socket's buffers.
 constexpr std::size_t kPipelineDepth = 128;
 
-struct Header {
-  std::uint32_t type = 0, request_id = 0, transaction = 0, length = 0;
-};
-
-void append_message(const Message& message, std::uint32_t transaction, std::string& output) {
-  const Header header{static_cast<std::uint32_t>(message.type), 0, transaction,
-                      static_cast<std::uint32_t>(message.body.size())};
-  output.append(reinterpret_cast<const char*>(&header), sizeof header).append(message.body);
+void append_message(const Frame& message, std::uint32_t transaction, std::string& output) {
+  support::encode(message.type, 0, transaction, message.payload, output);
 }
 
-void check_reply(const Message& sent, const Message& reply) {
+void check_reply(const Frame& sent, const Frame& reply) {
   if (reply.type == sent.type) return;
   throw BenchError(fmt::format("request of type {} for '{}' failed: {}",
-                               static_cast<unsigned>(sent.type), sent.body.c_str(),
-                               reply.body.c_str()));
+                               support::type_name(sent.type), sent.payload.c_str(),
+                               reply.payload.c_str()));
 }
 
 class SocketTransport final : public Client::Transport {
@@ -100,23 +94,17 @@ class RingTransport final : public Client::Transport {
   ~RingTransport() override { machine_.unmap_page(page_.bytes(), std::nullopt); }
 
   void write(std::string_view bytes) override {
-    std::uint32_t producer = page_.get(kReqProd);
     while (!bytes.empty()) {
-      wait_until([&] { return producer - page_.get(kReqCons) < kSize; });
-      const std::string_view part = bytes.substr(0, kSize - (producer - page_.get(kReqCons)));
-      for (const char byte : part) page_.requests()[producer++ % kSize] = byte;
-      page_.set(kReqProd, producer);
+      wait_until([&] { return page_.get(kReqProd) - page_.get(kReqCons) < kSize; });
+      bytes.remove_prefix(page_.write_requests(bytes).value());
       notify();
-      bytes.remove_prefix(part.size());
     }
   }
 
   void read(std::string& input) override {
     const std::uint32_t consumer = page_.get(kRspCons);
     wait_until([&] { return page_.get(kRspProd) != consumer; });
-    const std::uint32_t producer = page_.get(kRspProd);
-    for (std::uint32_t i = consumer; i != producer; ++i) input += page_.responses()[i % kSize];
-    page_.set(kRspCons, producer);
+    if (!page_.read_responses(input)) throw BenchError("invalid ring indices");
     if (page_.get(kRspProd) - consumer >= kSize) notify();
   }
 
@@ -142,43 +130,23 @@ class RingTransport final : public Client::Transport {
 
 }  // namespace
 
-bool Message::is_error(std::string_view name) const {
-  return type == MessageType::kError && name == body.c_str();
-}
-
-Message request(MessageType type, std::initializer_list<std::string_view> fields) {
-  Message message{type, {}};
-  for (const std::string_view field : fields) message.body.append(field).push_back('\0');
+Frame request(support::Type type, std::initializer_list<std::string_view> fields) {
+  Frame message{type, 0, 0, {}};
+  for (const std::string_view field : fields) message.payload.append(field).push_back('\0');
   return message;
 }
 
-Message read_request(std::string_view path) { return request(MessageType::kRead, {path}); }
+Frame read_request(std::string_view path) { return request(support::kRead, {path}); }
 
-Message write_request(std::string_view path, std::string_view value) {
-  Message message = request(MessageType::kWrite, {path});
-  message.body.append(value);
+Frame write_request(std::string_view path, std::string_view value) {
+  Frame message = request(support::kWrite, {path});
+  message.payload.append(value);
   return message;
 }
 
 std::string fresh_value() {
   static std::atomic<std::uint32_t> counter = 0;
   return fmt::format("{:08x}", ++counter);
-}
-
-void encode(const Message& message, std::string& output) {
-  append_message(message, message.transaction, output);
-}
-
-bool decode(std::string_view& input, Message& message) {
-  Header header;
-  if (input.size() < sizeof header) return false;
-  std::memcpy(&header, input.data(), sizeof header);
-  if (input.size() - sizeof header < header.length) return false;
-  message.type = static_cast<MessageType>(header.type);
-  message.transaction = header.transaction;
-  message.body.assign(input.substr(sizeof header, header.length));
-  input.remove_prefix(sizeof header + header.length);
-  return true;
 }
 
 Client::Client(const std::string& socket_path)
@@ -188,18 +156,18 @@ Client::Client(fakexen::Machine& machine, std::uint32_t domid)
 Client::~Client() = default;
 Client::Client(Client&&) noexcept = default;
 
-void Client::send(const Message& message, std::uint32_t transaction) {
+void Client::send(const Frame& message, std::uint32_t transaction) {
   std::string output;
   append_message(message, transaction, output);
   transport_->write(output);
 }
 
-Message Client::receive() {
-  for (Message message;;) {
+Frame Client::receive() {
+  for (Frame message;;) {
     std::string_view unread = std::string_view(input_).substr(consumed_);
     if (decode(unread, message)) {
       consumed_ = input_.size() - unread.size();
-      if (message.type == MessageType::kWatchEvent) ++events_;
+      if (message.type == support::kWatchEvent) ++events_;
       return message;
     }
     input_.erase(0, std::exchange(consumed_, 0));
@@ -207,44 +175,44 @@ Message Client::receive() {
   }
 }
 
-Message Client::receive_reply() {
+Frame Client::receive_reply() {
   for (;;) {
-    if (Message message = receive(); message.type != MessageType::kWatchEvent) return message;
+    if (Frame message = receive(); message.type != support::kWatchEvent) return message;
   }
 }
 
-std::string Client::call(const Message& message, std::uint32_t transaction) {
+std::string Client::call(const Frame& message, std::uint32_t transaction) {
   send(message, transaction);
-  Message reply = receive_reply();
+  Frame reply = receive_reply();
   check_reply(message, reply);
-  return std::move(reply.body);
+  return std::move(reply.payload);
 }
 
-void Client::call_all(std::span<const Message> messages, std::uint32_t transaction) {
+void Client::call_all(std::span<const Frame> messages, std::uint32_t transaction) {
   while (!messages.empty()) {
     const auto batch = messages.first(std::min(messages.size(), kPipelineDepth));
     std::string output;
-    for (const Message& message : batch) append_message(message, transaction, output);
+    for (const Frame& message : batch) append_message(message, transaction, output);
     transport_->write(output);
-    for (const Message& message : batch) check_reply(message, receive_reply());
+    for (const Frame& message : batch) check_reply(message, receive_reply());
     messages = messages.subspan(batch.size());
   }
 }
 
-void Client::transact(std::span<const Message> messages, bool pipelined) {
+void Client::transact(std::span<const Frame> messages, bool pipelined) {
   const auto transaction =
-      static_cast<std::uint32_t>(std::stoul(call(request(MessageType::kTransactionStart, {""}))));
+      static_cast<std::uint32_t>(std::stoul(call(request(support::kTransactionStart, {""}))));
   if (pipelined) {
     call_all(messages, transaction);
   } else {
-    for (const Message& message : messages) call(message, transaction);
+    for (const Frame& message : messages) call(message, transaction);
   }
-  call(request(MessageType::kTransactionEnd, {"T"}), transaction);
+  call(request(support::kTransactionEnd, {"T"}), transaction);
 }
 
 void Client::watch(std::string_view path, std::string_view token) {
   const std::uint64_t seen = events_;
-  call(request(MessageType::kWatch, {path, token}));
+  call(request(support::kWatch, {path, token}));
   wait_for_event(seen);
 }
 

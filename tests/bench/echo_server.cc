@@ -81,19 +81,11 @@ class EchoServer {
   }
 
   void serve_ring(fakexen::Port port) {
-    using enum support::GuestPage::Field;
     support::GuestPage page(pages_[port]);
-    const std::uint32_t end = page.get(kReqProd);
-    std::size_t size = 0;
-    for (std::uint32_t i = page.get(kReqCons); i != end; ++i) {
-      input_[size++] = page.requests()[i % support::kRingSize];
-    }
-    if (size == 0) return;
-    page.set(kReqCons, end);
-    answer({input_.data(), size}, -1);
-    std::uint32_t producer = page.get(kRspProd);
-    for (const char byte : output_) page.responses()[producer++ % support::kRingSize] = byte;
-    page.set(kRspProd, producer);
+    ring_input_.clear();
+    if (page.read_requests(ring_input_).value() == 0) return;
+    answer(ring_input_, -1);
+    page.write_responses(output_);
     fakexen::simulate_system_call();
     (void)machine_.notify(handle_, port);
   }
@@ -102,27 +94,21 @@ class EchoServer {
   void answer(std::string_view input, int fd) {
     output_.clear();
     while (decode(input, message_)) {
-      const MessageType type = message_.type;
-      const bool is_fan_out = message_.body.starts_with(kFanOutPath);
-      if (type == MessageType::kIntroduce) {
-        introduce(static_cast<std::uint32_t>(std::stoul(message_.body)));
-      } else if (is_fan_out && type == MessageType::kWatch) {
+      const std::uint32_t type = message_.type;
+      const bool is_fan_out = message_.payload.starts_with(kFanOutPath);
+      if (type == support::kIntroduce) {
+        introduce(static_cast<std::uint32_t>(std::stoul(message_.payload)));
+      } else if (is_fan_out && type == support::kWatch) {
         watchers_.push_back(fd);
       } else if (is_fan_out) {
         for (const int watcher : watchers_) {
           ::send(watcher, event_.data(), event_.size(), MSG_NOSIGNAL);
         }
       }
-      message_.body = type == MessageType::kRead ? "10000000" : "10";
-      encode(message_, output_);
-      if (type == MessageType::kWatch) output_ += event_;
+      support::encode(type, message_.req_id, message_.tx_id,
+                      type == support::kRead ? "10000000" : "10", output_);
+      if (type == support::kWatch) output_ += event_;
     }
-  }
-
-  static std::string encoded_event() {
-    std::string bytes;
-    encode(request(MessageType::kWatchEvent, {kFanOutPath, "token"}), bytes);
-    return bytes;
   }
 
   fakexen::Machine machine_;
@@ -133,9 +119,10 @@ class EchoServer {
   std::vector<void*> pages_;  // Indexed by local port.
   std::vector<int> watchers_;
   std::array<char, 65536> input_{};
-  Message message_;
+  std::string ring_input_;
+  Frame message_;
   std::string output_;
-  std::string event_ = encoded_event();
+  std::string event_ = encode(request(support::kWatchEvent, {kFanOutPath, "token"}));
 };
 
 }  // namespace

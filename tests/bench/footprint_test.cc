@@ -137,9 +137,9 @@ std::uint64_t churn(Host& host, std::deque<std::uint32_t>& domids, std::mt19937&
     client.transact(
         std::array{read_request(node), write_request(home + "/data/value", fresh_value())});
     for (int i = 0; i < 10; ++i) client.call(read_request(home + "/name"));
-    client.call(request(MessageType::kDirectory, {home + "/data"}));
-    client.call(request(MessageType::kRm, {node}));
-    client.call(request(MessageType::kUnwatch, {node, token}));
+    client.call(request(support::kDirectory, {home + "/data"}));
+    client.call(request(support::kRm, {node}));
+    client.call(request(support::kUnwatch, {node, token}));
   }
   return kVmRequests + kRounds * kRequestsPerRound;
 }

@@ -28,30 +28,30 @@ class Batch {
     for (const char* name : names) add(read_request(directory + "/" + name));
     return *this;
   }
-  Batch& remove(const std::string& path) { return add(request(MessageType::kRm, {path})); }
+  Batch& remove(const std::string& path) { return add(request(support::kRm, {path})); }
   Batch& set_perms(const std::string& path, const std::vector<std::string>& perms) {
-    Message message = request(MessageType::kSetPerms, {path});
-    for (const std::string& entry : perms) message.body.append(entry).push_back('\0');
+    Frame message = request(support::kSetPerms, {path});
+    for (const std::string& entry : perms) message.payload.append(entry).push_back('\0');
     return add(std::move(message));
   }
   Batch& make_directory(const std::string& path, const std::vector<std::string>& perms) {
-    return add(request(MessageType::kMkdir, {path})).set_perms(path, perms);
+    return add(request(support::kMkdir, {path})).set_perms(path, perms);
   }
 
   void send(Client& client) const {
-    for (const Message& message : messages_) client.call(message);
+    for (const Frame& message : messages_) client.call(message);
   }
   void commit(Client& client, bool pipelined = false) const {
     client.transact(messages_, pipelined);
   }
 
  private:
-  Batch& add(Message message) {
+  Batch& add(Frame message) {
     messages_.push_back(std::move(message));
     return *this;
   }
 
-  std::vector<Message> messages_;
+  std::vector<Frame> messages_;
 };
 
 // The paths and permissions of one VM.
@@ -196,7 +196,7 @@ Host::Host(const ServerOptions& options)
       toolstack_(server_.socket_path()),
       kernel_(machine_, 0) {
   for (const char* path : {"/local/domain/0/backend", "/vm", "/libxl"}) {
-    toolstack_.call(request(MessageType::kMkdir, {path}));
+    toolstack_.call(request(support::kMkdir, {path}));
   }
 }
 
@@ -216,9 +216,9 @@ std::uint32_t Host::create_domain() {
 
 Client& Host::introduce(std::uint32_t domid) {
   Client guest(machine_, domid);  // Maps the page first, so that it is not charged to the daemon.
-  toolstack_.call(request(MessageType::kIntroduce,
-                          {std::to_string(domid), std::to_string(fakexen::kStoreGfn),
-                           std::to_string(machine_.domain(domid).value().store_port)}));
+  toolstack_.call(
+      request(support::kIntroduce, {std::to_string(domid), std::to_string(fakexen::kStoreGfn),
+                                    std::to_string(machine_.domain(domid).value().store_port)}));
   return guests_.emplace(domid, std::move(guest)).first->second;
 }
 
@@ -236,17 +236,17 @@ void Host::add_large_vms(unsigned count) {
   constexpr std::size_t kValuesPerDirectory = 23, kWatchesPerDirectory = 4, kWatchesPerVm = 60;
   for (unsigned added = 0; added < count; ++added) {
     const std::uint32_t domid = create_domain();
-    std::vector<Message> watches;
+    std::vector<Frame> watches;
     unsigned index = 0;
     for (const std::string& directory : large_vm_directories(Vm(domid))) {
-      std::vector<Message> writes;
+      std::vector<Frame> writes;
       for (std::size_t key = 0; key < kValuesPerDirectory; ++key) {
         const std::string path = fmt::format("{}/key-name-{}", directory, key);
         // A third of the values are long, like paths and UUIDs. The others are flags.
         writes.push_back(write_request(path, key % 3 == 0 ? path.substr(path.size() - 30) : "1"));
         if (key >= kWatchesPerDirectory || watches.size() == kWatchesPerVm) continue;
         watches.push_back(
-            request(MessageType::kWatch, {path, fmt::format("xenopsd-xc:domain-{}", domid)}));
+            request(support::kWatch, {path, fmt::format("xenopsd-xc:domain-{}", domid)}));
       }
       // xenopsd writes three of four directories in a transaction.
       index++ % 4 == 0 ? toolstack_.call_all(writes) : toolstack_.transact(writes, true);
@@ -266,14 +266,14 @@ std::uint32_t Host::start_vm() {
   for (const Vm::Device& device : vm.devices) probe_backend(kernel_, device);
   for (int pass = 0; pass < 2; ++pass) run_hotplug_scripts(server_.socket_path(), vm);
   add_guest_watches(guest, vm);
-  guest.call(request(MessageType::kDirectory, {"device"}));
+  guest.call(request(support::kDirectory, {"device"}));
   for (const Vm::Device& device : vm.devices) connect_device(kernel_, guest, device);
   Batch().write("control", {{"feature-poweroff", "1"}, {"feature-reboot", "1"}}).send(guest);
   // Remove the kernel's watches, so that their events cannot accumulate between operations.
   for (const Vm::Device& device : vm.devices) {
-    kernel_.call(request(MessageType::kUnwatch, {device.frontend + "/state", "frontend"}));
+    kernel_.call(request(support::kUnwatch, {device.frontend + "/state", "frontend"}));
   }
-  kernel_.call(request(MessageType::kUnwatch, {"backend", "backends"}));
+  kernel_.call(request(support::kUnwatch, {"backend", "backends"}));
   return domid;
 }
 
@@ -304,7 +304,7 @@ void Host::stop_vm(std::uint32_t domid) {
   removal.commit(libxl);
   guests_.erase(domid);
   wait_for_release(machine_.destroy(std::array{domid}));
-  kernel_.call(request(MessageType::kUnwatch, {"backend", "backends"}));
+  kernel_.call(request(support::kUnwatch, {"backend", "backends"}));
 }
 
 }  // namespace vxs::bench

@@ -49,7 +49,7 @@ constexpr std::array kPaths{"/local/domain/1/device/vif/0/state",
 void read_node(Client& client) { client.call(read_request(kPaths[0])); }
 void write_node(Client& client) { client.call(write_request(kPaths[0], fresh_value())); }
 void read_and_write_nodes(Client& client) {
-  std::vector<Message> requests;
+  std::vector<Frame> requests;
   for (const char* path : kPaths) requests.push_back(read_request(path));
   for (const char* path : kPaths) requests.push_back(write_request(path, fresh_value()));
   client.transact(requests);

@@ -29,7 +29,7 @@ std::vector<std::string> domain_leaves(std::uint64_t domid) {
 
 void write_domains(Client& client, std::uint64_t domains) {
   for (std::uint64_t domid = 1; domid <= domains; ++domid) {
-    std::vector<Message> writes;
+    std::vector<Frame> writes;
     for (const std::string& leaf : domain_leaves(domid)) {
       writes.push_back(write_request(leaf, "value-" + std::to_string(domid)));
     }

@@ -84,8 +84,8 @@ double peak_private_bytes(Server& server, const std::function<void()>& action) {
 }
 
 // Pipelines `count` writes from the toolstack to the domains 1, 2 and so on. Returns the last one.
-Message write_memory_targets(Host& host, unsigned count) {
-  std::vector<Message> writes;
+Frame write_memory_targets(Host& host, unsigned count) {
+  std::vector<Frame> writes;
   for (unsigned i = 0; i < count; ++i) {
     const auto path = fmt::format("/local/domain/{}/memory/target", i % host.guests().size() + 1);
     writes.push_back(write_request(path, fresh_value()));
@@ -135,9 +135,9 @@ double live_update_pause_ms(Host& host) {
   const auto check = [](const std::string& reply) {
     if (!reply.starts_with("OK")) throw BenchError("cannot update the daemon: " + reply);
   };
-  check(control.call(request(MessageType::kControl, {"live-update", "-f", binary})));
+  check(control.call(request(support::kControl, {"live-update", "-f", binary})));
   auto reply = std::async(std::launch::async, [&] {
-    return control.call(request(MessageType::kControl, {"live-update", "-s"}));
+    return control.call(request(support::kControl, {"live-update", "-s"}));
   });
   double longest_ms = 0;
   const auto deadline = Clock::now() + 2min;
@@ -353,10 +353,11 @@ class Scenarios {
       record("restart", contender, "main", restart.main_ms);
       record("restart", contender, "pause", restart.pause_ms);
     }
-    const Message last = write_memory_targets(ours.host, 10'000);
+    const Frame last = write_memory_targets(ours.host, 10'000);
     ours.host.server().wait_until_idle();
     record("restart", ours, "tail-pause", kill_daemon(ours.host).pause_ms);
-    if (!last.body.ends_with('\0' + ours.host.toolstack().call(read_request(last.body.c_str())))) {
+    if (!last.payload.ends_with('\0' +
+                                ours.host.toolstack().call(read_request(last.payload.c_str())))) {
       throw BenchError("the last write before the crash was lost");
     }
     record("restart", ours, "update-pause", live_update_pause_ms(ours.host));

@@ -63,7 +63,7 @@ Client connect_when_ready(Process& process, const std::string& socket_path,
   while (process.running() && std::chrono::steady_clock::now() < deadline) {
     try {
       Client client(socket_path);
-      client.call(request(MessageType::kDirectory, {"/"}));
+      client.call(request(support::kDirectory, {"/"}));
       return client;
     } catch (const BenchError&) {
       std::this_thread::sleep_for(2ms);  // The daemon is not listening yet.
@@ -139,7 +139,7 @@ double Server::journal_bytes() const { return file_bytes(directory_.path() / "jo
 std::string Server::status(const std::string& field) {
   const pid_t pid = serving_pid();
   const double before = main_thread_cpu_us(pid);
-  const std::string text = control_.call(request(MessageType::kControl, {"vxs-status"}));
+  const std::string text = control_.call(request(support::kControl, {"vxs-status"}));
   std::this_thread::sleep_for(1ms);  // The kernel updates the counter when the thread sleeps.
   status_cpu_us_ += main_thread_cpu_us(pid) - before;
   std::string value = support::status_field(text, field);

@@ -17,49 +17,49 @@ struct LoopClient {
   std::shared_ptr<Client> connection;
   std::string directory;  // Contains the client's own nodes.
   unsigned number = 0;
-  unsigned completed = 0;           // Operations so far.
-  std::vector<Message> requests{};  // The current operation.
+  unsigned completed = 0;         // Operations so far.
+  std::vector<Frame> requests{};  // The current operation.
   std::size_t step = 0;
   std::uint32_t transaction = 0;
 };
 
 // Returns the requests of the client's next operation.
-using Script = std::vector<Message> (*)(const LoopClient&);
+using Script = std::vector<Frame> (*)(const LoopClient&);
 
 constexpr const char* kSiblings = "/local/domain/0/siblings";
 
-std::vector<Message> read_script(const LoopClient& client) {
+std::vector<Frame> read_script(const LoopClient& client) {
   return {read_request(client.directory + "/r1")};
 }
 
-std::vector<Message> write_script(const LoopClient& client) {
+std::vector<Frame> write_script(const LoopClient& client) {
   return {write_request(client.directory + "/w1", fresh_value())};
 }
 
 // Returns a transaction with three READs, followed by change(1) to change(3).
-std::vector<Message> make_transaction(const LoopClient& client,
-                                      const std::function<Message(int)>& change) {
-  std::vector<Message> requests{request(MessageType::kTransactionStart, {""})};
+std::vector<Frame> make_transaction(const LoopClient& client,
+                                    const std::function<Frame(int)>& change) {
+  std::vector<Frame> requests{request(support::kTransactionStart, {""})};
   for (const char* name : {"/r1", "/r2", "/r3"}) {
     requests.push_back(read_request(client.directory + name));
   }
   for (int i = 1; i <= 3; ++i) requests.push_back(change(i));
-  requests.push_back(request(MessageType::kTransactionEnd, {"T"}));
+  requests.push_back(request(support::kTransactionEnd, {"T"}));
   return requests;
 }
 
-std::vector<Message> transaction_script(const LoopClient& client) {
+std::vector<Frame> transaction_script(const LoopClient& client) {
   return make_transaction(client, [&](int i) {
     return write_request(fmt::format("{}/w{}", client.directory, i), fresh_value());
   });
 }
 
 // All clients create and remove nodes in the same directory.
-std::vector<Message> siblings_script(const LoopClient& client) {
+std::vector<Frame> siblings_script(const LoopClient& client) {
   return make_transaction(client, [&](int i) {
     const std::string path = fmt::format("{}/{}-{}", kSiblings, client.number, i);
     return client.completed % 2 == 0 ? write_request(path, fresh_value())
-                                     : request(MessageType::kRm, {path});
+                                     : request(support::kRm, {path});
   });
 }
 
@@ -82,16 +82,16 @@ unsigned run_closed_loop(std::vector<LoopClient>& clients, Script script, unsign
   for (LoopClient& client : clients) begin_operation(client);
   for (; !waiting.empty(); waiting.pop_front()) {
     LoopClient& client = *waiting.front();
-    const Message reply = client.connection->receive_reply();
-    if (reply.type == MessageType::kTransactionStart) {
-      client.transaction = static_cast<std::uint32_t>(std::stoul(reply.body));
+    const Frame reply = client.connection->receive_reply();
+    if (reply.type == support::kTransactionStart) {
+      client.transaction = static_cast<std::uint32_t>(std::stoul(reply.payload));
     }
-    if (reply.is_error("EAGAIN")) {
+    if (reply.error() == "EAGAIN") {
       ++retries;
       client.step = 0;
       send(client);
     } else if (reply.type != client.requests[client.step].type) {
-      throw BenchError(fmt::format("request failed: {}", reply.body.c_str()));
+      throw BenchError(fmt::format("request failed: {}", reply.payload.c_str()));
     } else if (++client.step < client.requests.size()) {
       send(client);
     } else {
@@ -119,7 +119,7 @@ Load closed_loop(std::vector<LoopClient> clients, Script script) {
 }
 
 Load socket_loop(Host& host, unsigned count, Script script) {
-  host.toolstack().call(request(MessageType::kMkdir, {kSiblings}));
+  host.toolstack().call(request(support::kMkdir, {kSiblings}));
   std::vector<LoopClient> clients;
   for (unsigned number = 0; number < count; ++number) {
     clients.push_back({std::make_shared<Client>(host.server().socket_path()),
@@ -166,10 +166,10 @@ Load fan_out(Host& host, unsigned count, Script) {
 
 // Runs the script with one client, next to `count` watches that do not fire.
 Load unrelated_watches(Host& host, unsigned count, Script script) {
-  std::vector<Message> watches;
+  std::vector<Frame> watches;
   for (unsigned i = 0; i < count; ++i) {
     const std::string path = fmt::format("/local/domain/{}/device/vif/{}", i / 10 + 1, i % 10);
-    watches.push_back(request(MessageType::kWatch, {path, "token"}));
+    watches.push_back(request(support::kWatch, {path, "token"}));
   }
   host.toolstack().call_all(watches);
   return socket_loop(host, 1, script);

@@ -1,6 +1,5 @@
 #include "tests/support/fake_guest.hh"
 
-#include <algorithm>
 #include <cerrno>
 #include <system_error>
 #include <thread>
@@ -27,10 +26,9 @@ void* map_ring_page(fakexen::Machine& machine, uint32_t domid) {
   return *page;
 }
 
-uint32_t bytes_in_ring(uint32_t producer, uint32_t consumer) {
-  const uint32_t bytes = producer - consumer;
-  if (bytes > kRingSize) throw WireError("invalid ring indices");
-  return bytes;
+size_t copied_bytes(std::optional<size_t> count) {
+  if (!count) throw WireError("invalid ring indices");
+  return *count;
 }
 
 }  // namespace
@@ -64,13 +62,7 @@ void FakeGuest::check_alive() {
 }
 
 size_t FakeGuest::send_some(std::string_view bytes, bool skip_notify) {
-  const uint32_t producer = page_.get(GuestPage::kReqProd);
-  const uint32_t space = kRingSize - bytes_in_ring(producer, page_.get(GuestPage::kReqCons));
-  const size_t count = std::min<size_t>(space, bytes.size());
-  for (size_t i = 0; i < count; ++i) {
-    page_.requests()[(producer + i) % kRingSize] = bytes[i];
-  }
-  page_.set(GuestPage::kReqProd, producer + static_cast<uint32_t>(count));
+  const size_t count = copied_bytes(page_.write_requests(bytes));
   if (count > 0 && !skip_notify) notify();
   return count;
 }
@@ -87,13 +79,9 @@ void FakeGuest::send_bytes(std::string_view bytes) {
 }
 
 bool FakeGuest::read_some() {
-  const uint32_t consumer = page_.get(GuestPage::kRspCons);
-  const uint32_t count = bytes_in_ring(page_.get(GuestPage::kRspProd), consumer);
-  if (count == 0) return false;
-  std::string bytes(count, '\0');
-  for (uint32_t i = 0; i < count; ++i) bytes[i] = page_.responses()[(consumer + i) % kRingSize];
+  std::string bytes;
+  if (copied_bytes(page_.read_responses(bytes)) == 0) return false;
   append_input(bytes);
-  page_.set(GuestPage::kRspCons, consumer + count);
   notify();
   return true;
 }

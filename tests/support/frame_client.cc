@@ -1,7 +1,6 @@
 #include "tests/support/frame_client.hh"
 
 #include <array>
-#include <cstring>
 #include <iterator>
 #include <utility>
 
@@ -10,10 +9,6 @@ namespace {
 
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
-
-constexpr size_t kHeaderSize = 16;
-// Much larger than the protocol limit of 4096 bytes, which oxenstored exceeds (B0.6).
-constexpr uint32_t kMaxPayload = 16U << 20;
 
 constexpr std::array<const char*, 27> kNames = {"CONTROL",
                                                 "DIRECTORY",
@@ -61,29 +56,23 @@ std::string Frame::error() const {
 }
 
 std::string encode(const Frame& frame) {
-  const std::array<uint32_t, 4> header = {frame.type, frame.req_id, frame.tx_id,
-                                          static_cast<uint32_t>(frame.payload.size())};
-  std::string bytes(kHeaderSize, '\0');
-  std::memcpy(bytes.data(), header.data(), kHeaderSize);
-  return bytes + frame.payload;
+  std::string bytes;
+  encode(frame.type, frame.req_id, frame.tx_id, frame.payload, bytes);
+  return bytes;
 }
 
-std::optional<Frame> FrameClient::take_frame() {
-  if (input_.size() < kHeaderSize) return std::nullopt;
-  std::array<uint32_t, 4> header;
-  std::memcpy(header.data(), input_.data(), kHeaderSize);
-  if (header[3] > kMaxPayload)
-    throw WireError("oversized frame: " + std::to_string(header[3]) + " bytes");
-  if (input_.size() < kHeaderSize + header[3]) return std::nullopt;
-  Frame frame{header[0], header[1], header[2], input_.substr(kHeaderSize, header[3])};
-  input_.erase(0, kHeaderSize + header[3]);
+std::optional<Frame> take_frame(std::string& buffer) {
+  std::string_view unread = buffer;
+  Frame frame;
+  if (!decode(unread, frame)) return std::nullopt;
+  buffer.erase(0, buffer.size() - unread.size());
   return frame;
 }
 
 std::optional<Frame> FrameClient::receive(milliseconds timeout) {
   const auto deadline = steady_clock::now() + timeout;
   for (;;) {
-    if (auto frame = take_frame()) return frame;
+    if (auto frame = take_frame(input_)) return frame;
     if (!fill(deadline)) return std::nullopt;
   }
 }

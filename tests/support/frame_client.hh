@@ -3,9 +3,11 @@
 // Not thread-safe.
 #pragma once
 
+#include <array>
 #include <chrono>
 #include <compare>
 #include <cstdint>
+#include <cstring>
 #include <deque>
 #include <optional>
 #include <stdexcept>
@@ -66,9 +68,6 @@ struct Frame {
   friend bool operator==(const Frame&, const Frame&) = default;
 };
 
-// Serialises a frame: a header of four native-endian 32-bit words (A5), then the payload.
-std::string encode(const Frame& frame);
-
 struct Event {
   std::string path;
   std::string token;
@@ -80,6 +79,42 @@ class WireError : public std::runtime_error {
  public:
   using std::runtime_error::runtime_error;
 };
+
+// The codec is independent of protocol/, so that a bug there cannot affect both ends of a test. It
+// is inline, so that the benchmarks use an optimised copy.
+
+// Appends a frame to `output`: a header of four native-endian 32-bit words (A5), then the payload.
+inline void encode(uint32_t type, uint32_t req_id, uint32_t tx_id, std::string_view payload,
+                   std::string& output) {
+  const std::array<uint32_t, 4> header = {type, req_id, tx_id,
+                                          static_cast<uint32_t>(payload.size())};
+  output.append(reinterpret_cast<const char*>(header.data()), sizeof header).append(payload);
+}
+std::string encode(const Frame& frame);
+
+// Moves the first frame from `input` to `frame`. Returns false if it is incomplete. Throws
+// WireError if its length exceeds `max_payload`. The default is far above the protocol's limit,
+// which oxenstored exceeds (B0.6).
+inline bool decode(std::string_view& input, Frame& frame, uint32_t max_payload = 16U << 20) {
+  struct {
+    uint32_t type, req_id, tx_id, length;
+  } header;
+  if (input.size() < sizeof header) return false;
+  std::memcpy(&header, input.data(), sizeof header);
+  if (header.length > max_payload) {
+    throw WireError("invalid frame: type " + std::to_string(header.type) + ", length " +
+                    std::to_string(header.length));
+  }
+  if (input.size() - sizeof header < header.length) return false;
+  frame.type = header.type;
+  frame.req_id = header.req_id;
+  frame.tx_id = header.tx_id;
+  frame.payload.assign(input.data() + sizeof header, header.length);
+  input.remove_prefix(sizeof header + header.length);
+  return true;
+}
+// Like decode(), but removes the frame from a buffer.
+std::optional<Frame> take_frame(std::string& buffer);
 
 class FrameClient {
  public:
@@ -127,7 +162,6 @@ class FrameClient {
   void clear_input();
 
  private:
-  std::optional<Frame> take_frame();
   void queue_event(const Frame& frame);
   Frame receive_matching_reply(uint32_t req_id, uint32_t tx_id);
 

@@ -1,6 +1,7 @@
 // A raw Xenstore client (frame_client.hh) that uses a Unix socket.
 #pragma once
 
+#include "store/base/descriptor.hh"
 #include "tests/support/frame_client.hh"
 
 namespace vxs::support {
@@ -9,11 +10,10 @@ class WireClient : public FrameClient {
  public:
   // Connects to the socket. Throws WireError on failure.
   explicit WireClient(const std::string& socket_path);
-  ~WireClient() override;
-  WireClient(WireClient&& other) noexcept;
-  WireClient& operator=(WireClient&& other) noexcept;
+  // Adopts a connected socket. This can also be the server's end of a connection.
+  explicit WireClient(Descriptor socket);
 
-  [[nodiscard]] int fd() const { return fd_; }
+  [[nodiscard]] int fd() const { return socket_.get(); }
 
   void send_bytes(std::string_view bytes) override;
 
@@ -27,7 +27,7 @@ class WireClient : public FrameClient {
  private:
   bool fill(Deadline deadline) override;
 
-  int fd_ = -1;
+  Descriptor socket_;
 };
 
 }  // namespace vxs::support

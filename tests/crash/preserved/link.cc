@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <array>
@@ -10,6 +9,7 @@
 #include <cstring>
 #include <utility>
 
+#include "store/base/unix_socket.hh"
 #include "tests/crash/preserved/request_tracker.hh"
 
 namespace vxs::test::preserved {
@@ -54,18 +54,11 @@ std::unique_ptr<Link> make_socket_link(int fd) { return std::make_unique<SocketL
 
 Connect socket_connector(std::string path, bool must_listen) {
   return [path = std::move(path), must_listen]() -> std::unique_ptr<Link> {
-    sockaddr_un address{};
-    address.sun_family = AF_UNIX;
-    if (path.size() >= sizeof address.sun_path) throw Violation("socket name too long: " + path);
-    std::memcpy(address.sun_path, path.data(), path.size());
-    const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) throw Violation(std::string("socket: ") + std::strerror(errno));
-    if (connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0) {
-      return make_socket_link(fd);
-    }
-    const int error = errno;
-    close(fd);
-    if (error == EAGAIN || error == EINTR || !must_listen) return nullptr;
+    auto socket = connect_unix(path, SOCK_STREAM);
+    if (socket) return make_socket_link(socket->release());
+    const int error = socket.error();
+    const bool is_down = error == ENOENT || error == ECONNREFUSED;
+    if (error == EAGAIN || error == EINTR || (is_down && !must_listen)) return nullptr;
     throw Violation("cannot connect: " + std::string(std::strerror(error)));
   };
 }

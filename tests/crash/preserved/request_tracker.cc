@@ -1,8 +1,6 @@
 #include "tests/crash/preserved/request_tracker.hh"
 
 #include <algorithm>
-#include <array>
-#include <cstring>
 #include <utility>
 
 #include "tests/support/store_dump.hh"
@@ -12,11 +10,19 @@ namespace {
 
 using support::Frame;
 
-constexpr std::size_t kHeaderSize = 16;
 constexpr std::size_t kMaxPayload = 4096;  // A6, B0.6
 // Enough entries for about 20 requests with their replies, events and notes.
 constexpr std::size_t kMaxTranscriptEntries = 60;
 constexpr std::size_t kMaxPrintedBytes = 60;
+
+std::optional<Frame> next_valid_frame(std::string_view& input) {
+  try {
+    if (Frame frame; support::decode(input, frame, kMaxPayload)) return frame;
+    return std::nullopt;
+  } catch (const support::WireError& error) {
+    throw Violation(error.what());
+  }
+}
 
 }  // namespace
 
@@ -88,20 +94,9 @@ std::optional<Time> RequestTracker::waiting_since() const {
 
 void RequestTracker::on_received(std::string_view bytes, Time now) {
   in_.append(bytes);
-  std::size_t offset = 0;
-  while (in_.size() - offset >= kHeaderSize) {
-    std::array<std::uint32_t, 4> header{};
-    std::memcpy(header.data(), in_.data() + offset, kHeaderSize);
-    if (header[3] > kMaxPayload) {
-      throw Violation("invalid frame: type " + std::to_string(header[0]) + ", length " +
-                      std::to_string(header[3]));
-    }
-    if (in_.size() - offset < kHeaderSize + header[3]) break;
-    Frame frame{header[0], header[1], header[2], in_.substr(offset + kHeaderSize, header[3])};
-    offset += kHeaderSize + header[3];
-    dispatch(std::move(frame), now);
-  }
-  in_.erase(0, offset);
+  std::string_view unread = in_;
+  while (auto frame = next_valid_frame(unread)) dispatch(*std::move(frame), now);
+  in_.erase(0, in_.size() - unread.size());
 }
 
 void RequestTracker::dispatch(Frame frame, Time now) {

@@ -17,7 +17,6 @@ namespace vxs::test::preserved {
 namespace {
 
 using support::GuestPage;
-using support::kRingSize;
 
 // Bounds the wait, in case the notifying process is killed before it wakes the futex.
 constexpr std::chrono::milliseconds kMaxWait{50};
@@ -133,16 +132,9 @@ class RingLink : public Link {
     const auto domain = machine_.domain(guest_.domid());
     if (!domain || domain->dying) return false;
     check_error();
-    const GuestPage& page = guest_.page();
-    const std::uint32_t consumer = page.get(GuestPage::kRspCons);
-    const std::uint32_t count = page.get(GuestPage::kRspProd) - consumer;
-    if (count > kRingSize) throw Violation("the reply ring has invalid indices");
-    if (count == 0) return true;
-    for (std::uint32_t i = 0; i < count; ++i) {
-      bytes.push_back(page.responses()[(consumer + i) % kRingSize]);
-    }
-    guest_.page().set(GuestPage::kRspCons, consumer + count);
-    guest_.notify();
+    const auto count = guest_.page().read_responses(bytes);
+    if (!count) throw Violation("the reply ring has invalid indices");
+    if (*count > 0) guest_.notify();
     return true;
   }
 

@@ -8,7 +8,6 @@ namespace vxs::test::preserved {
 namespace {
 
 using support::GuestPage;
-using support::kRingSize;
 
 constexpr std::uint32_t kOfferedFeatures = 15;
 
@@ -68,27 +67,13 @@ void ScriptedRing::rebind(fakexen::Port remote) {
 }
 
 void ScriptedRing::receive(std::string& bytes, bool skip_notify) {
-  const std::uint32_t consumer = page_.get(GuestPage::kReqCons);
-  const std::uint32_t count = page_.get(GuestPage::kReqProd) - consumer;
-  if (count == 0 || count > kRingSize) return;
-  for (std::uint32_t i = 0; i < count; ++i) {
-    bytes.push_back(page_.requests()[(consumer + i) % kRingSize]);
-  }
-  page_.set(GuestPage::kReqCons, consumer + count);
+  if (page_.read_requests(bytes).value_or(0) == 0) return;
   if (!skip_notify) (void)machine_.notify(handle_, port_);
 }
 
 std::size_t ScriptedRing::send(std::string_view bytes, bool skip_notify) {
-  const std::uint32_t producer = page_.get(GuestPage::kRspProd);
-  const std::uint32_t used = producer - page_.get(GuestPage::kRspCons);
-  if (used > kRingSize) return 0;
-  const std::size_t count = std::min<std::size_t>(kRingSize - used, bytes.size());
-  if (count == 0) return 0;
-  for (std::uint32_t i = 0; i < count; ++i) {
-    page_.responses()[(producer + i) % kRingSize] = bytes[i];
-  }
-  page_.set(GuestPage::kRspProd, producer + static_cast<std::uint32_t>(count));
-  if (!skip_notify) (void)machine_.notify(handle_, port_);
+  const std::size_t count = page_.write_responses(bytes).value_or(0);
+  if (count > 0 && !skip_notify) (void)machine_.notify(handle_, port_);
   return count;
 }
 

@@ -121,13 +121,10 @@ void ScriptedServer::serve(Peer& peer) {
   while (peer.fd >= 0 && (received = recv(peer.fd, chunk.data(), chunk.size(), 0)) > 0) {
     peer.in.append(chunk.data(), static_cast<std::size_t>(received));
   }
-  while ((peer.fd >= 0 || peer.ring) && !peer.hung && peer.in.size() >= 16) {
-    std::array<std::uint32_t, 4> header{};
-    std::memcpy(header.data(), peer.in.data(), 16);
-    if (peer.in.size() < 16 + header[3]) break;
-    const Frame frame{header[0], header[1], header[2], peer.in.substr(16, header[3])};
-    peer.in.erase(0, 16 + header[3]);
-    handle(peer, frame);
+  while ((peer.fd >= 0 || peer.ring) && !peer.hung) {
+    const auto frame = support::take_frame(peer.in);
+    if (!frame) break;
+    handle(peer, *frame);
   }
   if (peer.ring) {
     if (!peer.skip_notify && !peer.out.empty() && should_inject(Fault::kNoNotification))

@@ -3,8 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
-#include <cstring>
 #include <stdexcept>
 
 #include "tests/support/requests.hh"
@@ -96,10 +94,8 @@ Client::Client(Recorder& recorder, std::string name, support::FrameClient& conne
 Client::~Client() { std::erase(recorder_.clients_, this); }
 
 void Client::send_bytes(std::string_view bytes) {
-  std::array<std::uint32_t, 4> header{};
-  std::memcpy(header.data(), bytes.data(), sizeof header);
-  const auto [type, request_id, tx, size] = header;
-  const std::string payload(bytes.substr(sizeof header, size));
+  std::string buffer(bytes);
+  const auto [type, request_id, tx, payload] = support::take_frame(buffer).value();
   recorder_.begin(name_, fmt::format("{}{} {}", tx == 0 ? "" : "tx ", support::type_name(type),
                                      with_spaces(payload)));
   support::Frame reply = connection_.call(type, payload, tx);

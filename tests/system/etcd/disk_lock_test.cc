@@ -239,34 +239,25 @@ class CommitTrap {
   }
   // Serves one client up to its commit. Calls `before_disconnect` while the client is waiting.
   void catch_commit(const std::function<void()>& before_disconnect) {
-    const Descriptor client(accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC));
+    support::WireClient client(
+        Descriptor(accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC)));
     upstream_.emplace(daemon_);
     for (;;) {
-      request_ = receive(client.get());
-      if (request_.empty() || request_[0] == support::kTransactionEnd) break;
-      const std::string reply = forward();
-      send(client.get(), reply.data(), reply.size(), MSG_NOSIGNAL);
+      request_ = client.receive().value();
+      if (request_.type == support::kTransactionEnd) break;
+      client.send_bytes(forward());
     }
     before_disconnect();
   }
   // Sends the last request to the daemon, and returns the frame of the reply.
   std::string forward() {
-    upstream_->send_bytes(request_);
-    pollfd readable{upstream_->fd(), POLLIN, 0};
-    poll(&readable, 1, static_cast<int>(kPatient.count()));
-    return receive(upstream_->fd());
+    upstream_->send(request_);
+    return encode(upstream_->reply(kPatient));
   }
 
  private:
-  static std::string receive(int fd) {
-    std::uint32_t header[4]{};
-    if (recv(fd, header, sizeof header, MSG_PEEK | MSG_WAITALL) != sizeof header) return {};
-    std::string frame(sizeof header + header[3], '\0');
-    recv(fd, frame.data(), frame.size(), MSG_WAITALL);
-    return frame;
-  }
-
-  std::string daemon_, request_;
+  std::string daemon_;
+  support::Frame request_;
   support::TempDir dir_;
   Descriptor listener_{socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)};
   std::optional<support::WireClient> upstream_;

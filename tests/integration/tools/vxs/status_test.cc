@@ -7,7 +7,6 @@
 #include <unistd.h>
 #include <nlohmann/json.hpp>
 
-#include <array>
 #include <chrono>
 #include <cstring>
 #include <filesystem>
@@ -20,6 +19,7 @@
 #include "daemon/client/lists.hh"
 #include "tests/integration/tools/vxs/fixture.hh"
 #include "tests/integration/tools/vxs/healthy_status.hh"
+#include "tests/support/wire_client.hh"
 
 namespace vxs::test {
 namespace {
@@ -49,23 +49,21 @@ class FakeDaemon {
   FakeDaemon& operator=(const FakeDaemon&) = delete;
 
   /// The most recent request. Read it only after vxs has exited.
-  std::array<std::uint32_t, 4> header{};
-  std::string payload;
+  support::Frame request;
   /// Replies that override the default, keyed by request payload. Set them before starting vxs.
   std::map<std::string, std::string> reply_overrides{};
 
  private:
   void serve() {
-    for (int peer = 0; (peer = accept(listener_, nullptr, nullptr)) >= 0; close(peer)) {
-      if (recv(peer, header.data(), 16, MSG_WAITALL) != 16) continue;
-      payload.resize(header[3]);
-      if (recv(peer, payload.data(), payload.size(), MSG_WAITALL) < 0) continue;
-      const auto match = reply_overrides.find(payload);
-      const std::string& reply = match == reply_overrides.end() ? reply_ : match->second;
-      const std::array<std::uint32_t, 4> reply_header{reply_type_, header[1], header[2],
-                                                      static_cast<std::uint32_t>(reply.size())};
-      if (send(peer, reply_header.data(), 16, MSG_NOSIGNAL) == 16) {
-        (void)!send(peer, reply.data(), reply.size(), MSG_NOSIGNAL);
+    for (int peer = 0; (peer = accept(listener_, nullptr, nullptr)) >= 0;) {
+      support::WireClient client{Descriptor(peer)};
+      try {
+        request = client.reply();
+        const auto match = reply_overrides.find(request.payload);
+        client.send({reply_type_, request.req_id, request.tx_id,
+                     match == reply_overrides.end() ? reply_ : match->second});
+      } catch (const support::WireError&) {
+        continue;  // The client has disconnected.
       }
     }
   }
@@ -114,8 +112,8 @@ TEST_F(StatusTest, AllPrintsEveryDaemonStatusField) {
                                   .history_lag_seconds = 0.2}));
   const VxsResult run = vxs({"status", "--all"});
   EXPECT_EQ(run.exit_code, 0) << run.out;
-  EXPECT_EQ(daemon.header[0], 0u);  // XS_CONTROL
-  EXPECT_EQ(daemon.payload, std::string("vxs-status\0", 11));
+  EXPECT_EQ(daemon.request.type, support::kControl);
+  EXPECT_EQ(daemon.request.payload, std::string("vxs-status\0", 11));
   EXPECT_THAT(run.out, HasSubstr("No problems found.\n"));
   EXPECT_THAT(run.out, HasSubstr("  history-lag-seconds:         0.2\n"));
   EXPECT_THAT(run.out, HasSubstr("  trace-file:                  \\x1b[31m\n"));
