@@ -11,6 +11,7 @@
 #include <sstream>
 
 #include "tests/support/history/history_fixture.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/store/fault_env.hh"
 
 static vxs::store::test::FaultEnv* mirrored_env = nullptr;
@@ -29,10 +30,7 @@ namespace {
 // Kept low because the check after each cut gets slower as the history grows. `tests/long
 // power-cuts` repeats the test with other seeds.
 constexpr int kCuts = 25;
-unsigned seed() {
-  const char* const value = std::getenv("VXS_POWER_CUT_SEED");
-  return value != nullptr ? static_cast<unsigned>(std::atoi(value)) : 7;
-}
+unsigned seed() { return static_cast<unsigned>(support::run_seed(7)); }
 
 Seq seq_of(const OwnedRecord& record) {
   return record.commit.seq + record.conflict.seq + record.start.seq;
