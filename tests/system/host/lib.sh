@@ -113,13 +113,7 @@ check_undisturbed() {
 
 # Installs vxenstored-replicate, and starts etcd as test-etcd.service. Requires `# needs: replication`.
 install_replication() {
-  local library known
-  known=$(ldconfig --print-cache)
-  for library in /test/lib/*; do
-    [[ $known == *"${library##*/} "* ]] || mv "$library" /usr/local/lib
-  done
-  ldconfig
-  dpkg --install --force-depends /test/vxenstored-replicate.deb 2>/dev/null
+  dpkg --install /test/vxenstored-replicate.deb
   mkdir -p /etc/vxenstored
   mv /test/etcd /usr/local/bin
   printf '%s\n' '[Service]' Type=notify 'ExecStart=/usr/local/bin/etcd --data-dir /var/lib/test-etcd' \

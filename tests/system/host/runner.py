@@ -1,6 +1,7 @@
 """The parts that `run` and `record` share: the scenario format, snapshots and common options."""
 
 import os
+import platform
 import re
 import shutil
 import subprocess
@@ -117,7 +118,7 @@ class Runner:
 def add_common_options(parser, timeout):
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vxenstored-host"
     parser.add_argument("--package", type=Path, metavar="FILE",
-                        help="use this package (default: build one with tools/package)")
+                        help="use this package for this machine's release (default: build one)")
     parser.add_argument("--resume", action="store_true",
                         help="start from the snapshots of the previous run where possible")
     parser.add_argument("--timeout", type=int, default=timeout, metavar="SECONDS",
@@ -140,13 +141,16 @@ def prepare_tools(arguments):
     arguments.cache.mkdir(parents=True, exist_ok=True)
 
 
-def prepare_package(arguments):
-    """Returns the path of the package, which it builds unless --package names one."""
-    if arguments.package:
+def prepare_package(arguments, release):
+    """Returns the path of the package for a release, which it builds unless --package names it."""
+    codename, output, chroot = RELEASES[release], ROOT / "build-package", []
+    if codename != platform.freedesktop_os_release().get("VERSION_CODENAME"):
+        # A package needs the shared libraries of the release on which it was built.
+        output, chroot = output / codename, ["tests/system/packages/on_debian", codename]
+    elif arguments.package:
         return arguments.package
-    run_tool("build the package", "tools/package", "deb")
-    arguments.package = next(ROOT.glob("build-package/vxenstored_*.deb"))
-    return arguments.package
+    run_tool("build the package", *chroot, "tools/package", "deb", "--output", output)
+    return next(output.glob("vxenstored_*.deb"))
 
 
 def prepare_release(arguments, release, work_name):

@@ -13,6 +13,8 @@ ROOT = Path(__file__).resolve().parents[4]
 PACKAGES = ["bash", "busybox-static", "libc6-dev", "libxen-dev", "mount", "util-linux"]
 PACKAGES += [f"xen-hypervisor-{XEN}-arm64", f"xen-utils-{XEN}", "xenstore-utils"]
 PACKAGES += ["linux-image-arm64", "linux-image-cloud-arm64", "libseccomp2", "libstdc++6", "zlib1g"]
+# These depend on the shared libraries, whose package names differ between releases.
+PACKAGES += [f"lib{name}-dev" for name in ("event", "git2", "protobuf", "spdlog", "ssl", "tomlplusplus")]
 
 # The Cortex-A57 has neither pointer authentication nor SVE, which are slow to emulate.
 MACHINE = [

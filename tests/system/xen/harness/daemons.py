@@ -37,7 +37,8 @@ def vxenstored_files(build, vxenstored, vxs):
         "/usr/bin/vxs": Path(vxs or build / "tools/vxs"),
     }
     daemon = files["/usr/sbin/vxenstored"]
-    files["/usr/sbin/vxenstored-history"] = daemon.with_name("vxenstored-history")
+    suffix = "-static" if daemon.name.endswith("-static") else ""
+    files["/usr/sbin/vxenstored-history"] = daemon.with_name(f"vxenstored-history{suffix}")
     for path in files.values():
         if not path.is_file():
             raise SetupError(
