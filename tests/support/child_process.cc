@@ -10,7 +10,6 @@
 #include <cstring>
 #include <stdexcept>
 #include <string_view>
-#include <thread>
 #include <utility>
 
 #include "tests/support/eventually.hh"
@@ -20,7 +19,6 @@ namespace vxs::support {
 namespace {
 
 using std::chrono::milliseconds;
-using std::chrono::steady_clock;
 
 // Returns the caller's environment with the command's changes applied, as "NAME=value" strings.
 std::vector<std::string> build_environment(const Command& command) {
@@ -114,17 +112,10 @@ void ChildProcess::signal(int number) const {
 }
 
 std::optional<int> ChildProcess::wait(milliseconds timeout) {
-  const auto deadline = steady_clock::now() + timeout;
-  while (pid_ > 0 && !status_) {
-    int status = 0;
-    if (waitpid(pid_, &status, WNOHANG) == pid_) {
-      status_ = status;
-    } else if (steady_clock::now() >= deadline) {
-      break;
-    } else {
-      std::this_thread::sleep_for(milliseconds(1));
-    }
-  }
+  if (pid_ <= 0 || status_) return status_;
+  int status = 0;
+  if (eventually([&] { return waitpid(pid_, &status, WNOHANG) == pid_; }, timeout))
+    status_ = status;
   return status_;
 }
 

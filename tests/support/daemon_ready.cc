@@ -5,9 +5,9 @@
 
 #include <cstdlib>
 #include <stdexcept>
-#include <thread>
 
 #include "tests/support/contents.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::support {
@@ -45,16 +45,16 @@ void require_program(const std::string& path, const std::string& remedy) {
 
 void wait_for_daemon_ready(ChildProcess& process, const std::string& socket_path,
                            const std::string& output, std::chrono::milliseconds timeout) {
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
-  while (!is_ready(socket_path)) {
+  const auto has_replied = [&] {
+    if (is_ready(socket_path)) return true;
     if (const auto status = process.wait(std::chrono::milliseconds(0))) {
       throw std::runtime_error("the daemon " + describe_exit(*status) + ":\n" + contents(output));
     }
-    if (std::chrono::steady_clock::now() >= deadline) {
-      throw std::runtime_error("timed out waiting for a reply on " + socket_path + ":\n" +
-                               contents(output));
-    }
-    std::this_thread::sleep_for(std::chrono::milliseconds(2));
+    return false;
+  };
+  if (!eventually(has_replied, timeout)) {
+    throw std::runtime_error("timed out waiting for a reply on " + socket_path + ":\n" +
+                             contents(output));
   }
 }
 

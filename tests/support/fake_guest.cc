@@ -2,7 +2,6 @@
 
 #include <cerrno>
 #include <system_error>
-#include <thread>
 #include <utility>
 
 namespace vxs::support {
@@ -123,12 +122,7 @@ void FakeGuest::move_page() {
 }
 
 bool FakeGuest::wait_for_field(GuestPage::Field field, uint32_t value, milliseconds timeout) {
-  const auto deadline = steady_clock::now() + timeout;
-  while (page_.get(field) != value) {
-    if (steady_clock::now() >= deadline) return false;
-    std::this_thread::sleep_for(milliseconds(1));
-  }
-  return true;
+  return eventually([&] { return page_.get(field) == value; }, timeout);
 }
 
 }  // namespace vxs::support

@@ -3,7 +3,6 @@
 #include <csignal>
 
 #include <system_error>
-#include <thread>
 
 namespace vxs::support {
 namespace {
@@ -12,16 +11,6 @@ template <typename Value>
 Value checked(fakexen::Result<Value> result, const char* operation) {
   if (!result) throw std::system_error(result.error(), std::generic_category(), operation);
   if constexpr (!std::is_void_v<Value>) return *result;
-}
-
-template <typename Condition>
-bool eventually(std::chrono::milliseconds timeout, Condition condition) {
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
-  while (!condition()) {
-    if (std::chrono::steady_clock::now() >= deadline) return false;
-    std::this_thread::sleep_for(std::chrono::microseconds(200));
-  }
-  return true;
 }
 
 }  // namespace
@@ -54,14 +43,16 @@ void FakeMachine::destroy(const std::vector<uint32_t>& domids) {
 }
 
 bool FakeMachine::wait_until_gone(uint32_t domid, std::chrono::milliseconds timeout) {
-  return eventually(timeout, [&] {
-    machine_.reap();
-    return !machine_.domain(domid);
-  });
+  return eventually(
+      [&] {
+        machine_.reap();
+        return !machine_.domain(domid);
+      },
+      timeout);
 }
 
 bool FakeMachine::wait_until_virq_handled(std::chrono::milliseconds timeout) {
-  return eventually(timeout, [&] { return !machine_.is_virq_pending(fakexen::kVirqDomExc); });
+  return eventually([&] { return !machine_.is_virq_pending(fakexen::kVirqDomExc); }, timeout);
 }
 
 fakexen::Port FakeMachine::soft_reset(uint32_t domid) {

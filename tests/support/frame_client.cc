@@ -114,6 +114,14 @@ Frame FrameClient::call(uint32_t type, std::string_view payload, uint32_t tx_id)
   return receive_matching_reply(req_id, tx_id);
 }
 
+void FrameClient::wait_for_event() {
+  if (!events_.empty()) return;
+  const auto frame = receive();
+  if (!frame) throw WireError("timed out waiting for a watch event");
+  if (frame->type != kWatchEvent) throw WireError("unexpected reply " + type_name(frame->type));
+  queue_event(*frame);
+}
+
 std::vector<Event> FrameClient::take_events() {
   std::vector<Event> result(std::make_move_iterator(events_.begin()),
                             std::make_move_iterator(events_.end()));

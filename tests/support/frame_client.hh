@@ -137,6 +137,10 @@ class FrameClient {
   // reply has the wrong req_id or tx_id.
   Frame call(uint32_t type, std::string_view payload, uint32_t tx_id = 0);
 
+  // Waits until a watch event is queued. Use it if no request causes the event, so that drain() is
+  // no barrier for it. Throws WireError on timeout, or if a reply arrives.
+  void wait_for_event();
+
   // Removes and returns the queued watch events in order of arrival.
   std::vector<Event> take_events();
 

@@ -9,6 +9,7 @@
 #include <sstream>
 #include <stdexcept>
 
+#include <utility>
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 
@@ -30,11 +31,17 @@ std::vector<std::filesystem::path> proc_entries(const std::string& directory) {
   return entries;
 }
 
+char read_thread_state(const std::string& stat_path) {
+  const std::string stat = contents(stat_path);
+  return stat.empty() ? 'X' : stat.at(stat.rfind(')') + 2);
+}
+
+bool is_active_state(char state) { return state == 'R' || state == 'D'; }
+
 // `states` has the letters of proc(5).
 bool are_all_threads_in(pid_t pid, std::string_view states) {
   return std::ranges::all_of(proc_entries(proc_path(pid, "task")), [&](const auto& thread) {
-    const std::string stat = contents(thread / "stat");
-    return stat.empty() || states.find(stat.at(stat.rfind(')') + 2)) != std::string_view::npos;
+    return states.find(read_thread_state(thread / "stat")) != std::string_view::npos;
   });
 }
 
@@ -84,6 +91,51 @@ void stop_process(pid_t pid) {
       !eventually([&] { return are_all_threads_in(pid, "TtZX"); })) {
     throw std::runtime_error("cannot stop process " + std::to_string(pid));
   }
+}
+
+char process_state(pid_t pid) { return read_thread_state(proc_path(pid, "stat")); }
+
+void wait_until_asleep(pid_t pid) {
+  if (!eventually([&] { return !is_active_state(process_state(pid)); })) {
+    throw std::runtime_error("process " + std::to_string(pid) + " is still busy");
+  }
+}
+
+void yield_to(pid_t pid) {
+  for (const auto& entry : proc_entries(proc_path(pid, "task"))) {
+    const pid_t thread = std::atoi(entry.filename().c_str());
+    const auto is_asleep = [&] { return !is_active_state(read_thread_state(entry / "stat")); };
+    if (is_asleep()) continue;
+    const auto enough = read_schedstat(thread).cpu_time + std::chrono::milliseconds(20);
+    eventually([&] { return is_asleep() || read_schedstat(thread).cpu_time >= enough; });
+  }
+}
+
+SchedStat read_schedstat(pid_t thread) {
+  long long cpu_ns = 0;
+  long long wait_ns = 0;
+  std::istringstream(contents(proc_path(thread, "schedstat"))) >> cpu_ns >> wait_ns;
+  return {.cpu_time = std::chrono::microseconds(cpu_ns / 1000),
+          .wait_time = std::chrono::microseconds(wait_ns / 1000)};
+}
+
+Stopwatch::Stopwatch(std::vector<pid_t> processes) : threads_(std::move(processes)) {
+  threads_.push_back(::gettid());
+  initial_wait_time_ = total_wait_time();
+  start_ = std::chrono::steady_clock::now();
+}
+
+std::chrono::microseconds Stopwatch::elapsed() const {
+  const auto wall_time =
+      std::chrono::ceil<std::chrono::microseconds>(std::chrono::steady_clock::now() - start_);
+  return std::max(wall_time - (total_wait_time() - initial_wait_time_),
+                  std::chrono::microseconds(1));
+}
+
+std::chrono::microseconds Stopwatch::total_wait_time() const {
+  std::chrono::microseconds total{};
+  for (const pid_t thread : threads_) total += read_schedstat(thread).wait_time;
+  return total;
 }
 
 }  // namespace vxs::support

@@ -34,6 +34,7 @@ void wait_for_disk() {
   const long long stall_end = start / period_ms * period_ms + stall_ms;
   while (now_ms() < stall_end) {
     const timespec interval{.tv_sec = 0, .tv_nsec = 2'000'000};
+    // Delay: simulates the stalled disk.
     (void)nanosleep(&interval, nullptr);
   }
 }

@@ -3,7 +3,6 @@
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
-#include <thread>
 
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
@@ -71,11 +70,10 @@ std::string StockHost::live_update(FrameClient& client, const std::string& binar
   if (const auto result = control(client, {"-f", binary}); result != "OK") return result;
   std::vector<std::string> args{"-s"};
   args.insert(args.end(), start_args.begin(), start_args.end());
-  for (;;) {
-    auto result = control(client, args);
-    if (result != "BUSY") return result;
-    std::this_thread::sleep_for(kRetryInterval);
-  }
+  std::string result;
+  support::eventually([&] { return (result = control(client, args)) != "BUSY"; },
+                      2 * support::kDefaultTimeout, kRetryInterval);
+  return result;
 }
 
 std::string StockHost::output() const { return support::contents(dir_.path() + "/output"); }

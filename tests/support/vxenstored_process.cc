@@ -11,7 +11,6 @@
 #include <filesystem>
 #include <stdexcept>
 #include <string_view>
-#include <thread>
 #include <utility>
 
 #include "tests/support/contents.hh"
@@ -95,12 +94,10 @@ void VxenstoredProcess::start() {
 }
 
 std::string VxenstoredProcess::output() const {
-  constexpr std::chrono::milliseconds kQuiet{20};
-  std::uintmax_t size = 0;
-  do {
-    size = std::filesystem::file_size(output_path());
-    std::this_thread::sleep_for(kQuiet);
-  } while (std::filesystem::file_size(output_path()) != size);
+  if (process_) {
+    yield_to(orphan_ != 0 ? orphan_ : daemon_of(supervisor_pid()));
+    yield_to(supervisor_pid());
+  }
   return contents(output_path());
 }
 

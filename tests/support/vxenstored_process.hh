@@ -66,8 +66,8 @@ class VxenstoredProcess {
   [[nodiscard]] std::string journal_dir() const { return runtime_dir() + "/journal"; }
   [[nodiscard]] std::string history_dir() const { return state_dir() + "/history.git"; }
   [[nodiscard]] std::string output_path() const { return dir() + "/output"; }
-  // Returns the output so far. The daemon logs asynchronously, so this first waits until the output
-  // stops growing.
+  // Returns the output so far. The daemon and the supervisor log asynchronously, so this first lets
+  // them write their queued messages.
   [[nodiscard]] std::string output() const;
   [[nodiscard]] VxenstoredOptions& options() { return options_; }
 

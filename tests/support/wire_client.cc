@@ -6,6 +6,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -78,6 +80,15 @@ bool WireClient::fill(Deadline deadline) {
     pollfd readable{fd(), POLLIN, 0};
     if (poll(&readable, 1, milliseconds_left(deadline)) == 0) return false;
   }
+}
+
+void WireClient::wait_until_consumed() const {
+  const auto is_consumed = [this] {
+    int unread = 0;
+    if (ioctl(fd(), SIOCOUTQ, &unread) != 0) throw WireError(errno_text("SIOCOUTQ"));
+    return unread == 0;
+  };
+  if (!eventually(is_consumed)) throw WireError("timed out waiting for the daemon to read");
 }
 
 bool WireClient::closed_by_peer(milliseconds timeout) {

@@ -17,6 +17,9 @@ class WireClient : public FrameClient {
 
   void send_bytes(std::string_view bytes) override;
 
+  // Waits until the daemon has read all bytes sent so far. Throws WireError on timeout.
+  void wait_until_consumed() const;
+
   // Waits until the daemon closes the connection. Returns false on timeout.
   bool closed_by_peer(std::chrono::milliseconds timeout);
 

@@ -62,6 +62,7 @@ Descriptor listen_at(const std::string& path) {
 
 void sleep_from_env(const char* variable) {
   if (const char* milliseconds = std::getenv(variable)) {
+    // Delay: simulates a daemon that is slower than its watchdog.
     std::this_thread::sleep_for(std::chrono::milliseconds(std::atoi(milliseconds)));
   }
 }
@@ -184,7 +185,7 @@ class FakeDaemon {
                                                                                : "/nonexistent",
                                                    .arguments = {"sleep", "60"},
                                                    .renames = stage_files(packet.value)});
-      if (packet.value == 3) std::this_thread::sleep_for(std::chrono::seconds(1));
+      if (packet.value == 3) ::raise(SIGSTOP);
       ::_exit(swapped ? 0 : 1);
     }
     if (packet.op == Op::kUpdate) {
@@ -197,8 +198,7 @@ class FakeDaemon {
     }
     if (packet.op == Op::kExit) ::_exit(static_cast<int>(packet.value));
     if (packet.op == Op::kRaise) ::raise(static_cast<int>(packet.value));
-    // Wait until a message from the supervisor is pending in the socket, unread.
-    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    ::raise(SIGSTOP);  // Lets the test leave an unread message from the supervisor in the socket.
     ::kill(supervisor_->supervisor_pid(), SIGSTOP);
     for (int i = 249; i >= 0; --i) keep_extra(packet.value + static_cast<std::uint64_t>(i));
     ::raise(SIGKILL);

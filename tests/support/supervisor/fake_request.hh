@@ -7,21 +7,23 @@ namespace vxs::supervisor_test {
 
 /// Request types. `value` refers to Packet::value.
 enum class Op : std::uint32_t {
-  kPing,             // Returns `value`.
-  kExit,             // Exits with status `value`. No reply.
-  kRaise,            // Raises signal `value`. No reply.
-  kStopHeartbeats,   // Stops sending ALIVE heartbeats.
-  kPid,              // Returns the daemon's pid.
-  kDescriptors,      // Returns the number of open descriptors.
-  kSoftLimit,        // Returns the soft RLIMIT_NOFILE.
-  kQueueLimit,       // Returns the soft RLIMIT_MSGQUEUE.
-  kOomScore,         // Returns oom_score_adj.
-  kStarts,           // Returns the supervisor's count of daemon starts.
-  kInherited,        // Returns the number of descriptors inherited at start-up.
-  kPreviousStatus,   // Returns the wait status of the previous daemon.
-  kSignals,          // Returns the number of SIGHUP, SIGUSR1 and SIGUSR2 signals received.
-  kKeep,             // Passes the supervisor a memfd named "extra" that contains `value`.
-  kKeepAndCrash,     // Suspends the supervisor, repeats kKeep many times and crashes. No reply.
+  kPing,            // Returns `value`.
+  kExit,            // Exits with status `value`. No reply.
+  kRaise,           // Raises signal `value`. No reply.
+  kStopHeartbeats,  // Stops sending ALIVE heartbeats.
+  kPid,             // Returns the daemon's pid.
+  kDescriptors,     // Returns the number of open descriptors.
+  kSoftLimit,       // Returns the soft RLIMIT_NOFILE.
+  kQueueLimit,      // Returns the soft RLIMIT_MSGQUEUE.
+  kOomScore,        // Returns oom_score_adj.
+  kStarts,          // Returns the supervisor's count of daemon starts.
+  kInherited,       // Returns the number of descriptors inherited at start-up.
+  kPreviousStatus,  // Returns the wait status of the previous daemon.
+  kSignals,         // Returns the number of SIGHUP, SIGUSR1 and SIGUSR2 signals received.
+  kKeep,            // Passes the supervisor a memfd named "extra" that contains `value`.
+  // Stops itself. After SIGCONT, suspends the supervisor, repeats kKeep many times and crashes. No
+  // reply.
+  kKeepAndCrash,
   kExtra,            // Returns the contents of "extra", or 0 if it does not exist.
   kRelease,          // Releases "extra".
   kConfigure,        // Passes the supervisor a memfd as the configuration.
@@ -37,8 +39,8 @@ enum class Op : std::uint32_t {
   kArgsSize,  // Returns the total size of the command-line arguments in bytes.
   kHangUp,    // Closes this connection from the daemon's side. No reply.
   // Starts a hot swap and exits. The target does not exist (`value` 0), is a program that sleeps
-  // (1), or makes the handover plan invalid (2). 3 is like 0, but also stages a file and waits one
-  // second before exiting. No reply.
+  // (1), or makes the handover plan invalid (2). 3 is like 0, but also stages a file and stops
+  // itself until SIGCONT. No reply.
   kSwap,
   kMaxIdleTime,  // Returns the permitted interval between heartbeats in ms, at most one hour.
 };

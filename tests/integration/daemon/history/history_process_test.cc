@@ -18,6 +18,7 @@
 #include "store/base/packet.hh"
 #include "store/journal/writer/open_journal.hh"
 #include "tests/integration/daemon/history/history_driver.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -247,12 +248,13 @@ TEST_F(HistoryProcessTest, PublishesOnRequestOrEveryTenSeconds) {
   commit(1);
   ASSERT_TRUE(history.run_until_durable(1)) << "the first commit is not delayed";
   const auto start_time = std::chrono::steady_clock::now();
+  const support::Stopwatch stopwatch({history->pid()});
   commit(1);
   history.run_for(1s);
   EXPECT_EQ(history->durable_seq(), 1U);
   history->publish_soon();
   EXPECT_TRUE(history.run_until_durable(2));
-  EXPECT_LT(std::chrono::steady_clock::now() - start_time, 9s);
+  EXPECT_LT(stopwatch.elapsed(), 9s);
   commit(1);
   EXPECT_TRUE(history.run_until_durable(3));
   EXPECT_GT(std::chrono::steady_clock::now() - start_time, 10s);
@@ -264,7 +266,7 @@ TEST_F(HistoryProcessTest, Bug_ShortLivedDaemonsPublishOldRecords) {
   commit(5);
   bool is_published = false;
   // Allow more time in later rounds, in case the machine is busy.
-  for (auto uptime = 100ms; uptime < 3s && !is_published; uptime += 100ms) {
+  for (auto uptime = 100ms; uptime < 10s && !is_published; uptime *= 2) {
     auto history = start();
     is_published = history.run_until([&] { return history->durable_seq() == 5; }, uptime);
   }
@@ -435,6 +437,26 @@ TEST_F(HistoryOnSmallDisk, SuspendsBelowKeepFreeAndResumesAtTwiceThatSpace) {
   const auto suspended = StartsWith("error: history suspended");
   EXPECT_THAT(history.log(),
               ElementsAre(suspended, "info: history resumed", suspended, "info: history resumed"));
+}
+
+// Regression test: if the space vanished again before the first write, as it can while the journal
+// shares the disk, "history suspended" was logged twice without "history resumed" in between.
+TEST_F(HistoryOnSmallDisk, Bug_FailedResumptionIsNotLoggedAsAnotherSuspension) {
+  set_free(5 * kMib);
+  commit(5);
+  auto history = start({.resync_from = 1});
+  ASSERT_TRUE(history.run_until_state(State::kSuspended));
+  // After its check of the free space, the process blocks until the driver sends it a snapshot.
+  const int snapshots = history.snapshot_count();
+  set_free(20 * kMib);
+  ASSERT_TRUE(history.run_until([&] { return history.snapshot_count() > snapshots; }));
+  ASSERT_EQ(history->status().state, State::kFailing);
+  set_free(5 * kMib);
+  ASSERT_TRUE(history.run_until_state(State::kSuspended));
+  EXPECT_THAT(history.log(), ElementsAre(StartsWith("error: history suspended")));
+  set_free(20 * kMib);
+  EXPECT_TRUE(history.run_until_durable(5));
+  EXPECT_THAT(history.log(), testing::Contains("info: history resumed"));
 }
 
 // The history normally resumes once twice the keep-free reserve is free. With a reserve of 50%,

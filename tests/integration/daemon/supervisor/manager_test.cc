@@ -14,6 +14,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/support/processes.hh"
 #include "tests/support/supervisor/supervised.hh"
 
 namespace vxs::supervisor_test {
@@ -145,6 +146,7 @@ TEST_F(SupervisorUnderSystemd, ClientsSurviveSupervisorKillsAtRandomTimes) {
   }
   std::minstd_rand random(7);
   for (int kills = 0; kills < 30; ++kills) {
+    // Delay: varies the moment of the kill.
     std::this_thread::sleep_for(std::chrono::microseconds(random() % 100'000));
     supervised->signal(SIGKILL);
     EXPECT_TRUE(supervised->wait());
@@ -266,8 +268,10 @@ TEST_F(SupervisorUnderSystemd, Bug_HotSwapEmptiesStoreWhenSystemdIsBusy) {
     ASSERT_EQ(clients.back()->call(Op::kPing, 1), 1U);
   }
   ASSERT_TRUE(wait_for_store_size(51));
+  const pid_t daemon = supervised.daemon();
   clients.front()->send(Op::kSwap, 1);
-  std::this_thread::sleep_for(milliseconds(300));
+  ASSERT_TRUE(eventually([&] { return support::process_state(daemon) == 'X'; }));
+  support::wait_until_asleep(supervised.pid());  // systemd's queue is full.
   ASSERT_TRUE(wait_for_store_size(0));
   ASSERT_TRUE(eventually([&] { return count_notifications("WATCHDOG_USEC=0") == 1; }));
   EXPECT_EQ(systemd_.unknown_removals, 0U);

@@ -11,6 +11,7 @@
 #include <memory>
 #include <thread>
 
+#include "tests/support/processes.hh"
 #include "tests/support/supervisor/supervised.hh"
 
 namespace vxs::supervisor_test {
@@ -46,11 +47,9 @@ TEST(Supervisor_I5, PropagatesInitialAndChangedLimitsToDaemon) {
 int count_sleeping_samples(pid_t pid) {
   int asleep = 0;
   for (int i = 0; i < 20; ++i) {
+    // Delay: the sampling interval.
     std::this_thread::sleep_for(milliseconds(50));
-    std::ifstream stream("/proc/" + std::to_string(pid) + "/stat");
-    std::string text;
-    std::getline(stream, text);
-    asleep += text.at(text.rfind(')') + 2) == 'S' ? 1 : 0;
+    asleep += support::process_state(pid) == 'S' ? 1 : 0;
   }
   return asleep;
 }

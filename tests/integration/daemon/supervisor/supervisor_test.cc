@@ -16,6 +16,7 @@
 #include "daemon/process/crash_record.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/supervisor/supervised.hh"
 
 namespace vxs::supervisor_test {
@@ -106,9 +107,12 @@ TEST(Supervisor, KeepsDescriptorSentJustBeforeCrash) {
   const auto pid = client.call(Op::kPid);
   ASSERT_TRUE(pid);
   client.send(Op::kKeepAndCrash, 4711);
+  ASSERT_TRUE(eventually([&] { return support::process_state(static_cast<pid_t>(*pid)) == 'T'; }));
   // The daemon crashes without reading the ACCEPTED message for this client. The supervisor's
   // socket then reports an error before it delivers the daemon's last messages.
   Client unread(supervised.socket());
+  support::wait_until_asleep(supervised.pid());
+  ::kill(static_cast<pid_t>(*pid), SIGCONT);
   ASSERT_TRUE(eventually([&] { return count_open_fds(static_cast<pid_t>(*pid)) == 0; }));
   supervised.signal(SIGCONT);
   EXPECT_EQ(second.call(Op::kExtra), 4711U);
@@ -273,8 +277,12 @@ TEST(Supervisor, Bug_SigtermDuringHotSwapRestartsDaemonForCleanShutdown) {
   ASSERT_EQ(client.call(Op::kPing, 1), 1U);
   client.send(Op::kSwap, 3);
   const std::string staged_file = supervised.dir() + "/starts.prepared";
-  ASSERT_TRUE(eventually([&] { return std::filesystem::exists(staged_file); }));
+  const pid_t daemon = supervised.daemon();
+  ASSERT_TRUE(eventually([&] { return support::process_state(daemon) == 'T'; }));
+  ASSERT_TRUE(std::filesystem::exists(staged_file));
   supervised.signal(SIGTERM);
+  support::wait_until_asleep(supervised.pid());
+  ::kill(daemon, SIGCONT);
   EXPECT_TRUE(exited_with(supervised.wait(), 0)) << supervised.output();
   EXPECT_EQ(supervised.starts(), 2U);
   EXPECT_FALSE(std::filesystem::exists(staged_file));
@@ -286,9 +294,9 @@ TEST(Supervisor, RestartsDaemonKilledDuringShutdown) {
   Client client(supervised.socket());
   const auto pid = client.call(Op::kPid);
   ASSERT_TRUE(pid);
-  ::kill(static_cast<pid_t>(*pid), SIGSTOP);
+  support::stop_process(static_cast<pid_t>(*pid));
   supervised.signal(SIGTERM);
-  std::this_thread::sleep_for(milliseconds(100));
+  support::wait_until_asleep(supervised.pid());
   ::kill(static_cast<pid_t>(*pid), SIGKILL);
   EXPECT_TRUE(exited_with(supervised.wait(), 0)) << supervised.output();
   EXPECT_EQ(supervised.starts(), 2U);
@@ -299,9 +307,9 @@ TEST(Supervisor, ExitsIfDaemonKeepsCrashingDuringShutdown) {
   Client client(supervised.socket());
   const auto pid = client.call(Op::kPid);
   ASSERT_TRUE(pid);
-  ::kill(static_cast<pid_t>(*pid), SIGSTOP);
+  support::stop_process(static_cast<pid_t>(*pid));
   supervised.signal(SIGTERM);
-  std::this_thread::sleep_for(milliseconds(100));
+  support::wait_until_asleep(supervised.pid());
   supervised.fail_with(-SIGKILL);
   ::kill(static_cast<pid_t>(*pid), SIGKILL);
   EXPECT_TRUE(exited_with(supervised.wait(), 128 + SIGKILL)) << supervised.output();
@@ -417,6 +425,7 @@ TEST(Supervisor, KillsDaemonThatStopsSendingHeartbeats) {
   Supervised supervised({.options = {"--watchdog", "1500"}});
   Client client(supervised.socket());
   ASSERT_EQ(client.call(Op::kPing, 1), 1U);
+  // Delay: exceeds the watchdog timeout.
   std::this_thread::sleep_for(milliseconds(2500));
   ASSERT_EQ(client.call(Op::kStarts), 1U);  // Heartbeats have kept the watchdog from firing.
   ASSERT_TRUE(client.call(Op::kStopHeartbeats));
@@ -447,6 +456,7 @@ TEST(Supervisor, WatchdogToleratesPauseOfBothProcesses) {
   const Client barrier(supervised.socket());
   ASSERT_TRUE(eventually([&] { return count_open_fds(supervised.pid()) > descriptors; }));
   supervised.signal(SIGSTOP);
+  // Delay: exceeds the watchdog timeout.
   std::this_thread::sleep_for(milliseconds(2500));
   supervised.signal(SIGCONT);
   const Client second_barrier(supervised.socket());
@@ -462,6 +472,7 @@ TEST(Supervisor, WatchdogWaitsForDebugger) {
   ASSERT_EQ(::ptrace(PTRACE_SEIZE, pid, nullptr, nullptr), 0);
   ASSERT_EQ(::ptrace(PTRACE_INTERRUPT, pid, nullptr, nullptr), 0);
   ASSERT_EQ(::waitpid(pid, nullptr, __WALL), pid);
+  // Delay: exceeds the watchdog timeout.
   std::this_thread::sleep_for(milliseconds(2000));
   ASSERT_EQ(::ptrace(PTRACE_DETACH, pid, nullptr, nullptr), 0);
   EXPECT_EQ(client.call(Op::kStarts), 1U);
