@@ -19,7 +19,9 @@
 #include "tests/bench/host.hh"
 #include "tests/bench/usage.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/long_run.hh"
+#include "tests/support/processes.hh"
 
 namespace vxs::bench {
 namespace {
@@ -66,6 +68,7 @@ class Footprint : public testing::Test {
     }
     host.server().settle();
     return best_of(attempts, kMaxKibPerVm, [&] {
+      // Delay: the sampling interval.
       std::this_thread::sleep_for(500ms);
       return (process_bytes(host.server()) - empty) / kKib / vms;
     });
@@ -74,6 +77,7 @@ class Footprint : public testing::Test {
   static double wake_ups_per_second(pid_t root, std::chrono::seconds window) {
     const auto start = std::chrono::steady_clock::now();
     const WakeUpCounter counter(root);
+    // Delay: the measurement window.
     std::this_thread::sleep_for(window);
     const double count = counter.count();
     return count / std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
@@ -105,14 +109,15 @@ TEST_F(Footprint, WakeUpCheckDetectsTimerInThreadOfChild) {
   const Process parent([] {
     const Process child([] {
       std::thread([] {
+        // Delay: the timer that the check must detect.
         for (;;) std::this_thread::sleep_for(100ms);
       }).join();
       return 0;
     });
     return ::pause();
   });
-  while (process_tree(parent.pid()).size() < 2) std::this_thread::sleep_for(10ms);
-  std::this_thread::sleep_for(200ms);
+  ASSERT_TRUE(support::eventually([&] { return process_tree(parent.pid()).size() >= 2; }));
+  for (const pid_t pid : process_tree(parent.pid())) support::wait_until_asleep(pid);
   EXPECT_GT(wake_ups_per_second(parent.pid(), 2s), kMaxIdleWakeUpsPerSecond);
 }
 
@@ -197,7 +202,7 @@ class MemoryCgroup {
   }
   ~MemoryCgroup() {
     // The last processes may still be exiting.
-    for (int i = 0; i < 100 && ::rmdir(path_.c_str()) != 0; ++i) std::this_thread::sleep_for(50ms);
+    support::eventually([this] { return ::rmdir(path_.c_str()) == 0; });
   }
   MemoryCgroup(const MemoryCgroup&) = delete;
   MemoryCgroup& operator=(const MemoryCgroup&) = delete;

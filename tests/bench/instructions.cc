@@ -24,12 +24,12 @@
 #include <optional>
 #include <sstream>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "tests/bench/error.hh"
 #include "tests/bench/server.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/processes.hh"
 
 namespace {
@@ -105,12 +105,9 @@ class ProfiledDaemon {
     ++dump_count_;
     Process dump(
         Command{{"/usr/bin/vgdb", "--pid=" + pid_, "dump"}, {}, directory_.path() / "vgdb"});
-    const auto deadline =
-        std::chrono::steady_clock::now() + std::chrono::milliseconds(kDumpTimeoutMs);
-    while (dump.running()) {
-      if (std::chrono::steady_clock::now() > deadline)
-        throw BenchError("timed out waiting for a callgrind dump");
-      std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    if (!vxs::support::eventually([&] { return !dump.running(); },
+                                  std::chrono::milliseconds(kDumpTimeoutMs))) {
+      throw BenchError("timed out waiting for a callgrind dump");
     }
     return read(profile() + "." + pid_ + "." + std::to_string(dump_count_) + "-01");
   }

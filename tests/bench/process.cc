@@ -9,7 +9,6 @@
 #include <csignal>
 #include <cstdlib>
 #include <system_error>
-#include <thread>
 
 #include "tests/bench/error.hh"
 #include "tests/support/eventually.hh"
@@ -101,11 +100,8 @@ bool Process::running() {
 void Process::stop(int signal, int timeout_ms) {
   if (!running()) return;
   if (signal != SIGKILL) ::kill(pid_, signal);
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(timeout_ms);
-  while (running() && std::chrono::steady_clock::now() < deadline) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(1));
-  }
-  if (!running()) return;
+  if (support::eventually([this] { return !running(); }, std::chrono::milliseconds(timeout_ms)))
+    return;
   ::kill(-pid_, SIGKILL);
   support::eventually([this] { return support::members_of(pid_).empty(); });
   int status = 0;

@@ -141,6 +141,7 @@ double live_update_pause_ms(Host& host) {
   });
   double longest_ms = 0;
   const auto deadline = Clock::now() + 2min;
+  // Delay: paces the probes.
   for (bool is_replaced = false; !is_replaced; std::this_thread::sleep_for(200us)) {
     if (Clock::now() > deadline) throw BenchError("the live update did not replace the daemon");
     is_replaced = server.serving_pid() != old_pid;
@@ -389,6 +390,7 @@ class Scenarios {
   void quiet() {
     constexpr unsigned kTicksPerSecond = 50;
     const unsigned seconds = settings_.quick ? 1 : 60;
+    // Delay: the scenario measures hosts that have been idle for this long.
     std::this_thread::sleep_until(quiet_since_ + std::chrono::seconds(seconds));
     std::map<const Contender*, CpuTime> initial_cpu;
     std::map<const Contender*, WakeUpCounter> wake_ups;
@@ -410,6 +412,7 @@ class Scenarios {
           report_free_memory(contender.host.guests().at(change * 37 % scaled(100) + 1));
         }
       }
+      // Delay: paces the load.
       std::this_thread::sleep_until(start + (tick + 1) * 1000ms / kTicksPerSecond);
     }
     for (auto& [rate, contenders] : quiet_hosts_) {
@@ -479,6 +482,7 @@ class Scenarios {
   }
 
   void rest() const {
+    // Delay: the scenarios measure a daemon that has been idle for this long.
     if (!settings_.quick) std::this_thread::sleep_for(kRestTime);
   }
 

@@ -5,10 +5,14 @@
 #include <cstdlib>
 #include <thread>
 
+#include <optional>
+#include <utility>
 #include "tests/bench/echo_server.hh"
 #include "tests/bench/error.hh"
 #include "tests/bench/usage.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/status_field.hh"
 #include "tests/support/vxenstored_process.hh"
 
@@ -26,13 +30,9 @@ std::string log_tail(const std::filesystem::path& log) {
   return text.substr(text.size() - std::min(text.size(), kMaxBytes));
 }
 
-// Calls `is_done` until it returns true. The function itself must pause.
 void repeat_until(const std::string& goal, const std::function<bool()>& is_done) {
-  const auto deadline = std::chrono::steady_clock::now() + kServerTimeout;
-  while (!is_done()) {
-    if (std::chrono::steady_clock::now() > deadline) {
-      throw BenchError("timed out waiting for " + goal);
-    }
+  if (!support::eventually(is_done, kServerTimeout, 30ms)) {
+    throw BenchError("timed out waiting for " + goal);
   }
 }
 
@@ -59,16 +59,17 @@ Command vxenstored_command(const std::filesystem::path& directory,
 
 Client connect_when_ready(Process& process, const std::string& socket_path,
                           const std::filesystem::path& log) {
-  const auto deadline = std::chrono::steady_clock::now() + kServerTimeout;
-  while (process.running() && std::chrono::steady_clock::now() < deadline) {
+  std::optional<Client> client;
+  const auto has_replied = [&] {
     try {
-      Client client(socket_path);
-      client.call(request(support::kDirectory, {"/"}));
-      return client;
+      client.emplace(socket_path).call(request(MessageType::kDirectory, {"/"}));
     } catch (const BenchError&) {
-      std::this_thread::sleep_for(2ms);  // The daemon is not listening yet.
+      client.reset();  // The daemon is not listening yet.
     }
-  }
+    return client.has_value();
+  };
+  support::eventually([&] { return !process.running() || has_replied(); }, kServerTimeout);
+  if (client) return *std::move(client);
   throw BenchError("cannot start the daemon; its log ends with:\n" + log_tail(log));
 }
 
@@ -140,7 +141,7 @@ std::string Server::status(const std::string& field) {
   const pid_t pid = serving_pid();
   const double before = main_thread_cpu_us(pid);
   const std::string text = control_.call(request(support::kControl, {"vxs-status"}));
-  std::this_thread::sleep_for(1ms);  // The kernel updates the counter when the thread sleeps.
+  support::wait_until_asleep(pid);  // The kernel updates the counter when the thread sleeps.
   status_cpu_us_ += main_thread_cpu_us(pid) - before;
   std::string value = support::status_field(text, field);
   if (value.empty()) throw BenchError("the status has no field " + field);
@@ -152,6 +153,7 @@ void Server::wait_until_idle() {
   repeat_until("the daemon to become idle", [&] {
     if (!process_->running()) throw BenchError("the daemon exited; its log ends with:\n" + log());
     const double before = cpu_us(processes());
+    // Delay: the measurement window.
     std::this_thread::sleep_for(options_.kind == ServerKind::kVxenstored ? 30ms : 2ms);
     const std::vector<pid_t> tree = processes();
     return cpu_us(tree) - before < kMaxIdleCpuUs && !is_busy(tree);
@@ -162,7 +164,6 @@ void Server::settle() {
   repeat_until("the history to catch up", [&] {
     const bool is_published =
         options_.kind != ServerKind::kVxenstored || status("history-lag-records") == "0";
-    if (!is_published) std::this_thread::sleep_for(30ms);
     wait_until_idle();
     return is_published;
   });

@@ -10,7 +10,6 @@
 #include <fstream>
 #include <map>
 #include <memory>
-#include <thread>
 
 #include "tests/crash/failing_disk.hh"
 #include "tests/support/daemon_ready.hh"
@@ -108,10 +107,8 @@ class DiskFault : public testing::Test {
 
   void expect_writes_resume() {
     const auto begin = Clock::now();
-    while (!write_next().empty()) {
-      ASSERT_LT(Clock::now() - begin, kResumeTimeout) << daemon_->output();
-      std::this_thread::sleep_for(20ms);
-    }
+    ASSERT_TRUE(support::eventually([&] { return write_next().empty(); }, kResumeTimeout, 20ms))
+        << daemon_->output();
     const auto elapsed = Clock::now() - begin;
     EXPECT_LT(elapsed, kResumeTimeout);
     RecordProperty("resume_ms", static_cast<int>(elapsed / 1ms));

@@ -64,6 +64,7 @@ class Neighbour {
       std::ofstream stream(file, std::ios::binary | std::ios::trunc);
       stream << text << std::flush;
       ++(stream ? successful_writes_ : failed_writes_);
+      // Delay: paces the load.
       std::this_thread::sleep_for(20ms);
     }
   }
@@ -174,19 +175,18 @@ TEST_F(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
     tree_after = main_tree();
     // The daemon logs asynchronously, so the message may appear after the commits.
     const auto has_resumed = [&] { return count_in_log(kResumedMessage) != resume_count; };
-    stayed_suspended =
-        stayed_suspended && history_state() == "suspended" &&
-        !(tree_after == tree ? has_resumed() : support::eventually(has_resumed, 10s));
+    stayed_suspended = stayed_suspended && history_state() == "suspended" &&
+                       !(tree_after == tree ? has_resumed() : support::eventually(has_resumed));
   }
   EXPECT_LT(best_p99, 10 * baseline + 2ms);
   EXPECT_EQ(tree_after, tree) << "the history advanced while it was suspended";
 
   mount_.remove_ballast();
-  while (history_state() != "ok" ||
-         status_number(*client_, "history-seq") < status_number(*client_, "seq")) {
-    ASSERT_LT(Clock::now(), deadline) << daemon_->output();
-    std::this_thread::sleep_for(50ms);
-  }
+  const auto has_caught_up = [&] {
+    return history_state() == "ok" &&
+           status_number(*client_, "history-seq") >= status_number(*client_, "seq");
+  };
+  ASSERT_TRUE(support::eventually(has_caught_up, kFloodTimeout, 50ms)) << daemon_->output();
   neighbour.finish();
   EXPECT_EQ(neighbour.failed_writes(), 0) << "successful writes: " << neighbour.successful_writes();
   EXPECT_GT(neighbour.successful_writes(), 10);

@@ -91,7 +91,7 @@ TEST_P(PreservedClients, CompletesPartialRequestAfterKill) {
   for (const std::size_t cut :
        {std::size_t{1}, std::size_t{15}, std::size_t{17}, frame.size() - 1}) {
     conn.send_bytes(std::string_view(frame).substr(0, cut));
-    std::this_thread::sleep_for(20ms);
+    conn.wait_until_consumed();
     supervised_.kill_daemon();
     conn.send_bytes(std::string_view(frame).substr(cut));
     EXPECT_EQ(conn.reply().req_id, 7U) << cut;

@@ -9,7 +9,6 @@
 #include <filesystem>
 #include <memory>
 #include <optional>
-#include <thread>
 #include <vector>
 
 #include "tests/crash/failing_disk.hh"
@@ -118,12 +117,14 @@ class PreservedDiskFault : public testing::Test {
   void expect_writes_resume() {
     const auto begin = Clock::now();
     for (auto& writer : writers_) {
-      do {
-        ASSERT_LT(Clock::now() - begin, kPreservedResumeTimeout) << "writes did not resume";
+      const auto try_once = [&] {
         writer->send(1);
-        ASSERT_NO_FATAL_FAILURE(writer->receive());
-        if (!writer->last_was_acknowledged()) std::this_thread::sleep_for(20ms);
-      } while (!writer->last_was_acknowledged());
+        writer->receive();
+        return HasFatalFailure() || writer->last_was_acknowledged();
+      };
+      ASSERT_TRUE(support::eventually(try_once, kPreservedResumeTimeout, 20ms))
+          << "writes did not resume";
+      if (HasFatalFailure()) return;
     }
     const auto elapsed = Clock::now() - begin;
     EXPECT_LT(elapsed, kPreservedResumeTimeout);

@@ -187,7 +187,7 @@ TEST(RapidRestarts, Bug_WritesCheckpointDespiteShortUptimes) {
   }
   for (int i = 0; i < 100 && !checkpoint_exists(); ++i) {
     ASSERT_EQ(write(client, "/n", "more"), "");
-    for (int ms = 0; ms < 100 && !checkpoint_exists(); ++ms) std::this_thread::sleep_for(1ms);
+    eventually(checkpoint_exists, 100ms);  // Limits the uptime.
     supervisor.kill_daemon_nowait();
   }
   EXPECT_TRUE(checkpoint_exists());
@@ -220,6 +220,7 @@ TEST(RapidRestarts, Bug_DelaysCheckpointAfterCheckpointCrash) {
   // Run long enough for further crashes to occur if the checkpoint were retried immediately.
   for (int i = 0; i < 100; ++i) {
     ASSERT_EQ(write(client, "/n", "more"), "");
+    // Delay: paces the load.
     std::this_thread::sleep_for(5ms);
     ASSERT_TRUE(is_backing_off()) << supervisor.output();
   }

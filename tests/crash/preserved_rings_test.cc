@@ -125,6 +125,7 @@ TEST_F(PreservedRings, BusyGuestsGetCorrectRepliesAcrossManyKills) {
   for (int i = 0; i < 25; ++i) {
     const std::uint64_t before = iterations;
     eventually([&] { return iterations > before + 3; });
+    // Delay: varies the moment of the kill.
     std::this_thread::sleep_for(std::chrono::microseconds(777 * (i % 9)));
     supervised_.kill_daemon();
   }

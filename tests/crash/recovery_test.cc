@@ -188,6 +188,7 @@ TEST_P(Recovery, AfterCleanStop_StoredWritesWereAcknowledged) {
     auto conn = client();
     conn.send(
         {.type = support::kWrite, .req_id = 1, .tx_id = 0, .payload = zstrings({path}) + "v"});
+    // Delay: varies the moment of the stop.
     std::this_thread::sleep_for(std::chrono::microseconds(300 * i));
     stop_cleanly();
     bool replied = false;
@@ -400,7 +401,8 @@ TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
     expect_logged_since(log_offset, "error");
     expect_logged_since(log_offset, segment.filename().string());
   }
-  std::this_thread::sleep_for(std::chrono::milliseconds(600));  // Let housekeeping run twice.
+  // Delay: two housekeeping ticks, which must not touch the journal.
+  std::this_thread::sleep_for(std::chrono::milliseconds(600));
   stop_cleanly();
   EXPECT_EQ(files_with_prefix(daemon_.journal_dir(), ""), names);
   EXPECT_EQ(read_file(segment), damaged);

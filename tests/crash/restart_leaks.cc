@@ -92,15 +92,17 @@ class Scenario {
 
   /// Waits until the history has caught up and the daemon is idle, then takes a sample.
   Sample sample_when_idle() {
-    for (int i = 0; i < 3000; ++i) {
+    const auto is_idle = [this] {
       WireClient status_client(process_.socket_path());
-      if (status_number(status_client, "history-lag-records") == 0 &&
-          status_number(status_client, "connections") == clients_.size() + guests_.size() + 2) {
-        break;
-      }
-      std::this_thread::sleep_for(10ms);
-    }
-    std::this_thread::sleep_for(600ms);  // Let housekeeping run.
+      return status_number(status_client, "history-lag-records") == 0 &&
+             status_number(status_client, "connections") == clients_.size() + guests_.size() + 2;
+    };
+    if (!support::eventually(is_idle, support::kDefaultTimeout, 10ms))
+      throw std::runtime_error("timed out waiting for the daemon to become idle");
+    // Delay: lets the daemon's housekeeping timer expire twice.
+    std::this_thread::sleep_for(600ms);
+    support::yield_to(process_.daemon_pid());
+    support::yield_to(process_.supervisor_pid());
     return take_sample();
   }
 

@@ -32,6 +32,7 @@ TEST(Shutdown, Bug_FlushesRecordsAddedWhileHistoryCatchesUp) {
   std::thread toolstack([&] {
     for (std::uint32_t domid = 1; domid <= kGuests; ++domid) {
       machine.destroy(domid);
+      // Delay: spreads the records over the shutdown.
       std::this_thread::sleep_for(std::chrono::milliseconds(5));
     }
   });

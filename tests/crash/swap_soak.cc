@@ -64,6 +64,7 @@ class Swapper {
     try {
       WireClient client(host_.socket_path());
       while (!stop_ && swaps_ < options_.swaps) {
+        // Delay: varies the moment of the swap.
         std::this_thread::sleep_for(std::chrono::milliseconds(random() % options_.max_delay_ms));
         const bool to_vxenstored = swaps_ % 2 == 0;
         const auto begin = Clock::now();

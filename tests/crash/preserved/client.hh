@@ -76,6 +76,8 @@ class Client {
   // connected.
   void set_quiescing(bool quiescing);
   [[nodiscard]] bool is_quiesced() const;
+  // True while the client deliberately does not read.
+  [[nodiscard]] bool is_stalled(Time now) const { return now < stall_reads_until_; }
 
   [[nodiscard]] std::string name() const;
   [[nodiscard]] std::string transcript() const;

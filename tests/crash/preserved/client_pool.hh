@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "tests/crash/preserved/client.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::test::preserved {
 
@@ -20,7 +21,7 @@ struct ClientPoolConfig {
   bool wait_for_tx_start = false;
   bool allow_reconnect = true;  // Guests also use ring reconnection (A20).
   std::uint64_t seed = 1;
-  Clock::duration timeout = std::chrono::seconds(20);
+  Clock::duration timeout = support::kDefaultTimeout;
   std::string root_perms;  // Permissions of each client's root, in GET_PERMS format.
 };
 

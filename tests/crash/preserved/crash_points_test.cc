@@ -16,6 +16,7 @@
 
 #include "store/base/crash_point.hh"
 #include "tests/support/crash_point_tracer.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
 
 namespace vxs::test::preserved {
@@ -141,8 +142,7 @@ struct TargetProcess {
 };
 
 void wait_until_reached(CrashPointTracer& tracer) {
-  for (int i = 0; i < 30'000 && !tracer.reached(); ++i) usleep(1000);
-  ASSERT_TRUE(tracer.reached());
+  ASSERT_TRUE(support::eventually([&] { return tracer.reached(); }));
 }
 
 TEST(CrashPointTracer, StopsProcessAtPointAndDisarmsOnDetach) {

@@ -57,21 +57,6 @@ std::size_t count_open_files(pid_t pid, const std::string& substring) {
   return count;
 }
 
-bool is_thread_sleeping(pid_t pid, const std::string& thread) {
-  std::error_code error;
-  for (std::filesystem::directory_iterator it("/proc/" + std::to_string(pid) + "/task", error), end;
-       !error && it != end; it.increment(error)) {
-    std::ifstream status(it->path() / "status");
-    std::string key, value;
-    bool name_matches = false;
-    while (status >> key && std::getline(status >> std::ws, value)) {
-      if (key == "Name:") name_matches = value == thread;
-      if (key == "State:" && name_matches) return value.starts_with('S');
-    }
-  }
-  return false;
-}
-
 std::int64_t session_area_kb(pid_t supervisor) {
   struct stat status {};
   const std::string file = support::session_area_path(supervisor);

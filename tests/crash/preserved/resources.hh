@@ -30,9 +30,6 @@ inline constexpr std::int64_t kMaxSessionMappings = 1 + 64 + 3 * 33;
 // Counts the descriptors and mappings of the process whose path contains `substring`.
 std::size_t count_open_files(pid_t pid, const std::string& substring);
 
-// True if the named thread is in interruptible sleep, which excludes waiting for the disk.
-bool is_thread_sleeping(pid_t pid, const std::string& thread);
-
 // Memory allocated to the supervisor's session area in KiB, or 0 if there is none.
 std::int64_t session_area_kb(pid_t supervisor);
 

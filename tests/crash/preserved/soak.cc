@@ -4,7 +4,9 @@
 #include <stdexcept>
 #include <thread>
 
+#include "tests/support/eventually.hh"
 #include "tests/support/history/repository.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/store_dump.hh"
 
@@ -165,8 +167,9 @@ void Soak::resume_load() {
 
 void Soak::quiesce() {
   pool_->set_quiescing(true);
-  // A client stops reading for up to 150 ms, and would miss that a kill closed its connection.
-  if (options_.kill_all) std::this_thread::sleep_for(milliseconds(150));
+  // A stalled client would miss that a kill closed its connection.
+  const auto is_stalled = [](const auto& client) { return client->is_stalled(Clock::now()); };
+  while (std::ranges::any_of(pool_->clients(), is_stalled)) run_once(milliseconds(10), {});
   run_once(milliseconds(0), {});  // Lets idle clients notice a closed connection.
   const Time begin = Clock::now();
   while (!is_quiesced()) {
@@ -198,17 +201,13 @@ void Soak::check_pairs(WireClient& client) {
 
 // Checks that the daemon has not leaked any connections, watches or transactions.
 void Soak::check_daemon_counts(WireClient& client) {
-  const Time begin = Clock::now();
+  const auto timeout = std::chrono::ceil<milliseconds>(pool_->shared_state().timeout);
   const auto expect = [&](const char* key, std::uint64_t expected) {
-    while (true) {
-      const auto actual = status_number(client, key);
-      if (actual == expected) return;
-      if (Clock::now() - begin > pool_->shared_state().timeout) {
-        throw Violation("the daemon has " + std::to_string(actual) + ' ' + key + "; expected " +
-                        std::to_string(expected));
-      }
-      std::this_thread::sleep_for(milliseconds(5));
-    }
+    std::uint64_t actual = 0;
+    const auto matches = [&] { return (actual = status_number(client, key)) == expected; };
+    if (support::eventually(matches, timeout)) return;
+    throw Violation("the daemon has " + std::to_string(actual) + ' ' + key + "; expected " +
+                    std::to_string(expected));
   };
   expect("connections", baseline_connections_ + pool_->connected_socket_count() +
                             pool_->connected_guest_count() + (killer_->connected() ? 1 : 0) +
@@ -218,27 +217,25 @@ void Soak::check_daemon_counts(WireClient& client) {
 }
 
 void Soak::wait_for_history_idle() {
-  const Time begin = Clock::now();
-  while (true) {
+  const auto timeout = std::chrono::ceil<milliseconds>(2 * pool_->shared_state().timeout);
+  const auto has_caught_up = [this] {
     WireClient client(host_.socket_path());
-    if (status_number(client, "history-lag-records") == 0) break;
-    if (Clock::now() - begin > 2 * pool_->shared_state().timeout) {
-      throw Violation("timed out waiting for the history to catch up");
-    }
-    std::this_thread::sleep_for(milliseconds(50));
+    return status_number(client, "history-lag-records") == 0;
+  };
+  if (!support::eventually(has_caught_up, timeout, milliseconds(50))) {
+    throw Violation("timed out waiting for the history to catch up");
   }
+  // Delay: a second without records makes the history process release its memory.
   std::this_thread::sleep_for(kHistorySettleTime);
   // On a busy machine the process may still be compacting packs, or may have closed them but not
   // yet freed its memory.
-  const auto is_idle = [](pid_t pid) {
+  const auto is_idle = [this] {
+    const pid_t pid = host_.history_process().pid();
     return count_open_files(pid, "/history.git/objects/") == 0 &&
-           is_thread_sleeping(pid, "vxs-history");
+           support::process_state(pid) == 'S';
   };
-  while (!is_idle(host_.history_process().pid())) {
-    if (Clock::now() - begin > 2 * pool_->shared_state().timeout) {
-      throw Violation("timed out waiting for the history process to become idle");
-    }
-    std::this_thread::sleep_for(milliseconds(50));
+  if (!support::eventually(is_idle, timeout, milliseconds(50))) {
+    throw Violation("timed out waiting for the history process to become idle");
   }
 }
 

@@ -68,6 +68,7 @@ TEST(Supervisor, LosesNoConnectionWhenDaemonIsKilledAtRandomTimes) {
       const std::uint64_t before = load.replies;
       EXPECT_TRUE(eventually([&] { return load.replies > before; })) << i;
     }
+    // Delay: varies the moment of the kill.
     std::this_thread::sleep_for(std::chrono::microseconds(random() % kMaxKillDelayUs));
     pid_t daemon = 0;
     EXPECT_TRUE(eventually([&] {

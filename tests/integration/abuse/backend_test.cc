@@ -71,7 +71,8 @@ INSTANTIATE_TEST_SUITE_P(Domain, Backend, testing::Values(0U, kDriverDomid),
 TEST_P(Backend, Bug_D15_BusyKernelReceivesEveryDevice) {
   for (int i = 0; i < kDevices; ++i) add_device(i);
   ASSERT_EQ(write(guest(kBadDomid), "state", "4"), kOk);
-  std::this_thread::sleep_for(milliseconds(1300));  // exceeds the timeout for stalled watchers
+  // Delay: exceeds the timeout for stalled watchers.
+  std::this_thread::sleep_for(milliseconds(1300));
   EXPECT_EQ(count_notified_devices(), kDevices);
   EXPECT_EQ(status(dom0(), "expired-events"), 0);
 }

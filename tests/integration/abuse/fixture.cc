@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <fstream>
 
+#include <unistd.h>
 #include "tests/support/daemon_ready.hh"
 
 namespace vxs::abuse {
@@ -29,20 +30,6 @@ Latency latency_limit(const Latency& baseline) {
 
 bool is_within_limit(const Latency& limit, const Latency& loaded) {
   return loaded.median <= limit.median && loaded.p99 <= limit.p99;
-}
-
-/// Scheduler statistics of a thread: its time on a CPU and its time waiting on a run queue.
-struct SchedStat {
-  microseconds cpu_time{};
-  microseconds wait_time{};
-};
-
-SchedStat read_schedstat(const std::string& task) {
-  std::ifstream file("/proc/" + task + "/schedstat");
-  long cpu_time = 0;
-  long wait_time = 0;
-  file >> cpu_time >> wait_time;
-  return {.cpu_time = microseconds(cpu_time / 1000), .wait_time = microseconds(wait_time / 1000)};
 }
 
 }  // namespace
@@ -136,20 +123,20 @@ long Abuse::memory() const {
 }
 
 microseconds Abuse::daemon_cpu_wait() const {
-  return read_schedstat(std::to_string(daemon_->daemon_pid())).wait_time;
+  return read_schedstat(daemon_->daemon_pid()).wait_time;
 }
 
 Latency Abuse::latency(FrameClient& client, const std::string& path, int samples) {
-  const std::string server = std::to_string(daemon_->daemon_pid());
+  const pid_t server = daemon_->daemon_pid();
   std::vector<microseconds> times;
   for (int i = 0; i < samples; ++i) {
     const SchedStat server_before = read_schedstat(server);
-    const SchedStat self_before = read_schedstat("thread-self");
+    const SchedStat self_before = read_schedstat(::gettid());
     const auto begin = steady_clock::now();
     EXPECT_EQ(read(client, path), "value");
     const auto elapsed = std::chrono::duration_cast<microseconds>(steady_clock::now() - begin);
     const SchedStat server_after = read_schedstat(server);
-    const SchedStat self_after = read_schedstat("thread-self");
+    const SchedStat self_after = read_schedstat(::gettid());
     const auto server_waited = server_after.wait_time - server_before.wait_time;
     const auto wait_time = server_waited + self_after.wait_time - self_before.wait_time;
     // The two waits may overlap, so use the daemon's CPU time as a lower bound. The kernel updates

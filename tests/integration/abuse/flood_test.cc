@@ -95,6 +95,7 @@ TEST_P(Flood, Bug_G8_TenOpenTransactionsWithLongLogs) {
   }
   flood([&](FakeGuest& attacker) {
     (void)write(attacker, "k", "v");  // creates a newer tree to rebase onto
+    // Delay: paces the load.
     std::this_thread::sleep_for(milliseconds(50));
   });
 }
@@ -119,9 +120,16 @@ class Unread : public Abuse {
   /// returns the last rate. A throttled guest never exceeds the threshold, whereas a busy machine
   /// slows down only some of the measurements.
   int best_write_rate(FakeGuest& guest, int threshold) {
-    int count = 0;
-    eventually([&] { return (count = count_writes(guest, seconds(1))) > threshold; }, seconds(5));
-    return count;
+    int rate = 0;
+    const auto exceeds_threshold = [&] {
+      const Stopwatch stopwatch({daemon().daemon_pid()});
+      const int count = count_writes(guest, seconds(1));
+      rate = static_cast<int>(seconds(count) /
+                              std::max<microseconds>(stopwatch.elapsed(), milliseconds(50)));
+      return rate > threshold;
+    };
+    eventually(exceeds_threshold, seconds(4));
+    return rate;
   }
 
   [[nodiscard]] int write_count() const { return write_count_; }
@@ -181,6 +189,7 @@ TEST_F(Unread, Bug_G6_SlowFrontendDoesNotThrottleDriverDomain) {
   std::thread reader([&] {
     while (!stop) {
       (void)guest(kBadDomid).receive(milliseconds(0));
+      // Delay: simulates a slow reader.
       std::this_thread::sleep_for(milliseconds(300));
     }
   });
@@ -211,10 +220,10 @@ TEST_F(Unread, Bug_G3_HeavyWritersDoNotBlockOccasionalWriter) {
   }
   microseconds longest{};
   for (int i = 0; i < 60; ++i) {
-    const auto begin = steady_clock::now();
+    const Stopwatch stopwatch({daemon().daemon_pid()});
     EXPECT_EQ(write(guest(3), "n", std::to_string(i)), kOk);
-    longest =
-        std::max(longest, std::chrono::duration_cast<microseconds>(steady_clock::now() - begin));
+    longest = std::max(longest, stopwatch.elapsed());
+    // Delay: simulates a guest that writes rarely.
     std::this_thread::sleep_for(milliseconds(100));
   }
   stop = true;

@@ -8,6 +8,7 @@
 #include <fstream>
 #include <random>
 
+#include <unistd.h>
 #include "tests/integration/abuse/fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/history/repository.hh"
@@ -72,6 +73,7 @@ class History : public Abuse {
       for (int i = 0; !stop && error.empty(); ++i) {
         const std::string reply = write(guest(5), "k" + std::to_string(i % 10), "v");
         if (reply != kOk) error = reply;
+        // Delay: paces the load.
         std::this_thread::sleep_for(milliseconds(5));
       }
     });
@@ -272,6 +274,7 @@ class HistoryQuota : public History {
     std::uintmax_t peak = before;
     const auto until = steady_clock::now() + seconds(kFloodSeconds);
     while (kFloodSeconds != 0 ? steady_clock::now() < until : writes < kShortFloodWrites) {
+      // Delay: paces dom0's writes.
       std::this_thread::sleep_for(milliseconds(100));
       EXPECT_EQ(write(dom0(), domain_path(kBadDomid, "/control"), std::to_string(++dom0_writes)),
                 kOk);
@@ -317,14 +320,17 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
     } catch (const WireError&) {  // the daemon was killed between a reply and its notification
     }
   });
+  // Delay: the duration of the flood before the kill.
   std::this_thread::sleep_for(milliseconds(500));
   EXPECT_TRUE(eventually([&] { return created_any_node.load(); }));
   killed = true;
   daemon().kill9();
+  const auto own_wait = read_schedstat(::gettid()).wait_time;
   const auto begin = steady_clock::now();
   daemon().restart();
   const auto elapsed = std::chrono::duration_cast<milliseconds>(steady_clock::now() - begin);
-  const auto waited = daemon_cpu_wait();
+  const auto waited = daemon_cpu_wait() + read_schedstat(daemon().supervisor_pid()).wait_time +
+                      read_schedstat(::gettid()).wait_time - own_wait;
   std::printf("  serving again after %ld ms\n", static_cast<long>(elapsed.count()));
   stop = true;
   guest.join();

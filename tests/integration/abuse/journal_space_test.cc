@@ -85,6 +85,7 @@ class JournalSpace : public Abuse {
         ++rejected_writes_;
         ADD_FAILURE() << "dom0 write " << write_count_ << " failed: " << reply;
       }
+      // Delay: paces dom0's writes.
       std::this_thread::sleep_for(pause);
     }
     stop = true;
@@ -229,9 +230,7 @@ TEST_F(SmallRun, G4_Dom0WritesSucceedWithSixteenGuestsAtQuota) {
     }
     // Wait for the other guests, so that all commit at the same time.
     ++ready;
-    while (ready < (round + 1) * kGuests && steady_clock::now() < end) {
-      std::this_thread::sleep_for(milliseconds(1));
-    }
+    eventually([&] { return ready >= (round + 1) * kGuests || steady_clock::now() >= end; });
     ++(commit(guest, tx) == kOk ? commits : rejected);
     for (int i = 0; i < kNodes && steady_clock::now() < end; i += 5) {
       EXPECT_EQ(write(guest, name(i), std::to_string(round) + value), kOk);

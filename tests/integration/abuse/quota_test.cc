@@ -156,6 +156,7 @@ TEST_F(Quota, J14_XSA326_UnreadRepliesThrottleRing) {
   measure_during([&] {
     if (unsent.empty()) unsent = request, ++sent;
     unsent.erase(0, bad_guest().send_some(unsent));
+    // Delay: paces the load.
     std::this_thread::sleep_for(microseconds(100));
   });
   EXPECT_LT(sent, 200) << "the daemon kept reading requests despite unread replies";

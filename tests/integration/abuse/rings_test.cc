@@ -100,6 +100,7 @@ TEST_F(Rings, J10_XSA325_DisabledRingStillFiresReleaseEvent) {
   EXPECT_TRUE(toolstack.drain(milliseconds(20)).empty());
   EXPECT_EQ(call(dom0(), kIsDomainIntroduced, {"2"}), std::string("T\0", 2));
   destroy(kBadDomid);
+  toolstack.wait_for_event();
   EXPECT_EQ(toolstack.drain(milliseconds(50)).size(), 1U);
 }
 
@@ -209,7 +210,7 @@ TEST_F(Rings, J27_XSA512_ReconnectLeaksNoWatches) {
       ASSERT_EQ(watch(bad_guest(), "w/" + std::to_string(i), "t"), kOk);
     }
     bad_guest().take_events();
-    ASSERT_TRUE(fakexen::reconnect(bad_guest(), seconds(10)));
+    ASSERT_TRUE(fakexen::reconnect(bad_guest(), kDefaultTimeout));
   });
   EXPECT_EQ(status(dom0(), "watches"), 0);
   ASSERT_EQ(write(bad_guest(), "w/1", "v"), kOk);

@@ -42,15 +42,14 @@ class Large : public Conformance {
     });
   }
 
+  static double cpu_seconds() {
+    return std::chrono::duration<double>(support::read_schedstat(daemon_pid()).cpu_time).count();
+  }
+
   /// Runs create() and returns the CPU time of the daemon's main thread in seconds. Unlike elapsed
   /// time, this does not depend on system load.
   static double cpu_time_to_create(Client& client, const std::string& parent, std::uint32_t first,
                                    std::uint32_t count) {
-    const auto cpu_seconds = [file = "/proc/" + std::to_string(daemon_pid()) + "/schedstat"] {
-      double nanoseconds = 0;
-      std::ifstream(file) >> nanoseconds;
-      return nanoseconds / 1e9;
-    };
     const double before = cpu_seconds();
     create(client, parent, first, count);
     return cpu_seconds() - before;
@@ -79,7 +78,7 @@ class Large : public Conformance {
 TEST_F(Large, B5_B6_HandlesHundredThousandChildren) {
   Client client = connect();
   const double small_dir_cpu = cpu_time_to_create(client, test_path("/few"), 0, 2000);
-  const double fill_seconds = create(client, test_path("/many"), 0, kChildren - 2000);
+  const double fill_seconds = cpu_time_to_create(client, test_path("/many"), 0, kChildren - 2000);
   const double large_dir_cpu =
       cpu_time_to_create(client, test_path("/many"), kChildren - 2000, 2000);
   std::printf("%.1f us per child initially, %.1f us with %u children\n", small_dir_cpu / 2000 * 1e6,
@@ -93,9 +92,9 @@ TEST_F(Large, B5_B6_HandlesHundredThousandChildren) {
   std::string expected;
   for (std::uint32_t i = 0; i < kChildren; ++i) expected += std::to_string(i) + '\0';
   int requests = 0;
-  const auto begin = steady_clock::now();
+  const support::Stopwatch stopwatch({daemon_pid()});
   EXPECT_TRUE(list_all(client, test_path("/many"), requests) == expected);
-  const double elapsed = std::chrono::duration<double>(steady_clock::now() - begin).count();
+  const double elapsed = std::chrono::duration<double>(stopwatch.elapsed()).count();
   std::printf("listed with %d DIRECTORY_PART requests in %.0f ms\n", requests, elapsed * 1e3);
   EXPECT_LT(requests, 200);
   EXPECT_LT(elapsed, 10.0);
@@ -195,7 +194,7 @@ TEST_F(LargeDirectoryReplies, B5_B0_6_SendsWholeListingWhenEnabled) {
 TEST_F(LargeDirectoryReplies, PartlySentReplySurvivesDaemonCrash) {
   const std::string expected = make_domains(client);
   for (std::uint32_t id = 1; id <= 3; ++id) client.send({kDirectory, id, 0, zstrings({"/vm"})});
-  std::this_thread::sleep_for(std::chrono::milliseconds(300));
+  support::wait_until_asleep(daemon.daemon_pid());  // The socket is full.
   daemon.kill_daemon();
   Client other(daemon.socket_path());
   EXPECT_EQ(other.write("/b", "w"), kOk);

@@ -68,7 +68,7 @@ class DebianHost : public ::testing::Test {
     for (const pid_t pid : {find_pid("xenstore"), find_pid("xenconsoled")}) {
       if (pid > 0) ::kill(pid, SIGTERM);
     }
-    for (int i = 0; i < 3000 && ::waitpid(-1, nullptr, WNOHANG) >= 0; ++i) ::usleep(10'000);
+    support::eventually([] { return ::waitpid(-1, nullptr, WNOHANG) < 0; });
     (void)::prctl(PR_SET_CHILD_SUBREAPER, 0);
   }
 
@@ -108,8 +108,7 @@ class DebianHost : public ::testing::Test {
 
   /// Polls for xenconsoled, which writes its PID file after the script has exited.
   [[nodiscard]] bool wait_for_xenconsoled() const {
-    for (int i = 0; i < 1000 && find_pid("xenconsoled") == 0; ++i) ::usleep(10'000);
-    return find_pid("xenconsoled") != 0;
+    return support::eventually([this] { return find_pid("xenconsoled") != 0; });
   }
 
   const std::string program_ = support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored";

@@ -81,15 +81,6 @@ void discard_input(Client& client) {
   }
 }
 
-/// Returns the total time that a thread has been runnable but waiting for a CPU.
-microseconds run_queue_time(const std::string& task) {
-  std::ifstream file("/proc/" + task + "/schedstat");
-  long on_cpu = 0;
-  long run_queue_wait = 0;
-  file >> on_cpu >> run_queue_wait;
-  return microseconds(run_queue_wait / 1000);
-}
-
 struct Latency {
   microseconds p99{};           ///< As observed by the client.
   microseconds p99_adjusted{};  ///< Excluding the time that either side waited for a CPU.
@@ -98,19 +89,15 @@ struct Latency {
 /// Measures the latency of `count` READs. A busy daemon is often preempted by unrelated processes;
 /// `p99_adjusted` excludes this scheduling delay.
 Latency measure_read_latency(Client& client, pid_t daemon, const std::string& path, int count) {
-  const std::string server = std::to_string(daemon);
   std::vector<microseconds> times;
   std::vector<microseconds> adjusted;
   for (int i = 0; i < count; ++i) {
-    const auto server_before = run_queue_time(server);
-    const auto self_before = run_queue_time("thread-self");
+    const support::Stopwatch stopwatch({daemon});
     const auto begin = steady_clock::now();
     EXPECT_EQ(client.read(path), "value");
     const auto elapsed = std::chrono::duration_cast<microseconds>(steady_clock::now() - begin);
-    const auto run_queue_wait =
-        run_queue_time(server) - server_before + run_queue_time("thread-self") - self_before;
+    adjusted.push_back(stopwatch.elapsed());
     times.push_back(elapsed);
-    adjusted.push_back(std::max(elapsed - run_queue_wait, microseconds(0)));
   }
   const auto p99 = [](std::vector<microseconds>& samples) {
     std::sort(samples.begin(), samples.end());
@@ -123,17 +110,20 @@ Latency measure_read_latency(Client& client, pid_t daemon, const std::string& pa
 /// a message, and one third flood the daemon with pipelined requests or invalid headers.
 class BadClients {
  public:
-  BadClients(const std::string& socket_path, const std::string& large_node_path)
+  BadClients(const std::string& socket_path, pid_t daemon, const std::string& large_node_path)
       : socket_path_(socket_path) {
     const std::string unread_requests = encode_reads(large_node_path, 2000);
     for (int i = 0; i < kBadClients; ++i) {
       Client client(socket_path);
       std::size_t sent = 0;
       if (i % 3 == 0) {
-        for (int k = 0; k < 20; ++k) {
+        (void)client.drain();  // The daemon has the connection.
+        std::size_t sent_before = 0;
+        do {
+          sent_before = sent;
           send_nonblocking(client, unread_requests, sent);
-          std::this_thread::sleep_for(milliseconds(1));
-        }
+          support::wait_until_asleep(daemon);
+        } while (sent != sent_before);
         stalled_clients_.push_back(std::move(client));
       } else if (i % 3 == 1) {
         const std::string partial_message = encode({kWrite, 1, 0, std::string(4096, 'x')});
@@ -195,7 +185,7 @@ TEST_F(Limits, J14_BadClientsHaveBoundedLatencyAndMemoryImpact) {
   Latency under_load;
   std::size_t after = 0;
   {
-    const BadClients bad(Conformance::daemon().socket_path(), test_path("/large"));
+    const BadClients bad(Conformance::daemon().socket_path(), daemon, test_path("/large"));
     under_load = measure_read_latency(client, daemon, test_path(), kLatencySamples);
     after = resident_bytes(daemon);
   }
@@ -217,12 +207,13 @@ TEST_F(Limits, J14_ThrottlesClientWith256KiBOfUnsentOutput) {
   Client client = connect();
   ASSERT_EQ(client.write(test_path(), std::string(4000, 'v')), kOk);
   Client stalled = connect();
+  (void)stalled.drain();  // The daemon has the connection.
   // Request far more data than the daemon and the socket can buffer, then send a MKDIR whose effect
   // another client can observe.
   const int reads = 600;
   stalled.send_bytes(encode_reads(test_path(), reads) +
                      encode({kMkdir, 1, 0, zstrings({test_path("/mark")})}));
-  std::this_thread::sleep_for(milliseconds(300));
+  support::wait_until_asleep(daemon_pid());
   EXPECT_EQ(client.read(test_path("/mark")), "!ENOENT");
   for (int i = 0; i < reads; ++i) ASSERT_EQ(stalled.reply().payload.size(), 4000U) << i;
   EXPECT_EQ(stalled.reply().payload, kOk);
@@ -236,10 +227,10 @@ TEST_F(Limits, J14_StalledClientsUseAtMostTwoMiBEach) {
   std::vector<Client> stalled;
   for (int i = 0; i < 100; ++i) {
     stalled.push_back(connect());
+    (void)stalled.back().drain();  // The daemon has the connection.
     stalled.back().send_bytes(encode_reads(test_path(), 600));
   }
-  std::this_thread::sleep_for(milliseconds(300));
-  (void)client.list("/");
+  support::wait_until_asleep(daemon_pid());
   const std::size_t after = resident_bytes(daemon_pid());
   std::printf("%ld KiB per stalled client\n",
               (static_cast<long>(after) - static_cast<long>(before)) / 1024 / 100);
@@ -357,6 +348,7 @@ TEST_F(DescriptorLimit, AcceptBacksOffWithoutDescriptorsAndRecovers) {
       },
       WireError);
   const long before = cpu_ticks(daemon.daemon_pid());
+  // Delay: the window in which CPU time is measured.
   std::this_thread::sleep_for(milliseconds(500));
   EXPECT_LE(cpu_ticks(daemon.daemon_pid()) - before, 20) << "the daemon must not busy-wait";
   EXPECT_TRUE(eventually([&] { return shortages_logged() > 0; }));
@@ -376,7 +368,8 @@ TEST_F(DescriptorLimit, G6_ShortageIsLoggedAtMostEveryTenSeconds) {
   for (int shortage = 1; shortage <= 5; ++shortage) {
     std::vector<Client> clients;
     for (int i = 0; i < 100; ++i) clients.emplace_back(daemon.socket_path());
-    std::this_thread::sleep_for(milliseconds(200));
+    support::wait_until_asleep(daemon.supervisor_pid());  // It has accepted all that it can.
+    support::wait_until_asleep(daemon.daemon_pid());
     clients.clear();
     for (int i = 0; i < 2; ++i) EXPECT_EQ(Client(daemon.socket_path()).list("/missing"), "!ENOENT");
   }
@@ -405,10 +398,14 @@ class ResourceExhaustion : public testing::TestWithParam<ResourceLimit> {
   /// accepted in order, so these are at the front of `clients`.
   std::size_t count_served() {
     std::size_t served = 0;
-    while (served < clients.size() &&
-           clients[served].receive(served <= kMinServed ? kDefaultTimeout : milliseconds(500))) {
-      ++served;
-    }
+    const auto is_served = [&](Client& client) {
+      if (client.receive(served <= kMinServed ? kDefaultTimeout : milliseconds(500))) return true;
+      // On a busy machine, these processes may not have run yet.
+      support::wait_until_asleep(daemon.supervisor_pid());
+      support::wait_until_asleep(daemon.daemon_pid());
+      return client.receive(milliseconds(0)).has_value();
+    };
+    while (served < clients.size() && is_served(clients[served])) ++served;
     return served;
   }
   [[nodiscard]] int count_log_lines(const std::string& text) const {
@@ -436,6 +433,7 @@ TEST_P(ResourceExhaustion, Bug_ExcessClientsWaitUntilOthersDisconnect) {
     ASSERT_FALSE(clients[i].closed_by_peer(milliseconds(0))) << i << " of " << clients.size();
   }
   const long before = cpu_ticks(daemon.supervisor_pid());
+  // Delay: the window in which CPU time is measured.
   std::this_thread::sleep_for(milliseconds(500));
   EXPECT_LE(cpu_ticks(daemon.supervisor_pid()) - before, 20) << "the supervisor must not busy-wait";
 

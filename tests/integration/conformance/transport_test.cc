@@ -85,7 +85,7 @@ TEST_F(Transport, A7_RequestsBeforeOversizedMessageAreApplied) {
   Client client = connect();
   client.send_bytes(encode({kWrite, 1, 0, zstrings({test_path()}) + "x"}) + header_of_length(5000) +
                     encode({kWrite, 2, 0, zstrings({test_path("/never")}) + "x"}));
-  EXPECT_TRUE(client.closed_by_peer(seconds(5)));
+  EXPECT_TRUE(client.closed_by_peer(support::kDefaultTimeout));
   Client other = connect();
   EXPECT_EQ(other.read(test_path()), "x");
   EXPECT_EQ(other.read(test_path("/never")), "!ENOENT");
@@ -95,7 +95,7 @@ TEST_F(Transport, A8_J20_NegativeLengthClosesConnectionWithoutLivelock) {
   for (const std::uint32_t length : {0x80000000U, 0xffffffffU, 0xfffffff0U}) {
     Client client = connect();
     client.send_bytes(header_of_length(length) + std::string(64, '\xff'));
-    EXPECT_TRUE(client.closed_by_peer(seconds(5))) << length;
+    EXPECT_TRUE(client.closed_by_peer(support::kDefaultTimeout)) << length;
   }
   Client other = connect();
   EXPECT_EQ(other.write(test_path(), ""), kOk);
@@ -114,7 +114,7 @@ TEST_F(Transport, A10_ReassemblesFragmentedRequest) {
   const std::string bytes = encode({kWrite, 3, 0, zstrings({test_path()}) + "slow"});
   for (const char byte : bytes) {
     client.send_bytes(std::string_view(&byte, 1));
-    std::this_thread::sleep_for(std::chrono::microseconds(200));
+    client.wait_until_consumed();
   }
   EXPECT_EQ(client.receive(), (Frame{kWrite, 3, 0, kOk}));
 }
@@ -195,7 +195,7 @@ TEST_F(Transport, A12_RequestsSentBeforeHalfCloseGetReplies) {
   client.send_bytes(bytes);
   ASSERT_EQ(shutdown(client.fd(), SHUT_WR), 0);
   for (std::uint32_t i = 0; i < 100; ++i) ASSERT_EQ(client.receive(), (Frame{kWrite, i, 0, kOk}));
-  EXPECT_TRUE(client.closed_by_peer(seconds(5)));
+  EXPECT_TRUE(client.closed_by_peer(support::kDefaultTimeout));
 }
 
 TEST_F(Transport, A12_PartialRequestAtEofIsDiscarded) {
@@ -204,7 +204,7 @@ TEST_F(Transport, A12_PartialRequestAtEofIsDiscarded) {
                     encode({kWrite, 2, 0, zstrings({test_path()}) + "half a value"}).substr(0, 40));
   ASSERT_EQ(shutdown(client.fd(), SHUT_WR), 0);
   EXPECT_EQ(client.receive(), (Frame{kWrite, 1, 0, kOk}));
-  EXPECT_TRUE(client.closed_by_peer(seconds(5)));
+  EXPECT_TRUE(client.closed_by_peer(support::kDefaultTimeout));
   EXPECT_EQ(connect().read(test_path()), "whole");
 }
 

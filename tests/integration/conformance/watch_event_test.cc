@@ -233,6 +233,7 @@ TEST_P(WatchEvent, D15_D16_EventsForPrivilegedWatchersDoNotExpire) {
   add_watch(test_path());
   Client other = connect();
   ASSERT_EQ(other.write(test_path(), "v"), kOk);
+  // Delay: ages the unread event.
   std::this_thread::sleep_for(std::chrono::milliseconds(300));
   EXPECT_THAT(client_.take_event_paths(), ElementsAre(test_path()));
 }

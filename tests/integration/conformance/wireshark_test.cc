@@ -126,6 +126,7 @@ TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
   ASSERT_TRUE(eventually([&] {
     return guest.page().get(GuestPage::kRspProd) != guest.page().get(GuestPage::kRspCons);
   }));
+  // Delay: the minimum response time that the trace must show.
   std::this_thread::sleep_for(std::chrono::milliseconds(50));
   ASSERT_EQ(guest.reply().payload.size(), 2000U);
   send_and_disconnect(daemon_, trace_);

@@ -19,7 +19,6 @@ using support::zstrings;
 
 constexpr uint32_t kRequestId = 4242;
 constexpr unsigned kMaxParts = 200;
-constexpr std::chrono::seconds kSettleTimeout{10};
 
 std::string format_events(const Observation& observation) {
   std::string text;
@@ -100,11 +99,10 @@ uint32_t Side::transaction_id(const Step& step) const {
 void Side::settle(const std::vector<uint32_t>& destroyed) {
   support::FakeMachine& machine = *server_->machine();
   for (const uint32_t domid : destroyed) {
-    if (!machine.wait_until_gone(domid, kSettleTimeout))
+    if (!machine.wait_until_gone(domid))
       throw WireError("the ring of a destroyed domain is still mapped");
   }
-  if (!machine.wait_until_virq_handled(kSettleTimeout))
-    throw WireError("VIRQ_DOM_EXC was not handled");
+  if (!machine.wait_until_virq_handled()) throw WireError("VIRQ_DOM_EXC was not handled");
 }
 
 void Side::run_machine_step(const Step& step) {

@@ -4,7 +4,6 @@
 #include <sys/wait.h>
 
 #include <optional>
-#include <thread>
 #include <vector>
 
 #include "tests/support/child_process.hh"
@@ -55,7 +54,7 @@ class FakeGuestProgram : public ::testing::Test {
     return support::contents(output_path(domid));
   }
   static bool succeeded(ChildProcess& process) {
-    const auto status = process.wait(std::chrono::seconds(30));
+    const auto status = process.wait(support::kDefaultTimeout);
     return status && WIFEXITED(*status) && WEXITSTATUS(*status) == 0;
   }
 
@@ -89,7 +88,7 @@ TEST_F(FakeGuestProgram, BusyGuestFailsWhenDaemonIsKilled) {
   ChildProcess busy = start_guest(1, "busy", "60");
   daemon_->process().kill9();
   machine_.destroy(1);  // otherwise the guest would wait 10 s for its reply
-  const auto status = busy.wait(std::chrono::seconds(30));
+  const auto status = busy.wait(support::kDefaultTimeout);
   ASSERT_TRUE(status);
   EXPECT_EQ(WEXITSTATUS(*status), 1) << read_output(1);
 }
@@ -97,7 +96,9 @@ TEST_F(FakeGuestProgram, BusyGuestFailsWhenDaemonIsKilled) {
 TEST_F(FakeGuestProgram, MachineRemainsUsableAfterGuestIsKilled) {
   for (uint32_t domid = 1; domid <= 5; ++domid) {
     ChildProcess busy = start_guest(domid, "busy", "60");
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    WireClient dom0(daemon_->socket_path());
+    const std::string home = zstrings({"/local/domain/" + std::to_string(domid)});
+    ASSERT_TRUE(eventually([&] { return !dom0.call(kDirectory, home).payload.empty(); }));
     busy.kill9();
   }
   ChildProcess last = start_guest(6, "busy", "0.2");

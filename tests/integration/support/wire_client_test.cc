@@ -65,7 +65,7 @@ TEST_F(WireClientTest, SplitAndPipelinedFramesGetRepliesInOrder) {
 TEST_F(WireClientTest, A7_OversizedFrameClosesConnection) {
   WireClient client = connect();
   client.send({kRead, 1, 0, std::string(4097, 'x')});
-  EXPECT_TRUE(client.closed_by_peer(std::chrono::seconds(5)));
+  EXPECT_TRUE(client.closed_by_peer(support::kDefaultTimeout));
 }
 
 TEST_F(WireClientTest, ReceiveTimesOut) {

@@ -104,7 +104,8 @@ TEST_F(Archive, HaArchiveKeepsBothHistoriesAndStandbyFetchesNewest) {
   EXPECT_EQ(sync_ha(first), "");
   EXPECT_EQ(head(first), last);
   first.kill9();
-  std::this_thread::sleep_for(std::chrono::seconds(1));  // commit times have 1 s resolution
+  // Delay: commit times have a resolution of one second.
+  std::this_thread::sleep_for(std::chrono::seconds(1));
   write_and_wait(second, "five");
   EXPECT_EQ(sync_ha(second), "");
   EXPECT_EQ(sync_ha(first), "");

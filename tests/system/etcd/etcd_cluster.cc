@@ -183,15 +183,16 @@ void EtcdCluster::fill() const {
   // Fill etcd with values of 256 KiB. On a loaded machine, writing a larger value would exceed the
   // client's timeout.
   const std::string filler(1 << 18, 'x');
-  const bool is_full = support::eventually(
-      [&] {
-        const auto result = client->commit({.guard = "/none",
-                                            .guard_revision = 0,
-                                            .deleted_prefixes = {},
-                                            .puts = {{"/filler", filler}}});
-        return result.error.find("space exceeded") != std::string::npos;
-      },
-      3 * support::kDefaultTimeout);
+  const auto is_refused = [&](const std::string& value) {
+    const auto result = client->commit({.guard = "/none",
+                                        .guard_revision = 0,
+                                        .deleted_prefixes = {},
+                                        .puts = {{"/filler", value}}});
+    return result.error.find("space exceeded") != std::string::npos;
+  };
+  // A member may raise the alarm after it has refused a large value. Small ones fit until then.
+  const bool is_full = support::eventually([&] { return is_refused(filler) && is_refused("x"); },
+                                           3 * support::kDefaultTimeout);
   if (!is_full) throw std::runtime_error("cannot fill the etcd database");
 }
 

@@ -68,6 +68,7 @@ def stop(unit):
     deadline = time.monotonic() + TIMEOUT
     while is_running(unit):
         assert time.monotonic() < deadline, f"{unit} did not stop"
+        # Delay: the polling interval.
         time.sleep(0.02)
 
 

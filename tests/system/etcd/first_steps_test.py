@@ -78,6 +78,7 @@ class Machine:
         while not re.search(pattern, (result := self.run(script)).stdout, re.MULTILINE):
             assert time.monotonic() < deadline, (
                 f"no match for {pattern}:\n{result.stdout}{self.run('tail /run/*.log').stdout}")
+            # Delay: the polling interval.
             time.sleep(0.2)
         return result
 

@@ -296,8 +296,8 @@ const Fault kFaults[]{
 // space.
 void fill_etcd_temporarily(const EtcdCluster& etcd, const LoadGenerator& load) {
   etcd.fill();
-  std::this_thread::sleep_for(std::chrono::milliseconds(300));  // let all members see the alarm
   const std::int64_t begin = steady_ns();
+  // Delay: the window in which no write may be acknowledged.
   std::this_thread::sleep_for(std::chrono::milliseconds(700));
   EXPECT_LT(load.last_acked_write_start(), begin)
       << "a write was acknowledged although etcd was full";
@@ -332,6 +332,7 @@ TEST(HaStore, StaysLinearizableUnderFaults) {
     ASSERT_TRUE(recovered) << fault.name << '\n' << cluster.logs();
     if (fault.kills_host) victim->start();
     if (fault.kills_etcd_leader) cluster.etcd.restart(etcd_leader);
+    // Delay: the interval between faults.
     std::this_thread::sleep_for(std::chrono::milliseconds(300));
   }
   const auto history = load.stop();

@@ -14,6 +14,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
@@ -155,6 +156,7 @@ TEST_F(Leadership, FullOrRestartedEtcdDoesNotCauseFencing) {
   etcd_->reclaim_space();
   EXPECT_TRUE(write("2"));
   etcd_->member(0).kill9();
+  // Delay: the outage exceeds the TTL.
   std::this_thread::sleep_for(std::chrono::milliseconds(1500));
   etcd_->restart(0);
   EXPECT_TRUE(write("3"));
@@ -251,7 +253,7 @@ TEST_F(Leadership, BriefFailureToStartDaemonIsRetriedInSameTerm) {
   const HaHost& a = add("a", block_daemon_start);
   ASSERT_TRUE(reaches(LeaderKey::State::kServing));
   ASSERT_TRUE(eventually([&] { return std::filesystem::exists(a.run_dir() + "/notify"); }));
-  std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  support::wait_until_asleep(hosts_.at("a")->replicator().pid());  // The first start has failed.
   std::filesystem::remove(a.run_dir() + "/lease");
   EXPECT_TRUE(write("1"));
   EXPECT_EQ(key().term, 1u);

@@ -49,6 +49,7 @@ void LoadGenerator::run(int client_index) {
       run_connection(sockets_.at(is_resident ? index : random() % sockets_.size()), is_resident,
                      random, histories_.at(index));
     } catch (const support::WireError&) {  // the host is down or hung
+      // Delay: paces the reconnections.
       std::this_thread::sleep_for(std::chrono::milliseconds(5));
     }
   }

@@ -12,6 +12,7 @@
 #include <stdexcept>
 #include <vector>
 
+#include "tests/support/eventually.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
 
 namespace vxs::test {
@@ -92,7 +93,7 @@ void TcpProxy::run() {
   };
   while (!stopping_) {
     if (is_paused_) {
-      std::this_thread::sleep_for(std::chrono::milliseconds(2));
+      support::eventually([this] { return !is_paused_ || stopping_; });
       continue;
     }
     if (poll(fds.data(), fds.size(), in_transit.empty() ? 20 : 1) < 0) continue;

@@ -8,7 +8,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import { openPage, startBrowser, startDaemon, startServer, timeoutMs } from './support.mjs';
+import { eventually, openPage, startBrowser, startDaemon, startServer, timeoutMs } from './support.mjs';
 
 const dir = process.env.VXS_WEB_RUNDIR; // Contains state/history.git.
 const isStrict = process.env.VXS_THRESHOLDS !== undefined;
@@ -178,6 +178,7 @@ test('a change is displayed within 1 s', async () => {
   await page.locator('.state.live').waitFor();
   const times = [];
   for (let i = 0; i < (isStrict ? 20 : 5); ++i) {
+    // Delay: each change must reach an idle page.
     await sleep(1500);
     const start = performance.now();
     await daemon.write('/tool/now', `text${i}`);
@@ -215,6 +216,7 @@ test('an idle page uses almost no CPU, and the server uses little memory', async
   const measureCpu = async (pids) => {
     const sum = async () => (await Promise.all(pids.map(cpuMs))).reduce((total, ms) => total + ms, 0);
     const before = await sum();
+    // Delay: the measurement window.
     await sleep(seconds * 1000);
     return (await sum()) - before;
   };
@@ -225,11 +227,11 @@ test('an idle page uses almost no CPU, and the server uses little memory', async
   for (let i = 0; i < 40; ++i) {
     const pids = [server.pid, ...(await childrenOf(server.pid))];
     maxAnonRss = Math.max(maxAnonRss, (await Promise.all(pids.map(anonRssMiB))).reduce((sum, value) => sum + value, 0));
+    // Delay: the sampling interval.
     await sleep(50);
   }
   let readers;
-  for (let attempts = 0; (readers = await childrenOf(server.pid)).length !== 1 && attempts < 600; ++attempts) await sleep(100);
-  assert.equal(readers.length, 1, 'only the process that follows the log remains');
+  await eventually('only the process that follows the log to remain', async () => (readers = await childrenOf(server.pid)).length === 1);
   const queryCpuBefore = await queryCpuMs();
   const requestedPaths = [];
   page.on('request', (request) => requestedPaths.push(new URL(request.url()).pathname));

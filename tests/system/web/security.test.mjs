@@ -9,7 +9,7 @@ import net from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { openPage, startBrowser, startDaemon, startServer, timeoutMs, vxs } from './support.mjs';
+import { eventually, openPage, startBrowser, startDaemon, startServer, timeoutMs, vxs, waitForFrames } from './support.mjs';
 
 const run = promisify(execFile);
 const xssPayload = '<img src=x onerror=document.title="owned">';
@@ -67,6 +67,7 @@ test('escapes HTML in a guest name in every view', async () => {
     await navigate('icon.svg'); // Clear the previous view.
     await navigate(path);
     await page.locator('main', { hasText: /onerror|domain\/7/ }).waitFor();
+    // Delay: the window in which no injected script may run.
     await sleep(300);
     assert.equal(await page.locator('img').count(), 0, path);
     assert.doesNotMatch(await page.title(), /owned/);
@@ -247,8 +248,7 @@ test('closing the page terminates its child processes on the server', async () =
     const { stdout } = await run('ps', ['--ppid', String(server.pid), '-o', 'args=']).catch(() => ({ stdout: '' }));
     return stdout.trim();
   };
-  for (let attempts = 0; attempts < 300 && (await children()) !== ''; ++attempts) await sleep(200);
-  assert.equal(await children(), '');
+  await eventually('the child processes to exit', async () => (await children()) === '');
 });
 
 test('renders a guest with hundreds of devices', async () => {
@@ -256,7 +256,7 @@ test('renders a guest with hundreds of devices', async () => {
   await run('xenstore-write', nodes.flat(), { env: daemon.environment });
   const tab = await openPage(browser, server, { path: '#/constructor?show=constructor' });
   await tab.locator('.lane.device').nth(190).scrollIntoViewIfNeeded();
-  await sleep(300);
+  await waitForFrames(tab);
   assert.ok((await tab.locator('.lane.device').count()) > 0);
   assert.deepEqual(tab.errors, []);
   await tab.context().close();

@@ -15,6 +15,20 @@ const { chromium } = createRequire(`${build}/tests/system/web/npm/`)('playwright
 /// Default timeout. It is long because the machine may be loaded and `vxs web` runs at low priority.
 export const timeoutMs = Number(process.env.VXS_WEB_TIMEOUT_MS ?? 300_000);
 
+/// Polls the asynchronous `condition` until it is true. Throws after `timeoutMs`.
+export async function eventually(description, condition) {
+  for (const deadline = performance.now() + timeoutMs; !(await condition()); ) {
+    if (performance.now() > deadline) throw new Error(`timed out waiting for ${description}`);
+    // Delay: the polling interval.
+    await sleep(100);
+  }
+}
+
+/// Waits until the page has handled earlier scrolling and drawn the result.
+export async function waitForFrames(page) {
+  for (let i = 0; i < 3; ++i) await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(resolve)));
+}
+
 /// Runs `vxs --json` and returns the objects that it prints, whatever its exit status.
 export async function vxs(args, environment = process.env) {
   // If vxs exits with a non-zero status, the error object contains its output.
@@ -42,26 +56,14 @@ export async function startDaemon(dir) {
     stdio: 'inherit',
   });
   const write = (path, value) => promisify(execFile)('xenstore-write', [path, value], { env: environment });
-  for (let attempts = 0; ; ++attempts) {
-    try {
-      await write('/tool/ready', '1');
-      break;
-    } catch (error) {
-      if (attempts === 300) throw error;
-      await sleep(100);
-    }
-  }
+  await eventually('the daemon', () => write('/tool/ready', '1').then(() => true, () => false));
   return {
     environment,
     pid: child.pid,
     write,
     /// Waits until the history has caught up. vxs itself waits for only two seconds.
     async waitForHistory() {
-      for (const deadline = performance.now() + timeoutMs; ; await sleep(100)) {
-        const [status] = await vxs(['status'], environment);
-        if (status.daemon?.history_lag_records === 0) return;
-        if (performance.now() > deadline) throw new Error(`timed out waiting for the history: ${JSON.stringify(status)}`);
-      }
+      await eventually('the history', async () => (await vxs(['status'], environment))[0].daemon?.history_lag_records === 0);
     },
     async stop() {
       child.kill('SIGTERM');

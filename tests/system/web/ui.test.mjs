@@ -3,7 +3,7 @@
 // the command line.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { openPage, startBrowser, startServer, vxs } from './support.mjs';
+import { openPage, startBrowser, startServer, vxs, waitForFrames } from './support.mjs';
 
 let server;
 let browser;
@@ -32,7 +32,7 @@ async function findLane(vm) {
   await page.locator('.toolbar small', { hasText: '+' }).first().waitFor({ state: 'detached' });
   for (let top = 0; (await lane.count()) === 0 && top < 10_000; top += 400) {
     await page.locator('.view').evaluate((view, to) => view.scrollTo(0, to), top);
-    await page.waitForTimeout(100);
+    await waitForFrames(page);
   }
   return lane;
 }
@@ -436,6 +436,7 @@ test('offers a comparison for a VM that is not among the loaded lanes', () =>
 test('the tree scrolls to a linked node even if responses are slow', async () => {
   const shortPage = await openPage(browser, server, { viewport: { width: 1280, height: 300 } });
   await shortPage.evaluate(() => {
+    // Delay: simulates a slow network.
     const pause = () => new Promise((resolve) => setTimeout(resolve, 200));
     const { fetch } = window;
     window.fetch = async (...request) => {

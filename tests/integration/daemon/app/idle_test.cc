@@ -84,6 +84,7 @@ TEST_F(IdleDaemon, WritesOneEarlyCheckpointAndThenWaitsForFullTrigger) {
   ASSERT_TRUE(eventually([&] { return newest_checkpoint() != initial; }));
   const std::string early = newest_checkpoint();
   write_kib(300);
+  // Delay: includes a periodic check, which must not write a checkpoint.
   std::this_thread::sleep_for(kWatchdog / 2);
   if (std::chrono::steady_clock::now() - start < std::chrono::seconds(50)) {
     EXPECT_EQ(newest_checkpoint(), early);
@@ -94,6 +95,7 @@ TEST_F(IdleDaemon, WritesOneEarlyCheckpointAndThenWaitsForFullTrigger) {
 
 TEST_F(IdleDaemon, FeedsWatchdogAndRestoresSocket) {
   const pid_t pid = daemon_.daemon_pid();
+  // Delay: exceeds the watchdog timeout.
   std::this_thread::sleep_for(kWatchdog + std::chrono::milliseconds(500));
   ASSERT_EQ(::unlink(daemon_.socket_path().c_str()), 0);
   EXPECT_TRUE(eventually([&] { return std::filesystem::exists(daemon_.socket_path()); }));

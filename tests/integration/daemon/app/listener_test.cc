@@ -98,13 +98,13 @@ TEST_F(SocketPath, A1_RebindsRemovedSocket) {
 
 // Without SIGHUP, each round would wait two seconds or more for the periodic check.
 TEST_F(SocketPath, A1_SighupChecksSocketImmediately) {
-  const auto begin = std::chrono::steady_clock::now();
+  const support::Stopwatch stopwatch({daemon_->supervisor_pid(), daemon_->daemon_pid()});
   for (int i = 0; i < 8; ++i) {
     remove_socket();
     daemon_->supervisor().signal(SIGHUP);
     ASSERT_TRUE(wait_until_rebound());
   }
-  EXPECT_LT(std::chrono::steady_clock::now() - begin, 12s);
+  EXPECT_LT(stopwatch.elapsed(), 12s);
 }
 
 /// Runs a stock daemon in the same run directory, as Debian's init script would.
@@ -138,7 +138,8 @@ TEST_F(SocketPath, A1_RebindsOnlyAfterStockDaemonExits) {
     EXPECT_THAT(daemon_->output(),
                 HasSubstr("in use by pid " + std::to_string(stock.process().pid()) + " ("));
     EXPECT_EQ(read(*existing_client_, "/a"), "ours");
-    std::this_thread::sleep_for(4500ms);  // two more periodic checks
+    // Delay: two more periodic checks, which must change nothing.
+    std::this_thread::sleep_for(4500ms);
     EXPECT_EQ(read_as_new_client(), "ENOENT") << "must not steal a running daemon's socket";
     EXPECT_EQ(count(daemon_->output(), kUnreachableMessage), events)
         << "one log line per replacement";

@@ -10,17 +10,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <atomic>
 #include <filesystem>
 #include <fstream>
-#include <functional>
-#include <future>
 #include <memory>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
+#include <sstream>
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
@@ -78,12 +75,14 @@ Outcome start_second_daemon(const support::VxenstoredProcess& first,
           .text = contents(command.output)};
 }
 
-/// Runs `action` on another thread after one second, while the second start is waiting.
-std::future<void> run_after_delay(std::function<void()> action) {
-  return std::async(std::launch::async, [action = std::move(action)] {
-    std::this_thread::sleep_for(std::chrono::seconds(1));
-    action();
-  });
+/// Returns true if a connection to the socket of `first` is waiting to be accepted.
+bool has_waiting_client(const support::VxenstoredProcess& first) {
+  std::istringstream sockets(contents("/proc/net/unix"));
+  for (std::string line; std::getline(sockets, line);) {
+    // Such a socket has no inode yet.
+    if (line.find(" 0 " + first.dir() + '/') != std::string::npos) return true;
+  }
+  return false;
 }
 
 class SecondStart : public testing::Test {
@@ -114,14 +113,14 @@ TEST_F(SecondStart, Bug_I8_SucceedsIfStoreIsAlreadyServed) {
 
 TEST_F(SecondStart, Bug_I8_SucceedsWhileDaemonIsRestarting) {
   first_.kill_and_hold();
-  std::atomic<bool> resumed = false;
-  auto resume_task = run_after_delay([&] {
-    resumed = true;
-    first_.resume_supervisor();
-  });
-  const auto second = start_second_daemon(first_, {});
-  EXPECT_TRUE(resumed) << "the second start must wait for the daemon to reply";
-  EXPECT_EQ(second.status, 0) << second.text;
+  const support::TempDir files;
+  const std::string output = files.path() + "/output";
+  support::ChildProcess second(second_daemon_command(first_, {}, output));
+  EXPECT_TRUE(support::eventually([&] { return has_waiting_client(first_); }));
+  EXPECT_FALSE(second.wait(std::chrono::milliseconds(500)))
+      << "the second start must wait for the daemon to reply";
+  first_.resume_supervisor();
+  EXPECT_EQ(second.wait(support::kDefaultTimeout), 0) << contents(output);
   expect_served();
 }
 
@@ -140,12 +139,17 @@ TEST_F(SecondStart, Bug_I8_FailsIfDaemonIsUnresponsive) {
 TEST_F(SecondStart, Bug_I8_TakesOverFromDaemonThatIsShuttingDown) {
   ASSERT_EQ(client_.call(support::kWrite, zstrings({"/data"}) + "1").error(), "");
   const pid_t daemon = first_.daemon_pid();
-  ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
+  support::stop_process(daemon);
   first_.supervisor().signal(SIGTERM);
+  support::wait_until_asleep(first_.supervisor_pid());  // It has forwarded the signal.
+  support::stop_process(first_.supervisor_pid());
   const support::TempDir files;
   const std::string output = files.path() + "/output";
   support::ChildProcess second(second_daemon_command(first_, {"--no-fork"}, output));
-  auto continue_task = run_after_delay([&] { (void)::kill(daemon, SIGCONT); });
+  EXPECT_TRUE(support::eventually([&] { return has_waiting_client(first_); }));
+  first_.resume_supervisor();
+  support::wait_until_asleep(first_.supervisor_pid());
+  ASSERT_EQ(::kill(daemon, SIGCONT), 0);
   EXPECT_EQ(first_.supervisor().wait(support::kDefaultTimeout), 0);
   ASSERT_NO_THROW(support::wait_for_daemon_ready(second, first_.socket_path(), output,
                                                  support::kDefaultTimeout));

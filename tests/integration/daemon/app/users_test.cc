@@ -284,10 +284,10 @@ TEST_F(Users, StoppedSupervisorDelaysOnlyOneRequest) {
   const auto trace = [&] {
     return client_->call(kControl, zstrings({"logfile", daemon_->dir() + "/trace"})).error();
   };
-  daemon_->supervisor().signal(SIGSTOP);
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+  support::stop_process(daemon_->supervisor_pid());
+  const support::Stopwatch stopwatch({daemon_->daemon_pid()});
   for (int i = 0; i < 10; ++i) EXPECT_NE(trace(), "");
-  EXPECT_LT(std::chrono::steady_clock::now(), deadline);
+  EXPECT_LT(stopwatch.elapsed(), std::chrono::seconds(10));
   daemon_->supervisor().signal(SIGCONT);
   EXPECT_TRUE(eventually([&] { return trace().empty(); }));
 }

@@ -94,6 +94,7 @@ TEST(DiskCost, AtMostTenKilobytesPerChangeAtFiveChangesPerSecond) {
   } else {
     const auto begin = steady_clock::now();
     for (; changes < 5 * real_seconds; ++changes) {
+      // Delay: paces the load.
       std::this_thread::sleep_until(begin + changes * std::chrono::milliseconds(200));
       nodes.change(1);
     }

@@ -94,6 +94,7 @@ TEST(KilledHistory, CatchesUpWithEveryChange) {
       ASSERT_EQ(support::write(client, "/n/" + std::to_string(++count), "v"), "");
     }
     support::request_history_publish(client);
+    // Delay: varies the moment of the kill.
     std::this_thread::sleep_for(std::chrono::microseconds(random() % 20'000));
     ASSERT_EQ(::kill(pid, SIGKILL), 0);
     ASSERT_TRUE(eventually([&] { return history_pid(client) != pid; }));
@@ -121,7 +122,8 @@ TEST(Isolation, StoppedHistoryDelaysNoWriteAndRecordsGapOnceJournalIsFull) {
   for (int i = 0; i < 1000; ++i) support::request_history_publish(client);
   const std::string value(4000, 'v');
   for (int i = 0; i < 20'000; ++i) {
-    if (i % 8 == 0) std::this_thread::sleep_for(std::chrono::milliseconds(1));  // at most 32 MB/s
+    // Delay: limits the load to 32 MB/s.
+    if (i % 8 == 0) std::this_thread::sleep_for(std::chrono::milliseconds(1));
     ASSERT_EQ(support::write(client, "/big", value + std::to_string(i)), "") << daemon.output();
   }
   ASSERT_EQ(::kill(pid, SIGCONT), 0);

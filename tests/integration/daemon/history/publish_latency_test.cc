@@ -60,6 +60,7 @@ class Writer {
   void run(const std::string& socket) {
     WireClient client(socket);
     for (auto due = steady_clock::now(); !stop_; due += milliseconds(1)) {
+      // Delay: paces the load.
       std::this_thread::sleep_until(due);
       for (int i = 0; i < kCommitsPerMs; ++i) {
         const long number = commits_ + i;
@@ -126,6 +127,7 @@ std::vector<milliseconds> measure_latencies(const support::VxenstoredProcess& da
       ADD_FAILURE() << pending.size() << " marks never appeared on main";
       break;
     }
+    // Delay: the sampling interval.
     std::this_thread::sleep_for(kPollInterval);
   }
   std::sort(latencies.begin(), latencies.end());

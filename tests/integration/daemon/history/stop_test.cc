@@ -113,6 +113,7 @@ TEST(Rotation, DoesNotDelayRequests) {
   WireClient client(daemon.socket_path());
   milliseconds max_latency{0};
   long requests = 0;
+  const support::Stopwatch stopwatch({daemon.daemon_pid()});
   const auto begin = steady_clock::now();
   ASSERT_TRUE(support::eventually([&] {
     const auto sent = steady_clock::now();
@@ -132,7 +133,7 @@ TEST(Rotation, DoesNotDelayRequests) {
   EXPECT_NE(support::contents(maps).find("libslow_disk"), std::string::npos)
       << "the disk was not slow";
   // If requests waited for syncs, each would take most of a second.
-  EXPECT_GT(requests, 20 * elapsed / milliseconds(1000));
+  EXPECT_GT(requests, 20 * stopwatch.elapsed() / milliseconds(1000));
   if (enforce_thresholds()) {
     EXPECT_LT(max_latency, milliseconds(100));
   }

@@ -201,6 +201,7 @@ TEST(Holder, Bug_WaitsForLastThreadOfExitingProcess) {
   if (child == 0) {
     const auto lock = FileLock::try_acquire(file, "the file");
     std::thread([] {
+      // Delay: outlasts the wait for a holder that is still running.
       std::this_thread::sleep_for(std::chrono::seconds(2));
       ::_exit(0);
     }).detach();

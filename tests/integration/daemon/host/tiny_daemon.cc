@@ -37,6 +37,7 @@ using namespace vxs;
 
 void inject_faults(process::Startup& startup) {
   if (const char* milliseconds = std::getenv("TINY_SLOW")) {
+    // Delay: simulates a slow start.
     std::this_thread::sleep_for(std::chrono::milliseconds(std::atoi(milliseconds)));
   }
   if (const char* number = std::getenv("TINY_SIGNAL")) {

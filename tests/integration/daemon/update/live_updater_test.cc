@@ -8,7 +8,6 @@
 
 #include <chrono>
 #include <cstdlib>
-#include <thread>
 
 #include "tests/support/daemon/broker_thread.hh"
 #include "tests/support/daemon/core_fixture.hh"
@@ -54,10 +53,7 @@ TEST_F(LiveUpdaterTest, Bug_H5_TimesOutWaitingForHungCheckpoint) {
   send_request(requester, wire::kControl, zstrings({"live-update", "-s", "-t", "1"}));
   EXPECT_TRUE(updater.step());
   EXPECT_TRUE(take_output(requester).empty()) << "the reply is still pending";
-  while (updater.step() &&
-         std::chrono::steady_clock::now() < start_time + support::kDefaultTimeout) {
-    std::this_thread::sleep_for(5ms);
-  }
+  EXPECT_TRUE(support::eventually([&] { return !updater.step(); }));
   const auto replies = take_output(requester);
   ASSERT_EQ(replies.size(), 1U);
   EXPECT_EQ(replies[0], "Timed out writing a checkpoint before the update.");

@@ -76,11 +76,10 @@ TEST_F(LiveUpdate, H5_LosesNothingUnderLoad) {
   }
   constexpr int kUpdates = 8;
   for (int i = 0; i < kUpdates; ++i) {
-    std::this_thread::sleep_for(100ms);
-    EXPECT_TRUE(eventually([&] {
-      return std::ranges::all_of(clients,
-                                 [i](const auto& counter) { return counter->rounds > i + 1; });
-    }));
+    for (const auto& counter : clients) {
+      const auto target = counter->rounds + 10;
+      EXPECT_TRUE(eventually([&] { return counter->rounds >= target; }));
+    }
     const std::string next = i % 2 == 0 ? even : odd;
     const Result result = update({next});
     EXPECT_EQ(result.code, 0) << result.output;

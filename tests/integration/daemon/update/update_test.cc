@@ -31,7 +31,7 @@ TEST_F(LiveUpdate, H5_H7_IsTransparentToClients) {
   const std::string frame = support::encode(
       {.type = support::kWrite, .req_id = 9, .tx_id = 0, .payload = zstrings({"/half"}) + "all"});
   partial.send_bytes(frame.substr(0, 18));
-  std::this_thread::sleep_for(50ms);
+  partial.wait_until_consumed();
   const pid_t supervisor_pid = supervisor.supervisor_pid();
 
   const Result result = update({next});
@@ -110,6 +110,7 @@ TEST_F(LiveUpdate, H5_RepliesExactlyOnceIfDaemonIsKilled) {
                     .payload = zstrings({"live-update", "-s"})});
     const bool undisturbed = i % 6 == 5;
     if (!undisturbed) {
+      // Delay: varies the moment of the kill.
       std::this_thread::sleep_for(std::chrono::milliseconds(i * i));
       kill_daemon();
     }

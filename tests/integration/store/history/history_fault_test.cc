@@ -192,6 +192,7 @@ TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
       ASSERT_TRUE(support::eventually(
           [&] { return git(repository, "rev-parse -q --verify main").status == 0; }));
     }
+    // Delay: varies the moment of the kill.
     usleep(static_cast<useconds_t>(20'000 + random() % 100'000));
     kill(child, SIGKILL);
     int status = 0;

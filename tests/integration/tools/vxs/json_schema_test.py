@@ -65,6 +65,7 @@ def eventually(check):
     while not (result := check()):
         if time.monotonic() > deadline:
             raise TimeoutError(f"condition not met after {TIMEOUT} s")
+        # Delay: the polling interval.
         time.sleep(0.1)
     return result
 

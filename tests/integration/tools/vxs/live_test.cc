@@ -230,7 +230,7 @@ TEST_F(LiveTest, ReportHidesValues) {
 
 TEST_F(LiveTest, WaitAcceptsDoubleEquals) {
   ASSERT_EQ(write(client_, "/tool/x", "1"), "");
-  EXPECT_EQ(vxs({"wait", "/tool/x == 1", "--timeout", "10s"}).exit_code, 0);
+  EXPECT_EQ(vxs({"wait", "/tool/x == 1", "--timeout", "60s"}).exit_code, 0);
 }
 
 TEST_F(LiveTest, OutputFilesReplaceOnlyRegularFiles) {

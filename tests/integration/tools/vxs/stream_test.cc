@@ -15,7 +15,6 @@
 #include <functional>
 #include <nlohmann/json.hpp>
 #include <optional>
-#include <thread>
 
 #include "daemon/process/file_lock.hh"
 #include "store/migration/stream/stream_reader.hh"
@@ -60,7 +59,7 @@ std::string list_nodes(const std::string& rundir) {
   command.env = {{"XENSTORED_RUNDIR", rundir}, {"XENSTORED_PATH", rundir + "/socket"}};
   command.output = dir.path() + "/out";
   ChildProcess child(command);
-  const auto status = child.wait(std::chrono::seconds(30));
+  const auto status = child.wait(support::kDefaultTimeout);
   const std::string out = support::contents(dir.path() + "/out");
   EXPECT_EQ(status, 0) << out;
   return out;

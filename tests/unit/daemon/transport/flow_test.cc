@@ -3,8 +3,8 @@
 // IDs such as A10 in test names refer to docs/internals/conformance.md.
 #include <algorithm>
 #include <chrono>
-#include <thread>
 
+#include "tests/support/eventually.hh"
 #include "tests/unit/daemon/transport/ring_fixture.hh"
 
 namespace vxs::test {
@@ -17,16 +17,17 @@ std::string request(std::uint32_t type, std::string_view payload) {
 class RingFlowTest : public RingTest {
  protected:
   using RingTest::RingTest;
-  // Runs the loop without signalling until the guest receives a message, for at most 0.5 s, and
-  // returns the messages. The periodic scan (A27) would take longer than that.
-  Texts take_unsignalled(Guest& guest) {
-    using std::chrono::steady_clock;
-    const auto deadline = steady_clock::now() + std::chrono::milliseconds(500);
-    while (guest.received.empty() && steady_clock::now() < deadline) {
-      clock.now_us += 1000;
+  // Runs the loop without signalling until the guest receives a message, and returns the messages.
+  // The simulated clock advances by at most `max_us`, which is too short for the periodic scan
+  // (A27).
+  Texts take_unsignalled(Guest& guest, std::int64_t max_us = 500'000) {
+    const std::int64_t end_us = clock.now_us + max_us;
+    support::eventually([&] {
+      clock.now_us = std::min(clock.now_us + 1000, end_us);
       run_until_idle();
       drain(guest);
-    }
+      return !guest.received.empty();
+    });
     return std::exchange(guest.received, {});
   }
   // Fills the guest's request ring with copies of `message`.
@@ -437,8 +438,7 @@ TEST_F(RingFlowTest, A15_FindsSpaceForReplyWithoutSignal) {
 TEST_F(RingFlowTest, Bug_PollingFastGuestDoesNotPollStalledGuests) {
   const auto advance = [this](std::int64_t microseconds) {
     clock.now_us += microseconds;
-    // let the real timer expire
-    std::this_thread::sleep_for(std::chrono::microseconds(microseconds + 1000));
+    loop.run_once(false);  // blocks until the poll timer fires
     for (int i = 0; i < 3; ++i) run_until_idle();
   };
   const std::string message = request(wire::kWrite, zstrings({"/a"}) + "value");
@@ -455,22 +455,14 @@ TEST_F(RingFlowTest, Bug_PollingFastGuestDoesNotPollStalledGuests) {
   signal(fast);
   run_until_idle();
   fast.ring->write_to_ring(remainder);
-  advance(300);
+  clock.now_us += 300;
   // The simulated clock that schedules the polls is stopped here, so a slow machine cannot affect
   // the result.
-  for (int i = 0; i < 500 && fast.received.empty(); ++i) {
-    advance(0);
-    drain(fast);
-  }
-  EXPECT_EQ(take_messages(fast), Texts{"OK"});
+  EXPECT_EQ(take_unsignalled(fast, 0), Texts{"OK"});
   drain(stalled);
   EXPECT_EQ(stalled.received, Texts{});
-  advance(64'000);
-  for (int i = 0; i < 500 && stalled.received.empty(); ++i) {
-    advance(0);
-    drain(stalled);
-  }
-  EXPECT_EQ(take_messages(stalled), Texts{"OK"});
+  clock.now_us += 64'000;
+  EXPECT_EQ(take_unsignalled(stalled, 0), Texts{"OK"});
 }
 
 TEST_F(RingFlowTest, FastReaderGetsOnlyAFewWritesPerTurn) {

@@ -16,8 +16,10 @@
 #include <thread>
 #include <vector>
 
+#include <algorithm>
 #include "tests/integration/daemon/app/quorum/host.hh"
 #include "tests/support/long_run.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/requests.hh"
 
 namespace vxs::test {
@@ -64,7 +66,26 @@ class Failover : public testing::Test {
   /// lease is valid, so the test could not detect stale reads.
   void pause_writers() {
     writers_paused_ = true;
-    std::this_thread::sleep_for(50ms);
+    EXPECT_TRUE(support::eventually(
+        [&] { return std::ranges::none_of(may_write_, [](bool flag) { return flag; }); }));
+  }
+  /// Waits until the current leader has acknowledged several writes per writer.
+  void await_writes() {
+    const std::uint64_t target = writes_ + 4 * kWriters;
+    EXPECT_TRUE(support::eventually([&] { return writes_ >= target; }));
+  }
+  /// Kills the daemon while it has unreplicated records, and gives its successor the opportunity to
+  /// reveal them. Copying stays paused.
+  static void kill_with_unreplicated_records(Host& host) {
+    Replicator& replicator = host.replicator();
+    replicator.pause_copying();
+    EXPECT_TRUE(support::eventually([&] { return replicator.is_behind(); }));
+    const int connections = replicator.connection_count();
+    host.kill_daemon();
+    EXPECT_TRUE(support::eventually([&] { return replicator.connection_count() > connections; }));
+    const int leases = replicator.lease_count();
+    EXPECT_TRUE(support::eventually([&] { return replicator.lease_count() > leases + 3; }));
+    support::yield_to(host.daemon());
   }
   [[nodiscard]] WireClient connect(std::size_t client_index) {
     const std::scoped_lock lock(mutex_);
@@ -90,12 +111,14 @@ class Failover : public testing::Test {
     std::mt19937_64 random(client_index);
     std::uint64_t written = 0;
     const auto work = [&](WireClient& client) {
+      may_write_[client_index] = true;  // Set first, so that pause_writers() cannot miss a write.
       const bool is_write = client_index < kWriters && !writers_paused_ && random() % 2 == 0;
+      may_write_[client_index] = is_write;
       const std::size_t index = is_write ? client_index : random() % kWriters;
       is_write ? write_next(client, index, ++written) : read_one(client, index);
       ++operations_;
     };
-    while (!stopping_) {
+    const auto run_connection = [&] {
       try {
         WireClient client = connect(client_index);
         try {
@@ -104,9 +127,10 @@ class Failover : public testing::Test {
         }
         unregister_writer(client_index);
       } catch (const WireError&) {  // the daemon is not listening yet
-        std::this_thread::sleep_for(5ms);
       }
-    }
+      return stopping_.load();
+    };
+    while (!stopping_) support::eventually(run_connection, support::kDefaultTimeout, 5ms);
   }
 
   /// Writes `value` to the register's node and to its child "twin" in one transaction.
@@ -120,6 +144,7 @@ class Failover : public testing::Test {
       ASSERT_TRUE(result.empty() || result == "EAGAIN") << result;
     }
     registers_[index].observe(value);
+    ++writes_;
   }
 
   void read_one(WireClient& client, std::size_t index) {
@@ -139,6 +164,8 @@ class Failover : public testing::Test {
   std::array<Register, kWriters> registers_;
   std::array<int, kWriters> writer_fds_{};  ///< the writers' sockets; -1 if not connected
   std::atomic<bool> writers_paused_{false};
+  std::array<std::atomic<bool>, kClients> may_write_{};
+  std::atomic<std::uint64_t> writes_{0};
   std::atomic<std::uint64_t> operations_{0};
   std::atomic<std::uint64_t> violations_{0};
   std::atomic<bool> stopping_{false};
@@ -157,29 +184,23 @@ TEST_F(Failover, NoLostWritesOrStaleReadsUnderFaults) {
   start_load();
 
   const auto fail_over = [&](const std::function<void(Host&)>& after_failover) {
-    std::this_thread::sleep_for(kLeaseDuration + 10ms);
+    remote.await_lease_expiry();
     auto next = std::make_unique<Host>(remote);
     next->become_leader();
     direct_clients_to(*next);
-    std::this_thread::sleep_for(50ms);
+    await_writes();
     after_failover(*leader);
-    std::this_thread::sleep_for(50ms);
+    await_writes();
     leader = std::move(next);
   };
   const std::vector<std::function<void()>> fault_types{
       [&] { leader->kill_daemon(); },
       [&] {  // the daemon crashes, and its last records are replicated late
-        leader->replicator().pause_copying();
-        std::this_thread::sleep_for(20ms);
-        leader->kill_daemon();
-        std::this_thread::sleep_for(200ms);
+        kill_with_unreplicated_records(*leader);
         leader->replicator().resume_copying();
       },
       [&] {  // the daemon and then the host crash, so the last records are never replicated
-        leader->replicator().pause_copying();
-        std::this_thread::sleep_for(20ms);
-        leader->kill_daemon();
-        std::this_thread::sleep_for(150ms);
+        kill_with_unreplicated_records(*leader);
         leader->crash();
         fail_over([](Host&) {});
       },
@@ -191,7 +212,10 @@ TEST_F(Failover, NoLostWritesOrStaleReadsUnderFaults) {
         pause_writers();
         leader->replicator().disconnect();
         leader->signal_all(SIGSTOP);
-        fail_over([](Host& old_leader) { old_leader.signal_all(SIGCONT); });
+        fail_over([](Host& old_leader) {
+          old_leader.signal_all(SIGCONT);
+          support::yield_to(old_leader.daemon());
+        });
       },
       [&] {  // the host is partitioned but keeps running
         pause_writers();
@@ -203,6 +227,7 @@ TEST_F(Failover, NoLostWritesOrStaleReadsUnderFaults) {
     fault_types[i < fault_types.size() ? i : random() % fault_types.size()]();
     ASSERT_TRUE(support::eventually([&] { return operations_ > before + kClients; }))
         << "clients make no progress: " << leader->output();
+    // Delay: varies the moment of the next fault.
     std::this_thread::sleep_for(std::chrono::milliseconds(random() % 100));
   }
   stop();

@@ -67,7 +67,10 @@ void Host::kill_daemon() const {
 
 void Host::signal_all(int signal_number) const {
   supervisor_->signal(signal_number);
-  if (const pid_t pid = daemon(); pid > 0) ::kill(pid, signal_number);
+  const pid_t pid = daemon();
+  if (pid <= 0) return;
+  if (signal_number == SIGSTOP) return support::stop_process(pid);
+  ::kill(pid, signal_number);
 }
 
 void Host::crash() {

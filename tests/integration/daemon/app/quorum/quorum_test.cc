@@ -116,7 +116,7 @@ TEST_F(Quorum, StalledDaemonDoesNotReplyAfterLeaseExpires) {
   host_.signal_all(SIGSTOP);
   host_.replicator().disconnect();
   send_read(client, "/a");
-  std::this_thread::sleep_for(kLeaseDuration + 50ms);
+  remote_.await_lease_expiry();
   host_.signal_all(SIGCONT);
   EXPECT_FALSE(client.receive(2 * kShortWait).has_value())
       << "another host may be the leader by now";
@@ -132,7 +132,7 @@ TEST_F(Quorum, PartitionedHostDoesNotServeStaleReads) {
   WireClient old_client = host_.client();
   ASSERT_EQ(write(old_client, "/a", "old"), "");
   host_.replicator().disconnect();
-  std::this_thread::sleep_for(kLeaseDuration + 10ms);
+  remote_.await_lease_expiry();
   Host other(remote_);
   other.become_leader();
   WireClient new_client = other.client();
@@ -165,6 +165,7 @@ TEST_F(Quorum, SupervisorAndReplicatorCrashLeavesNoLockHolder) {
   for (int i = 0; i < 3; ++i) {
     host_.supervisor().signal(SIGKILL);
     ASSERT_TRUE(host_.supervisor().wait(support::kDefaultTimeout));
+    // Delay: varies the moment of the replicator's crash.
     if (i > 0) std::this_thread::sleep_for(i * 20ms);
     host_.stop_replicator();
     host_.start();
@@ -209,7 +210,7 @@ TEST_F(Quorum, CleanShutdownReplicatesPendingWrites) {
   host_.replicator().pause_copying();
   write_without_reply(client, "/a", "final value");
   host_.supervisor().signal(SIGTERM);
-  std::this_thread::sleep_for(50ms);
+  ASSERT_TRUE(eventually([&] { return host_.output().find("stopping: ") != std::string::npos; }));
   host_.replicator().resume_copying();
   EXPECT_EQ(client.reply().error(), "");
   expect_exit(0);

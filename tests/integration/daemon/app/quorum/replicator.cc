@@ -17,6 +17,7 @@
 
 #include "daemon/transport/lease.hh"
 #include "store/journal/format/segment_format.hh"
+#include "tests/support/eventually.hh"
 
 namespace vxs::test {
 namespace {
@@ -81,6 +82,14 @@ std::vector<std::string> list_journal_files(const std::string& directory) {
 
 }  // namespace
 
+void RemoteStore::await_lease_expiry() {
+  const bool has_expired = support::eventually([this] {
+    const std::scoped_lock lock(mutex);
+    return boot_us() > lease_expiry_us;
+  });
+  if (!has_expired) throw std::runtime_error("the lease is still being renewed");
+}
+
 void RemoteStore::revoke_leader() {
   const std::scoped_lock lock(mutex);
   leader = nullptr;
@@ -110,12 +119,18 @@ Replicator::~Replicator() {
   thread_.join();
 }
 
+bool Replicator::is_behind() const {
+  const std::scoped_lock lock(remote_.mutex);
+  return requested_seq_ > remote_.seq;
+}
+
 void Replicator::run() {
   while (!stopping_) {
     pollfd fds[]{{listener_.get(), POLLIN, 0}, {daemon_.get(), POLLIN, 0}};
     (void)::poll(fds, daemon_ ? 2 : 1, kHeartbeatMs);
     if ((fds[0].revents & POLLIN) != 0) {
       daemon_.reset(::accept4(listener_.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
+      ++connection_count_;
     }
     if (!daemon_) continue;
     if (!receive_requests()) {
@@ -123,6 +138,7 @@ void Replicator::run() {
       continue;
     }
     const std::int64_t sent = boot_us();
+    // Delay: simulates a slow network.
     std::this_thread::sleep_for(lag_.load());
     if (copy()) send_lease(sent);
   }
@@ -146,6 +162,7 @@ bool Replicator::copy() {
   const Seq requested = requested_seq_;
   const std::scoped_lock lock(remote_.mutex);
   if (!connected_ || remote_.leader != this) return false;
+  remote_.lease_expiry_us = boot_us() + std::chrono::microseconds(kLeaseDuration).count();
   if (!copying_) return true;
   const auto names = list_journal_files(journal_);
   // Read the lengths newest first: once a segment has records, the previous segment is complete.
@@ -172,6 +189,7 @@ void Replicator::send_lease(std::int64_t sent_us) {
   daemon::LeaseMessage message{.seq = bogus_seq_ ? remote_.seq + 1000 : remote_.seq,
                                .expiry_us = sent_us + duration_us};
   (void)::send(daemon_.get(), &message, sizeof message, MSG_NOSIGNAL);
+  ++lease_count_;
 }
 
 }  // namespace vxs::test

@@ -28,7 +28,10 @@ struct RemoteStore {
   /// Journal files by name.
   std::map<std::string, std::string> files;
   Seq seq = 0;
+  std::int64_t lease_expiry_us = 0;  ///< no lease is valid after this CLOCK_BOOTTIME
 
+  /// Waits until no daemon has a valid lease. Throws std::runtime_error on timeout.
+  void await_lease_expiry();
   /// Rejects all further updates from the current leader.
   void revoke_leader();
   /// Writes the replicated files to `directory`, which must be empty or not exist.
@@ -54,6 +57,11 @@ class Replicator {
   void report_bogus_seq() { bogus_seq_ = true; }
   /// Returns the latest sequence number that the daemon has requested to be replicated.
   [[nodiscard]] Seq requested_seq() const { return requested_seq_; }
+  /// Returns true if the daemon has requested a record that has not been copied.
+  [[nodiscard]] bool is_behind() const;
+  /// The number of daemons that have connected, and of the leases sent to all of them.
+  [[nodiscard]] int connection_count() const { return connection_count_; }
+  [[nodiscard]] int lease_count() const { return lease_count_; }
 
  private:
   void run();
@@ -70,6 +78,8 @@ class Replicator {
   std::atomic<bool> bogus_seq_{false};
   std::atomic<std::chrono::milliseconds> lag_{std::chrono::milliseconds(0)};
   std::atomic<Seq> requested_seq_{0};
+  std::atomic<int> connection_count_{0};
+  std::atomic<int> lease_count_{0};
   std::atomic<bool> stopping_{false};
   std::thread thread_;
 };

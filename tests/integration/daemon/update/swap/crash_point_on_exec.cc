@@ -39,11 +39,9 @@ CrashPointOnExec::CrashPointOnExec(pid_t pid, std::string program,
 }
 
 int CrashPointOnExec::next_stop(pid_t pid) const {
-  const auto deadline = std::chrono::steady_clock::now() + support::kDefaultTimeout;
   int status = 0;
-  while (waitpid(pid, &status, WNOHANG | __WALL) != pid) {
-    if (std::chrono::steady_clock::now() > deadline) fail("timed out waiting for the process");
-    usleep(500);
+  if (!support::eventually([&] { return waitpid(pid, &status, WNOHANG | __WALL) == pid; })) {
+    fail("timed out waiting for the process");
   }
   if (!WIFSTOPPED(status)) fail("the process exited");
   return status;

@@ -16,6 +16,7 @@
 #include "daemon/process/journal_directory.hh"
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/xen_program.hh"
 
@@ -133,6 +134,7 @@ TEST_F(FromOxenstored, H13_PreservesGuestRings) {
   EXPECT_THAT(dom0.drain(), IsEmpty()) << "no domain was destroyed";
   machine().destroy(7);
   EXPECT_TRUE(machine().wait_until_gone(7));
+  dom0.wait_for_event();
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(Event{"@releaseDomain", "r"}));
   EXPECT_EQ(read(dom0, "/local/domain/7"), "ENOENT");
   FakeGuest dom4 = guest(4);
@@ -176,7 +178,7 @@ TEST_F(FromOxenstored, H13_WaitsForOpenTransactionsAndPartialMessages) {
   const std::string frame = support::encode(
       {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/half"}) + "whole"});
   owner.send_bytes(std::string_view(frame).substr(0, 20));
-  std::this_thread::sleep_for(50ms);
+  owner.wait_until_consumed();
   EXPECT_THAT(live_update(requester, vxenstored_binary(), {"-t", "1"}),
               HasSubstr("0 tx, out: false"));
   owner.send_bytes(std::string_view(frame).substr(20));
@@ -188,10 +190,11 @@ TEST_F(FromOxenstored, H13_WaitsForOpenTransactionsAndPartialMessages) {
   for (std::uint32_t id = 0; id < kReads; ++id) {
     owner.send({.type = support::kRead, .req_id = id, .tx_id = 0, .payload = zstrings({"/large"})});
   }
-  std::this_thread::sleep_for(50ms);
+  support::wait_until_asleep(pid());
   EXPECT_THAT(live_update(requester, vxenstored_binary(), {"-t", "1"}), HasSubstr("out: true"));
   EXPECT_EQ(program(), oxenstored());
   std::thread reader([&] {
+    // Delay: simulates a slow reader, for which the update must wait.
     std::this_thread::sleep_for(300ms);
     for (std::uint32_t id = 0; id < kReads; ++id) {
       const Frame reply = owner.reply();
@@ -349,7 +352,7 @@ TEST_F(FromOxenstored, H13_EveryRequestGetsOneReplyUnderLoad) {
   for (std::size_t i = 0; i < kGuests; ++i) {
     threads.emplace_back(run_client, std::ref(guests[i]), kClients + i);
   }
-  std::this_thread::sleep_for(200ms);
+  EXPECT_TRUE(support::eventually([&] { return rounds > 100; }));
   swap({"-t", "30"});
   const auto before = rounds.load();
   EXPECT_TRUE(support::eventually([&] { return rounds > before + 100; }));

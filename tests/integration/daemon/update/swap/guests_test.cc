@@ -9,6 +9,7 @@
 #include <csignal>
 #include <thread>
 
+#include <array>
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 
 namespace vxs::test {
@@ -223,6 +224,7 @@ TEST_P(GuestsDuringSwap, F7_GuestDestroyedAfterSwapIsReleasedOnce) {
   swap();
   machine().destroy(3);
   EXPECT_TRUE(machine().wait_until_gone(3));
+  dom0.wait_for_event();
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(kReleased));
   EXPECT_EQ(read(dom0, "/local/domain/3"), "ENOENT");
   EXPECT_EQ(write(dom7, "x", "1"), "");
@@ -248,6 +250,7 @@ TEST_P(GuestsDuringSwap, F7_GuestDestroyedDuringSwapIsReleasedOnce) {
   machine().destroy(3);
   EXPECT_EQ(requester.reply().payload, zstrings({"OK"}));
   EXPECT_TRUE(machine().wait_until_gone(3));
+  dom0.wait_for_event();
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(kReleased));
   EXPECT_EQ(read(dom0, "/local/domain/3"), "ENOENT");
   EXPECT_EQ(write(dom7, "x", "1"), "");
@@ -259,12 +262,13 @@ TEST_P(GuestsDuringSwap, ConcurrentRequestsGetOneReplyEach) {
   for (std::uint32_t i = 0; i < kGuests; ++i) guests.push_back(guest(20 + i));
   std::atomic<bool> done = false;
   std::vector<std::string> errors(kGuests);
+  std::array<std::atomic<int>, kGuests> rounds{};
   std::vector<std::thread> threads;
   for (std::uint32_t i = 0; i < kGuests; ++i) {
     threads.emplace_back([&, i] {
       try {
         const std::string value(200 + 400 * i, 'v');
-        for (std::uint32_t n = 1; !done; ++n) {
+        for (std::uint32_t n = 1; !done; ++n, ++rounds[i]) {
           // Send two requests at a time, so that one is waiting in the ring.
           guests[i].send_bytes(
               request(support::kWrite, 2 * n, zstrings({"n"}) + std::to_string(n) + value));
@@ -282,9 +286,15 @@ TEST_P(GuestsDuringSwap, ConcurrentRequestsGetOneReplyEach) {
       }
     });
   }
-  std::this_thread::sleep_for(20ms);
+  const auto await_progress = [&] {
+    for (const auto& count : rounds) {
+      const int target = count + 3;
+      ASSERT_TRUE(support::eventually([&] { return count >= target; }));
+    }
+  };
+  await_progress();
   swap();
-  std::this_thread::sleep_for(20ms);
+  await_progress();
   done = true;
   for (auto& thread : threads) thread.join();
   EXPECT_THAT(errors, testing::Each(""));
@@ -317,6 +327,7 @@ TEST_F(UnattachedGuests, Bug_H7_AreIncludedInHandover) {
   // A guest whose ring cannot be mapped is still cleaned up when it is destroyed.
   machine().destroy(3);
   EXPECT_TRUE(machine().wait_until_gone(3));
+  dom0.wait_for_event();
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(kReleased));
 }
 

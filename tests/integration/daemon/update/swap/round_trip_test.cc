@@ -81,8 +81,8 @@ TEST_F(SwapRoundTrip, H9_CompletesPartialRequest) {
   for (const std::size_t cut : cuts) {
     clients.push_back(client());
     clients.back().send_bytes(std::string_view(frame).substr(0, cut));
+    clients.back().wait_until_consumed();
   }
-  std::this_thread::sleep_for(50ms);
   swap_to_stock();
   for (std::size_t i = 0; i < cuts.size(); ++i) {
     clients[i].send_bytes(std::string_view(frame).substr(cuts[i]));
@@ -107,8 +107,8 @@ TEST_F(SwapRoundTrip, DeliversUnreadRepliesIntactAndInOrder) {
   WireClient writer = client();
   for (int i = 0; i < 20; ++i) ASSERT_EQ(write(writer, "/e/" + std::to_string(i), "x"), "");
   // C xenstored blocks on a client that does not read, so read from another thread.
-  std::thread reader([&] {
-    std::this_thread::sleep_for(300ms);
+  std::thread reader([&, vxenstored = program()] {
+    EXPECT_TRUE(support::eventually([&] { return program() != vxenstored; }));
     for (std::uint32_t i = 1; i <= kRequests; ++i) {
       const Frame reply = slow_reader.reply();
       ASSERT_EQ(reply.req_id, 1000 + i);
@@ -189,7 +189,7 @@ TEST_F(SwapRoundTrip, H4_RejectsFileReplacedWhileWaitingForTransactions) {
   ASSERT_TRUE(wait_for_update_start());
   std::filesystem::rename(other, file);
   EXPECT_EQ(end(owner, tx), "");
-  EXPECT_THAT(requester.reply(30s).payload, HasSubstr("The file has changed"));
+  EXPECT_THAT(requester.reply().payload, HasSubstr("The file has changed"));
   EXPECT_EQ(program(), std::filesystem::canonical(vxenstored_binary()).string());
   swap_to_stock();
 }
@@ -275,6 +275,7 @@ TEST_F(SwapRoundTrip, PreservesGuestRings) {
   }
   machine().destroy(7);
   EXPECT_TRUE(machine().wait_until_gone(7));
+  dom0.wait_for_event();
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(Event{"@releaseDomain", "r"}));
 }
 

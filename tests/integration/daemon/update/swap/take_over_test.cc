@@ -7,7 +7,6 @@
 #include <csignal>
 #include <filesystem>
 #include <fstream>
-#include <thread>
 
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/support/eventually.hh"
@@ -115,8 +114,8 @@ TEST_F(TakeOver, H9_CompletesPartialRequest) {
   for (const std::size_t cut : cuts) {
     clients.push_back(client());
     clients.back().send_bytes(std::string_view(frame).substr(0, cut));
+    clients.back().wait_until_consumed();
   }
-  std::this_thread::sleep_for(50ms);
   swap();
   for (std::size_t i = 0; i < cuts.size(); ++i) {
     clients[i].send_bytes(std::string_view(frame).substr(cuts[i]));
@@ -175,6 +174,7 @@ TEST_F(TakeOver, PreservesGuestRings) {
   EXPECT_THAT(dom0.drain(), IsEmpty()) << "no domain was destroyed";
   machine().destroy(7);
   EXPECT_TRUE(machine().wait_until_gone(7));
+  dom0.wait_for_event();
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(Event{"@releaseDomain", "r"}));
   EXPECT_EQ(read(dom0, "/local/domain/7"), "ENOENT");
 }

@@ -182,7 +182,7 @@ TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
                   "--stream-version", "1", file};
   command.env = {{"XENSTORED_RUNDIR", dir_.path()}};
   command.output = dir_.path() + "/losses";
-  EXPECT_EQ(support::ChildProcess(command).wait(30s), 0);
+  EXPECT_EQ(support::ChildProcess(command).wait(support::kDefaultTimeout), 0);
   std::ifstream losses(command.output);
   std::vector<std::string> lines;
   for (std::string line; std::getline(losses, line);) {

@@ -1,0 +1,52 @@
+#!/usr/bin/python3
+"""Checks that each sleep in the tests states its reason. See "Timing" in tests/README.md."""
+
+import pathlib
+import re
+import unittest
+
+SELF = pathlib.Path(__file__).resolve()
+TESTS = SELF.parents[1]
+# These directories hold the programs and scripts of emulated hosts and guests.
+EXEMPT = (TESTS / "system/host", TESTS / "system/xen")
+
+CALL = (r"\b(sleep(_for|_until)?|usleep|(clock_)?nanosleep|waitForTimeout)\("
+        r"|\bpoll\((nullptr|NULL)|\bsetTimeout\(.*, *\w+\)")
+COMMAND = r"""\bsleep +["']?[0-9.$]"""
+REASON = re.compile(r"\s*(//|#) Delay: \S")
+
+
+def bare_sleeps(text, is_script):
+    """Returns the numbers of the lines that sleep without a reason on the line above."""
+    sleep = re.compile(f"{CALL}|{COMMAND}" if is_script else CALL)
+    lines = ["", *text.split("\n")]
+    return [number for number, line in enumerate(lines)
+            if sleep.search(line) and not line.lstrip().startswith(("//", "#"))
+            and not REASON.match(lines[number - 1])]
+
+
+class Sleeps(unittest.TestCase):
+    def test_detects_sleeps(self):
+        for line in ("std::this_thread::sleep_for(5ms);", "::usleep(1);", "time.sleep(1)",
+                     "until x; do sleep 0.1; done", "setTimeout(resolve, 200)"):
+            self.assertEqual(bare_sleeps(line, True), [1], line)
+            self.assertEqual(bare_sleeps(f"# Delay: paces the load.\n{line}", True), [], line)
+        self.assertEqual(bare_sleeps("wait_until_asleep(pid);", True), [])
+
+    def test_each_sleep_has_a_reason(self):
+        found = []
+        for path in sorted(TESTS.rglob("*")):
+            if not path.is_file() or path == SELF or any(map(path.is_relative_to, EXEMPT)):
+                continue
+            data = path.read_bytes()
+            is_script = path.suffix in (".sh", ".py", ".mjs") or data.startswith(b"#!")
+            if is_script or path.suffix in (".c", ".cc", ".h", ".hh"):
+                found += [f"{path}:{number}"
+                          for number in bare_sleeps(data.decode(errors="replace"), is_script)]
+        if found:
+            self.fail("wait for a condition instead of sleeping (see tests/README.md):\n"
+                      + "\n".join(found))
+
+
+if __name__ == "__main__":
+    unittest.main()
