@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdlib>
-#include <thread>
-
 #include <optional>
+#include <thread>
 #include <utility>
+
 #include "tests/bench/echo_server.hh"
 #include "tests/bench/error.hh"
 #include "tests/bench/usage.hh"

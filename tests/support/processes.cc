@@ -8,8 +8,8 @@
 #include <filesystem>
 #include <sstream>
 #include <stdexcept>
-
 #include <utility>
+
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 

@@ -1,13 +1,13 @@
 #include "tests/support/wire_client.hh"
 
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
 
-#include <linux/sockios.h>
-#include <sys/ioctl.h>
 #include <array>
 #include <cerrno>
 #include <cstring>

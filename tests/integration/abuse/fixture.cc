@@ -1,11 +1,12 @@
 #include "tests/integration/abuse/fixture.hh"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <atomic>
 #include <cstdlib>
 #include <fstream>
 
-#include <unistd.h>
 #include "tests/support/daemon_ready.hh"
 
 namespace vxs::abuse {

@@ -1,5 +1,7 @@
 // Attacks on features that the stock daemons lack. Guest requests make the versioned tree, the
 // journal and the Git history grow, and the history displays guest-controlled data to users.
+#include <unistd.h>
+
 #include <algorithm>
 #include <atomic>
 #include <cstdio>
@@ -8,7 +10,6 @@
 #include <fstream>
 #include <random>
 
-#include <unistd.h>
 #include "tests/integration/abuse/fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/history/repository.hh"

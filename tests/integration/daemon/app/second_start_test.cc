@@ -13,11 +13,11 @@
 #include <filesystem>
 #include <fstream>
 #include <memory>
+#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include <sstream>
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"

@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstdlib>
@@ -16,7 +17,6 @@
 #include <thread>
 #include <vector>
 
-#include <algorithm>
 #include "tests/integration/daemon/app/quorum/host.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/processes.hh"

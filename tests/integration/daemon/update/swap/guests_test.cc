@@ -5,11 +5,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <array>
 #include <atomic>
 #include <csignal>
 #include <thread>
 
-#include <array>
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 
 namespace vxs::test {
