@@ -1,7 +1,9 @@
 #include "tests/support/wire_client.hh"
 
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -78,6 +80,15 @@ bool WireClient::fill(Deadline deadline) {
     pollfd readable{fd(), POLLIN, 0};
     if (poll(&readable, 1, milliseconds_left(deadline)) == 0) return false;
   }
+}
+
+void WireClient::wait_until_consumed() const {
+  const auto is_consumed = [this] {
+    int unread = 0;
+    if (ioctl(fd(), SIOCOUTQ, &unread) != 0) throw WireError(errno_text("SIOCOUTQ"));
+    return unread == 0;
+  };
+  if (!eventually(is_consumed)) throw WireError("timed out waiting for the daemon to read");
 }
 
 bool WireClient::closed_by_peer(milliseconds timeout) {
