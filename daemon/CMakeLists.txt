@@ -60,6 +60,7 @@ set_target_properties(vxs_xen PROPERTIES CXX_EXTENSIONS ON)
 
 vxs_library(vxs_supervisor
   SOURCES
+    update/elf_note/elf_note.cc
     supervisor/protocol/channel.cc
     supervisor/protocol/handover.cc
     supervisor/protocol/message.cc
@@ -154,7 +155,6 @@ vxs_protobuf_sources(vxs_history_protocol history/protocol/history.proto)
 
 vxs_library(vxs_daemon
   SOURCES
-    update/elf_note/elf_note.cc
     history/command_queue.cc
     history/history_feed.cc
     history/history_process.cc

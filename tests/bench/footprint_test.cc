@@ -19,6 +19,9 @@
 #include "tests/bench/host.hh"
 #include "tests/bench/usage.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/eventually.hh"
+#include "tests/support/long_run.hh"
+#include "tests/support/processes.hh"
 
 namespace vxs::bench {
 namespace {
@@ -44,11 +47,6 @@ double process_bytes(const Server& server) {
   return private_bytes(processes) + memfd_bytes(processes);
 }
 
-std::uint64_t from_environment(const char* name, std::uint64_t otherwise) {
-  const char* const value = std::getenv(name);
-  return value == nullptr ? otherwise : std::stoull(value);
-}
-
 class Footprint : public testing::Test {
  protected:
   void SetUp() override {
@@ -70,6 +68,7 @@ class Footprint : public testing::Test {
     }
     host.server().settle();
     return best_of(attempts, kMaxKibPerVm, [&] {
+      // Delay: the sampling interval.
       std::this_thread::sleep_for(500ms);
       return (process_bytes(host.server()) - empty) / kKib / vms;
     });
@@ -78,6 +77,7 @@ class Footprint : public testing::Test {
   static double wake_ups_per_second(pid_t root, std::chrono::seconds window) {
     const auto start = std::chrono::steady_clock::now();
     const WakeUpCounter counter(root);
+    // Delay: the measurement window.
     std::this_thread::sleep_for(window);
     const double count = counter.count();
     return count / std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
@@ -109,14 +109,15 @@ TEST_F(Footprint, WakeUpCheckDetectsTimerInThreadOfChild) {
   const Process parent([] {
     const Process child([] {
       std::thread([] {
+        // Delay: the timer that the check must detect.
         for (;;) std::this_thread::sleep_for(100ms);
       }).join();
       return 0;
     });
     return ::pause();
   });
-  while (process_tree(parent.pid()).size() < 2) std::this_thread::sleep_for(10ms);
-  std::this_thread::sleep_for(200ms);
+  ASSERT_TRUE(support::eventually([&] { return process_tree(parent.pid()).size() >= 2; }));
+  for (const pid_t pid : process_tree(parent.pid())) support::wait_until_asleep(pid);
   EXPECT_GT(wake_ups_per_second(parent.pid(), 2s), kMaxIdleWakeUpsPerSecond);
 }
 
@@ -137,19 +138,19 @@ std::uint64_t churn(Host& host, std::deque<std::uint32_t>& domids, std::mt19937&
     client.transact(
         std::array{read_request(node), write_request(home + "/data/value", fresh_value())});
     for (int i = 0; i < 10; ++i) client.call(read_request(home + "/name"));
-    client.call(request(MessageType::kDirectory, {home + "/data"}));
-    client.call(request(MessageType::kRm, {node}));
-    client.call(request(MessageType::kUnwatch, {node, token}));
+    client.call(request(support::kDirectory, {home + "/data"}));
+    client.call(request(support::kRm, {node}));
+    client.call(request(support::kUnwatch, {node, token}));
   }
   return kVmRequests + kRounds * kRequestsPerRound;
 }
 
-// `tests/long churn` sets VXS_REQUESTS. In a short run the caches are still filling, so only the
+// `tests/long churn` sends more requests. In a short run the caches are still filling, so only the
 // daemon's counters are checked.
 TEST_F(Footprint, MemoryStaysFlatUnderChurn) {
   constexpr std::size_t kPhases = 20;
   constexpr std::uint64_t kShortRun = 40'000;
-  const std::uint64_t requests = from_environment("VXS_REQUESTS", kShortRun);
+  const std::uint64_t requests = support::run_size(kShortRun);
   Host host;
   Server& server = host.server();
   std::deque<std::uint32_t> domids;
@@ -201,7 +202,7 @@ class MemoryCgroup {
   }
   ~MemoryCgroup() {
     // The last processes may still be exiting.
-    for (int i = 0; i < 100 && ::rmdir(path_.c_str()) != 0; ++i) std::this_thread::sleep_for(50ms);
+    support::eventually([this] { return ::rmdir(path_.c_str()) == 0; });
   }
   MemoryCgroup(const MemoryCgroup&) = delete;
   MemoryCgroup& operator=(const MemoryCgroup&) = delete;
@@ -226,16 +227,16 @@ class MemoryCgroup {
   bool is_v1_ = false;
 };
 
-// `tests/long memory-limit` sets VXS_MEMORY_LIMIT_MIB. The limit covers all processes, the journal
+// `tests/long memory-limit` sets the limit, which covers all processes, the journal
 // in its tmpfs, the page cache and the kernel's memory for them.
 TEST_F(Footprint, Serves500LargeVmsWithinMemoryLimit) {
-  const std::uint64_t limit_mib = from_environment("VXS_MEMORY_LIMIT_MIB", 0);
+  const std::uint64_t limit_mib = support::run_size<std::uint64_t>(0);
   if (limit_mib == 0) GTEST_SKIP() << "creates a cgroup; run tests/long memory-limit as root";
   const MemoryCgroup cgroup(limit_mib << 20U);
   Host host({.cgroup = cgroup.path()});
   Server& server = host.server();
   ASSERT_NE(support::contents(cgroup.path() / "cgroup.procs"), "");
-  const auto vms = static_cast<unsigned>(from_environment("VXS_DOMAINS", 500));
+  const unsigned vms = 500;
   for (unsigned i = 0; i < vms; ++i) {
     host.add_large_vms(1);
     ASSERT_FALSE(cgroup.had_oom_kill()) << "after " << i << " VMs";

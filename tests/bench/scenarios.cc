@@ -84,8 +84,8 @@ double peak_private_bytes(Server& server, const std::function<void()>& action) {
 }
 
 // Pipelines `count` writes from the toolstack to the domains 1, 2 and so on. Returns the last one.
-Message write_memory_targets(Host& host, unsigned count) {
-  std::vector<Message> writes;
+Frame write_memory_targets(Host& host, unsigned count) {
+  std::vector<Frame> writes;
   for (unsigned i = 0; i < count; ++i) {
     const auto path = fmt::format("/local/domain/{}/memory/target", i % host.guests().size() + 1);
     writes.push_back(write_request(path, fresh_value()));
@@ -135,12 +135,13 @@ double live_update_pause_ms(Host& host) {
   const auto check = [](const std::string& reply) {
     if (!reply.starts_with("OK")) throw BenchError("cannot update the daemon: " + reply);
   };
-  check(control.call(request(MessageType::kControl, {"live-update", "-f", binary})));
+  check(control.call(request(support::kControl, {"live-update", "-f", binary})));
   auto reply = std::async(std::launch::async, [&] {
-    return control.call(request(MessageType::kControl, {"live-update", "-s"}));
+    return control.call(request(support::kControl, {"live-update", "-s"}));
   });
   double longest_ms = 0;
   const auto deadline = Clock::now() + 2min;
+  // Delay: paces the probes.
   for (bool is_replaced = false; !is_replaced; std::this_thread::sleep_for(200us)) {
     if (Clock::now() > deadline) throw BenchError("the live update did not replace the daemon");
     is_replaced = server.serving_pid() != old_pid;
@@ -353,10 +354,11 @@ class Scenarios {
       record("restart", contender, "main", restart.main_ms);
       record("restart", contender, "pause", restart.pause_ms);
     }
-    const Message last = write_memory_targets(ours.host, 10'000);
+    const Frame last = write_memory_targets(ours.host, 10'000);
     ours.host.server().wait_until_idle();
     record("restart", ours, "tail-pause", kill_daemon(ours.host).pause_ms);
-    if (!last.body.ends_with('\0' + ours.host.toolstack().call(read_request(last.body.c_str())))) {
+    if (!last.payload.ends_with('\0' +
+                                ours.host.toolstack().call(read_request(last.payload.c_str())))) {
       throw BenchError("the last write before the crash was lost");
     }
     record("restart", ours, "update-pause", live_update_pause_ms(ours.host));
@@ -388,6 +390,7 @@ class Scenarios {
   void quiet() {
     constexpr unsigned kTicksPerSecond = 50;
     const unsigned seconds = settings_.quick ? 1 : 60;
+    // Delay: the scenario measures hosts that have been idle for this long.
     std::this_thread::sleep_until(quiet_since_ + std::chrono::seconds(seconds));
     std::map<const Contender*, CpuTime> initial_cpu;
     std::map<const Contender*, WakeUpCounter> wake_ups;
@@ -409,6 +412,7 @@ class Scenarios {
           report_free_memory(contender.host.guests().at(change * 37 % scaled(100) + 1));
         }
       }
+      // Delay: paces the load.
       std::this_thread::sleep_until(start + (tick + 1) * 1000ms / kTicksPerSecond);
     }
     for (auto& [rate, contenders] : quiet_hosts_) {
@@ -478,6 +482,7 @@ class Scenarios {
   }
 
   void rest() const {
+    // Delay: the scenarios measure a daemon that has been idle for this long.
     if (!settings_.quick) std::this_thread::sleep_for(kRestTime);
   }
 

@@ -1,5 +1,7 @@
 // Attacks on features that the stock daemons lack. Guest requests make the versioned tree, the
 // journal and the Git history grow, and the history displays guest-controlled data to users.
+#include <unistd.h>
+
 #include <algorithm>
 #include <atomic>
 #include <cstdio>
@@ -11,6 +13,7 @@
 #include "tests/integration/abuse/fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/history/repository.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/status_field.hh"
 
@@ -71,6 +74,7 @@ class History : public Abuse {
       for (int i = 0; !stop && error.empty(); ++i) {
         const std::string reply = write(guest(5), "k" + std::to_string(i % 10), "v");
         if (reply != kOk) error = reply;
+        // Delay: paces the load.
         std::this_thread::sleep_for(milliseconds(5));
       }
     });
@@ -241,19 +245,19 @@ TEST_F(History, GuestDataCannotInjectIntoMessagesRefsOrTerminals) {
 
 /// Tests the per-guest history quota. By default, the test scales the quota and the allowed disk
 /// usage down to a sixteenth, and the flood writes four times that disk usage.
-/// VXS_FLOOD_SECONDS=600 runs the full test: ten minutes with the standard quota must use less than
+/// `tests/long flood` runs the full test: ten minutes with the standard quota must use less than
 /// 200 MB.
 class HistoryQuota : public History {
  protected:
   static constexpr int kScaleDivisor = 16;
   HistoryQuota()
       : History({"--config",
-                 write_config(kFloodSeconds != nullptr
+                 write_config(kFloodSeconds != 0
                                   ? ""
                                   : "[history]\nguest-burst = '4M'\nguest-rate = '6M/day'\n")}) {}
 
   static std::string random_text(std::size_t size) {
-    static std::mt19937_64 random{1};
+    static std::mt19937_64 random{support::run_seed(1)};
     std::string text(size, ' ');
     for (char& c : text) c = static_cast<char>('a' + random() % 26);
     return text;
@@ -269,9 +273,9 @@ class HistoryQuota : public History {
       }
     });
     std::uintmax_t peak = before;
-    const auto until =
-        steady_clock::now() + seconds(kFloodSeconds != nullptr ? std::atoi(kFloodSeconds) : 0);
-    while (kFloodSeconds != nullptr ? steady_clock::now() < until : writes < kShortFloodWrites) {
+    const auto until = steady_clock::now() + seconds(kFloodSeconds);
+    while (kFloodSeconds != 0 ? steady_clock::now() < until : writes < kShortFloodWrites) {
+      // Delay: paces dom0's writes.
       std::this_thread::sleep_for(milliseconds(100));
       EXPECT_EQ(write(dom0(), domain_path(kBadDomid, "/control"), std::to_string(++dom0_writes)),
                 kOk);
@@ -282,14 +286,14 @@ class HistoryQuota : public History {
     return peak - before;
   }
 
-  static inline const char* const kFloodSeconds = std::getenv("VXS_FLOOD_SECONDS");
+  static inline const int kFloodSeconds = support::run_size(0);
   static constexpr long kShortFloodWrites = 25'000;  // writes of 2,000 bytes each
   std::atomic<long> writes = 0;
   int dom0_writes = 0;
 };
 
 TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
-  const bool is_full_test = kFloodSeconds != nullptr;
+  const bool is_full_test = kFloodSeconds != 0;
   const auto peak = flood();
   std::printf("  %ld writes, peak growth %ju KiB\n", writes.load(), peak / kKiB);
   EXPECT_LT(peak, 200'000'000U / (is_full_test ? 1 : kScaleDivisor));
@@ -317,14 +321,17 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
     } catch (const WireError&) {  // the daemon was killed between a reply and its notification
     }
   });
+  // Delay: the duration of the flood before the kill.
   std::this_thread::sleep_for(milliseconds(500));
   EXPECT_TRUE(eventually([&] { return created_any_node.load(); }));
   killed = true;
   daemon().kill9();
+  const auto own_wait = read_schedstat(::gettid()).wait_time;
   const auto begin = steady_clock::now();
   daemon().restart();
   const auto elapsed = std::chrono::duration_cast<milliseconds>(steady_clock::now() - begin);
-  const auto waited = daemon_cpu_wait();
+  const auto waited = daemon_cpu_wait() + read_schedstat(daemon().supervisor_pid()).wait_time +
+                      read_schedstat(::gettid()).wait_time - own_wait;
   std::printf("  serving again after %ld ms\n", static_cast<long>(elapsed.count()));
   stop = true;
   guest.join();

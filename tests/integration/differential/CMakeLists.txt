@@ -13,4 +13,4 @@ vxs_test(differential_test
   LINK vxs_test_support
   RUNS fakexen vxenstored
   LABELS sanitize
-  SANITIZERS_ENV VXS_DIFF_STEPS=3000)
+  SANITIZERS_ENV VXS_SIZE=3000)

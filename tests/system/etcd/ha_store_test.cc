@@ -13,6 +13,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
@@ -295,8 +296,8 @@ const Fault kFaults[]{
 // space.
 void fill_etcd_temporarily(const EtcdCluster& etcd, const LoadGenerator& load) {
   etcd.fill();
-  std::this_thread::sleep_for(std::chrono::milliseconds(300));  // let all members see the alarm
   const std::int64_t begin = steady_ns();
+  // Delay: the window in which no write may be acknowledged.
   std::this_thread::sleep_for(std::chrono::milliseconds(700));
   EXPECT_LT(load.last_acked_write_start(), begin)
       << "a write was acknowledged although etcd was full";
@@ -304,9 +305,7 @@ void fill_etcd_temporarily(const EtcdCluster& etcd, const LoadGenerator& load) {
 }
 
 TEST(HaStore, StaysLinearizableUnderFaults) {
-  const char* const configured = std::getenv("VXS_FAULTS");
-  const std::size_t fault_count =
-      configured == nullptr ? 2 * std::size(kFaults) : std::strtoull(configured, nullptr, 10);
+  const std::size_t fault_count = support::run_size(2 * std::size(kFaults));
   HaCluster cluster;
   std::vector<std::string> sockets;
   sockets.reserve(std::size(cluster.hosts));
@@ -333,6 +332,7 @@ TEST(HaStore, StaysLinearizableUnderFaults) {
     ASSERT_TRUE(recovered) << fault.name << '\n' << cluster.logs();
     if (fault.kills_host) victim->start();
     if (fault.kills_etcd_leader) cluster.etcd.restart(etcd_leader);
+    // Delay: the interval between faults.
     std::this_thread::sleep_for(std::chrono::milliseconds(300));
   }
   const auto history = load.stop();

@@ -16,6 +16,7 @@
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -38,11 +39,8 @@ constexpr int kCommitsPerMs = 5;
 constexpr milliseconds kMaxLatency{1000};
 constexpr milliseconds kPollInterval{5};
 
-// Returns the duration of the measurement: 3 seconds, or VXS_VISIBLE_SECONDS if set.
-std::chrono::seconds measurement_duration() {
-  const char* const env_seconds = std::getenv("VXS_VISIBLE_SECONDS");
-  return std::chrono::seconds(env_seconds != nullptr ? std::atoi(env_seconds) : 3);
-}
+// Returns the duration of the measurement: 3 seconds, or VXS_SIZE if set.
+std::chrono::seconds measurement_duration() { return std::chrono::seconds(support::run_size(3)); }
 
 // Generates 5,000 single-write commits per second until it is stopped or destroyed.
 class Writer {
@@ -62,6 +60,7 @@ class Writer {
   void run(const std::string& socket) {
     WireClient client(socket);
     for (auto due = steady_clock::now(); !stop_; due += milliseconds(1)) {
+      // Delay: paces the load.
       std::this_thread::sleep_until(due);
       for (int i = 0; i < kCommitsPerMs; ++i) {
         const long number = commits_ + i;
@@ -128,6 +127,7 @@ std::vector<milliseconds> measure_latencies(const support::VxenstoredProcess& da
       ADD_FAILURE() << pending.size() << " marks never appeared on main";
       break;
     }
+    // Delay: the sampling interval.
     std::this_thread::sleep_for(kPollInterval);
   }
   std::sort(latencies.begin(), latencies.end());

@@ -16,6 +16,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
@@ -74,10 +75,9 @@ class Flood {
 };
 
 // Shutdown once took 7.5 s after a million commits, because it waited for unread records and for
-// pack compaction. Set VXS_STOP_COMMITS=1000000 to test at that scale.
+// pack compaction. `tests/long shutdown` tests at that scale.
 TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
-  const char* const env_commits = std::getenv("VXS_STOP_COMMITS");
-  const long commits = env_commits != nullptr ? std::atol(env_commits) : 30'000;
+  const long commits = support::run_size(30'000L);
   VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   Flood flood(daemon.socket_path());
   ASSERT_TRUE(
@@ -113,6 +113,7 @@ TEST(Rotation, DoesNotDelayRequests) {
   WireClient client(daemon.socket_path());
   milliseconds max_latency{0};
   long requests = 0;
+  const support::Stopwatch stopwatch({daemon.daemon_pid()});
   const auto begin = steady_clock::now();
   ASSERT_TRUE(support::eventually([&] {
     const auto sent = steady_clock::now();
@@ -132,7 +133,7 @@ TEST(Rotation, DoesNotDelayRequests) {
   EXPECT_NE(support::contents(maps).find("libslow_disk"), std::string::npos)
       << "the disk was not slow";
   // If requests waited for syncs, each would take most of a second.
-  EXPECT_GT(requests, 20 * elapsed / milliseconds(1000));
+  EXPECT_GT(requests, 20 * stopwatch.elapsed() / milliseconds(1000));
   if (enforce_thresholds()) {
     EXPECT_LT(max_latency, milliseconds(100));
   }

@@ -12,7 +12,8 @@
 #include "tests/integration/store/history/git_readers.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/long_run.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -36,7 +37,7 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
     for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
       const support::TempDir scratch("/dev/shm");
       const std::string repository = scratch.path() + "/h.git";
-      FailingEnv env(*real);
+      auto env = store::test::FaultEnv::wrapping(*real);
       auto writer = store::open_history_writer(env, options_for(repository, true));
       ASSERT_TRUE(writer);
       Scenario scenario;
@@ -48,9 +49,9 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
       ASSERT_TRUE((*writer)->add(scenario.records().back().view(changes)));
       scenario.conflict({{store::ChangeKind::kWrite, "/a", "3", {}, false}}, 3, 1, "/a", 2);
       ASSERT_TRUE((*writer)->add(scenario.records().back().view(changes)));
-      env.fail_at(fail_index, 2);
+      env.fail_at(fail_index, 3);
       const auto publish_result = (*writer)->publish();
-      reached_end = env.operations() <= fail_index;
+      reached_end = !env.fault_triggered();
       EXPECT_EQ(publish_result.has_value(), reached_end) << fail_index;
       if (!reopen_writer) {  // The state is identical in both passes, so check it only once.
         EXPECT_EQ(fsck_errors(repository), "") << fail_index;
@@ -92,7 +93,7 @@ TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
       SCOPED_TRACE(command + " before " + lock);
       const support::TempDir scratch("/dev/shm");
       const std::string repository = scratch.path() + "/h.git";
-      FailingEnv env(*real);
+      auto env = store::test::FaultEnv::wrapping(*real);
       auto writer = store::open_history_writer(env, options_for(repository, false));
       ASSERT_TRUE(writer);
       env.before_create = [&](const std::string& path) {
@@ -123,8 +124,8 @@ TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
   bool created = false;
   for (int fail_index = 0; !created && fail_index < 100; ++fail_index) {
     const support::TempDir scratch("/dev/shm");
-    FailingEnv env(*real);
-    env.fail_at(fail_index);
+    auto env = store::test::FaultEnv::wrapping(*real);
+    env.fail_at(fail_index, 1);
     created =
         store::open_history_writer(env, options_for(scratch.path() + "/h.git", true)).has_value();
     env.clear_faults();
@@ -158,12 +159,9 @@ TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
   _exit(0);
 }
 
-// Minimum test duration, from VXS_READER_SECONDS (set by `tests/long readers`). By default the test
+// Minimum test duration, from VXS_SIZE (set by `tests/long readers`). By default the test
 // ends after kMinKills kills.
-std::chrono::seconds min_duration() {
-  const char* const value = std::getenv("VXS_READER_SECONDS");
-  return std::chrono::seconds(value != nullptr ? std::atoi(value) : 0);
-}
+std::chrono::seconds min_duration() { return std::chrono::seconds(support::run_size(0)); }
 
 // Sanitizers slow the writer down without changing what readers observe, so use fewer kills.
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
@@ -175,7 +173,7 @@ constexpr int kMinKills = 12;
 TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
   const support::TempDir scratch("/dev/shm");
   const std::string repository = scratch.path() + "/h.git";
-  std::mt19937_64 random(99);
+  std::mt19937_64 random(support::run_seed(99));
   Scenario scenario;
   for (int i = 0; i < 1500; ++i) scenario.random_step(random);
 
@@ -194,6 +192,7 @@ TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
       ASSERT_TRUE(support::eventually(
           [&] { return git(repository, "rev-parse -q --verify main").status == 0; }));
     }
+    // Delay: varies the moment of the kill.
     usleep(static_cast<useconds_t>(20'000 + random() % 100'000));
     kill(child, SIGKILL);
     int status = 0;

@@ -10,7 +10,8 @@
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tests/support/history/history_fixture.hh"
-#include "tests/support/store/failing_env.hh"
+#include "tests/support/long_run.hh"
+#include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -186,12 +187,12 @@ class HistorySizeTest : public HistoryFixture {
       SCOPED_TRACE(fail_index);
       std::filesystem::remove_all(repository);
       std::filesystem::copy(before, repository, std::filesystem::copy_options::recursive);
-      FailingEnv failing(*env);
+      auto failing = store::test::FaultEnv::wrapping(*env);
       auto crashing_writer = open_writer(failing, repository);
-      failing.fail_at(fail_index, 1'000'000);
+      failing.fail_at(fail_index);
       auto result = try_add_records(*crashing_writer, last_publish_start, added_records);
       if (result) result = crashing_writer->publish();
-      reached_end = failing.operations() <= fail_index;
+      reached_end = !failing.fault_triggered();
       EXPECT_TRUE(result || !reached_end);  // Compaction errors do not fail publish().
       crashing_writer.reset();
       EXPECT_EQ(fsck_errors(repository), "");
@@ -273,7 +274,7 @@ TEST_F(HistorySizeTest, FailoverWithinEpochProducesSameCommits) {
 }
 
 /// Scale factor for the number of records: 10 under `tests/long retention`, otherwise 1.
-int scale_factor() { return std::getenv("VXS_WHOLE_MONTH") != nullptr ? 10 : 1; }
+int scale_factor() { return support::run_size(1); }
 
 // Models a host with 50 changes per second and an 8 GiB limit, at 1/40 of the change rate and
 // 1/1200 of the size. One simulated day then goes through as many epochs as a month on that host.

@@ -6,4 +6,4 @@ vxs_test(journal_integration_test
   LINK vxs_test_journal vxs_test_support
   LABELS sanitize threads_long
   SANITIZERS_SKIP */JournalFaults.* */LossyJournals.*
-  SANITIZERS_ENV VXS_CRASH_ROUNDS=4)
+  SANITIZERS_ENV VXS_SIZE=4)
