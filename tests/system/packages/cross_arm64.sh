@@ -1,5 +1,5 @@
 # Functions for cross-compiling for arm64. Sourced by arm64 and by the harness in tests/system/xen.
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2031  # ShellCheck misreads the subshells that source os-release
 
 # shellcheck source=tools/dev/packages.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../../tools/dev/packages.sh"

@@ -199,11 +199,11 @@ def member_names(image):
     """Yields the member names of a cpio archive."""
     offset = 0
     while offset < len(image):
-        assert image[offset : offset + 6] == b"070701", offset
+        assert image[offset:offset + 6] == b"070701", offset
         size, name_size = (
-            int(image[offset + field : offset + field + 8], 16) for field in (54, 94)
+            int(image[offset + field:offset + field + 8], 16) for field in (54, 94)
         )
-        yield image[offset + 110 : offset + 110 + name_size - 1].decode()
+        yield image[offset + 110:offset + 110 + name_size - 1].decode()
         offset += (110 + name_size + 3) // 4 * 4 + (size + 3) // 4 * 4
 
 

@@ -1,6 +1,7 @@
 # Helpers for the recorded cases, in addition to ../lib.sh. Runs in dom0.
 # Starting a process is slow under emulation, so the polling loops use only shell built-ins.
 # shellcheck shell=bash
+# shellcheck source=tests/system/host/lib.sh
 . /test/host-lib.sh
 
 out=/srv/recording
@@ -119,12 +120,14 @@ define() {
     "extra='console=hvc0 quiet mitigations=off nokaslr cryptomgr.notests'" "${@:2}" >"/etc/xen/$1.cfg"
 }
 # Values for the settings of `define`.
+# shellcheck disable=SC2034  # used in groups/
 vif="vif=['bridge=xenbr0']"
 image() { truncate --size 16M "/srv/$1.img" && echo "/srv/$1.img"; } # NAME
 disk() { echo "disk=['$(image "$1"),raw,xvda,rw']"; }                # NAME
 
 # hotplug_script NAME COMMAND: a vif script that runs COMMAND to bring an interface online.
 hotplug_script() {
+  # shellcheck disable=SC2016  # expanded by the script
   printf '#!/bin/sh\n[ "$1" = online ] || exit 0\n%s\n' "$2" | install /dev/stdin "/etc/xen/scripts/$1"
 }
 
@@ -161,6 +164,7 @@ await_removal() {
 # frontend VM DEVICE, backend VM DEVICE: print the directory of a device such as vif/0.
 frontend() { echo "/local/domain/$(<"/srv/$1.domid")/device/$2"; }
 backend() { store read "$(frontend "$1" "$2")/backend"; }
+# shellcheck disable=SC2034  # used in groups/
 xvda=vbd/51712 xvdb=vbd/51728 xvdc=vbd/51744
 # check_state VM DEVICE FRONTEND_STATE BACKEND_STATE
 check_state() {

@@ -1,5 +1,6 @@
 # The changes of xl's background process are attributed to xl
 # after: sandbox
+# shellcheck shell=bash
 is_replaced() { [ "$(domid "$1")" != "$2" ] && is_booted "$1"; }
 is_gone() { ! store exists "/local/domain/$1" && ! store exists "/libxl/$1"; }
 # The kernel's backend drivers write only below their own directories.

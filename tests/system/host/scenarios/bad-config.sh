@@ -1,5 +1,6 @@
 # With an invalid configuration the unit fails once, and the host boots with C xenstored
 # after: enable
+# shellcheck shell=bash
 mkdir -p /etc/vxenstored
 echo 'durabilty = "disk"' >/etc/vxenstored/vxenstored.toml
 #: reboot

@@ -1,5 +1,6 @@
 # vxenstored-enable opens the sandbox for directories that the configuration moves
 # after: install
+# shellcheck shell=bash
 mkdir /etc/vxenstored
 printf '%s\n' 'state-dir = "/home/xenstore"' 'journal-dir = "/root/journal"' >/etc/vxenstored/vxenstored.toml
 run vxenstored-enable

@@ -1,5 +1,6 @@
 # vxenstored-disable switches to C xenstored, and vxenstored-enable switches back
 # after: enable
+# shellcheck shell=bash
 run vxenstored-disable
 check 'C xenstored is running' matches "$(running_program)" '^/usr/lib/xen-.*/bin/xenstored$'
 check 'the unit is disabled' equal "$(unit UnitFileState)" disabled

@@ -1,6 +1,7 @@
 # block-pool keeps a disk writable on one host, with a real HA store and a simulated second host
 # after: enable
 # needs: replication
+# shellcheck shell=bash
 install_replication
 cat >>/etc/vxenstored/vxenstored.toml <<'EOF'
 [replication]

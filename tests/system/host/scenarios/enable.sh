@@ -1,5 +1,6 @@
 # vxenstored-enable moves a running host into the unit
 # after: install
+# shellcheck shell=bash
 run vxenstored-enable
 run systemctl status vxenstored
 check_unit_owns_daemon

@@ -1,5 +1,6 @@
 # Writes succeed and a VM starts while another service has filled /run
 # after: enable
+# shellcheck shell=bash
 is_full() { equal "$(stat --file-system --format %a /run)" 0; }
 # Repeated, in case the daemon or another service has freed some space.
 fill_run() {

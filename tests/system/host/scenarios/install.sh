@@ -1,5 +1,6 @@
 # Installing the package changes nothing
 # after: boot
+# shellcheck shell=bash
 pid=$(supervisor_pid)
 run dpkg --install /test/vxenstored.deb
 check 'oxenstored is still running' matches "$(running_program)" /oxenstored$

@@ -1,5 +1,6 @@
 # The guest and the clients survive kills of the daemon, the supervisor and both
 # after: enable
+# shellcheck shell=bash
 for victims in daemon_pid supervisor_pid 'daemon_pid supervisor_pid'; do
   daemon=$(daemon_pid)
   store write /tool/acknowledged "$victims"

@@ -2,6 +2,7 @@
 # after: install
 # Imitate such a host: no dpkg-divert, no Debian init script, and two Type=notify units whose
 # launcher exits at once if the pid file exists.
+# shellcheck shell=bash
 xl destroy keep
 systemctl reset-failed
 systemctl --quiet mask xen xendomains
@@ -39,6 +40,7 @@ echo XENSTORETYPE=domain >/etc/sysconfig/xencommons
 check 'a host with a Xenstore domain is refused' matches "$(not vxenstored-enable 2>&1)" XENSTORETYPE=daemon
 check 'and stays unchanged' equal "$(</etc/sysconfig/xencommons) $(unit UnitFileState)" 'XENSTORETYPE=domain disabled'
 
+# shellcheck disable=SC2016  # expanded by the launcher
 echo 'export XENSTORED_ARGS="--quota nodes=$((1000 + 234))"' >/etc/sysconfig/xencommons
 mkdir /root/old-systemd
 printf '#!/bin/sh\necho systemd 219\n' | install /dev/stdin /root/old-systemd/systemctl

@@ -1,5 +1,6 @@
 # After a power cut the host boots, and no sequence number is reused
 # after: reboot
+# shellcheck shell=bash
 sync
 store write /tool/last-write lost
 vxs status --json | grep -o '"seq": *[0-9]*' | grep -o -m1 '[0-9]*$' | dd of=/root/seq conv=fsync status=none

@@ -1,6 +1,7 @@
 # At poweroff the store stops after its last client, and the guest is saved
 # after: reboot
 # A service that knows nothing about Xen's units, and uses the store when it starts and stops.
+# shellcheck shell=bash
 cat >/etc/systemd/system/client.service <<'END'
 [Service]
 Type=oneshot

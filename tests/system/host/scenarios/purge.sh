@@ -1,5 +1,6 @@
 # Purging the package restores the stock host, which still saves its guests
 # after: enable
+# shellcheck shell=bash
 run dpkg --purge vxenstored
 check 'C xenstored is running' matches "$(running_program)" '^/usr/lib/xen-.*/bin/xenstored$'
 run systemctl daemon-reload

@@ -1,5 +1,6 @@
 # The unit starts the store at boot, and xendomains saves and restores the guest
 # after: enable
+# shellcheck shell=bash
 #: reboot
 check_no_failed_units
 check_unit_owns_daemon

@@ -1,6 +1,7 @@
 # A reload changes a setting, and VMs still start and reboot
 # after: enable
 # This guest's xl monitor, which performs the reboot, connects before the reload.
+# shellcheck shell=bash
 start_guest early
 old_domid=$(domid early) consoled=$(pgrep --exact xenconsoled)
 

@@ -1,5 +1,6 @@
 # The daemon serves dom0 and new guests from inside its sandbox
 # after: enable
+# shellcheck shell=bash
 status=$(<"/proc/$(daemon_pid)/status")
 check 'the daemon has no capabilities' matches "$status" '^CapEff:\s0+$'
 check 'its system calls are filtered' matches "$status" '^Seccomp:\s2$'

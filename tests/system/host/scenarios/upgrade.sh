@@ -1,5 +1,6 @@
 # Upgrades of vxenstored and of Xen's tools disturb no client
 # after: reboot
+# shellcheck shell=bash
 run dpkg --install /test/vxenstored-upgrade.deb /srv/packages/xen-utils-*.deb
 check_no_failed_units
 check_unit_owns_daemon

@@ -1,5 +1,6 @@
 # The two users are isolated, and tracing, the Git jobs and cloning work
 # after: enable
+# shellcheck shell=bash
 history=/var/lib/vxenstored/history.git
 as() { setpriv --reuid "$1" --regid "$1" --clear-groups "${@:2}"; }
 denied() { matches "$(not as "$@" 2>&1)" 'Permission denied'; } # USER COMMAND...

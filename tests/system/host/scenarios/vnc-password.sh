@@ -1,5 +1,6 @@
 # A guest's VNC password appears in no Git object
 # after: enable
+# shellcheck shell=bash
 mv /usr/libexec/xen-qemu-system-i386{.disabled,}
 password=Zq7xK2wP
 # Debian's QEMU for Xen lacks DES, and refuses to start a VNC server that has a password. The server

@@ -137,3 +137,6 @@ destroy_all() {
     esac
   done
 }
+
+# is_same_consoled PID: succeeds if xenconsoled is still running as that process.
+is_same_consoled() { kill -0 "$1" && [ "$(cat /run/xen/xenconsoled.pid)" = "$1" ]; }

@@ -32,7 +32,7 @@ def unpack_kernel(image):
     """Returns the ELF file contained in a bzImage."""
     offset, length = struct.unpack_from("<II", image, PAYLOAD)
     start = (image[SETUP_SECTORS] + 1) * 512 + offset
-    payload = image[start : start + length]
+    payload = image[start:start + length]
     for magic, decompress in DECOMPRESSORS.items():
         if payload.startswith(magic):
             elf = decompress(payload)

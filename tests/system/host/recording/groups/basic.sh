@@ -1,12 +1,13 @@
 # A healthy VM and the most common failures, with every daemon
 # daemons: vxenstored oxenstored xenstored-4.17 xenstored-4.20
+# shellcheck shell=bash disable=SC2154  # ../lib.sh defines the variables
 
 healthy() {
   define vm01 "$(disk vm01)" "$vif"
   create vm01
   mark healthy.booting vm01
   await_boot vm01
-  check_connected vm01 $xvda vif/0
+  check_connected vm01 "$xvda" vif/0
   mark healthy.running vm01
   dump healthy.running
 }

@@ -1,5 +1,6 @@
 # Backends in a driver domain
 # daemons: vxenstored oxenstored
+# shellcheck shell=bash disable=SC2154  # ../lib.sh defines the variables
 
 # vm60 is the driver domain of all cases but the last.
 no_devd() {
@@ -16,7 +17,7 @@ no_devd() {
 served() {
   guest vm60 'xl devd'
   start vm62 "$(vif_in vm60)" "disk=['backend=vm60,vdev=xvda,format=raw,target=/dev/loop0']"
-  check_connected vm62 $xvda vif/0
+  check_connected vm62 "$xvda" vif/0
   mark served.client vm62
   mark served.driver-domain vm60
   dump served.client
@@ -39,7 +40,7 @@ backend_paused() {
   mark backend-paused.failed vm64
   xl unpause vm60
   pause 10
-  check_connected vm62 $xvda vif/0
+  check_connected vm62 "$xvda" vif/0
   mark backend-paused.other-client vm62
 }
 

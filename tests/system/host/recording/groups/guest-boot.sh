@@ -1,5 +1,6 @@
 # Guests that boot slowly, crash or lack a driver
 # daemons: vxenstored
+# shellcheck shell=bash disable=SC2154  # ../lib.sh defines the variables
 
 early_panic() {
   boot='exit 1' define vm30 "$vif"
@@ -14,7 +15,7 @@ no_root() {
   create vm31
   await_console vm31 '/dev/xvda.*Attempted to kill init'
   pause 10
-  check_connected vm31 $xvda
+  check_connected vm31 "$xvda"
   mark no-root.preserved vm31
   dump no-root.preserved
   destroy vm31
@@ -24,7 +25,7 @@ no_root() {
 no_netfront() {
   boot='load blkfront' start vm32 "$(disk vm32)" "$vif"
   pause 300
-  check_connected vm32 $xvda
+  check_connected vm32 "$xvda"
   check_state vm32 vif/0 1 2
   mark no-netfront.running vm32
   dump no-netfront.running
@@ -52,14 +53,14 @@ late_unpause() {
   mark late-unpause.waiting vm34
   run xl unpause vm34
   await_boot vm34
-  check_connected vm34 $xvda
+  check_connected vm34 "$xvda"
   mark late-unpause.running vm34
 }
 
 # Xen's block script does not notice that vm34 uses the same file.
 shared_image() {
   start vm35 "$(disk vm34)"
-  check_connected vm35 $xvda
+  check_connected vm35 "$xvda"
   mark shared-image.running vm35
   destroy vm35
   destroy vm34

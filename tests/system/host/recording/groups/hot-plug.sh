@@ -1,12 +1,13 @@
 # Devices that are attached, detached and reconnected while the guest runs
 # daemons: vxenstored oxenstored
+# shellcheck shell=bash disable=SC2154  # ../lib.sh defines the variables
 
 # The first six cases share vm50.
 attach_disk() {
   start vm50 "$vif"
   pause 60
   run xl block-attach vm50 "$(image vm50),raw,xvdb,rw"
-  check_connected vm50 $xvdb
+  check_connected vm50 "$xvdb"
   mark attach-disk.attached vm50
   pause 20
   run xl block-detach vm50 xvdb
@@ -39,7 +40,7 @@ reload_frontend() {
 # Current Linux closes the frontend although the disk is open.
 detach_open_disk() {
   run xl block-attach vm50 "$(image vm50),raw,xvdb,rw"
-  check_connected vm50 $xvdb
+  check_connected vm50 "$xvdb"
   guest vm50 'sleep 1; exec 7</dev/xvdb'
   pause 20
   run xl block-detach vm50 xvdb
@@ -84,7 +85,7 @@ attach_used_disk() {
   pause 60
   losetup /dev/loop6 "$(image vm52)"
   run xl block-attach vm52 phy:/dev/loop6,xvdb,w
-  check_connected vm52 $xvdb
+  check_connected vm52 "$xvdb"
   mkfs.ext4 -q "$(image vm52b)"
   losetup /dev/loop7 /srv/vm52b.img
   mount /dev/loop7 /mnt

@@ -1,5 +1,6 @@
 # HVM and PVH guests, the device model and live migration
 # daemons: vxenstored
+# shellcheck shell=bash disable=SC2154  # ../lib.sh defines the variables
 install_qemu
 
 # The emulator reports an intercepted RDTSCP as RDTSC, so Xen must not intercept either.
@@ -33,7 +34,7 @@ migration() {
 
 qdisk() {
   start vm81 "disk=['format=raw,vdev=xvda,access=rw,backendtype=qdisk,target=$(image vm81)']"
-  check_connected vm81 $xvda
+  check_connected vm81 "$xvda"
   mark qdisk.running vm81
   shut_down vm81
   mark qdisk.stopped vm81
@@ -87,7 +88,7 @@ hvm_linux() {
   create vm87
   await_boot vm87
   pause 150
-  check_connected vm87 $xvda vif/0
+  check_connected vm87 "$xvda" vif/0
   mark hvm-linux.running vm87
   dump hvm-linux.running
   run xl cd-eject vm87 hdc

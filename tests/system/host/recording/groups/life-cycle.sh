@@ -1,5 +1,6 @@
 # Reboot, save, restore, migration, renaming and shutdown
 # daemons: vxenstored
+# shellcheck shell=bash disable=SC2154  # ../lib.sh defines the variables
 
 reboots() {
   start vm40 "$vif"
@@ -48,7 +49,7 @@ checkpoint() {
   run xl save -c vm42 /srv/vm42.save
   rm /srv/vm42.save
   guest vm42 true
-  check_connected vm42 $xvda vif/0
+  check_connected vm42 "$xvda" vif/0
   mark checkpoint.running vm42
 }
 
@@ -56,7 +57,7 @@ save_without_space() {
   mount -t tmpfs -o size=1M tmpfs /mnt
   fails 'No space left on device' xl save vm42 /mnt/vm42.save
   guest vm42 true
-  check_connected vm42 $xvda vif/0
+  check_connected vm42 "$xvda" vif/0
   mark save-without-space.running vm42
 }
 

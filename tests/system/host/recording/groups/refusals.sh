@@ -1,5 +1,6 @@
 # Quotas, denied requests and a guest that reads in a loop
 # daemons: vxenstored
+# shellcheck shell=bash disable=SC2154  # ../lib.sh defines the variables
 
 # The emulated guests would take too long to exhaust the default.
 xenstore-control quota set nodes 1000
@@ -37,6 +38,7 @@ wrong_permissions() {
 harmless_refusals() {
   start vm72 "$vif"
   guest vm72 '! xenstore-write name other && ! xenstore-read /local/domain/0/name'
+  # shellcheck disable=SC2016  # expanded by the guest
   guest vm72 '! xenstore-write data/large "$(printf %03000d 0)"'
   pause 60
   check_connected vm72 vif/0
@@ -44,6 +46,7 @@ harmless_refusals() {
 }
 
 read_loop() {
+  # shellcheck disable=SC2016  # expanded by the guest
   guest vm72 'for i in $(seq 5); do xenstore-read $(yes name | head -n 200) >/dev/null; done'
   mark read-loop.running vm72
 }

@@ -1,5 +1,6 @@
 # Starts that fail before the guest runs
 # daemons: vxenstored oxenstored
+# shellcheck shell=bash disable=SC2154  # ../lib.sh defines the variables
 
 # without_module NAME COMMAND...: runs the command while dom0 cannot load the module.
 without_module() {

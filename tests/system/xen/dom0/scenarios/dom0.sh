@@ -15,4 +15,5 @@ check console-daemon start_consoled
 # All domains share one CPU. Raise dom0's weight so that booting guests do not starve it.
 xl sched-credit2 -d 0 -w 4096
 check xl-list is_listed
+# shellcheck disable=SC2016  # expanded by eval
 check users eval '[ "$daemon_name" != vxs ] || within 30 has_expected_users'

@@ -26,8 +26,7 @@ check old-watch-fires expect_reply alpha 'ping 3' pong
 /vxs/domain channels "$id"
 check users within 30 has_expected_users
 check xl-list is_listed
-check console-daemon \
-  eval 'kill -0 "$consoled" && [ "$(cat /run/xen/xenconsoled.pid)" = "$consoled" ]'
+check console-daemon is_same_consoled "$consoled"
 check disk-attached attach_disk alpha 2 xvdb
 check old-guest-shut-down xl shutdown -w alpha
 # The clean-up is done by the xl process that created the guest. Its socket connection and its watch

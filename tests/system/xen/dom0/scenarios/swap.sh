@@ -47,8 +47,7 @@ swap() {
   check "$1-kernel-ring" read_via_ring
   [ "$2" != /usr/sbin/vxenstored ] || check users within 30 has_expected_users
   check "$1-xl-list" is_listed
-  check "$1-console-daemon" \
-    eval 'kill -0 "$consoled" && [ "$(cat /run/xen/xenconsoled.pid)" = "$consoled" ]'
+  check "$1-console-daemon" is_same_consoled "$consoled"
   check "$1-disk-attached" attach_disk alpha "$3" "$4"
   check "$1-new-guest" create_guest "guest$3"
   new_id=$(domid "guest$3")
