@@ -17,3 +17,6 @@ vxs_add_test(packaging COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/p
 
 # Tests wait for conditions, and each remaining sleep states its reason.
 vxs_add_test(sleeps COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/sleeps_test.py)
+
+# The summary of tools/check reports the skipped tests.
+vxs_add_test(run_ctest COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run_ctest_test.py)

@@ -2,23 +2,20 @@
 # scripts.
 # shellcheck shell=bash disable=SC2034
 
-# Some package names contain a version number that depends on the Debian release.
-case $(. /etc/os-release && echo "${VERSION_ID:-}") in
-  13*) clang=19 xen=4.20 ;;
-  *) clang=16 xen=4.17 ;; # Debian 12
-esac
+# The analysis tools have their version in their names.
+if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then clang=16; else clang=19; fi
 
 # For building and for tools/quickstart.
 build_packages=(
-  g++ cmake ninja-build ccache pkg-config git
+  g++ cmake ninja-build pkg-config git
   libgit2-dev libprotobuf-dev protobuf-compiler libevent-dev libcli11-dev libtomlplusplus-dev
-  libpcre2-dev libmbedtls-dev libspdlog-dev libfmt-dev libexpected-dev nlohmann-json3-dev libssl-dev zlib1g-dev
+  libspdlog-dev libfmt-dev libexpected-dev nlohmann-json3-dev libssl-dev zlib1g-dev
   libseccomp-dev libxen-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev
   xenstore-utils python3 python3-pyxs)
 
 # For tools/check: the stock daemons for comparison, manual page checks, packet traces, shell
 # completion and a file system that can be made to hang.
-check_packages=("xen-utils-$xen" e2fsprogs mold mandoc tshark fish zsh python3-jsonschema curl
+check_packages=(xen-utils e2fsprogs mold mandoc tshark fish zsh python3-jsonschema curl
   bindfs)
 
 # For the sanitizers, the fuzzers, tools/dev/lint and the instruction counts.
@@ -44,6 +41,9 @@ host_packages=(qemu-system-x86 qemu-utils mmdebstrap e2fsprogs cpio lz4 zstd xz-
 arm64_packages=(g++-aarch64-linux-gnu qemu-user mmdebstrap)
 arm64_xen_packages=("${arm64_packages[@]}" binutils qemu-system-arm device-tree-compiler)
 
+# For -DVXS_STATIC=ON.
+static_packages=(libmbedtls-dev libpcre2-dev)
+
 # For `tools/package deb`.
 package_packages=(build-essential dpkg-dev debhelper po-debconf gettext lintian)
 
@@ -53,24 +53,36 @@ rpm_packages=(rpm dpkg-dev)
 # For `tests/long release`.
 release_packages=(cpio esbuild faketime)
 
-# missing_packages PACKAGE...: prints the packages that are not installed, one per line.
+# missing_packages PACKAGE...: prints the packages that are neither installed nor provided by an
+# installed package, one per line. Without dpkg, that is all of them.
 missing_packages() {
-  local package
+  local package installed
+  installed=$(dpkg-query -W -f '${db:Status-Status} ${Package} ${Provides}\n' 2>/dev/null |
+    sed -n 's/^installed//p' | tr ',\n' '  ') || true
   for package in "$@"; do
-    [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null || true)" = installed ] ||
-      echo "$package"
+    [[ $installed = *" $package "* ]] || echo "$package"
   done
 }
 
-# install_missing PACKAGE...: installs the missing packages with apt. Needs root or sudo only if a
-# package is missing.
+# can_install: tests whether this user can run apt. sudo may prompt for a password.
+can_install() {
+  command -v apt-get >/dev/null && { [ "$(id -u)" -eq 0 ] || sudo apt-get --version &>/dev/null; }
+}
+
+# install_missing PACKAGE...: installs the missing packages with apt, or lists them and fails.
 install_missing() {
   local missing as_root=()
   mapfile -t missing < <(missing_packages "$@")
   [ ${#missing[@]} -gt 0 ] || return 0
+  if ! can_install; then
+    echo 'cannot install packages: that requires apt, and root or sudo'
+    echo "hint: install these Debian packages or their equivalents: ${missing[*]}"
+    return 1
+  fi >&2
   echo "Installing: ${missing[*]}"
   [ "$(id -u)" -eq 0 ] || as_root=(sudo)
-  "${as_root[@]}" apt-get update -q || return
+  # An unrelated broken repository makes the update fail, but need not prevent the installation.
+  "${as_root[@]}" apt-get update -q || true
   "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive \
     apt-get install -q -y --no-install-recommends "${missing[@]}"
 }

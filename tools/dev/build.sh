@@ -1,0 +1,41 @@
+# Configures and builds the project for tools/quickstart and tools/check, which source this file.
+# The functions expect the root of the source tree as the working directory.
+# shellcheck shell=bash
+
+# require_programs: lists the missing programs and fails if there are any. CMake does the same for
+# the libraries, so neither has to come from a package.
+require_programs() {
+  local entry missing=() compiler=${CXX:-c++}
+  for entry in "${compiler%% *}:g++" cmake:cmake git:git python3:python3 xenstore-ls:xenstore-utils; do
+    command -v "${entry%:*}" >/dev/null || missing+=("${entry%:*} (Debian package: ${entry#*:})")
+  done
+  command -v ninja make >/dev/null || missing+=('ninja or make (Debian package: ninja-build)')
+  [ ${#missing[@]} -gt 0 ] || return 0
+  echo 'cannot find these programs:'
+  printf '  %s\n' "${missing[@]}"
+  return 1
+} >&2
+
+# configure PRESET [OPTION...]: keeps the generator of an earlier `cmake -B build`, because CMake
+# cannot change it.
+configure() {
+  local directory=build-$1 generator=Ninja
+  [ "$1" != release ] || directory=build
+  if ! command -v ninja >/dev/null ||
+    grep -qsx 'CMAKE_GENERATOR:INTERNAL=Unix Makefiles' "$directory/CMakeCache.txt"; then
+    generator='Unix Makefiles'
+  fi
+  cmake --preset "$@" -G "$generator" --log-level WARNING
+}
+
+# compile PRESET [TARGET...]: runs one compiler for each CPU and each 2 GiB of memory, unless
+# CMAKE_BUILD_PARALLEL_LEVEL is set.
+compile() {
+  local memory limit jobs
+  memory=$(($(getconf _PHYS_PAGES) * $(getconf PAGESIZE)))
+  limit=$(grep -sx '[0-9]*' /sys/fs/cgroup/memory.max) || limit=$memory # of a container
+  jobs=$((((limit < memory ? limit : memory) + 2 ** 29) / 2 ** 31))
+  jobs=$((jobs < 1 ? 1 : jobs < $(nproc) ? jobs : $(nproc)))
+  cmake --build --preset "$1" --parallel "${CMAKE_BUILD_PARALLEL_LEVEL:-$jobs}" \
+    ${2:+--target "${@:2}"}
+}
