@@ -21,7 +21,7 @@ check_packages=(xen-utils e2fsprogs mold mandoc tshark fish zsh python3-jsonsche
 # For the sanitizers, the fuzzers, tools/dev/lint and the instruction counts.
 analysis_packages=(
   "clang-$clang" "clang-tidy-$clang" "clang-format-$clang" "libclang-rt-$clang-dev"
-  "lld-$clang" "llvm-$clang" valgrind shellcheck flake8)
+  "lld-$clang" "llvm-$clang" ccache valgrind shellcheck flake8)
 
 # For replication/ and its tests with real etcd servers. Without these, vxenstored-replicate is not
 # built.
