@@ -9,7 +9,6 @@
 
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
 #include <cctype>
@@ -24,12 +23,13 @@
 #include <optional>
 #include <sstream>
 #include <string>
-#include <thread>
 #include <vector>
 
+#include "store/base/cli11/cli11.hh"
 #include "tests/bench/error.hh"
 #include "tests/bench/server.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/eventually.hh"
 #include "tests/support/processes.hh"
 
 namespace {
@@ -49,7 +49,7 @@ constexpr std::array kPaths{"/local/domain/1/device/vif/0/state",
 void read_node(Client& client) { client.call(read_request(kPaths[0])); }
 void write_node(Client& client) { client.call(write_request(kPaths[0], fresh_value())); }
 void read_and_write_nodes(Client& client) {
-  std::vector<Message> requests;
+  std::vector<Frame> requests;
   for (const char* path : kPaths) requests.push_back(read_request(path));
   for (const char* path : kPaths) requests.push_back(write_request(path, fresh_value()));
   client.transact(requests);
@@ -105,12 +105,9 @@ class ProfiledDaemon {
     ++dump_count_;
     Process dump(
         Command{{"/usr/bin/vgdb", "--pid=" + pid_, "dump"}, {}, directory_.path() / "vgdb"});
-    const auto deadline =
-        std::chrono::steady_clock::now() + std::chrono::milliseconds(kDumpTimeoutMs);
-    while (dump.running()) {
-      if (std::chrono::steady_clock::now() > deadline)
-        throw BenchError("timed out waiting for a callgrind dump");
-      std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    if (!vxs::support::eventually([&] { return !dump.running(); },
+                                  std::chrono::milliseconds(kDumpTimeoutMs))) {
+      throw BenchError("timed out waiting for a callgrind dump");
     }
     return read(profile() + "." + pid_ + "." + std::to_string(dump_count_) + "-01");
   }
@@ -282,7 +279,9 @@ void print_files(const Costs& costs) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Count the instructions and system calls per request in vxenstored's main thread");
+  const auto parser = vxs::cli11::make_app(
+      "Count the instructions and system calls per request in vxenstored's main thread");
+  CLI::App& app = *parser;
   std::string build;
   std::string baseline;
   unsigned operations = 2000;
@@ -306,7 +305,7 @@ int main(int argc, char** argv) {
   app.add_option("--sidecar", extra.command,
                  "Run a shell command alongside BUILD's daemon; $1 is the daemon's directory");
   try {
-    app.parse(argc, argv);
+    vxs::cli11::parse(app, argc, argv);
     const Costs costs = measure(build, operations, extra);
     if (files) print_files(costs);
     if (baseline.empty()) {
