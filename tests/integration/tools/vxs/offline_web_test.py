@@ -17,7 +17,13 @@ VXS = pathlib.Path(os.environ["VXS_BUILD_DIR"], "tools/vxs").resolve()
 def get(url, token):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"})
-    with opener.open(request) as response:
+    try:
+        response = opener.open(request)
+    except urllib.error.HTTPError as error:
+        if error.code != 404:  # an empty result
+            raise
+        response = error
+    with response:
         return [json.loads(line) for line in response]
 
 
