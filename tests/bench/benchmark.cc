@@ -14,6 +14,8 @@
 #include "tests/bench/error.hh"
 #include "tests/bench/report.hh"
 #include "tests/bench/scenarios.hh"
+#include "tests/support/shared_memory.hh"
+#include "tests/support/xen_program.hh"
 
 namespace {
 
@@ -126,6 +128,8 @@ int main(int argc, char** argv) {
       for (const Row& row : rows) fmt::print("{:<22} {}\n", row.name, row.title);
       return 0;
     }
+    vxs::support::require_xen_utils();
+    vxs::support::require_large_shared_memory();
     handle_signals();
     return run(rows, settings, output);
   } catch (const CLI::ParseError& error) {

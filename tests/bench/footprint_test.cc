@@ -22,6 +22,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/processes.hh"
+#include "tests/support/shared_memory.hh"
 
 namespace vxs::bench {
 namespace {
@@ -51,6 +52,7 @@ class Footprint : public testing::Test {
  protected:
   void SetUp() override {
     if (::sysconf(_SC_PAGESIZE) != 4096) GTEST_SKIP() << "the limits assume 4 KiB pages";
+    support::require_large_shared_memory();
     // The daemon inherits this, which makes its memory independent of the machine's settings.
     ASSERT_EQ(::prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0), 0);
     std::signal(SIGPIPE, SIG_IGN);

@@ -30,7 +30,9 @@
 #include "tests/bench/server.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/processes.hh"
+#include "tests/support/shared_memory.hh"
 
 namespace {
 
@@ -306,6 +308,8 @@ int main(int argc, char** argv) {
                  "Run a shell command alongside BUILD's daemon; $1 is the daemon's directory");
   try {
     vxs::cli11::parse(app, argc, argv);
+    vxs::support::require_package("valgrind", "command -v valgrind");
+    vxs::support::require_large_shared_memory();
     const Costs costs = measure(build, operations, extra);
     if (files) print_files(costs);
     if (baseline.empty()) {

@@ -15,6 +15,7 @@
 #include "tests/support/processes.hh"
 #include "tests/support/status_field.hh"
 #include "tests/support/vxenstored_process.hh"
+#include "tests/support/xen_program.hh"
 
 namespace vxs::bench {
 
@@ -98,10 +99,12 @@ std::unique_ptr<Process> Server::start() const {
       return std::make_unique<Process>(
           [&] { return run_echo_server(socket_path(), machine_directory()); });
     case ServerKind::kStockC:
+      support::require_xen_utils();
       command.arguments = {run_stock, "c", directory_.path() / "run"};
       command.environment.emplace_back("FAKEXEN_LIB", library);
       break;
     case ServerKind::kStockOcaml:
+      support::require_xen_utils();
       command.arguments = {run_stock, "ocaml", directory_.path() / "run", "--no-access-log"};
       command.environment.emplace_back("FAKEXEN_LIB", library);
       break;

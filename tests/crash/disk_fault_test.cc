@@ -15,6 +15,8 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/history/repository.hh"
+#include "tests/support/prerequisites.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
@@ -40,8 +42,6 @@ const auto kResumeTimeout =
 
 class DiskFault : public testing::Test {
  protected:
-  static void SetUpTestSuite() { unshare_mount_namespace(); }
-
   void TearDown() override {
     if (daemon_) daemon_->kill9();
     mount_.reset();
@@ -51,6 +51,7 @@ class DiskFault : public testing::Test {
   // Starts a daemon with a tmpfs of size `bytes` mounted on `subdir` ("journal", "state" or
   // "state/history.git").
   void start_on_tmpfs(const std::string& subdir, std::uint64_t bytes) {
+    support::require_mount_namespace();
     daemon_ = std::make_unique<VxenstoredProcess>(disk_.options());
     daemon_->kill9();
     fs::remove_all(daemon_->journal_dir());
@@ -348,6 +349,7 @@ TEST_F(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
 // discards them. With a small size limit, the journal filled up before it held enough records to
 // trigger a checkpoint, so writes were rejected indefinitely.
 TEST_F(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
+  support::reserve_shared_memory();
   const support::TempDir config_dir("/dev/shm");
   const std::string config = config_dir.path() + "/vxenstored.toml";
   // Only a replicated journal can reach this limit before a regular checkpoint is due.

@@ -1,6 +1,5 @@
 // Tests that the history leaves free space for other programs. A write flood grows the history to
 // its limit on a small file system, and another writer on that file system must never get ENOSPC.
-// Requires root to create a private mount.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -105,8 +104,6 @@ class Flood {
 
 class FullDisk : public testing::Test {
  protected:
-  static void SetUpTestSuite() { unshare_mount_namespace(); }
-
   FullDisk() : mount_(dir_.path() + "/disk", 128 * kMebibyte) {
     // The test deletes this ballast later to simulate an administrator freeing space.
     mount_.fill(80 * kMebibyte);
@@ -225,7 +222,6 @@ TEST_F(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
 
 // Guests control the volume of trace output, so the trace must leave free space too.
 TEST(FullTraceDisk, TraceLeavesFreeSpace) {
-  unshare_mount_namespace();
   const support::TempDir dir;
   const SmallMount mount(dir.path() + "/disk", 40 * kMebibyte);
   const std::string trace = dir.path() + "/disk/trace";

@@ -18,7 +18,7 @@
 #include "tests/support/ext4_disk.hh"
 #include "tests/support/helper_path.hh"
 #include "tests/support/history/repository.hh"
-#include "tests/support/small_mount.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -43,8 +43,7 @@ std::string read_image_file(const std::string& file) {
 class PowerCut : public testing::Test {
  protected:
   void SetUp() override {
-    if (!Ext4Disk::is_supported()) GTEST_SKIP() << "loop devices are not available";
-    unshare_mount_namespace();
+    Ext4Disk::require_support();
     Ext4Disk::create_image(image_, 64);
   }
 
@@ -61,7 +60,7 @@ class PowerCut : public testing::Test {
     std::ofstream(snapshot_, std::ios::binary | std::ios::trunc) << current;
   }
 
-  support::TempDir dir_{"/dev/shm"};
+  support::TempDir dir_{support::scratch_parent()};
   std::string image_ = dir_.path() + "/disk";
   std::string snapshot_ = dir_.path() + "/copy";
 };

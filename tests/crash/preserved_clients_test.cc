@@ -13,6 +13,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -100,6 +101,7 @@ TEST_P(PreservedClients, CompletesPartialRequestAfterKill) {
 }
 
 TEST_P(PreservedClients, DeliversUnreadEventsAfterKill) {
+  support::reserve_shared_memory();
   WireClient slow_reader = connect_client();
   WireClient other = connect_client();
   ASSERT_EQ(slow_reader.call(support::kWatch, zstrings({"/w", "token"})).error(), "");
@@ -122,6 +124,7 @@ TEST_P(PreservedClients, DeliversUnreadEventsAfterKill) {
 // Regression test: a connection's slot in the session area retained the memory of its largest
 // output backlog until the connection was closed, and that memory was not charged to any quota.
 TEST_P(PreservedClients, Bug_ReleasesMemoryAfterBurstIsRead) {
+  support::reserve_shared_memory();
   WireClient slow_reader = connect_client();
   WireClient other = connect_client();
   const auto area_kib = [&] {
@@ -225,6 +228,7 @@ TEST_P(PreservedClients, RemovesClientThatDisconnectsWhileDown) {
 // were accessed after the slot was freed. The memory stays mapped, so only ASan detects this
 // (session_area.cc poisons closed slots).
 TEST_P(PreservedClients, Bug_DisconnectWithUnreadEventsAndOpenTransactionIsSafe) {
+  support::reserve_shared_memory();
   WireClient other = connect_client();
   ASSERT_EQ(write(other, "/w", "v"), "");
   const pid_t before = supervised_.daemon_pid();

@@ -14,6 +14,7 @@
 #include "tests/crash/failing_disk.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -86,7 +87,6 @@ class Writer {
 
 class PreservedDiskFault : public testing::Test {
  protected:
-  static void SetUpTestSuite() { unshare_mount_namespace(); }
   void TearDown() override {
     if (HasFailure() && process_) std::printf("daemon output:\n%s\n", process_->output().c_str());
     writers_.clear();
@@ -139,6 +139,7 @@ class PreservedDiskFault : public testing::Test {
 };
 
 TEST_F(PreservedDiskFault, FullJournalDiskWithKills_Overflows) {
+  support::require_mount_namespace();
   process_ = std::make_unique<VxenstoredProcess>(VxenstoredOptions{});
   ASSERT_TRUE(process_->terminate(support::kDefaultTimeout).has_value());
   std::filesystem::remove_all(process_->journal_dir());

@@ -196,7 +196,7 @@ TEST_P(Reboot, Bug_NextDaemonRecordsMissedReset) {
 
 INSTANTIATE_TEST_SUITE_P(Kinds, Reboot,
                          testing::Values(RebootSetup{"Tmpfs", "/dev/shm", false},
-                                         RebootSetup{"Linked", "/tmp", false},
+                                         RebootSetup{"Linked", "/var/tmp", false},
                                          RebootSetup{"Copied", "/dev/shm", true}),
                          [](const auto& info) { return info.param.name; });
 

@@ -477,7 +477,7 @@ TEST_P(Recovery, AfterLossOfSegments_RestoresLatestCommitInsteadOfOlderCheckpoin
 
 INSTANTIATE_TEST_SUITE_P(Kinds, Recovery,
                          testing::Values(JournalSetup{"Tmpfs", "/dev/shm"},
-                                         JournalSetup{"Linked", "/tmp"}),
+                                         JournalSetup{"Linked", "/var/tmp"}),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

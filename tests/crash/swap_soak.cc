@@ -14,8 +14,10 @@
 #include "tests/crash/preserved/client_pool.hh"
 #include "tests/crash/preserved/toolstack.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/stock_host.hh"
 #include "tests/support/store_dump.hh"
+#include "tests/support/xen_program.hh"
 
 namespace vxs::test {
 namespace {
@@ -226,6 +228,8 @@ int main(int argc, char** argv) {
   if (options.seed == 0) options.seed = std::random_device()();
   std::printf("swap_soak: seed %llu\n", static_cast<unsigned long long>(options.seed));
   (void)std::fflush(stdout);
+  vxs::support::require_xen_utils();
+  vxs::support::reserve_shared_memory();
   std::unique_ptr<Soak> soak;
   try {
     soak = std::make_unique<Soak>(options);

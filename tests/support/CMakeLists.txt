@@ -20,8 +20,10 @@ vxs_test_library(vxs_test_support
     fake_machine.cc
     fakexen_library.cc
     frame_client.cc
+    prerequisites.cc
     processes.cc
     run_vxs.cc
+    shared_memory.cc
     shell.cc
     small_mount.cc
     stock_daemon.cc

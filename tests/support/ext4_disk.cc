@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 
 namespace vxs::support {
 namespace {
@@ -22,7 +23,13 @@ void run(const std::string& command) {
 
 }  // namespace
 
-bool Ext4Disk::is_supported() { return ::access("/dev/loop-control", F_OK) == 0; }
+void Ext4Disk::require_support() {
+  // A user namespace cannot mount ext4.
+  require_privilege("CAP_SYS_ADMIN", "unshare --mount true");
+  require_privilege("loop devices", "test -w \"$(losetup --find)\"");
+  require_package("e2fsprogs", "command -v mkfs.ext4");
+  require_mount_namespace();
+}
 
 void Ext4Disk::create_image(const std::string& image, unsigned mib) {
   run("truncate -s " + std::to_string(mib) + "M '" + image +

@@ -6,15 +6,15 @@
 
 namespace vxs::support {
 
-// Requires root and loop devices. Methods throw std::runtime_error if a command fails.
+// Methods throw std::runtime_error if a command fails.
 class Ext4Disk {
  public:
-  // Returns false if the machine has no loop devices, in which case the test should be skipped.
-  static bool is_supported();
+  // Enters a private mount namespace, or skips the test if it cannot mount images.
+  static void require_support();
   // Creates an image file of `mib` MiB and formats it.
   static void create_image(const std::string& image, unsigned mib);
 
-  // Creates `directory` and mounts the image on it. Call test::unshare_mount_namespace() first.
+  // Creates `directory` and mounts the image on it. Call require_support() first.
   Ext4Disk(const std::string& image, std::string directory);
   // Unmounts the image. Retries while it is busy, because a git process can briefly outlive the
   // daemon that started it.

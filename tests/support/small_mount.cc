@@ -1,7 +1,6 @@
 #include "tests/support/small_mount.hh"
 
 #include <fcntl.h>
-#include <sched.h>
 #include <sys/mount.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -11,6 +10,7 @@
 #include <filesystem>
 #include <stdexcept>
 #include <utility>
+#include "tests/support/prerequisites.hh"
 
 namespace vxs::test {
 namespace {
@@ -21,17 +21,9 @@ namespace {
 
 }  // namespace
 
-void unshare_mount_namespace() {
-  static bool unshared = false;
-  if (unshared) return;
-  if (::unshare(CLONE_NEWNS) != 0) fail("unshare(CLONE_NEWNS)");
-  if (::mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0)
-    fail("mount --make-rprivate");
-  unshared = true;
-}
-
 SmallMount::SmallMount(std::string directory, std::uint64_t bytes)
     : directory_(std::move(directory)), bytes_(bytes) {
+  support::require_mount_namespace();
   std::filesystem::create_directories(directory_);
   const std::string options = "mode=0700,size=" + std::to_string(bytes_);
   if (::mount("vxs-test", directory_.c_str(), "tmpfs", 0, options.c_str()) != 0) {
@@ -67,6 +59,7 @@ void SmallMount::set_read_only(bool read_only) {
 }
 
 ReadOnlyBindMount::ReadOnlyBindMount(std::string directory) : directory_(std::move(directory)) {
+  support::require_mount_namespace();
   const char* path = directory_.c_str();
   if (::mount(path, path, nullptr, MS_BIND, nullptr) != 0) fail("mount --bind " + directory_);
   if (::mount("none", path, nullptr, MS_REMOUNT | MS_BIND | MS_RDONLY, nullptr) != 0) {

@@ -1,15 +1,12 @@
 // Private mounts for simulating full and read-only file systems. They are only visible to this
-// process and its children.
+// process and its children. The constructors call require_mount_namespace (prerequisites.hh). A
+// test must call it earlier if it starts a process that should see a later mount.
 #pragma once
 
 #include <cstdint>
 #include <string>
 
 namespace vxs::test {
-
-// Moves the process into a private mount namespace. Later calls have no effect. Requires root, and
-// must be called before any thread is started. Throws std::runtime_error on failure.
-void unshare_mount_namespace();
 
 // Mounts a tmpfs of size `bytes` on `directory`, which is created if necessary. The destructor
 // unmounts it.

@@ -15,9 +15,7 @@ namespace {
 
 Command command_for(const std::string& kind, const std::string& rundir, const std::string& domains,
                     const std::string& machine, const std::vector<std::string>& options) {
-  for (const char* program : {"xenstored", "oxenstored"}) {
-    require_program(xen_program(program), "run tools/check to install it");
-  }
+  require_xen_utils();
   require_program(fakexen_library(), "ninja fakexen");
   Command command;
   command.argv = {required_env("VXS_SOURCE_DIR") + "/tests/fakexen/run-stock", kind, rundir};

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "tests/support/fake_machine.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
@@ -52,7 +53,7 @@ class StockHost {
 
  private:
   support::FakeMachine machine_;
-  support::TempDir dir_{"/dev/shm"};
+  support::TempDir dir_{support::scratch_parent()};
   support::StockDaemon stock_;
 };
 

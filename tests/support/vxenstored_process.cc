@@ -66,6 +66,11 @@ VxenstoredProcess::~VxenstoredProcess() {
   // A clean shutdown flushes the logs and runs LeakSanitizer.
   if (process_->running()) ::kill(-supervisor_pid(), SIGCONT);
   (void)terminate();
+  // A linked journal would occupy /dev/shm until another daemon deletes it.
+  std::error_code ignored;
+  const std::filesystem::path journal = std::filesystem::read_symlink(journal_dir(), ignored);
+  if (journal.string().starts_with("/dev/shm/vxenstored-"))
+    std::filesystem::remove_all(journal.parent_path(), ignored);
   expect_no_crash(contents(output_path()), options_.expects_crashes);
   if (supervisor_crash_signal_ != 0)
     fail_after_crash("the supervisor was killed by signal " +

@@ -4,18 +4,22 @@
 #include <glob.h>
 
 #include <string>
+#include "tests/support/prerequisites.hh"
 
 namespace vxs::support {
 
 /// Returns the path of a program, such as /usr/lib/xen-4.17/bin/xenstored. Picks the oldest version
-/// if several are installed. If the program is not found, returns the glob pattern.
+/// if several are installed. Skips the test if there is none (prerequisites.hh).
 inline std::string xen_program(const std::string& name) {
   const std::string pattern = "/usr/lib/xen-4.*/bin/" + name;
   glob_t found{};
-  if (::glob(pattern.c_str(), 0, nullptr, &found) != 0) return pattern;
+  if (::glob(pattern.c_str(), 0, nullptr, &found) != 0) missing_package("xen-utils");
   std::string path = found.gl_pathv[0];
   ::globfree(&found);
   return path;
 }
+
+/// Skips the test unless those programs are installed.
+inline void require_xen_utils() { (void)xen_program("xenstored"); }
 
 }  // namespace vxs::support

@@ -39,7 +39,7 @@ vxs_kill_soak(daemon --kills 100 --guests 32)
 # This is a regression test: a kill used to lose some of that output.
 vxs_kill_soak(ha --kills 30 --ha-store)
 vxs_kill_soak(all --kills 50 --kill-all)
-vxs_kill_soak(all_on_disk --kills 20 --kill-all --clients 8 --directory /tmp)
+vxs_kill_soak(all_on_disk --kills 20 --kill-all --clients 8 --directory /var/tmp)
 # Sanitizer builds have assertions enabled.
 vxs_kill_soak(short --kills 10 --clients 4 --guests 4 LABELS sanitize)
 vxs_kill_soak(all_short --kills 10 --kill-all --clients 4 LABELS sanitize)

@@ -6,6 +6,7 @@
 
 #include "tests/crash/preserved/crash_point_plan.hh"
 #include "tests/crash/preserved/soak.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/temp_dir.hh"
 
 int main(int argc, char** argv) {
@@ -16,6 +17,7 @@ int main(int argc, char** argv) {
               static_cast<unsigned long long>(options.seed), options.directory.c_str(),
               options.kill_all ? "all processes" : "the daemon");
   (void)std::fflush(stdout);
+  vxs::support::reserve_shared_memory();
   std::optional<vxs::test::preserved::Soak> soak;
   const vxs::support::TempDir directory;
   try {

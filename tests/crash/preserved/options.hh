@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include "tests/support/shared_memory.hh"
 
 namespace vxs::test::preserved {
 
@@ -11,10 +12,10 @@ struct Options {
   std::uint64_t kills = 100;  // If 0, run the load for `seconds` without kills.
   std::uint64_t seconds = 0;  // If 0, run until all kills are done.
   std::size_t clients = 32;
-  std::size_t guests = 0;              // Guests run on a fake Xen machine.
-  std::uint64_t seed = 0;              // If 0, choose a random seed.
-  std::string directory = "/dev/shm";  // Parent of the run and state directories.
-  bool kill_all = false;               // Also kill the supervisor and the history process.
+  std::size_t guests = 0;                             // Guests run on a fake Xen machine.
+  std::uint64_t seed = 0;                             // If 0, choose a random seed.
+  std::string directory = support::scratch_parent();  // Parent of the run and state directories.
+  bool kill_all = false;  // Also kill the supervisor and the history process.
   bool ha_store = false;  // Replies are held until a fake replicator has confirmed their records.
   std::uint64_t max_delay_ms = 30;    // Maximum time from recovery to the next kill.
   std::uint64_t check_interval = 50;  // Number of kills between full checks.

@@ -18,6 +18,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/long_run.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -117,7 +118,7 @@ class Collusion : public testing::Test {
   }
 
   FakeMachine machine_;
-  VxenstoredProcess daemon_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}};
+  VxenstoredProcess daemon_{{.parent_dir = support::scratch_parent(), .machine = machine_.dir()}};
   WireClient dom0_{daemon_.socket_path()};
   std::deque<FakeGuest> guests_;
   std::vector<std::uint32_t> dom0_transactions_;
@@ -127,6 +128,7 @@ class Collusion : public testing::Test {
 };
 
 TEST_F(Collusion, Bug_DeniedRequestsAreNotExecutedOncePermitted) {
+  support::reserve_shared_memory();
   FakeGuest& owner = add_guest();
   FakeGuest& guest = add_guest();
   const auto tx = start_tx(guest);
@@ -142,6 +144,7 @@ TEST_F(Collusion, Bug_DeniedRequestsAreNotExecutedOncePermitted) {
 }
 
 TEST_F(Collusion, Bug_RefusedRequestsDoNotDelayARestart) {
+  support::reserve_shared_memory();
   FakeGuest& guest = add_guest();
   for (int i = 0; i < 1030; ++i) ASSERT_EQ(mkdir(guest, fmt::format("a/{}", i)), kOk);
   const auto tx = start_tx(guest);
@@ -152,6 +155,7 @@ TEST_F(Collusion, Bug_RefusedRequestsDoNotDelayARestart) {
 }
 
 TEST_F(Collusion, Bug_OldVersionsAreFreedAsFastAsAGuestCreatesThem) {
+  support::reserve_shared_memory();
   FakeGuest& guest = add_guest();
   const std::string innermost = create_heavy_chain(guest, "heavy", 900);
   while (start_tx(guest) != 0) {
@@ -161,6 +165,7 @@ TEST_F(Collusion, Bug_OldVersionsAreFreedAsFastAsAGuestCreatesThem) {
 }
 
 TEST_F(Collusion, LongTransactionsAreRestoredOnTheRecoveredTree) {
+  support::reserve_shared_memory();
   FakeGuest& guest = add_guest();
   ASSERT_EQ(write(guest, "input", "old"), kOk);
   const auto reader = start_tx(guest);
@@ -179,6 +184,7 @@ TEST_F(Collusion, LongTransactionsAreRestoredOnTheRecoveredTree) {
 }
 
 TEST_F(Collusion, RandomRequestsKeepTheHeapAndTheRestartBounded) {
+  support::reserve_shared_memory();
   constexpr unsigned kGuests = 3;
   const std::uint64_t seed = support::run_seed(1);
   SCOPED_TRACE(fmt::format("VXS_SEED={}", seed));

@@ -8,6 +8,7 @@
 #include <fstream>
 
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/shared_memory.hh"
 
 namespace vxs::abuse {
 namespace {
@@ -42,8 +43,9 @@ std::string Abuse::domain_path(std::uint32_t domid, const std::string& suffix) {
 }
 
 void Abuse::SetUp() {
-  daemon_.emplace(
-      VxenstoredOptions{.args = args_, .parent_dir = "/dev/shm", .machine = machine_.dir()});
+  support::reserve_shared_memory();
+  daemon_.emplace(VxenstoredOptions{
+      .args = args_, .parent_dir = support::scratch_parent(), .machine = machine_.dir()});
   reconnect_dom0();
   ASSERT_EQ(mkdir(dom0(), "/local/domain"), kOk);
   nodes_before_ = status(dom0(), "nodes");

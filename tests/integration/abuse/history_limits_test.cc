@@ -12,6 +12,7 @@
 #include "tests/support/history/history_fixture.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/status_field.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -31,8 +32,9 @@ class HistoryLimits : public testing::Test {
       (void)daemon->terminate();
       daemon->restart();
     } else {
-      daemon.emplace(support::VxenstoredOptions{
-          .args = {"--config", config_file_}, .parent_dir = "/dev/shm", .machine = machine.dir()});
+      daemon.emplace(support::VxenstoredOptions{.args = {"--config", config_file_},
+                                                .parent_dir = support::scratch_parent(),
+                                                .machine = machine.dir()});
     }
     dom0.emplace(daemon->socket_path());
   }
@@ -90,7 +92,7 @@ class HistoryLimits : public testing::Test {
   }
 
  private:
-  support::TempDir scratch_{"/dev/shm"};
+  support::TempDir scratch_{support::scratch_parent()};
   std::string config_file_ = scratch_.path() + "/vxenstored.toml";
 
  protected:
@@ -101,6 +103,7 @@ class HistoryLimits : public testing::Test {
 };
 
 TEST_F(HistoryLimits, FloodOfResetsEndsNoEpoch) {
+  support::reserve_shared_memory();
   start("max-size = '64M'");  // 512 records per epoch.
   boot(5, "evil");
   for (int i = 0; i < 3000; ++i) {
@@ -114,6 +117,7 @@ TEST_F(HistoryLimits, FloodOfResetsEndsNoEpoch) {
 }
 
 TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
+  support::reserve_shared_memory();
   start("guest-burst = '64K'\nguest-rate = '64K/day'");
   boot(5, "web1");
   connect(5);
@@ -153,6 +157,7 @@ TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
 }
 
 TEST_F(HistoryLimits, EvictionOfCrashPinIsLogged) {
+  support::reserve_shared_memory();
   start("");
   for (std::uint32_t domid = 4; domid <= 8; ++domid) {
     boot(domid, domid == 4 ? "web1" : "evil");
@@ -163,6 +168,7 @@ TEST_F(HistoryLimits, EvictionOfCrashPinIsLogged) {
 }
 
 TEST_F(HistoryLimits, IdleDaemonDeletesExpiredChanges) {
+  support::reserve_shared_memory();
   start("enabled = true");
   (void)daemon->terminate();
   std::filesystem::remove_all(daemon->history_dir());
@@ -193,6 +199,7 @@ TEST_F(HistoryLimits, IdleDaemonDeletesExpiredChanges) {
 }
 
 TEST_F(HistoryLimits, HistoryInMemoryLeavesNothingInTheStateDirectory) {
+  support::reserve_shared_memory();
   start("");
   for (int i = 0; i < 100; ++i)
     ASSERT_EQ(abuse::write(*dom0, "/tool/earlier", std::to_string(i)), kOk);

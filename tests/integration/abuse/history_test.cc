@@ -14,6 +14,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/history/repository.hh"
 #include "tests/support/long_run.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/status_field.hh"
 
@@ -99,7 +100,7 @@ bool has_control_byte(const std::string& text) {
 
 /// Writes `text` to a configuration file that exists until the program exits, and returns its path.
 std::string write_config(const std::string& text) {
-  static const TempDir directory("/dev/shm");
+  static const TempDir directory(support::scratch_parent());
   static int count = 0;
   std::string path = directory.path() + '/' + std::to_string(++count) + ".toml";
   std::ofstream(path) << text;
@@ -192,7 +193,7 @@ TEST_F(History, StoresTwoThousandByteNamesInGit) {
   ASSERT_EQ(write(bad_guest(), std::string(2000, 'n'), "v"), kOk);
   ASSERT_TRUE(wait_for_history());
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
-  const TempDir clone("/dev/shm");
+  const TempDir clone(support::scratch_parent());
   EXPECT_THAT(
       run_in_shell("git clone -q " + daemon().history_dir() + ' ' + clone.path() + "/c 2>&1")
           .output,

@@ -190,10 +190,7 @@ TEST_F(MinimalJournal, G3_LargeValueFloodHidesNoDom0Writes) {
 /// Mounts a 51 MiB file system. That is the size of /run in a 512 MiB dom0 (a tenth of its memory).
 class SmallRunMount {
  protected:
-  SmallRunMount() {
-    test::unshare_mount_namespace();
-    mount_.emplace(temp_dir_.path() + "/run", 51U << 20);
-  }
+  SmallRunMount() { mount_.emplace(temp_dir_.path() + "/run", 51U << 20); }
   TempDir temp_dir_;
   std::optional<test::SmallMount> mount_;
 };

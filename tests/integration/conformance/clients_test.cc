@@ -9,6 +9,8 @@
 #include "tests/integration/conformance/run_client.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/prerequisites.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::conformance {
@@ -16,6 +18,8 @@ namespace {
 
 class Clients : public Conformance {
  protected:
+  Clients() { support::require_package("xenstore-utils", "command -v xenstore-ls"); }
+
   /// Runs a client and returns its output. Fails the test unless the exit status is `code`.
   static std::string run(const std::vector<std::string>& argv, int code = 0) {
     std::vector<std::string> args = argv;
@@ -72,6 +76,7 @@ TEST_F(Clients, K9_XenstoreLs) {
 }
 
 TEST_F(Clients, B6_XenstoreListHandlesMultiPartReplies) {
+  support::reserve_shared_memory();
   std::string expected;
   for (int i = 1000; i < 2500; ++i) {
     ASSERT_EQ(client_.write(test_path("/child") + std::to_string(i), ""), kOk);
@@ -178,6 +183,7 @@ TEST_F(Clients, K1_K2_SupportsAllLibxenstoreCalls) {
 }
 
 TEST_F(Clients, K11_SupportsAllPyxsCalls) {
+  support::require_package("python3-pyxs", "/usr/bin/python3 -c 'import pyxs'");
   EXPECT_EQ(run({"python3",
                  required_env("VXS_SOURCE_DIR") + "/tests/integration/conformance/pyxs_client.py",
                  daemon().socket_path()}),

@@ -5,6 +5,7 @@
 #include <fstream>
 
 #include "tests/integration/conformance/fixture.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/vxenstored_process.hh"
 
 namespace vxs::conformance {
@@ -76,6 +77,7 @@ class Large : public Conformance {
 };
 
 TEST_F(Large, B5_B6_HandlesHundredThousandChildren) {
+  support::reserve_shared_memory();
   Client client = connect();
   const double small_dir_cpu = cpu_time_to_create(client, test_path("/few"), 0, 2000);
   const double fill_seconds = cpu_time_to_create(client, test_path("/many"), 0, kChildren - 2000);
@@ -142,6 +144,7 @@ TEST_F(Large, J18_XSA418_HandlesPathWithThousandComponents) {
 }
 
 TEST_F(Large, B5_LargeDirectorySurvivesRestart) {
+  support::reserve_shared_memory();
   VxenstoredProcess other({.parent_dir = "/dev/shm"});
   std::string path;
   for (int i = 0; i < 1000; ++i) path += "/d";

@@ -19,6 +19,7 @@
 #include "tests/support/fake_machine.hh"
 #include "tests/support/fakexen_library.hh"
 #include "tests/support/processes.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::conformance {
@@ -41,10 +42,10 @@ using support::contents;
 class DebianHost : public ::testing::Test {
  protected:
   DebianHost() {
+    support::require_xen_utils();
     // Become a subreaper, so that this process can reap the daemons that the script starts in the
     // background.
     (void)::prctl(PR_SET_CHILD_SUBREAPER, 1);
-    support::require_program(kScript, "tools/check installs it");
     write("sys/hypervisor/type", "xen\n");
     write("sys/hypervisor/version/major", "4\n");
     // Derive the minor version from the installation directory, e.g. xen-4.17.
@@ -139,7 +140,7 @@ class DebianHost : public ::testing::Test {
     fs::permissions(host_path(name), fs::perms::owner_all);
   }
 
-  support::TempDir dir_{"/dev/shm"};
+  support::TempDir dir_{support::scratch_parent()};
   support::FakeMachine machine_;
 };
 

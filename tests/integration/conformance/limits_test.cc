@@ -16,6 +16,7 @@
 #include "tests/integration/conformance/fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/shared_memory.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -243,6 +244,7 @@ TEST_F(Limits, J14_StalledClientsUseAtMostTwoMiBEach) {
 }
 
 TEST_F(Limits, J14_CoalescesUnreadEventsAboveSixteenMiB) {
+  support::reserve_shared_memory();
   Client client = connect();
   Client watcher = connect();
   ASSERT_EQ(watcher.watch(test_path(), std::string(3900, 't')), kOk);
@@ -266,6 +268,7 @@ TEST_F(Limits, J14_CoalescesUnreadEventsAboveSixteenMiB) {
 }
 
 TEST_F(Limits, J14_DeliversAllUnreadEventsBelowLimit) {
+  support::reserve_shared_memory();
   Client client = connect();
   Client watcher = connect();
   ASSERT_EQ(watcher.watch(test_path(), std::string(3900, 't')), kOk);

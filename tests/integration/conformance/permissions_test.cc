@@ -1,6 +1,7 @@
 // Tests for SET_PERMS (B8) and for the parts of conformance chapters C and G that are observable
 // over a privileged socket. IDs in test names refer to docs/internals/conformance.md.
 #include "tests/integration/conformance/fixture.hh"
+#include "tests/support/shared_memory.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -122,6 +123,7 @@ TEST_F(SetPerms, K7_DomainCanOwnNodesBeforeIntroduction) {
 }
 
 TEST_F(SetPerms, G1_G4_SocketsCanExceedGuestQuota) {
+  support::reserve_shared_memory();
   for (int i = 0; i < 1100; ++i) {
     const std::string path = test_path("/n/") + std::to_string(i);
     ASSERT_EQ(client_.write(path, ""), kOk);

@@ -13,6 +13,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::conformance {
@@ -145,7 +146,7 @@ TEST(DaemonProcess, I5_I8_DaemonModeIsReadyWhenParentExits) {
   EXPECT_EQ(file_stat.st_mode & 07777, 0600U);
   EXPECT_NE(getsid(pid), getsid(0)) << "the daemon must start a new session";
   ASSERT_EQ(kill(pid, SIGTERM), 0);
-  EXPECT_TRUE(eventually([&] { return kill(pid, 0) != 0; }));
+  EXPECT_TRUE(eventually([&] { return support::has_exited(pid); }));
 }
 
 TEST(DaemonProcess, I12_A1_XenstoredPathOverridesSocketPath) {

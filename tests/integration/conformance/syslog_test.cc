@@ -1,5 +1,5 @@
 // Tests that the log is sent to syslog in daemon mode (I8). The tests listen on /dev/log in a
-// private mount namespace, which requires root. IDs in test names refer to
+// private mount namespace. IDs in test names refer to
 // docs/internals/conformance.md.
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -25,7 +25,8 @@
 #include "tests/support/child_process.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
-#include "tests/support/small_mount.hh"
+#include "tests/support/prerequisites.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::conformance {
@@ -46,7 +47,7 @@ constexpr int kInfo = 3 * 8 + 6;
 class PrivateDevMount {
  public:
   PrivateDevMount() {
-    test::unshare_mount_namespace();
+    support::require_mount_namespace();
     std::map<std::string, Descriptor> devices;
     for (const std::string name : {"null", "zero", "random", "urandom"}) {
       devices[name] = Descriptor(::open(("/dev/" + name).c_str(), O_PATH | O_CLOEXEC));
@@ -143,7 +144,7 @@ class DaemonLog : public testing::Test {
   void TearDown() override {
     if (pid_ <= 0) return;
     (void)::kill(pid_, SIGTERM);
-    EXPECT_TRUE(support::eventually([&] { return ::kill(pid_, 0) != 0; }))
+    EXPECT_TRUE(support::eventually([&] { return support::has_exited(pid_); }))
         << "the daemon did not exit";
   }
 

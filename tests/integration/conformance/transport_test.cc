@@ -6,6 +6,7 @@
 
 #include "tests/integration/conformance/fixture.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -37,7 +38,8 @@ TEST_F(Transport, A3_SocketIsPrivateAndReplacesAStaleOne) {
 }
 
 TEST_F(Transport, A4_AnySocketClientIsPrivileged) {
-  if (geteuid() != 0) GTEST_SKIP() << "switching to another user requires root";
+  support::require_other_users();
+  support::require_package("xenstore-utils", "command -v xenstore-ls");
   VxenstoredProcess other({.parent_dir = "/dev/shm"});
   ASSERT_EQ(chmod(other.dir().c_str(), 0755), 0);
   ASSERT_EQ(chmod(other.socket_path().c_str(), 0666), 0);

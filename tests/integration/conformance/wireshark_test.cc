@@ -16,6 +16,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -35,6 +36,7 @@ using support::contents;
 class Wireshark : public testing::Test {
  protected:
   Wireshark() {
+    support::require_package("tshark", "command -v tshark");
     const std::string plugins = home_.path() + "/.local/lib/wireshark/plugins";
     std::filesystem::create_directories(plugins);
     std::filesystem::copy(kSource + "/tools/wireshark/xenstore.lua", plugins);
@@ -50,7 +52,7 @@ class Wireshark : public testing::Test {
   [[nodiscard]] Rows tshark(const std::string& arguments) const {
     // Debian 13's tshark does not load personal plugins when run as root.
     const std::string user =
-        ::geteuid() == 0 ? "setpriv --reuid nobody --regid nogroup --clear-groups" : "";
+        support::can_change_user() ? "setpriv --reuid nobody --regid nogroup --clear-groups" : "";
     const std::string script =
         "cd && cp $0 trace && chmod -R a+rX . && exec " + user + " tshark -2 -r trace " + arguments;
     const ClientResult run =

@@ -73,6 +73,7 @@ TEST_F(StockDaemonTest, DestructorKillsDaemon) {
 }
 
 TEST_F(StockDaemonTest, ThrowsIfDaemonFailsToStart) {
+  require_xen_utils();
   std::filesystem::create_directories(dir_.path() + "/socket/blocked");
   try {
     StockDaemon::start_c(dir_.path());

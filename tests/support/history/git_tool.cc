@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "tests/support/contents.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -29,7 +30,7 @@ void check(int result, const std::string& context) {
 // The libgit2 indexer resolves every delta, verifies every object ID and rejects duplicates.
 std::string indexer_error(const std::string& pack) {
   init_libgit2();
-  const support::TempDir scratch("/dev/shm");
+  const support::TempDir scratch(support::scratch_parent());
   git_indexer* indexer = nullptr;
   git_indexer_progress progress{};
   std::string error;

@@ -14,6 +14,7 @@
 #include "tests/support/history/git_tool.hh"
 #include "tests/support/history/scenario.hh"
 #include "tests/support/history/tree_image.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::history_test {
@@ -60,7 +61,7 @@ class HistoryFixture : public ::testing::Test {
   }
   std::string log(const std::string& arguments) { return git_ok(repository, "log " + arguments); }
 
-  support::TempDir scratch{"/dev/shm"};
+  support::TempDir scratch{support::scratch_parent()};
   std::string repository;
   std::unique_ptr<Env> env = make_posix_env();
   Scenario scenario;

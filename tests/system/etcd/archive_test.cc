@@ -10,6 +10,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -147,7 +148,7 @@ TEST(ReplicationUnits, PassSystemdVerifyAndUseValidCommands) {
         << std::regex_replace(text, command, "ExecStart=/bin/true");
     verify.push_back(dir.path() + "/" + unit);
   }
-  if (access(verify[0].c_str(), X_OK) != 0) GTEST_SKIP() << "systemd-analyze is not installed";
+  if (access(verify[0].c_str(), X_OK) != 0) support::missing_package("systemd");
   const CompletedProcess result = run_program(verify);
   EXPECT_EQ(result.exit_code, 0) << result.err;
   EXPECT_EQ(result.err, "");

@@ -9,6 +9,7 @@
 #include <cstdlib>
 
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
 
 namespace vxs::test {
@@ -119,6 +120,7 @@ TEST(EtcdClient, RejectsInvalidAddresses) {
 }
 
 TEST(EtcdClient, AuthenticatesWithMutualTls) {
+  support::require_package("openssl", "command -v openssl");
   const support::TempDir dir;
   const std::string script = fmt::format(
       "cd {} && openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -days 2 -subj "

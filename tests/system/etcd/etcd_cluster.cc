@@ -14,6 +14,8 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/system/etcd/replicate.hh"
 
 namespace vxs::test {
@@ -110,8 +112,9 @@ int free_port() {
   }
 }
 
-EtcdCluster::EtcdCluster(int members, std::vector<std::string> arguments) : dir_("/dev/shm") {
-  support::require_program("/usr/bin/etcd", "apt install etcd-server");
+EtcdCluster::EtcdCluster(int members, std::vector<std::string> arguments)
+    : dir_(support::scratch_parent()) {
+  support::require_package("etcd-server", "command -v /usr/bin/etcd");
   const bool tls =
       std::find(arguments.begin(), arguments.end(), "--client-cert-auth") != arguments.end();
   std::string initial_cluster;
@@ -231,7 +234,7 @@ std::string EtcdCluster::etcdctl(std::vector<std::string> arguments) const {
   std::string endpoints;
   for (const std::string& address : addresses_)
     endpoints += (endpoints.empty() ? "" : ",") + address;
-  support::require_program("/usr/bin/etcdctl", "apt install etcd-client");
+  support::require_package("etcd-client", "command -v /usr/bin/etcdctl");
   arguments.insert(arguments.begin(),
                    {"env", "ETCDCTL_API=3", "ETCDCTL_ENDPOINTS=" + endpoints, "etcdctl"});
   return run_program(arguments).out;

@@ -1,4 +1,4 @@
-// Runs a cluster of real etcd servers on localhost, with their data in /dev/shm.
+// Runs a cluster of real etcd servers on localhost.
 #pragma once
 
 #include <algorithm>

@@ -9,6 +9,7 @@ user come from Debian's package. Requires root.
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -176,8 +177,13 @@ class FirstSteps(unittest.TestCase):
 if __name__ == "__main__":
     if os.getpid() != 1:
         if subprocess.run(["unshare", "--mount", "--net", "--pid", "--fork", "true"], check=False).returncode:
-            print("skipped: cannot create namespaces; run as root")
+            print("SKIP: missing privilege: CAP_SYS_ADMIN")
             sys.exit(77)
+        for program, package in {"etcd": "etcd-server", "etcdctl": "etcd-client", "ip": "iproute2",
+                                 "openssl": "openssl", "xenstore-ls": "xenstore-utils"}.items():
+            if not shutil.which(program):
+                print(f"SKIP: missing package: {package}")
+                sys.exit(77)
         # All processes, mounts and links disappear with these namespaces.
         os.execvp("unshare", ["unshare", "--mount", "--net", "--pid", "--kill-child", "--mount-proc",
                               sys.executable, "-B", *sys.argv])

@@ -16,6 +16,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/replication/fake_toolstack.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -217,6 +218,7 @@ TEST_F(FleetVms, ShowsXenstoreVersionAndReachability) {
 }
 
 TEST_F(FleetVms, WebUiListsVmsAndHostReachability) {
+  support::require_package("curl", "command -v curl");
   put_host("host-a", kReachableAge, long_running_vm(kWeb, "web"));
   put_host("host-b", 300, long_running_vm(kDb, "db"));
   const VxenstoredProcess local_daemon;

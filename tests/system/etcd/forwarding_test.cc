@@ -13,6 +13,7 @@
 
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/etcd_cluster.hh"
@@ -211,6 +212,7 @@ class ForwardingWithTls : public testing::Test {
     return dir_.path() + '/' + name + suffix;
   }
   void openssl(std::vector<std::string> arguments, const std::string& key) {
+    support::require_package("openssl", "command -v openssl");
     arguments.insert(arguments.begin(), "openssl");
     arguments.insert(arguments.end(), {"-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
                                        "-nodes", "-keyout", file(key, ".key")});

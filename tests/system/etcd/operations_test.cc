@@ -7,6 +7,7 @@
 
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/wire_client.hh"
 #include "tests/system/etcd/ha_host.hh"
 #include "tests/system/etcd/replicate.hh"
@@ -98,6 +99,7 @@ TEST(EtcdEndpoints, EndpointThatJoinsLateFromAnotherClusterIsReportedAndNeverUse
 }
 
 TEST(DistantEtcd, TlsConnectsAcrossLongRoundTrips) {
+  support::require_package("openssl", "command -v openssl");
   const support::TempDir dir;
   const std::string cert = dir.path() + "/cert.pem", key = dir.path() + "/key.pem";
   ASSERT_EQ(run_program({"openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",

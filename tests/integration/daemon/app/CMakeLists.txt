@@ -2,7 +2,6 @@ vxs_test_library(vxs_fake_replicator
   SOURCES quorum/replicator.cc
   LINK vxs_journal vxs_transport)
 
-# Some of these tests use a mount namespace, and therefore require root.
 vxs_test(app_integration_test
   SOURCES
     attribution_test.cc

@@ -25,6 +25,7 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
 #include "tests/support/store_dump.hh"
@@ -192,7 +193,8 @@ TEST_F(ConfinementAttack, ForbiddenActionsFailInHistoryProcess) {
 
 // Shows that the failures in the other tests are caused by confinement.
 TEST_F(ConfinementAttack, SameActionsSucceedWithConfinementOff) {
-  if (::geteuid() != 0) GTEST_SKIP() << "requires root";
+  support::require_privilege("CAP_SYS_ADMIN", "unshare --mount true");
+  support::require_privilege("access to /etc/shadow", "test -r /etc/shadow");
   start_with_probe({"--confinement", "off"});
   const Outcomes outcomes = attack(daemon_->daemon_pid());
   for (const char* name : kFiltered) EXPECT_EQ(outcomes.at(name), 0) << name;

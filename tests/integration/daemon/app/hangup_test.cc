@@ -23,6 +23,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/processes.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -313,7 +314,7 @@ TEST(HangupInDaemonMode, I9_ReloadsConfigurationFile) {
   EXPECT_EQ(::kill(pid, SIGHUP), 0);
   EXPECT_TRUE(eventually([&] { return global_quota(socket, "nodes") == "200"; }));
   EXPECT_EQ(::kill(pid, SIGTERM), 0);
-  EXPECT_TRUE(eventually([&] { return ::kill(pid, 0) != 0; }));
+  EXPECT_TRUE(eventually([&] { return support::has_exited(pid); }));
 }
 
 }  // namespace

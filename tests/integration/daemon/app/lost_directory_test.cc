@@ -187,7 +187,7 @@ TEST_P(LostDirectory, ShutdownLeavesFilesOfNewOwnerUntouched) {
 
 INSTANTIATE_TEST_SUITE_P(Journal, LostDirectory,
                          testing::Values(JournalSetup{"InMemory", "/dev/shm"},
-                                         JournalSetup{"Linked", "/tmp"}),
+                                         JournalSetup{"Linked", "/var/tmp"}),
                          [](const auto& info) { return info.param.name; });
 
 }  // namespace

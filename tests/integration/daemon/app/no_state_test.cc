@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 
+#include "tests/support/prerequisites.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -20,11 +21,8 @@ using support::zstrings;
 using testing::AllOf;
 using testing::HasSubstr;
 
-/// Uses a private mount namespace and therefore requires root.
 class NoStateDirectory : public testing::Test {
  protected:
-  static void SetUpTestSuite() { test::unshare_mount_namespace(); }
-
   void expect_serves(const std::string& state, const std::vector<std::string>& extra_args = {}) {
     support::VxenstoredOptions options{.args = {"--state-dir", state}, .parent_dir = "/dev/shm"};
     options.args.insert(options.args.end(), extra_args.begin(), extra_args.end());
@@ -59,6 +57,7 @@ TEST_F(NoStateDirectory, Bug_ServesIfDirectoryIsNotWritable) {
 }
 
 TEST_F(NoStateDirectory, Bug_ServesOnFullDisk) {
+  support::require_mount_namespace();
   // Enough inodes for the directory, but not for a file inside it.
   ASSERT_EQ(::mount("vxs-test", dir_.path().c_str(), "tmpfs", 0, "nr_inodes=2"), 0);
   expect_serves(dir_.path() + "/state");

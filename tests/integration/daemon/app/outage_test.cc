@@ -1,6 +1,6 @@
 // Conditions on the host under which a stock daemon keeps serving, and so must vxenstored: boot
 // scripts that change Xen's run directory, a full /run, a state directory that does not respond,
-// and changes to the settings. These tests use a mount namespace, and therefore require root.
+// and changes to the settings.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -16,6 +16,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
 #include "tests/support/shell.hh"
@@ -34,7 +35,6 @@ namespace fs = std::filesystem;
 
 class Outage : public testing::Test {
  protected:
-  Outage() { test::unshare_mount_namespace(); }
   ~Outage() override {
     if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
   }
@@ -137,6 +137,7 @@ INSTANTIATE_TEST_SUITE_P(Instance, RunDirectory, testing::Bool(),
 
 class FullRun : public Outage, public testing::WithParamInterface<bool> {
  protected:
+  FullRun() { support::require_mount_namespace(); }
   void SetUp() override {
     fs::create_directory(path("run"));
     ASSERT_EQ(::mount("tmpfs", path("run").c_str(), "tmpfs", 0, "size=90m,nr_inodes=200"), 0);
@@ -227,6 +228,8 @@ INSTANTIATE_TEST_SUITE_P(Of, FullRun, testing::Bool(),
 
 // A stopped FUSE server blocks every operation, as a network file system does without its server.
 TEST_F(Outage, NothingWaitsForHungStateDirectory) {
+  support::require_fuse();
+  support::require_package("bindfs", "command -v bindfs");
   fs::create_directory(path("disk"));
   fs::create_directory(path("mount"));
   ChildProcess server({.argv = {"/usr/bin/bindfs", "-f", path("disk"), path("mount")},
@@ -235,8 +238,7 @@ TEST_F(Outage, NothingWaitsForHungStateDirectory) {
                        .output = path("bindfs.log")});
   std::ofstream(path("disk/mounted")).flush();
   ASSERT_TRUE(eventually([&] { return fs::exists(path("mount/mounted")) || !server.running(); }));
-  ASSERT_TRUE(server.running()) << "this test needs bindfs and /dev/fuse: "
-                                << contents(path("bindfs.log"));
+  ASSERT_TRUE(server.running()) << contents(path("bindfs.log"));
   fs::create_directory(path("disk/log"));
   const std::string log_dir = "log-dir = '" + path("mount/log") + "'\n";
   start({"--state-dir", path("mount/state")}, log_dir);

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -14,6 +15,7 @@
 #include "daemon/client/status.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
 #include "tests/support/shell.hh"
@@ -53,7 +55,8 @@ bool succeeds_as(uid_t id, const std::string& command) {
 class Users : public testing::Test {
  protected:
   void SetUp() override {
-    if (::geteuid() != 0) GTEST_SKIP() << "requires root";
+    support::require_other_users();
+    support::require_privilege("CAP_SYS_ADMIN", "unshare --mount true");
     std::ofstream(passwd_) << kRoot << kOurUsers;
   }
   ~Users() override {
@@ -271,8 +274,26 @@ TEST_F(Users, ClientsAreIdentifiedDespiteHidepid) {
 }
 
 TEST_F(Users, OnlyHistoryLosesProtectionFromOomKiller) {
-  if (run_in_shell("choom -n -900 true 2>&1").wait_status != 0)
-    GTEST_SKIP() << "requires CAP_SYS_RESOURCE";
+  if (run_in_shell("choom -n -900 true 2>&1").wait_status != 0) {
+    // Only CAP_SYS_RESOURCE allows a negative score, so give the history program a simulated one.
+    const std::string score = private_.path() + "/score";
+    std::ofstream(score) << '-';
+    int channel[2];
+    ASSERT_EQ(::socketpair(AF_UNIX, SOCK_SEQPACKET, 0, channel), 0);
+    ::close(channel[1]);
+    ChildProcess history(
+        {.argv = {"/usr/bin/unshare", "--mount", "bash", "-c",
+                  R"(mount --bind "$0" /proc/$$/oom_score_adj && exec "$1" <&$2)", score,
+                  required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-history",
+                  std::to_string(channel[0])},
+         .env = {},
+         .unset = {},
+         .output = {}});
+    ::close(channel[0]);
+    ASSERT_TRUE(history.wait(kDefaultTimeout));
+    EXPECT_EQ(contents(score), "0");
+    return;
+  }
   start({}, "exec choom -n -900 --");
   expect_users(kDaemonId, kHistoryId);
   EXPECT_EQ(proc_file(daemon_->daemon_pid(), "oom_score_adj"), "-900\n");
@@ -293,7 +314,7 @@ TEST_F(Users, StoppedSupervisorDelaysOnlyOneRequest) {
 }
 
 TEST(WithoutTmpfs, WritesSurviveCrashAndShutdown) {
-  if (::geteuid() != 0) GTEST_SKIP() << "requires root";
+  support::require_mount_namespace();
   VxenstoredProcess daemon(
       VxenstoredOptions{.parent_dir = "/var/tmp",
                         .wrapper = {"/usr/bin/unshare", "--mount", "sh", "-c",

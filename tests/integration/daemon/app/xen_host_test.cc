@@ -16,11 +16,8 @@ namespace {
 using testing::HasSubstr;
 using testing::ThrowsMessage;
 
-/// Uses a private mount namespace and therefore requires root.
 class HostWithoutModules : public testing::Test {
  protected:
-  static void SetUpTestSuite() { test::unshare_mount_namespace(); }
-
   void write(const std::string& name, const std::string& text) const {
     std::filesystem::create_directories("/sys/hypervisor");
     std::ofstream("/sys/hypervisor/" + name) << text;

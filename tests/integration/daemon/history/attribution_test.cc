@@ -6,6 +6,7 @@
 #include <fstream>
 
 #include "tests/support/history/git_tool.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -34,6 +35,7 @@ class Attribution : public ::testing::Test {
 };
 
 TEST_F(Attribution, RecordsScriptThatStartedClient) {
+  support::require_package("xenstore-utils", "command -v xenstore-write");
   const std::string script = daemon_.dir() + "/vif-bridge";
   std::ofstream(script) << "#!/bin/sh\nxenstore-write /hotplug-status connected\nexit 0\n";
   std::filesystem::permissions(script, std::filesystem::perms::owner_all);

@@ -12,7 +12,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/ext4_disk.hh"
 #include "tests/support/long_run.hh"
-#include "tests/support/small_mount.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -68,15 +68,14 @@ class Nodes {
 // ten seconds' worth of changes in a burst and triggers publication with a status request, which
 // writes the same data.
 TEST(DiskCost, AtMostTenKilobytesPerChangeAtFiveChangesPerSecond) {
-  if (!support::Ext4Disk::is_supported()) GTEST_SKIP() << "loop devices are not available";
-  test::unshare_mount_namespace();
-  const support::TempDir dir{"/dev/shm"};
+  support::Ext4Disk::require_support();
+  const support::TempDir dir{support::scratch_parent()};
   const std::string image = dir.path() + "/disk", mounted = dir.path() + "/mounted";
   support::Ext4Disk::create_image(image, 4096);
   const support::Ext4Disk disk(image, mounted);
   // The journal and the sockets are on tmpfs, as on a real host.
   const support::VxenstoredProcess daemon(
-      {.args = {"--state-dir", mounted + "/state"}, .parent_dir = "/dev/shm"});
+      {.args = {"--state-dir", mounted + "/state"}, .parent_dir = support::scratch_parent()});
   Nodes nodes(daemon.socket_path());
   const auto publish = [&] {
     const std::uint64_t seq = nodes.status("seq");

@@ -18,7 +18,9 @@
 #include "store/base/packet.hh"
 #include "store/journal/writer/open_journal.hh"
 #include "tests/integration/daemon/history/history_driver.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/processes.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -123,6 +125,7 @@ class HistoryProcessTest : public testing::Test {
 };
 
 TEST_F(HistoryProcessTest, StopPublishesAllRecordsWithinTimeout) {
+  support::reserve_shared_memory();
   commit(2000);
   auto history = start();
   history.stop();
@@ -225,6 +228,7 @@ TEST_F(HistoryProcessTest, Bug_UnmapsPacksWhenIdle) {
 // exceeded its memory bound after 4,500 kills, because later daemons inherited a larger backlog
 // than earlier ones.
 TEST_F(HistoryProcessTest, Bug_ReleasesCatchUpMemoryWhenIdle) {
+  support::reserve_shared_memory();
   constexpr std::int64_t kSlackKb = 2 << 10;
   // With a size limit, the rollup would hold these records until their minute has ended.
   config_.history_max_size = {.percent = 0, .mib = 0};
@@ -276,6 +280,7 @@ TEST_F(HistoryProcessTest, Bug_ShortLivedDaemonsPublishOldRecords) {
 // Regression test: the history always read to the end of the journal, which could delay shutdown
 // indefinitely.
 TEST_F(HistoryProcessTest, AbortedProcessExitsEarlyAndNextProcessCatchesUp) {
+  support::reserve_shared_memory();
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
   const Seq count = 2000;  // These builds are unoptimised, and write a few hundred per second.
 #else
@@ -353,7 +358,8 @@ TEST_F(HistoryProcessTest, ProcessThatSendsDescriptorIsReplaced) {
   const pid_t pid = history->pid();
   const Descriptor process(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0)));
   const Descriptor channel(static_cast<int>(::syscall(SYS_pidfd_getfd, process.get(), 0, 0)));
-  if (!channel && (errno == ENOSYS || errno == EPERM)) GTEST_SKIP() << "requires pidfd_getfd()";
+  if (!channel && errno == ENOSYS) GTEST_SKIP() << "the kernel lacks pidfd_getfd()";
+  if (!channel && errno == EPERM) support::missing_privilege("CAP_SYS_PTRACE");
   ASSERT_TRUE(channel) << "errno " << errno;
   const std::string find_first_segment{'\x20', '\x01'};
   ASSERT_TRUE(send_packet(channel.get(), find_first_segment, process.get()));
@@ -377,10 +383,7 @@ TEST_F(HistoryProcessTest, CommandSurvivesRestart) {
 class HistoryOnSmallDisk : public HistoryProcessTest {
  protected:
   static constexpr std::uint64_t kMib = 1U << 20;
-  void SetUp() override {
-    test::unshare_mount_namespace();
-    disk_.emplace(config_.state_dir, 100 * kMib);
-  }
+  void SetUp() override { disk_.emplace(config_.state_dir, 100 * kMib); }
   void set_free(std::uint64_t bytes) {
     // Shrink the ballast in one step, so that the history never sees more than `bytes`.
     const std::string ballast = config_.state_dir + "/ballast";

@@ -18,6 +18,7 @@
 #include "tests/support/history/git_tool.hh"
 #include "tests/support/history/repository.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -110,6 +111,7 @@ TEST(KilledHistory, CatchesUpWithEveryChange) {
 }
 
 TEST(Isolation, StoppedHistoryDelaysNoWriteAndRecordsGapOnceJournalIsFull) {
+  support::require_large_shared_memory();
   const support::TempDir dir;
   std::ofstream(dir.path() + "/config") << "journal-max-size = \"64MiB\"\n";
   support::VxenstoredProcess daemon(

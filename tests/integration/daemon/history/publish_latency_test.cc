@@ -18,6 +18,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -135,6 +136,7 @@ std::vector<milliseconds> measure_latencies(const support::VxenstoredProcess& da
 }
 
 TEST(PublishLatency, UnderOneSecondAt5000CommitsPerSecond) {
+  support::reserve_shared_memory();
   const support::VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   Writer writer(daemon.socket_path());
   const auto begin = steady_clock::now();

@@ -18,6 +18,7 @@
 #include "tests/support/helper_path.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -77,6 +78,7 @@ class Flood {
 // Shutdown once took 7.5 s after a million commits, because it waited for unread records and for
 // pack compaction. `tests/long shutdown` tests at that scale.
 TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
+  support::reserve_shared_memory();
   const long commits = support::run_size(30'000L);
   VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   Flood flood(daemon.socket_path());
@@ -101,6 +103,7 @@ TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
 
 // Epochs are closed and expire, and packs are compacted, while each disk sync takes up to 0.9 s.
 TEST(Rotation, DoesNotDelayRequests) {
+  support::reserve_shared_memory();
   const support::TempDir dir;  // on disk, because slow_disk does not delay tmpfs
   const std::string configuration = dir.path() + "/vxenstored.toml";
   std::ofstream(configuration) << "[history]\nmax-size = \"64M\"\n";

@@ -15,6 +15,7 @@
 #include "tests/integration/daemon/host/tiny_daemon.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/processes.hh"
 
 namespace vxs::testing_shell {
 namespace {
@@ -36,7 +37,7 @@ class DaemonMode : public TinyDaemonTest {
     const int pid = background_pid();
     if (pid > 0) {
       ::kill(pid, SIGTERM);
-      eventually([&] { return ::kill(pid, 0) != 0; });
+      eventually([&] { return support::has_exited(pid); });
     }
   }
 

@@ -10,6 +10,7 @@
 #include "daemon/process/file_lock.hh"
 #include "store/base/env.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::process {
@@ -45,6 +46,12 @@ TEST_F(JournalDirectory, IsLinkedIntoMemoryAndFoundAgain) {
   const fs::path target = prepare(journal_ + "/");
   EXPECT_TRUE(make_posix_env()->is_memory_file_system(target));
   EXPECT_EQ(fs::status(target).permissions(), fs::perms::owner_all);
+  EXPECT_EQ(prepare(journal_), target);
+}
+
+TEST_F(JournalDirectory, IsFoundAgainAfterChangeOfOwner) {
+  support::require_other_users();
+  const fs::path target = prepare(journal_);
   ASSERT_EQ(::chown(target.c_str(), 65534, 65534), 0);
   EXPECT_EQ(prepare(journal_), target);
 }
@@ -70,6 +77,7 @@ TEST_F(JournalDirectory, KeepsJournalsThatAreLockedOrMovedAside) {
 }
 
 TEST_F(JournalDirectory, IgnoresDirectoryThatAnotherUserCreatedAfterReboot) {
+  support::require_other_users();
   const fs::path forged = prepare(journal_);
   ASSERT_EQ(::chown(forged.parent_path().c_str(), 65534, 65534), 0);
   EXPECT_NE(prepare(journal_), forged);

@@ -4,6 +4,7 @@
 
 #include "tests/integration/daemon/host/tiny_daemon.hh"
 #include "tests/support/contents.hh"
+#include "tests/support/processes.hh"
 
 namespace vxs::testing_shell {
 namespace {
@@ -29,7 +30,7 @@ TEST_F(Log, DaemonModeWritesNothingToStandardError) {
   const int pid = std::atoi(support::contents(temp_path("pid")).c_str());
   ASSERT_GT(pid, 0);
   ::kill(pid, SIGTERM);
-  EXPECT_TRUE(eventually([&] { return ::kill(pid, 0) != 0; }));
+  EXPECT_TRUE(eventually([&] { return support::has_exited(pid); }));
   EXPECT_EQ(output(), "");
 }
 

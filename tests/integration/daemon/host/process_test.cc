@@ -26,6 +26,7 @@
 #include "daemon/process/signals.hh"
 #include "daemon/process/xen_probe.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::process {
@@ -127,7 +128,8 @@ TEST_F(Listen, KeepsFileThatIsNotAStreamSocket) {
 }
 
 TEST_F(Listen, RejectsOverlongPath) {
-  const auto socket = ListenSocket::open("/" + std::string(120, 'x'));
+  const support::TempDir parent;
+  const auto socket = ListenSocket::open(parent.path() + "/" + std::string(120, 'x'));
   ASSERT_FALSE(socket.has_value());
   EXPECT_THAT(socket.error().message, HasSubstr("at most 107 bytes"));
 }
@@ -183,7 +185,9 @@ TEST(Holder, Bug_ReportsParentEvenIfChildHasLowerPid) {
     args.set_tid = reinterpret_cast<std::uintptr_t>(&requested_pid);
     args.set_tid_size = 1;
     child = ::syscall(SYS_clone3, &args, sizeof(args));
-    if (child < 0 && errno != EEXIST) GTEST_SKIP() << "choosing a pid requires root and a free pid";
+    if (child >= 0 || errno == EEXIST) continue;
+    if (errno == EINVAL) GTEST_SKIP() << "no lower pid is free";
+    support::missing_privilege("CAP_SYS_ADMIN");
   }
   while (child == 0) ::pause();
   EXPECT_EQ(lock_holder(file), ::getpid());

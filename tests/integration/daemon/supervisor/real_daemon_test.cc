@@ -31,7 +31,9 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/fakexen_library.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/supervisor/supervised.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/wire_client.hh"
@@ -113,7 +115,7 @@ class RealDaemonUnderSystemd : public ::testing::Test {
   }
 
   const std::string program_ = std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
-  support::TempDir dir_{"/dev/shm"};
+  support::TempDir dir_{support::scratch_parent()};
   FakeSystemd systemd_;
   std::unique_ptr<Supervised> supervised_;
 };
@@ -393,6 +395,7 @@ TEST_F(ReexecUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
 }
 
 TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
+  support::require_package("procps", "command -v pgrep");
   const auto long_lived = client();
   update_to(
       "[ $1 != --version ] || { daemon=$(pgrep -oxP $PPID xenstored); kill -9 $daemon; "
@@ -408,6 +411,7 @@ TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
 // Regression test: the new supervisor exited because it could not monitor a daemon that a shell had
 // already reaped.
 TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonReapedDuringReexec) {
+  support::require_package("procps", "command -v pgrep");
   const auto long_lived = client();
   update_to(
       "[ $1 != --version ] || exit 0\ndaemon=$(pgrep -oxP $$ xenstored)\nkill -9 $daemon\n"

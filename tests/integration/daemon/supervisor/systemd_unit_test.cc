@@ -15,6 +15,7 @@
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::supervisor {
@@ -92,7 +93,7 @@ TEST_F(Unit, ConfiguresNotificationsAndWatchdog) {
 }
 
 TEST_F(Unit, PassesSystemdAnalyzeVerify) {
-  if (::access(kAnalyze.c_str(), X_OK) != 0) GTEST_SKIP() << "systemd-analyze is not installed";
+  if (::access(kAnalyze.c_str(), X_OK) != 0) support::missing_package("systemd");
   // systemd-analyze checks that the executables exist, so substitute one that does.
   for (std::size_t pos = 0; (pos = text_.find("/usr/lib/vxenstored", pos)) != std::string::npos;) {
     text_.replace(pos, text_.find_first_of(" \n", pos) - pos, "/bin/true");
@@ -108,7 +109,7 @@ TEST_F(Unit, PassesSystemdAnalyzeVerify) {
 // systemd-analyze cannot see that a process changes user itself. This test therefore lists each
 // unit's capabilities, and scores the rest of its sandbox.
 TEST(Units, HaveLowSecurityExposure) {
-  if (::access(kAnalyze.c_str(), X_OK) != 0) GTEST_SKIP() << "systemd-analyze is not installed";
+  if (::access(kAnalyze.c_str(), X_OK) != 0) support::missing_package("systemd");
   const std::string change_user =
       "CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_KILL CAP_SETGID CAP_SETUID";
   std::map<std::string, std::string> capabilities{

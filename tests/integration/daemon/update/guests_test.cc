@@ -15,6 +15,7 @@
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/requests.hh"
+#include "tests/support/shared_memory.hh"
 
 namespace vxs::test {
 namespace {
@@ -27,7 +28,8 @@ using testing::HasSubstr;
 class LiveUpdateGuests : public WithMachine, public LiveUpdate {
  protected:
   LiveUpdateGuests()
-      : LiveUpdate({}, "/dev/shm", machine_.dir()), dom0_(supervisor.socket_path()) {}
+      : LiveUpdate({}, support::scratch_parent(), machine_.dir()),
+        dom0_(supervisor.socket_path()) {}
 
   FakeGuest& add_guest(std::uint32_t domid) {
     machine_.create_domain(domid);

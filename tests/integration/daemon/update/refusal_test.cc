@@ -15,6 +15,7 @@
 #include "tests/integration/daemon/update/update_fixture.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/store_dump.hh"
 #include "tests/support/temp_dir.hh"
@@ -178,7 +179,7 @@ TEST_F(LiveUpdateRefused, H5_RollsBackOnInvalidOptions) {
 // The two journals have the same number of records but produce different trees.
 TEST_F(LiveUpdateRefused, H5_RollsBackIfTreeDiffersAtSameSeq) {
   support::VxenstoredOptions options;
-  options.parent_dir = "/dev/shm";
+  options.parent_dir = support::scratch_parent();
   support::VxenstoredProcess other(options);
   const auto seq = [](WireClient& client) { return test::status_number(client, "seq"); };
   WireClient live_client = client();
@@ -207,7 +208,7 @@ TEST_F(LiveUpdateRefused, H5_RollsBackIfTreeDiffersAtSameSeq) {
 // Regression test: vxenstored passed oxenstored's compatibility check but then exited immediately,
 // leaving the host without Xenstore.
 TEST(Oxenstored, Bug_H13_HandsOverOnlyIfVxenstoredCanStart) {
-  const support::TempDir dir("/dev/shm");
+  const support::TempDir dir(support::scratch_parent());
   auto oxenstored = support::StockDaemon::start_oxenstored(dir.path());
   WireClient client(oxenstored.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/a"}) + "1").error(), "");

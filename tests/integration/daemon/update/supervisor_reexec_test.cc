@@ -12,6 +12,7 @@
 
 #include "tests/integration/daemon/update/update_fixture.hh"
 #include "tests/support/processes.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::test {
@@ -34,7 +35,7 @@ class SupervisorReexec : public testing::Test {
   ~SupervisorReexec() override {
     const pid_t supervisor_pid = pid();
     ::kill(supervisor_pid, SIGTERM);
-    EXPECT_TRUE(eventually([&] { return ::kill(supervisor_pid, 0) != 0; }));
+    EXPECT_TRUE(eventually([&] { return support::has_exited(supervisor_pid); }));
   }
 
   /// Replaces the binary by renaming a new file over it, as a package manager does.
@@ -59,7 +60,7 @@ class SupervisorReexec : public testing::Test {
     return client.call(support::kWrite, zstrings({"/a"}) + value).error();
   }
 
-  support::TempDir dir_{"/dev/shm"};
+  support::TempDir dir_{support::scratch_parent()};
   const std::string program_ = dir_.path() + "/vxenstored";
 };
 

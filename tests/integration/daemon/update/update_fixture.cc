@@ -45,7 +45,9 @@ std::string UpdateCommand::output() const { return support::contents(output_); }
 
 LiveUpdate::LiveUpdate(std::vector<std::string> extra_args, const std::string& parent,
                        const std::string& machine)
-    : supervisor({.args = std::move(extra_args), .parent_dir = parent, .machine = machine}) {}
+    : supervisor({.args = std::move(extra_args), .parent_dir = parent, .machine = machine}) {
+  support::require_xen_utils();
+}
 
 void LiveUpdate::TearDown() {
   if (HasFailure()) std::printf("daemon log:\n%s\n", supervisor.output().c_str());

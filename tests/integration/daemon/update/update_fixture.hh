@@ -17,6 +17,7 @@
 #include "tests/support/child_process.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
 
@@ -47,7 +48,8 @@ class LiveUpdate : public testing::Test {
  protected:
   /// `machine` is the directory of a support::FakeMachine, for tests that need guests.
   explicit LiveUpdate(std::vector<std::string> extra_args = {},
-                      const std::string& parent = "/dev/shm", const std::string& machine = "");
+                      const std::string& parent = support::scratch_parent(),
+                      const std::string& machine = "");
   void TearDown() override;
 
   /// Returns the daemon's pid, waiting for the daemon to start if necessary.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "tests/support/history/git_tool.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::history_test {
@@ -13,7 +14,7 @@ namespace {
 /// Runs the shell command `command` in the repository. Returns its stderr output, followed by the
 /// exit status if that is non-zero. The command may use $OUT, a private temporary directory.
 std::string run_for_errors(const std::string& repository, const std::string& command) {
-  const support::TempDir out("/dev/shm");
+  const support::TempDir out(support::scratch_parent());
   const Output output =
       shell("OUT='" + out.path() + "'; export GIT_CONFIG_NOSYSTEM=1 GIT_CONFIG_GLOBAL=/dev/null; " +
             "cd '" + repository + "' && { " + command + "; } 2>&1 >/dev/null");

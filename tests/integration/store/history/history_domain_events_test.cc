@@ -2,6 +2,7 @@
 #include "store/history/reader/check.hh"
 #include "store/history/reader/repository.hh"
 #include "tests/support/history/history_fixture.hh"
+#include "tests/support/shared_memory.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -142,7 +143,7 @@ TEST_F(HistoryDomainEventsTest, CommitsAreIndependentOfRestartPoint) {
   const std::string expected = git_ok(repository, "rev-parse main");
   const std::size_t count = lifecycle().size();
   for (std::size_t restart_index = 0; restart_index < count; ++restart_index) {
-    const support::TempDir other("/dev/shm");
+    const support::TempDir other(support::scratch_parent());
     repository = other.path() + "/again.git";
     reopen();
     for (const OwnedRecord& record : scenario.records()) add(record);

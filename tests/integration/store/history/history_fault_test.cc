@@ -13,6 +13,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/history/history_fixture.hh"
 #include "tests/support/long_run.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
@@ -35,7 +36,7 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
   for (const bool reopen_writer : {false, true}) {
     bool reached_end = false;
     for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
-      const support::TempDir scratch("/dev/shm");
+      const support::TempDir scratch(support::scratch_parent());
       const std::string repository = scratch.path() + "/h.git";
       auto env = store::test::FaultEnv::wrapping(*real);
       auto writer = store::open_history_writer(env, options_for(repository, true));
@@ -91,7 +92,7 @@ TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
         "prune --expire=now", "pack-refs --all --prune"}) {
     for (const std::string lock : {"/refs/heads/main.lock", "/packed-refs.lock"}) {
       SCOPED_TRACE(command + " before " + lock);
-      const support::TempDir scratch("/dev/shm");
+      const support::TempDir scratch(support::scratch_parent());
       const std::string repository = scratch.path() + "/h.git";
       auto env = store::test::FaultEnv::wrapping(*real);
       auto writer = store::open_history_writer(env, options_for(repository, false));
@@ -123,7 +124,7 @@ TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
   const auto real = make_posix_env();
   bool created = false;
   for (int fail_index = 0; !created && fail_index < 100; ++fail_index) {
-    const support::TempDir scratch("/dev/shm");
+    const support::TempDir scratch(support::scratch_parent());
     auto env = store::test::FaultEnv::wrapping(*real);
     env.fail_at(fail_index, 1);
     created =
@@ -171,7 +172,7 @@ constexpr int kMinKills = 12;
 #endif
 
 TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
-  const support::TempDir scratch("/dev/shm");
+  const support::TempDir scratch(support::scratch_parent());
   const std::string repository = scratch.path() + "/h.git";
   std::mt19937_64 random(support::run_seed(99));
   Scenario scenario;
@@ -219,7 +220,7 @@ TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
   ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == 0);
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   EXPECT_EQ(repository_errors(repository), "");
-  const support::TempDir reference_dir("/dev/shm");
+  const support::TempDir reference_dir(support::scratch_parent());
   const pid_t reference_child = fork();
   if (reference_child == 0)
     run_writer_and_exit(reference_dir.path() + "/h.git", scenario.records());

@@ -6,6 +6,7 @@
 #include <random>
 
 #include "tests/support/history/history_fixture.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/store/fault_env.hh"
 
 namespace vxs::history_test {
@@ -208,7 +209,7 @@ TEST(HistoryMemory, RecoversFromAnyWriteErrorInStreamedPack) {
   const auto real = make_posix_env();
   bool reached_end = false;
   for (int fail_index = 0; !reached_end && fail_index < 100; ++fail_index) {
-    const support::TempDir scratch("/dev/shm");
+    const support::TempDir scratch(support::scratch_parent());
     store::HistoryOptions options;
     options.repository = scratch.path() + "/h.git";
     options.host = "testhost";

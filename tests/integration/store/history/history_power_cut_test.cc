@@ -12,6 +12,7 @@
 
 #include "tests/support/history/history_fixture.hh"
 #include "tests/support/long_run.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/store/fault_env.hh"
 
 static vxs::store::test::FaultEnv* mirrored_env = nullptr;
@@ -121,7 +122,7 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
     return {ids.begin(), ids.end()};
   }
 
-  support::TempDir scratch_{"/dev/shm"};
+  support::TempDir scratch_{support::scratch_parent()};
   std::string repository_ = scratch_.path() + "/state/history.git";
   std::unique_ptr<Env> posix_ = make_posix_env();
   store::test::FaultEnv env_ = store::test::FaultEnv::mirroring(*posix_, scratch_.path(), seed());

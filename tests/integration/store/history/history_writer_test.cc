@@ -5,6 +5,7 @@
 
 #include "store/history/format/newest_seq.hh"
 #include "tests/support/history/history_fixture.hh"
+#include "tests/support/shared_memory.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -364,7 +365,7 @@ TEST_F(HistoryWriterTest, SameRecordsGiveTheSameCommitIds) {
   const std::string expected_head = git_ok(repository, "rev-parse main");
   const std::string expected_conflicts = git_ok(repository, "for-each-ref refs/conflicts");
   for (int variant = 0; variant < 3; ++variant) {
-    const support::TempDir other("/dev/shm");
+    const support::TempDir other(support::scratch_parent());
     repository = other.path() + "/again.git";
     reopen();
     for (const OwnedRecord& record : scenario.records()) {
@@ -392,7 +393,7 @@ TEST_F(HistoryWriterTest, SameRecordsGiveTheSameCommitIds) {
 TEST_F(HistoryWriterTest, OtherHostProducesSameCommitsFromReplicatedRecords) {
   scenario.write("/a", "1");
   flush();
-  const support::TempDir other("/dev/shm");
+  const support::TempDir other(support::scratch_parent());
   ASSERT_EQ(shell("cp -r '" + repository + "' '" + other.path() + "/history.git'").status, 0);
   scenario.write("/a", "2");
   flush();

@@ -40,8 +40,8 @@ vxs_test(ingest_integration_test
 
 vxs_add_test(promtool_checks
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/promtool_checks
-    $<TARGET_FILE:vxs> $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxs_integration_test>
-  RUNS vxenstored vxs vxs_integration_test
+    $<TARGET_FILE:vxs> $<TARGET_FILE:vxenstored>
+  RUNS vxenstored vxs
   LABELS sanitize_long)
 
 vxs_add_test(json_schema

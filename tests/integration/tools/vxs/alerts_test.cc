@@ -18,6 +18,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/temp_dir.hh"
 #include "tools/vxs/health/metrics_text.hh"
 #include "tools/vxs/health/problems.hh"
@@ -326,8 +327,8 @@ nlohmann::json promtool_case(const Scenario& scenario) {
 }
 
 TEST(Alerts, PrometheusFiresForExactlyTheProblemsThatStatusReports) {
-  const char* const promtool = std::getenv("VXS_PROMTOOL");
-  if (promtool == nullptr) GTEST_SKIP() << "run by promtool_checks, which provides promtool";
+  const std::string promtool = support::required_env("VXS_SOURCE_DIR") + "/tools/dev/promtool";
+  support::require_package("promtool", "'" + promtool + "' --version");
   nlohmann::json file{{"rule_files", nlohmann::json::array({rules_path()})}};
   for (const Scenario& scenario : scenarios()) file["tests"].push_back(promtool_case(scenario));
   const support::TempDir dir;

@@ -1,4 +1,4 @@
-"""Tests `vxs git` and the archive on a hostile repository that another user owns. Requires root."""
+"""Tests `vxs git` and the archive on a hostile repository that another user owns."""
 
 import os
 import pty
@@ -11,10 +11,10 @@ SYSTEMD = Path(__file__).resolve().parents[4] / "systemd"
 os.environ["PATH"] = f"{os.environ['VXS_BUILD_DIR']}/tools:{os.environ['PATH']}"
 
 
-class RootOwner(unittest.TestCase):
+class SameOwner(unittest.TestCase):
     """A host on which our users do not exist."""
 
-    OWNER = 0
+    OWNER, GROUP = os.geteuid(), os.getegid()
 
     def setUp(self):
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory(dir="/tmp")))
@@ -32,7 +32,7 @@ class RootOwner(unittest.TestCase):
               git config --file history.git/config $key $PWD/exploit
             done
             git config --file history.git/config url.ssh://evil/.insteadOf /
-            chown -R {self.OWNER}:{self.OWNER} .""")
+            chown -R {self.OWNER}:{self.GROUP} .""")
 
     def tearDown(self):
         self.assertFalse((self.dir / "executed").exists())
@@ -91,8 +91,15 @@ class RootOwner(unittest.TestCase):
         self.assertEqual((self.dir / "victim").read_bytes(), b"")
 
 
-class OtherOwner(RootOwner):
-    OWNER = 64123
+class OtherOwner(SameOwner):
+    OWNER = GROUP = 64123
+
+    def setUp(self):
+        probe = ["setpriv", f"--reuid={self.OWNER}", "true"]
+        if subprocess.run(probe, capture_output=True, check=False).returncode:
+            print("\nSKIP: missing privilege: CAP_SETUID", flush=True)
+            self.skipTest("cannot change the user")
+        super().setUp()
 
     def test_inherits_no_privileges(self):
         probe = self.probe("""
@@ -120,4 +127,5 @@ class OtherOwner(RootOwner):
 
 
 if __name__ == "__main__":
+    os.umask(0o022)
     unittest.main()

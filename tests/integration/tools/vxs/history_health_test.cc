@@ -12,6 +12,7 @@
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -99,7 +100,7 @@ TEST_F(HistoryHealth, WhyJudgesAsOfLastRecordedMoment) {
 }
 
 TEST_F(HistoryHealth, StatusAndMetricsReportHungStateDirectory) {
-  if (!std::ofstream("/dev/fuse", std::ios::in)) GTEST_SKIP() << "needs /dev/fuse";
+  support::require_fuse();
   // No process serves this FUSE mount, so every access blocks.
   const std::string script = R"(exec 3<>/dev/fuse
 mount -i -c -n -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 hung "$1" || exit

@@ -16,11 +16,16 @@ import shutil
 import socket
 import struct
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
 
-import jsonschema
+try:
+    import jsonschema
+except ModuleNotFoundError:
+    print("SKIP: missing package: python3-jsonschema")
+    sys.exit(77)
 
 BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
 SCHEMA = json.loads((BUILD / "docs/vxs.schema.json").read_text())
@@ -292,11 +297,12 @@ class OutputTest(unittest.TestCase):
                     self.check_locks()
             else:
                 expected.remove("disk_lock")
-            if REPLICATE.exists() and shutil.which("etcd"):
+            if REPLICATE.exists() and shutil.which("etcd") and shutil.which("etcdctl"):
                 with self.subTest("fleet"):
                     self.check_fleet()
             else:
-                print("skipping vxs fleet: vxenstored-replicate or etcd is missing")
+                package = "etcd-server, etcd-client" if REPLICATE.exists() else "libgrpc++-dev"
+                print(f"\nSKIP: missing package: {package}", flush=True)
                 expected -= {"fleet_store", "fleet_vm"}
         self.assertEqual(self.seen, expected)
 

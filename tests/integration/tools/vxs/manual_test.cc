@@ -10,6 +10,7 @@
 #include "tests/integration/tools/vxs/fixture.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/temp_dir.hh"
@@ -143,6 +144,8 @@ TEST(ManualTest, BashCompletesCommandsAndOptions) {
 }
 
 TEST(ManualTest, FishAndZshCompleteLikeBash) {
+  support::require_package("fish", "command -v fish");
+  support::require_package("zsh", "command -v zsh");
   const support::TempDir dir;
   const std::string source = support::required_env("VXS_SOURCE_DIR") + "/tools/completion/";
   // Use the same directory layout as the packages.

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "tests/support/contents.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/run_vxs.hh"
 #include "tests/support/vxenstored_process.hh"
 
@@ -25,7 +26,7 @@ constexpr const char* kRunAsRoot = "permission denied; run as root";
 class Unprivileged : public testing::Test {
  protected:
   void SetUp() override {
-    if (::geteuid() != 0) GTEST_SKIP() << "changing the uid requires root";
+    support::require_other_users();
     // The build directory may be inaccessible to other users.
     std::filesystem::copy_file(vxs_binary(), scratch_.path() + "/vxs");
     set_mode(scratch_.path() + "/vxs", 0755);

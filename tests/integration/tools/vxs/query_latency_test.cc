@@ -10,6 +10,7 @@
 #include "tests/support/history/busy_history.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/run_vxs.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::history_test {
@@ -42,7 +43,7 @@ class QueryLatencyTest : public ::testing::Test {
     EXPECT_LE(cpu_ms, threshold_ms);
   }
 
-  support::TempDir scratch{"/dev/shm"};
+  support::TempDir scratch{support::scratch_parent()};
   std::string repository = scratch.path() + "/history.git";
 };
 

@@ -25,6 +25,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/run_vxs.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -55,7 +56,7 @@ std::string list_nodes(const std::string& rundir) {
   const TempDir dir;
   Command command;
   command.argv = {"/usr/bin/xenstore-ls", "-s", "-f", "-p"};
-  require_program(command.argv[0], "apt install xenstore-utils");
+  support::require_package("xenstore-utils", "command -v xenstore-ls");
   command.env = {{"XENSTORED_RUNDIR", rundir}, {"XENSTORED_PATH", rundir + "/socket"}};
   command.output = dir.path() + "/out";
   ChildProcess child(command);
@@ -116,7 +117,7 @@ class StreamTest : public testing::Test {
     std::filesystem::remove_all(vxenstored.journal_dir());
   }
 
-  TempDir files_{"/dev/shm"};
+  TempDir files_;
   std::string file_ = files_.path() + "/stream";
 };
 

@@ -12,6 +12,7 @@
 #include "store/base/memory_file.hh"
 #include "tests/support/daemon/broker_thread.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::supervisor {
@@ -73,9 +74,13 @@ TEST_F(BrokerTest, RefusesPermitThatDaemonCouldHaveWritten) {
   ASSERT_GT(::write(unsealed.get(), text.data(), text.size()), 0);
   broker_.client().set_permit(std::move(unsealed));
   EXPECT_EQ(error_of(logs_ + "/trace"), EACCES);
+}
 
+TEST_F(BrokerTest, RefusesPermitOfAnotherUser) {
+  support::require_other_users();
+  std::filesystem::create_directory(logs_);
   Descriptor foreign = permit();
-  if (::fchown(foreign.get(), 1, 1) != 0) GTEST_SKIP() << "requires root";
+  ASSERT_EQ(::fchown(foreign.get(), 1, 1), 0);
   broker_.client().set_permit(std::move(foreign));
   EXPECT_EQ(error_of(logs_ + "/trace"), EACCES);
 }

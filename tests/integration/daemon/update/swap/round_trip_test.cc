@@ -14,6 +14,7 @@
 #include "tests/integration/daemon/update/swap/swap_fixture.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/eventually.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::test {
@@ -380,6 +381,7 @@ TEST_F(SwapRoundTrip, H8_LogsUntransferredStateByConnectionAndDomain) {
 }
 
 TEST_F(SwapRoundTrip, H10_GuestsKeepTheirCapacityUnderCXenstored) {
+  support::reserve_shared_memory();
   swap_to_vxenstored();
   WireClient dom0 = client();
   FakeGuest dom3 = guest(3);
