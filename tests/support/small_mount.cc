@@ -62,7 +62,11 @@ ReadOnlyBindMount::ReadOnlyBindMount(std::string directory) : directory_(std::mo
   support::require_mount_namespace();
   const char* path = directory_.c_str();
   if (::mount(path, path, nullptr, MS_BIND, nullptr) != 0) fail("mount --bind " + directory_);
-  if (::mount("none", path, nullptr, MS_REMOUNT | MS_BIND | MS_RDONLY, nullptr) != 0) {
+  // A user namespace may not clear these flags. Their ST_ and MS_ values are equal.
+  struct statvfs status {};
+  if (::statvfs(path, &status) != 0) fail("statvfs " + directory_);
+  const unsigned long locked = status.f_flag & (ST_NOSUID | ST_NODEV | ST_NOEXEC);
+  if (::mount("none", path, nullptr, MS_REMOUNT | MS_BIND | MS_RDONLY | locked, nullptr) != 0) {
     fail("mount -o remount,bind,ro " + directory_);
   }
 }

@@ -19,6 +19,7 @@
 #include "tests/support/prerequisites.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/run_vxs.hh"
+#include "tests/support/shared_memory.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/small_mount.hh"
 #include "tests/support/temp_dir.hh"
@@ -137,7 +138,10 @@ INSTANTIATE_TEST_SUITE_P(Instance, RunDirectory, testing::Bool(),
 
 class FullRun : public Outage, public testing::WithParamInterface<bool> {
  protected:
-  FullRun() { support::require_mount_namespace(); }
+  FullRun() {
+    support::require_mount_namespace();
+    support::reserve_shared_memory();
+  }
   void SetUp() override {
     fs::create_directory(path("run"));
     ASSERT_EQ(::mount("tmpfs", path("run").c_str(), "tmpfs", 0, "size=90m,nr_inodes=200"), 0);
@@ -230,6 +234,7 @@ INSTANTIATE_TEST_SUITE_P(Of, FullRun, testing::Bool(),
 TEST_F(Outage, NothingWaitsForHungStateDirectory) {
   support::require_fuse();
   support::require_package("bindfs", "command -v bindfs");
+  support::reserve_shared_memory();
   fs::create_directory(path("disk"));
   fs::create_directory(path("mount"));
   ChildProcess server({.argv = {"/usr/bin/bindfs", "-f", path("disk"), path("mount")},
