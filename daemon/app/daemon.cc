@@ -1,6 +1,5 @@
 #include "daemon/app/daemon.hh"
 
-#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include <chrono>
@@ -12,6 +11,7 @@
 #include "daemon/diagnostics/log_commands.hh"
 #include "daemon/diagnostics/status_command.hh"
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/crash_record.hh"
 #include "daemon/process/host_info.hh"
 #include "daemon/recovery/connections.hh"

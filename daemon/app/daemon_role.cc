@@ -1,7 +1,6 @@
 #include "daemon/app/daemon_role.hh"
 
 #include <fcntl.h>
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -11,6 +10,7 @@
 
 #include "daemon/app/daemon.hh"
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/daemonize.hh"
 #include "daemon/process/heap.hh"
 #include "daemon/update/update_marker.hh"

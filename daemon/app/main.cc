@@ -1,11 +1,11 @@
 // Entry point of vxenstored, which is both the supervisor and the daemon.
-#include <spdlog/spdlog.h>
 
 #include <exception>
 
 #include "daemon/app/daemon_role.hh"
 #include "daemon/app/supervisor_role.hh"
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/daemonize.hh"
 #include "daemon/process/heap.hh"
 #include "daemon/process/signals.hh"

@@ -1,7 +1,6 @@
 #include "daemon/app/resources.hh"
 
 #include <fcntl.h>
-#include <spdlog/spdlog.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -14,6 +13,7 @@
 
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/history/history_storage.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
 #include "daemon/process/xen_probe.hh"
 #include "daemon/recovery/xen_setup.hh"

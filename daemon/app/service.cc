@@ -1,10 +1,9 @@
 #include "daemon/app/service.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <chrono>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/host_info.hh"
 #include "daemon/recovery/connections.hh"
 #include "daemon/recovery/xen_setup.hh"

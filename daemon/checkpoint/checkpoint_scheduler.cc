@@ -1,11 +1,11 @@
 #include "daemon/checkpoint/checkpoint_scheduler.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 #include <cassert>
 #include <cstdint>
 #include <utility>
+
+#include "daemon/logging/spdlog.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -1,10 +1,9 @@
 #include "daemon/diagnostics/diagnostics.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <utility>
 
 #include "daemon/config/runtime_directory.hh"
+#include "daemon/logging/spdlog.hh"
 #include "store/base/version.hh"
 
 namespace vxs::daemon {

@@ -1,7 +1,6 @@
 #include "daemon/diagnostics/incident_file.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <array>
@@ -10,6 +9,7 @@
 #include <utility>
 
 #include "daemon/config/runtime_directory.hh"
+#include "daemon/logging/spdlog.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/replace_file.hh"

@@ -2,11 +2,11 @@
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <ctime>
 
+#include "daemon/logging/spdlog.hh"
 #include "protocol/escape.hh"
 
 namespace vxs::daemon {

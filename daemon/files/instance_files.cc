@@ -1,6 +1,5 @@
 #include "daemon/files/instance_files.hh"
 
-#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -8,6 +7,7 @@
 #include <utility>
 #include <variant>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/second_start.hh"
 
 namespace vxs::daemon {

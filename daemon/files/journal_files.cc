@@ -1,7 +1,6 @@
 #include "daemon/files/journal_files.hh"
 
 #include <fcntl.h>
-#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -10,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/instance.hh"
 #include "store/base/byte_size.hh"
 #include "store/base/env_wrapper.hh"

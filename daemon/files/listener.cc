@@ -1,13 +1,13 @@
 #include "daemon/files/listener.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <sys/socket.h>
 
 #include <algorithm>
 #include <string_view>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/supervisor/protocol/message.hh"
 
 namespace vxs::daemon {

@@ -1,12 +1,11 @@
 #include "daemon/history/history_feed.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "daemon/logging/spdlog.hh"
 #include "store/base/numbers.hh"
 
 namespace vxs::daemon {

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <history.pb.h>
-#include <spdlog/spdlog.h>
 #include <sys/wait.h>
 
 #include <algorithm>
@@ -16,6 +15,7 @@
 #include <tuple>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/host_info.hh"
 #include "daemon/process/signals.hh"
 #include "daemon/supervisor/protocol/message.hh"

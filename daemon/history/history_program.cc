@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <history.pb.h>
-#include <spdlog/spdlog.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -13,6 +12,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "daemon/update/elf_note/elf_note.hh"
 #include "protocol/escape.hh"

@@ -1,8 +1,8 @@
 #include "daemon/history/history_storage.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <string>
+
+#include "daemon/logging/spdlog.hh"
 
 namespace vxs::daemon {
 

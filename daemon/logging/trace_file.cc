@@ -1,7 +1,6 @@
 #include "daemon/logging/trace_file.hh"
 
 #include <fcntl.h>
-#include <spdlog/spdlog.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -16,6 +15,7 @@
 #include <utility>
 
 #include "daemon/logging/packet_format.hh"
+#include "daemon/logging/spdlog.hh"
 #include "store/base/keep_free.hh"
 
 namespace vxs::logging {

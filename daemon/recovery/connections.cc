@@ -1,12 +1,12 @@
 #include "daemon/recovery/connections.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <sys/wait.h>
 
 #include <cassert>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
 

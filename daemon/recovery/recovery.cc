@@ -1,11 +1,11 @@
 #include "daemon/recovery/recovery.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/host_info.hh"
 #include "daemon/server/initial_tree.hh"
 #include "daemon/update/inherited_files.hh"

@@ -1,7 +1,6 @@
 #include "daemon/recovery/xen_setup.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <cerrno>
 #include <cstring>
@@ -9,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/xen/domain_list.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/numbers.hh"

@@ -17,7 +17,6 @@
 namespace vxs::daemon {
 namespace {
 
-using session_layout::Control;
 using session_layout::Geometry;
 using session_layout::kCountBits;
 using session_layout::kFree;
@@ -62,7 +61,7 @@ bool is_in_bounds(std::uint64_t begin, std::uint64_t end, std::uint64_t origin,
                                  fits(begin - origin - session_layout::kInlineOffset, inline_size));
 }
 
-bool is_valid_input(const Control& control, const PositionSet& set) noexcept {
+bool is_valid_input(const session_layout::Control& control, const PositionSet& set) noexcept {
   return set.in_begin <= control.in_end &&
          is_in_bounds(set.in_begin, control.in_end, control.in_origin,
                       session_layout::kInlineInputSize, session_layout::kInputSize);
@@ -76,7 +75,7 @@ bool is_valid_stream(std::uint64_t begin, std::uint64_t consumed, std::uint64_t 
 }
 
 /// Validates a slot. The error names the invalid part.
-Result<void, const char*> check_slot(const Control& control, std::uint32_t state,
+Result<void, const char*> check_slot(const session_layout::Control& control, std::uint32_t state,
                                      const Geometry& geometry) noexcept {
   const bool is_socket = state == static_cast<std::uint32_t>(SessionKind::kSocket);
   if (!is_socket && state != static_cast<std::uint32_t>(SessionKind::kRing))
@@ -110,7 +109,8 @@ Result<void, const char*> check_header(const session_layout::Header& header,
                                        std::uint64_t size) noexcept {
   if (header.magic != session_layout::kMagic) return tl::make_unexpected("not a session area");
   if (header.version < session_layout::kOldestVersion ||
-      header.version > session_layout::kVersion || header.control_size != sizeof(Control)) {
+      header.version > session_layout::kVersion ||
+      header.control_size != sizeof(session_layout::Control)) {
     return tl::make_unexpected("unsupported layout version");
   }
   if (header.checksum != session_layout::checksum(header) || header.slots == 0 ||
@@ -154,7 +154,7 @@ Result<std::unique_ptr<SessionArea>> SessionArea::create(const Options& options)
   header = session_layout::Header{};
   header.magic = session_layout::kMagic;
   header.version = session_layout::kVersion;
-  header.control_size = sizeof(Control);
+  header.control_size = sizeof(session_layout::Control);
   header.slots = static_cast<std::uint32_t>(geometry.slots);
   header.output_limit = geometry.output_limit;
   header.log_limit = geometry.log_limit;
@@ -198,7 +198,7 @@ Result<SessionSlot*, int> SessionArea::open_slot(const NewSlot& params) {
   SessionSlot& opened = slot(index);
   set_access(file_, geometry(), index, true);
   opened.initialize();
-  Control& control = *opened.control_;
+  session_layout::Control& control = *opened.control_;
   control.connection = params.connection;
   control.descriptor = params.descriptor;
   control.kind = static_cast<std::uint32_t>(params.kind);
@@ -293,7 +293,8 @@ Result<void> SessionArea::adopt_slots(bool requires_all) {
   for (std::uint32_t index = 0; index < slots_.size(); ++index) {
     const std::uint32_t state = states()[index];
     if (state == kFree) continue;
-    const auto& control = *reinterpret_cast<const Control*>(file_.at(layout.block(index)));
+    const auto& control =
+        *reinterpret_cast<const session_layout::Control*>(file_.at(layout.block(index)));
     auto valid = check_slot(control, state, layout);
     if (valid && !seen.insert(control.connection).second)
       valid = tl::make_unexpected("duplicate connection ID");

@@ -15,7 +15,6 @@
 namespace vxs::daemon {
 namespace {
 
-using session_layout::Control;
 using session_layout::kControlSize;
 using session_layout::kInlineInputSize;
 using session_layout::kInlineLogSize;
@@ -65,11 +64,11 @@ ssize_t receive_with_sender(int fd, iovec buffer, std::int32_t& sender) {
 SessionSlot::SessionSlot(SessionRegion::Pool& pool, const session_layout::Geometry& geometry,
                          std::uint32_t index) noexcept
     : block_(pool.file.at(geometry.block(index))),
-      control_(reinterpret_cast<Control*>(block_)),
+      control_(reinterpret_cast<session_layout::Control*>(block_)),
       output_({block_ + kControlSize + kInlineInputSize, kInlineOutputSize}, pool,
               geometry.output(index), geometry.output_limit, *control_,
               {&PositionSet::out_begin, &PositionSet::out_end, &PositionSet::out_origin,
-               &Control::out_sent}),
+               &session_layout::Control::out_sent}),
       log_({block_ + kControlSize + kInlineInputSize + kInlineOutputSize, kInlineLogSize}, pool,
            geometry.log(index), geometry.log_limit, *control_,
            {&PositionSet::log_begin, &PositionSet::log_end, &PositionSet::log_origin, nullptr}),
@@ -77,14 +76,14 @@ SessionSlot::SessionSlot(SessionRegion::Pool& pool, const session_layout::Geomet
       index_(index) {}
 
 void SessionSlot::initialize() noexcept {
-  *control_ = Control{};
+  *control_ = session_layout::Control{};
   control_->in_origin -= kInlineOffset;
   init_send_header();
   attached_ = false;
 }
 
 bool SessionSlot::restore() noexcept {
-  Control& control = *control_;
+  session_layout::Control& control = *control_;
   const bool is_socket = kind() == SessionKind::kSocket;
   if (is_socket && control.send_start == control.out_sent) {
     store_word(control.out_sent, control.out_sent + control.send.msg_len);
@@ -177,7 +176,7 @@ void SessionSlot::reset_input() noexcept {
 // space. Source and destination never overlap, so a single store to in_origin commits the move: the
 // old copy is intact before the store, and the new copy is complete after it.
 Result<std::span<char>, int> SessionSlot::make_input_space(std::size_t max_size) noexcept {
-  Control& control = *control_;
+  session_layout::Control& control = *control_;
   const std::uint64_t begin = session_layout::published(control).in_begin;
   const std::uint64_t pending = control.in_end - begin;
   const std::uint64_t offset = begin - control.in_origin;
@@ -203,7 +202,7 @@ Result<std::span<char>, int> SessionSlot::make_input_space(std::size_t max_size)
 // bytes. The counter is stored in the socket and survives a daemon crash. This makes plain recv()
 // crash-safe, and it is 0.3 us faster than recvmmsg(), which would write the count into the slot.
 Result<void, int> SessionSlot::attach(int fd) {
-  Control& control = *control_;
+  session_layout::Control& control = *control_;
   if (control.peek_base == 0) return reset_peek_offset(fd);  // nothing has been received yet
   int peek_offset = 0;
   socklen_t length = sizeof peek_offset;
@@ -243,7 +242,7 @@ Result<void, int> SessionSlot::reset_peek_offset(int fd) {
 }
 
 Result<std::size_t, int> SessionSlot::receive(int fd, std::int32_t* sender) {
-  Control& control = *control_;
+  session_layout::Control& control = *control_;
   if (!attached_) {
     VXS_TRY(attach(fd));
   }
@@ -271,7 +270,7 @@ std::string_view SessionSlot::sendable() const noexcept {
 }
 
 Result<std::size_t, int> SessionSlot::send(int fd) {
-  Control& control = *control_;
+  session_layout::Control& control = *control_;
   const std::string_view bytes = sendable();
   if (bytes.empty()) return std::size_t{0};
   control.send_iov = {const_cast<char*>(bytes.data()), bytes.size()};

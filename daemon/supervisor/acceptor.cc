@@ -1,7 +1,6 @@
 #include "daemon/supervisor/acceptor.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <sys/socket.h>
 #include <time.h>
 
@@ -11,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {

@@ -2,11 +2,11 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <cassert>
 #include <cerrno>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/update/elf_note/elf_note.hh"
 #include "store/base/crash_point.hh"
 

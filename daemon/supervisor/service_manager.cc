@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <poll.h>
-#include <spdlog/spdlog.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -17,6 +16,7 @@
 #include <optional>
 #include <string_view>
 
+#include "daemon/logging/spdlog.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/numbers.hh"
 

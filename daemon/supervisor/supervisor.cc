@@ -4,7 +4,6 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
-#include <spdlog/spdlog.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
@@ -20,6 +19,7 @@
 #include <string>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/crash_record.hh"
 #include "daemon/process/instance.hh"
 #include "daemon/process/lock_holder.hh"

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 #include <poll.h>
-#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include <cstdint>
@@ -10,6 +9,7 @@
 #include <utility>
 
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 
 namespace vxs::daemon {
 namespace {

@@ -1,7 +1,6 @@
 #include "daemon/transport/sessions.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -10,6 +9,7 @@
 #include <cstring>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"

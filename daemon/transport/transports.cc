@@ -1,12 +1,11 @@
 #include "daemon/transport/transports.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <chrono>
 #include <cstdint>
 #include <thread>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/transport/quorum.hh"
 #include "daemon/transport/saved_rings.hh"
 #include "store/base/byte_size.hh"

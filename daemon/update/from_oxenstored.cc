@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <spdlog/spdlog.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
@@ -19,6 +18,7 @@
 
 #include "daemon/config/values.hh"
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
 #include "daemon/process/instance.hh"
 #include "daemon/process/xen_probe.hh"

@@ -1,7 +1,5 @@
 #include "daemon/update/incoming_swap.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <cstdio>
 #include <cstring>
 #include <numeric>
@@ -11,6 +9,7 @@
 #include <vector>
 
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/host_info.hh"
 #include "daemon/process/xen_probe.hh"
 #include "daemon/server/common/clock.hh"

@@ -1,7 +1,6 @@
 #include "daemon/update/live_updater.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -10,6 +9,7 @@
 #include <utility>
 
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/update/build_elf_note.hh"
 #include "daemon/update/elf_note/elf_note.hh"

@@ -3,9 +3,9 @@
 #include <cassert>
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <sys/wait.h>
 
+#include "daemon/logging/spdlog.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/version.hh"
 #include "store/state/system_state.hh"

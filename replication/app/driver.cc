@@ -1,12 +1,12 @@
 #include "replication/app/driver.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <deque>
 #include <set>
 #include <variant>
 
+#include "daemon/logging/spdlog.hh"
 #include "replication/app/os.hh"
 #include "replication/app/status_file.hh"
 #include "store/base/byte_size.hh"

@@ -1,12 +1,12 @@
 #include "replication/app/fence_command.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <csignal>
 #include <string_view>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "replication/app/os.hh"
 
 namespace vxs::replication {

@@ -1,11 +1,10 @@
 #include "replication/app/lineage_file.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <filesystem>
 #include <system_error>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "replication/app/os.hh"
 #include "store/base/checksum_line.hh"
 #include "store/base/text.hh"

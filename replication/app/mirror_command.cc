@@ -1,12 +1,12 @@
 // `vxenstored-replicate mirror`: mirrors this host's VM list and journal to etcd.
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <cstdlib>
 #include <filesystem>
 #include <optional>
 
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/driver.hh"
 #include "replication/app/leader_marker.hh"

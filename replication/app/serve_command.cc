@@ -1,7 +1,6 @@
 // `vxenstored-replicate serve`: serves an HA store while this host is the leader, and stands by
 // otherwise.
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <csignal>
@@ -10,6 +9,7 @@
 #include <utility>
 
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/crash_record.hh"
 #include "daemon/process/directories.hh"
 #include "daemon/process/journal_directory.hh"

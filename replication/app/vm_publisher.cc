@@ -1,12 +1,12 @@
 #include "replication/app/vm_publisher.hh"
 
 #include <fnmatch.h>
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <cstdlib>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "replication/app/os.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 #include <grpcpp/grpcpp.h>
 #include <poll.h>
-#include <spdlog/spdlog.h>
 #include <sys/socket.h>
 
 #include <array>
@@ -15,6 +14,7 @@
 #include <utility>
 
 #include "daemon/client/forwarding.hh"
+#include "daemon/logging/spdlog.hh"
 #include "protocol/escape.hh"
 #include "protocol/wire.hh"
 #include "replication/grpc/tcp_listener.hh"

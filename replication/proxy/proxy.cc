@@ -1,7 +1,6 @@
 #include "replication/proxy/proxy.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -10,6 +9,7 @@
 #include <cstring>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/peer_process.hh"
 #include "protocol/escape.hh"
 #include "store/base/unix_socket.hh"

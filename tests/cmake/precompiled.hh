@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <charconv>

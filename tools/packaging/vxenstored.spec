@@ -76,7 +76,7 @@ hosts, and use that store to keep each disk writable on one host only.
 # The build type None selects no flags, so disable the assertions here, as the release preset does.
 CXXFLAGS="$CXXFLAGS -DNDEBUG"
 cmake -S . -B build -G Ninja -DCMAKE_BUILD_TYPE=None -DBUILD_TESTING=OFF \
-  -DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=16 -DCMAKE_INSTALL_PREFIX=%{_prefix} \
+  -DCMAKE_INSTALL_PREFIX=%{_prefix} \
   -DCMAKE_INSTALL_LIBDIR=%{_lib} -DCMAKE_INSTALL_SBINDIR=%{_sbindir}
 cmake --build build --verbose %{?_smp_mflags}
 %endif

@@ -1,9 +1,8 @@
 #include "daemon/config/reload/config_loader.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "store/base/memory_file.hh"
 
 namespace vxs::daemon {

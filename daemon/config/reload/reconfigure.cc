@@ -1,7 +1,6 @@
 #include "daemon/config/reload/reconfigure.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -12,6 +11,7 @@
 #include <string_view>
 
 #include "daemon/config/values.hh"
+#include "daemon/logging/spdlog.hh"
 #include "protocol/error.hh"
 #include "protocol/escape.hh"
 

@@ -1,11 +1,10 @@
 #include "daemon/config/reload/saved_configuration.hh"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 #include <string_view>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "daemon/supervisor/protocol/message.hh"
 #include "store/base/checksum_line.hh"
 #include "store/base/memory_file.hh"

@@ -1,8 +1,8 @@
 #include "daemon/server/common/log_observer.hh"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
+#include "daemon/logging/spdlog.hh"
 #include "protocol/wire.hh"
 
 namespace vxs::daemon {

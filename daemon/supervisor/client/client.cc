@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <spdlog/spdlog.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -11,6 +10,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "daemon/logging/spdlog.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/result.hh"
 

@@ -1,13 +1,13 @@
 // Usage: test_supervisor [--backoff-max MS] [--watchdog MS] [--start-timeout MS] -- COMMAND...
 //
 // Runs vxenstored's supervisor with another program, normally fake_daemon, as its daemon.
-#include <spdlog/spdlog.h>
 
 #include <chrono>
 #include <cstdlib>
 #include <string_view>
 
 #include "daemon/logging/log.hh"
+#include "daemon/logging/spdlog.hh"
 #include "daemon/process/daemonize.hh"
 #include "daemon/process/signals.hh"
 #include "daemon/supervisor/protocol/role.hh"

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <spdlog/sinks/ostream_sink.h>
-#include <spdlog/spdlog.h>
 
 #include <chrono>
 #include <cstdlib>
@@ -12,6 +11,7 @@
 #include <vector>
 
 #include "daemon/history/history_process.hh"
+#include "daemon/logging/spdlog.hh"
 #include "tests/support/daemon/broker_thread.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/history/git_tool.hh"
