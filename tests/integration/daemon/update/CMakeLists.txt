@@ -12,6 +12,7 @@ vxs_test(update_integration_test
   SOURCES
     elf_note_test.cc
     guests_test.cc
+    library_upgrade_test.cc
     live_updater_test.cc
     load_test.cc
     refusal_test.cc

@@ -7,9 +7,9 @@ vxs_test(history_test
     history_message_test.cc
     history_quota_test.cc
     meta_file_test.cc
+    object_hasher_test.cc
     revision_test.cc
     squash_policy_test.cc
-    static_libraries_test.cc
     tree_view_test.cc
     write_coalescer_test.cc
   LINK vxs_test_history
