@@ -63,7 +63,7 @@ Client connect_when_ready(Process& process, const std::string& socket_path,
   std::optional<Client> client;
   const auto has_replied = [&] {
     try {
-      client.emplace(socket_path).call(request(MessageType::kDirectory, {"/"}));
+      client.emplace(socket_path).call(request(support::kDirectory, {"/"}));
     } catch (const BenchError&) {
       client.reset();  // The daemon is not listening yet.
     }
