@@ -15,7 +15,7 @@ build_packages=(
 
 # For tools/check: the stock daemons for comparison, manual page checks, packet traces, shell
 # completion and a file system that can be made to hang.
-check_packages=(xen-utils e2fsprogs mold mandoc tshark fish zsh python3-jsonschema curl
+check_packages=(xen-utils e2fsprogs mold tshark fish zsh python3-jsonschema curl
   bindfs procps)
 
 # For the sanitizers, the fuzzers, tools/dev/lint and the instruction counts.

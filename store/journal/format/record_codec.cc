@@ -612,7 +612,7 @@ class RecordEncoder::Impl {
     return message_ != nullptr;
   }
   void write(char* out) const {
-    message_->SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(out));
+    (void)message_->SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(out));
   }
   [[nodiscard]] bool too_large_to_keep() const noexcept { return too_large_; }
 
