@@ -17,7 +17,6 @@
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
-#include "tests/support/xen_program.hh"
 
 namespace vxs::differential {
 namespace {
@@ -46,18 +45,6 @@ RunResult expect_no_difference(const DaemonPair& daemons, uint64_t run_seed, siz
 }
 
 class DifferentialTest : public ::testing::Test {};
-
-/// The table of intended differences describes C xenstored 4.17 (Debian 12). Later versions differ
-/// from vxenstored in other ways, so these tests are skipped for them.
-class CompareWithXen417 : public DifferentialTest {
- protected:
-  void SetUp() override {
-    const std::string reference = support::xen_program("xenstored");
-    if (reference.find("/xen-4.17/") == std::string::npos) {
-      GTEST_SKIP() << "requires C xenstored 4.17, found " << reference;
-    }
-  }
-};
 
 template <typename Outcomes>
 void expect_outcomes(const RunResult& result, const Outcomes& required) {
@@ -124,7 +111,7 @@ TEST_F(DifferentialTest, TwoStockDaemonsShowNoDifference) {
   expect_no_difference({stock_c(), stock_c(), false}, seed(), kStockSteps);
 }
 
-TEST_F(CompareWithXen417, VxenstoredMatchesStock) {
+TEST_F(DifferentialTest, VxenstoredMatchesStock) {
   const RunResult result = expect_no_difference({stock_c(), vxenstored(), true}, seed(), steps());
   if (result.difference || steps() < kSteps) return;
   expect_outcomes(result, kRequiredOutcomes);
@@ -171,7 +158,7 @@ TEST_F(DifferentialTest, TwoStockDaemonsWithGuestsShowNoDifference) {
                        Workload::kGuests);
 }
 
-TEST_F(CompareWithXen417, VxenstoredMatchesStockWithGuests) {
+TEST_F(DifferentialTest, VxenstoredMatchesStockWithGuests) {
   const RunResult result = expect_no_difference(
       {stock_c_on_machine(), vxenstored_on_machine(), true}, seed(), steps(), Workload::kGuests);
   if (result.difference || steps() < kSteps) return;
@@ -187,12 +174,46 @@ TEST_F(DifferentialTest, G1_TwoStockDaemonsWithSmallQuotasShowNoDifference) {
                        kStockSteps, Workload::kSmallQuotas);
 }
 
-TEST_F(CompareWithXen417, G1_VxenstoredMatchesStockWithSmallQuotas) {
+TEST_F(DifferentialTest, G1_VxenstoredMatchesStockWithSmallQuotas) {
   const RunResult result =
       expect_no_difference({stock_c_with_small_quotas(), vxenstored_with_small_quotas(), true},
                            seed(), steps(kQuotaSteps), Workload::kSmallQuotas);
   if (result.difference || steps(kQuotaSteps) < kQuotaSteps) return;
   expect_outcomes(result, kRequiredQuotaOutcomes);
+}
+
+// Guest 1 can read only the inner one of two nodes, so it receives an event only if the inner
+// node's owner is cleaned up first. The daemons choose different orders in some of these cases.
+TEST_F(DifferentialTest, F9_NestedNodesOfDomainsThatDieTogether) {
+  using support::zstrings;
+  std::vector<Step> steps;
+  const auto request = [&](uint32_t type, std::initializer_list<std::string_view> arguments,
+                           unsigned client = 0) {
+    steps.push_back({Kind::kRequest, client, type, zstrings(arguments)});
+  };
+  const auto start_guest = [&](const std::string& domid) {
+    steps.push_back({Kind::kCreate, 0, 0, zstrings({domid})});
+    request(support::kIntroduce, {domid, std::to_string(fakexen::kStoreGfn), "1"});
+  };
+  start_guest("1");
+  request(support::kWatch, {"/", "token"}, client_index(1));
+  for (const std::string outer : {"2", "3", "4"}) {
+    for (const std::string inner : {"2", "3", "4"}) {
+      if (outer == inner) continue;
+      start_guest(std::max(outer, inner));
+      start_guest(std::min(outer, inner));
+      request(support::kMkdir, {"/outer/inner"});
+      request(support::kSetPerms, {"/outer", "n" + outer});
+      request(support::kSetPerms, {"/outer/inner", "n" + inner, "r1"});
+      steps.push_back({Kind::kDestroy, 0, 0, zstrings({outer, inner})});
+      request(support::kRead, {"/outer"});
+    }
+  }
+  const DaemonPair daemons{stock_c_on_machine(), vxenstored_on_machine(), true};
+  RunResult result = run_steps(daemons, steps);
+  ASSERT_FALSE(result.difference) << transcript(daemons, result.steps);
+  EXPECT_EQ(result.outcomes["READ ENOENT"], 6U);
+  EXPECT_FALSE(result.intended_counts.empty()) << "the daemons always chose the same order";
 }
 
 // Checks that the harness detects differences in domain destruction.

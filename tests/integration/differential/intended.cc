@@ -8,6 +8,8 @@
 #include <iterator>
 #include <string>
 
+#include "tests/integration/differential/servers.hh"
+
 namespace vxs::differential {
 namespace {
 
@@ -263,6 +265,22 @@ std::vector<support::Event> topmost_events(const std::vector<support::Event>& ev
   return result;
 }
 
+// If two domains are destroyed together and one owns nodes below the other domain's nodes, the
+// order of destruction determines whether the inner nodes fire separate events. A guest may be
+// allowed to see only those. Returns each client's events that do not depend on the order.
+auto order_independent_events(const Observation& observation) {
+  auto events = observation.events;
+  for (unsigned client = 0; client < kClients; ++client) {
+    events[client] = topmost_events(events[client]);
+    if (!is_guest(client)) continue;
+    std::erase_if(events[client], [&](const auto& event) {
+      return observation.paths_without_parent.contains(
+          absolute_path(event.path, domid_of(client)).value_or(""));
+    });
+  }
+  return events;
+}
+
 // Matches when a single domain scan finds both an unreported shutdown and a destroyed domain.
 bool shutdown_and_destruction(const Difference& d) {
   if (!destroys_domain(d) || !replies_agree(d.step, d.reference, d.subject)) return false;
@@ -270,13 +288,12 @@ bool shutdown_and_destruction(const Difference& d) {
     return std::count_if(events.begin(), events.end(),
                          [](const auto& event) { return event.path == "@releaseDomain"; });
   };
-  return std::equal(d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
-                    [&](const auto& reference_events, const auto& subject_events) {
-                      return deduplicate(topmost_events(reference_events)) ==
-                                 deduplicate(topmost_events(subject_events)) &&
-                             count_release_events(reference_events) <=
-                                 count_release_events(subject_events);
-                    });
+  return std::ranges::equal(
+      order_independent_events(d.reference), order_independent_events(d.subject),
+      [&](const auto& reference_events, const auto& subject_events) {
+        return deduplicate(reference_events) == deduplicate(subject_events) &&
+               count_release_events(reference_events) <= count_release_events(subject_events);
+      });
 }
 
 // 4.17 ignores further shutdowns until RESUME, and then reports one at the next VIRQ.
@@ -298,15 +315,10 @@ bool shutdown_after_resumption(const Difference& d) {
          std::all_of(d.subject.events.begin(), d.subject.events.end(), only_releases);
 }
 
-// If two domains are destroyed together and one owns nodes below the other domain's nodes, the
-// order of destruction determines whether the inner nodes fire separate events.
 bool simultaneous_destruction_order(const Difference& d) {
   return d.step.kind == Kind::kDestroy && domids_in(d.step).size() == 2 &&
          replies_agree(d.step, d.reference, d.subject) &&
-         std::equal(d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
-                    [](const auto& reference_events, const auto& subject_events) {
-                      return topmost_events(reference_events) == topmost_events(subject_events);
-                    });
+         order_independent_events(d.reference) == order_independent_events(d.subject);
 }
 
 bool commit_order(const Difference& d) {
@@ -378,11 +390,26 @@ bool control_quota_with_bad_domid(const Difference& d) {
          bad_domid(list[1]) && outcomes_are(d, "OK", "EINVAL") && no_events_on_either_side(d);
 }
 
-// Removes a watch that only the subject accepted.
+bool unlimited_path(const Difference& d) {
+  const Difference swapped{d.step, d.subject, d.reference};
+  return !is_reference_4_17() && !is_guest(d.step.client) &&
+         first_argument(d.step.payload).size() > 3072 && outcome(d.subject) == "EINVAL" &&
+         only_initial_event(swapped);
+}
+
+bool default_release_permissions(const Difference& d) {
+  return is_request(d, support::kGetPerms) && first_argument(d.step.payload) == "@releaseDomain" &&
+         d.reference.reply.payload == zstrings({"n0"}) &&
+         d.subject.reply.payload == zstrings({"n0", "r32757"}) && no_events_on_either_side(d);
+}
+
+// Removes a watch that only one daemon accepted.
 void unwatch(Lockstep& pair, const Difference& d) {
-  if (!is_request(d, support::kWatch) || d.subject.reply.is_error()) return;
+  if (!is_request(d, support::kWatch) || d.subject.reply.is_error() == d.reference.reply.is_error())
+    return;
   const auto list = arguments(d);
-  pair.subject().execute_unobserved(d.step, support::kUnwatch, zstrings({list[0], list[1]}));
+  Side& side = d.subject.reply.is_error() ? pair.reference() : pair.subject();
+  side.execute_unobserved(d.step, support::kUnwatch, zstrings({list[0], list[1]}));
 }
 
 // Sets identical permissions on the node in both daemons.
@@ -394,7 +421,7 @@ void set_same_permissions(Lockstep& pair, const Difference& d) {
   pair.subject().execute_unobserved(d.step, support::kSetPerms, payload);
 }
 
-constexpr std::array<IntendedDifference, 28> kIntendedDifferences{{
+constexpr auto kIntendedDifferences = std::to_array<IntendedDifference>({
     {"B9", "WATCH with a depth: 4.17 returns EINVAL; vxenstored accepts it (feature bit 0x4)",
      depth_watch, unwatch},
     {"C5", "path of 2049 to 3072 bytes: 4.17 returns EINVAL; vxenstored allows it for dom0",
@@ -453,7 +480,11 @@ constexpr std::array<IntendedDifference, 28> kIntendedDifferences{{
      control_quota_with_bad_domid, nullptr},
     {"H2", "CONTROL log without arguments: 4.17 returns EINVAL; vxenstored lists the switches",
      control_log_listing, nullptr},
-}};
+    {"C5", "path of over 3072 bytes: 4.20 allows it for dom0; vxenstored returns EINVAL",
+     unlimited_path, unwatch},
+    {"B7", "default permissions of @releaseDomain: only vxenstored lists DOMID_ANY",
+     default_release_permissions, nullptr},
+});
 
 }  // namespace
 

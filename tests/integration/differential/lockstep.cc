@@ -275,6 +275,20 @@ void Side::drain_receive(Observation& observation) {
   }
 }
 
+void Side::find_paths_without_parent(Observation& observation) {
+  for (unsigned client = kSockets; client < kClients; ++client) {
+    for (const Event& event : observation.events[client]) {
+      const std::string path = absolute_path(event.path, domid_of(client)).value_or("");
+      const size_t slash = path.rfind('/');
+      if (!path.starts_with('/') || slash == 0) continue;
+      if (clients_[0]->call(support::kRead, zstrings({path.substr(0, slash)})).error() ==
+          "ENOENT") {
+        observation.paths_without_parent.insert(path);
+      }
+    }
+  }
+}
+
 void Side::execute_unobserved(const Step& step, uint32_t type, const std::string& payload) {
   clients_[step.client]->call(type, payload, transaction_id(step));
   drain_send();
@@ -348,6 +362,10 @@ std::optional<Difference> Lockstep::run(const Step& step) {
   on_both_sides([&](Side& side, Observation& observation) { side.receive(step, observation); });
   on_both_sides([&](Side& side, Observation&) { side.drain_send(); });
   on_both_sides([&](Side& side, Observation& observation) { side.drain_receive(observation); });
+  if (step.kind == Kind::kDestroy && domids_in(step).size() > 1) {
+    on_both_sides(
+        [&](Side& side, Observation& observation) { side.find_paths_without_parent(observation); });
+  }
   last_observation_ = difference.reference;
   // A failure of the reference counts as a difference even if the subject failed too.
   const bool agree = difference.reference.failure.empty() &&

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -43,6 +44,9 @@ struct Observation {
   bool resumed_without_request = false;
   // The watch events received by each client, in order.
   std::array<std::vector<support::Event>, kClients> events;
+  // If two domains were destroyed together, the absolute paths of the guests' events whose parent
+  // node was removed as well (F9).
+  std::set<std::string> paths_without_parent;
   // The clients that are connected after the step.
   std::array<bool, kClients> reachable{};
   size_t events_before_reply = 0;  // Number of events that the requester received before its reply.
@@ -63,6 +67,7 @@ class Side {
   // each connection, and drain_receive() gathers the events that precede its reply.
   void drain_send();
   void drain_receive(Observation& observation);
+  void find_paths_without_parent(Observation& observation);
 
   // Executes an extra request using the client and transaction of `step`, and discards the reply
   // and all events.

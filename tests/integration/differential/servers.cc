@@ -1,9 +1,12 @@
 #include "tests/integration/differential/servers.hh"
 
+#include <cstdlib>
+
 #include "tests/support/contents.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
+#include "tests/support/xen_program.hh"
 
 namespace vxs::differential {
 namespace {
@@ -92,6 +95,13 @@ class VxenstoredOnMachine : public Server {
 };
 
 }  // namespace
+
+bool is_reference_4_17() {
+  static const char* const directory = std::getenv("XEN_BIN");  // See tests/fakexen/run-stock.
+  static const std::string path =
+      directory != nullptr ? directory : support::xen_program("xenstored");
+  return path.find("/xen-4.17/") != std::string::npos;
+}
 
 StartServer stock_c_on_machine() {
   return [] { return std::make_unique<StockOnMachine>(start_c); };

@@ -5,6 +5,10 @@
 
 namespace vxs::differential {
 
+// Returns true if the C xenstored is from Xen 4.17 (Debian 12). Any other is expected to behave
+// like 4.20.
+bool is_reference_4_17();
+
 // The packaged C xenstored, set up so that every domid appears to exist. vxenstored behaves the
 // same way without Xen (docs/explanation/architecture.md, "Domains and rings").
 StartServer stock_c();
