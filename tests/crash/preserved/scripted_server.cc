@@ -37,7 +37,7 @@ bool modifies_pairs(const std::vector<ModelRequest>& changes) {
 bool matches(const std::string& path, const std::optional<std::uint32_t>& depth,
              const std::string& changed) {
   if (changed == path) return true;
-  if (!changed.starts_with(path + '/')) return false;
+  if (!changed.starts_with(path) || changed[path.size()] != '/') return false;
   const auto suffix = changed.begin() + static_cast<std::ptrdiff_t>(path.size());
   return !depth || std::count(suffix, changed.end(), '/') <= static_cast<std::ptrdiff_t>(*depth);
 }

@@ -130,9 +130,9 @@ class Harness {
     if (!slot || (!slot->target && slot->base_seq == seq_)) return;
     if (!slot->target) slot->target.emplace(oracle_, seq_);
     slot->branch->rebase(head_, steps == 0 ? ~std::size_t{0} : steps);
+    if (slot->branch->is_rebasing()) return;
     bool wrote = false;
     auto [view, same] = replay_log(*slot, slot->target->first, wrote);
-    if (slot->branch->is_rebasing()) return;
     slot->doomed = slot->doomed || !same;
     RC_ASSERT(slot->branch->doomed() == slot->doomed);
     slot->view = std::move(view);

@@ -12,21 +12,8 @@ std::string parent_path(std::string_view path) {
 
 std::string join_names(const ModelNode& node) {
   std::string names;
-  for (const std::string& name : node.children) names += name + '\0';
+  for (const std::string& name : node.children) names.append(name).push_back('\0');
   return names;
-}
-
-/// A straightforward implementation of the append_child_names() contract.
-std::pair<std::string, bool> expected_slice(const std::string& all_names, std::size_t offset,
-                                            std::size_t limit) {
-  std::string out;
-  while (offset < all_names.size()) {
-    const std::size_t end = all_names.find('\0', offset) + 1;
-    if (out.size() + end - offset > limit) return {out, false};
-    out += all_names.substr(offset, end - offset);
-    offset = end;
-  }
-  return {out, true};
 }
 
 std::string node_difference(const std::string& path, const ModelNode& want, const Node& node) {
@@ -63,10 +50,20 @@ std::string child_path(std::string_view parent, std::string_view name) {
 
 std::string slice_difference(const Node& node, const std::string& all_names, std::size_t offset,
                              std::size_t limit) {
-  std::string out = "before";
+  constexpr std::string_view kPrefix = "before";
+  std::string out;
+  out.append(kPrefix.data(), kPrefix.size());
   const bool end = node.append_child_names(out, offset, limit);
-  const auto [want, want_end] = expected_slice(all_names, offset, limit);
-  if (out == "before" + want && end == want_end) return "";
+  // The result is the rest of the list if it fits, and otherwise ends after the last name that
+  // does.
+  std::string_view want = all_names;
+  want.remove_prefix(std::min(offset, want.size()));
+  const bool want_end = want.size() <= limit;
+  if (!want_end) want = want.substr(0, want.substr(0, limit).rfind('\0') + 1);
+  if (end == want_end && out.starts_with(kPrefix) &&
+      out.compare(kPrefix.size(), out.size(), want.data(), want.size()) == 0) {
+    return {};
+  }
   return "child names at offset " + std::to_string(offset) + " with limit " + std::to_string(limit);
 }
 
@@ -109,9 +106,8 @@ bool TreeModel::apply(const Change& change, Seq seq) {
       ModelNode& parent = nodes[parent_path(path)];
       std::erase(parent.children, path.substr(path.rfind('/') + 1));
       parent.generation = seq;
-      std::erase_if(nodes, [&path](const auto& entry) {
-        return entry.first == path || entry.first.starts_with(path + "/");
-      });
+      nodes.erase(found);
+      nodes.erase(nodes.lower_bound(path + '/'), nodes.lower_bound(path + char{'/' + 1}));
       return true;
     }
   }

@@ -94,8 +94,9 @@ OracleReply OracleTree::remove(const Caller& caller, const std::string& path, bo
   if (path == "/") return "EINVAL";
   const std::string parent = parent_of(path);
   std::erase(nodes_[parent].children, path.substr(parent == "/" ? 1 : parent.size() + 1));
+  const std::string prefix = path + "/";
   std::erase_if(nodes_, [&](const auto& item) {
-    return item.first == path || item.first.starts_with(path + "/");
+    return item.first == path || item.first.starts_with(prefix);
   });
   wrote = true;
   return std::string("=OK\0", 4);

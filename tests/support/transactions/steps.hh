@@ -4,6 +4,7 @@
 #include <rapidcheck.h>
 
 #include <array>
+#include <bit>
 #include <cstdint>
 #include <sstream>
 #include <string>
@@ -75,6 +76,14 @@ inline Operation make_operation(const OracleRequest& request, store::PermTable& 
                    .offset = request.offset};
 }
 
+/// Draws all bytes of a step at once, because a generator for each byte costs more than executing
+/// the step.
+inline rc::Shrinkable<Step> draw_step(rc::Random random, int /*size*/) {
+  return rc::shrinkable::shrinkRecur(std::bit_cast<Step>(random.next()), [](const Step& step) {
+    return rc::shrink::eachElement(step, &rc::shrink::integral<std::uint8_t>);
+  });
+}
+
 /// Runs `property`, which uses RC_ASSERT, on `cases` random histories. Returns a failure report
 /// with instructions to reproduce it, or an empty string on success. Histories grow from 0 to
 /// `max_length` steps, so that failures shrink to a few steps. Set RC_PARAMS to choose the seed.
@@ -84,8 +93,7 @@ std::string check_histories(int cases, int max_length, const Property& property)
   params.seed = support::run_seed(params.seed);
   params.maxSuccess = cases;
   params.maxSize = max_length;
-  const auto generator = rc::gen::container<std::vector<Step>>(
-      rc::gen::container<Step>(rc::gen::resize(100, rc::gen::arbitrary<std::uint8_t>())));
+  const auto generator = rc::gen::container<std::vector<Step>>(rc::Gen<Step>(&draw_step));
   const auto result =
       rc::detail::checkTestable([&] { property(*generator); }, rc::detail::TestMetadata{}, params);
   if (result.template is<rc::detail::SuccessResult>()) return {};

@@ -11,6 +11,8 @@
 #include <fmt/format.h>
 
 #include <random>
+#include <unordered_map>
+#include <unordered_set>
 
 #include "tests/support/daemon/preserved_ring_fixture.hh"
 #include "tests/support/long_run.hh"
@@ -31,6 +33,13 @@ bool is_at_or_below(std::string_view path, std::string_view ancestor) {
   return path.starts_with(ancestor) &&
          (ancestor == "/" || path.size() == ancestor.size() || path[ancestor.size()] == '/');
 }
+
+using EventKey = std::pair<std::string_view, std::string_view>;  ///< path and token
+struct HashPath {
+  std::size_t operator()(const EventKey& key) const {
+    return std::hash<std::string_view>()(key.first);
+  }
+};
 
 /// A non-blocking client on a ring or a socket.
 struct Client {
@@ -344,16 +353,16 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
   }
 
   void verify_none_lost(const Client& watcher) {
-    std::map<std::pair<std::string, std::string>, std::size_t> last;
+    std::unordered_map<EventKey, std::size_t, HashPath> last;
     for (std::size_t i = 0; i < watcher.received.size(); ++i) last[watcher.received[i]] = i;
     const auto is_special = [](const std::string& path) { return path.front() == '@'; };
     ASSERT_GE(std::ranges::count_if(watcher.received, is_special,
-                                    [](const auto& event) { return event.first; }),
+                                    &std::pair<std::string, std::string>::first),
               std::ranges::count_if(watcher.expected, is_special, &Client::Expected::path));
 
     for (const auto& event : watcher.expected) {
       const auto arrived = [&](std::string_view path) {
-        const auto found = last.find({std::string(path), event.watch->token});
+        const auto found = last.find({path, event.watch->token});
         return found != last.end() && found->second >= event.received;
       };
       if (arrived(event.path)) {
@@ -380,8 +389,7 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
   /// Checks that each event that the model did not predict is for the deepest common ancestor of
   /// two expected events that may be coalesced.
   void verify_none_spurious(const Client& watcher) {
-    std::set<std::pair<std::string, std::string>> others(watcher.received.begin(),
-                                                         watcher.received.end());
+    std::unordered_set<EventKey, HashPath> others(watcher.received.begin(), watcher.received.end());
     for (const auto& event : watcher.expected) others.erase({event.path, event.watch->token});
     for (const auto& [path, token] : others) {
       std::map<std::pair<const Client*, const Client::Watch*>, std::set<std::string>> children;
