@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "tests/fakexen/machine.hh"
-#include "tests/integration/differential/servers.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::differential {
@@ -96,9 +95,8 @@ bool gives_root_to_guest(const Step& step) {
 
 // For path lengths between the two daemons' limits (C5), only one daemon would create the node.
 bool creates_on_one_side_only(const Step& step) {
-  const size_t length = first_argument(step.payload).size();
-  return (step.type == support::kWrite || step.type == support::kMkdir) && length > 2048 &&
-         (length <= 3072 || !is_reference_4_17());
+  return (step.type == support::kWrite || step.type == support::kMkdir) &&
+         first_argument(step.payload).size() > 2048 && first_argument(step.payload).size() <= 3072;
 }
 
 // Returns true if requests of this type may be sent with a malformed payload. For the excluded

@@ -403,6 +403,12 @@ bool default_release_permissions(const Difference& d) {
          d.subject.reply.payload == zstrings({"n0", "r32757"}) && no_events_on_either_side(d);
 }
 
+bool special_permissions_event(const Difference& d) {
+  return !is_reference_4_17() && is_request(d, support::kSetPerms) &&
+         first_argument(d.step.payload).starts_with('@') && outcomes_are(d, "OK", "OK") &&
+         has_no_events(d.subject);
+}
+
 // Removes a watch that only one daemon accepted.
 void unwatch(Lockstep& pair, const Difference& d) {
   if (!is_request(d, support::kWatch) || d.subject.reply.is_error() == d.reference.reply.is_error())
@@ -484,6 +490,8 @@ constexpr auto kIntendedDifferences = std::to_array<IntendedDifference>({
      unlimited_path, unwatch},
     {"B7", "default permissions of @releaseDomain: only vxenstored lists DOMID_ANY",
      default_release_permissions, nullptr},
+    {"B8", "SET_PERMS on a special node: only 4.20 fires its watches", special_permissions_event,
+     nullptr},
 });
 
 }  // namespace

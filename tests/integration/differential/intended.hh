@@ -1,4 +1,4 @@
-// The table of intended differences between C xenstored 4.17 and vxenstored.
+// The table of intended differences between C xenstored (4.17 or 4.20) and vxenstored.
 #pragma once
 
 #include <span>
@@ -10,7 +10,7 @@ namespace vxs::differential {
 
 struct IntendedDifference {
   std::string_view item;         // The ID of the conformance item.
-  std::string_view description;  // 4.17's behaviour, followed by that of vxenstored.
+  std::string_view description;  // The reference's behaviour, followed by that of vxenstored.
   bool (*applies)(const Difference&);
   // Resynchronises the two daemons. Null if the difference does not affect their state.
   void (*repair)(Lockstep&, const Difference&);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "tests/integration/differential/intended.hh"
+#include "tests/integration/differential/servers.hh"
 
 namespace vxs::differential {
 namespace {
@@ -23,6 +24,14 @@ void record_outcome(const Step& step, const Observation& observation, RunResult&
   const std::string outcome = observation.reply.is_error() ? observation.reply.error() : "OK";
   ++result.outcomes[name_of(step) + " " + outcome];
   for (const auto& events : observation.events) result.events += events.size();
+}
+
+// 4.20 does not limit dom0's paths (C5). These steps are skipped here rather than in the generator,
+// so that a seed produces the same run with either version.
+bool creates_overlong_path(const Step& step) {
+  return !is_reference_4_17() && !is_guest(step.client) &&
+         (step.type == support::kWrite || step.type == support::kMkdir) &&
+         first_argument(step.payload).size() > 3072;
 }
 
 // Executes one step and repairs any intended difference. Returns false on an unexpected difference.
@@ -50,7 +59,7 @@ RunResult run(const DaemonPair& daemons, const NextStep& next) {
   filter.set_guest_state(pair.guest_state());
   RunResult result;
   while (const auto step = next(filter)) {
-    if (!filter.admits(*step)) continue;
+    if (!filter.admits(*step) || creates_overlong_path(*step)) continue;
     if (!advance(pair, daemons, *step, result)) break;
     filter.record_step(*step, !pair.last_observation().reply.is_error());
     filter.set_guest_state(pair.guest_state());
