@@ -72,10 +72,12 @@ Result<StoreState> parse_state_reply(std::string_view store, const Page& page) {
   if (!state.key) return state;
   state.value = page.keys.back().value;
   state.revision = page.keys.back().revision;
-  // Without a lineage, only the current term is known.
-  state.lineage =
-      lineage ? *std::move(lineage)
-              : Lineage{.since = state.key->term, .terms = {{state.key->term, state.key->id, 0}}};
+  if (lineage) {
+    state.lineage = *std::move(lineage);
+  } else {
+    // Without a lineage, only the current term is known.
+    state.lineage = {.since = state.key->term, .terms = {{state.key->term, state.key->id, 0}}};
+  }
   // The lineage is written once per term, and the leader key by every transaction.
   state.lineage.set_seq(state.key->seq);
   state.lineage.revision = state.revision;

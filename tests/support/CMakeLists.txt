@@ -50,6 +50,7 @@ vxs_test_library(vxs_test_env
   SOURCES
     store/fault_env.cc
   LINK vxs_base)
+vxs_optimise(vxs_test_env)
 
 vxs_test_library(vxs_test_tree
   SOURCES store/tree_model.cc

@@ -11,11 +11,11 @@ build_packages=(
   libgit2-dev libprotobuf-dev protobuf-compiler libevent-dev libcli11-dev libtomlplusplus-dev
   libspdlog-dev libfmt-dev libexpected-dev nlohmann-json3-dev libssl-dev zlib1g-dev
   libseccomp-dev libxen-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev
-  xenstore-utils python3 python3-pyxs)
+  xenstore-utils python3)
 
 # For tools/check: the stock daemons for comparison, manual page checks, packet traces, shell
 # completion and a file system that can be made to hang.
-check_packages=(xen-utils e2fsprogs mold tshark fish zsh python3-jsonschema curl
+check_packages=(xen-utils e2fsprogs mold tshark fish zsh python3-jsonschema python3-pyxs curl
   bindfs procps)
 
 # For the sanitizers, the fuzzers, tools/dev/lint and the instruction counts.

@@ -67,7 +67,7 @@ int main(int argc, char** argv) {
   // the exit status is still undecided.
   DaemonLink daemon{Channel(Descriptor(::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)))};
   Descriptor file;
-  const pb::Task task = daemon.receive_task(file);
+  const vxs::daemon::history::pb::Task task = daemon.receive_task(file);
   if (task.has_follow()) {
     (void)::setpriority(PRIO_PROCESS, 0, kFollowerNiceness);
     // ObjectStore verifies each object itself, ten times faster than libgit2 does.

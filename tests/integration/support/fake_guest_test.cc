@@ -33,7 +33,7 @@ class FakeGuestProgram : public ::testing::Test {
     const FakeGuest ring(machine_.machine(), domid);
     EXPECT_FALSE(dom0.call(kIntroduce, ring.introduce_payload()).is_error());
     Command command;
-    command.argv = {required_env("VXS_BUILD_DIR") + "/tests/fakexen/fake-guest",
+    command.argv = {required_env("VXS_BUILD_DIR") + "/tests/bin/fake-guest",
                     "--machine",
                     machine_.dir(),
                     "--domid",
