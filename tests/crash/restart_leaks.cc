@@ -97,12 +97,12 @@ class Scenario {
       return status_number(status_client, "history-lag-records") == 0 &&
              status_number(status_client, "connections") == clients_.size() + guests_.size() + 2;
     };
-    if (!support::eventually(is_idle, support::kDefaultTimeout, 10ms))
+    if (!vxs::support::eventually(is_idle, vxs::support::kDefaultTimeout, 10ms))
       throw std::runtime_error("timed out waiting for the daemon to become idle");
     // Delay: lets the daemon's housekeeping timer expire twice.
     std::this_thread::sleep_for(600ms);
-    support::yield_to(process_.daemon_pid());
-    support::yield_to(process_.supervisor_pid());
+    vxs::support::yield_to(process_.daemon_pid());
+    vxs::support::yield_to(process_.supervisor_pid());
     return take_sample();
   }
 
