@@ -50,8 +50,7 @@ def third_party_sign(name):
 
 def check():
     """Yields an error message for each problem."""
-    listing = subprocess.run(["git", "-C", ROOT, "ls-files", "-z", "-co", "--exclude-standard"],
-                             check=True, capture_output=True, text=True).stdout
+    listing = subprocess.check_output([ROOT / "tools/dev/list-files"], text=True)
     names = {name for name in listing.split("\0") if (ROOT / name).is_file()}
     fields = re.findall(r"^Files:(.*(?:\n .*)*)", (ROOT / COPYRIGHT).read_text(), re.MULTILINE)
     declared = set()
