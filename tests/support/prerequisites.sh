@@ -7,3 +7,9 @@ require() {
   echo "SKIP: missing $1: $2"
   exit 77
 }
+
+# require_packageable SOURCE_DIR BUILD_DIR: skips the script unless `tools/package --built` can work.
+require_packageable() {
+  require package 'ninja-build (configure with -G Ninja)' test -e "$2/build.ninja"
+  require package 'git (and a Git checkout of the source)' git -C "$1" rev-parse HEAD
+}
