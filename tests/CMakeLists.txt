@@ -4,6 +4,10 @@ add_compile_options(-U_FORTIFY_SOURCE)
 
 include(cmake/VxsTests.cmake)
 
+if(PROJECT_BINARY_DIR MATCHES "[ :]")
+  message(WARNING "tests that use LD_PRELOAD will fail: the build path contains a space or a colon")
+endif()
+
 # Use mold if available: it links the test programs ten times faster than ld.
 find_program(VXS_MOLD mold)
 if(VXS_MOLD AND NOT CMAKE_CROSSCOMPILING)
