@@ -38,4 +38,4 @@ jobs:
           path: /ccache
           key: ccache-${{ matrix.stage }}-${{ github.sha }}
           restore-keys: ccache-${{ matrix.stage }}-
-      - run: tools/check ${{ matrix.stage }}
+      - run: tools/check --strict ${{ matrix.stage }}
