@@ -76,7 +76,7 @@ install_missing() {
   [ ${#missing[@]} -gt 0 ] || return 0
   if ! can_install; then
     echo 'cannot install packages: that requires apt, and root or sudo'
-    echo "hint: install these Debian packages or their equivalents: ${missing[*]}"
+    echo "hint: check that these Debian packages or equivalents are installed: ${missing[*]}"
     return 1
   fi >&2
   echo "Installing: ${missing[*]}"
