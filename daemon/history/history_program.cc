@@ -32,11 +32,13 @@ constexpr int kQueryAttempts = 3;
 constexpr Seq kMaxSeq = Seq{1} << 62U;
 
 Result<Descriptor> find_binary(Descriptor inherited, const std::string& directory) {
-  if (inherited && process::has_same_version(inherited.get())) return inherited;
   const std::string path = directory + '/' + kFileName;
   Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  if (!file) return os_error("cannot open", path, errno);
-  if (process::has_same_version(file.get())) return file;
+  const int open_error = errno;
+  // Prefer the installed file: a rebuild with fixed libraries has the same version.
+  if (file && process::has_same_version(file.get())) return file;
+  if (inherited && process::has_same_version(inherited.get())) return inherited;
+  if (!file) return os_error("cannot open", path, open_error);
   return rejected(fmt::format("{} does not have the daemon's version, {}", path, version()));
 }
 

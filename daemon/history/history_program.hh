@@ -28,8 +28,8 @@ inline constexpr const char* kProgramName = "history-program";
 /// starts the installed version instead. Not thread-safe.
 class HistoryProgram {
  public:
-  /// Uses `inherited`, the previous daemon's binary, if it has the right version, and otherwise the
-  /// file in `directory`. If neither does, error() is set and every method fails with it.
+  /// Uses the file in `directory` if it has the right version, and otherwise `inherited`, the
+  /// previous daemon's binary. If neither does, error() is set and every method fails with it.
   HistoryProgram(const config::Config& config, supervisor::SubmitRequest submit,
                  Descriptor inherited = {}, const std::string& directory = own_directory());
 

@@ -228,6 +228,20 @@ TEST_F(LibraryUpgrade, LiveUpdateReplacesUnloadableVersion) {
   EXPECT_EQ(daemon_version(), kNewVersion);
 }
 
+TEST_F(LibraryUpgrade, Bug_LiveUpdateToRebuildReplacesHistoryProgram) {
+  for (const char* name : {"vxenstored", "vxenstored-history"})
+    install(name, program(name, kOldVersion, kNewLibrary));
+  UpdateCommand update(host_->dir(), {path("vxenstored")});
+  EXPECT_EQ(update.wait(), 0) << update.output();
+  EXPECT_TRUE(logs("resuming after a supervisor re-exec"));
+  expect_service();
+  // Only the old history program needs this library.
+  remove_library(kHistoryLibrary);
+  ::kill(host_->history_pid(), SIGKILL);
+  expect_service("/restarted");
+  EXPECT_THAT(host_->output(), Not(HasSubstr("starting the installed")));
+}
+
 TEST_F(LibraryUpgrade, FailedUpdateRollsBackToInstalledVersion) {
   install("broken", program("vxenstored", kNewVersion, kDaemonLibrary));
   install_new_version();
