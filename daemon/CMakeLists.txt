@@ -8,13 +8,6 @@ vxs_library(vxs_runtime
     config/quota.cc
     config/settings.cc
     config/values.cc
-    logging/log.cc
-    logging/packet_format.cc
-    logging/rate_limiter.cc
-    logging/trace_file.cc
-    logging/trace_format.cc
-    loop/event_loop.cc
-    loop/scheduler.cc
     process/crash_record.cc
     process/daemonize.cc
     process/directories.cc
@@ -30,6 +23,13 @@ vxs_library(vxs_runtime
     process/second_start.cc
     process/signals.cc
     process/xen_probe.cc
+    logging/log.cc
+    logging/packet_format.cc
+    logging/rate_limiter.cc
+    logging/trace_file.cc
+    logging/trace_format.cc
+    loop/event_loop.cc
+    loop/scheduler.cc
     confinement/confinement.cc
     confinement/landlock.cc
     confinement/system_calls.cc

@@ -1,6 +1,5 @@
 #include "daemon/logging/log.hh"
 
-#include <signal.h>
 #include <spdlog/details/log_msg_buffer.h>
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/base_sink.h>
@@ -25,6 +24,7 @@
 #include <vector>
 
 #include "daemon/logging/spdlog.hh"
+#include "daemon/process/signals.hh"
 #include "store/base/descriptor.hh"
 
 namespace vxs::logging {
@@ -32,13 +32,6 @@ namespace {
 
 constexpr std::size_t kQueuedLines = 1024;
 constexpr const char* kIdent = "xenstored";
-
-/// Only the main thread handles signals.
-void block_signals() {
-  sigset_t all;
-  ::sigfillset(&all);
-  ::pthread_sigmask(SIG_SETMASK, &all, nullptr);
-}
 
 /// Returns true if systemd has connected standard error to the journal (see systemd.exec(5)).
 bool is_stderr_the_journal() {
@@ -114,8 +107,12 @@ class HoldingSink final : public BaseSink {
 /// blocked. spdlog's own thread pool wakes up periodically and preallocates its queue.
 class BackgroundSink final : public BaseSink {
  public:
-  explicit BackgroundSink(spdlog::sink_ptr target)
-      : target_(std::move(target)), thread_([this] { run(); }) {}
+  explicit BackgroundSink(spdlog::sink_ptr target) : target_(std::move(target)) {
+    // The thread must start with all signals blocked. Otherwise, it would take the default action
+    // for a signal that the main thread has blocked in order to read it from a signalfd.
+    const process::ScopedSignalBlock blocked;
+    thread_ = std::thread([this] { run(); });
+  }
   /// Waits until the queued messages have been written.
   ~BackgroundSink() override {
     {
@@ -135,7 +132,6 @@ class BackgroundSink final : public BaseSink {
   void flush_() override {}
 
   void run() {
-    block_signals();
     for (;;) {
       std::unique_lock lock(mutex_);
       changed_.wait(lock, [this] { return is_stopping_ || !queue_.empty(); });
