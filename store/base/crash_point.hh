@@ -9,17 +9,18 @@
 
 #if defined(__x86_64__) || defined(__aarch64__)
 /// `name` is a string literal of lower-case letters and hyphens. The macro is a compiler barrier:
-/// all earlier memory writes are executed before it, and no later ones.
-#define VXS_CRASH_POINT(name)                             \
-  asm volatile(                                           \
-      "990: nop\n"                                        \
-      ".pushsection .vxs_crash_points,\"?\",%%progbits\n" \
-      ".8byte 990b\n"                                     \
-      ".asciz \"" name                                    \
-      "\"\n"                                              \
-      ".popsection\n"                                     \
-      :                                                   \
-      :                                                   \
+/// all earlier memory writes are executed before it, and no later ones. The section flag R stops
+/// the linker from discarding the section as unused.
+#define VXS_CRASH_POINT(name)                              \
+  asm volatile(                                            \
+      "990: nop\n"                                         \
+      ".pushsection .vxs_crash_points,\"R?\",%%progbits\n" \
+      ".8byte 990b\n"                                      \
+      ".asciz \"" name                                     \
+      "\"\n"                                               \
+      ".popsection\n"                                      \
+      :                                                    \
+      :                                                    \
       : "memory")
 #else
 #define VXS_CRASH_POINT(name) \

@@ -37,10 +37,10 @@ using support::ChildProcess;
 using support::TempDir;
 
 /// Syslog priority values: facility LOG_DAEMON (3) combined with a severity.
-constexpr int kCritical = 3 * 8 + 2;
-constexpr int kError = 3 * 8 + 3;
-constexpr int kWarning = 3 * 8 + 4;
-constexpr int kInfo = 3 * 8 + 6;
+constexpr int kCriticalPriority = 3 * 8 + 2;
+constexpr int kErrorPriority = 3 * 8 + 3;
+constexpr int kWarningPriority = 3 * 8 + 4;
+constexpr int kInfoPriority = 3 * 8 + 6;
 
 /// Mounts a private /dev for this process and its children. It contains the devices that the daemon
 /// needs, but not /dev/log.
@@ -170,16 +170,16 @@ TEST_F(DaemonLog, I8_UsesXenstoredIdentAndDaemonFacility) {
   ASSERT_NO_FATAL_FAILURE(start());
   const auto warning = syslog_.next("option -V,--verbose");
   ASSERT_TRUE(warning);
-  EXPECT_EQ(warning->priority, kWarning);
+  EXPECT_EQ(warning->priority, kWarningPriority);
   const auto ready = syslog_.next(" ready: ");
   ASSERT_TRUE(ready);
-  EXPECT_EQ(ready->priority, kInfo);
+  EXPECT_EQ(ready->priority, kInfoPriority);
   EXPECT_NE(ready->pid, pid_) << "the PID must be that of the logging process";
   ASSERT_GT(ready->pid, 1);
   ASSERT_EQ(::kill(ready->pid, SIGKILL), 0);
   const auto crash_report = syslog_.next("exited unexpectedly");
   ASSERT_TRUE(crash_report);
-  EXPECT_EQ(crash_report->priority, kError);
+  EXPECT_EQ(crash_report->priority, kErrorPriority);
   EXPECT_EQ(crash_report->pid, pid_);
   ASSERT_TRUE(syslog_.next(" ready: ")) << "the restarted daemon must log too";
   ASSERT_EQ(::kill(pid_, SIGTERM), 0);
@@ -203,7 +203,7 @@ TEST_F(DaemonLog, Bug_I8_LogsCauseOfFailedRestart) {
   std::filesystem::remove(journal);
   std::filesystem::rename(journal + "-moved", journal);
   ASSERT_TRUE(failure);
-  EXPECT_EQ(failure->priority, kCritical);
+  EXPECT_EQ(failure->priority, kCriticalPriority);
   EXPECT_TRUE(syslog_.next(" ready: "));
 }
 

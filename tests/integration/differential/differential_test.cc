@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <iostream>
@@ -182,7 +183,7 @@ TEST_F(DifferentialTest, G1_VxenstoredMatchesStockWithSmallQuotas) {
   expect_outcomes(result, kRequiredQuotaOutcomes);
 }
 
-// Guest 1 can read only the inner one of two nodes, so it receives an event only if the inner
+// A third guest can read only the inner one of two nodes, so it receives an event only if the inner
 // node's owner is cleaned up first. The daemons choose different orders in some of these cases.
 TEST_F(DifferentialTest, F9_NestedNodesOfDomainsThatDieTogether) {
   using support::zstrings;
@@ -195,24 +196,29 @@ TEST_F(DifferentialTest, F9_NestedNodesOfDomainsThatDieTogether) {
     steps.push_back({Kind::kCreate, 0, 0, zstrings({domid})});
     request(support::kIntroduce, {domid, std::to_string(fakexen::kStoreGfn), "1"});
   };
-  start_guest("1");
-  request(support::kWatch, {"/", "token"}, client_index(1));
-  for (const std::string outer : {"2", "3", "4"}) {
-    for (const std::string inner : {"2", "3", "4"}) {
+  const std::vector<std::string> guests{"1", "2", "3", "4"};
+  for (const std::string& outer : guests) {
+    for (const std::string& inner : guests) {
       if (outer == inner) continue;
+      const std::string reader = *std::ranges::find_if(
+          guests, [&](const auto& guest) { return guest != outer && guest != inner; });
+      start_guest(reader);
+      request(support::kWatch, {"/", "token"},
+              client_index(static_cast<uint32_t>(std::stoi(reader))));
       start_guest(std::max(outer, inner));
       start_guest(std::min(outer, inner));
       request(support::kMkdir, {"/outer/inner"});
       request(support::kSetPerms, {"/outer", "n" + outer});
-      request(support::kSetPerms, {"/outer/inner", "n" + inner, "r1"});
+      request(support::kSetPerms, {"/outer/inner", "n" + inner, "r" + reader});
       steps.push_back({Kind::kDestroy, 0, 0, zstrings({outer, inner})});
       request(support::kRead, {"/outer"});
+      steps.push_back({Kind::kDestroy, 0, 0, zstrings({reader})});
     }
   }
   const DaemonPair daemons{stock_c_on_machine(), vxenstored_on_machine(), true};
   RunResult result = run_steps(daemons, steps);
   ASSERT_FALSE(result.difference) << transcript(daemons, result.steps);
-  EXPECT_EQ(result.outcomes["READ ENOENT"], 6U);
+  EXPECT_EQ(result.outcomes["READ ENOENT"], 12U);
   EXPECT_FALSE(result.intended_counts.empty()) << "the daemons always chose the same order";
 }
 
