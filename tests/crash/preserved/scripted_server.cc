@@ -122,7 +122,12 @@ void ScriptedServer::serve(Peer& peer) {
     peer.in.append(chunk.data(), static_cast<std::size_t>(received));
   }
   while ((peer.fd >= 0 || peer.ring) && !peer.hung) {
-    const auto frame = support::take_frame(peer.in);
+    std::optional<Frame> frame;
+    try {
+      frame = support::take_frame(peer.in);
+    } catch (const support::WireError&) {
+      peer.hung = true;  // An injected fault has broken the framing.
+    }
     if (!frame) break;
     handle(peer, *frame);
   }

@@ -17,15 +17,10 @@ std::uint64_t schedule_count() {
 #endif
 }
 
-/// The schedules are split into this many parts, which ctest can run in parallel.
-constexpr std::uint64_t kParts = 5;
-class Schedules : public testing::TestWithParam<std::uint64_t> {};
-INSTANTIATE_TEST_SUITE_P(Simulation, Schedules, testing::Range<std::uint64_t>(0, kParts));
-
-TEST_P(Schedules, RepliesAreLinearizable) {
-  const std::uint64_t count = schedule_count() / kParts;
+TEST(Simulation, RepliesAreLinearizable) {
+  const std::uint64_t count = schedule_count();
   std::size_t replies = 0, failovers = 0, recovered = 0, fences = 0, repaired = 0, accepted = 0;
-  const std::uint64_t first_seed = support::run_seed(1) + GetParam() * count;
+  const std::uint64_t first_seed = support::run_seed(1);
   for (std::uint64_t seed = first_seed; seed < first_seed + count; ++seed) {
     const SimulationResult result = simulate({.seed = seed});
     ASSERT_EQ(result.violation, "") << "seed " << seed;

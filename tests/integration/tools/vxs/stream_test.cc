@@ -153,7 +153,8 @@ class ImportFromStock : public StreamTest {
     client.send({kControl, 7, 0, zstrings({"live-update", "-s"})});
     const std::string dump = rundir_.path() + "/dump";
     ASSERT_TRUE(support::eventually([&] { return std::filesystem::exists(dump); }));
-    std::filesystem::rename(dump, file_);
+    std::filesystem::copy_file(dump, file_, std::filesystem::copy_options::overwrite_existing);
+    std::filesystem::remove(dump);
     (void)stock_->process().wait(support::kDefaultTimeout);
   }
 
