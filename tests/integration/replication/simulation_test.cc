@@ -17,7 +17,7 @@ std::uint64_t schedule_count() {
 #endif
 }
 
-TEST(Simulation, RepliesAreLinearizable) {
+TEST(SimulatedSchedules, RepliesAreLinearizable) {
   const std::uint64_t count = schedule_count();
   std::size_t replies = 0, failovers = 0, recovered = 0, fences = 0, repaired = 0, accepted = 0;
   const std::uint64_t first_seed = support::run_seed(1);
