@@ -15,6 +15,7 @@
 #include <stdexcept>
 
 #include "store/base/crash_point.hh"
+#include "store/base/read_text.hh"
 #include "tests/support/crash_point_tracer.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/helper_path.hh"
@@ -38,7 +39,13 @@ TEST(CrashPoints, DocumentedListMatchesDaemonBinary) {
 }
 
 TEST(CrashPoints, DocumentedListMatchesSupervisorBinary) {
-  const auto points = read_crash_points(support::helper_path("test_supervisor"));
+  auto points = read_crash_points(support::helper_path("test_supervisor"));
+  // The supervisor's library also contains the daemon's side of the protocol.
+  const std::string client =
+      read_text(env("VXS_SOURCE_DIR") + "/daemon/supervisor/client/client.cc").value();
+  std::erase_if(points, [&](const auto& point) {
+    return client.find('"' + point.first + '"') != std::string::npos;
+  });
   std::size_t found = 0;
   for (const auto& point :
        parse_crash_point_list(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {

@@ -205,8 +205,9 @@ TEST_F(DifferentialTest, F9_NestedNodesOfDomainsThatDieTogether) {
       start_guest(reader);
       request(support::kWatch, {"/", "token"},
               client_index(static_cast<uint32_t>(std::stoi(reader))));
-      start_guest(std::max(outer, inner));
+      // 4.17 starts with the newest domain, and vxenstored with the lowest domid.
       start_guest(std::min(outer, inner));
+      start_guest(std::max(outer, inner));
       request(support::kMkdir, {"/outer/inner"});
       request(support::kSetPerms, {"/outer", "n" + outer});
       request(support::kSetPerms, {"/outer/inner", "n" + inner, "r" + reader});
