@@ -289,6 +289,7 @@ Result<void> Repair::prune_packed_refs(ObjectStore& objects, bool is_expected) {
     for (const std::string_view line : split_lines(current)) {
       if (!invalid.contains(line)) text.append(line) += '\n';
     }
+    if (text.empty()) text = "# pack-refs with: \n";  // git fsck warns about an empty file.
     return text;
   }));
   if (!is_expected) report("removed " + plural(invalid.size(), "invalid line") + " of packed-refs");
