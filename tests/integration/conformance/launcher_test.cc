@@ -18,6 +18,7 @@
 #include "tests/support/eventually.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/fakexen_library.hh"
+#include "tests/support/prerequisites.hh"
 #include "tests/support/processes.hh"
 #include "tests/support/shared_memory.hh"
 #include "tests/support/xen_program.hh"
@@ -43,6 +44,8 @@ class DebianHost : public ::testing::Test {
  protected:
   DebianHost() {
     support::require_xen_utils();
+    // xenconsoled runs only as root, which may be the root of a user namespace.
+    if (::geteuid() != 0) support::require_mount_namespace();
     // Become a subreaper, so that this process can reap the daemons that the script starts in the
     // background.
     (void)::prctl(PR_SET_CHILD_SUBREAPER, 1);

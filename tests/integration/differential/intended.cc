@@ -384,6 +384,16 @@ bool control_log_listing(const Difference& d) {
          outcomes_are(d, "EINVAL", "OK") && no_events_on_either_side(d);
 }
 
+bool control_log_padding(const Difference& d) {
+  const auto unpadded = [](std::string text) {
+    std::erase(text, ' ');
+    return text;
+  };
+  return is_request(d, support::kControl) && arguments(d) == std::vector<std::string>{"log"} &&
+         outcomes_are(d, "OK", "OK") && no_events_on_either_side(d) &&
+         unpadded(d.reference.reply.payload) == unpadded(d.subject.reply.payload);
+}
+
 bool control_quota_with_bad_domid(const Difference& d) {
   const auto list = arguments(d);
   return is_request(d, support::kControl) && list.size() == 2 && list[0] == "quota" &&
@@ -486,6 +496,8 @@ constexpr auto kIntendedDifferences = std::to_array<IntendedDifference>({
      control_quota_with_bad_domid, nullptr},
     {"H2", "CONTROL log without arguments: 4.17 returns EINVAL; vxenstored lists the switches",
      control_log_listing, nullptr},
+    {"H2", "CONTROL log without arguments: only 4.20 pads the names of the switches",
+     control_log_padding, nullptr},
     {"C5", "path of over 3072 bytes: 4.20 allows it for dom0; vxenstored returns EINVAL",
      unlimited_path, unwatch},
     {"B7", "default permissions of @releaseDomain: only vxenstored lists DOMID_ANY",

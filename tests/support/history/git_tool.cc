@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "tests/support/contents.hh"
+#include "tests/support/history/run_fsck.hh"
 #include "tests/support/shared_memory.hh"
 #include "tests/support/shell.hh"
 #include "tests/support/temp_dir.hh"
@@ -72,19 +73,7 @@ std::string git_ok(const std::string& repository, const std::string& arguments) 
 }
 
 std::string fsck_errors(const std::string& repository) {
-  Output fsck;
-  // Git fails if a superseded pack is deleted after it has started (docs/reference/git-format.md).
-  for (bool was_pack_deleted = true; was_pack_deleted;) {
-    std::vector<std::filesystem::path> files;
-    std::error_code ignored;
-    for (const auto& file :
-         std::filesystem::directory_iterator(repository + "/objects/pack", ignored)) {
-      files.push_back(file.path());
-    }
-    fsck = git(repository, "fsck --full --strict --no-progress --no-dangling");
-    const auto exists = [](const auto& path) { return std::filesystem::exists(path); };
-    was_pack_deleted = !fsck.text.empty() && !std::ranges::all_of(files, exists);
-  }
+  const Output fsck = run_fsck(repository);
   std::string text = fsck.text;
   constexpr std::string_view kUnborn = "notice: HEAD points to an unborn branch (main)\n";
   if (text.starts_with(kUnborn)) text.erase(0, kUnborn.size());

@@ -11,6 +11,7 @@
 
 #include "protocol/permissions.hh"
 #include "store/history/reader/load_tree.hh"
+#include "tests/support/history/run_fsck.hh"
 #include "tests/support/shell.hh"
 
 namespace vxs::test {
@@ -41,16 +42,6 @@ StoreDump dump_tree(const store::Tree& tree) {
   return dump;
 }
 
-std::set<std::string> pack_indexes(const std::string& repository) {
-  std::set<std::string> files;
-  std::error_code ignored;
-  for (const auto& file :
-       std::filesystem::directory_iterator(repository + "/objects/pack", ignored)) {
-    if (file.path().extension() == ".idx") files.insert(file.path());
-  }
-  return files;
-}
-
 }  // namespace
 
 GitOutcome git(const std::string& repository, const std::string& arguments) {
@@ -74,15 +65,9 @@ std::set<std::string> history_commits(const std::string& repository) {
 }
 
 std::string fsck(const std::string& repository) {
-  while (true) {
-    const auto packs = pack_indexes(repository);
-    const auto outcome = git(repository, "fsck --full --strict --no-dangling --no-progress");
-    if (outcome.exit_code == 0 && outcome.out.empty()) return "";
-    if (std::ranges::includes(pack_indexes(repository), packs)) {
-      return "git fsck exited with status " + std::to_string(outcome.exit_code) + ": " +
-             outcome.out;
-    }
-  }
+  const auto [status, text] = history_test::run_fsck(repository);
+  if (status == 0 && text.empty()) return "";
+  return "git fsck exited with status " + std::to_string(status) + ": " + text;
 }
 
 std::string compare_with_history(const std::string& repository, const StoreDump& dump,

@@ -1,6 +1,7 @@
 // Checks that systemd/vxenstored.service has the settings that the supervisor relies on, and that
 // all service units are sandboxed.
 #include <gtest/gtest.h>
+#include <sys/mount.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -34,6 +35,11 @@ struct Analysis {
 };
 
 Analysis analyze(std::vector<std::string> arguments) {
+  // systemd-analyze creates /run/systemd on a system that does not run systemd.
+  if (::access("/run/systemd", F_OK) != 0 && ::access("/run", W_OK) != 0) {
+    support::require_mount_namespace();
+    EXPECT_EQ(::mount("none", "/run", "tmpfs", 0, nullptr), 0);
+  }
   const support::TempDir dir;
   support::Command command;
   command.argv = std::move(arguments);

@@ -37,11 +37,12 @@ TEST_F(Manual, OptionsMatchHelp) {
   for (std::string line; std::getline(lines, line);) {
     if (line.rfind(".It Fl", 0) == 0) entries += line + "\n";
   }
-  // In the help text, option names are at the start of a line: "  -F,--pid-file FILE  …".
+  // In the help text, option names are at the start of a line: "  -F,--pid-file FILE  …". Since
+  // version 2.5, CLI11 aligns the long names in a second column.
   std::string names;
-  for (const std::string& column : matches(help, "(?:^|\n)  (-[-A-Za-z,]+)"))
+  for (const std::string& column : matches(help, "(?:^|\n) {2,10}((?:-[A-Za-z], *)?-[-A-Za-z]+)"))
     names += column + "\n";
-  const auto in_help = matches(names, "(?:^|,|\n)-(-?[A-Za-z][-a-z]*)");
+  const auto in_help = matches(names, "(?:^|[, \n])-(-?[A-Za-z][-a-z]*)");
   EXPECT_GT(in_help.size(), 30U);
   EXPECT_EQ(matches(entries, "Fl (-?[A-Za-z][-a-z]*)"), in_help);
 }
