@@ -14,7 +14,6 @@
 namespace vxs::xenopsd {
 namespace {
 
-using fmt::format;
 using support::zstrings;
 
 constexpr const char* kDiskId = "768";
@@ -61,19 +60,21 @@ struct Xenopsd::Device {
   }
   [[nodiscard]] std::string name() const { return kind + '/' + id; }
   [[nodiscard]] std::string in_domain(std::string_view directory) const {
-    return format("/local/domain/{}/{}/{}", domid, directory, name());
+    return fmt::format("/local/domain/{}/{}/{}", domid, directory, name());
   }
   [[nodiscard]] std::string frontend() const { return in_domain("device"); }
   [[nodiscard]] std::string frontend_copy() const {
-    return format("/xenops/domain/{}/device/{}", domid, name());
+    return fmt::format("/xenops/domain/{}/device/{}", domid, name());
   }
   [[nodiscard]] std::string backend() const {
-    return format("/local/domain/0/backend/{}/{}/{}", kind, domid, id);
+    return fmt::format("/local/domain/0/backend/{}/{}/{}", kind, domid, id);
   }
   [[nodiscard]] std::string hotplug(const std::string& private_path) const {
-    return format("{}/hotplug/{}/{}", private_path, domid, name());
+    return fmt::format("{}/hotplug/{}/{}", private_path, domid, name());
   }
-  [[nodiscard]] std::string task() const { return format("/xenops/tasks/{}/{}", domid, name()); }
+  [[nodiscard]] std::string task() const {
+    return fmt::format("/xenops/tasks/{}/{}", domid, name());
+  }
 };
 
 Xenopsd::Xenopsd(support::FakeMachine& machine, support::FrameClient& socket,
@@ -113,7 +114,7 @@ void Xenopsd::destroy(const Vm& vm) {
   tear_down(vm);
   // VBD.set_active and VIF.set_active.
   for (const char* const device : {"vbd/xvda", "vif/0"})
-    xs_.rm(format("/vm/{}/devices/{}", vm.uuid, device));
+    xs_.rm(fmt::format("/vm/{}/devices/{}", vm.uuid, device));
   remove(vm);
 }
 
@@ -152,12 +153,12 @@ void Xenopsd::migrate(const Vm& vm, Xenopsd& destination,
 
   const Vm outgoing = with_temporary_uuid(vm, '0');  // VM.rename with Pre_migration
   set_handle(vm.uuid, outgoing.uuid);
-  xs_.write(format("/vm/{}/origin-uuid", outgoing.uuid), vm.uuid);
+  xs_.write(fmt::format("/vm/{}/origin-uuid", outgoing.uuid), vm.uuid);
   move_trees(vm.uuid, outgoing.uuid);
   reach(Stage::kHandedOver);
 
   destination.set_handle(incoming.uuid, vm.uuid);  // VM.rename with Post_migration
-  destination.xs_.rm(format("/vm/{}/final-uuid", incoming.uuid));
+  destination.xs_.rm(fmt::format("/vm/{}/final-uuid", incoming.uuid));
   destination.move_trees(incoming.uuid, vm.uuid);
   destination.plug_vbd(vm);  // VM_restore_devices
   destination.finish_start(vm);
@@ -193,7 +194,7 @@ bool Xenopsd::holds(const Condition& condition) {
 // Xs_client_unix.wait with Watch.any_of: it watches the nodes that it had to read, and reads them
 // again after each event.
 void Xenopsd::wait(const std::vector<Condition>& conditions) {
-  const std::string token = format("{}{}", kWaitTokenPrefix, ++waits_);
+  const std::string token = fmt::format("{}{}", kWaitTokenPrefix, ++waits_);
   const auto is_over = [&] {
     return std::ranges::any_of(conditions, [&](const Condition& each) { return holds(each); });
   };
@@ -233,7 +234,7 @@ std::string Xenopsd::domain_path(std::uint32_t domid) {
 
 // Device_common.get_private_path.
 std::string Xenopsd::private_path(std::uint32_t domid) {
-  return replaced(xs_.read(format("/local/domain/{}/vm", domid)).value(), "/vm/", "/xapi/");
+  return replaced(xs_.read(fmt::format("/local/domain/{}/vm", domid)).value(), "/vm/", "/xapi/");
 }
 
 // Hotplug.path_written_by_hotplug_scripts.
@@ -250,8 +251,9 @@ void Xenopsd::create(const Vm& vm, const std::string& final_uuid) {
   recorder_.create_domain(domid, vm.uuid);
   domids_[vm.uuid] = domid;
   const std::string home = domain_path(domid), vm_path = "/vm/" + vm.uuid;
-  const std::string xenops = format("/xenops/domain/{}", domid), libxl = format("/libxl/{}", domid);
-  const std::string read_only = format("n0 r{}", domid), writable = format("n{}", domid);
+  const std::string xenops = fmt::format("/xenops/domain/{}", domid),
+                    libxl = fmt::format("/libxl/{}", domid);
+  const std::string read_only = fmt::format("n0 r{}", domid), writable = fmt::format("n{}", domid);
   xs_.transaction([&] {
     for (const std::string& path : {home, xenops, libxl}) xs_.rm(path);
     xs_.mkdir(home, read_only);
@@ -263,9 +265,9 @@ void Xenopsd::create(const Vm& vm, const std::string& final_uuid) {
       xs_.write_below(vm_path, {{"uuid", vm.uuid}, {"name", vm.name}});
       if (!final_uuid.empty()) xs_.write(vm_path + "/final-uuid", final_uuid);
     }
-    const std::string reference = format("{}/domains/{}", vm_path, domid);
+    const std::string reference = fmt::format("{}/domains/{}", vm_path, domid);
     xs_.write(reference, home);
-    xs_.write(reference + "/create-time", format("{}000000000", domid));
+    xs_.write(reference + "/create-time", fmt::format("{}000000000", domid));
     xs_.write_below(home, {{"vm", vm_path}, {"name", vm.name}});
     for (const char* const name : {"/cpu", "/memory"}) xs_.mkdir(home + name, read_only);
     const auto device_directories = {"/device", "/device/vbd", "/device/9pfs", "/device/vif"};
@@ -286,7 +288,7 @@ void Xenopsd::create(const Vm& vm, const std::string& final_uuid) {
                          {"control/platform-feature-multiprocessor-suspend", "1"},
                          {"control/platform-feature-xs_reset_watches", "1"},
                          {"control/has-vendor-device", "0"},
-                         {"unique-domain-id", format("5eed0000-0000-4000-8000-{:012}", domid)},
+                         {"unique-domain-id", fmt::format("5eed0000-0000-4000-8000-{:012}", domid)},
                          {"memory/initial-target", kMemoryKib},
                          {"cpu/0/availability", "online"},
                          {"domain-type", "hvm"}});
@@ -313,7 +315,7 @@ void Xenopsd::build(const Vm& vm) {
   });
   const std::string vm_path = xs_.read(home + "/vm").value();
   xs_.transaction([&] { xs_.write(vm_path + "/rtc/timeoffset", "0"); });
-  xs_.write(format("/libxl/{}/type", domid), "HVM");
+  xs_.write(fmt::format("/libxl/{}/type", domid), "HVM");
   xs_.request(support::kIntroduce, zstrings({std::to_string(domid), gfn, port}));
   // Domain.set_memory_dynamic_range.
   xs_.write_below(home + "/memory", {{"dynamic-min", kMemoryKib}, {"dynamic-max", kMemoryKib}});
@@ -324,7 +326,7 @@ void Xenopsd::build(const Vm& vm) {
 void Xenopsd::plug_vbd(const Vm& vm) {
   const Device device{domid_of(vm.uuid), "vbd", kDiskId};
   const std::string domid = std::to_string(device.domid), vdi = R"(["VDI","sr/root"])";
-  xs_.write(format("/vm/{}/devices/vbd/xvda", vm.uuid), "1");
+  xs_.write(fmt::format("/vm/{}/devices/vbd/xvda", vm.uuid), "1");
   add_device(
       device,
       {{"frontend-id", domid},
@@ -343,7 +345,7 @@ void Xenopsd::plug_vbd(const Vm& vm) {
 // VIF.set_active, VIF.plug_exn and Device.Vif.add.
 void Xenopsd::plug_vif(const Vm& vm) {
   const Device device{domid_of(vm.uuid), "vif", "0"};
-  xs_.write(format("/vm/{}/devices/vif/0", vm.uuid), "1");
+  xs_.write(fmt::format("/vm/{}/devices/vif/0", vm.uuid), "1");
   add_device(device,
              {{"frontend-id", std::to_string(device.domid)},
               {"online", "1"},
@@ -383,9 +385,9 @@ void Xenopsd::add_device(const Device& device, const Client::Nodes& backend,
       throw std::runtime_error(device.frontend() + " is already connected");
     for (const std::string& path : {device.frontend(), device.frontend_copy(), device.backend()})
       xs_.rm(path);
-    xs_.mkdir(device.frontend(), format("n{} r0", device.domid));
+    xs_.mkdir(device.frontend(), fmt::format("n{} r0", device.domid));
     xs_.mkdir(device.frontend_copy(), "n0");
-    xs_.mkdir(device.backend(), format("n0 r{}", device.domid));
+    xs_.mkdir(device.backend(), fmt::format("n0 r{}", device.domid));
     xs_.mkdir(device.hotplug(base), "n0");
     xs_.write(device.frontend() + "/backend", device.backend());
     xs_.write_below(device.frontend(), frontend);
@@ -395,7 +397,7 @@ void Xenopsd::add_device(const Device& device, const Client::Nodes& backend,
     xs_.mkdir(data, "n0");
     xs_.write_below(data, {{"backend-kind", device.kind}, {"backend-id", "0"}});
     xs_.write_below(data, private_nodes);
-    xs_.mkdir(device.in_domain("xenserver/device"), format("n{}", device.domid));
+    xs_.mkdir(device.in_domain("xenserver/device"), fmt::format("n{}", device.domid));
     xs_.write_below(device.in_domain("xenserver/device"), xenserver);
   });
   const std::string error_path = device.backend() + "/hotplug-error";
@@ -410,7 +412,7 @@ void Xenopsd::finish_start(const Vm& vm) {
   qemu_wrapper_.read(home + "/vm-data/mmio-hole-size");
   qemu_wrapper_.write_below(
       home, {{"hvmloader/allow-memory-relocate", "0"}, {"platform/device-model", "qemu_xen"}});
-  qemu_wrapper_.write(format("/libxl/{}/dm-version", domid), "qemu_xen");
+  qemu_wrapper_.write(fmt::format("/libxl/{}/dm-version", domid), "qemu_xen");
   qemu_wrapper_.write_below(home, {{"qemu-pid", pid}, {"image/device-model-pid", pid}});
   xs_.rm(home + "/action-request");
   settle();
@@ -421,9 +423,9 @@ void Xenopsd::finish_start(const Vm& vm) {
 
 // VM.get_state, which collects the guest agent's nodes.
 void Xenopsd::read_state(const Vm& vm) {
-  const std::string home = format("/local/domain/{}/", domid_of(vm.uuid));
+  const std::string home = fmt::format("/local/domain/{}/", domid_of(vm.uuid));
   for (const char* const node : {"memory/uncooperative", "memory/target"}) xs_.read(home + node);
-  xs_.read(format("/vm/{}/rtc/timeoffset", vm.uuid));
+  xs_.read(fmt::format("/vm/{}/rtc/timeoffset", vm.uuid));
   Client::Nodes nodes;
   for (const char* const name : {"control", "xenserver/attr", "attr", "drivers", "data", "vm-data"})
     read_tree(xs_, home + name, nodes);
@@ -441,7 +443,7 @@ void Xenopsd::request_shutdown(const Vm& vm, const std::string& reason) {
     xs_.rm(node);
     xs_.write(node, reason);
   });
-  wait_cancellably(format("/xenops/tasks/{}", domid), {{.path = node, .value = ""}},
+  wait_cancellably(fmt::format("/xenops/tasks/{}", domid), {{.path = node, .value = ""}},
                    {{.path = node, .exists = false}});
   settle();
   if (!watcher_.saw_shutdown(domid))
@@ -458,7 +460,8 @@ void Xenopsd::save(const Vm& vm) {
   request_hard_shutdown(disk);
   wait_cancellably(disk.task(), {{.path = hotplug_node(disk), .exists = false}});
   for (const char* const key : {"vdi-id", "dp-id"})
-    (void)xs_.read(format("{}/private/{}/{}", private_path(disk.domid), disk.name(), key)).value();
+    (void)xs_.read(fmt::format("{}/private/{}/{}", private_path(disk.domid), disk.name(), key))
+        .value();
 }
 
 // Device.Generic.hard_shutdown_request.
@@ -476,7 +479,7 @@ void Xenopsd::hard_shutdown(const Device& device) {
   wait_cancellably(device.task(), {{.path = hotplug_node(device), .exists = false}});
   for (const std::string& path :
        {device.frontend_copy(), device.frontend(), device.backend(),
-        format("/local/domain/0/error/backend/{}/{}", device.kind, device.domid),
+        fmt::format("/local/domain/0/error/backend/{}/{}", device.kind, device.domid),
         device.in_domain("error/device")}) {
     xs_.rm(path);
   }
@@ -495,10 +498,10 @@ void Xenopsd::release(const Device& device) {
 
 // Service.Qemu.stop.
 void Xenopsd::stop_device_model(std::uint32_t domid) {
-  const std::string pid_node = format("/local/domain/{}/qemu-pid", domid);
+  const std::string pid_node = fmt::format("/local/domain/{}/qemu-pid", domid);
   if (!xs_.read(pid_node)) return;
   xs_.rm(pid_node);
-  xs_.rm(format("/local/domain/0/device-model/{}", domid));
+  xs_.rm(fmt::format("/local/domain/0/device-model/{}", domid));
 }
 
 // VM_shutdown without a timeout: VM_pause, VM_destroy_device_model, VBD.unplug, VIF.unplug and
@@ -507,12 +510,13 @@ void Xenopsd::tear_down(const Vm& vm) {
   const std::uint32_t domid = domid_of(vm.uuid);
   guests_.erase(domid);
   stop_device_model(domid);
-  if (xs_.directory(format("/vm/{}/domains", vm.uuid)) != std::vector{std::to_string(domid)})
+  if (xs_.directory(fmt::format("/vm/{}/domains", vm.uuid)) != std::vector{std::to_string(domid)})
     throw std::runtime_error("domid_of_uuid would not find the domain of " + vm.uuid);
   for (const std::string& backend : list_frontends(xs_, domid)) {
     const Device device = Device::of_backend(domid, backend);
     // device_by_id.
-    (void)xs_.read(format("{}/private/{}/{}-id", private_path(domid), device.name(), device.kind))
+    (void)xs_
+        .read(fmt::format("{}/private/{}/{}-id", private_path(domid), device.name(), device.kind))
         .value();
     hard_shutdown(device);
     if (device.kind == "vbd") xs_.rm(backend);  // Device.Vbd.release
@@ -526,7 +530,7 @@ void Xenopsd::tear_down(const Vm& vm) {
 void Xenopsd::destroy_domain(const Vm& vm) {
   const std::uint32_t domid = domid_of(vm.uuid);
   const std::string home = domain_path(domid);
-  recorder_.set_handle(domid, format("deadbeef-dead-beef-dead-beef0000{:04x}", domid));
+  recorder_.set_handle(domid, fmt::format("deadbeef-dead-beef-dead-beef0000{:04x}", domid));
   domids_.erase(vm.uuid);
   const std::set<std::string> backends = list_frontends(xs_, domid);
   recorder_.destroy(domid);
@@ -536,17 +540,17 @@ void Xenopsd::destroy_domain(const Vm& vm) {
   stop_device_model(domid);
   for (const std::string& backend : backends) hard_shutdown(Device::of_backend(domid, backend));
   for (const std::string& backend : backends) release(Device::of_backend(domid, backend));
-  xs_.rm(format("{}/domains/{}", xs_.read(home + "/vm").value(), domid));
+  xs_.rm(fmt::format("{}/domains/{}", xs_.read(home + "/vm").value(), domid));
   for (const std::string& path :
-       {home, format("/xenops/domain/{}", domid), format("/libxl/{}", domid)}) {
+       {home, fmt::format("/xenops/domain/{}", domid), fmt::format("/libxl/{}", domid)}) {
     xs_.rm(path);
   }
   for (const char* const base : {"/local/domain/0/backend", "/local/domain/0/xenserver/backend"}) {
     for (const std::string& kind : xs_.directory(base))
-      xs_.rm(format("{}/{}/{}", base, kind, domid));
+      xs_.rm(fmt::format("{}/{}/{}", base, kind, domid));
   }
   xs_.rm("/xapi/" + vm.uuid);
-  xs_.rm(format("/xenops/tasks/{}", domid));  // Cancel_utils.cleanup_for_domain
+  xs_.rm(fmt::format("/xenops/tasks/{}", domid));  // Cancel_utils.cleanup_for_domain
   settle();
 }
 
@@ -577,8 +581,8 @@ void Xenopsd::set_handle(const std::string& old_uuid, const std::string& new_uui
 // Domain.move_xstree replaces the UUID in all names and values of three trees, with one transaction
 // for each. It does not copy permissions, so the guest loses its read access to /vm/UUID.
 void Xenopsd::move_trees(const std::string& old_uuid, const std::string& new_uuid) {
-  for (const std::string& root :
-       {format("/local/domain/{}", domid_of(new_uuid)), "/xapi/" + old_uuid, "/vm/" + old_uuid}) {
+  for (const std::string& root : {fmt::format("/local/domain/{}", domid_of(new_uuid)),
+                                  "/xapi/" + old_uuid, "/vm/" + old_uuid}) {
     xs_.transaction([&] {
       if (!xs_.read(root)) return;
       Client::Nodes nodes;
