@@ -30,3 +30,5 @@ vxs_test(replication_system_test
   LINK vxs_replication_grpc vxs_replication vxs_bench vxs_test_support
   RUNS fakexen other_boot vxenstored vxenstored-replicate vxs)
 set_target_properties(replication_system_test PROPERTIES VXS_USES_GRPC ON)
+# The -pthread of gRPC defines this obsolete macro, which would invalidate the precompiled header.
+target_compile_options(replication_system_test PRIVATE -U_REENTRANT)
