@@ -2,8 +2,12 @@
 # scripts.
 # shellcheck shell=bash disable=SC2034
 
-# The analysis tools have their version in their names.
-if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then clang=16; else clang=19; fi
+# The packages of Xen and the analysis tools have their version in their names.
+if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
+  xen=4.17 clang=16
+else
+  xen=4.20 clang=19
+fi
 
 # For building and for tools/quickstart.
 build_packages=(

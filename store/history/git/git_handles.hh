@@ -30,7 +30,7 @@ using GitBlob = std::unique_ptr<git_blob, GitFree<git_blob_free>>;
 /// each initialisation also sets up TLS, which takes milliseconds and leaks memory in some
 /// versions.
 inline void initialise_libgit2() noexcept {
-  [[maybe_unused]] static const int kInitialised = git_libgit2_init();
+  [[maybe_unused]] static const int initialised = git_libgit2_init();
 }
 
 [[nodiscard]] inline git_oid to_git(const ObjectId& id) noexcept {

@@ -17,7 +17,7 @@ from .errors import SetupError
 
 # The Xen version in the host's Debian release, such as "4.17".
 XEN = subprocess.check_output(
-    ["bash", "-c", '. tools/dev/packages.sh && echo -n "$xen"'],
+    ["bash", "-uc", '. tools/dev/packages.sh && echo -n "$xen"'],
     cwd=Path(__file__).resolve().parents[4],
     text=True,
 )
