@@ -100,9 +100,10 @@ vxs_library(vxs_history
     history/format/change_description.cc
     history/format/commit_message.cc
     history/format/credential_names.cc
-    history/format/damaged_directory.cc
+    history/format/damage_report.cc
     history/format/device_name.cc
     history/format/domain_file.cc
+    history/format/epochs.cc
     history/format/git_path.cc
     history/format/history_source.cc
     history/format/last_gap.cc
@@ -111,17 +112,14 @@ vxs_library(vxs_history
     history/format/message_parts.cc
     history/format/meta_file.cc
     history/format/newest_seq.cc
-    history/format/pack_group_times.cc
     history/format/pin_names.cc
     history/format/placeholders.cc
     history/format/redaction.cc
     history/format/refusal.cc
-    history/format/repair_state.cc
     history/format/repository_setup.cc
-    history/format/rollup_message.cc
+    history/format/secrets.cc
     history/format/subject.cc
     history/format/trailer.cc
-    history/format/write_coalescer.cc
     history/format/xen_path.cc
     history/index/commit_keys.cc
     history/index/index_part.cc
@@ -147,27 +145,15 @@ vxs_library(vxs_history
 
 vxs_library(vxs_history_writer
   SOURCES
+    history/refs/branches.cc
     history/refs/commit_window.cc
-    history/refs/conflict_ring.cc
-    history/refs/main_branch.cc
     history/shadow/shadow_dir.cc
     history/shadow/shadow_tree.cc
     history/shadow/snapshot_builder.cc
     history/shadow/vm_names.cc
-    history/retention/age_limit.cc
-    history/retention/chain_writer.cc
-    history/retention/commit_copier.cc
-    history/retention/epoch_copy.cc
+    history/retention/epoch_set.cc
     history/retention/pack_compactor.cc
-    history/retention/pack_group_finder.cc
-    history/retention/pins.cc
     history/retention/retention.cc
-    history/retention/rollup_branch.cc
-    history/retention/rollup_trimmer.cc
-    history/redact/history_rewrite.cc
-    history/redact/redacted_message.cc
-    history/redact/redactor.cc
-    history/redact/tree_redactor.cc
     history/writer/change_formatter.cc
     history/writer/commit_writer.cc
     history/writer/device_changes.cc
@@ -176,6 +162,7 @@ vxs_library(vxs_history_writer
     history/writer/pending_aggregate.cc
     history/writer/pending_squash.cc
     history/writer/quota_file.cc
+    history/writer/redaction_rules.cc
     history/writer/repair.cc
     history/writer/squash_policy.cc
   LINK vxs_history)

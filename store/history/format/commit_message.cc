@@ -136,10 +136,8 @@ bool store_trailer(CommitMessage& message, const Trailer& trailer) {
       return set_once(record != nullptr ? record->domain_event : message.domain_event, text);
     case TrailerKey::kSplit:
       return set_once(message.split, text);
-    case TrailerKey::kPreviousEpoch:
-      return set_once(message.previous_epoch, parse_first_word(text));
-    case TrailerKey::kRollupStart:
-      return set_once(message.rollup_start, parse_first_word(text));
+    case TrailerKey::kMarker:
+      return set_once(message.marker, text);
     case TrailerKey::kGap:
       return set_once(message.gap, parse_range(text));
     case TrailerKey::kMissingChanges:
@@ -370,8 +368,7 @@ std::string CommitMessage::format(std::string_view record_lines) const {
   append_if_present(out, TrailerKey::kConflictsWith, conflict);
   append_if_present(out, TrailerKey::kDomainEvent, domain_event);
   append_if_present(out, TrailerKey::kSplit, split);
-  append_if_present(out, TrailerKey::kPreviousEpoch, previous_epoch);
-  append_if_present(out, TrailerKey::kRollupStart, rollup_start);
+  append_if_present(out, TrailerKey::kMarker, marker);
   append_if_present(out, TrailerKey::kGap, gap);
   append_if_present(out, TrailerKey::kMissingChanges, missing_changes);
   append_if_present(out, TrailerKey::kReason, reason);
@@ -455,30 +452,6 @@ std::string_view tool_caller(std::string_view command, std::string_view started_
   return command.starts_with("xenstore") && is_known ? started_by : std::string_view();
 }
 
-void for_each_request(std::string_view message,
-                      const std::function<void(const RequestTrailer&)>& visit) {
-  consume_until(message, '\n');
-  while (!message.empty()) {
-    const Trailer trailer = consume_trailer(message);
-    if (trailer.key == TrailerKey::kRequest) visit(RequestTrailer::parse(trailer.text));
-  }
-}
-
-std::string replace_request_values(
-    std::string_view message,
-    const std::function<std::optional<std::string>(const RequestTrailer&)>& replace) {
-  std::string out;
-  const char* copied = message.data();
-  for_each_request(message, [&](const RequestTrailer& request) {
-    const std::optional<std::string> value = replace(request);
-    if (!value) return;
-    // The fields refer to `message`. An absent value is an empty view at the end of its line.
-    out.append(copied, request.path.data() + request.path.size()).append(" ").append(*value);
-    copied = request.value.data() + request.value.size();
-  });
-  return out.append(copied, message.data() + message.size());
-}
-
 Seq newest_seq_trailer(std::string_view message) noexcept {
   const Seq seq = find_number(message, TrailerKey::kSeq);
   return seq != 0 ? seq : find_number(message, TrailerKey::kAfterSeq);
@@ -495,10 +468,6 @@ std::optional<std::int64_t> time_trailer(std::string_view message) noexcept {
 
 DomId domid_trailer(std::string_view message) noexcept {
   return static_cast<DomId>(find_number(message, TrailerKey::kDomain));
-}
-
-Seq previous_epoch_trailer(std::string_view message) noexcept {
-  return find_number(message, TrailerKey::kPreviousEpoch);
 }
 
 std::optional<RecordRange> aggregated_trailer(std::string_view message) noexcept {
@@ -533,12 +502,8 @@ bool is_split_commit(std::string_view message) noexcept {
   return !find_trailer(message, TrailerKey::kSplit).empty();
 }
 
-bool is_rollup_start_commit(std::string_view message) noexcept {
-  return find_number(message, TrailerKey::kRollupStart) != 0;
-}
-
-bool is_boundary_commit(std::string_view message) noexcept {
-  return previous_epoch_trailer(message) != 0 || is_rollup_start_commit(message);
+bool is_marker_commit(std::string_view message) noexcept {
+  return !find_trailer(message, TrailerKey::kMarker).empty();
 }
 
 }  // namespace vxs::store

@@ -9,7 +9,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -79,7 +78,7 @@ struct RequestTrailer {
   friend bool operator==(const RequestTrailer&, const RequestTrailer&) = default;
 };
 
-/// One record of a squashed, rollup or aggregate commit.
+/// One record of a squashed or aggregate commit.
 struct RecordTrailer {
   std::optional<Seq> seq{};
   std::optional<std::int64_t> time_us{};
@@ -144,7 +143,7 @@ struct CommitMessage {
   std::optional<Seq> base_used{};
 
   // The changes.
-  std::optional<RecordRange> range{};  ///< Set for a squashed, rollup or aggregate commit.
+  std::optional<RecordRange> range{};  ///< Set for a squashed or aggregate commit.
   std::vector<RecordTrailer> records{};
   std::vector<RequestTrailer> requests{};  ///< Includes the requests of all `records`.
   /// The leaves that became directories. The last item may be "… and 3 more".
@@ -154,8 +153,7 @@ struct CommitMessage {
   std::optional<ConflictTrailer> conflict{};
   std::string_view domain_event{};  ///< For example, "shutdown crash".
   std::string_view split{};         ///< The directory that was split into buckets.
-  std::optional<Seq> previous_epoch{};
-  std::optional<Seq> rollup_start{};
+  std::string_view marker{};        ///< The purpose of a commit that records no change.
   std::optional<RecordRange> gap{};
 
   std::optional<std::uint64_t> missing_changes{};
@@ -185,7 +183,7 @@ struct CommitMessage {
   friend bool operator==(const CommitMessage&, const CommitMessage&) = default;
 };
 
-/// Appends the lines of one record of a squashed, rollup or aggregate commit.
+/// Appends the lines of one record of a squashed or aggregate commit.
 void append_record(std::string& out, const RecordTrailer& record,
                    std::span<const RequestTrailer> requests);
 
@@ -207,17 +205,6 @@ void append_repeat_count(std::string& value, std::uint64_t count);
 [[nodiscard]] std::string_view tool_caller(std::string_view command,
                                            std::string_view started_by) noexcept;
 
-// These two treat every line after the first as a possible request, however malformed the rest of
-// the message is.
-
-void for_each_request(std::string_view message,
-                      const std::function<void(const RequestTrailer&)>& visit);
-/// Returns `message` with new values for its requests, and every other byte unchanged. `replace`
-/// returns a new RequestTrailer::value, or nullopt to keep the line.
-[[nodiscard]] std::string replace_request_values(
-    std::string_view message,
-    const std::function<std::optional<std::string>(const RequestTrailer&)>& replace);
-
 // The remaining functions read single fields without parsing the whole message or allocating. They
 // also accept a complete commit object. Numbers are 0 if the trailer is absent.
 
@@ -229,7 +216,6 @@ void for_each_request(std::string_view message,
 [[nodiscard]] std::optional<std::int64_t> time_trailer(std::string_view message) noexcept;
 /// Returns 0 if the commit does not name a single domain.
 [[nodiscard]] DomId domid_trailer(std::string_view message) noexcept;
-[[nodiscard]] Seq previous_epoch_trailer(std::string_view message) noexcept;
 [[nodiscard]] std::optional<RecordRange> aggregated_trailer(std::string_view message) noexcept;
 [[nodiscard]] std::optional<RecordRange> gap_trailer(std::string_view message) noexcept;
 [[nodiscard]] std::string_view boot_id_trailer(std::string_view message) noexcept;
@@ -240,9 +226,6 @@ void for_each_request(std::string_view message,
 [[nodiscard]] bool is_aggregate_commit(std::string_view message) noexcept;
 [[nodiscard]] bool is_domain_event_commit(std::string_view message) noexcept;
 [[nodiscard]] bool is_split_commit(std::string_view message) noexcept;
-[[nodiscard]] bool is_rollup_start_commit(std::string_view message) noexcept;
-/// Returns true for an end-of-epoch or rollup start commit. Both have the same tree as their
-/// parent.
-[[nodiscard]] bool is_boundary_commit(std::string_view message) noexcept;
+[[nodiscard]] bool is_marker_commit(std::string_view message) noexcept;
 
 }  // namespace vxs::store

@@ -1,53 +1,100 @@
-// Ref and pack group names for epochs, rollups and pins (docs/reference/git-format.md), and the
-// fractions of the size limit that are allotted to the rollups.
+// Branches and epochs: their refs, the names of their files, and the list in vxenstored/epochs
+// (docs/reference/git-format.md, "Epochs").
+//
+// An epoch is a group of packs. It starts with a copy of the commits at which the previous epoch
+// ended, with their whole trees. It therefore needs no other epoch if Git ignores their parents.
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "protocol/ids.hh"
+#include "store/base/result.hh"
+#include "store/history/git/object_id.hh"
 
 namespace vxs::store {
 
-/// The rollup branches. Their pack groups are named "<branch> <seq>".
-inline constexpr std::string_view kMinuteRollup = "rollup/1m";
-inline constexpr std::string_view kHourRollup = "rollup/1h";
+class RepositoryFiles;
+
+/// Selects a branch in kBranchNames and BranchHeads.
+using BranchIndex = std::size_t;
+inline constexpr BranchIndex kMainBranch = 0;
+/// Each commit on this branch has the empty tree, and a failed transaction as its second parent.
+inline constexpr BranchIndex kFailedBranch = 1;
+inline constexpr std::array kBranches{kMainBranch, kFailedBranch};
+inline constexpr std::array<std::string_view, kBranches.size()> kBranchNames{"main", "failed"};
+/// One commit for each branch; null if the branch does not exist.
+using BranchHeads = std::array<ObjectId, kBranches.size()>;
+
+/// Epochs are numbered from 1. The numbers have no meaning outside the repository.
+using EpochNumber = std::uint64_t;
 
 inline constexpr std::string_view kEpochRefPrefix = "refs/epochs/";
-inline constexpr std::string_view kEpochGroupPrefix = "epoch ";
-/// Suffix of the pack group that holds the retained commits of a truncated epoch.
-inline constexpr std::string_view kCopyGroupSuffix = " copy";
+/// Returns "refs/heads/main".
+[[nodiscard]] std::string branch_ref(BranchIndex branch);
+/// Returns "refs/epochs/main/". Below it, each epoch that is followed by a hole in the branch has a
+/// ref to its last commit. The ref's name is the epoch's number.
+[[nodiscard]] std::string epoch_ref_prefix(BranchIndex branch);
 
-/// The size limit divided by this is reserved for compaction and for packs that await deletion.
-inline constexpr std::uint64_t kReserveDivisor = 8;
-/// A rollup branch loses its older half when it reaches the size limit divided by these values. The
-/// old and trimmed branches coexist until nothing depends on the old one, so `rollup/1m` can use up
-/// to a fifth of the limit and `rollup/1h` up to a tenth.
-inline constexpr std::uint64_t kMinuteRollupDivisor = 7;
-inline constexpr std::uint64_t kHourRollupDivisor = 16;
+/// Returns "pack-EPOCH-CHECKSUM", the name of a pack without its suffix.
+[[nodiscard]] std::string pack_name(EpochNumber epoch, const ObjectId& checksum);
+/// Returns "part-EPOCH-COMMIT", the name of the index file whose newest commit is `newest`.
+[[nodiscard]] std::string index_file_name(EpochNumber epoch, const ObjectId& newest);
+struct EpochFile {
+  EpochNumber epoch = 0;  ///< 0 for a foreign file, such as a pack that Git wrote.
+  ObjectId id{};
+};
+/// Parses either kind of name, with or without a suffix.
+[[nodiscard]] EpochFile parse_epoch_file(std::string_view name) noexcept;
 
-[[nodiscard]] inline std::string epoch_ref(Seq seq) {
-  return std::string(kEpochRefPrefix) + std::to_string(seq);
-}
-[[nodiscard]] inline std::string epoch_pack_group(Seq seq) {
-  return std::string(kEpochGroupPrefix) + std::to_string(seq);
-}
-[[nodiscard]] inline std::string copy_pack_group(Seq seq) {
-  return epoch_pack_group(seq) + std::string(kCopyGroupSuffix);
-}
+struct EpochBoundary {
+  Seq seq = 0;               ///< Of the commit on `main`.
+  std::int64_t time_us = 0;  ///< Of the same commit, since the Unix epoch.
+  BranchHeads heads{};
+};
 
-inline constexpr std::string_view kPinRefPrefix = "refs/pinned/";
-inline constexpr std::string_view kPinGroupPrefix = "pinned ";
-/// The prefix of the pins that are made automatically when a VM crashes.
-inline constexpr std::string_view kCrashPinPrefix = "crash-";
+struct Epoch {
+  EpochNumber number = 0;
+  /// The first epoch of a repository has only the time, which is that of its oldest commit.
+  EpochBoundary start{};
+  EpochBoundary end{};           ///< Empty for the current epoch.
+  std::uint64_t tree_bytes = 0;  ///< The size of the copy with which it starts.
+  /// It consists of everything that the writer found in a clone, or in a repository without a valid
+  /// list: foreign packs, loose objects and the packs with lower numbers.
+  bool is_adopted = false;
+  bool is_set_aside = false;  ///< It is damaged, and its packs are in kDamagedDirectory.
 
-[[nodiscard]] inline std::string pin_ref(std::string_view name) {
-  return std::string(kPinRefPrefix) + std::string(name);
-}
-/// Returns the pack group of a pin whose commits have been copied.
-[[nodiscard]] inline std::string pin_pack_group(std::string_view name) {
-  return std::string(kPinGroupPrefix) + std::string(name);
+  /// Returns true if the packs with this number in their name belong to the epoch.
+  [[nodiscard]] bool owns(EpochNumber packs) const noexcept {
+    return packs == number || (is_adopted && packs < number);
+  }
+  /// Returns true if damage destroyed the head of `main`, and no snapshot has replaced it yet.
+  /// `start.seq` is then the newest record that the history had reached.
+  [[nodiscard]] bool awaits_snapshot() const noexcept {
+    return start.seq != 0 && start.heads[kMainBranch].is_null();
+  }
+};
+
+/// Returns the epochs, oldest first. The last one is the current epoch. The result is empty if the
+/// repository has no valid list, like a clone. Error: kIo.
+[[nodiscard]] Result<std::vector<Epoch>> read_epochs(RepositoryFiles& files);
+/// Durably replaces the list, unless it is unchanged. Error: kIo.
+[[nodiscard]] Result<void> write_epochs(RepositoryFiles& files, std::span<const Epoch> epochs);
+
+/// An epoch ends when its changes reach the size limit divided by this.
+inline constexpr std::uint64_t kEpochsPerSizeLimit = 32;
+/// An epoch also ends when it spans the maximum age divided by this.
+inline constexpr std::int64_t kEpochsPerAgeLimit = 8;
+/// Pinned epochs may use the size limit divided by this.
+inline constexpr std::uint64_t kPinnedSizeDivisor = 2;
+/// Returns the part of a size limit that epochs may fill. Compaction needs the rest.
+[[nodiscard]] constexpr std::uint64_t retained_bytes(std::uint64_t limit) noexcept {
+  return limit - std::min<std::uint64_t>(limit / 8, 384U << 20U);
 }
 
 }  // namespace vxs::store

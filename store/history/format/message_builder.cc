@@ -235,28 +235,21 @@ std::string make_split_message(std::string_view path, Seq after_seq, std::int64_
   return message.format();
 }
 
-std::string make_epoch_message(Seq after_seq, std::int64_t time_us, std::string_view boot_id) {
-  const std::string seq = std::to_string(after_seq);
-  const std::string subject = "history: end epoch at #" + seq +
-                              " (individual commits in refs/epochs/" + seq + " until it expires)";
+std::string make_marker_message(std::string_view purpose, Seq after_seq, std::int64_t time_us,
+                                std::string_view boot_id) {
+  const std::string subject = "history: " + std::string(purpose);
   const CommitMessage message{.subject = subject,
                               .after_seq = after_seq,
                               .time_us = time_us,
-                              .previous_epoch = after_seq,
+                              .marker = purpose,
                               .boot_id = boot_id};
   return message.format();
 }
 
-std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us,
-                                      std::string_view boot_id) {
-  const std::string subject = "history: start rollup/1m after #" + std::to_string(after_seq) +
-                              " (older commits are hourly)";
-  const CommitMessage message{.subject = subject,
-                              .after_seq = after_seq,
-                              .time_us = time_us,
-                              .rollup_start = after_seq,
-                              .boot_id = boot_id};
-  return message.format();
+std::string make_failed_link_message(Seq seq, std::int64_t time_us, std::string_view boot_id) {
+  const std::string subject = "history: record failed transaction #" + std::to_string(seq);
+  return CommitMessage{.subject = subject, .seq = seq, .time_us = time_us, .boot_id = boot_id}
+      .format();
 }
 
 std::string make_snapshot_message(const SnapshotParts& parts) {
@@ -274,18 +267,6 @@ std::string make_reset_message(const SnapshotParts& parts) {
   return format_snapshot(
       "reset: empty tree at #" + std::to_string(parts.seq) + ": " + protocol::escaped(parts.reason),
       parts);
-}
-
-std::string with_summary_subject(std::string_view message,
-                                 std::span<const FormattedChange> changes) {
-  const std::string_view subject = message.substr(0, message.find('\n'));
-  const std::string_view domain = find_trailer(message, TrailerKey::kDomain);
-  MessageParts parts;
-  parts.changes = changes;
-  std::string out(transaction_prefix(subject));
-  if (domain.find_first_not_of("0123456789") == std::string_view::npos) out += "dom";
-  out.append(domain).append(": update ").append(summarise_nodes(parts));
-  return out.append(message.substr(subject.size()));
 }
 
 std::string format_daemon_identity(std::string_view host) {

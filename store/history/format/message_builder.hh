@@ -1,5 +1,5 @@
 // Builds the message of each kind of commit (docs/reference/git-format.md, "Commits"). All
-// guest-controlled text is escaped. For rollups, see rollup_message.hh.
+// guest-controlled text is escaped.
 //
 // The structs in this file only refer to their strings and spans, which the caller must keep alive.
 // Times are in microseconds since the Unix epoch.
@@ -72,15 +72,15 @@ struct DomainEventParts {
 [[nodiscard]] std::string make_split_message(std::string_view path, Seq after_seq,
                                              std::int64_t time_us, std::string_view boot_id);
 
-/// Returns the message of the `rollup/1m` commit that ends an epoch and from which `main`
-/// continues. The epoch's individual commits remain in refs/epochs/SEQ.
-[[nodiscard]] std::string make_epoch_message(Seq after_seq, std::int64_t time_us,
-                                             std::string_view boot_id);
+/// Returns the message of a commit that records no change. `purpose` is, for example, "start
+/// epoch".
+[[nodiscard]] std::string make_marker_message(std::string_view purpose, Seq after_seq,
+                                              std::int64_t time_us, std::string_view boot_id);
 
-/// Returns the message of the commit that attaches `rollup/1m` to `rollup/1h` after the older half
-/// of `rollup/1m` has been trimmed.
-[[nodiscard]] std::string make_rollup_start_message(Seq after_seq, std::int64_t time_us,
-                                                    std::string_view boot_id);
+/// Returns the message of the commit that attaches a failed transaction to the branch `failed`.
+/// That commit can outlive its epoch as a boundary, so the message contains no data from Xenstore.
+[[nodiscard]] std::string make_failed_link_message(Seq seq, std::int64_t time_us,
+                                                   std::string_view boot_id);
 
 struct SnapshotParts {
   Seq seq = 0;
@@ -96,12 +96,6 @@ struct SnapshotParts {
 /// Returns the message of a commit that resets the state to the empty tree. `gap_from` is 0 if no
 /// earlier records are missing.
 [[nodiscard]] std::string make_reset_message(const SnapshotParts& parts);
-
-/// Returns `message` with a subject that contains no values, such as "dom5: update 3 nodes under
-/// /tool". Only the paths of `changes` are used. The prefix of a merge or failed transaction and
-/// all other lines are unchanged.
-[[nodiscard]] std::string with_summary_subject(std::string_view message,
-                                               std::span<const FormattedChange> changes);
 
 /// Returns the daemon's author and committer identity on `host`: "vxenstored <vxenstored@host>".
 [[nodiscard]] std::string format_daemon_identity(std::string_view host);

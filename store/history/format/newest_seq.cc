@@ -8,7 +8,6 @@
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/layout_version.hh"
-#include "store/history/format/repair_state.hh"
 #include "store/history/format/trailer.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/object_store.hh"
@@ -18,20 +17,19 @@
 namespace vxs::store {
 namespace {
 
-/// Returns the highest sequence number of the readable commits in the current epoch and at the tip
-/// of `rollup/1m`, from which that epoch continues. This is slow, because it reads every object of
-/// the epoch.
+/// Returns the highest sequence number of the readable commits in the current epoch. This is slow,
+/// because it reads every object of the epoch.
 Result<Seq> newest_readable_seq(RepositoryFiles& files, ObjectStore& objects) {
   Seq seq = 0;
   std::string text;
   const auto visit = [&](const ObjectId& id) {
     if (objects.read(id, ObjectType::kCommit, text)) seq = std::max(seq, newest_seq_trailer(text));
   };
-  visit(files.read_ref("refs/heads/" + std::string(kMinuteRollup)).value_or(ObjectId{}));
+  const auto epochs = VXS_TRY(read_epochs(files));
   const auto names = VXS_TRY(files.pack_names());
   for (const std::string& name : names) {
     if (!name.ends_with(".idx")) continue;
-    if (!VXS_TRY(files.read_pack_group(name.substr(0, name.rfind('.')))).empty()) continue;
+    if (!epochs.empty() && !epochs.back().owns(parse_epoch_file(name).epoch)) continue;
     const auto index = files.env().read_file(files.path() + "/objects/pack/" + name);
     const auto entries = index ? parse_pack_index(*index) : std::nullopt;
     if (!entries) continue;
@@ -48,7 +46,7 @@ Result<Seq> newest_seq_of_main(RepositoryFiles& files) {
   const auto recorded = VXS_TRY(read_recorded_heads(files));
   if (main && main->is_null() && !had_main_branch(recorded)) return Seq{0};
   for (const RecordedHead& head : recorded) {
-    if (main && head.commit == *main) return head.seq;
+    if (main && head.heads[kMainBranch] == *main) return head.seq;
   }
   VXS_TRY(files.pack_names());  // An inaccessible directory is not evidence of damage.
   auto objects = VXS_TRY(ObjectStore::open(files.path()));
@@ -71,13 +69,20 @@ Result<Seq> newest_seq_of_main(RepositoryFiles& files) {
 
 }  // namespace
 
+std::string RecordedHead::format() const {
+  return heads[kMainBranch].hex() + ' ' + std::to_string(seq) + ' ' + boot_id + ' ' +
+         heads[kFailedBranch].hex() + '\n';
+}
+
 Result<std::vector<RecordedHead>> read_recorded_heads(RepositoryFiles& files) {
   const auto text = VXS_TRY(files.read_verified_state("last-seq"));
   std::vector<RecordedHead> heads;
-  for (std::string_view line : split_lines(text)) {  // "COMMIT SEQ BOOT"
-    const auto commit = ObjectId::from_hex(consume_until(line, ' '));
-    const auto seq = consume_integer<Seq>(line);
-    if (commit && seq) heads.push_back({*commit, *seq});
+  for (std::string_view line : split_lines(text)) {
+    const auto main = ObjectId::from_hex(consume_until(line, ' '));
+    const auto seq = parse_integer<Seq>(consume_until(line, ' '));
+    const std::string boot_id(consume_until(line, ' '));
+    const auto failed = ObjectId::from_hex(line);
+    if (main && seq && failed) heads.push_back({{*main, *failed}, *seq, boot_id});
   }
   return heads;
 }
@@ -85,9 +90,9 @@ Result<std::vector<RecordedHead>> read_recorded_heads(RepositoryFiles& files) {
 Result<Seq> newest_history_seq(Env& env, const std::string& repository) {
   if (!env.exists(repository + "/HEAD")) return Seq{0};
   RepositoryFiles files(env, repository, false);
-  const auto repair = VXS_TRY(RepairState::read(files));
   const Seq seq = VXS_TRY(newest_seq_of_main(files));
-  return std::max(seq, repair ? repair->seq : 0);
+  const auto epochs = VXS_TRY(read_epochs(files));
+  return std::max(seq, epochs.empty() ? 0 : epochs.back().start.seq);
 }
 
 Result<std::string> newest_history_boot_id(Env& env, const std::string& repository) {

@@ -7,6 +7,7 @@
 #include "protocol/ids.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
+#include "store/history/format/epochs.hh"
 #include "store/history/git/object_id.hh"
 
 namespace vxs::store {
@@ -15,8 +16,11 @@ class RepositoryFiles;
 
 /// A line of vxenstored/last-seq.
 struct RecordedHead {
-  ObjectId commit;  ///< The head of `main`; null if it had no commits.
-  Seq seq = 0;      ///< The newest record, which may have produced no commit.
+  BranchHeads heads{};
+  Seq seq = 0;  ///< The newest record, which may have produced no commit.
+  std::string boot_id{};
+
+  [[nodiscard]] std::string format() const;
 };
 /// Returns the current head and then the previous one, as far as they were recorded. Ignores the
 /// file unless it has a valid checksum. Error: kIo.
@@ -24,7 +28,7 @@ struct RecordedHead {
 /// Returns true if `heads` prove that the ref of `main` was durably written. The current head does
 /// not, because a power failure can preserve it and lose the ref.
 [[nodiscard]] inline bool had_main_branch(const std::vector<RecordedHead>& heads) noexcept {
-  return heads.size() > 1 && !heads[1].commit.is_null();
+  return heads.size() > 1 && !heads[1].heads[kMainBranch].is_null();
 }
 
 /// Returns the newest sequence number in the repository, including records that produced no commit.

@@ -2,6 +2,7 @@
 
 #include "store/history/format/epochs.hh"
 #include "store/history/format/meta_file.hh"
+#include "store/history/format/pin_names.hh"
 
 namespace vxs::store {
 namespace {
@@ -10,15 +11,15 @@ std::string readme(const std::string& host, const std::string& version) {
   return "Xenstore history of host " + host + ", written by vxenstored " + version +
          ".\n\n"
          "Every change is a commit on the branch main. A transaction that ran concurrently with\n"
-         "other changes is a merge; a failed transaction is a commit under refs/conflicts. The\n"
-         "branches rollup/1m and rollup/1h keep older history at one commit per minute or hour.\n\n"
+         "other changes is a merge; failed transactions are on the branch failed. Both branches\n"
+         "only fast-forward. The file shallow marks the point before which history has expired.\n\n"
          "A leaf node is a file that contains its value and one newline. A node with children is\n"
          "a directory with the files .value and .meta (creation order and permissions). Large\n"
          "directories are split into buckets (~12xx/1234). Values are untrusted guest data: do\n"
          "not print them unescaped on a terminal.\n\n"
          "    vxs git log --oneline --graph main\n"
          "    vxs git log --full-history -p -- PATH\n"
-         "    vxs git for-each-ref refs/conflicts\n\n"
+         "    vxs git log --grep=^Conflicts-With: failed\n\n"
          "Use vxs(1) to query the history. The vxenstored documentation describes the format.\n"
          "Only vxenstored may write to this repository; make any other changes in a clone.\n";
 }
@@ -29,8 +30,8 @@ RepositorySetup history_repository_setup(const std::string& host, const std::str
   return {.config = "[vxenstored]\n\tlayout = " + std::string(kLayoutVersion) + '\n',
           .description = "Xenstore history of " + host + '\n',
           .readme = readme(host, version),
-          .ref_prefixes = {"refs/heads/rollup/", std::string(kEpochRefPrefix),
-                           std::string(kPinRefPrefix)}};
+          .ref_prefixes = {"refs/heads/", epoch_ref_prefix(kMainBranch),
+                           epoch_ref_prefix(kFailedBranch), std::string(kPinRefPrefix)}};
 }
 
 }  // namespace vxs::store

@@ -8,8 +8,7 @@
 namespace vxs::store {
 
 inline constexpr auto kStateFiles = std::to_array<std::string_view>(
-    {"last-gap", "last-seq", "obsolete", "oldest-change", "over-quota", "pack-groups",
-     "redact-rules", "repack-state", "repair-state", "rewrite-state", "rollup-1h", "rollup-1m",
-     "socket", "truncate-state"});
+    {"epochs", "epochs-copy", "last-gap", "last-seq", "obsolete", "over-quota", "redact-rules",
+     "repack-state", "repair-state", "socket"});
 
 }  // namespace vxs::store

@@ -69,6 +69,13 @@ Result<void> ObjectStore::read(const ObjectId& id, ObjectType type, std::string&
   return damaged("cannot read object " + id.hex() + ": unexpected object type");
 }
 
+Result<ParsedCommit> ObjectStore::read_commit(const ObjectId& id, std::string& text) {
+  VXS_TRY(read(id, ObjectType::kCommit, text));
+  auto commit = parse_commit(text);
+  if (!commit) return damaged("cannot parse commit " + id.hex());
+  return *std::move(commit);
+}
+
 Result<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
   if (!database_ || read_bytes_ > kBytesBeforeReopen) {
     VXS_TRY(reopen());

@@ -4,15 +4,21 @@
 // A lack of memory, descriptors or permission is reported as kIo instead of kDamaged.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 
 #include "store/base/result.hh"
+#include "store/history/git/commit_object.hh"
 #include "store/history/git/git_handles.hh"
 #include "store/history/git/object_id.hh"
 #include "store/history/git/pack_builder.hh"
 
 namespace vxs::store {
+
+/// Reads an object from the repository into `out`.
+using ReadObject =
+    std::function<Result<void>(const ObjectId& id, ObjectType type, std::string& out)>;
 
 class ObjectStore {
  public:
@@ -29,6 +35,14 @@ class ObjectStore {
   /// corrupt or has another type.
   [[nodiscard]] Result<void> read(const ObjectId& id, ObjectType type, std::string& out,
                                   PackLocation* location = nullptr);
+  /// Reads a commit into `text`, to which the result refers. Error: kDamaged.
+  [[nodiscard]] Result<ParsedCommit> read_commit(const ObjectId& id, std::string& text);
+  /// Returns read() as a function, which is valid until this object is moved or destroyed.
+  [[nodiscard]] ReadObject reader() {
+    return [this](const ObjectId& id, ObjectType type, std::string& out) {
+      return read(id, type, out);
+    };
+  }
   /// Reads an object of any type from the repository, ignoring the open pack, and verifies its
   /// hash. Error: kDamaged.
   [[nodiscard]] Result<ObjectType> read_any(const ObjectId& id, std::string& out);

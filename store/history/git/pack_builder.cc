@@ -45,17 +45,6 @@ void append_copy(std::string& out, std::uint64_t offset, std::uint64_t size) {
   }
 }
 
-void append_compressed(std::string& out, std::string_view data) {
-  uLongf size = compressBound(data.size());
-  // Most of this buffer is never touched, and therefore takes no memory.
-  const auto buffer = std::make_unique_for_overwrite<char[]>(size);  // NOLINT(*-c-arrays)
-  // compress2() fails only if memory runs out, which terminates the process anyway, or if the
-  // buffer is too small, which compressBound() rules out.
-  (void)compress2(reinterpret_cast<Bytef*>(buffer.get()), &size,
-                  reinterpret_cast<const Bytef*>(data.data()), data.size(), Z_BEST_SPEED);
-  out.append(buffer.get(), size);
-}
-
 void append_insert(std::string& out, std::string_view data) {
   while (!data.empty()) {
     const std::string_view chunk = data.substr(0, 127);
@@ -305,11 +294,7 @@ PackLocation PackBuilder::add(const ObjectId& id, ObjectType type, std::string_v
     append_stored(pack, scratch_);
   } else {
     append_entry_header(pack, static_cast<unsigned>(type), data.size());
-    if (compress_commits_ && type == ObjectType::kCommit) {
-      append_compressed(pack, data);
-    } else {
-      append_stored(pack, data);
-    }
+    append_stored(pack, data);
   }
   entry.crc = crc32_ieee(std::string_view(pack).substr(begin));
   table_.insert(entry);

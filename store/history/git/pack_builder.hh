@@ -30,6 +30,9 @@ struct PackLocation {
   std::uint32_t depth = 0;  ///< length of the object's delta chain
 };
 
+/// The size of one entry in the file of a pack index.
+inline constexpr std::uint64_t kIndexBytesPerObject = 28;
+
 /// One entry of a pack index.
 struct PackEntry {
   ObjectId id;
@@ -108,10 +111,6 @@ class PackBuilder {
   /// periodically and stop.
   [[nodiscard]] const std::optional<Error>& failure() const noexcept { return stream_.failure(); }
 
-  /// Enables compression of commits, for packs with long commit messages. Trees consist mostly of
-  /// IDs and would not shrink. read() must not be used afterwards.
-  void compress_commits() noexcept { compress_commits_ = true; }
-
   /// The serial number of the open pack. Starts at 1 and is incremented by reset().
   [[nodiscard]] std::uint64_t serial() const noexcept { return serial_; }
   [[nodiscard]] std::size_t object_count() const noexcept { return table_.size(); }
@@ -143,7 +142,6 @@ class PackBuilder {
   PackStream stream_;
   PackTable table_;
   std::uint64_t serial_ = 1;
-  bool compress_commits_ = false;
   std::string scratch_;
 };
 

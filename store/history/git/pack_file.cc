@@ -7,6 +7,9 @@
 namespace vxs::store {
 namespace {
 
+constexpr std::size_t kIndexFanoutStart = 8;
+constexpr std::size_t kIndexIdsStart = kIndexFanoutStart + 4 * 256;
+
 /// Verifies a file that ends with the SHA-1 of the preceding bytes. Returns the last two IDs in the
 /// file, as raw bytes.
 Result<std::string> verify_trailing_digest(Env& env, const std::string& path,
@@ -31,23 +34,44 @@ Result<void> verify_pack(Env& env, const std::string& stem, ObjectHasher& hasher
   return damaged("corrupt file " + stem + ".idx: it belongs to another pack");
 }
 
+Result<bool> pack_contains(Env& env, const std::string& stem, const ObjectId& id) {
+  const auto file = VXS_TRY(env.open_file(stem + ".idx", false));
+  std::string bytes;
+  VXS_TRY(file->read_at(0, kIndexIdsStart, bytes));
+  if (bytes.size() < kIndexIdsStart) return false;
+  const std::size_t fanout = kIndexFanoutStart + std::size_t{4} * id.bytes[0];
+  std::uint64_t low = id.bytes[0] == 0 ? 0 : be32(bytes, fanout - 4);
+  std::uint64_t high = be32(bytes, fanout);
+  while (low < high) {
+    const std::uint64_t middle = (low + high) / 2;
+    VXS_TRY(file->read_at(kIndexIdsStart + middle * ObjectId::kSize, ObjectId::kSize, bytes));
+    if (bytes == id.raw()) return true;
+    if (bytes < id.raw()) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
+  }
+  return false;
+}
+
 std::optional<std::vector<PackEntry>> parse_pack_index(std::string_view index) {
   using namespace std::string_view_literals;
-  constexpr std::size_t kFanoutOffset = 8;
-  constexpr std::size_t kIdsOffset = kFanoutOffset + 4 * 256;
   constexpr std::uint32_t kLargeOffset = 0x80000000U;
-  if (index.size() < kIdsOffset + 2 * ObjectId::kSize || !index.starts_with("\377tOc\0\0\0\2"sv)) {
+  if (index.size() < kIndexIdsStart + 2 * ObjectId::kSize ||
+      !index.starts_with("\377tOc\0\0\0\2"sv)) {
     return std::nullopt;
   }
-  const std::size_t count = be32(index, kIdsOffset - 4);
-  const std::size_t crcs = kIdsOffset + count * ObjectId::kSize;
+  const std::size_t count = be32(index, kIndexIdsStart - 4);
+  const std::size_t crcs = kIndexIdsStart + count * ObjectId::kSize;
   const std::size_t offsets = crcs + count * 4;
   const std::size_t large_offsets = offsets + count * 4;
   if (index.size() < large_offsets + 2 * ObjectId::kSize) return std::nullopt;
   std::vector<PackEntry> entries(count);
   for (std::size_t i = 0; i < count; ++i) {
     PackEntry& entry = entries[i];
-    entry.id = ObjectId::from_raw(index.substr(kIdsOffset + i * ObjectId::kSize, ObjectId::kSize));
+    entry.id =
+        ObjectId::from_raw(index.substr(kIndexIdsStart + i * ObjectId::kSize, ObjectId::kSize));
     entry.crc = be32(index, crcs + 4 * i);
     entry.offset = be32(index, offsets + 4 * i);
     if (entry.offset < kLargeOffset) continue;

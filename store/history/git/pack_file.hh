@@ -23,6 +23,10 @@ namespace vxs::store {
 /// and that the files belong together. Uses a fixed amount of memory. Errors: kDamaged, kIo.
 [[nodiscard]] Result<void> verify_pack(Env& env, const std::string& stem, ObjectHasher& hasher);
 
+/// Looks up an object in `<stem>.idx`, of which it reads only a small part. Returns false if that
+/// part is corrupt. Error: kIo.
+[[nodiscard]] Result<bool> pack_contains(Env& env, const std::string& stem, const ObjectId& id);
+
 /// The header of a pack entry.
 struct EntryHeader {
   unsigned type = 0;           ///< 1 commit, 2 tree, 3 blob, 6 OFS_DELTA

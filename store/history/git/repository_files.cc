@@ -7,8 +7,8 @@
 #include <cerrno>
 #include <utility>
 
-#include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 
 namespace vxs::store {
 namespace {
@@ -134,22 +134,14 @@ Result<void> RepositoryFiles::clean_up(const RepositorySetup& setup) {
     };
     return !has(".pack") || !has(".idx");
   };
-  const auto is_lock = [](const std::string& name) {
-    return name == "main.lock" || name == "packed-refs.lock";
-  };
   const auto any = [](const std::string&) { return true; };
   VXS_TRY(remove_in("/vxenstored/tmp/", any));
-  // A pack may be only partly moved while a rewritten history is being installed or damage is being
-  // set aside. Leave it for the code that resumes that work.
-  const bool is_moving_packs = env_.exists(path_ + "/vxenstored/rewrite-state") ||
-                               env_.exists(path_ + "/vxenstored/repair-state");
-  VXS_TRY(is_moving_packs ? Result<void>{} : remove_in("/objects/pack/", is_leftover));
-  VXS_TRY(remove_in("/refs/heads/", is_lock));
-  const auto is_any_lock = [](const std::string& name) { return name.ends_with(".lock"); };
+  VXS_TRY(remove_in("/objects/pack/", is_leftover));
+  const auto is_lock = [](const std::string& name) { return name.ends_with(".lock"); };
   for (const std::string& prefix : setup.ref_prefixes) {
     const std::string directory = '/' + prefix;
     if (!env_.exists(path_ + directory)) continue;
-    VXS_TRY(remove_in(directory, is_any_lock));
+    VXS_TRY(remove_in(directory, is_lock));
   }
   return remove_in("/", is_lock);
 }
@@ -172,24 +164,11 @@ PackSpool RepositoryFiles::spool(std::string_view name, std::size_t memory) {
 
 // Git treats a pack as garbage until a ref points into it, so `git gc` or `git repack -ad` could
 // delete it. A .keep file prevents that.
-Result<void> RepositoryFiles::write_keep_file(const std::string& name,
-                                              std::string_view pack_group) {
+Result<void> RepositoryFiles::write_keep_file(const std::string& name) {
   const std::string path = path_ + "/objects/pack/" + name + ".keep";
-  if (!pack_group.empty()) return set_pack_group(name, pack_group);
   if (env_.exists(path)) return {};
   const auto created = env_.create_file(path);
   return created ? Result<void>{} : tl::unexpected(created.error());
-}
-
-Result<void> RepositoryFiles::set_pack_group(const std::string& name, std::string_view pack_group) {
-  return replace_file("objects/pack/" + name + ".keep",
-                      with_checksum(std::string(pack_group) + '\n'));
-}
-
-Result<std::string> RepositoryFiles::read_pack_group(const std::string& name) {
-  const auto file = VXS_TRY(read_checked("objects/pack/" + name + ".keep"));
-  if (file.is_corrupt()) return std::string(kUnknownPackGroup);
-  return file.contents.substr(0, file.contents.find('\n'));
 }
 
 // Allocates the index's disk blocks before syncing the pack. The file system then journals both
@@ -215,15 +194,14 @@ Result<void> RepositoryFiles::write_pack(const FinishedPack& pack, const std::st
   return write_new(index_path, write_and_sync);
 }
 
-Result<void> RepositoryFiles::publish_pack(const FinishedPack& pack, std::string_view pack_group) {
+Result<void> RepositoryFiles::publish_pack(const FinishedPack& pack, const std::string& name) {
   VXS_TRY(retry_removals());
   const bool spooled = !pack.pack.spool_path.empty();
-  const std::string name = "pack-" + pack.pack.checksum.hex();
   const std::string temporary = path_ + "/vxenstored/tmp/" + name;
   const std::string target = path_ + "/objects/pack/" + name;
   // The pack may already have been published by an attempt that later failed or crashed.
   if (env_.exists(target + ".idx") && env_.exists(target + ".pack")) {
-    VXS_TRY(write_keep_file(name, pack_group));
+    VXS_TRY(write_keep_file(name));
     return sync_directory(path_ + "/objects/pack");
   }
   const std::string source = spooled ? pack.pack.spool_path : temporary + ".pack";
@@ -232,7 +210,7 @@ Result<void> RepositoryFiles::publish_pack(const FinishedPack& pack, std::string
     discard(temporary + ".idx");
     return result;
   }
-  if (auto result = write_keep_file(name, pack_group); !result) {
+  if (auto result = write_keep_file(name); !result) {
     if (!spooled) discard(source);
     discard(temporary + ".idx");
     return result;
@@ -270,7 +248,10 @@ Result<void> RepositoryFiles::remove_ref(const std::string& name) {
     });
     if (!result) return result;
   }
-  return remove(name);
+  const std::string path = path_ + '/' + name;
+  if (!env_.exists(path)) return {};
+  VXS_TRY(env_.remove_file(path));
+  return sync_directory(path.substr(0, path.rfind('/')));
 }
 
 Result<void> RepositoryFiles::change_packed_refs(
@@ -341,25 +322,41 @@ Result<std::vector<std::string>> RepositoryFiles::ref_names(const std::string& p
   return names;
 }
 
-Result<std::vector<std::uint64_t>> RepositoryFiles::numbered_refs(const std::string& prefix) {
-  const auto names = VXS_TRY(ref_names(prefix));
-  std::vector<std::uint64_t> numbers;
-  for (const std::string& name : names) {
-    if (const auto number = parse_integer<std::uint64_t>(name)) numbers.push_back(*number);
+Result<std::set<ObjectId>> RepositoryFiles::read_shallow() {
+  const auto text = env_.read_file(path_ + "/shallow");
+  std::set<ObjectId> commits;
+  if (!text && text.error().code == ENOENT) return commits;
+  if (!text) return tl::unexpected(text.error());
+  for (const std::string_view line : split_lines(*text)) {
+    if (const auto id = ObjectId::from_hex(line)) commits.insert(*id);
   }
-  std::ranges::sort(numbers);
-  return numbers;
+  return commits;
 }
 
-Result<void> RepositoryFiles::remove_commit_graph() {
-  const std::string chain = "objects/info/commit-graphs";
-  if (env_.exists(path_ + '/' + chain)) {
-    const auto names = VXS_TRY(env_.list_directory(path_ + '/' + chain));
-    for (const std::string& name : names) {
-      VXS_TRY(remove(fmt::format("{}/{}", chain, name)));
-    }
-  }
-  return remove("objects/info/commit-graph");
+Result<void> RepositoryFiles::write_shallow(const std::set<ObjectId>& commits) {
+  if (commits.empty()) return remove("shallow");
+  std::string text;
+  for (const ObjectId& id : commits) text += id.hex() + '\n';
+  if (env_.read_file(path_ + "/shallow") == text) return {};
+  return replace_file("shallow", text);
+}
+
+Result<void> RepositoryFiles::remove_object_caches() {
+  const std::string chain = "objects/info/commit-graphs/";
+  const auto names = VXS_TRY(list(chain));
+  for (const std::string& name : names) VXS_TRY(remove(chain + name));
+  VXS_TRY(remove("objects/info/commit-graph"));
+  return remove("objects/pack/multi-pack-index");
+}
+
+Result<std::vector<std::string>> RepositoryFiles::list(const std::string& directory) {
+  const std::string path = path_ + '/' + directory;
+  return env_.exists(path) ? env_.list_directory(path) : std::vector<std::string>();
+}
+
+Result<std::uint64_t> RepositoryFiles::file_size(const std::string& name) {
+  const auto file = VXS_TRY(env_.open_file(path_ + '/' + name, false));
+  return file->size();
 }
 
 Result<CheckedContents> RepositoryFiles::read_checked(const std::string& name) {

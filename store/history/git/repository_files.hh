@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,8 +23,7 @@ struct RepositorySetup {
   std::string config;  ///< Sections to append to the file `config`.
   std::string description;
   std::string readme;
-  /// The directories from which to remove stale ref locks, such as "refs/tags/". The locks of
-  /// `main` and packed-refs are always removed.
+  /// The directories from which to remove stale ref locks, such as "refs/tags/".
   std::vector<std::string> ref_prefixes;
 };
 
@@ -33,8 +33,6 @@ class RepositoryFiles {
  public:
   static constexpr const char* kMain = "refs/heads/main";
   static constexpr const char* kHeadContents = "ref: refs/heads/main\n";
-  /// The result of read_pack_group() if the .keep file is corrupt.
-  static constexpr const char* kUnknownPackGroup = "unknown";
 
   /// `env` must outlive this object. If `sync` is false, nothing is fsynced.
   RepositoryFiles(Env& env, std::string path, bool sync)
@@ -47,14 +45,8 @@ class RepositoryFiles {
 
   /// Publishes a pack: writes and syncs the pack and its index, creates the .keep file, renames the
   /// pack and then the index, and syncs the directory. A spooled pack's file is moved into place.
-  /// After an error the pack is not visible and the call can be retried. For `pack_group`, see
-  /// set_pack_group().
-  [[nodiscard]] Result<void> publish_pack(const FinishedPack& pack,
-                                          std::string_view pack_group = {});
-  /// Records the pack group in the .keep file of the pack `name` ("pack-<hex>"). An empty
-  /// `pack_group` means the current group of `main`.
-  [[nodiscard]] Result<void> set_pack_group(const std::string& name, std::string_view pack_group);
-  [[nodiscard]] Result<std::string> read_pack_group(const std::string& name);
+  /// After an error the pack is not visible and the call can be retried. `name` has no suffix.
+  [[nodiscard]] Result<void> publish_pack(const FinishedPack& pack, const std::string& name);
   using BeforeSync = std::function<Result<void>()>;
   /// Updates a ref such as "refs/heads/main" under its lock file. `before_sync` can write related
   /// files before the directory is synced; a journaling file system then commits both in one
@@ -68,9 +60,6 @@ class RepositoryFiles {
   /// Returns the sorted names of all refs under `prefix`, including nested ones, with the prefix
   /// removed. `prefix` must end with a slash.
   [[nodiscard]] Result<std::vector<std::string>> ref_names(const std::string& prefix);
-  /// Returns each number N for which the ref `<prefix>N` exists, in ascending order. `prefix` must
-  /// end with a slash.
-  [[nodiscard]] Result<std::vector<std::uint64_t>> numbered_refs(const std::string& prefix);
   /// Replaces the contents of packed-refs with the result of `change`. The file is read under its
   /// lock, because `git pack-refs` may have just moved `main` into it.
   [[nodiscard]] Result<void> change_packed_refs(
@@ -78,14 +67,20 @@ class RepositoryFiles {
   /// Returns the contents of packed-refs, or "" if the file does not exist.
   [[nodiscard]] Result<std::string> read_packed_refs();
 
-  /// Removes the files written by `git commit-graph`.
-  [[nodiscard]] Result<void> remove_commit_graph();
+  /// Returns the commits in the file `shallow`, whose parents Git ignores. Skips malformed lines.
+  [[nodiscard]] Result<std::set<ObjectId>> read_shallow();
+  /// Durably replaces that file, unless it already has these contents.
+  [[nodiscard]] Result<void> write_shallow(const std::set<ObjectId>& commits);
+
+  /// Removes any commit-graph and multi-pack-index that an administrator has created. Call it
+  /// before deleting objects, to which they would still refer.
+  [[nodiscard]] Result<void> remove_object_caches();
 
   /// Reads a text file that should end with a checksum line. A missing file is empty and
   /// unchecked. An unchecked file counts as corrupt unless it consists of complete lines of text.
   [[nodiscard]] Result<CheckedContents> read_checked(const std::string& name);
   /// Reads a state file in vxenstored/. Returns "" if it is missing or corrupt. Accepts a file
-  /// without a checksum, as earlier versions wrote it.
+  /// without a checksum, as an administrator would write it.
   [[nodiscard]] Result<std::string> read_state(std::string_view name);
   /// Like read_state(), but also returns "" if the file has no checksum. Use it if the absence of
   /// the file does less harm than wrong contents.
@@ -104,6 +99,9 @@ class RepositoryFiles {
   [[nodiscard]] Result<void> sync_directory(const std::string& path);
   /// Returns the settings for spilling a large pack to "<repository>/vxenstored/tmp/<name>".
   [[nodiscard]] PackSpool spool(std::string_view name, std::size_t memory);
+  /// Returns the names in a directory. A missing directory is empty.
+  [[nodiscard]] Result<std::vector<std::string>> list(const std::string& directory);
+  [[nodiscard]] Result<std::uint64_t> file_size(const std::string& name);
   /// Returns the names of all files in objects/pack.
   [[nodiscard]] Result<std::vector<std::string>> pack_names();
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
@@ -121,7 +119,7 @@ class RepositoryFiles {
                          bool durable = true);
   Result<void> write_locked(const std::string& name, const ContentWriter& write_contents,
                             const BeforeSync& before_sync = {});
-  Result<void> write_keep_file(const std::string& name, std::string_view pack_group);
+  Result<void> write_keep_file(const std::string& name);
   Result<void> create_repository(const RepositorySetup& setup);
   Result<void> clean_up(const RepositorySetup& setup);
   Result<void> write_pack(const FinishedPack& pack, const std::string& path,

@@ -1,4 +1,4 @@
-// Copies a Git tree into another pack, so that it no longer depends on its original packs.
+// Copies a Git tree into the open pack, so that it no longer depends on its original packs.
 #pragma once
 
 #include "store/base/result.hh"
@@ -6,15 +6,8 @@
 
 namespace vxs::store {
 
-/// Computes the common prefix and suffix of the object `current` and its earlier version
-/// `previous`, which is stored at `location`.
-[[nodiscard]] DeltaBase delta_base(const PackLocation& location, std::string_view current,
-                                   std::string_view previous);
-
-/// Adds to `pack` every object of `tree` that the tree `previous` does not have at the same path.
-/// If `previous` is null, adds all objects. Copying a series of trees, each against its
-/// predecessor, makes the output self-contained. Errors: kDamaged, or kIo from `pack`.
-[[nodiscard]] Result<void> copy_tree(ObjectStore& objects, PackBuilder& pack, const ObjectId& tree,
-                                     const ObjectId& previous);
+/// Adds every object of `tree` to the open pack, and verifies its hash. REQUIRES: any tree that is
+/// already in the open pack is complete there. Errors: kDamaged, kIo.
+[[nodiscard]] Result<void> copy_tree(ObjectStore& objects, const ObjectId& tree);
 
 }  // namespace vxs::store

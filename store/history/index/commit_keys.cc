@@ -152,7 +152,7 @@ class MessageKeys {
     }
   }
 
-  Seq seq = 0, epoch = 0;
+  Seq seq = 0;
   std::optional<std::int64_t> time_us;
   bool is_squashed = false;
   bool is_complete = true;  ///< False if the list is truncated ("… and 12 more").
@@ -196,10 +196,7 @@ class MessageKeys {
       case TrailerKey::kAggregated:
         on_key_({Kind::kAggregate, {}});
         break;
-      case TrailerKey::kPreviousEpoch:
-        epoch = consume_integer<Seq>(trailer.text).value_or(0);
-        describes_changes = true;
-        break;
+      case TrailerKey::kMarker:
       case TrailerKey::kSplit:
         describes_changes = true;
         break;
@@ -313,7 +310,6 @@ Result<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
   info.seq = trailers.seq;
   info.time_us = trailers.time_us.value_or(commit->author_time * kSecondUs);
   info.committer_time = commit->committer_time;
-  info.epoch = trailers.epoch;
   std::string branch_text;
   std::optional<ParsedCommit> branch;
   if (commit->parents.size() > 1) {

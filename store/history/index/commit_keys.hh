@@ -12,6 +12,7 @@
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
 #include "store/history/git/object_id.hh"
+#include "store/history/git/object_store.hh"
 
 namespace vxs::store {
 
@@ -66,12 +67,7 @@ struct ChainCommit {
   Seq seq = 0;                      ///< From `Seq:` or `After-Seq:`.
   std::int64_t time_us = 0;         ///< Time of the change, since the Unix epoch.
   std::int64_t committer_time = 0;  ///< Seconds since the Unix epoch.
-  Seq epoch = 0;                    ///< From `Previous-Epoch:`; 0 if absent.
 };
-
-/// Reads an object from the repository into `out`.
-using ReadObject =
-    std::function<Result<void>(const ObjectId& id, ObjectType type, std::string& out)>;
 
 /// Parses the commit object `text` and calls `on_key` for each of its keys, possibly more than once
 /// per key. CommitKey::text is valid only during the call. The changes of a merged transaction are

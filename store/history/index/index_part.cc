@@ -15,7 +15,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::string_view kMagic = "vxsindx2";
+constexpr std::string_view kMagic = "vxsindx3";
 constexpr std::size_t kChecksumOffset = kMagic.size();
 constexpr std::size_t kParentOffset = kChecksumOffset + 4;
 constexpr std::size_t kIdsChecksumOffset = kParentOffset + ObjectId::kSize;
@@ -107,11 +107,10 @@ std::optional<IndexPart> IndexPart::parse(std::string_view bytes,
   part.ids_checksum_ = be32(bytes, kIdsChecksumOffset);
   VarintReader fields(bytes.substr(kFieldsOffset));
   std::uint64_t time = 0, count = 0, earliest = 0;
-  const bool parsed = fields.varint(part.epoch_) && fields.varint(time) && fields.varint(count) &&
-                      fields.varint(part.newest_seq_) && fields.varint(part.oldest_seq_) &&
-                      fields.varint(earliest) && fields.bytes(part.stamps_) &&
-                      fields.bytes(part.keys_) && fields.bytes(part.blocks_) &&
-                      fields.bytes(part.ids_);
+  const bool parsed =
+      fields.varint(time) && fields.varint(count) && fields.varint(part.newest_seq_) &&
+      fields.varint(part.oldest_seq_) && fields.varint(earliest) && fields.bytes(part.stamps_) &&
+      fields.bytes(part.keys_) && fields.bytes(part.blocks_) && fields.bytes(part.ids_);
   if (!parsed || count == 0 || part.ids_.size() / ObjectId::kSize != count) return std::nullopt;
   const std::string_view without_ids = bytes.substr(0, bytes.size() - part.ids_.size());
   if (be32(bytes, kChecksumOffset) != crc32c(0, without_ids.substr(kParentOffset)))
@@ -360,7 +359,6 @@ std::string IndexBuilder::encode() const {
   out.reserve(stamps.size() + keys.size() + blocks.size() + ids.size() + 200);
   out += oldest().parent.raw();
   append_be32(out, crc32c(0, ids));
-  append_varint(out, newest().epoch);
   append_varint(out, zigzag_encode(newest().committer_time));
   append_varint(out, count);
   append_varint(out, newest().seq);

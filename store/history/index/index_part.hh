@@ -41,9 +41,7 @@ class IndexPart {
   [[nodiscard]] bool verify_ids() const noexcept;
   /// The parent of the oldest commit, or null if it has none.
   [[nodiscard]] const ObjectId& parent() const noexcept { return parent_; }
-  /// ChainCommit::epoch and ChainCommit::committer_time of the newest commit. No other commit in a
-  /// part has a Previous-Epoch trailer.
-  [[nodiscard]] Seq epoch() const noexcept { return epoch_; }
+  /// ChainCommit::committer_time of the newest commit.
   [[nodiscard]] std::int64_t committer_time() const noexcept { return committer_time_; }
   [[nodiscard]] Seq newest_seq() const noexcept { return newest_seq_; }
   [[nodiscard]] Seq oldest_seq() const noexcept { return oldest_seq_; }
@@ -85,7 +83,7 @@ class IndexPart {
   std::uint32_t ids_checksum_ = 0;
   mutable std::optional<bool> ids_valid_;  ///< nullopt until verify_ids() is called
   ObjectId parent_;
-  Seq epoch_ = 0, newest_seq_ = 0, oldest_seq_ = 0;
+  Seq newest_seq_ = 0, oldest_seq_ = 0;
   std::int64_t committer_time_ = 0, earliest_us_ = 0;
 };
 

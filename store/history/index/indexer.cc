@@ -3,11 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "store/base/result.hh"
-#include "store/history/format/commit_message.hh"
-#include "store/history/format/epochs.hh"
-
 namespace vxs::store {
+
 namespace {
 
 /// A part is full once its builder uses this much memory.
@@ -15,18 +12,12 @@ constexpr std::size_t kMaxPartBytes = 1U << 20U;
 /// The cost of reading a part, expressed as the equivalent number of commits.
 constexpr std::size_t kPartReadCost = 20;
 
-std::string part_path(const ObjectId& newest) {
-  return std::string(kIndexDirectory) + '/' + newest.hex();
+std::string part_path(EpochNumber epoch, const ObjectId& newest) {
+  return std::string(kIndexDirectory) + '/' + index_file_name(epoch, newest);
 }
 
 bool is_full(const IndexBuilder& builder) noexcept {
   return builder.size() >= Indexer::kMaxPartCommits || builder.bytes() >= kMaxPartBytes;
-}
-
-ReadObject make_reader(ObjectStore& objects) {
-  return [&objects](const ObjectId& id, ObjectType type, std::string& out) {
-    return objects.read(id, type, out);
-  };
 }
 
 }  // namespace
@@ -34,188 +25,181 @@ ReadObject make_reader(ObjectStore& objects) {
 Indexer::Indexer(RepositoryFiles& files, ObjectStore& objects)
     : files_(files),
       objects_(objects),
-      current_part_(make_reader(objects)),
-      backfill_(make_reader(objects)) {}
+      open_parts_{OpenPart{IndexBuilder(objects.reader())},
+                  OpenPart{IndexBuilder(objects.reader())}},
+      backfill_(objects.reader()) {}
 
-tl::unexpected<Error> Indexer::disable(Error error) {
-  disabled_ = true;
-  queue_.clear();
-  current_part_.clear();
-  backfill_.clear();
-  error.message = "cannot index commits, so queries will be slower: " + error.message;
-  return tl::unexpected(std::move(error));
-}
-
-Result<void> Indexer::start_at(const ObjectId& head) {
-  if (disabled_) return {};
-  if (current_part_.size() > written_commit_count_) {
-    if (const auto result = write_current(); !result) return disable(result.error());
+Result<void> Indexer::open(std::span<const Epoch> epochs, const BranchHeads& heads) {
+  epoch_ = epochs.back().number;
+  shallow_ = VXS_TRY(files_.read_shallow());
+  for (const Epoch& epoch : epochs) {
+    if (epoch.is_set_aside || epoch.awaits_snapshot()) continue;
+    parts_.try_emplace(epoch.number);
+    const BranchHeads& end = epoch.number == epoch_ ? heads : epoch.end.heads;
+    for (const BranchIndex branch : kBranches) {
+      chains_.push_back({epoch.number, end[branch], epoch.start.heads[branch]});
+    }
   }
-  current_part_.clear();
-  current_parent_ = head;
-  last_written_commit_ = {};
-  written_commit_count_ = 0;
-  schedule_scan();
+  const std::string directory = std::string(kIndexDirectory) + '/';
+  const auto names = VXS_TRY(files_.list(directory));
+  for (const std::string& name : names) {
+    const EpochFile file = parse_epoch_file(name);
+    if (parts_.contains(file.epoch) && name == index_file_name(file.epoch, file.id)) {
+      parts_[file.epoch][file.id].bytes = files_.file_size(directory + name).value_or(0);
+    } else {
+      VXS_TRY(files_.remove(directory + name));
+    }
+  }
   return {};
 }
 
+Result<void> Indexer::disable_on_error(Result<void> result) {
+  if (result) return result;
+  disabled_ = true;
+  for (OpenPart& part : open_parts_) part = {IndexBuilder(objects_.reader())};
+  chains_.clear();
+  backfill_.clear();
+  result.error().message.insert(0, "cannot index commits, so queries will be slower: ");
+  return result;
+}
+
+Result<void> Indexer::start_epoch(EpochNumber epoch) {
+  for (OpenPart& part : open_parts_) VXS_TRY(disable_on_error(write_open_part(part, true)));
+  epoch_ = epoch;
+  return {};
+}
+
+Result<void> Indexer::drop_epoch(EpochNumber epoch) {
+  if (!chains_.empty() && chains_.back().epoch == epoch) backfill_.clear();
+  std::erase_if(chains_, [epoch](const Chain& chain) { return chain.epoch == epoch; });
+  const bool has_files = !parts_[epoch].empty();
+  for (const auto& [newest, file] : parts_[epoch]) VXS_TRY(files_.remove(part_path(epoch, newest)));
+  parts_.erase(epoch);
+  const std::string directory = files_.path() + '/' + std::string(kIndexDirectory);
+  return has_files && files_.env().exists(directory) ? files_.sync_directory(directory)
+                                                     : Result<void>{};
+}
+
 Result<void> Indexer::process_queue() {
-  for (const ObjectId& id : queue_) {
-    const auto read = objects_.read(id, ObjectType::kCommit, scratch_);
-    if (!read) return disable(read.error());
-    if (const auto added = current_part_.add(id, scratch_); !added) return disable(added.error());
-  }
-  queue_.clear();
+  const auto process = [this](OpenPart& part) -> Result<void> {
+    for (const ObjectId& id : part.queue) {
+      VXS_TRY(objects_.read(id, ObjectType::kCommit, scratch_));
+      VXS_TRY(part.builder.add(id, scratch_));
+    }
+    part.queue.clear();
+    return {};
+  };
+  for (OpenPart& part : open_parts_) VXS_TRY(disable_on_error(process(part)));
   return {};
 }
 
 Result<void> Indexer::publish() {
-  if (disabled_ || (current_part_.size() < written_commit_count_ + kMaxUnindexedCommits &&
-                    !is_full(current_part_)))
-    return {};
-  if (const auto result = write_current(); !result) return disable(result.error());
-  if (!is_full(current_part_)) return {};
-  current_part_.clear();
-  current_parent_ = std::exchange(last_written_commit_, {});
-  written_commit_count_ = 0;
+  for (OpenPart& part : open_parts_) {
+    const bool is_complete = is_full(part.builder);
+    if (is_complete || part.builder.size() >= part.written_count + kMaxUnindexedCommits) {
+      VXS_TRY(disable_on_error(write_open_part(part, is_complete)));
+    }
+  }
   return {};
 }
 
-Result<void> Indexer::write_current() {
-  current_part_.sort_keys();
-  VXS_TRY(write(current_part_));
-  const ObjectId previous = std::exchange(last_written_commit_, current_part_.newest().id);
-  written_commit_count_ = current_part_.size();
-  // The new file contains everything that the previous file did.
-  return previous.is_null() ? Result<void>{} : remove(previous);
+Result<void> Indexer::write_open_part(OpenPart& part, bool is_complete) {
+  if (part.builder.size() > part.written_count) {
+    part.builder.sort_keys();
+    VXS_TRY(write(epoch_, part.builder));
+    // The new file contains everything that the previous file did.
+    if (!part.written.is_null()) VXS_TRY(remove(epoch_, part.written));
+    part.written = part.builder.newest().id;
+    part.written_count = part.builder.size();
+  }
+  if (is_complete) part = {IndexBuilder(objects_.reader())};
+  return {};
 }
 
-Result<void> Indexer::write(const IndexBuilder& builder) {
+Result<void> Indexer::write(EpochNumber epoch, const IndexBuilder& builder) {
   const std::string directory = files_.path() + '/' + std::string(kIndexDirectory);
-  if (!files_.env().exists(directory)) {
-    VXS_TRY(files_.env().make_directories(directory));
-  }
-  const ObjectId newest = builder.newest().id;
+  if (!files_.env().exists(directory)) VXS_TRY(files_.env().make_directories(directory));
   const std::string bytes = builder.encode();
-  VXS_TRY(files_.replace_file(part_path(newest), bytes));
-  Part& part = parts_[newest];
-  bytes_ += bytes.size() - part.bytes;
-  part = {builder.oldest().parent, bytes.size(), scan_id_};
+  parts_[epoch][builder.newest().id] = {bytes.size(), true};  // It may exist even after an error.
+  return files_.replace_file(part_path(epoch, builder.newest().id), bytes);
+}
+
+Result<void> Indexer::remove(EpochNumber epoch, const ObjectId& newest) {
+  VXS_TRY(files_.remove(part_path(epoch, newest)));
+  parts_[epoch].erase(newest);
   return {};
-}
-
-Result<void> Indexer::remove(const ObjectId& newest) {
-  if (const auto it = parts_.find(newest); it != parts_.end()) {
-    bytes_ -= it->second.bytes;
-    parts_.erase(it);
-  }
-  return files_.remove(part_path(newest));
-}
-
-void Indexer::schedule_scan() noexcept {
-  state_ = ScanState::kScheduled;
-  chain_tips_.clear();
-  cursor_ = {};
 }
 
 Result<bool> Indexer::step(std::size_t budget) {
-  if (disabled_ || state_ == ScanState::kIdle) return false;
-  const auto scan = [&]() -> Result<void> {
-    if (state_ == ScanState::kScheduled) {
-      VXS_TRY(start_scan());
-    }
-    while (budget > 0 && state_ == ScanState::kRunning) {
-      VXS_TRY(scan_next(budget));
-    }
-    return {};
-  };
-  if (const auto result = scan(); !result) return disable(result.error());
+  if (chains_.empty()) return false;
+  while (budget > 0 && !chains_.empty()) VXS_TRY(disable_on_error(scan_next(budget)));
   return true;
 }
 
-Result<void> Indexer::start_scan() {
-  VXS_TRY(write_backfill());  // left over from an interrupted scan
-  const auto epochs = VXS_TRY(files_.numbered_refs(std::string(kEpochRefPrefix)));
-  for (const Seq epoch : epochs) {
-    const auto end = VXS_TRY(files_.read_ref(epoch_ref(epoch)));
-    chain_tips_.push_back(end);
-  }
-  chain_tips_.push_back(current_parent_);
-  ++scan_id_;
-  state_ = ScanState::kRunning;
-  return {};
-}
-
 Result<void> Indexer::scan_next(std::size_t& budget) {
-  if (cursor_.is_null()) {
-    VXS_TRY(write_backfill());
-    if (chain_tips_.empty()) return finish_scan();
-    cursor_ = chain_tips_.back();
-    chain_tips_.pop_back();
-    return {};
+  Chain& chain = chains_.back();
+  if (chain.next.is_null() || chain.next == chain.start || shallow_.contains(chain.next)) {
+    VXS_TRY(write_backfill(chain.epoch));
+    chains_.pop_back();
+    return chains_.empty() ? remove_unused() : Result<void>{};
   }
-  const auto part = VXS_TRY(find(cursor_, budget));
-  if (part == nullptr) {
-    budget -= std::min<std::size_t>(budget, 1);
-    return backfill_commit(cursor_);
+  const auto parent = VXS_TRY(skip_part(chain));
+  budget -= std::min(budget, parent ? kPartReadCost : 1);
+  if (parent) {
+    chain.next = *parent;
+    return write_backfill(chain.epoch);
   }
-  const bool already_scanned = std::exchange(part->scan_id, scan_id_) == scan_id_;
-  cursor_ = already_scanned ? ObjectId{} : part->parent;
-  return write_backfill();
+  VXS_TRY(objects_.read(chain.next, ObjectType::kCommit, scratch_));
+  chain.next = VXS_TRY(backfill_.add(chain.next, scratch_)).parent;
+  return is_full(backfill_) ? write_backfill(chain.epoch) : Result<void>{};
 }
 
-Result<void> Indexer::backfill_commit(const ObjectId& id) {
-  VXS_TRY(objects_.read(id, ObjectType::kCommit, scratch_));
-  // `main` continues from this commit after an epoch ends, so readers expect a part to end here.
-  if (previous_epoch_trailer(scratch_) != 0) {
-    VXS_TRY(write_backfill());
+Result<std::optional<ObjectId>> Indexer::skip_part(const Chain& chain) {
+  const auto file = parts_[chain.epoch].find(chain.next);
+  if (file == parts_[chain.epoch].end()) return std::nullopt;
+  const auto part =
+      IndexPart::parse(files_.env()
+                           .read_file(files_.path() + '/' + part_path(chain.epoch, chain.next))
+                           .value_or(""));
+  // A part that the scan reaches twice belongs to a cycle.
+  if (part && part->verify_ids() && part->id(0) == chain.next &&
+      !std::exchange(file->second.is_used, true)) {
+    return part->parent();
   }
-  const auto added = VXS_TRY(backfill_.add(id, scratch_));
-  cursor_ = added.parent;
-  return is_full(backfill_) ? write_backfill() : Result<void>{};
+  VXS_TRY(remove(chain.epoch, chain.next));
+  return std::nullopt;
 }
 
-Result<void> Indexer::write_backfill() {
-  if (backfill_.size() == 0) return {};
-  auto result = write(backfill_);
+Result<void> Indexer::write_backfill(EpochNumber epoch) {
+  if (backfill_.size() != 0) VXS_TRY(write(epoch, backfill_));
   backfill_.clear();
-  return result;
+  return {};
 }
 
-Result<void> Indexer::finish_scan() {
-  state_ = ScanState::kIdle;
-  const std::string directory = files_.path() + '/' + std::string(kIndexDirectory);
-  if (!files_.env().exists(directory)) return {};
-  const auto names = VXS_TRY(files_.env().list_directory(directory));
-  for (const std::string& name : names) {
-    const auto id = ObjectId::from_hex(name);
-    const auto part = id ? parts_.find(*id) : parts_.end();
-    if (part != parts_.end() && (part->second.scan_id == scan_id_ || *id == last_written_commit_))
-      continue;
-    if (id) {
-      VXS_TRY(remove(*id));
-    } else if (auto result = files_.remove(std::string(kIndexDirectory) + '/' + name); !result) {
-      return result;
+Result<void> Indexer::remove_unused() {
+  for (auto& [epoch, files] : parts_) {
+    for (const auto& [newest, file] : files) {
+      if (!file.is_used) VXS_TRY(files_.remove(part_path(epoch, newest)));
     }
+    std::erase_if(files, [](const auto& entry) { return !entry.second.is_used; });
   }
   return {};
 }
 
-Result<Indexer::Part*> Indexer::find(const ObjectId& newest, std::size_t& budget) {
-  const auto it = parts_.find(newest);
-  if (it != parts_.end()) return &it->second;
-  const std::string file = files_.path() + '/' + part_path(newest);
-  if (!files_.env().exists(file)) return nullptr;
-  budget -= std::min(budget, kPartReadCost);
-  auto bytes = VXS_TRY(files_.env().read_file(file));
-  const std::uint64_t size = bytes.size();
-  const auto part = IndexPart::parse(std::move(bytes));
-  if (!part || !part->verify_ids() || part->id(0) != newest) {
-    VXS_TRY(remove(newest));
-    return nullptr;
+void Indexer::release_memory() {
+  for (OpenPart& part : open_parts_) {
+    part.builder.shrink();
+    part.queue.shrink_to_fit();
   }
-  bytes_ += size;
-  return &(parts_[newest] = {part->parent(), size, 0});
+  std::string().swap(scratch_);
+}
+
+std::uint64_t Indexer::bytes(EpochNumber epoch) const noexcept {
+  const auto files = parts_.find(epoch);
+  if (files == parts_.end()) return 0;
+  std::uint64_t total = 0;
+  for (const auto& [newest, file] : files->second) total += file.bytes;
+  return total;
 }
 
 }  // namespace vxs::store

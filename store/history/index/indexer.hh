@@ -1,13 +1,17 @@
-// Maintains the commit index (index_part.hh) for all individual and rollup commits that are
-// reachable from `main` and the epoch refs. Writes parts for new commits, rebuilds missing parts
-// and deletes unused ones.
+// Maintains the commit index (index_part.hh) of both branches. Each part belongs to one epoch and
+// is deleted with it. The commit at which an epoch starts is indexed by the previous epoch.
 #pragma once
 
+#include <array>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
-#include "store/base/result.hh"
+#include "store/history/format/epochs.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/index/index_part.hh"
@@ -15,7 +19,7 @@
 namespace vxs::store {
 
 /// The index can be rebuilt from the commits, and readers work without it. After any error the
-/// indexer therefore disables itself, and the next HistoryWriter resumes the work. Not thread-safe.
+/// indexer therefore stops writing, and the next HistoryWriter resumes the work. Not thread-safe.
 class Indexer {
  public:
   /// Maximum number of commits in one part.
@@ -26,73 +30,71 @@ class Indexer {
   /// `files` and `objects` must outlive this object.
   Indexer(RepositoryFiles& files, ObjectStore& objects);
 
-  /// Starts a new part after `head`, the head of `main` (null if `main` has no commits), and
-  /// schedules a scan of the existing commits.
-  [[nodiscard]] Result<void> start_at(const ObjectId& head);
-  /// Schedules another scan. Call it after an epoch has expired or has been rewritten.
-  void schedule_scan() noexcept;
-  /// Queues the next commit of `main` for indexing.
-  void enqueue(const ObjectId& commit) {
-    if (!disabled_) queue_.push_back(commit);
+  /// Deletes the parts of epochs that no longer exist, and schedules a scan of the commits up to
+  /// `heads`. The scan rebuilds missing parts and deletes unused ones. Error: kIo.
+  [[nodiscard]] Result<void> open(std::span<const Epoch> epochs, const BranchHeads& heads);
+  /// Completes the parts of the current epoch. REQUIRES: all queued commits are published.
+  [[nodiscard]] Result<void> start_epoch(EpochNumber epoch);
+  /// Durably deletes the parts of an epoch that has ended, even after an earlier error.
+  [[nodiscard]] Result<void> drop_epoch(EpochNumber epoch);
+
+  /// Queues the next commit of a branch for indexing.
+  void enqueue(BranchIndex branch, const ObjectId& commit) {
+    if (!disabled_) open_parts_.at(branch).queue.push_back(commit);
   }
   /// Reads the queued commits. This is cheap while they are still in the open pack.
   [[nodiscard]] Result<void> process_queue();
-  /// Writes the current part if it is full or has enough new commits. All commits read so far must
+  /// Writes the parts that are full or have enough new commits. All commits read so far must
   /// already be published.
   [[nodiscard]] Result<void> publish();
   /// Continues the scan, indexing up to `budget` existing commits. Returns false if there was no
   /// work.
   [[nodiscard]] Result<bool> step(std::size_t budget);
   /// Frees unused buffers. Call it when the writer is idle.
-  void release_memory() {
-    current_part_.shrink();
-    decltype(queue_)().swap(queue_);
-    std::string().swap(scratch_);
-  }
-  /// Total size of the index files.
-  [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
+  void release_memory();
+  /// The size of an epoch's index files.
+  [[nodiscard]] std::uint64_t bytes(EpochNumber epoch) const noexcept;
 
  private:
-  struct Part {
-    ObjectId parent;
+  struct File {
     std::uint64_t bytes = 0;
-    std::uint64_t scan_id = 0;  // the last scan that reached this part
+    bool is_used = false;  // This object wrote it, or the scan has reached it.
+  };
+  /// The newest part of a branch, which is rewritten as it grows.
+  struct OpenPart {
+    IndexBuilder builder;
+    std::vector<ObjectId> queue{};
+    ObjectId written{};  // The newest commit of `builder` that is on disk, or null.
+    std::size_t written_count = 0;
+  };
+  /// The commits of one branch and epoch that remain to be scanned, from `next` back to `start`.
+  struct Chain {
+    EpochNumber epoch = 0;
+    ObjectId next, start;
   };
 
-  tl::unexpected<Error> disable(Error error);
-  Result<void> write(const IndexBuilder& builder);
-  Result<void> remove(const ObjectId& newest);
-  Result<void> write_current();
-  // A scan walks each commit chain backwards from its tip and indexes the commits that have no
-  // part.
-  Result<void> start_scan();
+  Result<void> disable_on_error(Result<void> result);
+  Result<void> write(EpochNumber epoch, const IndexBuilder& builder);
+  Result<void> remove(EpochNumber epoch, const ObjectId& newest);
+  Result<void> write_open_part(OpenPart& part, bool is_complete);
   Result<void> scan_next(std::size_t& budget);
-  Result<void> backfill_commit(const ObjectId& id);
-  Result<void> write_backfill();
-  Result<void> finish_scan();
-  /// Returns the part whose newest commit is `newest`, or nullptr if it is missing or corrupt. A
-  /// corrupt file is deleted. The cost of reading the file is subtracted from `budget`.
-  Result<Part*> find(const ObjectId& newest, std::size_t& budget);
+  /// Returns the parent of the part that ends at `chain.next`, or nullopt if that part is missing
+  /// or corrupt.
+  Result<std::optional<ObjectId>> skip_part(const Chain& chain);
+  Result<void> write_backfill(EpochNumber epoch);
+  Result<void> remove_unused();
 
   RepositoryFiles& files_;
   ObjectStore& objects_;
-  std::unordered_map<ObjectId, Part, ObjectIdHash> parts_;  // validated or written by this object
-  std::uint64_t bytes_ = 0;
+  std::map<EpochNumber, std::map<ObjectId, File>> parts_;  // By epoch and newest commit.
+  EpochNumber epoch_ = 0;
+  std::array<OpenPart, kBranches.size()> open_parts_;
   std::string scratch_;
   bool disabled_ = false;
 
-  std::vector<ObjectId> queue_;
-  IndexBuilder current_part_;
-  ObjectId current_parent_;       // the parent of the oldest commit in current_part_
-  ObjectId last_written_commit_;  // the newest commit of current_part_ that is on disk, or null
-  std::size_t written_commit_count_ = 0;
-
-  enum class ScanState : std::uint8_t { kIdle, kScheduled, kRunning } state_ = ScanState::kIdle;
-  std::uint64_t scan_id_ = 0;         // identifies the current scan
-  std::vector<ObjectId> chain_tips_;  // tips of the chains that remain to be scanned
-  ObjectId cursor_;                   // the next commit to scan; null at the end of a chain
-  /// The part being built for existing commits that the scan found unindexed.
-  IndexBuilder backfill_;
+  std::vector<Chain> chains_;  // The last one is being scanned.
+  std::set<ObjectId> shallow_;
+  IndexBuilder backfill_;  // Commits of that chain that the scan found unindexed.
 };
 
 }  // namespace vxs::store

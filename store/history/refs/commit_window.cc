@@ -65,7 +65,7 @@ Result<bool> CommitWindow::extend() {
         return true;
       }
     }
-    if (commit->parents.empty()) {
+    if (commit->parents.empty() || id == floor_) {
       reached_end_ = true;
       return false;
     }

@@ -24,7 +24,8 @@ class CommitWindow {
  public:
   static constexpr std::size_t kCapacity = 65536;
 
-  explicit CommitWindow(ObjectStore& objects) : objects_(objects) {}
+  /// The window never extends beyond `floor`, the first commit of the epoch, which may be null.
+  CommitWindow(ObjectStore& objects, const ObjectId& floor) : objects_(objects), floor_(floor) {}
 
   /// Appends the new head of `main`. If it has the same sequence number as the previous head (as a
   /// split commit does), it replaces that entry.
@@ -48,6 +49,7 @@ class CommitWindow {
   void grow_if_full();
 
   ObjectStore& objects_;
+  ObjectId floor_;
   // A ring buffer whose size is a power of two. It is a single allocation because many small
   // blocks, interleaved with each commit's temporary allocations, fragmented the heap and retained
   // eight times their own size.

@@ -29,7 +29,7 @@ constexpr std::array<std::uint64_t, 3> kTierLimits{32U << 10U, 768U << 10U, 8U <
 constexpr std::array<std::size_t, kTierLimits.size() + 1> kPacksPerTier{8, 24, 14, 7};
 static_assert(kTierLimits[0] * kPacksPerTier[1] >= kTierLimits[1] &&
               kTierLimits[1] * kPacksPerTier[2] >= kTierLimits[2]);
-constexpr std::uint64_t kFullPackBytes = 256U << 20U;
+constexpr std::uint64_t kFullPackBytes = 128U << 20U;
 /// A pack is also full when it reaches 1/kFullPackDivisor of the size limit.
 constexpr std::uint64_t kFullPackDivisor = 32;
 // If more packs than this await compaction, the packs of at least one tier must be merged.
@@ -37,16 +37,10 @@ constexpr std::size_t kBacklogThreshold =
     std::accumulate(kPacksPerTier.begin(), kPacksPerTier.end(), std::size_t{0}) -
     kPacksPerTier.size();
 static_assert(kBacklogThreshold < PackCompactor::kMaxPacks);
-constexpr std::uint64_t kIndexBytesPerObject = 28;
 constexpr std::uint64_t kIndexOverhead = 1072;
 // The number of bytes copied per step. It is limited because new records wait for the step to
 // finish.
 constexpr std::uint64_t kBytesPerStep = 8U << 20U;
-
-/// Returns true if no more packs will be added to the group.
-bool is_sealed(std::string_view pack_group) noexcept {
-  return pack_group.starts_with(kEpochGroupPrefix) || pack_group.starts_with(kPinGroupPrefix);
-}
 
 std::size_t size_tier(std::uint64_t bytes) noexcept {
   return static_cast<std::size_t>(std::ranges::upper_bound(kTierLimits, bytes) -
@@ -89,7 +83,7 @@ PackCompactor::PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::
                              std::size_t max_objects)
     : files_(files),
       objects_(objects),
-      times_(files),
+
       pack_memory_(pack_memory),
       max_objects_(max_objects) {}
 PackCompactor::~PackCompactor() = default;
@@ -98,7 +92,6 @@ Result<void> PackCompactor::open() {
   compaction_.reset();
   packs_.clear();
   obsolete_.clear();
-  VXS_TRY(times_.open());
   auto names = VXS_TRY(files_.pack_names());
   std::ranges::sort(names);  // makes a merge repeated after a crash produce the same pack
   const auto obsolete_list = VXS_TRY(files_.read_state("obsolete"));
@@ -124,87 +117,47 @@ Result<void> PackCompactor::open() {
     if (!bytes) return tl::unexpected(bytes.error());
     if (!index) return tl::unexpected(index.error());
     const std::uint64_t entry_bytes = std::max(*index, kIndexOverhead) - kIndexOverhead;
-    auto pack_group = VXS_TRY(files_.read_pack_group(name));
-    packs_.push_back({std::move(name), *bytes, entry_bytes / kIndexBytesPerObject, !has_pack_file,
-                      std::move(pack_group)});
+    const EpochNumber epoch = parse_epoch_file(name).epoch;
+    newest_epoch_ = std::max(newest_epoch_, epoch);
+    packs_.push_back({std::move(name), epoch, *bytes, entry_bytes / kIndexBytesPerObject,
+                      !has_pack_file || epoch == 0});
   }
   return {};
 }
 
 Result<std::uint64_t> PackCompactor::file_size(const std::string& name, std::string_view suffix) {
-  const auto file = files_.env().open_file(pack_path(name, suffix), false);
-  const auto bytes = VXS_TRY(file ? (*file)->size() : tl::unexpected(file.error()));
-  return bytes;
+  return files_.file_size("objects/pack/" + name + std::string(suffix));
 }
 
-void PackCompactor::add_pack(const FinishedPack& pack, std::int64_t first_commit_time,
-                             std::string_view pack_group) {
-  std::string name = "pack-" + pack.pack.checksum.hex();
-  if (std::ranges::find(packs_, name, &Pack::name) != packs_.end()) return;
-  // Ignore errors, because the start time is only informational: `vxs retention` displays it.
-  if (group_bytes(pack_group) == 0) (void)times_.set_start_time(pack_group, first_commit_time);
+Result<void> PackCompactor::publish_pack(const FinishedPack& pack, EpochNumber epoch) {
+  std::string name = pack_name(epoch, pack.pack.checksum);
+  VXS_TRY(files_.publish_pack(pack, name));
+  newest_epoch_ = epoch;
+  if (std::ranges::find(packs_, name, &Pack::name) != packs_.end()) return {};
   // After a crash, a superseded pack may be written again with identical contents.
   std::erase_if(obsolete_, [&](const ObsoletePack& old) { return old.name == name; });
-  packs_.push_back({std::move(name), pack.pack.size, pack.objects, false, std::string(pack_group)});
+  packs_.push_back({std::move(name), epoch, pack.pack.size, pack.objects});
+  return {};
 }
 
-Result<void> PackCompactor::seal_group(const std::string& name) {
-  for (Pack& pack : packs_) {
-    if (!pack.pack_group.empty()) continue;
-    VXS_TRY(files_.set_pack_group(pack.name, name));
-    pack.pack_group = name;
-  }
-  return times_.rename({}, name);
+void PackCompactor::forget(const std::function<bool(EpochNumber)>& is_selected) {
+  const auto matches = [&](const std::string& name) {
+    return is_selected(parse_epoch_file(name).epoch);
+  };
+  if (compaction_ && matches(compaction_->names.front())) compaction_.reset();
+  std::erase_if(packs_, [&](const Pack& pack) { return matches(pack.name); });
+  std::erase_if(obsolete_, [&](const ObsoletePack& pack) { return matches(pack.name); });
 }
 
-Result<void> PackCompactor::drop_group(std::string_view name, Clock::time_point now) {
-  const auto in_group = [name](const Pack& pack) { return pack.pack_group == name; };
-  if (compaction_ && std::ranges::any_of(packs_, [&](const Pack& pack) {
-        return in_group(pack) && pack.name == compaction_->names.front();
-      })) {
-    compaction_.reset();
-  }
-  for (const Pack& pack : packs_) {
-    if (!in_group(pack)) continue;
-    obsolete_.push_back({pack.name, now + kGracePeriod, unix_seconds() + kGraceSeconds,
-                         pack.bytes + index_bytes(pack.objects)});
-  }
-  std::erase_if(packs_, in_group);
-  VXS_TRY(write_obsolete());
-  return times_.remove(name);
+Result<void> PackCompactor::remove_superseded() {
+  VXS_TRY(remove_expired(Clock::now() + kGracePeriod));
+  return {};
 }
 
-std::vector<std::pair<std::string, std::string>> PackCompactor::packs() const {
-  std::vector<std::pair<std::string, std::string>> found;
-  found.reserve(packs_.size());
-  for (const Pack& pack : packs_) found.emplace_back(pack.name, pack.pack_group);
-  return found;
-}
-
-std::set<std::string> PackCompactor::smallest_packs(std::uint64_t max_bytes) const {
-  std::vector<Pack> sorted = packs_;
-  std::ranges::sort(sorted, {}, &Pack::bytes);
-  std::set<std::string> names;
-  for (Pack& pack : sorted) {
-    if (pack.bytes > max_bytes) break;
-    max_bytes -= pack.bytes;
-    names.insert(std::move(pack.name));
-  }
-  return names;
-}
-
-std::vector<std::string> PackCompactor::pack_groups() const {
-  std::set<std::string> names;
-  for (const Pack& pack : packs_) {
-    if (!pack.pack_group.empty()) names.insert(pack.pack_group);
-  }
-  return {names.begin(), names.end()};
-}
-
-std::uint64_t PackCompactor::group_bytes(std::string_view pack_group) const noexcept {
+std::uint64_t PackCompactor::bytes_in_use(const Epoch& epoch) const noexcept {
   std::uint64_t bytes = 0;
   for (const Pack& pack : packs_) {
-    if (pack.pack_group == pack_group) bytes += pack.bytes + index_bytes(pack.objects);
+    if (epoch.owns(pack.epoch)) bytes += pack.bytes + index_bytes(pack.objects);
   }
   return bytes;
 }
@@ -270,8 +223,8 @@ Result<bool> PackCompactor::remove_expired(Clock::time_point now) {
     }
     obsolete_.erase(obsolete_.begin() + static_cast<std::ptrdiff_t>(i));
   }
-  VXS_TRY(objects_.reopen());
-  VXS_TRY(write_obsolete());
+  objects_.close();
+  (void)write_obsolete();  // This must work on a full disk, and open() ignores missing packs.
   return true;
 }
 
@@ -280,14 +233,14 @@ bool PackCompactor::is_final(const Pack& pack) const noexcept {
 }
 
 std::size_t PackCompactor::backlog_size() const noexcept {
-  // A sealed group is compacted into one pack, which does not count towards the backlog.
-  std::set<std::string_view> sealed_groups;
+  // An epoch that has ended is compacted into one pack, which does not count towards the backlog.
+  std::set<EpochNumber> ended_epochs;
   std::size_t count = 0;
   for (const Pack& pack : packs_) {
     if (is_final(pack)) continue;
-    const bool is_first_of_sealed =
-        is_sealed(pack.pack_group) && sealed_groups.insert(pack.pack_group).second;
-    if (!is_first_of_sealed) ++count;
+    const bool is_first_of_ended =
+        pack.epoch < newest_epoch_ && ended_epochs.insert(pack.epoch).second;
+    if (!is_first_of_ended) ++count;
   }
   return count;
 }
@@ -303,18 +256,18 @@ std::vector<std::string> PackCompactor::pick_compaction() const {
     std::uint64_t bytes = 0;
     std::size_t objects = 0;
   };
-  std::map<std::pair<std::string_view, std::size_t>, Tier> tiers;
+  std::map<std::pair<EpochNumber, std::size_t>, Tier> tiers;
   const auto fits = [this](std::uint64_t bytes, std::size_t objects) {
     return has_space(bytes + objects * kIndexBytesPerObject);
   };
   for (const Pack& pack : packs_) {
     if (is_final(pack)) continue;
-    const bool sealed = is_sealed(pack.pack_group);  // merge the whole group into one pack
-    const std::size_t level = sealed ? 0 : size_tier(pack.bytes);
-    Tier& tier = tiers[{pack.pack_group, level}];
-    // Merge as much of a sealed group as there is space for in one pass, so that no pack is copied
+    const bool has_ended = pack.epoch < newest_epoch_;  // merge the whole epoch into one pack
+    const std::size_t level = has_ended ? 0 : size_tier(pack.bytes);
+    Tier& tier = tiers[{pack.epoch, level}];
+    // Merge as much of such an epoch as there is space for in one pass, so that no pack is copied
     // twice.
-    if (sealed && !tier.names.empty() &&
+    if (has_ended && !tier.names.empty() &&
         !fits(tier.bytes + pack.bytes, tier.objects + pack.objects)) {
       continue;
     }
@@ -323,7 +276,7 @@ std::vector<std::string> PackCompactor::pick_compaction() const {
     tier.objects += pack.objects;
     // Also merge when the inputs add up to a full pack. This needs at least two inputs, because
     // full packs were skipped above.
-    const bool is_due = (!sealed && tier.names.size() == kPacksPerTier.at(level)) ||
+    const bool is_due = (!has_ended && tier.names.size() == kPacksPerTier.at(level)) ||
                         tier.bytes > full_pack_bytes() || tier.objects > max_objects_ / 2;
     if (!is_due) continue;
     // The inputs coexist with the merged pack during the grace period. If there is not enough space
@@ -332,16 +285,10 @@ std::vector<std::string> PackCompactor::pick_compaction() const {
     tier = {};
   }
   for (auto& [key, tier] : tiers) {
-    if (!is_sealed(key.first) || tier.names.size() < 2) continue;
+    if (key.first >= newest_epoch_ || tier.names.size() < 2) continue;
     if (fits(tier.bytes, tier.objects)) return std::move(tier.names);
   }
-  // Several pack groups grow at the same time, so there can be too many packs overall although no
-  // tier is full. Merge the tier with the most packs.
-  if (tiers.empty() || backlog_size() <= kBacklogThreshold) return {};
-  const auto count = [](const auto& entry) { return entry.second.names.size(); };
-  Tier& largest = std::ranges::max_element(tiers, {}, count)->second;
-  const bool is_due = largest.names.size() > 1 && fits(largest.bytes, largest.objects);
-  return is_due ? std::move(largest.names) : std::vector<std::string>();
+  return {};
 }
 
 void PackCompactor::start_compaction(std::vector<std::string> names) {
@@ -380,28 +327,25 @@ Result<bool> PackCompactor::run_compaction_step(Clock::time_point now) {
   // Record the merge, in case of a crash between publishing the new pack and superseding its
   // inputs. Merging the inputs again in another order would create a duplicate pack, which would
   // remain indefinitely if it is full.
-  std::string state = "pack-" + merged.pack.checksum.hex() + '\n';
+  const std::string merged_name =
+      pack_name(parse_epoch_file(compaction.names[0]).epoch, merged.pack.checksum);
+  std::string state = merged_name + '\n';
   for (const std::string& name : compaction.names) {
     state += name + ' ' + std::to_string(unix_seconds() + kGraceSeconds) + '\n';
   }
   VXS_TRY(files_.write_state("repack-state", state, false));
-  // Look up the group now, because it may have been sealed during the merge.
-  const std::string pack_group =
-      std::ranges::find(packs_, compaction.names[0], &Pack::name)->pack_group;
-  VXS_TRY(files_.publish_pack(merged, pack_group));
-  VXS_TRY(replace(compaction.names, merged, now));
+  VXS_TRY(files_.publish_pack(merged, merged_name));
+  VXS_TRY(replace(compaction.names, merged_name, merged, now));
   VXS_TRY(files_.remove("vxenstored/repack-state"));
   return true;
 }
 
 Result<void> PackCompactor::replace(const std::vector<std::string>& names,
-                                    const FinishedPack& merged, Clock::time_point now) {
-  const std::string merged_name = "pack-" + merged.pack.checksum.hex();
-  std::string pack_group;
+                                    const std::string& merged_name, const FinishedPack& merged,
+                                    Clock::time_point now) {
   for (const std::string& name : names) {
     const auto old = std::ranges::find(packs_, name, &Pack::name);
     const std::uint64_t bytes = old->bytes + index_bytes(old->objects);
-    pack_group = old->pack_group;
     packs_.erase(old);
     if (name != merged_name) {
       obsolete_.push_back({name, now + kGracePeriod, unix_seconds() + kGraceSeconds, bytes});
@@ -409,8 +353,8 @@ Result<void> PackCompactor::replace(const std::vector<std::string>& names,
   }
   // The pack may already be listed if a previous daemon crashed before recording the same merge.
   std::erase_if(packs_, [&](const Pack& pack) { return pack.name == merged_name; });
-  packs_.insert(packs_.begin(),
-                Pack{merged_name, merged.pack.size, merged.objects, false, std::move(pack_group)});
+  packs_.insert(packs_.begin(), Pack{merged_name, parse_epoch_file(merged_name).epoch,
+                                     merged.pack.size, merged.objects});
   std::erase_if(obsolete_, [&](const ObsoletePack& old) { return old.name == merged_name; });
   return write_obsolete();
 }

@@ -1,20 +1,20 @@
 // Pack compaction. Keeps the number of packs low by merging small packs into larger ones, in size
 // tiers. Superseded packs are deleted after a grace period, so that a running clone can finish.
-// Packs of different pack groups are never merged, so each group can be deleted independently.
+// Packs of different epochs are never merged, so each epoch can be deleted independently.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "store/base/result.hh"
-#include "store/history/format/pack_group_times.hh"
+#include "store/history/format/epochs.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 
@@ -36,6 +36,14 @@ class PackCompactor {
   /// A pack with more than half this number is considered full and is never merged again.
   static constexpr std::size_t kMaxObjects = 2'000'000;
 
+  struct Pack {
+    std::string name;       ///< See pack_name().
+    EpochNumber epoch = 0;  ///< The number in its name, or 0.
+    std::uint64_t bytes = 0;
+    std::size_t objects = 0;
+    bool excluded = false;  ///< Never merged: corrupt, incomplete or not written by vxenstored.
+  };
+
   /// A merge buffers up to `pack_memory` bytes of the new pack and spills the rest to a file.
   /// `files` and `objects` must outlive this object.
   PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory = 192U << 10U,
@@ -46,36 +54,20 @@ class PackCompactor {
 
   /// Loads the list of packs from the repository. Error: kIo.
   [[nodiscard]] Result<void> open();
-  /// Registers a newly published pack. `first_commit_time` is in seconds since the Unix epoch. An
-  /// empty `pack_group` means the current group of `main`.
-  void add_pack(const FinishedPack& pack, std::int64_t first_commit_time,
-                std::string_view pack_group = {});
-  /// Names the current pack group of `main`, so that later packs start a new group. Error: kIo.
-  [[nodiscard]] Result<void> seal_group(const std::string& name);
-  /// Marks all packs of a group as superseded. Error: kIo.
-  [[nodiscard]] Result<void> drop_group(std::string_view name,
-                                        Clock::time_point now = Clock::now());
-  /// Updates the groups' start times after the commits before `time` have expired. Error: kIo.
-  [[nodiscard]] Result<void> forget_before(std::int64_t time) {
-    return times_.forget_before(time, pack_groups());
-  }
-  /// Returns the name and pack group of each live (not superseded) pack.
-  [[nodiscard]] std::vector<std::pair<std::string, std::string>> packs() const;
-  /// Returns the names of as many live packs as fit into `max_bytes`, preferring small ones.
-  [[nodiscard]] std::set<std::string> smallest_packs(std::uint64_t max_bytes) const;
-  /// Returns the sorted names of all named pack groups that have packs.
-  [[nodiscard]] std::vector<std::string> pack_groups() const;
-  /// The size of a group's packs, including their indexes.
-  [[nodiscard]] std::uint64_t group_bytes(std::string_view pack_group) const noexcept;
+  /// Publishes and registers a pack of the current epoch or the next one. Error: kIo.
+  [[nodiscard]] Result<void> publish_pack(const FinishedPack& pack, EpochNumber epoch);
+  /// Forgets the packs of the selected epochs, including superseded ones. The caller removes them.
+  void forget(const std::function<bool(EpochNumber)>& is_selected);
+  /// The live (not superseded) packs.
+  [[nodiscard]] std::span<const Pack> packs() const noexcept { return packs_; }
+  /// The size of an epoch's live packs, including their indexes.
+  [[nodiscard]] std::uint64_t bytes_in_use(const Epoch& epoch) const noexcept;
   /// The total size of the packs. bytes_in_use() excludes superseded packs; bytes() includes them.
   [[nodiscard]] std::uint64_t bytes_in_use() const noexcept;
   [[nodiscard]] std::uint64_t bytes() const noexcept;
   /// Sets the limit for the total size of the packs (0: unlimited). A merge uses at most 1/16 of
   /// it.
   void set_size_limit(std::uint64_t size) noexcept { size_limit_ = size; }
-  [[nodiscard]] bool exceeds_size_limit() const {
-    return size_limit_ != 0 && bytes_in_use() > size_limit_;
-  }
   /// Call this after publishing each pack if step() is not being called. Does some compaction when
   /// nearly kMaxPacks packs are waiting for it. Returns true if the backlog is still too large;
   /// call it again before publishing the next pack. Errors: same as step().
@@ -87,17 +79,10 @@ class PackCompactor {
   /// Deletes superseded packs whose grace period is over. This is the part of step() that frees
   /// disk space without needing any. Returns true if a pack was deleted. Errors: same as step().
   [[nodiscard]] Result<bool> remove_expired(Clock::time_point now = Clock::now());
-  /// The number of live packs, excluding superseded ones.
-  [[nodiscard]] std::size_t pack_count() const noexcept { return packs_.size(); }
+  /// Deletes all superseded packs without waiting for the end of their grace period.
+  [[nodiscard]] Result<void> remove_superseded();
 
  private:
-  struct Pack {
-    std::string name;  // "pack-<hex>"
-    std::uint64_t bytes = 0;
-    std::size_t objects = 0;
-    bool excluded = false;     // never merged: corrupt, incomplete or not written by vxenstored
-    std::string pack_group{};  // empty for the current group of `main`
-  };
   struct ObsoletePack {
     std::string name;
     Clock::time_point expiry;
@@ -125,8 +110,8 @@ class PackCompactor {
   /// compaction_ is set.
   Result<bool> continue_compaction(Clock::time_point now);
   Result<bool> run_compaction_step(Clock::time_point now);
-  Result<void> replace(const std::vector<std::string>& names, const FinishedPack& merged,
-                       Clock::time_point now);
+  Result<void> replace(const std::vector<std::string>& names, const std::string& merged_name,
+                       const FinishedPack& merged, Clock::time_point now);
   [[nodiscard]] std::string pack_path(const std::string& name, std::string_view suffix) const;
   /// Ends the grace period of the oldest packs if the total exceeds kMaxSupersededBytes.
   void shorten_grace(Clock::time_point now) noexcept;
@@ -134,10 +119,10 @@ class PackCompactor {
 
   RepositoryFiles& files_;
   ObjectStore& objects_;
-  PackGroupTimes times_;
   std::vector<Pack> packs_;  // oldest first, where the age is known
   std::vector<ObsoletePack> obsolete_;
   std::unique_ptr<Compaction> compaction_;  // the merge in progress; its inputs are still in packs_
+  EpochNumber newest_epoch_ = 0;            // no packs are added to earlier epochs
   std::size_t pack_memory_;
   std::size_t max_objects_;
   std::uint64_t size_limit_ = 0;  // 0: unlimited

@@ -8,8 +8,8 @@
 
 #include "store/history/format/last_gap.hh"
 #include "store/history/format/newest_seq.hh"
-#include "store/history/format/pin_names.hh"
 #include "store/history/format/refusal.hh"
+#include "store/history/format/secrets.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/shadow/snapshot_builder.hh"
 #include "store/history/writer/device_changes.hh"
@@ -23,14 +23,12 @@ constexpr std::uint64_t kBytesPerDirectory = 112;
 
 }  // namespace
 
-CommitWriter::CommitWriter(RepositoryFiles& files, ObjectStore& objects, MainBranch& main,
-                           ConflictRing& conflicts, Pins& pins, const Redaction& redaction,
-                           const HistoryOptions& options)
+CommitWriter::CommitWriter(RepositoryFiles& files, ObjectStore& objects, Branches& branches,
+                           const Redaction& redaction, const HistoryOptions& options)
     : files_(files),
       objects_(objects),
-      main_(main),
-      conflicts_(conflicts),
-      pins_(pins),
+      branches_(branches),
+      redaction_(redaction),
       cache_bytes_(options.cache_bytes),
       formatter_(objects, redaction),
       shadow_(objects),
@@ -43,7 +41,7 @@ CommitWriter::CommitWriter(RepositoryFiles& files, ObjectStore& objects, MainBra
 
 Result<void> CommitWriter::open() {
   const auto saved = VXS_TRY(quota_file_.load());
-  has_lost_aggregate_ = saved.aggregate_pending && !main_.head().commit.is_null();
+  has_lost_aggregate_ = saved.aggregate_pending && !branches_.head().commit.is_null();
   for (const auto& guest : saved.guests) quota_.restore(guest);
   return {};
 }
@@ -51,10 +49,10 @@ Result<void> CommitWriter::open() {
 Result<void> CommitWriter::prepare_shadow() {
   if (shadow_ready_) return {};
   vm_names_.clear();
-  if (main_.head().commit.is_null()) {
+  if (branches_.head().tree.is_null()) {
     shadow_.start_empty();
   } else {
-    VXS_TRY(shadow_.open(main_.head().tree));
+    VXS_TRY(shadow_.open(branches_.head().tree));
   }
   shadow_ready_ = true;
   return {};
@@ -72,7 +70,7 @@ Result<void> CommitWriter::add(const Record& record) {
     if (!squash_.empty()) fatal_error_ = result.error();
     return result;
   }
-  main_.set_last_seq(seq);
+  branches_.set_last_seq(seq);
   if (!squash_.empty()) return {};  // The shadow tree has unflushed changes and cannot be trimmed.
   trim_cache();
   return {};
@@ -97,10 +95,10 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
   parts.tx_id = record.tx_id;
   parts.base_seq = record.base_seq;
   parts.note = record.note;
-  parts.boot_id = main_.boot_id();
+  parts.boot_id = branches_.boot_id();
   parts.lookup_vm_name = &lookup_vm_name_;
 
-  const bool by_guest = !parts.by_daemon && !main_.head().commit.is_null();
+  const bool by_guest = !parts.by_daemon && !branches_.head().commit.is_null();
   const Payer payer = by_guest ? quota_.find_payer(record.origin, record.changes, record.time_us)
                                : Payer{.domid = record.origin.domid, .author = record.origin.domid};
   if (payer.is_over_quota &&
@@ -118,11 +116,11 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
   VXS_TRY(flush_squash());
   // This must follow flush_squash(), whose commit message may look up VM names.
   vm_names_.begin_record(record.changes);
-  std::array<ObjectId, 2> parents{main_.head().commit, ObjectId{}};
-  std::size_t parent_count = main_.head().commit.is_null() ? 0 : 1;
+  std::array<ObjectId, 2> parents{branches_.head().commit, ObjectId{}};
+  std::size_t parent_count = branches_.head().commit.is_null() ? 0 : 1;
   if (record.kind == CommitKind::kMerge && parent_count == 1) {
-    const auto base = VXS_TRY(main_.find_base(record.base_seq));
-    if (base.commit != main_.head().commit) {
+    const auto base = VXS_TRY(branches_.find_base(record.base_seq));
+    if (base.commit != branches_.head().commit) {
       parts.kind = MessageKind::kBranch;
       const auto branch = VXS_TRY(write_branch(base, record.changes, parts));
       parents[parent_count++] = branch.commit;
@@ -136,10 +134,10 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
   const auto root = VXS_TRY(shadow_.flush());
   parts.changes = formatted;
   const ObjectId commit =
-      main_.write_commit(root, std::span(parents).first(parent_count), format_author(parts),
-                         record.time_us, make_message(parts));
+      branches_.write_commit(root, std::span(parents).first(parent_count), format_author(parts),
+                             record.time_us, make_message(parts));
   vm_names_.end_record();
-  main_.advance(commit, root, record.seq, record.time_us);
+  branches_.advance(commit, root, record.seq, record.time_us);
   auto result = add_splits(record.seq, record.time_us);
   if (!parts.by_daemon) charge(payer);
   return result;
@@ -158,12 +156,12 @@ Result<CommitWriter::Branch> CommitWriter::write_branch(const CommitWindow::Matc
   if (base.seq > parts.base_seq || base.predates_seq) parts.base_used = base.seq;
   const std::string message = make_message(parts);
   return Branch{
-      main_.write_commit(root, {&base.commit, 1}, format_author(parts), parts.time_us, message),
+      branches_.write_commit(root, {&base.commit, 1}, format_author(parts), parts.time_us, message),
       base};
 }
 
 Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
-  if (main_.head().commit.is_null()) return {};  // There is no commit to use as the base.
+  if (branches_.head().commit.is_null()) return {};  // There is no commit to use as the base.
   const Payer payer = quota_.find_payer(record.origin, record.changes, record.time_us);
   if (payer.is_over_quota) {
     squash_policy_.charge_omitted(payer.domid, record.time_us);
@@ -173,8 +171,7 @@ Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
   // current squashed commit.
   if (squash_policy_.admit(payer.domid, record.time_us, 0) > 1) return {};
   VXS_TRY(flush_squash());
-  VXS_TRY(conflicts_.load());
-  const auto base = VXS_TRY(main_.find_base(record.base_seq));
+  const auto base = VXS_TRY(branches_.find_base(record.base_seq));
   MessageParts parts;
   parts.kind = MessageKind::kConflict;
   parts.seq = record.seq;
@@ -184,7 +181,7 @@ Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
   parts.tx_id = record.tx_id;
   parts.base_seq = record.base_seq;
   parts.conflict = &record;
-  parts.boot_id = main_.boot_id();
+  parts.boot_id = branches_.boot_id();
   parts.lookup_vm_name = &lookup_vm_name_;
   // The branch copies cached directories but does not fill the cache. Load them here, or a guest
   // could make the writer read a deep path from the packs again for each conflict.
@@ -193,7 +190,7 @@ Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
       VXS_TRY(shadow_.locate(change.path));
   }
   const auto branch = VXS_TRY(write_branch(base, record.changes, parts));
-  conflicts_.add(record.seq, quota_.vm_key(payer.domid), branch.commit);
+  branches_.add_failed(branch.commit, record.seq, record.time_us);
   charge(payer);
   ++stats_.conflicts;
   return {};
@@ -201,7 +198,7 @@ Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
 
 Result<void> CommitWriter::add_start(const StartRecord& record) {
   VXS_TRY(flush_squash());
-  main_.set_boot_id(sanitise_name(record.boot_id));
+  branches_.set_boot_id(sanitise_name(record.boot_id));
   return {};
 }
 
@@ -231,16 +228,12 @@ Result<void> CommitWriter::add_state(const StateRecord& record) {
                                  .incarnation = domain_file_value(contents, "incarnation"),
                                  .connection = record.request.connection,
                                  .event = update->event,
-                                 .boot_id = main_.boot_id()}));
-  if (update->event == "shutdown crash" || update->event == "shutdown watchdog") {
-    pins_.queue_crash_pin(crash_pin_name(vm_names_.lookup(*domid), *domid, record.seq),
-                          main_.head().commit);
-  }
+                                 .boot_id = branches_.boot_id()}));
   return {};
 }
 
 Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestRefused& refused) {
-  if (main_.head().commit.is_null()) return {};  // There is no tree to repeat.
+  if (branches_.head().commit.is_null()) return {};  // There is no tree to repeat.
   const Payer payer{
       .domid = refused.domid,
       .author = refused.domid,
@@ -259,7 +252,7 @@ Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestR
                                             .quota = std::string(refused.quota),
                                             .limit = refused.limit,
                                             .count = refused.count});
-  const ObjectId tree = main_.head().tree;
+  const ObjectId tree = branches_.head().tree;
   add_daemon_commit(tree, record.seq, record.time_us,
                     make_domain_event_message({.seq = record.seq,
                                                .time_us = record.time_us,
@@ -267,7 +260,7 @@ Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestR
                                                .name = name,
                                                .incarnation = incarnation,
                                                .event = event,
-                                               .boot_id = main_.boot_id()}));
+                                               .boot_id = branches_.boot_id()}));
   charge(payer);
   return {};
 }
@@ -295,16 +288,16 @@ Result<void> CommitWriter::flush_squash() {
     fatal_error_ = root.error();
     return tl::unexpected(root.error());
   }
-  const ObjectId parent = main_.head().commit;
+  const ObjectId parent = branches_.head().commit;
   MessageParts author = squash_.parts();
   author.by_daemon = !squash_.single_domain();
   const Seq seq = squash_.seq();
   const Seq first_seq = squash_.parts().seq;
   const std::int64_t time_us = squash_.time_us();
-  const ObjectId commit =
-      main_.write_commit(*root, {&parent, 1}, format_author(author), time_us, squash_.message());
+  const ObjectId commit = branches_.write_commit(*root, {&parent, 1}, format_author(author),
+                                                 time_us, squash_.message());
   if (squash_.count() > 1) stats_.squashed += squash_.count();
-  main_.advance(commit, *root, seq, time_us, first_seq);
+  branches_.advance(commit, *root, seq, time_us, first_seq);
   auto result = add_splits(seq, time_us);
   charge(squash_.payers(), squash_.costs());
   squash_.clear();
@@ -359,9 +352,9 @@ Result<void> CommitWriter::write_partial_aggregate(const Payer& payer, std::int6
 Result<bool> CommitWriter::flush_aggregate(std::int64_t time_us) {
   const bool at_shutdown = time_us == kShutdownTime;
   if (at_shutdown ? aggregate_.empty() : !aggregate_.is_due(time_us)) return false;
-  const ObjectId previous_head = main_.head().commit;
+  const ObjectId previous_head = branches_.head().commit;
   VXS_TRY(write_aggregate(aggregate_, at_shutdown ? 0 : time_us));
-  return main_.head().commit != previous_head;
+  return branches_.head().commit != previous_head;
 }
 
 Result<void> CommitWriter::write_aggregate(PendingAggregate& aggregate, std::int64_t time_us) {
@@ -384,8 +377,8 @@ Result<void> CommitWriter::write_aggregate(PendingAggregate& aggregate, std::int
     fatal_error_ = root.error();
     return tl::unexpected(root.error());
   }
-  if (*root != main_.head().tree) commit_aggregate(aggregate, *root);
-  VXS_TRY(add_splits(main_.head().seq, aggregate.last_us()));
+  if (*root != branches_.head().tree) commit_aggregate(aggregate, *root);
+  VXS_TRY(add_splits(branches_.head().seq, aggregate.last_us()));
   const auto bytes = static_cast<double>(objects_.pack().bytes() - bytes_before);
   std::size_t guests = 0;
   aggregate.for_each_guest([&](DomId domid, std::size_t nodes) {
@@ -404,11 +397,12 @@ void CommitWriter::commit_aggregate(const PendingAggregate& aggregate, const Obj
   MessageParts author;
   author.origin.domid = guest.value_or(0);
   author.by_daemon = !guest;
-  const ObjectId parent = main_.head().commit;
+  const ObjectId parent = branches_.head().commit;
   const std::int64_t time_us = aggregate.last_us();
-  const ObjectId commit = main_.write_commit(tree, {&parent, 1}, format_author(author), time_us,
-                                             aggregate.message(main_.last_seq(), main_.boot_id()));
-  main_.advance(commit, tree, main_.last_seq(), time_us);
+  const ObjectId commit =
+      branches_.write_commit(tree, {&parent, 1}, format_author(author), time_us,
+                             aggregate.message(branches_.last_seq(), branches_.boot_id()));
+  branches_.advance(commit, tree, branches_.last_seq(), time_us);
 }
 
 Result<void> CommitWriter::recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
@@ -416,14 +410,14 @@ Result<void> CommitWriter::recover_aggregate(const Tree& tree, Seq seq, std::int
   VXS_TRY(prepare_shadow());
   VXS_TRY(flush_squash());
   const auto root = VXS_TRY(import_tree(tree, seq, domains));
-  if (root == main_.head().tree) return {};
+  if (root == branches_.head().tree) return {};
   add_daemon_commit(
-      root, main_.last_seq(), time_us,
-      make_snapshot_message({.seq = main_.last_seq(),
+      root, branches_.last_seq(), time_us,
+      make_snapshot_message({.seq = branches_.last_seq(),
                              .has_commit = true,
                              .time_us = time_us,
                              .reason = "a pending aggregate commit of over-quota guests was lost",
-                             .boot_id = main_.boot_id()}));
+                             .boot_id = branches_.boot_id()}));
   return {};
 }
 
@@ -431,7 +425,7 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
                                         Seq gap_from, Seq gap_to, std::uint64_t changes,
                                         std::string_view reason,
                                         std::span<const DomainSnapshot> domains) {
-  if (seq <= main_.last_seq() && !main_.head().commit.is_null()) return {};
+  if (seq <= branches_.last_seq() && !branches_.head().tree.is_null()) return {};
   VXS_TRY(prepare_shadow());
   VXS_TRY(flush_squash());
   if (gap_from != 0) {
@@ -439,7 +433,7 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
     VXS_TRY(gap.write(files_));
   }
   // This boot's start record, which normally sets the boot ID, may have been skipped.
-  main_.use_own_boot_id();
+  branches_.use_own_boot_id();
   const auto root = VXS_TRY(import_tree(tree, seq, domains));
   add_daemon_commit(root, seq, time_us,
                     make_snapshot_message({.seq = seq,
@@ -448,28 +442,28 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
                                            .gap_to = gap_to,
                                            .changes = changes,
                                            .reason = reason,
-                                           .boot_id = main_.boot_id()}));
+                                           .boot_id = branches_.boot_id()}));
   return {};
 }
 
 Result<void> CommitWriter::add_gap(Seq seq, std::int64_t time_us, std::string_view reason) {
   VXS_TRY(flush_squash());
-  const ObjectId tree = main_.head().tree;
+  const ObjectId tree = branches_.head().tree;
   add_daemon_commit(tree, seq, time_us,
                     make_snapshot_message({.seq = seq,
                                            .time_us = time_us,
                                            .gap_from = seq,
                                            .gap_to = seq,
                                            .reason = reason,
-                                           .boot_id = main_.boot_id()}));
+                                           .boot_id = branches_.boot_id()}));
   return {};
 }
 
 Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from) {
-  if (start.seq <= main_.last_seq()) return {};
+  if (start.seq <= branches_.last_seq()) return {};
   VXS_TRY(aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us));
-  const std::string previous_boot_id = main_.boot_id();
-  main_.set_boot_id(sanitise_name(start.boot_id));
+  const std::string previous_boot_id = branches_.boot_id();
+  branches_.set_boot_id(sanitise_name(start.boot_id));
   shadow_ready_ = has_lost_aggregate_ = false;
   aggregate_.clear();
   vm_names_.clear();
@@ -477,9 +471,9 @@ Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from) {
   const auto root = VXS_TRY(shadow_.flush());
   const std::uint64_t lost_records = (start.seq - from) % kSeqJump;
   std::string_view reason = "host rebooted";
-  if (main_.head().commit.is_null()) {
+  if (branches_.head().commit.is_null()) {
     reason = "earlier history is unavailable";
-  } else if (previous_boot_id == main_.boot_id()) {
+  } else if (previous_boot_id == branches_.boot_id()) {
     reason = "journal and checkpoints were lost";
   }
   if (lost_records != 0) {
@@ -493,8 +487,43 @@ Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from) {
                                         .gap_to = start.seq - 1,
                                         .changes = lost_records,
                                         .reason = reason,
-                                        .boot_id = main_.boot_id()}));
+                                        .boot_id = branches_.boot_id()}));
   shadow_ready_ = true;
+  return {};
+}
+
+Result<void> CommitWriter::add_epoch_marker(std::int64_t time_us) {
+  VXS_TRY(flush_squash());
+  const ObjectId tree = branches_.head().tree;
+  add_daemon_commit(
+      tree, branches_.last_seq(), time_us,
+      make_marker_message("start epoch", branches_.last_seq(), time_us, branches_.boot_id()));
+  return {};
+}
+
+Result<void> CommitWriter::redact_tree(std::int64_t time_us) {
+  VXS_TRY(flush_aggregate(kShutdownTime));  // It holds hashes of values.
+  VXS_TRY(flush_squash());
+  VXS_TRY(prepare_shadow());
+  const Seq seq = branches_.last_seq();
+  const auto write_again = [&](std::string_view path, std::string_view value) -> Result<void> {
+    Change change;
+    change.kind = ChangeKind::kWrite;
+    change.path = path;
+    change.value = value;
+    VXS_TRY(shadow_.apply(change, seq));
+    return {};
+  };
+  shadow_ready_ = false;  // In case of an error. Reloading also forgets the names of VMs.
+  VXS_TRY(for_each_secret(objects_.reader(), redaction_, branches_.head().tree, {}, write_again));
+  const ObjectId root = VXS_TRY(shadow_.flush());
+  if (root == branches_.head().tree) return {};
+  add_daemon_commit(root, seq, time_us,
+                    make_snapshot_message({.seq = seq,
+                                           .has_commit = true,
+                                           .time_us = time_us,
+                                           .reason = "values were redacted",
+                                           .boot_id = branches_.boot_id()}));
   return {};
 }
 
@@ -528,11 +557,11 @@ Result<void> CommitWriter::add_splits(Seq seq, std::int64_t time_us) {
     const auto root = VXS_TRY(shadow_.flush());
     MessageParts daemon;
     daemon.by_daemon = true;
-    const ObjectId parent = main_.head().commit;
+    const ObjectId parent = branches_.head().commit;
     const ObjectId commit =
-        main_.write_commit(root, {&parent, 1}, format_author(daemon), time_us,
-                           make_split_message(path, seq, time_us, main_.boot_id()));
-    main_.advance(commit, root, seq, time_us);
+        branches_.write_commit(root, {&parent, 1}, format_author(daemon), time_us,
+                               make_split_message(path, seq, time_us, branches_.boot_id()));
+    branches_.advance(commit, root, seq, time_us);
   }
   return {};
 }
@@ -541,18 +570,18 @@ void CommitWriter::add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t
                                      const std::string& message) {
   MessageParts daemon;
   daemon.by_daemon = true;
-  const ObjectId parent = main_.head().commit;
+  const ObjectId parent = branches_.head().commit;
   const std::size_t parents = parent.is_null() ? 0 : 1;
-  const ObjectId commit = main_.write_commit(tree, std::span(&parent, 1).first(parents),
-                                             format_author(daemon), time_us, message);
-  main_.advance(commit, tree, seq, time_us);
-  main_.set_last_seq(seq);
+  const ObjectId commit = branches_.write_commit(tree, std::span(&parent, 1).first(parents),
+                                                 format_author(daemon), time_us, message);
+  branches_.advance(commit, tree, seq, time_us);
+  branches_.set_last_seq(seq);
 }
 
 std::string CommitWriter::format_author(const MessageParts& parts) const {
   const std::string name =
       parts.by_daemon ? "vxenstored" : "dom" + std::to_string(parts.origin.domid);
-  return name + " <" + name + '@' + main_.host() + '>';
+  return name + " <" + name + '@' + branches_.host() + '>';
 }
 
 void CommitWriter::charge(std::span<const Payer> payers, std::span<const std::uint64_t> costs) {

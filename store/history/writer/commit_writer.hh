@@ -18,9 +18,7 @@
 #include "store/history/format/redaction.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
-#include "store/history/refs/conflict_ring.hh"
-#include "store/history/refs/main_branch.hh"
-#include "store/history/retention/pins.hh"
+#include "store/history/refs/branches.hh"
 #include "store/history/shadow/shadow_tree.hh"
 #include "store/history/shadow/vm_names.hh"
 #include "store/history/writer/change_formatter.hh"
@@ -42,18 +40,17 @@ class CommitWriter {
   static constexpr std::int64_t kShutdownTime = std::numeric_limits<std::int64_t>::max();
 
   /// The references, apart from `options`, must outlive this object.
-  CommitWriter(RepositoryFiles& files, ObjectStore& objects, MainBranch& main,
-               ConflictRing& conflicts, Pins& pins, const Redaction& redaction,
-               const HistoryOptions& options);
+  CommitWriter(RepositoryFiles& files, ObjectStore& objects, Branches& branches,
+               const Redaction& redaction, const HistoryOptions& options);
   CommitWriter(const CommitWriter&) = delete;
   CommitWriter& operator=(const CommitWriter&) = delete;
 
-  /// Restores the over-quota guests. REQUIRES: `main` is open. Error: kIo.
+  /// Restores the over-quota guests. REQUIRES: `branches` is open. Error: kIo.
   [[nodiscard]] Result<void> open();
   /// Set if an error has lost changes that were already accepted. No more records may be added.
   [[nodiscard]] const std::optional<Error>& fatal_error() const noexcept { return fatal_error_; }
 
-  /// REQUIRES: the record is newer than MainBranch::last_seq().
+  /// REQUIRES: the record is newer than Branches::last_seq().
   [[nodiscard]] Result<void> add(const Record& record);
   [[nodiscard]] Result<void> add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
                                           Seq gap_from, Seq gap_to, std::uint64_t changes,
@@ -61,6 +58,11 @@ class CommitWriter {
                                           std::span<const DomainSnapshot> domains = {});
   [[nodiscard]] Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason);
   [[nodiscard]] Result<void> add_reset(const StartRecord& start, Seq from);
+  /// Adds a commit at which an epoch can start without keeping the last change in its message.
+  /// REQUIRES: `main` has a commit.
+  [[nodiscard]] Result<void> add_epoch_marker(std::int64_t time_us);
+  /// Applies the redaction rules to the values in the head's tree. REQUIRES: `main` has a commit.
+  [[nodiscard]] Result<void> redact_tree(std::int64_t time_us);
 
   void set_lag(std::int64_t lag_us) noexcept { lag_us_ = lag_us; }
   /// Writes the open squashed commit, if there is one.
@@ -133,9 +135,8 @@ class CommitWriter {
 
   RepositoryFiles& files_;
   ObjectStore& objects_;
-  MainBranch& main_;
-  ConflictRing& conflicts_;
-  Pins& pins_;
+  Branches& branches_;
+  const Redaction& redaction_;
   const std::size_t cache_bytes_;
   ChangeFormatter formatter_;
   ShadowTree shadow_;

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "protocol/ids.hh"
+#include "store/base/env.hh"
 
 namespace vxs::store {
 
@@ -34,13 +35,18 @@ struct HistoryOptions {
   /// for the reserve.
   std::uint64_t guest_burst_bytes = 64U << 20U;
   std::uint64_t guest_bytes_per_day = 100U << 20U;
-  /// Size limit of the repository in bytes; 0 for unlimited. At the limit, the oldest individual
-  /// commits expire and only their per-minute rollup remains.
+  /// Size limit of the repository in bytes; 0 for unlimited.
   std::uint64_t max_size = 0;
-  /// Maximum age of a change in seconds, at least one hour; 0 for unlimited. publish() and
-  /// maintain() delete older commits by rewriting the history, as for
-  /// HistoryWriter::redact_history(). Call maintain() regularly, even while no records arrive.
+  /// Maximum age of a change in seconds, at least one hour; 0 for unlimited. Call maintain()
+  /// regularly, even while no records arrive.
   std::int64_t max_age_seconds = 0;
+  /// Returns the bytes by which the repository may grow on its disk, or must shrink if the result
+  /// is
+  /// negative. May be empty.
+  std::function<std::int64_t()> spare_bytes{};
+  /// If not null, replaces the writer's Env for the small files that record an expiry. They must be
+  /// written even if that Env refuses writes to keep disk space free.
+  Env* expiry_env = nullptr;
   /// Returns the seconds since the Unix epoch, for `max_age_seconds`. Empty for the system clock.
   std::function<std::int64_t()> clock{};
   /// Memory limit of the directory cache. Cold directories are evicted and reloaded from the packs.
@@ -50,7 +56,7 @@ struct HistoryOptions {
   /// Packs larger than this are built in a file under vxenstored/tmp instead of in memory.
   std::size_t pack_bytes = 3U << 20U;
   /// Set when the daemon is waiting for the writer to finish. The writer still publishes, but
-  /// leaves size enforcement and compaction to the next writer. May be null.
+  /// leaves new epochs and compaction to the next writer. May be null.
   const std::atomic<bool>* stopping = nullptr;
   /// Redaction rules (redaction.hh): path globs, or protocol::kCredentialsRule.
   std::vector<std::string> redact{};
@@ -62,10 +68,6 @@ struct HistoryStats {
   std::uint64_t packs = 0;                  ///< Packs in use, excluding superseded ones.
   std::uint64_t cache_bytes = 0;            ///< Current usage of HistoryOptions::cache_bytes.
   std::vector<DomId> over_quota_domains{};  ///< Guests whose values are currently omitted.
-  // Progress of a rewrite that redacts existing commits:
-  std::uint64_t redact_written_bytes = 0;  ///< Bytes of the new history written so far.
-  std::uint64_t redact_total_bytes = 0;    ///< Size of the old history; 0 if no rewrite is pending.
-  std::string redact_error{};  ///< If not empty, why the rewrite is halted until the next start.
 };
 
 }  // namespace vxs::store

@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/layout_version.hh"
 #include "store/history/format/repository_setup.hh"
@@ -13,9 +14,7 @@
 namespace vxs::store {
 namespace {
 
-/// Large packs need less compaction, but a pack must hold fewer than 4,000 commits. The rollup
-/// processes only that many commits per published pack (Retention::update_rollups()) and would fall
-/// behind.
+/// Large packs need less compaction, but delay publication.
 constexpr std::uint64_t kMaxPackCommits = 3600;
 /// The open pack is in memory, so this determines the peak memory usage while catching up.
 constexpr std::size_t kMaxPackBytes = 1792U << 10U;
@@ -26,7 +25,10 @@ constexpr std::size_t kCommitsIndexedPerStep = 4000;
 }  // namespace
 
 HistoryWriter::HistoryWriter(Env& env, const HistoryOptions& options)
-    : options_(options), files_(env, options.repository, options.sync) {
+    : options_(options),
+      files_(env, options.repository, options.sync),
+      expiry_files_(options.expiry_env == nullptr ? env : *options.expiry_env, options.repository,
+                    options.sync) {
   options_.boot_id = sanitise_name(options.boot_id);
   options_.host = sanitise_name(options.host);
   if (options_.host.empty()) options_.host = "localhost";
@@ -34,46 +36,47 @@ HistoryWriter::HistoryWriter(Env& env, const HistoryOptions& options)
 
 HistoryWriter::~HistoryWriter() = default;
 
-Result<void> HistoryWriter::open() { return repair_on_damage(open_parts()); }
+Result<void> HistoryWriter::open() {
+  auto result = open_parts();
+  return repair_ ? repair_on_damage(std::move(result)) : result;
+}
 
 Result<void> HistoryWriter::open_parts() {
   // Check the version first, because prepare() deletes files.
   auto supported = check_layout_version(files_.env(), options_.repository);
   if (!supported && supported.error().kind != Error::Kind::kDamaged) return supported;
   VXS_TRY(files_.prepare(history_repository_setup(options_.host, options_.version)));
-  VXS_TRY(repair_.check_files());
-  redactor_.emplace(files_, deferred_error_, options_.redact);
-  VXS_TRY(redactor_->open());
-  write_socket_file();
-
   objects_ = VXS_TRY(ObjectStore::open(options_.repository));
-  VXS_TRY(repair_.run(*objects_));
   objects_->pack().spool_to(files_.spool("open", options_.pack_bytes));
   compactor_.emplace(files_, *objects_);
+  epochs_.emplace(expiry_files_, *objects_, *compactor_, warnings_);
+  repair_.emplace(files_, *objects_, *compactor_, *epochs_, warnings_);
   indexer_.emplace(files_, *objects_);
-  main_.emplace(files_, *objects_, options_.host, options_.boot_id,
-                [this](const MainBranch::Head& head) { on_commit(head); });
-  conflicts_.emplace(files_, *objects_);
-  pins_.emplace(files_, *objects_, *compactor_, deferred_error_, warnings_, options_.max_size);
-  age_limit_.emplace(files_, *objects_, *main_, options_.max_age_seconds);
-  retention_.emplace(files_, *objects_, *compactor_, *indexer_, *main_, *conflicts_, *pins_,
-                     deferred_error_, options_.max_size);
-  commits_.emplace(files_, *objects_, *main_, *conflicts_, *pins_, redactor_->redaction(),
-                   options_);
+  branches_.emplace(files_, *objects_, options_.host, options_.boot_id,
+                    std::bind_front(&HistoryWriter::on_commit, this));
+  retention_.emplace(expiry_files_, *epochs_, *compactor_, *indexer_, warnings_,
+                     Retention::Limits{options_.max_size, options_.max_age_seconds * kSecondUs,
+                                       options_.spare_bytes});
+  commits_.emplace(files_, *objects_, *branches_, redaction_rules_.redaction(), options_);
 
-  VXS_TRY(main_->open());
-  needs_snapshot_ = repair_.state().has_value();
-  durable_seq_ = std::max(main_->last_seq(), needs_snapshot_ ? repair_.state()->seq : 0);
-  VXS_TRY(commits_->open());
+  VXS_TRY(repair_->check_files());
+  write_socket_file();
+  redaction_rules_.configure(options_.redact);
+  VXS_TRY(redaction_rules_.open());
   VXS_TRY(compactor_->open());
-  VXS_TRY(age_limit_->open());
-  if (age_limit_->oldest() != 0)
-    deferred_error_.check(compactor_->forget_before(age_limit_->oldest()));
-  // Delete superseded packs now. When the disk is full, the writer is reopened repeatedly and never
-  // reaches maintain().
+  VXS_TRY(epochs_->open());
+  VXS_TRY(repair_->run());
+  needs_snapshot_ = repair_->needs_snapshot();
+  VXS_TRY(branches_->open(epochs_->current()));
+  durable_seq_ = branches_->last_seq();
+  VXS_TRY(commits_->open());
+  VXS_TRY(indexer_->open(epochs_->all(), branches_->heads()));
+  VXS_TRY(retention_->load_pins());
+  // Free space now. When the disk is full, the writer is reopened repeatedly and never reaches
+  // maintain().
   deferred_error_.check(compactor_->remove_expired());
-  deferred_error_.check(indexer_->start_at(main_->head().commit));
-  return retention_->open();
+  VXS_TRY(expire());
+  return branches_->publish(durable_seq_);  // A crash may have left `failed` behind.
 }
 
 void HistoryWriter::write_socket_file() {
@@ -85,10 +88,7 @@ void HistoryWriter::write_socket_file() {
   (void)files_.write_state("socket", text, false);
 }
 
-Result<void> HistoryWriter::remove_superseded_packs() {
-  VXS_TRY(compactor_->remove_expired(PackCompactor::Clock::now() + PackCompactor::kGracePeriod));
-  return {};
-}
+Result<void> HistoryWriter::remove_superseded_packs() { return compactor_->remove_superseded(); }
 
 void HistoryWriter::remove_socket_file() {
   if (!options_.socket.empty()) (void)files_.remove("vxenstored/socket");
@@ -106,45 +106,75 @@ Result<void> HistoryWriter::check_accepts_records() const {
   return {};
 }
 
-tl::unexpected<Error> HistoryWriter::request_repair(const Error& cause,
-                                                    RepairState::Suspect suspect) {
-  // If even an empty history cannot take the snapshot, the caller must not reopen in a tight loop.
-  const bool is_futile =
-      repair_.state() && repair_.state()->suspect == RepairState::Suspect::kEverything;
-  const auto requested = repair_.request(cause.message, suspect);
-  fatal_error_ = requested ? Error{.code = is_futile ? 0 : kRewritten, .message = cause.message}
+tl::unexpected<Error> HistoryWriter::request_repair(const std::string& cause,
+                                                    std::set<EpochNumber> epochs) {
+  // If the snapshot of the last repair failed too, give up the tree that it was based on. The
+  // caller must then not reopen in a tight loop.
+  if (needs_snapshot_) epochs.insert(epochs_->current().number);
+  const auto requested = repair_->request(cause, epochs);
+  fatal_error_ = requested ? Error{.code = needs_snapshot_ ? 0 : kNeedsRepair, .message = cause}
                            : requested.error();
   return tl::unexpected(*fatal_error_);
 }
 
+Result<void> HistoryWriter::report_damage(const std::set<EpochNumber>& numbers) {
+  VXS_TRY(check_accepts_records());
+  const auto error = request_repair("vxs fsck found missing or corrupt objects", numbers);
+  return error.value().code == kNeedsRepair ? Result<void>{} : error;
+}
+
 Result<void> HistoryWriter::add(const Record& record) {
   VXS_TRY(check_accepts_records());
-  const Seq seq = std::visit([](const auto& typed_record) { return typed_record.seq; }, record);
-  if (seq <= main_->last_seq()) return {};
-  VXS_TRY(repair_on_damage(end_epoch_before(seq)));
-  // If every file turns out to be intact, the snapshot suffices, because it skips the record.
-  return repair_on_damage(commits_->add(record), RepairState::Suspect::kNothing);
+  const auto [seq, time_us] =
+      std::visit([](const auto& typed) { return std::pair(typed.seq, typed.time_us); }, record);
+  if (seq <= branches_->last_seq()) return {};
+  VXS_TRY(start_epoch_if_old(time_us));
+  return repair_on_damage(commits_->add(record));
 }
 
-Result<void> HistoryWriter::end_epoch_before(Seq seq) {
-  if (!retention_->starts_epoch(seq)) return {};
-  // A rewrite keeps each commit in the pack group where it found it, so commits must not change
-  // groups while it runs. Ending the epoch would move them to a new group, so let this epoch
-  // continue into the next one.
-  if (is_redacting()) return {};
-  VXS_TRY(publish());
-  // publish() may have completed a rewrite. Further changes here would not match the new history.
-  VXS_TRY(check_usable());
-  if (is_redacting()) return {};  // It may also have started one.
-  return fatal_on_error(retention_->catch_up_and_end_epoch());
+void HistoryWriter::on_commit(BranchIndex branch, const ObjectId& commit, std::int64_t time_us) {
+  // The commits that replace destroyed heads are boundaries, which their own epoch does not index.
+  if (!needs_snapshot_ || !epochs_->current().awaits_snapshot()) indexer_->enqueue(branch, commit);
+  if (!pending_start_ && epochs_->current().start.seq == 0 && epochs_->current().start.time_us == 0)
+    pending_start_ = {.time_us = time_us};
+  ++open_pack_commits_;
+  if (branch == kMainBranch) ++total_commits_;
 }
 
-void HistoryWriter::on_commit(const MainBranch::Head& head) {
-  indexer_->enqueue(head.commit);
-  retention_->enqueue(head.commit);
-  if (open_pack_commits_++ == 0) open_pack_start_time_ = head.time;
-  deferred_error_.check(age_limit_->on_commit(head.time));
-  ++total_commits_;
+std::int64_t HistoryWriter::now_us() const {
+  if (options_.clock) return options_.clock() * kSecondUs;
+  return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+}
+
+Result<void> HistoryWriter::expire() {
+  const PackBuilder& pack = objects_->pack();
+  return fatal_on_error(
+      retention_->expire(now_us(), pack.bytes() + pack.object_count() * kIndexBytesPerObject));
+}
+
+Result<void> HistoryWriter::start_epoch() {
+  // The copy may be spooled to disk before its size is known.
+  VXS_TRY(retention_->expire(now_us(), epochs_->current().tree_bytes));
+  const EpochBoundary boundary = VXS_TRY(epochs_->copy_heads(branches_->heads()));
+  VXS_TRY(expire());
+  VXS_TRY(epochs_->start_next(boundary));
+  branches_->start_epoch();
+  deferred_error_.check(indexer_->start_epoch(epochs_->current().number));
+  return expire();
+}
+
+Result<void> HistoryWriter::start_epoch_at(std::int64_t time_us) {
+  VXS_TRY(commits_->add_epoch_marker(time_us));
+  VXS_TRY(publish_all());
+  return fatal_on_error(start_epoch());
+}
+
+Result<void> HistoryWriter::start_epoch_if_old(std::int64_t time_us) {
+  if (!retention_->is_epoch_old(time_us) || needs_snapshot_ || branches_->head().commit.is_null())
+    return {};
+  time_us = std::min(time_us, now_us());  // The clock may have been corrected since the record.
+  return retention_->is_epoch_old(time_us) ? repair_on_damage(start_epoch_at(time_us))
+                                           : Result<void>{};
 }
 
 Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
@@ -152,16 +182,25 @@ Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t
                                          std::string_view reason,
                                          std::span<const DomainSnapshot> domains) {
   VXS_TRY(check_usable());
+  VXS_TRY(start_epoch_if_old(time_us));
+  const bool has_lost_heads = needs_snapshot_ && epochs_->current().awaits_snapshot();
   if (needs_snapshot_) {
     if (seq < durable_seq_) {
       return rejected("cannot continue the history at #" + std::to_string(seq) +
                       ": it had already reached #" + std::to_string(durable_seq_));
     }
-    gap_from = main_->last_seq() + 1;
+    const bool has_lost_epoch = has_lost_heads && !epochs_->ended().empty();
+    gap_from =
+        std::min(seq, (has_lost_epoch ? epochs_->ended().back().start.seq : durable_seq_) + 1);
     gap_to = seq;
   }
   VXS_TRY(repair_on_damage(
       commits_->add_snapshot(tree, seq, time_us, gap_from, gap_to, changes, reason, domains)));
+  if (has_lost_heads) {
+    if (!branches_->heads()[kFailedBranch].is_null()) branches_->add_failed_marker(time_us);
+    branches_->start_epoch();
+    pending_start_ = {seq, time_us, branches_->heads()};
+  }
   needs_snapshot_ = false;
   return {};
 }
@@ -173,12 +212,13 @@ Result<void> HistoryWriter::add_gap(Seq seq, std::int64_t time_us, std::string_v
 
 Result<void> HistoryWriter::add_reset(const StartRecord& start, Seq from) {
   VXS_TRY(check_accepts_records());
+  VXS_TRY(start_epoch_if_old(start.time_us));
   return repair_on_damage(commits_->add_reset(start, from));
 }
 
 Result<bool> HistoryWriter::flush_aggregate(std::int64_t time_us) {
   VXS_TRY(check_usable());
-  return repair_on_damage(commits_->flush_aggregate(time_us), RepairState::Suspect::kNothing);
+  return repair_on_damage(commits_->flush_aggregate(time_us));
 }
 
 Result<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq, std::int64_t time_us,
@@ -188,13 +228,16 @@ Result<void> HistoryWriter::recover_aggregate(const Tree& tree, Seq seq, std::in
 }
 
 bool HistoryWriter::pack_is_full() const noexcept {
-  return open_pack_commits_ >= kMaxPackCommits || objects_->pack().bytes() >= kMaxPackBytes;
+  return open_pack_commits_ >= kMaxPackCommits ||
+         objects_->pack().bytes() >=
+             std::min<std::uint64_t>(kMaxPackBytes, retention_->epoch_capacity() / 2);
 }
 
 Result<void> HistoryWriter::publish() {
   VXS_TRY(check_usable());
   if (needs_snapshot_) return {};
-  return repair_on_damage(publish_all());
+  VXS_TRY(repair_on_damage(publish_all()));
+  return is_stopping() ? Result<void>{} : repair_on_damage(maintain_after_publish());
 }
 
 Result<void> HistoryWriter::publish_all() {
@@ -204,26 +247,24 @@ Result<void> HistoryWriter::publish_all() {
   if (commits_->has_pending_aggregate()) VXS_TRY(commits_->save_quota_state());
   // Index the new commits while they are still in memory.
   deferred_error_.check(indexer_->process_queue());
-  if (!is_stopping()) VXS_TRY(fatal_on_error(retention_->update_rollups()));
   VXS_TRY(publish_pack());
-  VXS_TRY(conflicts_->publish());
-  VXS_TRY(pins_->publish_crash_pins());
-  VXS_TRY(main_->publish(durable_seq_));
+  if (pending_start_) VXS_TRY(fatal_on_error(epochs_->set_start(*pending_start_)));
+  pending_start_.reset();
+  VXS_TRY(branches_->publish(durable_seq_));
   VXS_TRY(commits_->save_quota_state());
-  durable_seq_ = main_->last_seq();
-  if (repair_.state()) VXS_TRY(repair_.finish());
-  return is_stopping() ? Result<void>{} : maintain_after_publish();
+  durable_seq_ = branches_->last_seq();
+  return repair_->needs_snapshot() ? repair_->finish() : Result<void>{};
 }
 
 Result<void> HistoryWriter::publish_pack() {
   PackBuilder& pack = objects_->pack();
   if (pack.object_count() == 0) return {};
+  VXS_TRY(expire());
   const auto finished = VXS_TRY(pack.finish(objects_->hasher()));
-  VXS_TRY(files_.publish_pack(finished));
+  VXS_TRY(compactor_->publish_pack(finished, epochs_->current().number));
   open_pack_commits_ = 0;
   published_objects_ += finished.objects;
   published_bytes_ += finished.pack.size + finished.index.size();
-  compactor_->add_pack(finished, open_pack_start_time_);
   pack.reset();
   return {};
 }
@@ -231,10 +272,10 @@ Result<void> HistoryWriter::publish_pack() {
 Result<void> HistoryWriter::maintain_after_publish() {
   commits_->trim_cache();
   deferred_error_.check(indexer_->publish());
-  check_age();
-  VXS_TRY(is_redacting() ? run_redaction_step() : fatal_on_error(retention_->enforce_size_limit()));
-  if (fatal_error_) return {};  // A rewrite has completed and includes all published commits.
+  if (retention_->is_epoch_full() && !branches_->head().commit.is_null())
+    VXS_TRY(fatal_on_error(start_epoch()));
   // Everything is published at this point, so compaction errors can be deferred.
+  deferred_error_.check(compactor_->remove_expired());
   auto needs_compaction = compactor_->reduce_backlog();
   while (needs_compaction && *needs_compaction && !is_stopping()) {
     needs_compaction = compactor_->reduce_backlog();
@@ -249,80 +290,63 @@ Result<bool> HistoryWriter::maintain() {
   if (needs_snapshot_) return false;
   auto result = run_maintenance_step();
   if (result || result.error().kind != Error::Kind::kDamaged) return result;
-  VXS_TRY(repair_.check_packs(*compactor_, true));
-  if (repair_.is_due()) return request_repair(result.error(), RepairState::Suspect::kNothing);
-  return result;
+  const auto found = VXS_TRY(repair_->find_damage());
+  if (found.empty()) return result;
+  return request_repair(result.error().message, found);
 }
 
 Result<bool> HistoryWriter::run_maintenance_step() {
   VXS_TRY(deferred_error_.take());
-  check_age();
-  if (is_redacting()) {
-    VXS_TRY(run_redaction_step());
-    VXS_TRY(check_usable());
-    return true;
-  }
-  if (auto result = repair_on_damage(fatal_on_error(retention_->step())); !result || *result) {
-    return result;
-  }
+  VXS_TRY(start_epoch_if_old(now_us()));
+  // The epoch can be full without a new commit, for example after max-size was lowered.
+  if (retention_->is_epoch_full()) VXS_TRY(publish());
+  VXS_TRY(expire());
   if (auto result = indexer_->step(kCommitsIndexedPerStep); !result || *result) return result;
   return compactor_->step();
 }
 
 Result<void> HistoryWriter::pin(const std::string& name, const ObjectId& commit) {
-  // If a rewrite has completed, the new history would replace this one and lose the pin.
   VXS_TRY(check_usable());
-  return pins_->add(name, commit, retention_->truncating_epoch());
+  std::string text;
+  if (!objects_->read_commit(commit, text))
+    return rejected("cannot pin commit " + commit.hex() +
+                    ": it is not in the history or has expired");
+  return retention_->pin(name, commit);
 }
 
 Result<void> HistoryWriter::unpin(const std::string& name) {
   VXS_TRY(check_usable());
-  return pins_->remove(name);
+  return retention_->unpin(name);
 }
 
 void HistoryWriter::redact(std::vector<std::string> globs) {
-  redactor_->configure(std::move(globs));
+  redaction_rules_.configure(std::move(globs));
 }
 
-Result<void> HistoryWriter::redact_history(const std::string& glob) {
+Result<void> HistoryWriter::add_redaction_rules(std::span<const std::string> rules) {
+  VXS_TRY(check_accepts_records());
+  VXS_TRY(redaction_rules_.add(rules));
+  if (branches_->head().commit.is_null()) return {};
+  const std::int64_t time_us = now_us();
+  VXS_TRY(repair_on_damage(commits_->redact_tree(time_us)));
+  return repair_on_damage(start_epoch_at(time_us));
+}
+
+Result<void> HistoryWriter::drop_epochs(const std::set<EpochNumber>& numbers) {
   VXS_TRY(check_usable());
-  return redactor_->add_rule(glob, compactor_->bytes_in_use());
-}
-
-bool HistoryWriter::is_redacting() const noexcept {
-  return !fatal_error_ && !commits_->fatal_error() && !retention_->is_copying() &&
-         redactor_->has_work();
-}
-
-void HistoryWriter::check_age() {
-  if (options_.max_age_seconds == 0 || redactor_->has_work()) return;
-  const std::int64_t now =
-      options_.clock ? options_.clock()
-                     : std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
-  const auto cutoff = age_limit_->poll(now);
-  deferred_error_.check(cutoff);
-  if (cutoff && *cutoff) redactor_->expire(**cutoff);
-}
-
-Result<void> HistoryWriter::run_redaction_step() {
-  const bool is_complete = VXS_TRY(redactor_->step(*objects_, *compactor_, total_commits_));
-  if (is_complete) {
-    // If this fails, the next writer merely repeats the rewrite.
-    if (const auto oldest = redactor_->oldest_time()) (void)age_limit_->set_oldest(*oldest);
-    // Records added since the last publish() are replayed from the journal.
-    fatal_error_ =
-        Error{.code = kRewritten, .message = "the history was rewritten and must be reopened"};
+  if (!numbers.empty() && *numbers.rbegin() >= epochs_->current().number) {
+    return rejected("cannot drop epoch " + std::to_string(*numbers.rbegin()) +
+                    ": it has not ended");
   }
-  return {};
+  return fatal_on_error(retention_->drop(numbers));
 }
 
 void HistoryWriter::release_memory() noexcept {
   indexer_->release_memory();
-  retention_->release_memory();
   objects_->close();
   objects_->pack().shrink();
   commits_->release_memory();
-  main_->release_memory();
+  branches_->release_memory();
 }
 
 HistoryStats HistoryWriter::stats() const {
@@ -330,12 +354,7 @@ HistoryStats HistoryWriter::stats() const {
   stats.commits = total_commits_;
   stats.objects = published_objects_;
   stats.bytes = published_bytes_;
-  stats.packs = compactor_->pack_count();
-  if (redactor_->has_pending_rules()) {
-    stats.redact_written_bytes = redactor_->written_bytes();
-    stats.redact_total_bytes = std::max<std::uint64_t>(1, compactor_->bytes_in_use());
-    stats.redact_error = redactor_->halt_reason();
-  }
+  stats.packs = compactor_->packs().size();
   return stats;
 }
 

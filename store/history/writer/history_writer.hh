@@ -6,16 +6,17 @@
 // writer of the repository.
 //
 // This class only opens the parts and orders their work. CommitWriter turns records into commits,
-// Retention enforces the size limit, Pins preserves revisions, Redactor rewrites old commits,
-// and Repair sets damage aside.
+// Retention decides which epochs to keep, EpochSet starts and deletes them, and Repair sets damage
+// aside.
 //
-// If damage to the repository makes a method fail, the error has the code kRewritten. The caller
-// opens a new writer, which sets the damage aside, and then finds that needs_snapshot() is true.
+// If damage to the repository makes a method fail, the error has the code kNeedsRepair. The caller
+// opens a new writer, which sets the damage aside, and then checks needs_snapshot().
 #pragma once
 
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -29,16 +30,13 @@
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/index/indexer.hh"
-#include "store/history/redact/redactor.hh"
-#include "store/history/refs/conflict_ring.hh"
-#include "store/history/refs/main_branch.hh"
-#include "store/history/retention/age_limit.hh"
-#include "store/history/retention/deferred_error.hh"
+#include "store/history/refs/branches.hh"
 #include "store/history/retention/pack_compactor.hh"
-#include "store/history/retention/pins.hh"
 #include "store/history/retention/retention.hh"
 #include "store/history/writer/commit_writer.hh"
+#include "store/history/writer/deferred_error.hh"
 #include "store/history/writer/history_options.hh"
+#include "store/history/writer/redaction_rules.hh"
 #include "store/history/writer/repair.hh"
 #include "store/state/record.hh"
 #include "store/tree/tree.hh"
@@ -58,7 +56,7 @@ class HistoryWriter {
   /// commits. This includes records covered by a gap commit, and conflict and start records after
   /// the head of `main`.
   [[nodiscard]] Seq durable_seq() const noexcept { return durable_seq_; }
-  /// Returns true after a repair. The caller must then call add_snapshot() with a state that is not
+  /// May be true after a repair. The caller must then call add_snapshot() with a state that is not
   /// older than durable_seq(), and publish(). Records are rejected until the snapshot is added.
   [[nodiscard]] bool needs_snapshot() const noexcept { return needs_snapshot_; }
   /// Returns and clears the messages that the caller should log.
@@ -66,25 +64,25 @@ class HistoryWriter {
   /// Adds a record to the open pack. It becomes visible after publish(). Records must arrive in
   /// order; a record that was already added is ignored, which allows replay after a crash.
   ///
-  /// Without squashing, the same records always produce the same commit IDs. Squashing also depends
-  /// on the lag, on when publish() was called and on when the writer was opened. Published commits
-  /// never change.
+  /// Without squashing and within an epoch, the same records always produce the same commit IDs.
+  /// Squashing also depends on the lag, on when publish() was called and on when the writer was
+  /// opened. Published commits never change.
   ///
   /// An error while a squashed commit is open is fatal: all later calls fail, and the caller must
   /// open a new writer.
   [[nodiscard]] Result<void> add(const Record& record);
   /// Replaces HistoryOptions::redact for the following records. Existing commits do not change.
   void redact(std::vector<std::string> globs);
-  /// Redacts the values of the paths that match `glob` from both future and existing commits.
-  /// Subsequent calls to publish() and maintain() rewrite the history incrementally, and a crash
-  /// does not cancel the request. When the rewrite is complete, calls fail with the code
-  /// kRewritten, and the caller must open a new writer, which installs the new history. Errors:
-  /// kRejected (nothing has changed), kIo.
-  [[nodiscard]] Result<void> redact_history(const std::string& glob);
-  static constexpr int kRewritten = -1;  ///< An Error::code that is not an errno value.
-  /// Returns true while a rewrite is pending. During that time, maintain() may be called between
-  /// any two records.
-  [[nodiscard]] bool is_redacting() const noexcept;
+  /// Durably adds redaction rules, publishes, and starts an epoch that holds no matching value. The
+  /// earlier epochs still do; see drop_epochs(). Errors: kRejected (nothing has changed), kIo.
+  [[nodiscard]] Result<void> add_redaction_rules(std::span<const std::string> rules);
+  /// Deletes epochs with their pins and index files, and any copies that `git gc` has made. Ignores
+  /// those that no longer exist. Errors: kRejected (an epoch has not ended), kIo.
+  [[nodiscard]] Result<void> drop_epochs(const std::set<EpochNumber>& numbers);
+  /// Reports that the caller has found damage in these epochs. If this succeeds, all later calls
+  /// fail with kNeedsRepair, and the next writer sets them aside. Error: kIo.
+  [[nodiscard]] Result<void> report_damage(const std::set<EpochNumber>& numbers);
+  static constexpr int kNeedsRepair = -1;  ///< An Error::code that is not an errno value.
   /// Sets the current lag behind the journal. Records are squashed if it exceeds 0.5 s.
   void set_lag(std::int64_t lag_us) noexcept { commits_->set_lag(lag_us); }
   /// Returns the guests that exceeded their history quota since the last call. Each guest is
@@ -131,12 +129,11 @@ class HistoryWriter {
   /// reason for the reset. Any records from `from` up to but excluding `start` are reported as
   /// missing. Later records apply to the empty tree.
   [[nodiscard]] Result<void> add_reset(const StartRecord& start, Seq from);
-  /// Preserves a published commit and the ten minutes before it. Before their epoch expires, these
-  /// commits are copied, as far as the space allotted to pins allows. Errors: kRejected
-  /// (nothing has changed), kIo, kDamaged.
+  /// Exempts the epoch of a published commit from expiry. Errors: kRejected (nothing has changed),
+  /// kIo.
   [[nodiscard]] Result<void> pin(const std::string& name, const ObjectId& commit);
   [[nodiscard]] Result<void> unpin(const std::string& name);
-  /// Runs one bounded step of background work: redaction, expiry, size enforcement, indexing or
+  /// Runs one bounded step of background work: expiry, indexing or
   /// compaction. Returns false if there is nothing to do.
   [[nodiscard]] Result<bool> maintain();
   /// Deletes the superseded packs without waiting for the end of their grace period. Call it before
@@ -164,53 +161,54 @@ class HistoryWriter {
   [[nodiscard]] Result<void> check_accepts_records() const;
   /// Returns `result`, unless it is a kDamaged error. Requests a repair in that case.
   template <typename T>
-  Result<T> repair_on_damage(Result<T> result,
-                             RepairState::Suspect suspect = RepairState::Suspect::kCurrentEpoch) {
+  Result<T> repair_on_damage(Result<T> result) {
     if (result || result.error().kind != Error::Kind::kDamaged) return result;
-    return request_repair(result.error(), suspect);
+    return request_repair(result.error().message, {});
   }
   /// Returns the error for the caller, which is also made fatal.
-  tl::unexpected<Error> request_repair(const Error& cause, RepairState::Suspect suspect);
+  tl::unexpected<Error> request_repair(const std::string& cause, std::set<EpochNumber> epochs);
   /// Returns `result`, and makes its error fatal.
   template <typename T>
   Result<T> fatal_on_error(Result<T> result) {
     if (!result) fatal_error_ = result.error();
     return result;
   }
-  /// Called for each new commit on `main`.
-  void on_commit(const MainBranch::Head& head);
-  /// Ends the current epoch if record `seq` belongs to the next one.
-  Result<void> end_epoch_before(Seq seq);
+  [[nodiscard]] std::int64_t now_us() const;
+  void on_commit(BranchIndex branch, const ObjectId& commit, std::int64_t time_us);
+  /// Makes room for the open pack.
+  Result<void> expire();
+  /// Starts an epoch at the heads. REQUIRES: everything is published.
+  Result<void> start_epoch();
+  /// Publishes, and starts an epoch that holds nothing about earlier changes except their result.
+  Result<void> start_epoch_at(std::int64_t time_us);
+  Result<void> start_epoch_if_old(std::int64_t time_us);
   Result<void> publish_pack();
   /// Does a share of the background work after publishing, because a busy writer may never get to
   /// maintain().
   Result<void> maintain_after_publish();
-  /// Starts a rewrite if commits have exceeded the maximum age.
-  void check_age();
-  Result<void> run_redaction_step();
 
   HistoryOptions options_;
   RepositoryFiles files_;
+  RepositoryFiles expiry_files_;  // See HistoryOptions::expiry_env.
   DeferredError deferred_error_;
   std::vector<std::string> warnings_;
-  Repair repair_{files_, warnings_};
+  RedactionRules redaction_rules_{files_};
   // open() creates the parts. Each one may refer to those above it.
   std::optional<ObjectStore> objects_;
   std::optional<PackCompactor> compactor_;
+  std::optional<EpochSet> epochs_;
+  std::optional<Repair> repair_;
   std::optional<Indexer> indexer_;
-  std::optional<MainBranch> main_;
-  std::optional<ConflictRing> conflicts_;
-  std::optional<Pins> pins_;
+  std::optional<Branches> branches_;
   std::optional<Retention> retention_;
-  std::optional<AgeLimit> age_limit_;
-  std::optional<Redactor> redactor_;
   std::optional<CommitWriter> commits_;
 
   std::optional<Error> fatal_error_;
   Seq durable_seq_ = 0;
   bool needs_snapshot_ = false;
   std::uint64_t open_pack_commits_ = 0;
-  std::int64_t open_pack_start_time_ = 0;  // Time of the first commit in the open pack, in seconds.
+  /// The start of an epoch that began without a commit, until that commit is published.
+  std::optional<EpochBoundary> pending_start_;
   std::uint64_t total_commits_ = 0, published_objects_ = 0, published_bytes_ = 0;
 };
 

@@ -1,4 +1,5 @@
-// The writer's view of `main`: its head, and the position in the journal that it has reached.
+// The writer's view of `main` and `failed`: their heads, and the position in the journal that they
+// have reached. Both only ever fast-forward.
 #pragma once
 
 #include <cstdint>
@@ -10,6 +11,7 @@
 
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
+#include "store/history/format/epochs.hh"
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/refs/commit_window.hh"
@@ -17,25 +19,27 @@
 namespace vxs::store {
 
 /// New commits go into the open pack and become visible in publish(). Not thread-safe.
-class MainBranch {
+class Branches {
  public:
   struct Head {
     ObjectId commit;  ///< Null if `main` has no commits yet.
-    ObjectId tree;
+    ObjectId tree;    ///< Also null if damage has destroyed the commit.
     Seq seq = 0;
     std::int64_t time = 0;  ///< Committer time, in seconds.
   };
-  using Observer = std::function<void(const Head&)>;
+  using Observer = std::function<void(BranchIndex, const ObjectId& commit, std::int64_t time_us)>;
 
-  /// `host` and `boot_id` identify the running daemon. advance() calls `observer` with each new
+  /// `host` and `boot_id` identify the running daemon. `observer` is called with each new
   /// head. `files` and `objects` must outlive this object.
-  MainBranch(RepositoryFiles& files, ObjectStore& objects, std::string host, std::string boot_id,
-             Observer observer);
+  Branches(RepositoryFiles& files, ObjectStore& objects, std::string host, std::string boot_id,
+           Observer observer);
 
   /// Finds the position that the previous writer reached. Errors: kIo, kDamaged, kRejected (another
   /// program wrote the head).
-  [[nodiscard]] Result<void> open();
+  [[nodiscard]] Result<void> open(const Epoch& current);
 
+  [[nodiscard]] BranchHeads heads() const noexcept { return {head_.commit, failed_}; }
+  /// The head of `main`.
   [[nodiscard]] const Head& head() const noexcept { return head_; }
   /// The last record that was added. It is newer than the head if it produced no commit on `main`.
   [[nodiscard]] Seq last_seq() const noexcept { return last_added_seq_; }
@@ -56,25 +60,30 @@ class MainBranch {
   /// Makes `commit` the head. For a squashed commit, `first_seq` is its first record.
   void advance(const ObjectId& commit, const ObjectId& tree, Seq seq, std::int64_t time_us,
                Seq first_seq = 0);
+  /// Appends the commit of a failed transaction to `failed`, unless record `seq` is already there.
+  void add_failed(const ObjectId& transaction, Seq seq, std::int64_t time_us);
+  /// Appends a commit without a transaction to `failed`, as its root or to replace a destroyed
+  /// head.
+  void add_failed_marker(std::int64_t time_us);
   /// Returns the base commit of a transaction that started after record `seq`. REQUIRES: `main` has
   /// a commit. Error: kIo.
   [[nodiscard]] Result<CommitWindow::Match> find_base(Seq seq) { return window_->find(seq); }
 
-  [[nodiscard]] bool has_unpublished_commits() const noexcept { return has_unpublished_commits_; }
-  /// Updates the ref, and saves the position if it is later than `durable_seq`. REQUIRES: the pack
+  [[nodiscard]] bool has_unpublished_commits() const noexcept { return heads() != published_; }
+  /// Updates the refs, and saves the position if it is later than `durable_seq`. REQUIRES: the pack
   /// with the new commits has been published. Error: kIo, after which the call can be retried.
   [[nodiscard]] Result<void> publish(Seq durable_seq);
-  /// Points `main` at the published commit `tip`, which must have the tree of the head. Call
-  /// save_last_seq() afterwards. Errors: kIo, kDamaged.
-  [[nodiscard]] Result<void> restart_at(const ObjectId& tip);
-  /// Saves the position in vxenstored/last-seq, so that the next start can read it without opening
-  /// the object database. Error: kIo.
-  [[nodiscard]] Result<void> save_last_seq();
+  /// Makes the head the base of all transactions that started earlier, because an epoch must not
+  /// depend on the commits before it.
+  void start_epoch();
   void release_memory() noexcept { std::string().swap(scratch_); }
 
  private:
-  /// Makes commit `id` the head and returns its boot ID.
-  Result<std::string> load_head(const ObjectId& id);
+  Result<void> load_head();
+  /// Makes `commit` the head of `failed` if it is readable and newer than the current one.
+  Result<void> load_failed(const ObjectId& commit);
+  void advance_failed(std::span<const ObjectId> parents, std::int64_t time_us,
+                      std::string_view message);
 
   RepositoryFiles& files_;
   ObjectStore& objects_;
@@ -82,10 +91,12 @@ class MainBranch {
   const Observer observer_;
   std::string host_, boot_id_;
   Head head_;
-  std::optional<CommitWindow> window_;  // Always set; restart_at() replaces it.
+  std::optional<CommitWindow> window_;  // Set by open().
   Seq last_added_seq_ = 0;
   std::string last_seq_line_;  // The line for the head in the `last-seq` file.
-  bool has_unpublished_commits_ = false;
+  ObjectId failed_;
+  Seq failed_seq_ = 0;
+  BranchHeads published_{};
   std::string scratch_;
 };
 

@@ -17,8 +17,6 @@ class DeferredError {
   void check(const Result<T>& result) {
     if (!result && !error_) error_ = result.error();
   }
-  /// Saves a kDamaged error for work that was abandoned. It replaces any error that is waiting.
-  void report_damage(std::string message) { error_ = damaged(std::move(message)).value(); }
   /// Returns and clears the error, if there is one.
   [[nodiscard]] Result<void> take() {
     if (!error_) return {};

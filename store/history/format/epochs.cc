@@ -1,0 +1,94 @@
+#include "store/history/format/epochs.hh"
+
+#include <fmt/format.h>
+#include <optional>
+
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+#include "store/history/git/repository_files.hh"
+
+namespace vxs::store {
+
+namespace {
+
+/// There are two copies, because without the list the whole history would become a single epoch.
+constexpr std::array<std::string_view, 2> kEpochListFiles{"epochs", "epochs-copy"};
+
+std::string format_boundary(const EpochBoundary& boundary) {
+  return fmt::format("{} {} {} {}", boundary.seq, boundary.time_us,
+                     boundary.heads[kMainBranch].hex(), boundary.heads[kFailedBranch].hex());
+}
+
+/// Parses "NUMBER TREE_BYTES IS_ADOPTED IS_SET_ASIDE START END".
+std::optional<Epoch> parse_epoch(std::string_view line) {
+  bool is_valid = true;
+  const auto set = [&is_valid](auto& field, const auto& parsed) {
+    is_valid = is_valid && parsed;
+    if (parsed) field = *parsed;
+  };
+  const auto word = [&line] { return consume_until(line, ' '); };
+  Epoch epoch;
+  set(epoch.number, parse_integer<EpochNumber>(word()));
+  set(epoch.tree_bytes, parse_integer<std::uint64_t>(word()));
+  epoch.is_adopted = word() == "1";
+  epoch.is_set_aside = word() == "1";
+  for (EpochBoundary* boundary : {&epoch.start, &epoch.end}) {
+    set(boundary->seq, parse_integer<Seq>(word()));
+    set(boundary->time_us, parse_integer<std::int64_t>(word()));
+    for (ObjectId& head : boundary->heads) set(head, ObjectId::from_hex(word()));
+  }
+  return is_valid ? std::optional(epoch) : std::nullopt;
+}
+
+}  // namespace
+
+std::string branch_ref(BranchIndex branch) {
+  return fmt::format("refs/heads/{}", kBranchNames.at(branch));
+}
+
+std::string epoch_ref_prefix(BranchIndex branch) {
+  return fmt::format("{}{}/", kEpochRefPrefix, kBranchNames.at(branch));
+}
+
+std::string pack_name(EpochNumber epoch, const ObjectId& checksum) {
+  return fmt::format("pack-{}-{}", epoch, checksum.hex());
+}
+
+std::string index_file_name(EpochNumber epoch, const ObjectId& newest) {
+  return fmt::format("part-{}-{}", epoch, newest.hex());
+}
+
+EpochFile parse_epoch_file(std::string_view name) noexcept {
+  consume_until(name, '-');
+  const auto epoch = parse_integer<EpochNumber>(consume_until(name, '-'));
+  const auto id = ObjectId::from_hex(consume_until(name, '.'));
+  return epoch && id ? EpochFile{*epoch, *id} : EpochFile{};
+}
+
+Result<std::vector<Epoch>> read_epochs(RepositoryFiles& files) {
+  for (const std::string_view file : kEpochListFiles) {
+    const auto text = VXS_TRY(files.read_verified_state(file));
+    const auto lines = split_lines(text);
+    std::vector<Epoch> epochs;
+    for (const std::string_view line : lines) {
+      if (const auto epoch = parse_epoch(line)) epochs.push_back(*epoch);
+    }
+    if (!epochs.empty() && epochs.size() == lines.size()) return epochs;
+  }
+  return std::vector<Epoch>();
+}
+
+Result<void> write_epochs(RepositoryFiles& files, std::span<const Epoch> epochs) {
+  std::string text;
+  for (const Epoch& epoch : epochs) {
+    text +=
+        fmt::format("{} {} {:d} {:d} {} {}\n", epoch.number, epoch.tree_bytes, epoch.is_adopted,
+                    epoch.is_set_aside, format_boundary(epoch.start), format_boundary(epoch.end));
+  }
+  for (const std::string_view file : kEpochListFiles) {
+    if (files.read_verified_state(file) != text) VXS_TRY(files.write_state(file, text));
+  }
+  return {};
+}
+
+}  // namespace vxs::store

@@ -1,0 +1,295 @@
+#include "store/history/retention/epoch_set.hh"
+
+#include <fmt/format.h>
+#include <algorithm>
+#include <cerrno>
+
+#include "protocol/escape.hh"
+#include "store/base/numbers.hh"
+#include "store/base/time_text.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/damage_report.hh"
+#include "store/history/git/pack_file.hh"
+#include "store/history/git/tree_copy.hh"
+
+namespace vxs::store {
+
+namespace {
+
+/// Bounds the search for the root of an adopted history, during which the daemon sees no progress.
+constexpr std::size_t kMaxCommitsToRoot = 200'000;
+
+std::int64_t commit_time_us(const ParsedCommit& commit) noexcept {
+  return time_trailer(commit.message).value_or(commit.author_time * kSecondUs);
+}
+
+EpochNumber epoch_of_ref(std::string_view name) noexcept {
+  return parse_integer<EpochNumber>(name.substr(name.rfind('/') + 1)).value_or(0);
+}
+
+/// Returns the target of a ref, or null if it is missing or corrupt.
+Result<ObjectId> read_intact_ref(RepositoryFiles& files, const std::string& name) {
+  const auto id = files.read_ref(name);
+  return id || id.error().kind != Error::Kind::kDamaged ? id : ObjectId{};
+}
+
+}  // namespace
+
+Result<void> EpochSet::open() {
+  epochs_ = VXS_TRY(read_epochs(files_));
+  if (epochs_.empty() || VXS_TRY(needs_adoption())) VXS_TRY(adopt());
+  return apply();
+}
+
+const Epoch* EpochSet::owner(EpochNumber packs) const noexcept {
+  const auto epoch =
+      std::ranges::find_if(epochs_, [packs](const Epoch& each) { return each.owns(packs); });
+  return epoch == epochs_.end() ? nullptr : &*epoch;
+}
+
+std::uint64_t EpochSet::bytes(const Epoch& epoch) const {
+  const auto aside = set_aside_bytes_.find(epoch.number);
+  return aside == set_aside_bytes_.end() ? compactor_.bytes_in_use(epoch) : aside->second;
+}
+
+Result<bool> EpochSet::search(const std::function<bool(EpochNumber)>& is_selected,
+                              const ObjectId& object) {
+  const std::string directory = files_.path() + "/objects/";
+  const auto names = VXS_TRY(files_.pack_names());
+  for (const std::string& name : names) {
+    if (!name.ends_with(".idx") || !is_selected(parse_epoch_file(name).epoch)) continue;
+    const auto found =
+        pack_contains(files_.env(), directory + "pack/" + name.substr(0, name.rfind('.')), object);
+    if (found ? *found : found.error().code != EIO) return found;  // Repair handles a bad sector.
+  }
+  return is_selected(0) && files_.env().exists(directory + object.hex().insert(2, "/"));
+}
+
+Result<bool> EpochSet::contains(const Epoch& epoch, const ObjectId& object) {
+  return search([&epoch](EpochNumber packs) { return epoch.owns(packs); }, object);
+}
+
+Result<EpochNumber> EpochSet::find(const ObjectId& object) {
+  for (const Epoch& epoch : epochs_) {
+    if (!epoch.is_set_aside && VXS_TRY(contains(epoch, object))) return epoch.number;
+  }
+  return EpochNumber{0};
+}
+
+Result<bool> EpochSet::needs_adoption() {
+  const auto is_unowned = [this](EpochNumber packs) { return owner(packs) == nullptr; };
+  std::vector<ObjectId> needed{current().start.heads[kMainBranch]};
+  for (const BranchIndex branch : kBranches) {
+    const ObjectId head = VXS_TRY(read_intact_ref(files_, branch_ref(branch)));
+    needed.push_back(head);
+  }
+  for (const ObjectId& commit : needed) {
+    if (!commit.is_null() && VXS_TRY(search(is_unowned, commit)) &&
+        !VXS_TRY(contains(current(), commit)))
+      return true;
+  }
+  return false;
+}
+
+Result<void> EpochSet::adopt() {
+  EpochNumber highest = epochs_.empty() ? 0 : current().number;
+  for (const auto& pack : compactor_.packs()) {
+    highest = std::max(highest, pack.epoch);
+    // Otherwise `git gc` would remove the objects that a later epoch has too.
+    if (pack.epoch == 0) VXS_TRY(files_.replace_file("objects/pack/" + pack.name + ".keep", ""));
+  }
+  const auto refs = VXS_TRY(files_.ref_names("refs/"));
+  for (const std::string& name : refs) {
+    if (("refs/" + name).starts_with(kEpochRefPrefix))
+      highest = std::max(highest, epoch_of_ref(name));
+  }
+  const std::int64_t time_us = VXS_TRY(find_oldest_time());
+  epochs_ = {{.number = highest + 1,
+              .start = {.time_us = time_us},
+              .is_adopted = !refs.empty() || !compactor_.packs().empty()}};
+  return {};
+}
+
+Result<std::int64_t> EpochSet::find_oldest_time() {
+  const auto shallow = VXS_TRY(files_.read_shallow());
+  ObjectId id = VXS_TRY(read_intact_ref(files_, RepositoryFiles::kMain));
+  std::int64_t time_us = 0;
+  std::string text;
+  for (std::size_t i = 0; i < kMaxCommitsToRoot && !id.is_null(); ++i) {
+    const auto commit = objects_.read_commit(id, text);
+    if (!commit) break;
+    time_us = commit_time_us(*commit);
+    id = commit->parents.empty() || shallow.contains(id) ? ObjectId{} : commit->parents[0];
+  }
+  return time_us;
+}
+
+Result<EpochBoundary> EpochSet::copy_heads(const BranchHeads& heads) {
+  EpochBoundary boundary{.heads = heads};
+  std::string text;
+  for (const BranchIndex branch : kBranches) {
+    if (branch != kMainBranch && heads[branch].is_null()) continue;
+    const ParsedCommit commit = VXS_TRY(objects_.read_commit(heads[branch], text));
+    objects_.pack().add(heads[branch], ObjectType::kCommit, text);
+    VXS_TRY(copy_tree(objects_, commit.tree));
+    if (branch != kMainBranch) continue;
+    boundary.seq = newest_seq_trailer(commit.message);
+    boundary.time_us = commit_time_us(commit);
+  }
+  return boundary;
+}
+
+Result<void> EpochSet::start_next(const EpochBoundary& boundary) {
+  Epoch next{.number = current().number + 1, .start = boundary};
+  const auto pack = VXS_TRY(objects_.pack().finish(objects_.hasher()));
+  VXS_TRY(compactor_.publish_pack(pack, next.number));
+  objects_.pack().reset();
+  next.tree_bytes = bytes(next);
+  epochs_.back().end = boundary;
+  epochs_.push_back(next);
+  return write_epochs(files_, epochs_);
+}
+
+Result<void> EpochSet::restart_after(const EpochBoundary& lost) {
+  epochs_.back().end = lost;
+  epochs_.back().is_set_aside = true;
+  epochs_.push_back({.number = current().number + 1, .start = {.seq = std::max<Seq>(lost.seq, 1)}});
+  return apply();
+}
+
+Result<void> EpochSet::set_start(const EpochBoundary& start) {
+  epochs_.back().start = start;
+  return apply();
+}
+
+Result<void> EpochSet::correct_times(std::int64_t now_us) {
+  constexpr std::int64_t kToleranceUs = 86'400 * kSecondUs;
+  bool has_changed = false;
+  for (Epoch& epoch : epochs_) {
+    if (epoch.start.time_us <= now_us + kToleranceUs) continue;
+    epoch.start.time_us = now_us;
+    has_changed = true;
+  }
+  return has_changed ? write_epochs(files_, epochs_) : Result<void>{};
+}
+
+Result<void> EpochSet::drop(const std::set<EpochNumber>& numbers) {
+  if (VXS_TRY(needs_adoption()))
+    return io_error("cannot expire history: another program has moved its objects");
+  std::erase_if(epochs_, [&numbers, newest = current().number](const Epoch& epoch) {
+    return epoch.number != newest && numbers.contains(epoch.number);
+  });
+  return apply();
+}
+
+Result<void> EpochSet::set_aside(const std::set<EpochNumber>& numbers) {
+  for (Epoch& epoch : epochs_) {
+    if (&epoch != &current() && numbers.contains(epoch.number)) epoch.is_set_aside = true;
+  }
+  return apply();
+}
+
+Result<void> EpochSet::apply() {
+  VXS_TRY(write_epochs(files_, epochs_));
+  Refs refs;
+  std::set<ObjectId> shallow;
+  Epoch previous;
+  for (const Epoch& epoch : epochs_) {
+    if (epoch.is_set_aside) continue;
+    if (epoch.is_adopted) shallow = VXS_TRY(files_.read_shallow());
+    for (const BranchIndex branch : kBranches) {
+      const ObjectId& start = epoch.start.heads[branch];
+      const ObjectId& end = previous.end.heads[branch];
+      if (start == end) continue;
+      if (!start.is_null()) shallow.insert(start);
+      if (!end.is_null()) refs[epoch_ref_prefix(branch) + std::to_string(previous.number)] = end;
+    }
+    previous = epoch;
+  }
+  VXS_TRY(update_refs(refs));
+  VXS_TRY(files_.write_shallow(shallow));
+  VXS_TRY(remove_packs());
+  return update_damaged_directory();
+}
+
+Result<void> EpochSet::update_refs(const Refs& epoch_refs) {
+  for (const auto& [name, id] : epoch_refs) {
+    if (files_.read_ref(name) != id) VXS_TRY(files_.write_ref(name, id));
+  }
+  const auto names = VXS_TRY(files_.ref_names("refs/"));
+  for (const std::string& suffix : names) {
+    const std::string name = "refs/" + suffix;
+    if (epoch_refs.contains(name) || name == branch_ref(kMainBranch) ||
+        name == branch_ref(kFailedBranch))
+      continue;
+    const bool is_epoch_ref = name.starts_with(kEpochRefPrefix);
+    const ObjectId id = VXS_TRY(read_intact_ref(files_, name));
+    const EpochNumber epoch = VXS_TRY(find(id));
+    // An adopted epoch can contain holes, and thus the refs of earlier epochs.
+    if (epoch != 0 && (!is_epoch_ref || owner(epoch)->is_adopted)) continue;
+    VXS_TRY(files_.remove_ref(name));
+    if (!is_epoch_ref) {
+      warnings_.push_back("history: removed " + protocol::escaped(name) +
+                          ", because its commit is no longer in the history");
+    }
+  }
+  return {};
+}
+
+Result<void> EpochSet::remove_packs() {
+  const auto is_removed = [this](EpochNumber packs) {
+    const Epoch* epoch = owner(packs);
+    return epoch == nullptr || epoch->is_set_aside;
+  };
+  // Unless they were adopted, foreign objects are copies that `git gc` made of any epoch's objects.
+  if (is_removed(0)) VXS_TRY(remove_loose_objects());
+  compactor_.forget(is_removed);
+  auto names = VXS_TRY(files_.pack_names());
+  std::erase_if(names,
+                [&](const std::string& name) { return !is_removed(parse_epoch_file(name).epoch); });
+  if (names.empty()) return {};
+  VXS_TRY(files_.remove_object_caches());
+  // Git ignores a pack that lacks a file. Move the data first, because a restart deletes the rest.
+  std::ranges::partition(names, [](const std::string& name) { return name.ends_with(".pack"); });
+  const std::string directory = files_.path() + "/objects/pack";
+  const std::string aside = fmt::format("{}/{}/objects/pack", files_.path(), kDamagedDirectory);
+  for (const std::string& name : names) {
+    if (owner(parse_epoch_file(name).epoch) != nullptr && name.starts_with("pack-")) {
+      VXS_TRY(files_.env().make_directories(aside));
+      VXS_TRY(files_.env().rename_file(fmt::format("{}/{}", directory, name),
+                                       fmt::format("{}/{}", aside, name)));
+    } else {
+      VXS_TRY(files_.remove("objects/pack/" + name));
+    }
+  }
+  objects_.close();  // An open pack would keep its disk space.
+  return files_.sync_directory(directory);
+}
+
+Result<void> EpochSet::remove_loose_objects() {
+  const auto directories = VXS_TRY(files_.list("objects"));
+  for (const std::string& directory : directories) {
+    if (directory.size() != 2) continue;
+    const auto names = VXS_TRY(files_.list("objects/" + directory));
+    for (const std::string& name : names)
+      VXS_TRY(files_.remove(fmt::format("objects/{}/{}", directory, name)));
+  }
+  return {};
+}
+
+Result<void> EpochSet::update_damaged_directory() {
+  set_aside_bytes_.clear();
+  const std::string directory = std::string(kDamagedDirectory) + "/objects/pack/";
+  const auto names = VXS_TRY(files_.list(directory));
+  for (const std::string& name : names) {
+    const Epoch* epoch = owner(parse_epoch_file(name).epoch);
+    if (epoch != nullptr && epoch->is_set_aside) {
+      set_aside_bytes_[epoch->number] += files_.file_size(directory + name).value_or(0);
+    } else {
+      VXS_TRY(files_.remove(directory + name));
+    }
+  }
+  return {};
+}
+
+}  // namespace vxs::store
