@@ -118,6 +118,7 @@ vxs_library(vxs_history
     history/format/refusal.cc
     history/format/repository_setup.cc
     history/format/secrets.cc
+    history/format/stale_paths.cc
     history/format/subject.cc
     history/format/trailer.cc
     history/format/xen_path.cc
@@ -125,6 +126,7 @@ vxs_library(vxs_history
     history/index/index_part.cc
     history/index/indexer.cc
     history/reader/blame.cc
+    history/reader/boundary.cc
     history/reader/change_log.cc
     history/reader/check.cc
     history/reader/commit.cc
@@ -137,6 +139,7 @@ vxs_library(vxs_history
     history/reader/requests.cc
     history/reader/revision.cc
     history/reader/revision_lookup.cc
+    history/reader/secret_scan.cc
     history/reader/tree_diff.cc
     history/reader/tree_view.cc
     history/reader/vm.cc

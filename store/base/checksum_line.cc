@@ -1,10 +1,8 @@
 #include "store/base/checksum_line.hh"
 
 #include <bit>
-#include <ranges>
 
 #include "store/base/crc32c.hh"
-#include "store/base/numbers.hh"
 
 namespace vxs {
 namespace {
@@ -30,22 +28,6 @@ int count_differing_bits(std::string_view a, std::string_view b) noexcept {
   return count;
 }
 
-/// Restores the one bit whose flip changes the CRC by `difference`. Returns false if there is no
-/// such bit. A CRC is linear, so the change depends only on the bit's distance from the end.
-bool correct_one_bit(std::string& contents, std::uint32_t difference) noexcept {
-  constexpr std::uint32_t kReflectedPolynomial = 0x82F63B78;
-  std::uint32_t change = 1;
-  for (char& byte : contents | std::views::reverse) {
-    for (int mask = 0x80; mask != 0; mask >>= 1) {
-      change = (change >> 1U) ^ ((change & 1U) != 0 ? kReflectedPolynomial : 0);
-      if (change != difference) continue;
-      byte = static_cast<char>(byte ^ mask);
-      return true;
-    }
-  }
-  return false;
-}
-
 }  // namespace
 
 std::string with_checksum(std::string_view contents) {
@@ -62,15 +44,7 @@ CheckedContents verify_checksum(std::string_view bytes) {
     return {State::kUnchecked, std::string(bytes)};
   }
   CheckedContents file{State::kCorrupt, std::string(bytes.substr(0, bytes.size() - line.size()))};
-  const std::uint32_t crc = crc32c(0, file.contents);
-  const int line_errors = count_differing_bits(checksum_line(crc), line);
-  const auto stored =
-      parse_integer<std::uint32_t>(line.substr(kChecksumTag.size(), kChecksumDigits), 16);
-  if (line_errors == 0) {
-    file.state = State::kIntact;
-  } else if ((stored && correct_one_bit(file.contents, crc ^ *stored)) || line_errors == 1) {
-    file.state = State::kCorrected;
-  }
+  if (line == checksum_line(crc32c(0, file.contents))) file.state = State::kIntact;
   return file;
 }
 

@@ -17,16 +17,13 @@ inline constexpr std::size_t kChecksumLineBytes = 17;
 struct CheckedContents {
   enum class State : std::uint8_t {
     kIntact,
-    kCorrected,  ///< One bit was flipped. `contents` is the original.
     kUnchecked,  ///< There is no checksum line: an administrator wrote the file.
     kCorrupt,
   };
   State state = State::kUnchecked;
   std::string contents;  ///< Excludes the checksum line.
 
-  [[nodiscard]] bool is_verified() const noexcept {
-    return state == State::kIntact || state == State::kCorrected;
-  }
+  [[nodiscard]] bool is_verified() const noexcept { return state == State::kIntact; }
   [[nodiscard]] bool is_corrupt() const noexcept { return state == State::kCorrupt; }
 };
 

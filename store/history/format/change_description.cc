@@ -25,6 +25,21 @@ bool is_device(const XenPath& path) noexcept {
   return path.side == XenPath::Side::kFrontend || path.side == XenPath::Side::kBackend;
 }
 
+bool is_by_guest(const MessageParts& parts) noexcept {
+  return !parts.by_daemon && parts.origin.domid != 0 && parts.origin.command.empty();
+}
+
+/// Returns the directory of the device to which `path` belongs. REQUIRES: is_device(parsed).
+std::string_view device_directory(std::string_view path, const XenPath& parsed) noexcept {
+  return parsed.subpath.empty() ? path : path.substr(0, path.size() - parsed.subpath.size() - 1);
+}
+
+/// Returns the class of the frontends that a class of backends serves.
+std::string_view frontend_class(std::string_view backend_class) noexcept {
+  if (backend_class == "qdisk" || backend_class == "vbd3" || backend_class == "tap") return "vbd";
+  return backend_class == "qusb" ? "vusb" : backend_class;
+}
+
 /// Returns true for a domain path such as "/local/domain/3".
 bool is_domain_path(std::string_view path, const XenPath& parsed) noexcept {
   constexpr std::string_view kDomainPathPrefix = "/local/domain/";
@@ -37,8 +52,7 @@ void add_unique(std::vector<Item>& items, const Item& item) {
   if (std::ranges::find(items, item) == items.end()) items.push_back(item);
 }
 
-Roots find_roots(std::span<const FormattedChange> changes, ChangeKind kind,
-                 std::optional<DomId> actor) {
+Roots find_roots(std::span<const FormattedChange> changes, ChangeKind kind, DomId actor) {
   Roots roots;
   for (const FormattedChange& change : changes) {
     if (change.kind != kind) continue;
@@ -73,8 +87,8 @@ bool changes_only_devices(std::span<const Device> devices,
 
 /// If the changes create or remove an entire VM or entire devices, fills in `description` and
 /// returns true.
-bool match_vm_or_devices(std::span<const FormattedChange> changes, ChangeKind kind,
-                         std::optional<DomId> actor, ChangeDescription& description) {
+bool match_vm_or_devices(std::span<const FormattedChange> changes, ChangeKind kind, DomId actor,
+                         ChangeDescription& description) {
   const Roots roots = find_roots(changes, kind, actor);
   if (roots.too_many()) return false;
   description.is_removal = kind == ChangeKind::kRemove;
@@ -108,11 +122,49 @@ std::string_view new_value(const FormattedChange& change) noexcept {
   return after_arrow(change.value);
 }
 
+std::optional<DomId> affected_vm(std::string_view path, const MessageParts& parts) noexcept {
+  const XenPath parsed = parse_xen_path(path);
+  return parts.is_unconfirmed && parsed.host_domid != 0 ? parsed.host_domid : parsed.domid;
+}
+
+bool is_attached_backend(std::string_view path, const HasValue& has_value) {
+  const XenPath parsed = parse_xen_path(path);
+  if (parsed.side != XenPath::Side::kBackend) return false;
+  std::string link = std::to_string(*parsed.domid) + "/device/";
+  link.append(frontend_class(parsed.device_class))
+      .append("/")
+      .append(parsed.device)
+      .append("/backend");
+  const std::string_view directory = device_directory(path, parsed);
+  return has_value("/local/domain/" + link, directory) || has_value("/libxl/" + link, directory);
+}
+
+bool has_unconfirmed_backend(const MessageParts& parts, const HasValue& has_value) {
+  if (!is_by_guest(parts)) return false;
+  std::string_view confirmed;
+  for (const FormattedChange& change : parts.changes) {
+    const XenPath path = parse_xen_path(change.path);
+    if (change.implicit || path.host_domid == 0) continue;
+    if (path.side == XenPath::Side::kBackend) {
+      const std::string_view directory = device_directory(change.path, path);
+      if (directory != confirmed && !is_attached_backend(directory, has_value)) return true;
+      confirmed = directory;
+    } else if (path.domid != path.host_domid) {  // backend/TYPE/GUEST
+      return true;
+    }
+  }
+  return false;
+}
+
 ChangeDescription describe_changes(std::span<const FormattedChange> changes,
-                                   std::optional<DomId> actor) {
+                                   const MessageParts& parts) {
   ChangeDescription description;
-  if (match_vm_or_devices(changes, ChangeKind::kCreate, actor, description)) return description;
-  if (match_vm_or_devices(changes, ChangeKind::kRemove, actor, description)) return description;
+  const DomId actor = parts.origin.domid;
+  if (!is_by_guest(parts) &&
+      (match_vm_or_devices(changes, ChangeKind::kCreate, actor, description) ||
+       match_vm_or_devices(changes, ChangeKind::kRemove, actor, description))) {
+    return description;
+  }
   const auto is_explicit = [](const FormattedChange& change) { return !change.implicit; };
   const auto first = std::ranges::find_if(changes, is_explicit);
   if (first == changes.end()) return description;
@@ -122,6 +174,7 @@ ChangeDescription describe_changes(std::span<const FormattedChange> changes,
   }
   description.kind = ChangeDescription::Kind::kNode;
   description.node = &*first;
+  if (parts.is_unconfirmed) return description;
   const XenPath path = parse_xen_path(first->path);
   const bool sets_value = first->kind == ChangeKind::kCreate || first->kind == ChangeKind::kWrite;
   if (!sets_value || !is_device(path) || path.subpath.empty() || first->value.empty())

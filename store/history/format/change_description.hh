@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -32,10 +33,22 @@ struct ChangeDescription {
   std::string_view key;      ///< For kDevice: "state" or "hotplug-status", for example.
   std::string_view value;    ///< For kDevice: the formatted new value, such as "4".
 };
-/// Classifies `changes`, which must outlive the result. `actor` is the domain that made them; a
-/// domain that creates or removes its own domain path is not reported as creating or removing a VM.
+/// Classifies `changes`, which are some or all of those in `parts` and must outlive the result.
+/// Only a toolstack creates and removes VMs and devices, so a guest's changes are never kVm or
+/// kDevices.
 [[nodiscard]] ChangeDescription describe_changes(std::span<const FormattedChange> changes,
-                                                 std::optional<DomId> actor);
+                                                 const MessageParts& parts);
+/// Returns the VM to which a node that `parts` changes belongs, if any.
+[[nodiscard]] std::optional<DomId> affected_vm(std::string_view path,
+                                               const MessageParts& parts) noexcept;
+
+/// Returns true if the node at `path` is known to have this value.
+using HasValue = std::function<bool(std::string_view path, std::string_view value)>;
+/// Returns true if `path` is in a backend directory to which the toolstack has linked a device, in
+/// /libxl or in the frontend. The backend's domain can write neither link.
+[[nodiscard]] bool is_attached_backend(std::string_view path, const HasValue& has_value);
+/// Returns true if a guest changes a backend in a driver domain that is not attached to any device.
+[[nodiscard]] bool has_unconfirmed_backend(const MessageParts& parts, const HasValue& has_value);
 
 /// Returns device_name() for untrusted input: both parts are escaped and truncated to 32 bytes.
 [[nodiscard]] std::string escaped_device_name(std::string_view device_class,

@@ -133,7 +133,7 @@ bool store_trailer(CommitMessage& message, const Trailer& trailer) {
     case TrailerKey::kConflictsWith:
       return set_once(message.conflict, parse_conflict(text));
     case TrailerKey::kDomainEvent:
-      return set_once(record != nullptr ? record->domain_event : message.domain_event, text);
+      return set_once(message.domain_event, text);
     case TrailerKey::kSplit:
       return set_once(message.split, text);
     case TrailerKey::kMarker:
@@ -410,7 +410,6 @@ void append_record(std::string& out, const RecordTrailer& record,
   }
   out += '\n';
   append_if_present(out, TrailerKey::kStartedBy, record.started_by);
-  append_if_present(out, TrailerKey::kDomainEvent, record.domain_event);
   append_request_lines(out, requests);
 }
 
@@ -466,10 +465,6 @@ std::optional<std::int64_t> time_trailer(std::string_view message) noexcept {
   return parse_utc_time(find_trailer(message, TrailerKey::kTime));
 }
 
-DomId domid_trailer(std::string_view message) noexcept {
-  return static_cast<DomId>(find_number(message, TrailerKey::kDomain));
-}
-
 std::optional<RecordRange> aggregated_trailer(std::string_view message) noexcept {
   return parse_range(find_trailer(message, TrailerKey::kAggregated), true);
 }
@@ -488,14 +483,6 @@ bool is_record_commit(std::string_view message) noexcept {
 
 bool is_squashed_commit(std::string_view message) noexcept {
   return !find_trailer(message, TrailerKey::kSquashed).empty();
-}
-
-bool is_aggregate_commit(std::string_view message) noexcept {
-  return !find_trailer(message, TrailerKey::kAggregated).empty();
-}
-
-bool is_domain_event_commit(std::string_view message) noexcept {
-  return !find_trailer(message, TrailerKey::kDomainEvent).empty();
 }
 
 bool is_split_commit(std::string_view message) noexcept {

@@ -90,7 +90,6 @@ struct RecordTrailer {
   std::optional<Seq> base_seq{};
   ConnectionTrailer connection{};
   std::string_view started_by{};
-  std::string_view domain_event{};
   /// The position of this record's first request in CommitMessage::requests. Its requests end where
   /// those of the next record start.
   std::size_t first_request = 0;
@@ -214,8 +213,6 @@ void append_repeat_count(std::string& value, std::uint64_t count);
 /// Returns the first record of a squashed commit, or `seq` for any other commit.
 [[nodiscard]] Seq first_seq_trailer(std::string_view message, Seq seq) noexcept;
 [[nodiscard]] std::optional<std::int64_t> time_trailer(std::string_view message) noexcept;
-/// Returns 0 if the commit does not name a single domain.
-[[nodiscard]] DomId domid_trailer(std::string_view message) noexcept;
 [[nodiscard]] std::optional<RecordRange> aggregated_trailer(std::string_view message) noexcept;
 [[nodiscard]] std::optional<RecordRange> gap_trailer(std::string_view message) noexcept;
 [[nodiscard]] std::string_view boot_id_trailer(std::string_view message) noexcept;
@@ -223,8 +220,6 @@ void append_repeat_count(std::string& value, std::uint64_t count);
 /// Returns true if the commit is the result of a record, so that it has CommitMessage::seq.
 [[nodiscard]] bool is_record_commit(std::string_view message) noexcept;
 [[nodiscard]] bool is_squashed_commit(std::string_view message) noexcept;
-[[nodiscard]] bool is_aggregate_commit(std::string_view message) noexcept;
-[[nodiscard]] bool is_domain_event_commit(std::string_view message) noexcept;
 [[nodiscard]] bool is_split_commit(std::string_view message) noexcept;
 [[nodiscard]] bool is_marker_commit(std::string_view message) noexcept;
 

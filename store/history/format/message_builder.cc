@@ -269,6 +269,20 @@ std::string make_reset_message(const SnapshotParts& parts) {
       parts);
 }
 
+std::string format_identity(std::string_view name, DomId domid, std::string_view host) {
+  std::string text;
+  for (const char c : name) {
+    if (c == '<' || c == '>') {
+      text += c == '<' ? "\\x3c" : "\\x3e";
+    } else if (c == ' ' && text.empty()) {
+      text += "\\x20";
+    } else {
+      text += c;
+    }
+  }
+  return text.append(" <").append(domain_name(domid)).append("@").append(host).append(">");
+}
+
 std::string format_daemon_identity(std::string_view host) {
   return "vxenstored <vxenstored@" + std::string(host) + '>';
 }

@@ -97,6 +97,10 @@ struct SnapshotParts {
 /// earlier records are missing.
 [[nodiscard]] std::string make_reset_message(const SnapshotParts& parts);
 
+/// Returns the Git identity of a client in domain `domid`, such as "xl <dom0@host>". `name` must be
+/// printable; the characters that Git does not allow in a name are escaped.
+[[nodiscard]] std::string format_identity(std::string_view name, DomId domid,
+                                          std::string_view host);
 /// Returns the daemon's author and committer identity on `host`: "vxenstored <vxenstored@host>".
 [[nodiscard]] std::string format_daemon_identity(std::string_view host);
 

@@ -7,6 +7,8 @@
 namespace vxs::store {
 namespace {
 
+constexpr std::size_t kMaxFormattedValueBytes = 48;
+
 bool is_plain(char c) noexcept {
   constexpr std::string_view kPunctuation = "_./:@%+,=-";
   return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||

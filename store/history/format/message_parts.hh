@@ -48,6 +48,9 @@ struct MessageParts {
   Seq base_used = 0;
   std::string_view note;
   std::span<const FormattedChange> changes;
+  /// The changes may include nodes that only look like a backend, so the subject names no device.
+  /// See has_unconfirmed_backend().
+  bool is_unconfirmed = false;
   const ConflictRecord* conflict = nullptr;
   std::string_view boot_id;
   /// Returns a VM's formatted name, or "" if it is unknown. May be null if no names are available.
@@ -60,8 +63,6 @@ struct MessageParts {
 /// and truncated to 48 bytes, which is enough for the paths that link a device's frontend and
 /// backend.
 [[nodiscard]] std::string format_value(std::string_view value);
-/// The number of bytes of a value that format_value() includes.
-inline constexpr std::size_t kMaxFormattedValueBytes = 48;
 
 /// Returns the new value in formatted text: "4" for both "3→4" and "4".
 [[nodiscard]] std::string_view after_arrow(std::string_view values) noexcept;

@@ -38,13 +38,13 @@ Result<Seq> newest_readable_seq(RepositoryFiles& files, ObjectStore& objects) {
   return seq;
 }
 
-Result<Seq> newest_seq_of_main(RepositoryFiles& files) {
+Result<Seq> newest_seq_of_main(RepositoryFiles& files, bool has_epoch_start) {
   const auto main = files.read_ref(RepositoryFiles::kMain);
   if (!main && main.error().kind != Error::Kind::kDamaged) return tl::unexpected(main.error());
   // Try the last-seq file first. Clients are waiting for the daemon to start, and opening the
   // object database gets slower as the repository grows.
   const auto recorded = VXS_TRY(read_recorded_heads(files));
-  if (main && main->is_null() && !had_main_branch(recorded)) return Seq{0};
+  if (main && main->is_null() && !had_main_branch(recorded) && !has_epoch_start) return Seq{0};
   for (const RecordedHead& head : recorded) {
     if (main && head.heads[kMainBranch] == *main) return head.seq;
   }
@@ -90,9 +90,10 @@ Result<std::vector<RecordedHead>> read_recorded_heads(RepositoryFiles& files) {
 Result<Seq> newest_history_seq(Env& env, const std::string& repository) {
   if (!env.exists(repository + "/HEAD")) return Seq{0};
   RepositoryFiles files(env, repository, false);
-  const Seq seq = VXS_TRY(newest_seq_of_main(files));
   const auto epochs = VXS_TRY(read_epochs(files));
-  return std::max(seq, epochs.empty() ? 0 : epochs.back().start.seq);
+  const Seq start = epochs.empty() ? 0 : epochs.back().start.seq;
+  const Seq seq = VXS_TRY(newest_seq_of_main(files, start != 0));
+  return std::max(seq, start);
 }
 
 Result<std::string> newest_history_boot_id(Env& env, const std::string& repository) {

@@ -62,7 +62,8 @@ Result<void> for_each_secret(const ReadObject& read, const Redaction& redaction,
     std::string text, known_text;
     VXS_TRY(read(directory.id, ObjectType::kTree, text));
     if (!directory.known.is_null()) VXS_TRY(read(directory.known, ObjectType::kTree, known_text));
-    for (std::size_t offset = 0; const auto entry = entry_at(text, offset); offset += entry->size) {
+    for (auto entry = entry_at(text, 0); entry;
+         entry = entry_at(text, entry->offset + entry->size)) {
       const auto old = find_entry(known_text, entry->name);
       const ObjectId old_id = old && old->mode == entry->mode ? old->id : ObjectId{};
       if (old_id == entry->id || entry->name == ".meta" || entry->name == ".special") continue;

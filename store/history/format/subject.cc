@@ -116,7 +116,7 @@ bool is_specific(std::string_view directory) noexcept {
 std::string describe_directory(const MessageParts& parts, std::string_view directory,
                                bool follows_actor) {
   const XenPath path = parse_xen_path(directory);
-  if (!path.domid) return format_under(directory);
+  if (!path.domid || parts.is_unconfirmed) return format_under(directory);
   const std::string vm = vm_label(parts, *path.domid);
   const std::string owner = follows_actor ? format_on_vm(parts, *path.domid) : " on " + vm;
   if (path.side == XenPath::Side::kFrontend || path.side == XenPath::Side::kBackend) {
@@ -131,7 +131,7 @@ std::string describe_directory(const MessageParts& parts, std::string_view direc
 /// Returns the part of an ordinary subject after "ACTOR: ".
 std::string describe_action(const MessageParts& parts) {
   if (!parts.note.empty()) return protocol::escaped(parts.note);
-  const ChangeDescription description = describe_changes(parts.changes, parts.origin.domid);
+  const ChangeDescription description = describe_changes(parts.changes, parts);
   switch (description.kind) {
     case ChangeDescription::Kind::kVm:
       return (description.is_removal ? "remove " : "create ") + vm_label(parts, *description.domid);
@@ -200,7 +200,7 @@ std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {
   std::map<std::string_view, Group> groups;
   std::map<DomId, Group> domains;
   for (const std::string_view path : paths) {
-    const auto domid = parse_xen_path(path).domid;
+    const auto domid = affected_vm(path, parts);
     const std::size_t second_slash = path.find('/', 1);
     const std::string_view prefix =
         path.substr(0, path.find('/', std::min(second_slash, path.size() - 1) + 1));
@@ -241,12 +241,6 @@ std::string make_subject(const MessageParts& parts) {
   if (parts.kind != MessageKind::kMerge && parts.kind != MessageKind::kConflict) return subject;
   return std::string(parts.kind == MessageKind::kMerge ? kMergePrefix : kConflictPrefix) +
          std::to_string(parts.tx_id) + ": " + subject;
-}
-
-std::string_view transaction_prefix(std::string_view subject) noexcept {
-  if (!subject.starts_with(kMergePrefix) && !subject.starts_with(kConflictPrefix)) return {};
-  const std::size_t colon = subject.find(": ");
-  return colon == std::string_view::npos ? std::string_view() : subject.substr(0, colon + 2);
 }
 
 std::optional<std::string_view> daemon_action(std::string_view subject) noexcept {

@@ -35,9 +35,6 @@ inline constexpr std::size_t kMaxSubjectPath = 120;
 /// the prefix "merge transaction 7: " or "conflict in transaction 7: ".
 [[nodiscard]] std::string make_subject(const MessageParts& parts);
 
-/// Returns the "merge transaction 7: " or "conflict in transaction 7: " at the start of a subject,
-/// or "" if there is none.
-[[nodiscard]] std::string_view transaction_prefix(std::string_view subject) noexcept;
 /// Returns the text after "daemon: ", or nullopt if the subject does not start with that actor.
 [[nodiscard]] std::optional<std::string_view> daemon_action(std::string_view subject) noexcept;
 

@@ -1,5 +1,7 @@
 #include "store/history/git/pack_merger.hh"
 
+#include <zlib.h>
+
 #include <algorithm>
 #include <bit>
 #include <cerrno>
@@ -27,6 +29,31 @@ constexpr std::uint64_t kIndexEntrySize = ObjectId::kSize + 4 + 4;
 constexpr std::size_t kIdsPerSlice = 4096;
 constexpr std::uint8_t kDuplicate = 0xFF;
 static_assert(PackMerger::kMaxMergedDepth < kDuplicate);
+/// Commits are compressed if they come from a pack below this size. That saves a tenth of a quiet
+/// host's history. A busy host writes larger packs, and has no CPU time to spare.
+constexpr std::uint64_t kMaxCompressedInputBytes = 64U << 10U;
+
+/// Appends `entry` in compressed form, if it is a single stored block and that makes it smaller.
+void append_if_compressible(std::string& out, std::string_view entry, const EntryHeader& header) {
+  constexpr std::size_t kStoredPrefix = 7, kStoredSuffix = 4;
+  constexpr int kWindowBits = 10, kMemoryLevel = 3;  // Larger tables are slower to initialise.
+  std::string stored(entry.substr(header.length));
+  if (!stored.starts_with("\x78\x01\x01") ||
+      stored.size() != kStoredPrefix + header.size + kStoredSuffix)
+    return;
+  z_stream stream{};
+  if (deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, kWindowBits, kMemoryLevel,
+                   Z_DEFAULT_STRATEGY) != Z_OK)
+    return;
+  std::string compressed(header.size, '\0');
+  stream.next_in = reinterpret_cast<Bytef*>(stored.data() + kStoredPrefix);
+  stream.next_out = reinterpret_cast<Bytef*>(compressed.data());
+  stream.avail_in = stream.avail_out = static_cast<uInt>(header.size);
+  const bool is_smaller = deflate(&stream, Z_FINISH) == Z_STREAM_END;
+  compressed.resize(stream.total_out);
+  deflateEnd(&stream);
+  if (is_smaller) out.append(entry.substr(0, header.length)).append(compressed);
+}
 
 }  // namespace
 
@@ -227,6 +254,9 @@ Result<void> PackMerger::copy_entry(const Source& source, std::string_view bytes
         out += bytes.substr(header->length);
       }
     }
+  } else if (header->type == static_cast<unsigned>(ObjectType::kCommit) &&
+             pack_end_ < kMaxCompressedInputBytes) {
+    append_if_compressible(out, bytes, *header);
   }
   if (out.size() == begin) {
     out += bytes;

@@ -1,4 +1,4 @@
-// Merges several packs into one by copying their entries without recompressing them.
+// Merges several packs into one by copying their entries. Compresses the commits of small packs.
 #pragma once
 
 #include <array>

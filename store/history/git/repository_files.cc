@@ -243,7 +243,9 @@ Result<void> RepositoryFiles::remove_ref(const std::string& name) {
     auto result = change_packed_refs([&](std::string_view text) {
       std::string updated(text);
       const std::size_t pos = updated.find(suffix);
-      if (pos != std::string::npos && pos >= 40) updated.erase(pos - 40, 40 + suffix.size());
+      if (pos == std::string::npos || pos < 40) return updated;
+      const bool is_tag = updated[pos + suffix.size()] == '^';  // The next line is its target.
+      updated.erase(pos - 40, 40 + suffix.size() + (is_tag ? 42 : 0));
       return updated;
     });
     if (!result) return result;

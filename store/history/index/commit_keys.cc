@@ -148,7 +148,9 @@ class MessageKeys {
 
   void add_message(std::string_view message) {
     for (std::string_view lines = trailer_lines(message); !lines.empty();) {
-      add(consume_trailer(lines));
+      const Trailer trailer = consume_trailer(lines);
+      if (trailer.key == TrailerKey::kConflictsWith) add_conflict(message);
+      add(trailer);
     }
   }
 
@@ -197,12 +199,22 @@ class MessageKeys {
         on_key_({Kind::kAggregate, {}});
         break;
       case TrailerKey::kMarker:
+        on_key_({Kind::kMarker, {}});
+        describes_changes = true;
+        break;
       case TrailerKey::kSplit:
         describes_changes = true;
         break;
       default:
         break;
     }
+  }
+
+  void add_conflict(std::string_view message) {
+    const auto cause = CommitMessage::parse(message).conflict.value_or(ConflictTrailer{});
+    on_key_({Kind::kConflictPath, cause.path});
+    if (cause.domid) on_key_({Kind::kConflictDomain, std::to_string(*cause.domid)});
+    describes_changes = true;
   }
 
   void add_domain(std::string_view text) {

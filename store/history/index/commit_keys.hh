@@ -1,4 +1,4 @@
-// Extracts the search keys of a commit on `main` for the history index: the nodes that it changed,
+// Extracts the search keys of a commit for the history index: the nodes that it changed,
 // the domain and process that made it, and the VM names and values that it set
 // (docs/reference/git-format.md, "The index").
 #pragma once
@@ -22,6 +22,7 @@ struct CommitKey {
     kDomain = 'd',   ///< The domain with ID `text` made the change.
     /// An aggregate commit, whose records may predate earlier commits. `text` is empty.
     kAggregate = 'e',
+    kMarker = 'k',  ///< A marker, which records no change. `text` is empty.
     /// The domain with ID `text` was introduced, shut down, resumed or released, or one of its
     /// requests was refused.
     kDomainEvent = 'l',
@@ -32,7 +33,9 @@ struct CommitKey {
     /// A node was set to the value `text` (see is_indexed_value()). "…" stands for any value that
     /// the message does not show in full.
     kValue = 'v',
-    kNodeWritten = 'w',  ///< The node `text` was written.
+    kNodeWritten = 'w',     ///< The node `text` was written.
+    kConflictPath = 'x',    ///< A transaction failed because the node `text` had changed.
+    kConflictDomain = 'y',  ///< A transaction failed because of the domain with ID `text`.
   } kind = Kind::kSubtree;
   std::string_view text;
 

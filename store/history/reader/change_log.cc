@@ -33,12 +33,9 @@ class LogWalker {
   [[nodiscard]] bool matches_all_paths() const { return filter_.path.empty(); }
 
   [[nodiscard]] ChainQuery query() const {
-    ChainQuery query{.after_seq = filter_.after_seq,
-                     .up_to_seq = filter_.up_to_seq,
-                     .since_us = filter_.since_us,
-                     .until_us = filter_.until_us,
-                     .include_aggregates = true,
-                     .index_visitor = filter_.index_visitor};
+    ChainQuery query = filter_.range();
+    query.include_aggregates = true;
+    query.index_visitor = filter_.index_visitor;
     query.key_filters = filter_.key_filters;
     if (!matches_all_paths()) {
       query.key_filters.emplace_back(
@@ -59,6 +56,8 @@ class LogWalker {
     if (filter_.since_us && commit.time_us < *filter_.since_us) return false;
     if (filter_.until_us && commit.time_us > *filter_.until_us) return false;
     if (filter_.up_to_seq && commit.seq() > *filter_.up_to_seq) return false;
+    if (commit.is_boundary() && commit.message.after_seq > filter_.up_to_seq.value_or(~Seq{0}))
+      return false;
     return !filter_.domain || domain_of(commit) == filter_.domain;
   }
 
@@ -82,6 +81,7 @@ class LogWalker {
   }
 
   Result<void> visit_commit(const CommitHead& head, const std::string& bytes) {
+    if (head.is_marker || (head.is_boundary && !head.gap)) return {};
     if (head.is_squashed) return visit_records(head, bytes);
     const auto is_touched = VXS_TRY(touches(head));
     if (head.aggregated && is_touched) return visit_records(head, bytes);
@@ -131,6 +131,19 @@ class LogWalker {
 Result<void> walk_log(const Repository& repository, const ObjectId& head, const LogFilter& filter,
                       const std::function<bool(const LogEntry&)>& visit) {
   return LogWalker(repository, filter, visit).run(head);
+}
+
+Result<void> walk_failed(const Repository& repository, const ChainQuery& query,
+                         const std::function<bool(const HistoryCommit&)>& visit) {
+  const ObjectId head = VXS_TRY(repository.failed_head());
+  Result<HistoryCommit> transaction;
+  VXS_TRY(walk_chain(repository, head, query, [&](const CommitHead& link, const std::string&) {
+    if (link.second_parent.is_null() || link.time_us < query.since_us) return true;
+    transaction = read_commit(repository, link.second_parent);
+    return transaction && visit(*transaction);
+  }));
+  VXS_TRY(transaction);
+  return {};
 }
 
 std::optional<DomId> domain_of(const HistoryCommit& commit) { return commit.message.domid(); }

@@ -28,6 +28,12 @@ struct LogFilter {
   std::optional<Seq> up_to_seq{};           ///< Upper bound on the sequence number, inclusive.
   std::vector<KeyPredicate> key_filters{};  ///< See ChainQuery::key_filters.
   IndexVisitor index_visitor{};             ///< See ChainQuery::index_visitor.
+
+  /// Returns a query that has only the bounds on sequence numbers and times.
+  [[nodiscard]] ChainQuery range() const {
+    return {
+        .after_seq = after_seq, .up_to_seq = up_to_seq, .since_us = since_us, .until_us = until_us};
+  }
 };
 
 struct LogEntry {
@@ -38,10 +44,16 @@ struct LogEntry {
 /// Calls `visit` for each matching commit reachable from `head`, newest first, until it returns
 /// false. The records of a squashed commit are visited individually (see expand_records()). A path
 /// filter follows the node when it changes from a file to a directory or moves into a bucket.
+/// Markers and the oldest boundary are omitted, and a hole is visited as a gap.
 /// Errors: kIo.
 [[nodiscard]] Result<void> walk_log(const Repository& repository, const ObjectId& head,
                                     const LogFilter& filter,
                                     const std::function<bool(const LogEntry&)>& visit);
+
+/// Calls `visit` for each failed transaction in the range of `query`, newest first, until it
+/// returns false. The key filters apply to the transactions. Errors: kIo.
+[[nodiscard]] Result<void> walk_failed(const Repository& repository, const ChainQuery& query,
+                                       const std::function<bool(const HistoryCommit&)>& visit);
 
 /// Returns the domid in the `Domain:` trailer, or nullopt for the daemon's own changes and for
 /// bookkeeping commits.

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <memory>
 #include <optional>
@@ -23,12 +24,14 @@ namespace vxs::store::reader {
 namespace {
 
 constexpr const char* kCorruptAdvice =
-    "fetch the object from a mirror of this repository, or wait for it to expire; the daemon sets "
-    "damage aside if it prevents new commits, and no Xenstore data is lost";
+    "fetch the object from a mirror of this repository; no Xenstore data is lost";
+constexpr const char* kRepairAdvice =
+    "check the disk, then run 'vxs fsck --repair' to set the damaged epoch aside; no Xenstore data "
+    "is lost";
 constexpr const char* kIndexAdvice =
     "delete the file, and do not use --trust-index until then; the daemon rebuilds its own index";
 constexpr const char* kStateAdvice =
-    "restart the daemon, which corrects or replaces the file; a copy does not need it";
+    "restart the daemon, which replaces the file; a copy does not need it";
 constexpr const char* kModifiedAdvice =
     "a program other than vxenstored modified the repository; stop the daemon, move the repository "
     "aside (keep it as evidence) and start the daemon again; it creates a new history from the "
@@ -40,12 +43,18 @@ class Checker {
       : repository_(repository), report_(report) {}
 
   CheckCounts run() {
-    const auto head = repository_.main_head();
-    if (head) {
-      check_chain(*head);
-    } else if (head.error().kind != Error::Kind::kNotFound) {
-      add_finding(head.error().message, kCorruptAdvice);
+    BranchHeads heads;
+    for (const BranchIndex branch : kBranches) {
+      const auto head = files_.read_ref(branch_ref(branch));
+      if (!head) add_finding(head.error().message, kStateAdvice);
+      heads[branch] = head.value_or(ObjectId{});
     }
+    epochs_ = read_epochs(files_).value_or(std::vector<Epoch>());
+    const auto shallow = files_.read_shallow();
+    if (!shallow) add_finding(shallow.error().message, kStateAdvice);
+    boundaries_ = shallow.value_or(std::set<ObjectId>());
+    check_epochs(heads);
+    for (const BranchIndex branch : kBranches) check_chain(heads[branch], branch == kMainBranch);
     check_other_refs();
     check_packs();
     check_state_files();
@@ -61,6 +70,14 @@ class Checker {
   };
 
   void add_finding(std::string message, const char* advice) {
+    if (current_epoch_ != 0) {
+      if (has_expired(current_epoch_)) return;
+      message.insert(0, fmt::format("epoch {}: ", current_epoch_));
+      if (advice == kCorruptAdvice) {
+        counts_.damaged_epochs.insert(current_epoch_);
+        advice = kRepairAdvice;
+      }
+    }
     if (current_ref_) {
       // The daemon may have deleted the commits of this ref since the check began.
       const auto target = repository_.ref(current_ref_->name);
@@ -70,21 +87,69 @@ class Checker {
     report_({std::move(message), advice});
   }
 
-  /// Follows first parents until a commit that has already been checked.
-  void check_chain(ObjectId id) {
+  /// Returns true if the daemon has removed the epoch since the check began.
+  bool has_expired(EpochNumber number) {
+    const auto epochs = read_epochs(files_).value_or(epochs_);
+    const auto epoch = std::ranges::find(epochs, number, &Epoch::number);
+    return epoch == epochs.end() || epoch->is_set_aside;
+  }
+
+  /// Checks each epoch separately, so that damage in one does not hide the older ones.
+  void check_epochs(const BranchHeads& heads) {
+    for (const Epoch& epoch : epochs_) {
+      if (epoch.is_set_aside || epoch.awaits_snapshot()) continue;
+      current_epoch_ = epoch.number;
+      for (const BranchIndex branch : kBranches) {
+        check_epoch_start(epoch.start.heads[branch]);
+        check_chain(&epoch == &epochs_.back() ? heads[branch] : epoch.end.heads[branch],
+                    branch == kMainBranch);
+      }
+    }
+    current_epoch_ = 0;
+  }
+
+  void check_epoch_start(const ObjectId& start) {
+    if (start.is_null() || chain_commits_.contains(start) || !boundaries_.insert(start).second)
+      return;
+    // During an expiry, the daemon updates `shallow` just before it deletes the parent.
+    const auto commit = read_commit(repository_, start);
+    if (!commit || commit->parents.empty() || read_commit(repository_, commit->parents[0]) ||
+        files_.read_shallow().value_or(boundaries_).contains(start))
+      return;
+    add_finding(fmt::format("the file shallow lacks the boundary {}", start.hex()), kStateAdvice);
+  }
+
+  /// Follows first parents until a boundary or a commit that has already been checked. Then does
+  /// the same from the bases of the transactions that it found.
+  void check_chain(const ObjectId& head, bool is_main) {
+    check_first_parents(head, is_main);
+    while (!bases_.empty()) {
+      for (const ObjectId& base : std::exchange(bases_, {})) {
+        if (!chain_commits_.contains(base)) check_first_parents(base, true);
+      }
+    }
+  }
+
+  void check_first_parents(ObjectId id, bool is_main) {
     HistoryCommit child;
     while (!id.is_null()) {
-      const auto commit = read_commit(repository_, id);
-      if (!commit) return add_finding(commit.error().message, kCorruptAdvice);
       const bool is_new = chain_commits_.insert(id).second;
-      if (is_new) check_commit(*commit);
+      auto commit = read_commit(repository_, id);
+      if (!commit && is_new) add_finding(commit.error().message, kCorruptAdvice);
+      if (!commit) return;
       if (!child.id.is_null()) check_order(*commit, child);
       if (!is_new) return;
-      ++counts_.commits;
-      if (commit->is_merge()) check_branch(*commit);
-      check_tree(commit->tree);
-      child = *commit;
+      check_commit(*commit);
+      if (boundaries_.contains(id)) commit->parents.clear();
+      // Clones and archives have `failed` under other names, so recognise it by its empty tree.
+      const bool is_link = !is_main && commit->tree == empty_tree_;
+      if (commit->is_merge()) check_transaction(*commit, is_link);
+      if (!is_link) {
+        ++counts_.commits;
+        check_tree(commit->tree);
+      }
       id = commit->parents.empty() ? ObjectId{} : commit->parents.front();
+      child = *std::move(commit);
     }
   }
 
@@ -108,23 +173,26 @@ class Checker {
                       child.message.newest_seq(), parent.id.hex(), parent.message.newest_seq()),
           kModifiedAdvice);
     }
-    if (parent.committer_time > child.committer_time) {
+    if (parent.committer_time > child.committer_time && child.tree != empty_tree_) {
       add_finding(
           fmt::format("commit {} is older than its parent {}", child.id.hex(), parent.id.hex()),
           kModifiedAdvice);
     }
   }
 
-  void check_branch(const HistoryCommit& merge) {
+  void check_transaction(const HistoryCommit& merge, bool has_failed) {
     const auto branch = read_commit(repository_, merge.parents[1]);
     if (!branch) return add_finding(branch.error().message, kCorruptAdvice);
-    ++counts_.commits;
-    if (branch->seq() != merge.seq() || branch->parents.size() != 1) {
+    ++(has_failed ? counts_.conflicts : counts_.commits);
+    const bool is_boundary = boundaries_.contains(branch->id);
+    if (branch->seq() != merge.seq() || (!is_boundary && branch->parents.size() != 1) ||
+        branch->is_failed_transaction() != has_failed) {
       add_finding(fmt::format("commit {} is not the transaction that belongs to merge {}",
                               branch->id.hex(), merge.id.hex()),
                   kModifiedAdvice);
     }
     check_tree(branch->tree);
+    if (!is_boundary && !branch->parents.empty()) bases_.push_back(branch->parents.front());
   }
 
   void check_other_refs() {
@@ -134,15 +202,14 @@ class Checker {
       const std::string name = "refs/" + suffix;
       // A clone has the symbolic ref refs/remotes/origin/HEAD.
       const bool is_symbolic = name.starts_with("refs/remotes/") && name.ends_with("/HEAD");
-      if (name == RepositoryFiles::kMain || is_symbolic) continue;
+      if (name == branch_ref(kMainBranch) || name == branch_ref(kFailedBranch) || is_symbolic)
+        continue;
       const auto target = files_.read_ref(name);
       if (!target) add_finding(target.error().message, kCorruptAdvice);
       if (!target || target->is_null()) continue;
       current_ref_ = {name, *target};
-      if (name.starts_with("refs/conflicts/")) {
-        check_conflict(*current_ref_);
-      } else if (!name.starts_with("refs/tags/") || !repository_.object(*target, GIT_OBJECT_TAG)) {
-        check_chain(*target);
+      if (!name.starts_with("refs/tags/") || !repository_.object(*target, GIT_OBJECT_TAG)) {
+        check_chain(*target, false);
       }
       current_ref_.reset();
     }
@@ -154,30 +221,29 @@ class Checker {
     }
   }
 
-  void check_conflict(const GitRefName& ref) {
-    const auto commit = read_commit(repository_, ref.target);
-    if (!commit) return add_finding(commit.error().message, kCorruptAdvice);
-    ++counts_.conflicts;
-    if (ref.name != fmt::format("refs/conflicts/{}", commit->seq())) {
-      report_({fmt::format("{} points to commit {}, which is #{}", ref.name, commit->id.hex(),
-                           commit->seq()),
-               kModifiedAdvice});
-    }
-    check_tree(commit->tree);
-    if (!commit->parents.empty()) check_chain(commit->parents.front());
+  /// Returns the epoch that needs this pack, or 0.
+  EpochNumber find_pack_owner(const std::string& pack) {
+    if (files_.read_state("obsolete").value_or("").find(pack) != std::string::npos) return 0;
+    const auto owner = std::ranges::find_if(
+        epochs_, [&](const Epoch& epoch) { return epoch.owns(parse_epoch_file(pack).epoch); });
+    return owner == epochs_.end() ? 0 : owner->number;
   }
 
   void check_packs() {
     ObjectHasher hasher;
+    bool are_intact = true;
     for (const std::string& name : files_.pack_names().value_or(std::vector<std::string>())) {
-      if (name.ends_with(".keep")) check_checksum("objects/pack/" + name);
       if (!name.ends_with(".idx")) continue;
-      const std::string stem = files_.path() + "/objects/pack/" + name.substr(0, name.rfind('.'));
-      const auto result = verify_pack(*env_, stem, hasher);
+      const std::string pack = name.substr(0, name.rfind('.'));
+      const auto result = verify_pack(*env_, files_.path() + "/objects/pack/" + pack, hasher);
       // The daemon may have just deleted the pack.
-      if (!result && result.error().code != ENOENT) {
-        add_finding(result.error().message, kCorruptAdvice);
-      }
+      if (result || result.error().code == ENOENT) continue;
+      if (std::exchange(are_intact, false)) counts_.damaged_epochs.clear();
+      const Error& error = result.error();
+      if (error.kind == Error::Kind::kDamaged || error.code == EIO)
+        current_epoch_ = find_pack_owner(pack);
+      add_finding(error.message, kCorruptAdvice);
+      current_epoch_ = 0;
     }
   }
 
@@ -190,7 +256,7 @@ class Checker {
   void check_checksum(const std::string& name) {
     const auto file = files_.read_checked(name);
     if (!file) return add_finding(file.error().message, kStateAdvice);
-    if (file->is_corrupt() || file->state == CheckedContents::State::kCorrected) {
+    if (file->is_corrupt()) {
       add_finding(fmt::format("corrupt file {}: wrong checksum", name), kStateAdvice);
     }
   }
@@ -200,10 +266,10 @@ class Checker {
     const std::string directory = files_.path() + '/' + std::string(kIndexDirectory);
     for (const std::string& name :
          env_->list_directory(directory).value_or(std::vector<std::string>())) {
-      const auto newest = ObjectId::from_hex(name);
-      if (!newest || !chain_commits_.contains(*newest)) continue;
+      const ObjectId newest = parse_epoch_file(name).id;
+      if (!chain_commits_.contains(newest)) continue;
       const auto bytes = env_->read_file(fmt::format("{}/{}", directory, name));
-      if (!bytes || matches_commits(*bytes, *newest).value_or(true)) continue;
+      if (!bytes || matches_commits(*bytes, newest).value_or(true)) continue;
       add_finding(fmt::format("index file {}/{} does not match the commits", kIndexDirectory, name),
                   kIndexAdvice);
     }
@@ -220,10 +286,9 @@ class Checker {
           return {};
         });
     while (builder.size() < part->size() && !id.is_null()) {
+      if (boundaries_.contains(id)) return false;  // Its change has expired.
       const auto text = VXS_TRY(repository_.object(id, GIT_OBJECT_COMMIT));
       const ChainCommit commit = VXS_TRY(builder.add(id, text));
-      // A part that spans the end of an epoch would hide that epoch from queries.
-      if (builder.size() > 1 && commit.epoch != 0) return false;
       id = commit.parent;
     }
     return builder.encode() == bytes;
@@ -260,8 +325,9 @@ class Checker {
       const auto file = repository_.blob(entry.id);
       if (!file) {
         add_finding(file.error().message, kCorruptAdvice);
-      } else if (!file->ends_with('\n') ||
-                 !parse_permissions(std::string_view(*file).substr(0, file->size() - 1))) {
+      } else if (entry.name != "stale" &&
+                 (!file->ends_with('\n') ||
+                  !parse_permissions(std::string_view(*file).substr(0, file->size() - 1)))) {
         add_finding(fmt::format("tree {}: invalid permissions in {}", id.hex(),
                                 protocol::escaped(entry.name)),
                     kModifiedAdvice);
@@ -321,7 +387,12 @@ class Checker {
   std::unordered_set<ObjectId, ObjectIdHash> seen_;
   std::vector<PendingTree> pending_;
   std::unordered_set<ObjectId, ObjectIdHash> chain_commits_;
-  std::optional<GitRefName> current_ref_;  // The ref being checked, unless it is `main`.
+  std::vector<ObjectId> bases_;
+  std::vector<Epoch> epochs_;
+  std::set<ObjectId> boundaries_;
+  const ObjectId empty_tree_ = ObjectHasher().hash(ObjectType::kTree, "");
+  EpochNumber current_epoch_ = 0;          // The epoch being checked, if any.
+  std::optional<GitRefName> current_ref_;  // The ref being checked, unless it is a branch.
   std::unique_ptr<Env> env_ = make_posix_env();
   RepositoryFiles files_{*env_, repository_.path(), false};
 };

@@ -3,8 +3,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <string>
 
+#include "store/history/format/epochs.hh"
 #include "store/history/reader/repository.hh"
 
 namespace vxs::store::reader {
@@ -17,15 +19,19 @@ struct Finding {
 /// Numbers of objects checked. `conflicts` counts the commits of failed transactions.
 struct CheckCounts {
   std::uint64_t commits = 0, trees = 0, blobs = 0, conflicts = 0;
+  /// The epochs to set aside. Empty for a clone. If a pack is corrupt, only the epochs with such
+  /// packs are listed, because a corrupt copy of an object can hide an intact one.
+  std::set<EpochNumber> damaged_epochs;
 };
 
-/// Reads every object reachable from any ref once (libgit2 verifies the
-/// hashes unless that is disabled) and checks that:
+/// Reads every object that is reachable from a ref or an epoch, back to the `shallow` boundaries
+/// (libgit2 verifies the hashes unless that is disabled), and checks that:
 /// - refs point to commits;
 /// - sequence numbers strictly decrease along first parents, except that a commit with
 ///   `After-Seq:`, such as a directory split, may repeat its parent's number;
 /// - a merge and its second parent have the same sequence number;
-/// - committer times never go backwards;
+/// - committer times never go backwards on `main`;
+/// - `failed` refers only to failed transactions, and `main` to none;
 /// - trees follow docs/reference/git-format.md: every leaf and directory has a `.meta` line, and
 ///   every value ends with a newline;
 /// - the checksums of the packs, their indexes and the state files are valid;

@@ -6,8 +6,9 @@
 #include <utility>
 
 #include "store/base/time_text.hh"
-#include "store/history/format/epochs.hh"
+#include "store/history/format/stale_paths.hh"
 #include "store/history/git/commit_object.hh"
+#include "store/history/reader/boundary.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -21,24 +22,17 @@ tl::unexpected<Error> malformed_commit(const ObjectId& id) {
   return io_error(fmt::format("cannot parse commit {}", id.hex()));
 }
 
-/// Returns `own` unless it is empty, and otherwise the first non-empty `field` of any record.
-std::string_view own_or_first(std::string_view own, const std::vector<RecordTrailer>& records,
-                              std::string_view RecordTrailer::*field) noexcept {
-  for (auto record = records.begin(); own.empty() && record != records.end(); ++record) {
-    own = (*record).*field;
-  }
-  return own;
-}
-
 }  // namespace
 
-std::string_view HistoryCommit::domain_event() const noexcept {
-  return own_or_first(message.domain_event, message.records, &RecordTrailer::domain_event);
-}
+std::string_view HistoryCommit::domain_event() const noexcept { return message.domain_event; }
 
 std::string_view HistoryCommit::started_by() const noexcept {
   if (!inherited_started_by.empty()) return inherited_started_by;
-  return own_or_first(message.started_by, message.records, &RecordTrailer::started_by);
+  if (!message.started_by.empty()) return message.started_by;
+  for (const RecordTrailer& record : message.records) {
+    if (!record.started_by.empty()) return record.started_by;
+  }
+  return {};
 }
 
 std::vector<DisplayedTrailer> HistoryCommit::trailers() const {
@@ -97,15 +91,19 @@ Result<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes)
   head.is_squashed = is_squashed_commit(message);
   head.gap = gap_trailer(message);
   if (head.is_after_seq) {
-    head.previous_epoch = previous_epoch_trailer(message);
-    head.is_structural = is_boundary_commit(message) || is_split_commit(message);
+    head.is_marker = is_marker_commit(message);
+    // A revision must resolve to the tree that marks its stale values.
+    const bool marks_stale =
+        head.is_marker && find_trailer(message, TrailerKey::kMarker) == kStaleMarker;
+    head.is_structural = (head.is_marker && !marks_stale) || is_split_commit(message);
+    head.is_boundary = find_trailer(message, TrailerKey::kReason) == kBoundaryReason;
     head.aggregated = aggregated_trailer(message);
   }
   return head;
 }
 
 Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id) {
-  const auto object = VXS_TRY(repository.object(id, GIT_OBJECT_COMMIT));
+  const auto object = VXS_TRY(read_commit_text(repository, id));
   return parse_commit(id, object);
 }
 
@@ -114,18 +112,17 @@ Result<HistorySource> history_source(const Repository& repository) {
   return read_commit(repository, head).map(&HistoryCommit::source);
 }
 
-std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch) {
-  if (epoch == 0) return std::nullopt;
-  const auto end = repository.ref(epoch_ref(epoch));
-  // The epoch may have expired since the ref was read.
-  return end && repository.object(*end, GIT_OBJECT_COMMIT) ? std::optional(*end) : std::nullopt;
+Result<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id) {
+  const auto object = VXS_TRY(read_commit_text(repository, id));
+  return parse_commit_head(id, object);
 }
 
-Result<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id) {
-  const auto object = VXS_TRY(repository.object(id, GIT_OBJECT_COMMIT));
-  auto head = parse_commit_head(id, object);
-  const auto end = head ? epoch_end(repository, head->previous_epoch) : std::nullopt;
-  return end ? read_commit_head(repository, *end) : head;
+Result<CommitHead> skip_markers(const Repository& repository, const ObjectId& id) {
+  auto commit = read_commit_head(repository, id);
+  while (commit && commit->is_marker && !commit->first_parent.is_null()) {
+    commit = read_commit_head(repository, commit->first_parent);
+  }
+  return commit;
 }
 
 }  // namespace vxs::store::reader

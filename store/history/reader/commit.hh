@@ -18,6 +18,9 @@
 
 namespace vxs::store::reader {
 
+/// The `Reason:` of the snapshot that stands for a boundary (boundary.hh). It is never stored.
+inline constexpr std::string_view kBoundaryReason = "older history has expired";
+
 /// A trailer as text, for display.
 struct DisplayedTrailer {
   TrailerKey key = TrailerKey::kUnknown;
@@ -44,6 +47,7 @@ struct HistoryCommit {
   /// Returns the range of a squashed or aggregate commit.
   [[nodiscard]] std::optional<RecordRange> record_range() const { return message.range; }
   [[nodiscard]] bool is_merge() const noexcept { return parents.size() > 1; }
+  [[nodiscard]] bool is_boundary() const noexcept { return message.reason == kBoundaryReason; }
   [[nodiscard]] bool is_failed_transaction() const noexcept {
     return message.conflict || message.has_malformed(TrailerKey::kConflictsWith);
   }
@@ -78,29 +82,24 @@ struct CommitHead {
   bool is_after_seq = false;
   Seq first_seq = 0;         ///< The first record of a squashed commit; otherwise equal to `seq`.
   bool is_squashed = false;  ///< Contains several records.
-  /// Changes no node: the commit splits a directory into buckets, or joins the chain to a rollup.
+  /// Changes no node: the commit splits a directory into buckets, or is a marker.
   bool is_structural = false;
-  /// The sequence number that identifies the epoch that ended here, or 0. The ref
-  /// refs/epochs/<previous_epoch> has that epoch's individual commits, which this commit's
-  /// ancestors contain only in rolled-up form.
-  Seq previous_epoch = 0;
+  bool is_marker = false;    ///< Records no change. Queries do not show it.
+  bool is_boundary = false;  ///< The snapshot that stands for a boundary; see boundary.hh.
   /// Set for an aggregate commit, which records earlier changes of over-quota guests.
   std::optional<RecordRange> aggregated;
   std::optional<RecordRange> gap;  ///< Records that are missing between the parent and this commit.
 };
 [[nodiscard]] Result<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes);
 
-/// Reads and parses a commit. Errors: kIo.
+/// Reads and parses a commit. A boundary is read as a snapshot; see boundary.hh. Errors: kIo.
 [[nodiscard]] Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id);
 /// Reports whether `vxs ingest` wrote the history, and from what kind of input. Reads only the head
 /// of `main`. Errors: kNotFound (no commits yet), kIo.
 [[nodiscard]] Result<HistorySource> history_source(const Repository& repository);
-/// Returns the last commit of an epoch. Returns nullopt if `epoch` is 0, or if the epoch has
-/// expired or was not cloned.
-[[nodiscard]] std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch);
-/// Reads the CommitHead of `id`. If that commit joins `main` to `rollup/1m` and the previous epoch
-/// still exists, reads the epoch's last commit instead, which has the same tree. Following first
-/// parents with this function therefore visits every individual commit that is still available.
+/// Like read_commit(). Following first parents visits all retained commits, even beyond a hole.
 [[nodiscard]] Result<CommitHead> read_commit_head(const Repository& repository, const ObjectId& id);
+/// Like read_commit_head(), but continues with the first parent of a marker.
+[[nodiscard]] Result<CommitHead> skip_markers(const Repository& repository, const ObjectId& id);
 
 }  // namespace vxs::store::reader

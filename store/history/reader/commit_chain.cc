@@ -13,7 +13,7 @@
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
-#include "store/history/format/epochs.hh"
+#include "store/history/reader/boundary.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -56,8 +56,12 @@ std::shared_ptr<const std::string_view> map_file(const std::string& path) {
 Part find_part(const Repository& repository, const ObjectId& newest) {
   const auto cached = repository.parts().find(newest);
   if (cached != repository.parts().end()) return cached->second;
-  if (!repository.trusts_index()) return nullptr;
-  const auto bytes = map_file(index_directory(repository) + '/' + newest.hex());
+  const std::string path = repository.index_file(newest);
+  // A part that ends at a boundary belongs to an epoch that is being deleted.
+  if (path.empty() || repository.shallow().contains(newest)) return nullptr;
+  const auto bytes = map_file(path);
+  // The part may just have expired. If this fails, reading its commits reports the error.
+  if (!bytes) (void)repository.refresh();
   auto part = bytes ? IndexPart::parse(*bytes, bytes) : std::nullopt;
   if (!part) return nullptr;
   return repository.parts()[newest] = std::make_shared<const IndexPart>(*std::move(part));
@@ -79,16 +83,17 @@ Result<Part> build_part(const Repository& repository, const ObjectId& newest,
   IndexBuilder builder(object_reader(repository));
   ObjectId id = newest;
   while (builder.size() < max_commits && !id.is_null()) {
-    const auto text = repository.object(id, GIT_OBJECT_COMMIT);
+    const auto text = read_commit_text(repository, id);
     // Return the readable commits first. The error is reported when the next part is built.
     if (!text && builder.size() > 0) break;
     if (!text) return tl::make_unexpected(text.error());
-    if (builder.size() > 0 && previous_epoch_trailer(*text) != 0) break;
+    const bool is_boundary = find_trailer(*text, TrailerKey::kReason) == kBoundaryReason;
+    if (builder.size() > 0 && is_boundary) break;
     const auto added = builder.add(id, *text);
     if (!added && builder.size() > 0) break;
     if (!added) return io_error(added.error().message);
     id = added->parent;
-    if (find_part(repository, id)) break;
+    if (is_boundary || find_part(repository, id)) break;
   }
   auto part = IndexPart::parse(builder.encode());
   return repository.parts()[newest] = std::make_shared<const IndexPart>(*std::move(part));
@@ -132,7 +137,7 @@ struct ChainPosition {
 Result<ChainPosition> find_position(const Repository& repository, const ObjectId& id) {
   ChainPosition position;
   const auto main = repository.main_head();
-  if (!main || *main == id || !repository.trusts_index() ||
+  if (!main || *main == id || !repository.trusts_index() || repository.failed_head() == id ||
       ::access(index_directory(repository).c_str(), F_OK) != 0)
     return position;
   const auto commit = VXS_TRY(read_commit_head(repository, id));
@@ -145,7 +150,7 @@ Result<ChainPosition> find_position(const Repository& repository, const ObjectId
     for (std::size_t step = 0; step < 2 * part.size(); ++step) {
       const std::size_t i = step % 2 == 0 ? guess + step / 2 : guess - 1 - step / 2;  // May wrap.
       if (i >= part.size() || id_of(i) != commit.id) continue;
-      position = {repository.parts().at(id_of(0)), id_of(0), i};
+      position = {find_part(repository, id_of(0)), id_of(0), i};
       return false;
     }
     return part.newest_seq() >= commit.seq;
@@ -262,18 +267,6 @@ Result<void> walk_index_parts(const Repository& repository, const ObjectId& newe
       return io_error("cannot read the history index: it contains a cycle; remove " +
                       index_directory(repository));
     ChainPosition position{find_part(repository, id), id, 0};
-    Seq epoch = position.part ? position.part->epoch() : 0;
-    if (!position.part) {
-      const auto text = VXS_TRY(repository.object(id, GIT_OBJECT_COMMIT));
-      epoch = previous_epoch_trailer(text);
-    }
-    if (epoch != 0) {
-      const auto end = repository.ref(epoch_ref(epoch));
-      if (end && (find_part(repository, *end) || epoch_end(repository, epoch))) {
-        id = *end;
-        continue;
-      }
-    }
     if (!position.part && id == newest) {
       auto found = VXS_TRY(find_position(repository, id));
       if (found.part) position = std::move(found);
@@ -300,7 +293,7 @@ Result<void> walk_chain(
   };
   Result<void> status;
   const auto visit_commit = [&](const ObjectId& id) {
-    const auto bytes = repository.object(id, GIT_OBJECT_COMMIT);
+    const auto bytes = read_commit_text(repository, id);
     const auto head = bytes ? parse_commit_head(id, *bytes) : tl::make_unexpected(bytes.error());
     if (!head) {
       status = tl::make_unexpected(head.error());
@@ -330,6 +323,16 @@ Result<void> walk_chain(
   const auto done = walk_index_parts(repository, newest, visit_part);
   if (done && visit_oldest) (void)visit_oldest();
   return done ? status : done;
+}
+
+KeyPruner prune_other_kinds(CommitKey::Kind kind) {
+  return [kind](const CommitKey& key) {
+    return key.kind == kind ? std::nullopt : std::optional<std::size_t>(0);
+  };
+}
+
+IndexPart::SearchResult find_keys(const IndexPart& part, CommitKey::Kind kind) {
+  return part.find([](const CommitKey&) { return true; }, prune_other_kinds(kind));
 }
 
 }  // namespace vxs::store::reader

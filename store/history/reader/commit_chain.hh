@@ -1,5 +1,5 @@
-// Walks the commit chain: the first parents of a commit, newest first. Where an epoch has not yet
-// expired, the walk follows its individual commits instead of the rollup that covers them.
+// Walks the commit chain: the first parents of a commit, newest first. The walk continues across
+// holes, and ends at the oldest boundary (boundary.hh).
 //
 // The index (store/history/index/index_part.hh) lets the walk skip commits that cannot match a
 // query. Missing index parts are built in memory on demand, so results are the same with or without
@@ -63,10 +63,15 @@ using CommitIdLookup = std::function<ObjectId(std::size_t commit)>;
 
 /// Calls `visit` for each index part, newest first, until it returns false. Only the commits from
 /// position `first` onwards belong to the chain. Get commit IDs from `id_of`, which verifies them,
-/// rather than from the part. Errors: kIo.
+/// rather than from the part. A boundary is the only commit of its part. Errors: kIo.
 [[nodiscard]] Result<void> walk_index_parts(
     const Repository& repository, const ObjectId& newest,
     const std::function<bool(const IndexPart& part, std::size_t first,
                              const CommitIdLookup& id_of)>& visit);
+
+/// Returns the KeyPruner of a search for one kind of key.
+[[nodiscard]] KeyPruner prune_other_kinds(CommitKey::Kind kind);
+/// Returns all keys of one kind in `part`, and their commits.
+[[nodiscard]] IndexPart::SearchResult find_keys(const IndexPart& part, CommitKey::Kind kind);
 
 }  // namespace vxs::store::reader

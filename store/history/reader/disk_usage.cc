@@ -3,124 +3,147 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <filesystem>
-#include <map>
-#include <string>
 
-#include "store/base/read_text.hh"
-#include "store/base/result.hh"
-#include "store/history/format/epochs.hh"
-#include "store/history/format/pack_group_times.hh"
-#include "store/history/reader/revision_lookup.hh"
+#include "store/base/time_text.hh"
+#include "store/history/format/damage_report.hh"
+#include "store/history/format/pin_names.hh"
+#include "store/history/git/pack_file.hh"
+#include "store/history/git/repository_files.hh"
+#include "store/history/index/index_part.hh"
 
 namespace vxs::store::reader {
 namespace {
 
 constexpr double kSecondsPerDay = 86'400;
-/// The shortest period, in seconds, from which a daily growth rate is extrapolated.
-constexpr std::int64_t kMinRatePeriod = 3600;
+constexpr std::int64_t kRateWindowUs = 3600 * kSecondUs;
+/// The first minutes of a history are dominated by the initial tree.
+constexpr std::int64_t kMinRatePeriodUs = 600 * kSecondUs;
 
-/// Returns the size in bytes of each pack group, excluding obsolete packs.
-std::map<std::string, std::uint64_t> pack_group_sizes(const std::string& path) {
-  const std::string obsolete = read_text(path + "/vxenstored/obsolete").value_or("");
-  std::map<std::string, std::uint64_t> bytes;
-  std::error_code error;
-  for (const auto& file : std::filesystem::directory_iterator(path + "/objects/pack", error)) {
-    const std::filesystem::path keep = file.path();
-    const std::string name = keep.stem().string();
-    if (keep.extension() != ".keep" || obsolete.find(name) != std::string::npos) continue;
-    const std::string label = read_text(keep).value_or("");
-    for (const char* suffix : {".pack", ".idx"}) {
-      const auto size = std::filesystem::file_size(keep.parent_path() / (name + suffix), error);
-      if (!error) bytes[label.substr(0, label.find('\n'))] += size;
+std::vector<EpochUsage> epoch_periods(const std::vector<Epoch>& epochs, std::int64_t now_us) {
+  const auto valid_time = [now_us](std::int64_t time_us) {
+    return time_us <= 0 ? now_us : std::min(time_us, now_us);
+  };
+  std::vector<EpochUsage> periods;
+  Epoch previous;
+  for (const Epoch& epoch : epochs) {
+    const std::int64_t since_us = valid_time(epoch.start.time_us);
+    // An epoch whose last commit was destroyed has no end time.
+    if (!periods.empty() && previous.end.time_us == 0) periods.back().until_us = since_us;
+    periods.push_back(
+        {.epoch = epoch,
+         .since_us = since_us,
+         .until_us = valid_time(epoch.end.time_us),
+         .follows_hole = previous.is_set_aside ||
+                         previous.end.heads[kMainBranch] != epoch.start.heads[kMainBranch]});
+    previous = epoch;
+  }
+  periods.back().is_current = true;
+  return periods;
+}
+
+Result<void> add_file_sizes(RepositoryFiles& files, std::string_view directory,
+                            HistoryUsage& usage) {
+  const auto superseded = VXS_TRY(files.read_state("obsolete"));
+  const auto names = VXS_TRY(files.list(std::string(directory)));
+  for (const std::string& name : names) {
+    if (superseded.find(name.substr(0, name.find('.'))) != std::string::npos) continue;
+    const EpochNumber number = parse_epoch_file(name).epoch;
+    const std::uint64_t bytes = files.file_size(fmt::format("{}/{}", directory, name)).value_or(0);
+    for (EpochUsage& each : usage.epochs) {
+      if (each.epoch.owns(number)) each.bytes += bytes;
     }
   }
-  return bytes;
+  return {};
 }
 
-using StartTimes = std::map<std::string, std::int64_t, std::less<>>;
-
-std::optional<std::int64_t> earlier(std::optional<std::int64_t> current, std::int64_t other) {
-  return std::min(other, current.value_or(other));
-}
-
-double daily_rate(std::uint64_t bytes, std::int64_t seconds) {
-  return seconds < kMinRatePeriod
-             ? 0
-             : static_cast<double>(bytes) * kSecondsPerDay / static_cast<double>(seconds);
-}
-
-/// Measures a rollup branch. It can have two pack groups, such as "rollup/1m 0" and "rollup/1m
-/// 1234". They overlap, because trimming rewrites half of the older group into the newer one.
-TierSize measure_rollup(const std::map<std::string, std::uint64_t>& groups, const StartTimes& times,
-                        const std::string& name, std::int64_t now) {
-  TierSize tier;
-  for (const auto& [group, bytes] : groups) {
-    if (!group.starts_with(name + ' ')) continue;
-    tier.bytes += bytes;
-    const auto since = times.find(group);
-    if (since == times.end()) continue;
-    tier.since = earlier(tier.since, since->second);
-    tier.bytes_per_day = std::max(tier.bytes_per_day, daily_rate(bytes, now - since->second));
+/// Assigns each pin to the oldest epoch that contains its commit, as the writer does.
+Result<void> add_pins(RepositoryFiles& files, HistoryUsage& usage) {
+  const auto pins = VXS_TRY(files.ref_names(std::string(kPinRefPrefix)));
+  const auto packs = VXS_TRY(files.pack_names());
+  for (const std::string& pin : pins) {
+    const ObjectId commit = files.read_ref(pin_ref(pin)).value_or(ObjectId{});
+    const auto owner = std::ranges::find_if(usage.epochs, [&](const EpochUsage& each) {
+      return std::ranges::any_of(packs, [&](const std::string& name) {
+        if (!name.ends_with(".idx") || !each.epoch.owns(parse_epoch_file(name).epoch)) return false;
+        const std::string stem = files.path() + "/objects/pack/" + name.substr(0, name.rfind('.'));
+        return pack_contains(files.env(), stem, commit).value_or(false);
+      });
+    });
+    if (owner != usage.epochs.end()) {
+      owner->pins.push_back(pin);
+    } else if (usage.epochs.front().epoch.is_adopted) {
+      usage.epochs.front().pins.push_back(pin);  // The commit is a loose object.
+    }
   }
-  return tier;
+  return {};
 }
 
-/// Measures `main` and its epochs, which cover consecutive periods.
-TierSize measure_changes(const std::map<std::string, std::uint64_t>& groups,
-                         const StartTimes& times) {
-  TierSize tier;
-  bool is_known = true;  // Start times are unknown for packs fetched from another host.
-  for (const auto& [group, bytes] : groups) {
-    if (!group.empty() && !group.starts_with(kEpochGroupPrefix)) continue;
-    tier.bytes += bytes;
-    const auto since = times.find(group);
-    is_known = is_known && since != times.end();
-    if (is_known) tier.since = earlier(tier.since, since->second);
+double recent_daily_rate(const HistoryUsage& usage, std::int64_t now_us) {
+  double bytes = 0;
+  std::int64_t period_us = 0;
+  for (const EpochUsage& each : usage.epochs) {
+    const std::int64_t overlap_us = each.until_us - std::max(each.since_us, now_us - kRateWindowUs);
+    if (overlap_us <= 0 || each.epoch.is_set_aside) continue;
+    // The copy of the tree is a cost per epoch, so it counts only once the duration is known.
+    const std::uint64_t copy = each.is_current ? std::min(each.bytes, each.epoch.tree_bytes) : 0;
+    bytes += static_cast<double>(each.bytes - copy) * static_cast<double>(overlap_us) /
+             static_cast<double>(each.until_us - each.since_us);
+    period_us += overlap_us;
   }
-  if (!is_known) tier.since.reset();
-  return tier;
-}
-
-/// Returns the end time of the oldest epoch, or nullopt if no epoch has ended.
-Result<std::optional<std::int64_t>> end_of_oldest_epoch(const Repository& repository) {
-  const auto refs = VXS_TRY(repository.refs(kEpochRefPrefix));
-  std::optional<std::int64_t> end;
-  for (const GitRefName& ref : refs) {
-    const auto commit = read_commit(repository, ref.target);
-    if (!commit) continue;  // The epoch has just expired.
-    end = earlier(end, commit->committer_time);
-  }
-  return end;
+  // During a flood, the whole history can be shorter than the minimum period.
+  const bool has_filled_epochs = usage.epochs.size() > 2;
+  if (period_us < (has_filled_epochs ? 1 : kMinRatePeriodUs)) return 0;
+  return std::max(1.0, bytes * kSecondsPerDay * kSecondUs / static_cast<double>(period_us));
 }
 
 }  // namespace
 
-Result<HistorySize> measure_history(const Repository& repository, std::int64_t now) {
-  const std::string& path = repository.path();
-  if (!std::filesystem::exists(path + "/vxenstored")) {
-    return not_found(
-        fmt::format("cannot report retention for {}: it is a clone, and only the daemon's own "
-                    "repository records disk usage",
-                    path));
+Result<HistoryUsage> measure_history(const std::string& path, std::int64_t now_us) {
+  const auto env = make_posix_env();
+  RepositoryFiles files(*env, path, false);
+  const auto epochs = VXS_TRY(read_epochs(files));
+  if (epochs.empty()) {
+    return not_found(fmt::format(
+        "cannot find the epochs of {}: it is a clone, or the daemon has not opened it yet", path));
   }
-  const auto groups = pack_group_sizes(path);
-  const StartTimes times = parse_pack_group_times(
-      read_text(path + "/vxenstored/" + std::string(PackGroupTimes::kFile)).value_or(""));
-  HistorySize size{.changes = measure_changes(groups, times),
-                   .minutes = measure_rollup(groups, times, std::string(kMinuteRollup), now),
-                   .hours = measure_rollup(groups, times, std::string(kHourRollup), now)};
-  if (!size.changes.since) {
-    const auto end = VXS_TRY(end_of_oldest_epoch(repository));
-    size.changes.since = end ? end : size.minutes.since;
+  HistoryUsage usage{.epochs = epoch_periods(epochs, now_us)};
+  VXS_TRY(add_file_sizes(files, "objects/pack", usage));
+  VXS_TRY(add_file_sizes(files, kIndexDirectory, usage));
+  VXS_TRY(add_file_sizes(files, std::string(kDamagedDirectory) + "/objects/pack", usage));
+  VXS_TRY(add_pins(files, usage));
+  for (const EpochUsage& each : usage.epochs) {
+    usage.bytes += each.bytes;
+    if (usage.since_us == 0 || each.follows_hole) usage.since_us = each.since_us;
   }
-  const auto estimate_rate = [now](TierSize& tier) {
-    if (tier.since && tier.bytes_per_day == 0)
-      tier.bytes_per_day = daily_rate(tier.bytes, now - *tier.since);
+  usage.bytes_per_day = recent_daily_rate(usage, now_us);
+  return usage;
+}
+
+std::optional<Projection> project_retention(const HistoryUsage& usage,
+                                            const RetentionLimits& limits) {
+  if (usage.bytes_per_day == 0) return std::nullopt;
+  std::uint64_t pinned = 0;
+  for (const EpochUsage& each : usage.epochs) pinned += each.pins.empty() ? 0 : each.bytes;
+  if (limits.max_size != 0) pinned = std::min(pinned, limits.max_size / kPinnedSizeDivisor);
+  const auto days_within = [&](std::uint64_t size) {
+    const std::uint64_t retained = retained_bytes(size);
+    return static_cast<double>(retained - std::min(retained, pinned)) / usage.bytes_per_day;
   };
-  estimate_rate(size.changes);
-  estimate_rate(size.minutes);
-  return size;
+  std::optional<Projection> shortest;
+  const auto consider = [&shortest](double days, Projection::Limit limit) {
+    if (!shortest || days < shortest->days) shortest = {days, limit};
+  };
+  if (limits.max_size != 0) consider(days_within(limits.max_size), Projection::Limit::kMaxSize);
+  if (limits.max_age_seconds != 0) {
+    consider(static_cast<double>(limits.max_age_seconds) / kSecondsPerDay,
+             Projection::Limit::kMaxAge);
+  }
+  if (limits.spare_bytes) {
+    const std::int64_t room = static_cast<std::int64_t>(usage.bytes) + *limits.spare_bytes;
+    consider(days_within(static_cast<std::uint64_t>(std::max<std::int64_t>(room, 0))),
+             Projection::Limit::kDiskSpace);
+  }
+  return shortest;
 }
 
 }  // namespace vxs::store::reader

@@ -5,10 +5,10 @@
 #include "protocol/credentials.hh"
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
+#include "store/history/format/epochs.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/redaction.hh"
-#include "store/history/format/repair_state.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_view.hh"
@@ -111,12 +111,12 @@ Result<Seq> load_tree_from_history(const std::string& repository, PermTable& per
   auto newest = opened.main_head().and_then(read_head);
   if (!newest) {  // If only the ref is damaged, the recorded head takes its place.
     const auto recorded = VXS_TRY(read_recorded_heads(files));
-    if (!recorded.empty()) newest = read_head(recorded.front().commit);
+    if (!recorded.empty()) newest = read_head(recorded.front().heads[kMainBranch]);
   }
   const auto head = VXS_TRY(newest);
-  // A repair may have moved `main` back. Its tree is then not the latest state.
-  const auto repair = VXS_TRY(RepairState::read(files));
-  if (repair && repair->seq > head.seq && repair->has_set_aside) {
+  // After damage, `main` may point to an older commit. Its tree is then not the latest state.
+  const auto epochs = VXS_TRY(read_epochs(files));
+  if (!epochs.empty() && epochs.back().awaits_snapshot() && epochs.back().start.seq > head.seq) {
     return damaged("cannot load the tree from the history: its newest commits were set aside");
   }
   if (head.seq == 0)

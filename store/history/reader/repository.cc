@@ -6,6 +6,8 @@
 #include <cerrno>
 #include <cstring>
 
+#include "store/base/text.hh"
+#include "store/history/format/epochs.hh"
 #include "store/history/format/layout_version.hh"
 #include "store/history/git/repository_files.hh"
 
@@ -13,6 +15,30 @@ namespace vxs::store::reader {
 namespace {
 
 const char* type_name(git_object_t type) { return git_object_type2string(type); }
+
+/// Rejects the formats that libgit2 cannot read. They are recognised by their files, not by
+/// `config`.
+Result<void> check_git_format(Env& env, const std::string& path) {
+  if (env.exists(path + "/reftable/tables.list")) {
+    return io_error(fmt::format(
+        "cannot open the history repository {}: the ref format reftable is not supported\nhint: "
+        "make another copy with 'git clone --mirror --ref-format=files'",
+        path));
+  }
+  constexpr std::size_t kSha256Digits = 64;
+  for (const char* const file : {"/refs/heads/main", "/packed-refs"}) {
+    const std::string text = env.read_file(path + file).value_or("");
+    std::string_view line = text;
+    if (line.starts_with('#')) consume_until(line, '\n');
+    if (line.find_first_not_of("0123456789abcdef") != kSha256Digits) continue;
+    return io_error(
+        fmt::format("cannot open the history repository {}: the object format SHA-256 is not "
+                    "supported\nhint: clone the original history, or import it into a repository "
+                    "made with 'git init --bare --object-format=sha1'",
+                    path));
+  }
+  return {};
+}
 
 }  // namespace
 
@@ -27,15 +53,13 @@ Result<Repository> Repository::open(const std::string& path, Index index) {
     const bool is_other_file =
         (error == ENOENT || error == ENOTDIR) && ::access(path.c_str(), F_OK) == 0;
     const char* const reason = is_other_file ? "not a bare Git repository" : std::strerror(error);
-    return io_error(fmt::format("cannot open the history repository {}: {}", path, reason));
+    const std::string hint =
+        result.env_->exists(path + "/.git/HEAD") ? "; use " + path + "/.git" : "";
+    return io_error(fmt::format("cannot open the history repository {}: {}{}", path, reason, hint));
   }
-  // Open only the object database: opening the repository would make libgit2 read its
-  // configuration.
-  git_odb* odb = nullptr;
-  if (git_odb_open(&odb, (path + "/objects").c_str()) != 0) {
-    return io_error(fmt::format("cannot read the objects of {}: {}", path, git_last_message()));
-  }
-  result.odb_.reset(odb);
+  VXS_TRY(check_git_format(*result.env_, path));
+  VXS_TRY(result.refresh());
+  result.shallow_at_open_ = result.shallow_;
   if (const auto head = result.main_head()) {
     const auto read = [&result](const ObjectId& id, ObjectType type) {
       // ObjectType uses Git's type numbers.
@@ -46,6 +70,37 @@ Result<Repository> Repository::open(const std::string& path, Index index) {
     if (!supported) return io_error(supported.error().message);
   }
   return result;
+}
+
+Result<void> Repository::refresh() const {
+  RepositoryFiles files(*env_, path_, false);
+  // List the index first: if an expiry has deleted a part, `shallow` then has the new boundary.
+  index_files_.clear();
+  if (const auto names =
+          trusts_index() ? files.list(std::string(kIndexDirectory)) : std::vector<std::string>()) {
+    for (const std::string& name : *names) {
+      if (const EpochFile file = parse_epoch_file(name); file.epoch != 0)
+        index_files_[file.id] = name;
+    }
+  }
+  auto shallow = VXS_TRY(files.read_shallow());
+  if (odb_ && shallow == shallow_) return {};
+  // Open only the object database: opening the repository would make libgit2 read its
+  // configuration.
+  git_odb* odb = nullptr;
+  if (git_odb_open(&odb, (path_ + "/objects").c_str()) != 0) {
+    return io_error(fmt::format("cannot read the objects of {}: {}", path_, git_last_message()));
+  }
+  odb_.reset(odb);
+  shallow_ = std::move(shallow);
+  parts_->clear();
+  return {};
+}
+
+std::string Repository::index_file(const ObjectId& newest) const {
+  const auto file = index_files_.find(newest);
+  if (file == index_files_.end()) return {};
+  return fmt::format("{}/{}/{}", path_, kIndexDirectory, file->second);
 }
 
 Result<ObjectId> Repository::ref(const std::string& name) const {
@@ -65,6 +120,14 @@ Result<ObjectId> Repository::main_head() const {
     return not_found(fmt::format("the history in {} has no commits yet", path_));
   }
   return head;
+}
+
+Result<ObjectId> Repository::failed_head() const {
+  for (const std::string_view prefix : {"refs/heads/", "refs/remotes/origin/"}) {
+    auto head = ref(std::string(prefix).append(kBranchNames[kFailedBranch]));
+    if (head || head.error().kind != Error::Kind::kNotFound) return head;
+  }
+  return ObjectId{};
 }
 
 Result<std::vector<GitRefName>> Repository::refs(std::string_view prefix) const {
@@ -90,7 +153,10 @@ Result<ObjectId> Repository::expand(const std::string& hex) const {
   if (error == GIT_EAMBIGUOUS) {
     return invalid(fmt::format("ambiguous commit ID '{}': specify more digits", hex));
   }
-  if (error != 0) return not_found(fmt::format("cannot find commit {}", hex));
+  if (error != 0) {
+    return not_found(fmt::format("cannot find commit {}{}", hex,
+                                 shallow_.empty() ? "" : ": it may have expired"));
+  }
   return from_git(full);
 }
 
@@ -98,8 +164,13 @@ Result<std::string> Repository::object(const ObjectId& id, git_object_t type) co
   git_odb_object* raw = nullptr;
   const git_oid oid = to_git(id);
   if (git_odb_read(&raw, odb_.get(), &oid) != 0) {
-    return io_error(fmt::format("cannot read {} {} in {}: {}", type_name(type), id.hex(), path_,
-                                git_last_message()));
+    std::string cause = git_last_message();
+    const auto shallow = RepositoryFiles(*env_, path_, false).read_shallow();
+    if (shallow && *shallow != shallow_at_open_) {
+      cause = "older history has expired during this command; run it again";
+    }
+    return io_error(
+        fmt::format("cannot read {} {} in {}: {}", type_name(type), id.hex(), path_, cause));
   }
   const GitOdbObject object(raw);
   if (git_odb_object_type(raw) != type) {

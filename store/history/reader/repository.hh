@@ -1,11 +1,13 @@
 // Read-only access to the Git objects and refs of a history repository.
 //
 // Safe to use while the daemon is writing: objects are immutable, and if compaction deletes a pack,
-// its objects are found in the replacement pack. A Repository is not thread-safe.
+// its objects are found in the replacement pack. Reading an object that has expired meanwhile fails
+// with a message that says so. A Repository is not thread-safe.
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -19,7 +21,7 @@
 namespace vxs::store::reader {
 
 struct GitRefName {
-  std::string name;  ///< Full name, such as "refs/conflicts/17".
+  std::string name;  ///< Full name, such as "refs/pinned/upgrade".
   ObjectId target;
 };
 
@@ -30,7 +32,7 @@ class Repository {
 
   /// Opens the bare repository at `path`. Its `config` file is never read, because the repository
   /// may be an untrusted copy and a Git configuration can name programs to run. Errors: kIo
-  /// (missing, not a repository, permission denied, or an unsupported layout version).
+  /// (missing, not a repository, permission denied, or an unsupported layout or Git format).
   [[nodiscard]] static Result<Repository> open(const std::string& path,
                                                Index index = Index::kIgnored);
 
@@ -39,6 +41,9 @@ class Repository {
   /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
   /// kIo.
   [[nodiscard]] Result<ObjectId> main_head() const;
+  /// Returns the head of the branch `failed`, which an ordinary clone has as origin/failed, or the
+  /// null ID if there is no such branch. Errors: kIo.
+  [[nodiscard]] Result<ObjectId> failed_head() const;
   /// Returns all direct refs under `prefix`, sorted by name. `prefix` must end with a slash.
   [[nodiscard]] Result<std::vector<GitRefName>> refs(std::string_view prefix) const;
   /// Returns the target of a ref. Errors: kNotFound, kIo.
@@ -57,6 +62,15 @@ class Repository {
     return object(id, GIT_OBJECT_BLOB);
   }
 
+  /// The commits in the file `shallow`, as of open() or refresh(). See boundary.hh.
+  [[nodiscard]] const std::set<ObjectId>& shallow() const noexcept { return shallow_; }
+  /// Returns the path of the index file whose newest commit is `newest`, as of open() or refresh().
+  /// Returns "" if there is none, or if the index is not trusted.
+  [[nodiscard]] std::string index_file(const ObjectId& newest) const;
+  /// Reads `shallow` and lists the index again. After an expiry, this also clears parts() and
+  /// closes the deleted packs, which frees their disk space. Errors: kIo.
+  [[nodiscard]] Result<void> refresh() const;
+
   /// Cache of the index parts that chain walks have loaded or built, keyed by their newest commit.
   using Parts = std::unordered_map<ObjectId, std::shared_ptr<const IndexPart>, ObjectIdHash>;
   [[nodiscard]] Parts& parts() const noexcept { return *parts_; }
@@ -67,7 +81,10 @@ class Repository {
   std::string path_;
   Index index_ = Index::kIgnored;
   std::unique_ptr<Env> env_ = make_posix_env();
-  GitOdb odb_;
+  mutable GitOdb odb_;
+  mutable std::set<ObjectId> shallow_;
+  std::set<ObjectId> shallow_at_open_;
+  mutable std::unordered_map<ObjectId, std::string, ObjectIdHash> index_files_;
   std::unique_ptr<Parts> parts_ = std::make_unique<Parts>();
 };
 

@@ -4,7 +4,9 @@
 #include <string_view>
 
 #include "protocol/escape.hh"
+#include "store/history/format/change_description.hh"
 #include "store/history/format/trailer.hh"
+#include "store/history/reader/tree_view.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -41,7 +43,7 @@ CommitRequests parse_requests(const HistoryCommit& commit) {
   return result;
 }
 
-CommitView::CommitView(const HistoryCommit& commit) {
+CommitView::CommitView(const HistoryCommit& commit, const Repository* repository) {
   const CommitMessage& message = commit.message;
   const std::string_view escaped_command = message.connection.command();
   command_ = protocol::unescape(escaped_command).value_or(std::string(escaped_command));
@@ -60,6 +62,13 @@ CommitView::CommitView(const HistoryCommit& commit) {
   parts_.origin.host = process_field(message.connection.peer, "host");
   parts_.origin.started_by = commit.started_by();
   parts_.changes = changes_;
+  const auto has_value = [&](std::string_view path, std::string_view value) {
+    if (repository == nullptr) return false;
+    const TreeView tree(*repository, commit.tree);
+    const auto node = tree.find(path);
+    return node && *node && tree.value(**node).value_or("") == value;
+  };
+  parts_.is_unconfirmed = has_unconfirmed_backend(parts_, has_value);
 }
 
 CommitConnection connection_of(const HistoryCommit& commit) {

@@ -42,8 +42,9 @@ struct CommitRequests {
 /// readers can reuse the writer's code to describe the commit.
 class CommitView {
  public:
-  /// `commit` must outlive this object.
-  explicit CommitView(const HistoryCommit& commit);
+  /// `commit` must outlive this object. Without `repository`, all backends in driver domains count
+  /// as unconfirmed (MessageParts::is_unconfirmed).
+  explicit CommitView(const HistoryCommit& commit, const Repository* repository = nullptr);
   CommitView(const CommitView&) = delete;
   CommitView& operator=(const CommitView&) = delete;
   /// Returns the listed changes and their author. VM names are not filled in.

@@ -12,8 +12,9 @@
 #include "store/base/result.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/epochs.hh"
 #include "store/history/format/pin_names.hh"
+#include "store/history/reader/boundary.hh"
+#include "store/history/reader/change_log.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 
@@ -102,6 +103,14 @@ Result<ObjectId> find_state(const Repository& repository, const ObjectId& newest
   return found;
 }
 
+/// Fails if `query` overlaps an expired range of the chain from `newest`.
+Result<void> check_retained(const Repository& repository, const ObjectId& newest,
+                            const ChainQuery& query, std::string_view name) {
+  const auto ranges = VXS_TRY(find_expired(repository, newest, query));
+  if (ranges.empty()) return {};
+  return not_found(fmt::format("cannot find {}: {}", name, ranges.front().describe()));
+}
+
 Revision revision_of_commit(const ObjectId& id) {
   Revision revision;
   revision.kind = Revision::Kind::kCommit;
@@ -176,13 +185,22 @@ Result<ObjectId> resolve_revision(const Repository& repository, const Revision& 
   if (revision.kind == Revision::Kind::kSeq) {
     VXS_TRY(check_recorded(repository, *head, revision.seq));
   }
-  auto found = revision.kind == Revision::Kind::kTime ? find_time(repository, *head, revision.to_us)
-                                                      : find_state(repository, *head, revision.seq);
+  const bool is_time = revision.kind == Revision::Kind::kTime;
+  auto found = is_time ? find_time(repository, *head, revision.to_us)
+                       : find_state(repository, *head, revision.seq);
+  const std::string name =
+      is_time ? format_local_time(revision.from_us) : fmt::format("#{}", revision.seq);
+  // The states at both ends of an expired range still exist.
+  ChainQuery inside = is_time
+                          ? ChainQuery{.since_us = revision.to_us + 1, .until_us = revision.from_us}
+                          : ChainQuery{.after_seq = revision.seq, .up_to_seq = revision.seq};
+  // If the clock was set back, a retained commit can have an earlier time than a boundary before
+  // it.
+  if (is_time && found && !found->is_null())
+    inside.after_seq = VXS_TRY(read_commit_head(repository, *found)).seq;
+  VXS_TRY(check_retained(repository, *head, inside, name));
   if (!found || !found->is_null()) return found;
   const auto oldest = VXS_TRY(find_oldest(repository, *head));
-  const std::string name = revision.kind == Revision::Kind::kTime
-                               ? format_local_time(revision.from_us)
-                               : fmt::format("#{}", revision.seq);
   return not_found(
       fmt::format("cannot find {0}: revision is older than the history, which starts with #{1} at "
                   "{2}; use {1} or a later revision",
@@ -206,23 +224,25 @@ Result<Revision> parse_revision(const Repository& repository, std::string_view t
   const auto start =
       VXS_TRY(base->kind == Revision::Kind::kSeq ? find_seq(repository, base->seq)
                                                  : resolve_revision(repository, *base));
-  auto commit = read_commit_head(repository, start);
+  auto commit = skip_markers(repository, start);
   for (const auto& [parent, count] : *steps) {
     for (std::uint32_t i = 0; commit && i < count; ++i) {
+      if (commit->is_boundary) {
+        return not_found(fmt::format("cannot resolve '{}': the history before #{} has expired",
+                                     text, commit->seq));
+      }
       const ObjectId next = parent == 1 ? commit->first_parent : commit->second_parent;
       if (parent > 2 || next.is_null()) {
         return not_found(fmt::format("cannot resolve '{}': #{} has no parent{}", text, commit->seq,
                                      parent == 1 ? "" : fmt::format(" number {}", parent)));
       }
-      commit = read_commit_head(repository, next);
+      commit = skip_markers(repository, next);
     }
   }
   return commit.map([](const CommitHead& head) { return revision_of_commit(head.id); });
 }
 
 Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
-  auto conflict = repository.ref(fmt::format("refs/conflicts/{}", seq));
-  if (conflict || conflict.error().kind != Error::Kind::kNotFound) return conflict;
   auto head = repository.main_head();
   if (!head) return head;
   ObjectId found;
@@ -236,11 +256,19 @@ Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
     return !covers_seq && commit.seq >= seq;
   };
   auto done = walk_chain(repository, *head, {.up_to_seq = seq}, visit_commit);
+  const ChainQuery exactly{.after_seq = seq - std::min<Seq>(seq, 1), .up_to_seq = seq};
+  if (done && found.is_null()) {
+    done = walk_failed(repository, exactly, [&](const HistoryCommit& transaction) {
+      found = transaction.id;
+      return false;
+    });
+  }
   if (done && found.is_null()) {
     ChainQuery aggregate_query;
     aggregate_query.key_filters = {
         [](const CommitKey& key) { return key.kind == CommitKey::Kind::kAggregate; }};
-    aggregate_query.after_seq = seq - std::min<Seq>(seq, 1);
+    aggregate_query.prune = prune_other_kinds(CommitKey::Kind::kAggregate);
+    aggregate_query.after_seq = exactly.after_seq;
     done = walk_chain(repository, *head, aggregate_query,
                       [&](const CommitHead& commit, const auto& bytes) {
                         const auto& range = commit.aggregated;
@@ -251,9 +279,13 @@ Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
   }
   if (!done) return tl::make_unexpected(done.error());
   if (found.is_null()) {
+    const ObjectId failed = VXS_TRY(repository.failed_head());
+    for (const ObjectId& branch : {*head, failed}) {
+      VXS_TRY(check_retained(repository, branch, exactly, fmt::format("#{}", seq)));
+    }
     VXS_TRY(check_recorded(repository, *head, seq));
     return not_found(fmt::format(
-        "cannot find a commit for #{}: it has expired or did not change any node", seq));
+        "cannot find a commit for #{}: it did not change any node, or was not recorded", seq));
   }
   return found;
 }

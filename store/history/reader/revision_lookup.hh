@@ -19,7 +19,7 @@ namespace vxs::store::reader {
 ///   back and timestamps are out of order.
 /// - For a commit ID, that commit.
 ///
-/// Errors: kNotFound (before the first commit, after the last, inside a gap, or an unknown commit),
+/// Errors: kNotFound (before the first commit, after the last, expired, in a gap, or unknown),
 /// kInvalid (ambiguous ID), kIo.
 [[nodiscard]] Result<ObjectId> resolve_revision(const Repository& repository,
                                                 const Revision& revision);
@@ -30,12 +30,13 @@ namespace vxs::store::reader {
 [[nodiscard]] Result<Revision> parse_revision(const Repository& repository, std::string_view text);
 
 /// Returns the commit for exactly the record `seq`, either on `main` or, for a failed transaction,
-/// under refs/conflicts. For a merged transaction this is the merge commit. For a squashed or
+/// off `failed`. For a merged transaction this is the merge commit. For a squashed or
 /// aggregated record it is the enclosing commit (see find_record()). Errors: kNotFound,
 /// kIo.
 [[nodiscard]] Result<ObjectId> find_seq(const Repository& repository, Seq seq);
 
-/// Returns the oldest commit of the history. Errors: kNotFound (empty history), kIo.
+/// Returns the oldest commit of the history, which may be a boundary beyond a hole. Errors:
+/// kNotFound (empty history), kIo.
 [[nodiscard]] Result<CommitHead> oldest_commit(const Repository& repository);
 
 }  // namespace vxs::store::reader

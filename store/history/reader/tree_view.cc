@@ -6,6 +6,7 @@
 
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
 #include "store/history/format/git_path.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/redaction.hh"
@@ -134,6 +135,17 @@ Result<std::string> TreeView::value(const HistoryNode& node, bool* is_omitted) c
         !value || (escaped && repository_->blob(blob).map(is_incomplete_value).value_or(true));
   }
   return value;
+}
+
+Result<std::string> TreeView::read_file(std::string_view git_path) const {
+  ObjectId id = root_;
+  while (!git_path.empty()) {
+    const auto directory = VXS_TRY(repository_->tree(id));
+    const auto entry = find_entry(directory, consume_until(git_path, '/'));
+    if (!entry) return std::string();
+    id = entry->id;
+  }
+  return repository_->blob(id);
 }
 
 Result<NodeMeta> TreeView::meta(const HistoryNode& node) const {

@@ -49,6 +49,8 @@ class TreeView {
   /// Returns the children in creation order, as DIRECTORY lists them. Reads two more objects for
   /// each child that is a directory.
   [[nodiscard]] Result<std::vector<HistoryChild>> children_in_order(const HistoryNode& node) const;
+  /// Reads a file that does not represent a node. Returns "" if it does not exist.
+  [[nodiscard]] Result<std::string> read_file(std::string_view git_path) const;
 
  private:
   const Repository* repository_;

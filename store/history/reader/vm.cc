@@ -56,11 +56,11 @@ std::string linked_uuid_in(const TreeView& tree, DomId domid) {
   return consume_prefix(uuid, "/vm/") && looks_like_uuid(uuid) ? std::string(uuid) : std::string();
 }
 
-tl::unexpected<Error> vm_not_found(std::string_view text) {
+tl::unexpected<Error> vm_not_found(const Repository& repository, std::string_view text) {
   return not_found(
-      fmt::format("cannot find VM '{}' in the history; run 'vxs vms' to list VMs (names come "
+      fmt::format("cannot find VM '{}' in the history{}; run 'vxs vms' to list VMs (names come "
                   "from /local/domain/N/name)",
-                  text));
+                  text, repository.shallow().empty() ? "" : " (older history has expired)"));
 }
 
 /// A parsed VM argument. Unset fields match any VM.
@@ -156,6 +156,14 @@ bool introduces(const HistoryCommit& commit, const VmSpec& spec) {
          commit.message.incarnation == *spec.incarnation;
 }
 
+/// The KeyPruner of a search for VM names, domain events and snapshots.
+std::optional<std::size_t> prune_all_but_starts(const CommitKey& key) {
+  using enum CommitKey::Kind;
+  if (key.kind == kVmName || key.kind == kDomainEvent) return std::nullopt;
+  if (key.kind != kSubtree) return 0;
+  return key.text.size() < 2 ? std::nullopt : std::optional<std::size_t>(2);
+}
+
 class InstanceFinder {
  public:
   InstanceFinder(const Repository& repository, const ObjectId& as_of, const VmSpec& spec)
@@ -192,12 +200,20 @@ class InstanceFinder {
     Result<Seq> from = Seq{0};
     const auto done = walk_records(
         repository_, as_of_,
-        {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }}},
+        {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }},
+         .prune = prune_all_but_starts},
         [&](const HistoryCommit& commit) {
           if (is_refusal(commit.domain_event())) return true;
           const TreeView tree(repository_, commit.tree);
           std::optional<DomId> domid;
-          if (spec_.name.empty()) {
+          if (commit.is_boundary()) {
+            const auto existing = find_at_boundary(commit.tree);
+            if (!existing) {
+              from = tl::make_unexpected(existing.error());
+              return false;
+            }
+            domid = *existing;
+          } else if (spec_.name.empty()) {
             if (introduces(commit, spec_)) domid = spec_.domid;
           } else if (!commit.domain_event().empty()) {
             const auto event_domid = commit.message.domid().value_or(0);
@@ -222,9 +238,10 @@ class InstanceFinder {
   /// Returns `instance` with the sequence number of its removal filled in, if it was removed.
   Result<DomainInstance> with_end_seq(DomainInstance instance) {
     const std::string domain_path = domain_path_of(instance.domid);
-    ChainQuery query{.after_seq = instance.from_seq};
+    ChainQuery query{.after_seq = instance.from_seq,
+                     .prune = prune_other_kinds(CommitKey::Kind::kSubtree)};
     query.key_filters.emplace_back([&](const CommitKey& key) {
-      return key.kind == CommitKey::Kind::kSubtree && key.text == domain_path;
+      return key.kind == CommitKey::Kind::kSubtree && (key.text == domain_path || key.text == "/");
     });
     const auto is_removal = [&](const CommitRequest& request) {
       return request.op == "rm" && request.path == domain_path;
@@ -232,7 +249,11 @@ class InstanceFinder {
     const auto done = walk_records(repository_, as_of_, query, [&](const HistoryCommit& commit) {
       // The instance may have been created inside a squashed commit. Ignore that commit's earlier
       // records.
-      if (commit.seq() <= instance.from_seq) return false;
+      const Seq seq = commit.message.newest_seq();
+      if (seq <= instance.from_seq) return false;
+      if (commit.is_boundary() &&
+          !instance_exists({repository_, commit.tree}, instance).value_or(true))
+        instance.to_seq = seq;
       if (std::ranges::any_of(parse_requests(commit).requests, is_removal))
         instance.to_seq = commit.seq();
       return true;
@@ -253,7 +274,16 @@ class InstanceFinder {
     return linked == spec_.uuid || (is_related && vm_identity_in(tree, domid).uuid == spec_.uuid);
   }
 
+  /// Finds an instance whose start has expired.
+  Result<std::optional<DomId>> find_at_boundary(const ObjectId& root) {
+    if (!spec_.name.empty()) return find_named(root);
+    const std::string file = domain_file(repository_, root, *spec_.domid);
+    const auto incarnation = parse_integer<Incarnation>(domain_file_value(file, "incarnation"));
+    return incarnation == spec_.incarnation ? spec_.domid : std::nullopt;
+  }
+
   [[nodiscard]] bool may_start_instance(const CommitKey& key) const {
+    if (key.kind == CommitKey::Kind::kSubtree) return key.text == "/";  // Possibly a boundary.
     if (!spec_.uuid.empty()) {  // A domain that was never introduced has a name but no events.
       return key.kind == CommitKey::Kind::kDomainEvent || key.kind == CommitKey::Kind::kVmName;
     }
@@ -348,20 +378,7 @@ bool looks_like_uuid(std::string_view text) noexcept {
 }
 
 std::string domain_file(const Repository& repository, const ObjectId& tree, DomId domid) {
-  const std::string path = domain_file_path(domid);
-  ObjectId id = tree;
-  for (std::size_t at = 0; at < path.size();) {
-    const std::size_t end = std::min(path.find('/', at), path.size());
-    const auto directory = repository.tree(id);
-    const auto entry = directory
-                           ? find_entry(*directory, std::string_view(path).substr(at, end - at))
-                           : std::nullopt;
-    if (!entry) return {};
-    id = entry->id;
-    at = end + 1;
-  }
-  const auto text = repository.blob(id);
-  return text ? std::string(*text) : std::string();
+  return TreeView(repository, tree).read_file(domain_file_path(domid)).value_or("");
 }
 
 std::string vm_name_in(const TreeView& tree, DomId domid) {
@@ -417,7 +434,7 @@ Result<DomainInstance> find_by_spec(const Repository& repository, const ObjectId
   const auto instance =
       VXS_TRY(search_history || spec->incarnation ? finder.find_in_history()
                                                   : Result<std::optional<DomainInstance>>());
-  if (!instance) return vm_not_found(text);
+  if (!instance) return vm_not_found(repository, text);
   return finder.with_end_seq(*instance);
 }
 
@@ -448,7 +465,7 @@ Result<std::vector<DomainInstance>> find_vms_by_uuid(const Repository& repositor
   const auto existing = VXS_TRY(finder.find_in_commit(as_of));
   if (existing) add(*existing);
   VXS_TRY(finder.walk_matches(add));
-  if (starts.empty()) return vm_not_found(uuid);
+  if (starts.empty()) return vm_not_found(repository, uuid);
   std::vector<DomainInstance> instances;
   for (const auto& [seq, domid] : starts) {
     const auto instance = VXS_TRY(finder.with_end_seq({.domid = domid, .from_seq = seq}));

@@ -77,13 +77,17 @@ Result<EpochNumber> EpochSet::find(const ObjectId& object) {
 }
 
 Result<bool> EpochSet::needs_adoption() {
-  const auto is_unowned = [this](EpochNumber packs) { return owner(packs) == nullptr; };
   std::vector<ObjectId> needed{current().start.heads[kMainBranch]};
   for (const BranchIndex branch : kBranches) {
     const ObjectId head = VXS_TRY(read_intact_ref(files_, branch_ref(branch)));
     needed.push_back(head);
   }
   for (const ObjectId& commit : needed) {
+    // An adopted epoch that has ended does not own the commits that were fetched since.
+    const auto is_unowned = [&](EpochNumber packs) {
+      const Epoch* epoch = owner(packs);
+      return epoch == nullptr || (packs == 0 && std::ranges::count(epoch->end.heads, commit) == 0);
+    };
     if (!commit.is_null() && VXS_TRY(search(is_unowned, commit)) &&
         !VXS_TRY(contains(current(), commit)))
       return true;
@@ -207,6 +211,8 @@ Result<void> EpochSet::apply() {
     previous = epoch;
   }
   VXS_TRY(update_refs(refs));
+  // A commit-graph would contradict the boundary.
+  if (files_.read_shallow() != shallow) VXS_TRY(files_.remove_object_caches());
   VXS_TRY(files_.write_shallow(shallow));
   VXS_TRY(remove_packs());
   return update_damaged_directory();
@@ -273,6 +279,7 @@ Result<void> EpochSet::remove_loose_objects() {
     const auto names = VXS_TRY(files_.list("objects/" + directory));
     for (const std::string& name : names)
       VXS_TRY(files_.remove(fmt::format("objects/{}/{}", directory, name)));
+    if (!names.empty()) VXS_TRY(files_.sync_directory(files_.path() + "/objects/" + directory));
   }
   return {};
 }
@@ -287,6 +294,7 @@ Result<void> EpochSet::update_damaged_directory() {
       set_aside_bytes_[epoch->number] += files_.file_size(directory + name).value_or(0);
     } else {
       VXS_TRY(files_.remove(directory + name));
+      VXS_TRY(files_.sync_directory(files_.path() + '/' + directory));  // It may hold a secret.
     }
   }
   return {};

@@ -81,11 +81,7 @@ struct PackCompactor::Compaction {
 
 PackCompactor::PackCompactor(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory,
                              std::size_t max_objects)
-    : files_(files),
-      objects_(objects),
-
-      pack_memory_(pack_memory),
-      max_objects_(max_objects) {}
+    : files_(files), objects_(objects), pack_memory_(pack_memory), max_objects_(max_objects) {}
 PackCompactor::~PackCompactor() = default;
 
 Result<void> PackCompactor::open() {
@@ -103,6 +99,7 @@ Result<void> PackCompactor::open() {
     std::string name = file.substr(0, file.size() - 4);
     const bool has_pack_file = files_.env().exists(pack_path(name, ".pack"));
     const auto bytes = has_pack_file ? file_size(name, ".pack") : Result<std::uint64_t>();
+    const auto index = file_size(name, ".idx");
     auto deadline = find_deadline(obsolete_list, name);
     if (!deadline && is_published && name != merged_name)
       deadline = find_deadline(repack_state, name);
@@ -110,10 +107,9 @@ Result<void> PackCompactor::open() {
       // Restore the remaining grace period. Clamp it in case the system clock was changed.
       const auto remaining = std::clamp(*deadline - unix_seconds(), std::int64_t{0}, kGraceSeconds);
       obsolete_.push_back({std::move(name), Clock::now() + std::chrono::seconds(remaining),
-                           *deadline, bytes.value_or(0)});
+                           *deadline, bytes.value_or(0) + index.value_or(0)});
       continue;
     }
-    const auto index = file_size(name, ".idx");
     if (!bytes) return tl::unexpected(bytes.error());
     if (!index) return tl::unexpected(index.error());
     const std::uint64_t entry_bytes = std::max(*index, kIndexOverhead) - kIndexOverhead;

@@ -391,6 +391,18 @@ std::string_view ShadowTree::placeholder(std::string_view path, std::string_view
 }
 
 Result<bool> ShadowTree::is_already_omitted(std::string_view path, std::string_view value) {
+  return is_stored_as(path, value.empty() ? EntryMode::kFile : EntryMode::kEscaped,
+                      placeholder(path, value, true));
+}
+
+Result<bool> ShadowTree::has_value(std::string_view path, std::string_view value) {
+  const bool is_equal = VXS_TRY(is_stored_as(path, EntryMode::kFile, value));
+  return is_equal && (redaction_ == nullptr ||
+                      !(redaction_->hides(path, value) || redaction_->mask(path, value)));
+}
+
+Result<bool> ShadowTree::is_stored_as(std::string_view path, EntryMode mode,
+                                      std::string_view text) {
   std::optional<TreeEntry> entry;
   bool is_directory = path == "/";
   if (!is_directory) {
@@ -402,11 +414,11 @@ Result<bool> ShadowTree::is_already_omitted(std::string_view path, std::string_v
   if (is_directory) {
     const auto directory = VXS_TRY(find_directory(path));
     entry = find_entry(directory->tree.bytes(), ".value");
-    if (!entry || value.empty()) return !entry && value.empty();
+    if (!entry || text.empty()) return !entry && text.empty();
   }
-  const EntryMode mode = value.empty() ? EntryMode::kFile : EntryMode::kEscaped;
-  const std::string text = std::string(placeholder(path, value, true)) + '\n';
-  return entry->mode == mode && entry->id == objects_.hasher().hash(ObjectType::kBlob, text);
+  // A stored blob is never part of a known SHA-1 collision, so the fast hash suffices.
+  return entry->mode == mode &&
+         entry->id == objects_.hasher().hash(ObjectType::kBlob, std::string(text) + '\n');
 }
 
 Result<bool> ShadowTree::has_recorded_value(std::string_view path) {

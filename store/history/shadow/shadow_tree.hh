@@ -105,6 +105,9 @@ class ShadowTree {
 
   /// Returns true if the node exists and storing `value` as `<omitted>` would not change the tree.
   [[nodiscard]] Result<bool> is_already_omitted(std::string_view path, std::string_view value);
+  /// Returns true if the node has this value. Returns false if the tree holds only a placeholder or
+  /// a masked value, or would do so after a write.
+  [[nodiscard]] Result<bool> has_value(std::string_view path, std::string_view value);
   /// Returns true if the node is a leaf whose value is neither empty nor a placeholder.
   [[nodiscard]] Result<bool> has_recorded_value(std::string_view path);
 
@@ -149,6 +152,8 @@ class ShadowTree {
                                           ChangeInfo& info);
   Result<void> replace_permissions(ShadowDir& dir, std::string_view name, std::string_view text);
   Result<bool> exists(std::string_view path);
+  /// Returns true if the node exists and its value is stored as `text` with this mode.
+  Result<bool> is_stored_as(std::string_view path, EntryMode mode, std::string_view text);
   /// Returns the placeholder to store instead of the value, or "" to store the value itself.
   [[nodiscard]] std::string_view placeholder(std::string_view path, std::string_view value,
                                              bool omit) const noexcept;

@@ -5,6 +5,7 @@
 #include <span>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "store/history/shadow/shadow_tree.hh"
@@ -16,11 +17,15 @@ namespace vxs::store {
 /// writer was opened. `tree` and `objects` must outlive this object.
 class VmNames {
  public:
-  VmNames(ShadowTree& tree, ObjectStore& objects) : tree_(tree), objects_(objects) {}
+  /// `privileged` lists the domains that are not guests.
+  VmNames(ShadowTree& tree, ObjectStore& objects, std::vector<DomId> privileged)
+      : tree_(tree), objects_(objects), privileged_(std::move(privileged)) {}
 
   /// Returns the name formatted for a commit message, or "" if the VM has no usable name (see
   /// format_vm_name()).
-  [[nodiscard]] std::string lookup(DomId domid);
+  [[nodiscard]] std::string lookup(DomId domid) { return find(domid).text; }
+  /// Like lookup(), but also returns "" if a guest may write the name.
+  [[nodiscard]] std::string lookup_trusted(DomId domid);
   /// Call this before applying a record's changes to the tree.
   void begin_record(std::span<const Change> changes);
   /// Call this after building the record's commit message.
@@ -28,16 +33,23 @@ class VmNames {
   /// Call this when the tree has been replaced.
   void clear() {
     names_.clear();
-    removed_.clear();
+    changed_.clear();
   }
 
  private:
-  [[nodiscard]] std::string read(DomId domid);
+  struct Name {
+    std::string text;
+    bool is_trusted = false;
+  };
+  [[nodiscard]] const Name& find(DomId domid);
+  [[nodiscard]] Name read(DomId domid);
+  [[nodiscard]] bool is_protected_from_guests(const ShadowTree::Lookup& leaf);
 
   ShadowTree& tree_;
   ObjectStore& objects_;
-  std::unordered_map<DomId, std::string> names_;
-  std::vector<DomId> removed_;
+  std::vector<DomId> privileged_;
+  std::unordered_map<DomId, Name> names_;
+  std::vector<DomId> changed_;
 };
 
 }  // namespace vxs::store

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "store/history/format/history_source.hh"
 #include "store/history/format/last_gap.hh"
 #include "store/history/format/newest_seq.hh"
 #include "store/history/format/refusal.hh"
@@ -21,6 +22,20 @@ namespace {
 /// Approximate size of a directory that is stored as a delta.
 constexpr std::uint64_t kBytesPerDirectory = 112;
 
+MessageParts message_parts_of(const CommitRecord& record) {
+  MessageParts parts;
+  parts.seq = record.seq;
+  parts.time_us = record.time_us;
+  parts.origin = record.origin;
+  parts.by_daemon = record.kind == CommitKind::kDaemon;
+  parts.in_transaction =
+      record.kind == CommitKind::kTransaction || record.kind == CommitKind::kMerge;
+  parts.tx_id = record.tx_id;
+  parts.base_seq = record.base_seq;
+  parts.note = record.note;
+  return parts;
+}
+
 }  // namespace
 
 CommitWriter::CommitWriter(RepositoryFiles& files, ObjectStore& objects, Branches& branches,
@@ -32,7 +47,7 @@ CommitWriter::CommitWriter(RepositoryFiles& files, ObjectStore& objects, Branche
       cache_bytes_(options.cache_bytes),
       formatter_(objects, redaction),
       shadow_(objects),
-      vm_names_(shadow_, objects),
+      vm_names_(shadow_, objects, options.exempt_domains),
       squash_policy_(options.squash_rate, options.exempt_domains),
       quota_(options.guest_burst_bytes, options.guest_bytes_per_day, options.exempt_domains),
       quota_file_(files) {
@@ -53,6 +68,10 @@ Result<void> CommitWriter::prepare_shadow() {
     shadow_.start_empty();
   } else {
     VXS_TRY(shadow_.open(branches_.head().tree));
+  }
+  if (aggregate_.empty()) {
+    lost_stale_paths_ = VXS_TRY(shadow_.read_file(kStaleFile));
+    has_lost_aggregate_ |= !lost_stale_paths_.empty();  // A clone has no quota file.
   }
   shadow_ready_ = true;
   return {};
@@ -84,23 +103,42 @@ Result<void> CommitWriter::add_record(const Record& record) {
   return add_start(std::get<StartRecord>(record));
 }
 
+bool CommitWriter::has_value(std::string_view path, std::string_view value) {
+  // After an error the record is applied as usual, which reports any damage.
+  return !has_lost_aggregate_ && !aggregate_.covers(path) &&
+         shadow_.has_value(path, value).value_or(false);
+}
+
+bool CommitWriter::is_redundant(const CommitRecord& record) {
+  if (record.kind != CommitKind::kSingle || record.changes.size() != 1 ||
+      !quota_.is_guest(record.origin.domid)) {
+    return false;
+  }
+  const Change& change = record.changes.front();
+  // An ingested log has no live counters, and its earlier values may be unknown.
+  return change.kind == ChangeKind::kWrite && !is_signal_path(change.path) &&
+         has_value(change.path, change.value) &&
+         !parse_history_source(branches_.boot_id()).is_ingested();
+}
+
+void CommitWriter::set_changes(MessageParts& parts, std::span<const FormattedChange> changes) {
+  parts.changes = changes;
+  parts.is_unconfirmed = has_unconfirmed_backend(parts, has_value_);
+}
+
 Result<void> CommitWriter::add_commit(const CommitRecord& record) {
-  MessageParts parts;
-  parts.seq = record.seq;
-  parts.time_us = record.time_us;
-  parts.origin = record.origin;
-  parts.by_daemon = record.kind == CommitKind::kDaemon;
-  parts.in_transaction =
-      record.kind == CommitKind::kTransaction || record.kind == CommitKind::kMerge;
-  parts.tx_id = record.tx_id;
-  parts.base_seq = record.base_seq;
-  parts.note = record.note;
+  MessageParts parts = message_parts_of(record);
   parts.boot_id = branches_.boot_id();
   parts.lookup_vm_name = &lookup_vm_name_;
 
   const bool by_guest = !parts.by_daemon && !branches_.head().commit.is_null();
-  const Payer payer = by_guest ? quota_.find_payer(record.origin, record.changes, record.time_us)
-                               : Payer{.domid = record.origin.domid, .author = record.origin.domid};
+  if (by_guest && is_redundant(record)) {
+    squash_policy_.charge_omitted(record.origin.domid, record.time_us);
+    return {};
+  }
+  const Payer payer =
+      by_guest ? quota_.find_payer(record.origin, record.changes, record.time_us, has_value_)
+               : Payer{.domid = record.origin.domid, .author = record.origin.domid};
   if (payer.is_over_quota &&
       !(quota_.has_reserve(payer.domid) && fits_reserve(record.changes, payer.domid))) {
     squash_policy_.charge_omitted(payer.domid, record.time_us);
@@ -132,7 +170,7 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
   const auto formatted =
       VXS_TRY(formatter_.apply_all(shadow_, record.changes, record.seq, best_effort, with_values));
   const auto root = VXS_TRY(shadow_.flush());
-  parts.changes = formatted;
+  set_changes(parts, formatted);
   const ObjectId commit =
       branches_.write_commit(root, std::span(parents).first(parent_count), format_author(parts),
                              record.time_us, make_message(parts));
@@ -150,7 +188,7 @@ Result<CommitWriter::Branch> CommitWriter::write_branch(const CommitWindow::Matc
   VXS_TRY(tree.open(base.tree));
   const auto formatted = VXS_TRY(formatter_.apply_all(tree, changes, parts.seq, true, true));
   const auto root = VXS_TRY(tree.flush());
-  parts.changes = formatted;
+  set_changes(parts, formatted);
   // Record which base was used if the transaction's real base is outside the commit window or was
   // squashed with later records.
   if (base.seq > parts.base_seq || base.predates_seq) parts.base_used = base.seq;
@@ -162,14 +200,15 @@ Result<CommitWriter::Branch> CommitWriter::write_branch(const CommitWindow::Matc
 
 Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
   if (branches_.head().commit.is_null()) return {};  // There is no commit to use as the base.
-  const Payer payer = quota_.find_payer(record.origin, record.changes, record.time_us);
+  const Payer payer = quota_.author_as_payer(record.origin, record.changes, record.time_us);
   if (payer.is_over_quota) {
     squash_policy_.charge_omitted(payer.domid, record.time_us);
     return {};
   }
-  // Skip the conflicts of a domain that exceeds its commit rate, because each one would end the
+  // Skip the conflicts of a guest that exceeds its commit rate, because each one would end the
   // current squashed commit.
-  if (squash_policy_.admit(payer.domid, record.time_us, 0) > 1) return {};
+  if (quota_.is_guest(payer.domid) && squash_policy_.admit(payer.domid, record.time_us, 0) > 1)
+    return {};
   VXS_TRY(flush_squash());
   const auto base = VXS_TRY(branches_.find_base(record.base_seq));
   MessageParts parts;
@@ -265,7 +304,7 @@ Result<void> CommitWriter::add_refusal(const StateRecord& record, const RequestR
   return {};
 }
 
-Result<void> CommitWriter::add_to_squash(const CommitRecord& record, const MessageParts& parts,
+Result<void> CommitWriter::add_to_squash(const CommitRecord& record, MessageParts parts,
                                          const Payer& payer, unsigned max_records,
                                          bool best_effort) {
   const std::size_t directories = shadow_.changed_directories();
@@ -276,7 +315,8 @@ Result<void> CommitWriter::add_to_squash(const CommitRecord& record, const Messa
   // The changed directories are not written until the flush, so estimate their size.
   const std::uint64_t cost = objects_.pack().bytes() - bytes +
                              kBytesPerDirectory * (1 + shadow_.changed_directories() - directories);
-  squash_.add(parts, formatted, payer, cost);
+  set_changes(parts, formatted);
+  squash_.add(parts, format_author(parts), payer, cost);
   vm_names_.end_record();
   return squash_.count() >= max_records || squash_.is_full() ? flush_squash() : Result<void>{};
 }
@@ -289,13 +329,13 @@ Result<void> CommitWriter::flush_squash() {
     return tl::unexpected(root.error());
   }
   const ObjectId parent = branches_.head().commit;
-  MessageParts author = squash_.parts();
-  author.by_daemon = !squash_.single_domain();
+  const std::string author =
+      squash_.author().empty() ? format_daemon_identity(branches_.host()) : squash_.author();
   const Seq seq = squash_.seq();
   const Seq first_seq = squash_.parts().seq;
   const std::int64_t time_us = squash_.time_us();
-  const ObjectId commit = branches_.write_commit(*root, {&parent, 1}, format_author(author),
-                                                 time_us, squash_.message());
+  const ObjectId commit =
+      branches_.write_commit(*root, {&parent, 1}, author, time_us, squash_.message());
   if (squash_.count() > 1) stats_.squashed += squash_.count();
   branches_.advance(commit, *root, seq, time_us, first_seq);
   auto result = add_splits(seq, time_us);
@@ -308,19 +348,41 @@ Result<void> CommitWriter::add_to_aggregate(const CommitRecord& record, const Pa
   aggregate_.count_record(record);
   std::vector<Change> urgent;
   for (const Change& change : record.changes) {
-    const bool has_value = change.kind == ChangeKind::kCreate || change.kind == ChangeKind::kWrite;
+    const bool sets_value = change.kind == ChangeKind::kCreate || change.kind == ChangeKind::kWrite;
     if (change.kind == ChangeKind::kWrite && !aggregate_.contains(change.path)) {
       const auto unchanged = VXS_TRY(shadow_.is_already_omitted(change.path, change.value));
-      if (unchanged) continue;
+      if (unchanged || has_value(change.path, change.value)) continue;
     }
     const bool is_urgent = VXS_TRY(outdates_device_state(change, payer));
     if (is_urgent) urgent.push_back(change);
     aggregate_.add(
         record, payer.domid, change,
-        has_value ? formatter_.format_omitted_value(change.path, change.value) : std::string());
+        sets_value ? formatter_.format_omitted_value(change.path, change.value) : std::string());
   }
   (void)aggregate_.extract_overlapping(urgent, partial_aggregate_);
-  return write_partial_aggregate(payer, record.time_us);
+  VXS_TRY(write_partial_aggregate(payer, record.time_us));
+  return mark_stale(record, payer.domid);
+}
+
+Result<void> CommitWriter::mark_stale(const CommitRecord& record, DomId guest) {
+  if (!aggregate_.mark_stale(guest, record.changes, quota_)) return {};
+  VXS_TRY(flush_squash());
+  const std::uint64_t bytes_before = objects_.pack().bytes();
+  VXS_TRY(write_stale_file(aggregate_.stale_paths()));
+  const ObjectId root = VXS_TRY(shadow_.flush());
+  add_daemon_commit(
+      root, record.seq, record.time_us,
+      make_marker_message(kStaleMarker, record.seq, record.time_us, branches_.boot_id()));
+  const auto bytes = static_cast<double>(objects_.pack().bytes() - bytes_before);
+  quota_.charge(guest, bytes);
+  aggregate_.postpone(record.time_us,
+                      quota_.refill_time_us(bytes, quota_.over_quota_guests().size()));
+  return {};
+}
+
+Result<void> CommitWriter::write_stale_file(const StalePaths& paths) {
+  if (!has_lost_aggregate_) lost_stale_paths_.clear();
+  return shadow_.write_file(kStaleFile, lost_stale_paths_ + paths.format());
 }
 
 // `vxs why` would blame the side that seems not to have responded, so such a value is replaced by
@@ -331,6 +393,7 @@ Result<bool> CommitWriter::outdates_device_state(const Change& change, const Pay
   const bool is_state =
       change.path.ends_with("/state") || change.path.ends_with("/control/shutdown");
   if (!(is_status || is_state) || !is_reserved_path(change.path, payer.domid)) return false;
+  if (!quota_.has_overdraft(payer.domid)) return false;
   // Never force out other pending changes, which the guest could then repeat without limit.
   if (aggregate_.covers(change.path)) return false;
   if (change.kind == ChangeKind::kWrite) return shadow_.has_recorded_value(change.path);
@@ -351,7 +414,7 @@ Result<void> CommitWriter::write_partial_aggregate(const Payer& payer, std::int6
 
 Result<bool> CommitWriter::flush_aggregate(std::int64_t time_us) {
   const bool at_shutdown = time_us == kShutdownTime;
-  if (at_shutdown ? aggregate_.empty() : !aggregate_.is_due(time_us)) return false;
+  if (at_shutdown ? aggregate_.empty() : !aggregate_.is_due(time_us, quota_)) return false;
   const ObjectId previous_head = branches_.head().commit;
   VXS_TRY(write_aggregate(aggregate_, at_shutdown ? 0 : time_us));
   return branches_.head().commit != previous_head;
@@ -361,6 +424,7 @@ Result<void> CommitWriter::write_aggregate(PendingAggregate& aggregate, std::int
   VXS_TRY(flush_squash());
   VXS_TRY(prepare_shadow());
   const std::uint64_t bytes_before = objects_.pack().bytes();
+  if (!aggregate.stale_paths().empty()) VXS_TRY(write_stale_file({}));
   Result<ObjectId> root;
   vm_names_.clear();
   shadow_.set_omit_values(true);
@@ -393,12 +457,17 @@ Result<void> CommitWriter::write_aggregate(PendingAggregate& aggregate, std::int
 }
 
 void CommitWriter::commit_aggregate(const PendingAggregate& aggregate, const ObjectId& tree) {
+  const std::int64_t time_us = aggregate.last_us();
+  if (!aggregate.has_changes()) {  // The deferred changes were undone or have been committed.
+    const Seq seq = branches_.last_seq();
+    return add_daemon_commit(tree, seq, time_us,
+                             make_marker_message(kStaleMarker, seq, time_us, branches_.boot_id()));
+  }
   const std::optional<DomId> guest = aggregate.sole_author();
   MessageParts author;
   author.origin.domid = guest.value_or(0);
   author.by_daemon = !guest;
   const ObjectId parent = branches_.head().commit;
-  const std::int64_t time_us = aggregate.last_us();
   const ObjectId commit =
       branches_.write_commit(tree, {&parent, 1}, format_author(author), time_us,
                              aggregate.message(branches_.last_seq(), branches_.boot_id()));
@@ -578,10 +647,13 @@ void CommitWriter::add_daemon_commit(const ObjectId& tree, Seq seq, std::int64_t
   branches_.set_last_seq(seq);
 }
 
-std::string CommitWriter::format_author(const MessageParts& parts) const {
-  const std::string name =
-      parts.by_daemon ? "vxenstored" : "dom" + std::to_string(parts.origin.domid);
-  return name + " <" + name + '@' + branches_.host() + '>';
+std::string CommitWriter::format_author(const MessageParts& parts) {
+  if (parts.by_daemon) return format_daemon_identity(branches_.host());
+  const DomId domid = parts.origin.domid;
+  const bool is_vm = domid != 0 && parts.origin.command.empty();
+  return format_identity(
+      is_vm ? vm_label(vm_names_.lookup_trusted(domid), domid) : format_actor(parts), domid,
+      branches_.host());
 }
 
 void CommitWriter::charge(std::span<const Payer> payers, std::span<const std::uint64_t> costs) {

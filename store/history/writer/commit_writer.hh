@@ -100,6 +100,12 @@ class CommitWriter {
   Result<void> prepare_shadow();
   Result<void> add_record(const Record& record);
   Result<void> add_commit(const CommitRecord& record);
+  /// Returns true if the record is a guest's write that changes nothing and needs no commit.
+  [[nodiscard]] bool is_redundant(const CommitRecord& record);
+  /// Returns true if the node is known to have this value in the store.
+  [[nodiscard]] bool has_value(std::string_view path, std::string_view value);
+  /// Sets the changes of `parts`, and checks their backends against the shadow tree.
+  void set_changes(MessageParts& parts, std::span<const FormattedChange> changes);
   Result<void> add_conflict(const ConflictRecord& record);
   Result<void> add_start(const StartRecord& record);
   /// Updates the domain's file and writes a commit if the record is a domain event.
@@ -107,9 +113,12 @@ class CommitWriter {
   /// Writes a domain event that leaves the tree unchanged. It counts towards the guest's history
   /// quota. While the guest is over that quota, it is omitted unless the reserve covers it.
   Result<void> add_refusal(const StateRecord& record, const RequestRefused& refused);
-  Result<void> add_to_squash(const CommitRecord& record, const MessageParts& parts,
-                             const Payer& payer, unsigned max_records, bool best_effort);
+  Result<void> add_to_squash(const CommitRecord& record, MessageParts parts, const Payer& payer,
+                             unsigned max_records, bool best_effort);
   Result<void> add_to_aggregate(const CommitRecord& record, const Payer& payer);
+  /// Lists the record's deferred changes in kStaleFile, with a commit if necessary.
+  Result<void> mark_stale(const CommitRecord& record, DomId guest);
+  Result<void> write_stale_file(const StalePaths& paths);
   /// Returns true if deferring `change` would leave a device with an outdated state in the history.
   Result<bool> outdates_device_state(const Change& change, const Payer& payer);
   /// Commits partial_aggregate_, if it is not empty, because of a record that `payer` pays for.
@@ -131,7 +140,7 @@ class CommitWriter {
   /// The history quota is charged in proportion to `costs`.
   void charge(std::span<const Payer> payers, std::span<const std::uint64_t> costs);
   void charge(const Payer& payer);
-  [[nodiscard]] std::string format_author(const MessageParts& parts) const;
+  [[nodiscard]] std::string format_author(const MessageParts& parts);
 
   RepositoryFiles& files_;
   ObjectStore& objects_;
@@ -145,6 +154,7 @@ class CommitWriter {
   const std::function<std::string(DomId)> lookup_vm_name_ = [this](DomId id) {
     return vm_names_.lookup(id);
   };
+  const HasValue has_value_ = std::bind_front(&CommitWriter::has_value, this);
 
   SquashPolicy squash_policy_;
   PendingSquash squash_;
@@ -156,6 +166,7 @@ class CommitWriter {
   // The part of aggregate_ that the current record depends on.
   PendingAggregate partial_aggregate_;
   bool has_lost_aggregate_ = false;
+  std::string lost_stale_paths_;  // The lines of kStaleFile that belong to the lost aggregate.
   // Size of the open pack before the current record or the open squashed commit. Later bytes have
   // not been charged to a domain yet.
   std::uint64_t charged_pack_bytes_ = 0;

@@ -50,6 +50,18 @@ std::optional<BackendChanges> backend_changes(std::span<const Change> changes) n
   return all;
 }
 
+bool is_backend_response(std::string_view path) noexcept {
+  const std::string_view key = path.substr(path.rfind('/') + 1);
+  return key == "state" || key == "error" || key == "hotplug-status" || key == "hotplug-error" ||
+         key == "kthread-pid" || key.starts_with("feature-");
+}
+
+bool is_signal_path(std::string_view path) noexcept {
+  if (!consume_domain_path(path)) return false;
+  const std::string_view directory = consume_until(path, '/');
+  return directory == "device" || directory == "control" || directory == "error";
+}
+
 bool are_short(std::span<const Change> changes) noexcept {
   std::size_t bytes = 0;
   for (const Change& change : changes) {
@@ -61,9 +73,7 @@ bool are_short(std::span<const Change> changes) noexcept {
 
 bool is_reserved_path(std::string_view path, DomId guest) noexcept {
   if (parse_backend_path(path)) return true;
-  if (consume_domain_path(path) != guest) return false;
-  const std::string_view directory = consume_until(path, '/');
-  return directory == "device" || directory == "control" || directory == "error";
+  return is_signal_path(path) && consume_domain_path(path) == guest;
 }
 
 bool fits_reserve(std::span<const Change> changes, DomId guest) noexcept {

@@ -25,6 +25,12 @@ struct BackendChanges {
 [[nodiscard]] std::optional<BackendChanges> backend_changes(
     std::span<const Change> changes) noexcept;
 
+/// Returns true if `path` is one of the nodes that a backend changes in response to its frontend.
+[[nodiscard]] bool is_backend_response(std::string_view path) noexcept;
+/// Returns true if `path` is in `device`, `control` or `error` of any domain. A write to such a
+/// node is a signal, even if it repeats the value.
+[[nodiscard]] bool is_signal_path(std::string_view path) noexcept;
+
 /// Returns true if the paths and values are no longer than those that drivers write.
 [[nodiscard]] bool are_short(std::span<const Change> changes) noexcept;
 /// Returns true if the reserve of `guest` covers `path`: it is below `device`, `control` or `error`

@@ -34,15 +34,14 @@ struct HistoryOptions {
   /// minute, or less often if its quota does not cover that. See history_quota.hh for backends and
   /// for the reserve.
   std::uint64_t guest_burst_bytes = 64U << 20U;
-  std::uint64_t guest_bytes_per_day = 100U << 20U;
+  std::uint64_t guest_bytes_per_day = 64U << 20U;
   /// Size limit of the repository in bytes; 0 for unlimited.
   std::uint64_t max_size = 0;
   /// Maximum age of a change in seconds, at least one hour; 0 for unlimited. Call maintain()
   /// regularly, even while no records arrive.
   std::int64_t max_age_seconds = 0;
   /// Returns the bytes by which the repository may grow on its disk, or must shrink if the result
-  /// is
-  /// negative. May be empty.
+  /// is negative. May be empty.
   std::function<std::int64_t()> spare_bytes{};
   /// If not null, replaces the writer's Env for the small files that record an expiry. They must be
   /// written even if that Env refuses writes to keep disk space free.

@@ -1,7 +1,6 @@
 #include "store/history/writer/history_quota.hh"
 
 #include <algorithm>
-#include <bit>
 #include <cmath>
 
 #include "store/history/writer/device_changes.hh"
@@ -15,6 +14,8 @@ constexpr double kAllowancePerGuestRecord = 32 << 10U;
 constexpr double kAllowancePerToolstackRecord = 128 << 10U;
 /// Each record uses this much of the allowance in addition to its commit, which it may not get.
 constexpr double kAllowanceUsedPerRecord = 1 << 10U;
+/// The names and values of one record may exceed the balance by this much.
+constexpr double kMaxExcessBytes = 64 << 10U;
 
 }  // namespace
 
@@ -28,8 +29,12 @@ void HistoryQuota::refill(Budget& budget, std::int64_t time_us) const noexcept {
   budget.reserve_used = std::max(0.0, budget.reserve_used - bytes / kReserveDivisor);
 }
 
+bool HistoryQuota::is_guest(DomId domid) const noexcept {
+  return std::ranges::find(exempt_domains_, domid) == exempt_domains_.end();
+}
+
 bool HistoryQuota::is_exempt(DomId domid) const noexcept {
-  return burst_bytes_ == 0 || std::ranges::find(exempt_domains_, domid) != exempt_domains_.end();
+  return burst_bytes_ == 0 || !is_guest(domid);
 }
 
 bool HistoryQuota::is_over_quota(DomId domid, Incarnation incarnation, std::int64_t time_us) {
@@ -43,6 +48,7 @@ bool HistoryQuota::is_over_quota(DomId domid, Incarnation incarnation, std::int6
     if (!std::exchange(budget.reported, true)) newly_over_quota_.push_back(domid);
   } else if (budget.balance >= kRecoveryFraction * burst_bytes_) {
     budget.over_quota = false;
+    budget.overdraft_used = 0;
   }
   return budget.over_quota;
 }
@@ -52,28 +58,54 @@ void HistoryQuota::charge(DomId domid, double bytes) noexcept {
   if (it != budgets_.end()) it->second.balance -= bytes;
 }
 
-Payer HistoryQuota::find_payer(const Origin& origin, std::span<const Change> changes,
-                               std::int64_t time_us) {
-  Payer payer{.domid = origin.domid, .author = origin.domid};
-  Incarnation incarnation = origin.incarnation;
-  if (const auto guest = find_backend_payer(origin.domid, changes)) {
-    payer.domid = *guest;
-    incarnation = budgets_.at(*guest).incarnation;
+Payer HistoryQuota::author_as_payer(const Origin& origin, std::span<const Change> changes,
+                                    std::int64_t time_us) {
+  Payer payer{origin.domid, origin.domid, is_over_quota(origin.domid, origin.incarnation, time_us)};
+  if (payer.is_over_quota || is_exempt(origin.domid)) return payer;
+  std::size_t bytes = 0;
+  for (const Change& change : changes) {
+    bytes += change.path.size() - (change.path.rfind('/') + 1) + change.value.size();
   }
-  payer.is_over_quota = is_over_quota(payer.domid, incarnation, time_us);
+  double& balance = budgets_.at(origin.domid).balance;
+  if (static_cast<double>(bytes) > balance + kMaxExcessBytes) {
+    balance = 0;
+    payer.is_over_quota = is_over_quota(origin.domid, origin.incarnation, time_us);
+  }
+  return payer;
+}
+
+Payer HistoryQuota::find_payer(const Origin& origin, std::span<const Change> changes,
+                               std::int64_t time_us, const HasValue& has_value) {
+  if (const auto guest = find_backend_payer(origin.domid, changes, has_value)) {
+    return {*guest, origin.domid, is_over_quota(*guest, budgets_.at(*guest).incarnation, time_us)};
+  }
+  const Payer payer = author_as_payer(origin, changes, time_us);
   grant_backend_allowance(origin.domid, changes);
   return payer;
 }
 
-std::optional<DomId> HistoryQuota::find_backend_payer(DomId author,
-                                                      std::span<const Change> changes) {
+std::optional<DomId> HistoryQuota::find_backend_payer(DomId author, std::span<const Change> changes,
+                                                      const HasValue& has_value) {
   const auto backend = backend_changes(changes);
   if (!backend || backend->guest == author || is_exempt(backend->guest)) return std::nullopt;
   const auto it = budgets_.find(backend->guest);
   if (it == budgets_.end()) return std::nullopt;
+  const auto can_provoke = [&](const Change& change) {
+    if (change.kind == ChangeKind::kSetPerms) return !is_exempt(author);
+    if (change.implicit || is_backend_response(change.path)) return true;
+    // A backend publishes its properties again whenever the frontend reconnects.
+    if (change.kind == ChangeKind::kWrite) return has_value(change.path, change.value);
+    return !is_exempt(author);  // A driver domain must not pay for the guest's reboots.
+  };
+  if (!std::ranges::all_of(changes, can_provoke)) return std::nullopt;
   if (is_exempt(author)) {
     // A guest cannot make the toolstack attach or detach a device repeatedly.
     return backend->affects_directory ? std::nullopt : std::optional(backend->guest);
+  }
+  // Check the link only once, because the guest could remove it to make the driver domain pay.
+  if (!it->second.backend_usage.contains(author) &&
+      !is_attached_backend(changes.back().path, has_value)) {
+    return std::nullopt;
   }
   double& usage = it->second.backend_usage[author];
   if (usage >= it->second.backend_allowance || !are_short(changes)) return std::nullopt;
@@ -98,6 +130,7 @@ void HistoryQuota::charge(const Payer& payer, double bytes) noexcept {
   if (it == budgets_.end()) return;
   Budget& budget = it->second;
   if (payer.is_over_quota) {
+    if (!has_reserve(payer.domid)) budget.overdraft_used += bytes;
     budget.reserve_used += bytes;
   } else {
     budget.balance -= bytes;
@@ -112,16 +145,14 @@ bool HistoryQuota::has_reserve(DomId domid) const noexcept {
          it->second.reserve_used < std::max(burst_bytes_ / kReserveDivisor, kMinReserveBytes);
 }
 
-std::uint64_t HistoryQuota::vm_key(DomId domid) const noexcept {
+bool HistoryQuota::has_overdraft(DomId domid) const noexcept {
   const auto it = budgets_.find(domid);
-  if (it == budgets_.end() || it->second.handle == Handle{}) return domid;
-  const auto [first, second] = std::bit_cast<std::array<std::uint64_t, 2>>(it->second.handle);
-  constexpr std::uint64_t kNotADomid = std::uint64_t{1} << 63U;
-  return (first ^ std::rotl(second, 1)) | kNotADomid;
+  return it != budgets_.end() && it->second.overdraft_used < kMinReserveBytes;
 }
 
 std::int64_t HistoryQuota::refill_time_us(double bytes, std::size_t guests) const noexcept {
-  const double total_per_day = bytes_per_day_ * static_cast<double>(guests);
+  const double total_per_day =
+      bytes_per_day_ * static_cast<double>(std::max<std::size_t>(guests, 1));
   if (bytes >= total_per_day) return kDayUs;
   return static_cast<std::int64_t>(bytes / total_per_day * kDayUs);
 }
@@ -162,6 +193,7 @@ void HistoryQuota::retire_domain(DomId domid, std::int64_t time_us) {
   const auto it = budgets_.find(domid);
   if (it == budgets_.end()) return;
   it->second.backend_allowance = 0;
+  it->second.overdraft_used = 0;
   it->second.backend_usage.clear();
   if (it->second.handle != Handle{}) retired_.insert_or_assign(it->second.handle, it->second);
   budgets_.erase(it);

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/history/format/change_description.hh"
 #include "store/state/record.hh"
 
 namespace vxs::store {
@@ -47,21 +48,27 @@ class HistoryQuota {
   [[nodiscard]] bool is_over_quota(DomId domid, Incarnation incarnation, std::int64_t time_us);
   /// Charges the guest for adding `bytes` to the repository.
   void charge(DomId domid, double bytes) noexcept;
-  /// Returns the payer of a commit or a failed transaction, with its buckets refilled. Call it once
-  /// for each such record.
+  /// Returns the payer of a commit, with its buckets refilled. Call it once for each such record.
+  /// `has_value` examines the tree before the changes.
   ///
-  /// A backend follows its frontend, so the guest pays for changes in its backend directories. A
-  /// driver domain is not trusted, and may pass on only as much as the changes to the guest's
-  /// frontends explain.
+  /// A backend follows its frontend, so the guest pays for the changes that it can provoke in its
+  /// backend directories. A driver domain is not trusted. It may pass on changes only to the guests
+  /// that it serves, and only as many as the changes to their frontends explain.
   [[nodiscard]] Payer find_payer(const Origin& origin, std::span<const Change> changes,
-                                 std::int64_t time_us);
+                                 std::int64_t time_us, const HasValue& has_value);
+  /// Like find_payer(), for a record that its author always pays for. A record that is much larger
+  /// than the author's balance exhausts the quota instead of overdrawing it.
+  [[nodiscard]] Payer author_as_payer(const Origin& origin, std::span<const Change> changes,
+                                      std::int64_t time_us);
+  /// Returns false for the exempt domains, even if the quota is disabled.
+  [[nodiscard]] bool is_guest(DomId domid) const noexcept;
   /// Like charge(), but takes the bytes from the reserve if the payer is over quota.
   void charge(const Payer& payer, double bytes) noexcept;
   /// Returns true if the guest's reserve was not empty at its last refill.
   [[nodiscard]] bool has_reserve(DomId domid) const noexcept;
-  /// Returns a number that identifies the VM across reboots if its handle is known, and otherwise
-  /// `domid`.
-  [[nodiscard]] std::uint64_t vm_key(DomId domid) const noexcept;
+  /// Returns true if the guest may overdraw its empty reserve to invalidate a device state. The
+  /// overdraft is kMinReserveBytes for each boot and for each time that it exceeds its quota.
+  [[nodiscard]] bool has_overdraft(DomId domid) const noexcept;
   /// Returns the time in microseconds that `guests` guests need to accumulate `bytes` between them,
   /// capped at one day.
   [[nodiscard]] std::int64_t refill_time_us(double bytes, std::size_t guests) const noexcept;
@@ -101,13 +108,15 @@ class HistoryQuota {
     bool reported = false;
     Handle handle{};  // All zeros if unknown.
     double reserve_used = 0;
+    double overdraft_used = 0;
     // The bytes that each driver domain may pass on to this guest, and those that it has passed on.
     double backend_allowance = 0;
     std::map<DomId, double> backend_usage{};
   };
   [[nodiscard]] bool is_exempt(DomId domid) const noexcept;
   [[nodiscard]] std::optional<DomId> find_backend_payer(DomId author,
-                                                        std::span<const Change> changes);
+                                                        std::span<const Change> changes,
+                                                        const HasValue& has_value);
   void grant_backend_allowance(DomId author, std::span<const Change> changes);
   void refill(Budget& budget, std::int64_t time_us) const noexcept;
   void retire_domain(DomId domid, std::int64_t time_us);

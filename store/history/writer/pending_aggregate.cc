@@ -5,7 +5,6 @@
 
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/meta_file.hh"
-#include "store/history/writer/history_quota.hh"
 
 namespace vxs::store {
 namespace {
@@ -54,7 +53,7 @@ bool PendingAggregate::extract_overlapping(std::span<const Change> changes,
   }
   overlapping.first_seq_ = first_seq_;
   overlapping.last_seq_ = last_seq_;
-  if (nodes_.empty()) clear();
+  if (nodes_.empty()) records_ = 0;
   return discarded;
 }
 
@@ -67,7 +66,7 @@ void PendingAggregate::count_record(const CommitRecord& record) {
 
 void PendingAggregate::add(const CommitRecord& record, DomId payer, const Change& change,
                            std::string value) {
-  if (nodes_.empty()) first_us_ = record.time_us;
+  if (empty()) first_us_ = record.time_us;
   const auto [it, is_new] = nodes_.try_emplace(std::string(change.path));
   Node& node = it->second;
   if (is_new) node.first_us = record.time_us;
@@ -121,12 +120,40 @@ void PendingAggregate::postpone(std::int64_t from_us, std::int64_t duration_us) 
   not_before_us_ = std::max(not_before_us_, from_us) + duration_us;
 }
 
-bool PendingAggregate::is_due(std::int64_t time_us) noexcept {
-  if (nodes_.empty()) return false;
+bool PendingAggregate::is_due(std::int64_t time_us, const HistoryQuota& quota) {
+  if (empty()) return false;
   // Do not let a clock that was set back extend the delay.
   first_us_ = std::min(first_us_, time_us);
   not_before_us_ = std::min(not_before_us_, time_us + HistoryQuota::kDayUs);
-  return time_us >= std::max(first_us_ + kDelayUs, not_before_us_);
+  if (time_us < std::max(first_us_ + kDelayUs, not_before_us_)) return false;
+
+  constexpr std::size_t kBytesPerNode = 128;
+  std::size_t bytes = 0;
+  for (const auto& [path, node] : nodes_) {
+    if (node.created) bytes += kBytesPerNode + path.size() - path.rfind('/');
+  }
+  std::size_t guests = 0;
+  for_each_guest([&guests](DomId, std::size_t) { ++guests; });
+  const std::int64_t due_us = first_us_ + quota.refill_time_us(static_cast<double>(bytes), guests);
+  if (time_us >= due_us) return true;
+  not_before_us_ = time_us + kDelayUs;  // The estimate is too slow to repeat for each record.
+  return false;
+}
+
+bool PendingAggregate::mark_stale(DomId payer, std::span<const Change> changes,
+                                  const HistoryQuota& quota) {
+  bool has_changed = false;
+  for (const Change& change : changes) {
+    if (contains(change.path)) has_changed |= stale_.add(payer, change.path);
+  }
+  if (!has_changed) return false;
+  // Otherwise the list would grow with each reboot of a guest.
+  stale_.erase_if([&](const StalePaths::Entry& entry) {
+    const auto next = nodes_.lower_bound(entry.path);
+    return !quota.is_over_quota(entry.guest) &&
+           (next == nodes_.end() || !next->first.starts_with(entry.path));
+  });
+  return true;
 }
 
 std::vector<PendingAggregate::NetChange> PendingAggregate::net_changes() const {
@@ -205,6 +232,7 @@ std::string PendingAggregate::message(Seq after_seq, std::string_view boot_id) c
   MessageParts first;
   first.origin.domid = guests.begin()->first;
   first.changes = all_changes;
+  first.is_unconfirmed = true;
   first.boot_id = boot_id;
   return make_aggregate_message({.first = first,
                                  .after_seq = after_seq,
@@ -244,6 +272,7 @@ void PendingAggregate::append_lines(std::string& out, std::string_view path,
 
 void PendingAggregate::clear() {
   nodes_.clear();
+  stale_ = {};
   created_count_ = records_ = 0;
   last_us_ = 0;
 }

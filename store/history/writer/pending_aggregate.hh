@@ -15,6 +15,8 @@
 
 #include "store/history/format/message_builder.hh"
 #include "store/history/format/redaction.hh"
+#include "store/history/format/stale_paths.hh"
+#include "store/history/writer/history_quota.hh"
 #include "store/state/record.hh"
 
 namespace vxs::store {
@@ -24,7 +26,9 @@ class PendingAggregate {
   /// How long after its first change an aggregate becomes due, measured in record time.
   static constexpr std::int64_t kDelayUs = 60'000'000;
 
-  [[nodiscard]] bool empty() const noexcept { return nodes_.empty(); }
+  /// Returns true if there are neither pending changes nor stale paths.
+  [[nodiscard]] bool empty() const noexcept { return nodes_.empty() && stale_.empty(); }
+  [[nodiscard]] bool has_changes() const noexcept { return !nodes_.empty(); }
   /// The number of nodes with pending changes.
   [[nodiscard]] std::size_t size() const noexcept { return nodes_.size(); }
   /// Returns true if there is a pending change to the node at `path` itself.
@@ -49,7 +53,13 @@ class PendingAggregate {
   /// Delays the next aggregate by `duration_us`, the time that the history quota needs to recover
   /// the cost of the last one.
   void postpone(std::int64_t from_us, std::int64_t duration_us) noexcept;
-  [[nodiscard]] bool is_due(std::int64_t time_us) noexcept;
+  /// A large aggregate also waits until `quota` has refilled by its estimated size.
+  [[nodiscard]] bool is_due(std::int64_t time_us, const HistoryQuota& quota);
+
+  /// Extends stale_paths() to those of `changes` that are pending. Returns true if it has changed.
+  [[nodiscard]] bool mark_stale(DomId payer, std::span<const Change> changes,
+                                const HistoryQuota& quota);
+  [[nodiscard]] const StalePaths& stale_paths() const noexcept { return stale_; }
 
   /// One net change and the record to which it is attributed. The value is either empty or
   /// `<omitted>`.
@@ -95,6 +105,7 @@ class PendingAggregate {
 
   PermTable perms_;  // declared first because nodes_ refers to it
   Nodes nodes_;
+  StalePaths stale_;
   std::uint64_t created_count_ = 0;  // number of nodes created by the last record
   Seq first_seq_ = 0, last_seq_ = 0;
   std::uint64_t records_ = 0;

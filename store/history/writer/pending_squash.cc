@@ -4,11 +4,12 @@
 
 namespace vxs::store {
 
-void PendingSquash::add(const MessageParts& parts, std::span<const FormattedChange> changes,
-                        const Payer& payer, std::uint64_t cost) {
+void PendingSquash::add(const MessageParts& parts, std::string_view author, const Payer& payer,
+                        std::uint64_t cost) {
   assert(parts.kind == MessageKind::kOrdinary);
   if (empty()) {
     parts_ = parts;
+    author_ = author;
     command_ = parts.origin.command;
     started_by_ = parts.origin.started_by;
     host_ = parts.origin.host;
@@ -22,10 +23,10 @@ void PendingSquash::add(const MessageParts& parts, std::span<const FormattedChan
   } else if (parts.origin.domid != parts_.origin.domid) {
     single_domain_ = false;
   }
-  MessageParts record = parts;
-  record.changes = changes;
-  append_record_lines(lines_, record);
-  for (const FormattedChange& change : changes) {
+  if (author != author_) author_.clear();
+  parts_.is_unconfirmed |= parts.is_unconfirmed;
+  append_record_lines(lines_, parts);
+  for (const FormattedChange& change : parts.changes) {
     FormattedChange& stored = changes_.emplace_back(change);
     stored.path = paths_.emplace_back(change.path);
   }

@@ -19,7 +19,8 @@ class PendingSquash {
   [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
   [[nodiscard]] std::size_t count() const noexcept { return count_; }
   [[nodiscard]] bool is_full() const noexcept { return lines_.size() >= kMaxBytes; }
-  [[nodiscard]] bool single_domain() const noexcept { return single_domain_; }
+  /// The Git author of all records, or "" if they have several.
+  [[nodiscard]] const std::string& author() const noexcept { return author_; }
   /// The payer and the relative cost of each record, used to charge the history quotas.
   [[nodiscard]] std::span<const Payer> payers() const noexcept { return payers_; }
   [[nodiscard]] std::span<const std::uint64_t> costs() const noexcept { return costs_; }
@@ -29,7 +30,7 @@ class PendingSquash {
 
   /// Adds a record whose changes have already been applied to the tree. The arguments are copied.
   /// REQUIRES: parts.kind == kOrdinary.
-  void add(const MessageParts& parts, std::span<const FormattedChange> changes, const Payer& payer,
+  void add(const MessageParts& parts, std::string_view author, const Payer& payer,
            std::uint64_t cost);
   /// The message fields of the first record, with the changes of all records. The result, including
   /// its `changes`, is valid until the next add() or clear().
@@ -40,7 +41,7 @@ class PendingSquash {
 
  private:
   MessageParts parts_;  // describes the first record; its views point into this object
-  std::string command_, started_by_, host_, note_, boot_id_;
+  std::string author_, command_, started_by_, host_, note_, boot_id_;
   std::deque<std::string> paths_;
   std::vector<FormattedChange> changes_;
   std::vector<Payer> payers_;

@@ -57,15 +57,20 @@ std::string without_invalid_refs(std::string_view packed_refs) {
   return text.empty() ? "# pack-refs with: \n" : text;  // git fsck warns about an empty file.
 }
 
+Result<void> report_finding(RepositoryFiles& files, std::vector<std::string>& warnings,
+                            std::string_view text) {
+  const DamageFinding finding{
+      std::chrono::system_clock::to_time_t(std::chrono::system_clock::now()), as_one_line(text)};
+  warnings.push_back(
+      fmt::format("history: the repository was damaged: {}. Check the disk, then delete {}/{}",
+                  finding.text, files.path(), kDamagedDirectory));
+  return add_to_damage_report(files, finding);
+}
+
 }  // namespace
 
 void Repair::report(std::string_view text) {
-  const DamageFinding finding{
-      std::chrono::system_clock::to_time_t(std::chrono::system_clock::now()), as_one_line(text)};
-  warnings_.push_back(
-      fmt::format("history: the repository was damaged: {}. Check the disk, then delete {}/{}",
-                  finding.text, files_.path(), kDamagedDirectory));
-  (void)add_to_damage_report(files_, finding);  // The history must open even on a full disk.
+  (void)report_finding(files_, warnings_, text);  // The history must open even on a full disk.
 }
 
 Result<void> Repair::load() {
@@ -81,8 +86,10 @@ Result<void> Repair::load() {
 
 Result<void> Repair::save(State state) {
   state_ = std::move(state);
-  if (state_.cause.empty() && !state_.needs_snapshot)
-    return files_.remove("vxenstored/" + std::string(kRepairStateFile));
+  if (state_.cause.empty() && !state_.needs_snapshot) {
+    VXS_TRY(files_.remove("vxenstored/" + std::string(kRepairStateFile)));
+    return files_.sync_directory(files_.path() + "/vxenstored");
+  }
   std::string text = state_.cause + '\n';
   for (const EpochNumber number : state_.epochs) text += std::to_string(number) + '\n';
   if (state_.needs_snapshot) text.append(kSnapshotWord) += '\n';
@@ -159,23 +166,33 @@ Result<std::set<EpochNumber>> Repair::find_damage(std::uint64_t max_bytes) {
   return found;
 }
 
+Result<bool> Repair::is_valid_head(const ObjectId& commit) {
+  std::string text;
+  if (!VXS_TRY(epochs_.contains(epochs_.current(), commit))) return false;
+  return is_undamaged(objects_.read_commit(commit, text));
+}
+
 Result<bool> Repair::check_branch(BranchIndex branch) {
   const std::string name = branch_ref(branch);
   const auto ref = files_.read_ref(name);
   VXS_TRY(is_undamaged(ref));
   const auto recorded = VXS_TRY(read_recorded_heads(files_));
+  const ObjectId start = epochs_.current().start.heads[branch];
   // Only the previous head proves that the ref was written; see had_main_branch().
-  const bool must_exist = !epochs_.current().start.heads[branch].is_null() ||
-                          (recorded.size() > 1 && !recorded[1].heads[branch].is_null());
+  const bool must_exist =
+      !start.is_null() || (recorded.size() > 1 && !recorded[1].heads[branch].is_null());
+  if (ref && (ref->is_null() ? !must_exist : VXS_TRY(is_valid_head(*ref)))) return true;
+  ObjectId head = recorded.empty() ? ObjectId{} : recorded[0].heads[branch];
+  // A crash can interrupt the publication of the commit that replaces a destroyed head.
   std::string text;
-  if (ref &&
-      (ref->is_null() ? !must_exist : VXS_TRY(is_undamaged(objects_.read_commit(*ref, text)))))
-    return true;
-  const ObjectId head = recorded.empty() ? ObjectId{} : recorded[0].heads[branch];
+  const auto first = objects_.read_commit(start, text);
+  const bool was_interrupted = first && !first->parents.empty() && ref == first->parents[0] &&
+                               (head.is_null() || head == start || ref == head);
+  if (was_interrupted) head = start;
   if (head.is_null() || ref == head) return false;
   VXS_TRY(files_.write_ref(name, head));
-  report("restored " + name);
-  return is_undamaged(objects_.read_commit(head, text));
+  if (!was_interrupted) report("restored " + name);
+  return is_valid_head(head);
 }
 
 Result<void> Repair::run() {
@@ -206,7 +223,8 @@ Result<void> Repair::perform() {
                         epoch.end.seq);
   }
   if (state_.epochs.empty()) state_.needs_snapshot = true;
-  report(needs_snapshot() ? text + "; the history continues from a snapshot" : text);
+  if (needs_snapshot()) text += "; the history continues from a snapshot";
+  VXS_TRY(report_finding(files_, warnings_, text));  // A loss of commits must raise the alert.
   return save({.needs_snapshot = state_.needs_snapshot});
 }
 
@@ -218,6 +236,14 @@ Result<void> Repair::leave_current_epoch() {
     const auto ref = files_.read_ref(branch_ref(branch));
     if (!VXS_TRY(is_undamaged(ref))) VXS_TRY(files_.remove_ref(branch_ref(branch)));
     heads[branch] = ref.value_or(ObjectId{});
+  }
+  // A crash may have left `failed` behind (Branches::publish()).
+  const auto recorded = VXS_TRY(read_recorded_heads(files_));
+  if (!recorded.empty() && recorded[0].heads != heads &&
+      recorded[0].heads[kMainBranch] == heads[kMainBranch] &&
+      VXS_TRY(is_valid_head(recorded[0].heads[kFailedBranch]))) {
+    heads = recorded[0].heads;
+    VXS_TRY(files_.write_ref(branch_ref(kFailedBranch), heads[kFailedBranch]));
   }
   const auto boundary = epochs_.copy_heads(heads);
   // A tree can be intact for Git and yet so malformed that no snapshot can be based on it.

@@ -37,8 +37,7 @@ class Repair {
 
   /// Returns the epochs that lack their first or last commit, or have a corrupt pack. Verifies the
   /// smallest packs, up to `max_bytes` in total.
-  [[nodiscard]] Result<std::set<EpochNumber>> find_damage(std::uint64_t max_bytes = ~std::uint64_t{
-                                                              0});
+  [[nodiscard]] Result<std::set<EpochNumber>> find_damage(std::uint64_t max_bytes = UINT64_MAX);
   /// Requests a repair, which sets `epochs` aside even if their packs are intact. If it has nothing
   /// to set aside, a snapshot skips the record that failed.
   [[nodiscard]] Result<void> request(std::string_view cause, const std::set<EpochNumber>& epochs);
@@ -62,8 +61,10 @@ class Repair {
   Result<void> save(State state);
   Result<void> check_state_file(std::string_view name);
   Result<void> check_packed_refs();
-  /// Restores a missing or corrupt ref from last-seq. Returns false if the head is still
-  /// unreadable.
+  /// Returns true if the commit is readable and in the current epoch. A branch that continued from
+  /// any other commit would break when that commit's epoch expires.
+  Result<bool> is_valid_head(const ObjectId& commit);
+  /// Restores a ref that is missing, corrupt or outdated. Returns false if it is still invalid.
   Result<bool> check_branch(BranchIndex branch);
   Result<void> perform();
   /// Starts a new epoch, and sets the current one aside if it is damaged.

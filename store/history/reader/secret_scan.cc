@@ -1,0 +1,253 @@
+#include "store/history/reader/secret_scan.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <thread>
+#include <unordered_set>
+#include <vector>
+
+#include "protocol/credentials.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
+#include "store/history/format/commit_message.hh"
+#include "store/history/format/damage_report.hh"
+#include "store/history/format/message_parts.hh"
+#include "store/history/format/secrets.hh"
+#include "store/history/git/pack_file.hh"
+#include "store/history/git/tree_object.hh"
+#include "store/history/index/index_part.hh"
+
+namespace vxs::store::reader {
+namespace {
+
+using ObjectsByType = std::map<ObjectType, std::vector<ObjectId>>;
+
+/// Lists a pack's objects in the order in which they are stored. Errors: kDamaged, kIo.
+Result<ObjectsByType> list_pack_objects(Env& env, const std::string& stem) {
+  constexpr std::size_t kMaxHeaderBytes = 32;
+  constexpr std::size_t kWindowBytes = 256U << 10U;
+  ObjectHasher hasher;
+  VXS_TRY(verify_pack(env, stem, hasher));
+  const auto index = VXS_TRY(env.read_file(stem + ".idx"));
+  const auto entries = parse_pack_index(index);
+  if (!entries) return damaged("cannot parse " + stem + ".idx");
+  const auto file = VXS_TRY(env.open_file(stem + ".pack", false));
+  ObjectsByType objects;
+  std::vector<ObjectType> types;
+  std::string window;
+  std::uint64_t window_start = 0;
+  for (const PackEntry& entry : *entries) {
+    if (entry.offset - window_start + kMaxHeaderBytes > window.size()) {
+      window_start = entry.offset;
+      VXS_TRY(file->read_at(window_start, kWindowBytes, window));
+    }
+    const auto header =
+        parse_entry_header(std::string_view(window).substr(entry.offset - window_start));
+    if (!header) return damaged("cannot parse " + stem + ".pack");
+    // A delta has the type of its base, which precedes it.
+    const auto base =
+        static_cast<std::size_t>(std::ranges::lower_bound(*entries, entry.offset - header->distance,
+                                                          {}, &PackEntry::offset) -
+                                 entries->begin());
+    types.push_back(base < types.size() ? types[base] : static_cast<ObjectType>(header->type));
+    objects[types.back()].push_back(entry.id);
+  }
+  return objects;
+}
+
+/// Returns true if a value in a commit message reveals nothing. "<omitted> 7 bytes HASH" does.
+bool is_blank_value(std::string_view text) noexcept {
+  return text.empty() || text == "\"\"" || text == kRedacted || text == kOmitted;
+}
+
+/// Scans one pack. A value enters an epoch through the tree of its first commit or through a later
+/// commit's change, so a tree needs no scan if the commit's message shows every change in full.
+class PackSecretScan {
+ public:
+  PackSecretScan(ObjectStore& objects, const Redaction& redaction, ObjectId& clean_tree)
+      : objects_(objects), redaction_(redaction), clean_tree_(clean_tree) {}
+
+  Result<Exposure> run(ObjectsByType pack, const ObjectId& boundary) {
+    for (const ObjectId& id : pack[ObjectType::kCommit]) {
+      VXS_TRY(scan_commit(id, id == boundary));
+      if (exposure_ == Exposure::kCertain) return exposure_;
+    }
+    if (exposure_ == Exposure::kNone && (has_unlisted_requests_ || may_hide_credentials_)) {
+      VXS_TRY(scan_unreferenced_blobs(pack[ObjectType::kBlob], pack[ObjectType::kTree]));
+    }
+    return exposure_;
+  }
+
+ private:
+  void note(Exposure exposure) { exposure_ = std::max(exposure_, exposure); }
+
+  Result<void> scan_commit(const ObjectId& id, bool is_boundary) {
+    std::string text;
+    const ParsedCommit commit = VXS_TRY(objects_.read_commit(id, text));
+    const CommitMessage message = CommitMessage::parse(commit.message);
+    // The changes of a merge are listed in its second parent.
+    bool needs_tree = is_boundary || (message.requests.empty() && commit.parents.size() < 2);
+    for (const RequestTrailer& request : message.requests) {
+      if (!scan_request(request, message.requests.size() > 1)) needs_tree = true;
+    }
+    if (is_boundary) scan_boundary_message(message);
+    if (has_hidden_vm_name(message.subject) || has_hidden_vm_name(commit.author))
+      note(Exposure::kPossible);
+    if (!needs_tree || commit.tree == clean_tree_) return {};
+    VXS_TRY(for_each_secret(objects_.reader(), redaction_, commit.tree, clean_tree_,
+                            [this](std::string_view, std::string_view) {
+                              note(Exposure::kCertain);
+                              return Result<void>{};
+                            }));
+    if (exposure_ != Exposure::kCertain) clean_tree_ = commit.tree;
+    return {};
+  }
+
+  /// Returns false if the line is inconclusive, so that the commit's tree must be scanned.
+  bool scan_request(const RequestTrailer& request, bool may_be_overwritten) {
+    if (!request.is_listed()) {
+      has_unlisted_requests_ = true;
+      return false;
+    }
+    if (request.op == "rm" || request.op == "perms") return true;
+    const std::string_view values = request.values();
+    const std::string_view value = request.new_value();
+    if (redaction_.hides(request.path, "any")) {
+      const std::string_view old_value = values.substr(0, values.find(kValueArrow));
+      if (!is_blank_value(old_value) || !is_blank_value(value)) note(Exposure::kCertain);
+      return true;
+    }
+    const bool is_truncated = value.ends_with(kEllipsis);
+    if (may_be_overwritten && !is_truncated) listed_values_.emplace(value);
+    if (is_blank_value(value) || !redaction_.masks(request.path)) return true;
+    // A hash does not show whether the value was masked first.
+    if (value.starts_with(kOmitted) ||
+        (!is_truncated && protocol::mask_displayed_credentials(value) != value)) {
+      note(Exposure::kPossible);
+    }
+    if (!is_truncated && !protocol::may_contain_credentials(value)) return true;
+    may_hide_credentials_ = may_hide_credentials_ || may_be_overwritten;
+    return false;
+  }
+
+  /// An epoch's first commit can quote an overwritten value that is in none of the epoch's trees.
+  void scan_boundary_message(const CommitMessage& message) {
+    // The subject can show a request that the list omits.
+    const bool may_quote_unlisted =
+        message.subject.find(kValueArrow) != std::string_view::npos &&
+        !std::ranges::all_of(message.requests, &RequestTrailer::is_listed);
+    if (may_quote_unlisted) note(Exposure::kPossible);
+    for (const RequestTrailer& request : message.requests) {
+      if (redaction_.masks(request.path) &&
+          protocol::mask_displayed_credentials(request.values()) != request.values()) {
+        note(Exposure::kPossible);
+      }
+    }
+  }
+
+  /// Searches for "web1 (dom5)", whose node may already have been removed.
+  [[nodiscard]] bool has_hidden_vm_name(std::string_view text) const {
+    while (const auto parts = split_once(text, " (dom")) {
+      text = parts->second;
+      const auto domid = consume_integer<DomId>(text);
+      if (domid && redaction_.hides(fmt::format("/local/domain/{}/name", *domid), "any"))
+        return true;
+    }
+    return false;
+  }
+
+  /// A value that was overwritten or removed within its commit is a blob that no tree refers to.
+  /// Only the commit's message can have its path.
+  Result<void> scan_unreferenced_blobs(const std::vector<ObjectId>& blobs,
+                                       const std::vector<ObjectId>& trees) {
+    std::unordered_set<ObjectId, ObjectIdHash> suspects;
+    std::string text;
+    for (const ObjectId& id : blobs) {
+      VXS_TRY(objects_.read(id, ObjectType::kBlob, text));
+      if (text.ends_with('\n')) text.pop_back();
+      if (is_blank_value(text)) continue;
+      if ((has_unlisted_requests_ && !listed_values_.contains(format_value(text))) ||
+          (may_hide_credentials_ && protocol::mask_credentials(text))) {
+        suspects.insert(id);
+      }
+    }
+    for (auto tree = trees.begin(); tree != trees.end() && !suspects.empty(); ++tree) {
+      VXS_TRY(objects_.read(*tree, ObjectType::kTree, text));
+      (void)for_each_entry(text, [&](const TreeEntry& entry) { suspects.erase(entry.id); });
+    }
+    if (!suspects.empty()) note(Exposure::kPossible);
+    return {};
+  }
+
+  ObjectStore& objects_;
+  const Redaction& redaction_;
+  ObjectId& clean_tree_;
+  Exposure exposure_ = Exposure::kNone;
+  bool has_unlisted_requests_ = false;
+  bool may_hide_credentials_ = false;              // An overwritten value may have needed masking.
+  std::unordered_set<std::string> listed_values_;  // Of nodes that the rules do not hide.
+};
+
+}  // namespace
+
+Result<void> SecretScanner::scan_new_packs(const Epoch& epoch, Exposure& exposure) {
+  const auto names = VXS_TRY(files_.pack_names());
+  auto objects = VXS_TRY(ObjectStore::open(files_.path()));
+  for (const std::string& name : names) {
+    if (exposure >= Exposure::kUnreadable) break;
+    if (!name.ends_with(".pack") || !epoch.owns(parse_epoch_file(name).epoch) ||
+        scanned_packs_.contains(name))
+      continue;
+    auto pack = VXS_TRY(list_pack_objects(
+        *env_, files_.path() + "/objects/pack/" + name.substr(0, name.rfind('.'))));
+    PackSecretScan pack_scan(objects, redaction_, clean_tree_);
+    const Exposure found = VXS_TRY(pack_scan.run(std::move(pack), epoch.start.heads[kMainBranch]));
+    exposure = std::max(exposure, found);
+    scanned_packs_.insert(name);
+  }
+  return {};
+}
+
+Result<Exposure> SecretScanner::scan(const Epoch& epoch) {
+  constexpr int kMaxAttempts = 20;
+  constexpr std::chrono::milliseconds kPause{50};
+  if (epoch.is_adopted || epoch.is_set_aside) return Exposure::kUnreadable;
+  Exposure& exposure = results_[epoch.number];
+  auto result = scan_new_packs(epoch, exposure);
+  // The daemon may be publishing a pack, or replacing it with a merged one.
+  for (int i = 1; i < kMaxAttempts && !result && result.error().code == ENOENT; ++i) {
+    std::this_thread::sleep_for(kPause);
+    result = scan_new_packs(epoch, exposure);
+  }
+  if (result) return exposure;
+  const Error& error = result.error();
+  if (error.kind != Error::Kind::kDamaged && error.code != EIO && error.code != ENOENT) {
+    return tl::unexpected(error);
+  }
+  return exposure = Exposure::kUnreadable;
+}
+
+Result<void> SecretScanner::check_no_stray_files() {
+  const auto epochs = VXS_TRY(read_epochs(files_));
+  std::vector<std::string> directories{std::string(kIndexDirectory),
+                                       std::string(kDamagedDirectory) + "/objects/pack"};
+  const auto object_directories = VXS_TRY(files_.list("objects"));
+  for (const std::string& name : object_directories) {
+    if (name != "info" && !name.ends_with(".lock")) directories.push_back("objects/" + name);
+  }
+  for (const std::string& directory : directories) {
+    const auto names = VXS_TRY(files_.list(directory));
+    for (const std::string& name : names) {
+      const EpochNumber number = parse_epoch_file(name).epoch;
+      if (std::ranges::find(epochs, number, &Epoch::number) != epochs.end()) continue;
+      if (!epochs.empty() && number > epochs.back().number) continue;  // It has just started.
+      return io_error(fmt::format("{}/{}/{} belongs to no epoch", files_.path(), directory, name));
+    }
+  }
+  return {};
+}
+
+}  // namespace vxs::store::reader
