@@ -156,7 +156,8 @@ void Daemon::set_up_live_update() {
 void Daemon::add_control_commands() {
   Control& control = server().control();
   control.add("vxs-history",
-              {.parameters = "status <id>|pin <name> <commit>|unpin <name>|redact <pattern>",
+              {.parameters = "status <id>|pin <name> <commit>|unpin <name>|redact <pattern>|"
+                             "drop <epoch>|set-aside <epoch>",
                .run = [this](ControlArgs args) { return history_->handle_command(args); }});
   add_log_commands(
       control, diagnostics_.trace, [this] { diagnostics_.observer.trace_changed(); },

@@ -93,7 +93,7 @@ struct Config {
   bool keep_orphans = false;
   /// Record changes in the Git history.
   bool history_enabled = true;
-  /// kMemory also lowers the defaults of `history_max_size` and of the per-guest history quota.
+  /// kMemory also lowers the default of `history_max_size`.
   HistoryStorage history_storage = HistoryStorage::kDisk;
   /// Maximum age of the changes in the history: 0 for unlimited, otherwise at least one hour.
   std::chrono::seconds history_max_age{0};
@@ -107,9 +107,8 @@ struct Config {
   std::vector<std::string> redact;
   /// Also redact kSecretPatterns, and mask credentials inside other values.
   bool redact_secrets = true;
-  /// Per-guest history quota, a token bucket: its capacity (0 means unlimited) and its refill rate.
+  /// Upper limit of the per-guest history quota (see guest_quota_bytes()); 0 disables the quota.
   std::uint64_t guest_burst_bytes = std::uint64_t{64} << 20U;
-  std::uint64_t guest_bytes_per_day = std::uint64_t{100} << 20U;
   /// --ha-store: a write is acknowledged only after the replicator has confirmed it.
   bool ha_store = false;
   OnReboot on_reboot = OnReboot::kAuto;

@@ -241,11 +241,6 @@ class ConfigReader {
     }
     if (key_is("redact-secrets")) return read_bool(node, config_.redact_secrets);
     if (key_is("guest-burst")) return read_size(node, 0, config_.guest_burst_bytes);
-    if (key_is("guest-rate")) {
-      return read_parsed(node, parse_daily_rate,
-                         "a size per unit of time, such as \"100MiB/day\", up to 1TiB/day",
-                         config_.guest_bytes_per_day);
-    }
     if (!key_is("redact")) return report_unknown_key(node);
     const toml::array* globs = node.as_array();
     if (!globs || config_.redact.size() + globs->size() > kMaxRedactPatterns) {
@@ -362,11 +357,8 @@ Result<void> append_assignments(const std::string& path, const toml::table& tabl
 Result<Config> parse_files(const ConfigFiles& files, Config defaults) {
   Result<Config> config = apply_files(files, defaults);
   if (!config || config->history_storage != HistoryStorage::kMemory) return config;
-  // A history in memory is small, and one guest must not be able to fill it. Start again from lower
-  // defaults, because any of the files may override them.
+  // Start again from a lower default, because any of the files may override it.
   defaults.history_max_size.mib = 256;
-  defaults.guest_burst_bytes = std::uint64_t{4} << 20U;
-  defaults.guest_bytes_per_day = std::uint64_t{8} << 20U;
   return apply_files(files, std::move(defaults));
 }
 

@@ -1,4 +1,4 @@
-// Converts `max-size` in [history] to bytes.
+// Converts `max-size` and `guest-burst` in [history] to bytes.
 #pragma once
 
 #include <algorithm>
@@ -20,6 +20,14 @@ namespace vxs::config {
   // The size of ramfs, and of a tmpfs without a limit, is reported as 0.
   const std::uint64_t ceiling = space.total == 0 ? kMinBytes : space.total / 4;
   return bytes == 0 ? ceiling : std::min(bytes, ceiling);
+}
+
+/// Returns the history quota of each guest, which is both its burst and its daily refill, or 0 if
+/// the quota is disabled. `max_bytes` is a result of history_max_bytes().
+[[nodiscard]] inline std::uint64_t guest_quota_bytes(std::uint64_t guest_burst,
+                                                     std::uint64_t max_bytes) noexcept {
+  constexpr std::uint64_t kQuotasPerSizeLimit = 64;
+  return max_bytes == 0 ? guest_burst : std::min(guest_burst, max_bytes / kQuotasPerSizeLimit);
 }
 
 }  // namespace vxs::config

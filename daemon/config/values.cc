@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <cmath>
 
 #include "store/base/byte_size.hh"
 #include "store/base/numbers.hh"
@@ -135,20 +134,6 @@ std::string format_space_limit(KeepFree limit) {
   if (limit.mib == kNoSizeLimit) return text;
   if (!text.empty()) text += ' ';
   return text + format_exact_size(std::uint64_t{limit.mib} << 20U);
-}
-
-std::optional<std::uint64_t> parse_daily_rate(std::string_view text) {
-  if (text == "0") return 0;
-  const std::size_t slash = text.find('/');
-  if (slash == std::string_view::npos) return std::nullopt;
-  const std::string_view unit = text.substr(slash + 1);
-  if (unit.find_first_of("0123456789") != std::string_view::npos) return std::nullopt;
-  const auto period = parse_duration(std::string("1").append(unit));
-  const auto bytes = parse_size(text.substr(0, slash));
-  if (!period || !bytes) return std::nullopt;
-  const double per_day = static_cast<double>(*bytes) * std::chrono::days(1) / *period;
-  if (per_day > static_cast<double>(kMaxConfiguredSize)) return std::nullopt;
-  return static_cast<std::uint64_t>(std::ceil(per_day));
 }
 
 std::string format_exact_size(std::uint64_t bytes) {

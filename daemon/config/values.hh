@@ -13,7 +13,7 @@
 
 namespace vxs::config {
 
-/// Upper limit for journal-max-size, guest-burst and guest-rate: 1 TiB.
+/// Upper limit for journal-max-size and guest-burst: 1 TiB.
 inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 /// The range of the values in [timeout] and of --timeout.
 inline constexpr DurationRange kTimeoutRange{.max = std::chrono::days(30)};
@@ -31,9 +31,6 @@ inline constexpr DurationRange kTimeoutRange{.max = std::chrono::days(30)};
 
 /// Converts bytes to MiB, rounding up. Returns nullopt if the result does not fit.
 [[nodiscard]] std::optional<std::uint32_t> round_up_to_mib(std::uint64_t bytes) noexcept;
-/// Parses "0", or a size per unit of time ("100MiB/d", "1MiB/hour"). Returns bytes per day, at most
-/// kMaxConfiguredSize.
-[[nodiscard]] std::optional<std::uint64_t> parse_daily_rate(std::string_view text);
 /// Parses a duration in kTimeoutRange and rounds it up to whole seconds.
 [[nodiscard]] std::optional<std::chrono::seconds> parse_timeout(std::string_view text);
 /// Parses an integer, as C xenstored does, or a size if `quota` limits a number of bytes.

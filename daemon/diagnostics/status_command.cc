@@ -131,10 +131,6 @@ void add_history_status(const StatusSources& sources, Seq last_seq, client::Stat
   status.history_packs = stats.packs;
   status.history_over_quota_domains = client::DomainList{stats.over_quota_domains};
   status.history_min_free_bytes = config.keep_free.bytes({.total = stats.file_system_bytes});
-  if (stats.redact_total_bytes != 0) {
-    status.history_redact_written_bytes = stats.redact_written_bytes;
-    status.history_redact_total_bytes = stats.redact_total_bytes;
-  }
 }
 
 }  // namespace

@@ -1,6 +1,5 @@
 #include "daemon/history/command_queue.hh"
 
-#include <fmt/format.h>
 #include <history.pb.h>
 
 #include <algorithm>
@@ -12,14 +11,6 @@ namespace {
 
 constexpr std::size_t kMaxCommands = 100;
 constexpr std::string_view kPending = "pending";
-constexpr std::string_view kRunning = "running";
-
-std::string redaction_status(const pb::Progress& progress) {
-  if (!progress.redact_error().empty()) return "error " + progress.redact_error();
-  if (progress.redact_total_bytes() == 0) return "done";
-  return fmt::format("{} {} {}", kRunning, progress.redact_written_bytes(),
-                     progress.redact_total_bytes());
-}
 
 }  // namespace
 
@@ -42,10 +33,8 @@ const CommandQueue::Command* CommandQueue::next() const {
 void CommandQueue::update(const pb::Progress& progress) {
   for (Command& command : commands_) {
     if (command.id == progress.command_id() && command.status == kPending) {
-      command.status = command.args[0] == "redact" ? kRunning : "done";
-      if (progress.has_command_error()) command.status = "error " + progress.command_error();
+      command.status = progress.has_command_error() ? "error " + progress.command_error() : "done";
     }
-    if (command.status.starts_with(kRunning)) command.status = redaction_status(progress);
   }
 }
 

@@ -1,4 +1,4 @@
-// The administrative commands (pin, unpin and redact) that wait for the history process.
+// The administrative commands that wait for the history process.
 #pragma once
 
 #include <cstdint>
@@ -21,17 +21,16 @@ class CommandQueue {
     std::string status;
   };
 
-  /// Queues a command and returns its ID. `args` is "pin NAME COMMIT", "unpin NAME" or "redact
-  /// RULE...", split into words, and must not be empty.
+  /// Queues a command and returns its ID. `args` is "pin NAME COMMIT", "unpin NAME", "redact
+  /// RULE...", "drop [EPOCH]..." or "set-aside EPOCH...", split into words, and must not be empty.
   [[nodiscard]] std::uint64_t add(std::vector<std::string> args);
-  /// Returns the status of a command: "pending", "running DONE TOTAL" (in bytes), "done" or "error
-  /// MESSAGE". Returns "unknown" if the command was given to a previous daemon or has been evicted
-  /// from the queue.
+  /// Returns the status of a command: "pending", "done" or "error MESSAGE". Returns "unknown" if
+  /// the command was given to a previous daemon or has been evicted from the queue.
   [[nodiscard]] std::string status(std::uint64_t id) const;
 
   /// Returns the oldest pending command, or null.
   [[nodiscard]] const Command* next() const;
-  /// Updates the status of the last executed command and of running redactions.
+  /// Updates the status of the last executed command.
   void update(const pb::Progress& progress);
 
  private:

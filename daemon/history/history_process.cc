@@ -44,11 +44,10 @@ constexpr std::chrono::seconds kStartRetryDelay = 2s;
 constexpr std::chrono::seconds kStableAfter = 10s;
 
 /// The settings that a process keeps until it exits.
-using FixedSettings = std::tuple<KeepFree, std::chrono::seconds, std::uint64_t, std::uint64_t>;
+using FixedSettings = std::tuple<KeepFree, std::chrono::seconds, std::uint64_t>;
 
 FixedSettings fixed_settings(const config::Config& config) {
-  return {config.history_max_size, config.history_max_age, config.guest_burst_bytes,
-          config.guest_bytes_per_day};
+  return {config.history_max_size, config.history_max_age, config.guest_burst_bytes};
 }
 
 store::OverflowEnv::Extent open_read_only(const store::LocatedSegment& segment,
@@ -172,7 +171,6 @@ void HistoryProcess::start() {
   follow.add_exempt_domains(config.control_domid);
   follow.add_exempt_domains(config.store_domid);
   follow.set_guest_burst_bytes(config.guest_burst_bytes);
-  follow.set_guest_bytes_per_day(config.guest_bytes_per_day);
   follow.set_max_size_percent(config.history_max_size.percent);
   follow.set_max_size_mib(config.history_max_size.mib);
   follow.set_in_memory(config.history_storage == config::HistoryStorage::kMemory);
@@ -300,8 +298,6 @@ void HistoryProcess::handle_progress(const pb::Progress& progress) {
     for (const std::uint32_t domid : progress.over_quota_domains()) {
       status_.over_quota_domains.push_back(static_cast<DomId>(domid));
     }
-    status_.redact_written_bytes = progress.redact_written_bytes();
-    status_.redact_total_bytes = progress.redact_total_bytes();
     commands_.update(progress);
     deps_.on_durable(std::min(durable_seq(), deps_.journal.last_seq()));
   }

@@ -88,7 +88,6 @@ class HistoryProcess {
     std::uint64_t commits = 0, packs = 0;
     std::uint64_t file_system_bytes = 0;  ///< Size of the repository's file system.
     std::vector<DomId> over_quota_domains;
-    std::uint64_t redact_written_bytes = 0, redact_total_bytes = 0;
     std::optional<std::uint32_t> confinement;  ///< Unknown until the first report.
     std::string user;
   };

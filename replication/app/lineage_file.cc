@@ -17,7 +17,11 @@ constexpr Time kHeartbeatSaveInterval = std::chrono::minutes(1);
 
 Lineage read_lineage(Env& env, const std::string& path) {
   const CheckedContents file = verify_checksum(env.read_file(path).value_or(""));
-  if (file.is_corrupt()) return {};
+  if (file.is_corrupt()) {
+    spdlog::warn(
+        "ignoring the corrupt file {}. This host may not detect an earlier rollback of etcd", path);
+    return {};
+  }
   return parse_lineage(trim(file.contents)).value_or(Lineage());
 }
 

@@ -148,9 +148,9 @@ Setting needs_restart(std::string_view name, T Config::*field) {
 }
 
 /// Displays the value of `setting` as a size.
-Setting as_size(Setting setting, std::uint64_t Config::*field, const char* suffix = "") {
-  setting.format = [field, suffix](const Config& config) {
-    return config::format_exact_size(config.*field) + suffix;
+Setting as_size(Setting setting, std::uint64_t Config::*field) {
+  setting.format = [field](const Config& config) {
+    return config::format_exact_size(config.*field);
   };
   return setting;
 }
@@ -218,8 +218,6 @@ std::vector<Setting> settings() {
       reloadable("history.max-size", &Config::history_max_size),
       as_size(reloadable("history.guest-burst", &Config::guest_burst_bytes),
               &Config::guest_burst_bytes),
-      as_size(reloadable("history.guest-rate", &Config::guest_bytes_per_day),
-              &Config::guest_bytes_per_day, "/day"),
       reloadable("history.keep-free", &Config::keep_free),
       reloadable("history.redact", &Config::redact),
       reloadable("history.redact-secrets", &Config::redact_secrets),

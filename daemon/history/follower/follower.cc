@@ -7,6 +7,8 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <set>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -14,6 +16,7 @@
 #include "daemon/confinement/confinement.hh"
 #include "daemon/history/follower/publish_scheduler.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/numbers.hh"
 #include "store/base/version.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/state/seq_jump.hh"
@@ -28,6 +31,10 @@ constexpr auto kError = pb::Log::LEVEL_ERROR;
 constexpr std::chrono::milliseconds kBusyPause = 20ms;
 constexpr std::chrono::milliseconds kRetryPause = 2s;
 constexpr std::chrono::milliseconds kAggregateCheckInterval = 10s;
+/// Opening a writer verifies packs, which is too expensive to repeat after every kRetryPause.
+constexpr std::chrono::milliseconds kSuspendedExpiryInterval = 60s;
+/// Further repairs without a successful write count as a failure.
+constexpr unsigned kMaxImmediateRepairs = 3;
 constexpr int kRecordsPerBatch = 512;
 /// Number of unread records that take at least 0.1 s to process.
 constexpr Seq kLargeBacklog = 4000;
@@ -50,8 +57,6 @@ store::HistoryOptions writer_options(const pb::Task& task) {
   for (const std::uint32_t domid : follow.exempt_domains()) {
     options.exempt_domains.push_back(static_cast<DomId>(domid));
   }
-  options.guest_burst_bytes = follow.guest_burst_bytes();
-  options.guest_bytes_per_day = follow.guest_bytes_per_day();
   options.max_age_seconds = follow.max_age_seconds();
   return options;
 }
@@ -85,6 +90,16 @@ bool on_same_file_system(const std::string& path, const std::string& other) {
          path_stat.st_dev == other_stat.st_dev;
 }
 
+Result<std::set<store::EpochNumber>> parse_epoch_numbers(std::span<const std::string> words) {
+  std::set<store::EpochNumber> numbers;
+  for (const std::string& word : words) {
+    const auto number = parse_integer<store::EpochNumber>(word);
+    if (!number) return rejected("invalid epoch '" + word + "': expected a number");
+    numbers.insert(*number);
+  }
+  return numbers;
+}
+
 Result<void> execute(store::HistoryWriter& writer, const std::vector<std::string>& args) {
   if (args.size() == 3 && args[0] == "pin") {
     const auto commit = store::ObjectId::from_hex(args[2]);
@@ -92,15 +107,15 @@ Result<void> execute(store::HistoryWriter& writer, const std::vector<std::string
   }
   if (args.size() == 2 && args[0] == "unpin") return writer.unpin(args[1]);
   if (args.size() >= 2 && args[0] == "redact") {
-    // The rewrite starts afterwards, so one rewrite applies all of the rules.
-    for (std::size_t i = 1; i < args.size(); ++i) {
-      VXS_TRY(writer.redact_history(args[i]));
-    }
-    return {};
+    return writer.add_redaction_rules(std::span(args).subspan(1));
+  }
+  if ((!args.empty() && args[0] == "drop") || (args.size() >= 2 && args[0] == "set-aside")) {
+    const auto epochs = VXS_TRY(parse_epoch_numbers(std::span(args).subspan(1)));
+    return args[0] == "drop" ? writer.drop_epochs(epochs) : writer.report_damage(epochs);
   }
   return rejected(
-      "invalid history command: expected status <id>, pin <name> <commit>, unpin <name> or redact "
-      "<pattern>...");
+      "invalid history command: expected status <id>, pin <name> <commit>, unpin <name>, redact "
+      "<pattern>..., drop <epoch>... or set-aside <epoch>...");
 }
 
 }  // namespace
@@ -112,6 +127,8 @@ Follower::Follower(DaemonLink& daemon, const pb::Task& task, Descriptor state_di
       state_directory_(std::move(state_directory)),
       resync_from_(task.follow().resync_from()) {
   options_.stopping = &stopping_;
+  options_.expiry_env = env_.get();
+  options_.spare_bytes = [this] { return spare_bytes(); };
   progress_.set_user(confinement::User::current().name);
   keep_free_env_.reserve(
       [this] { return shares_file_system_with_journal_ ? daemon_.state().journal_reserve() : 0; });
@@ -144,6 +161,9 @@ Result<void> Follower::acquire_directory() {
   options_.max_size = config::history_max_bytes(
       {.percent = follow.max_size_percent(), .mib = follow.max_size_mib()}, follow.in_memory(),
       space);
+  options_.guest_burst_bytes =
+      config::guest_quota_bytes(follow.guest_burst_bytes(), options_.max_size);
+  options_.guest_bytes_per_day = options_.guest_burst_bytes;
   shares_file_system_with_journal_ =
       on_same_file_system(options_.repository, follow.journal_directory());
   const auto [user, warning] =
@@ -195,15 +215,21 @@ void Follower::update_redaction_rules(store::HistoryWriter& writer) {
   writer.redact(options_.redact);
 }
 
-void Follower::execute_command(store::HistoryWriter& writer) {
+bool Follower::has_command() const {
+  return daemon_.state().command().id() > progress_.command_id();
+}
+
+bool Follower::execute_command(store::HistoryWriter& writer) {
+  if (!has_command() || writer.needs_snapshot()) return false;
+  update_redaction_rules(writer);
   const pb::Command& command = daemon_.state().command();
-  if (command.id() <= progress_.command_id()) return;
   const auto result = execute(writer, {command.args().begin(), command.args().end()});
   // The writer must be reopened. The command stays pending and is retried with the new writer.
-  if (!result && result.error().code == store::HistoryWriter::kRewritten) return;
+  if (!result && result.error().code == store::HistoryWriter::kNeedsRepair) return false;
   progress_.set_command_id(command.id());
   result ? progress_.clear_command_error() : progress_.set_command_error(result.error().message);
   report_progress(writer);
+  return true;
 }
 
 void Follower::send_progress() {
@@ -225,10 +251,13 @@ void Follower::report_progress(store::HistoryWriter& writer) {
         kError,
         fmt::format("history: dom{0} exceeded its history quota (burst {1}, then {2} per "
                     "day). Its values are omitted, and the nodes it creates and removes are "
-                    "aggregated into one commit per minute. Run 'vxs log --domain {0}' to see "
-                    "its changes; raise guest-burst and guest-rate in [history] to allow more",
+                    "aggregated into at most one commit per minute. Run 'vxs log --domain {0}' to "
+                    "see its changes; raise {3} in [history] to allow more",
                     domid, format_size(options_.guest_burst_bytes),
-                    format_size(options_.guest_bytes_per_day)));
+                    format_size(options_.guest_bytes_per_day),
+                    options_.guest_burst_bytes < task_.follow().guest_burst_bytes()
+                        ? "max-size"
+                        : "guest-burst"));
   }
   log_warnings(writer);
   const store::HistoryStats stats = writer.stats();
@@ -238,23 +267,20 @@ void Follower::report_progress(store::HistoryWriter& writer) {
   progress_.set_packs(stats.packs);
   progress_.mutable_over_quota_domains()->Assign(stats.over_quota_domains.begin(),
                                                  stats.over_quota_domains.end());
-  progress_.set_redact_written_bytes(stats.redact_written_bytes);
-  progress_.set_redact_total_bytes(stats.redact_total_bytes);
-  progress_.set_redact_error(stats.redact_error);
   send_progress();
 }
 
 // --- Errors -----------------------------------------------------------------
 
 bool Follower::fail(const Error& error) {
-  if (error.code == store::HistoryWriter::kRewritten) {
+  if (error.code == store::HistoryWriter::kNeedsRepair && ++repairs_ <= kMaxImmediateRepairs) {
     reopen_immediately_ = true;
     return false;
   }
   if (is_directory_replaced()) return false;
   if (error.code == ENOSPC) {
     if (const std::uint64_t shortfall = space_shortfall(); shortfall != 0) {
-      suspend(shortfall);
+      handle_low_space(shortfall);
       return false;
     }
     // There is enough space for a full tree. If the pack of pending changes has failed again and
@@ -275,6 +301,7 @@ bool Follower::fail(const Error& error) {
 /// Ends the failing state. Called after a successful write or when nothing is left to write; merely
 /// opening the repository does not prove that it is writable.
 void Follower::clear_failure() {
+  repairs_ = space_failures_ = 0;
   if (failing()) {
     progress_.set_state(pb::Progress::STATE_WRITING);
     is_suspension_logged_ = false;
@@ -282,18 +309,54 @@ void Follower::clear_failure() {
   }
 }
 
-std::uint64_t Follower::space_shortfall() {
+std::uint64_t Follower::resume_threshold(const DiskSpace& space) const {
   // A small node needs more space in Git than in memory: an object, a pack index entry, a tree
   // entry and a line in .meta.
   constexpr std::uint64_t kGitBytesPerHeapByte = 2;
-  std::uint64_t needed = daemon_.state().tree_bytes() * kGitBytesPerHeapByte;
-  const DiskSpace space = env_->space(options_.repository);
+  const std::uint64_t tree = daemon_.state().tree_bytes() * kGitBytesPerHeapByte;
   // Require twice the keep-free amount, so that the history is not suspended again soon. Cap the
   // extra margin so that the target stays reachable.
   const std::uint64_t reserved = keep_free_env_.min_free_bytes(space);
   const std::uint64_t usable = space.total - std::min(space.total, reserved);
-  needed += reserved + std::min(keep_free_env_.limit().bytes(space), usable / 4);
+  return tree + reserved + std::min(keep_free_env_.limit().bytes(space), usable / 4);
+}
+
+std::uint64_t Follower::space_shortfall() {
+  const DiskSpace space = env_->space(options_.repository);
+  const std::uint64_t needed = resume_threshold(space);
   return needed - std::min(needed, space.free);
+}
+
+std::int64_t Follower::spare_bytes() {
+  constexpr std::int64_t kUnlimited = std::int64_t{1} << 60;
+  const DiskSpace space = env_->space(options_.repository);
+  if (space.total == 0 || space.free > kUnlimited) return kUnlimited;
+  const std::uint64_t reserved =
+      awaits_space_ ? resume_threshold(space) : keep_free_env_.min_free_bytes(space);
+  return static_cast<std::int64_t>(space.free) - static_cast<std::int64_t>(reserved);
+}
+
+// A suspension lets the journal discard records, so it is the last resort. Each new writer drops
+// epochs: the first until keep-free is met, and the second until resume_threshold() is.
+void Follower::handle_low_space(std::uint64_t shortfall) {
+  ++space_failures_;
+  awaits_space_ = space_failures_ >= 2;
+  reopen_immediately_ = space_failures_ <= 2;
+  if (!reopen_immediately_) suspend(shortfall);
+}
+
+bool Follower::try_resume(store::HistoryWriter& writer) {
+  if (const std::uint64_t shortfall = space_shortfall(); shortfall != 0) {
+    suspend(shortfall);
+    if (execute_command(writer)) next_expiry_ = {};  // It may have removed a pin.
+    return false;
+  }
+  awaits_space_ = false;
+  if (!suspended()) return true;
+  suspended_until_seq_ = daemon_.durable_seq();
+  progress_.set_state(pb::Progress::STATE_FAILING);  // Cleared by the first successful write.
+  send_progress();
+  return true;
 }
 
 void Follower::suspend(std::uint64_t shortfall) {
@@ -414,7 +477,9 @@ bool Follower::run_writer() {
   }
   if (is_directory_replaced()) return true;
   options_.redact.assign(daemon_.state().redact().begin(), daemon_.state().redact().end());
-  // Open the writer even while suspended: opening deletes superseded packs, which frees space.
+  if (suspended() && Clock::now() < next_expiry_ && !has_command() && space_shortfall() != 0)
+    return false;
+  if (awaits_space_) next_expiry_ = Clock::now() + kSuspendedExpiryInterval;
   auto writer = store::open_history_writer(keep_free_env_, options_);
   if (!writer) return fail(writer.error());
   if (const pb::Update& state = daemon_.state();
@@ -426,12 +491,7 @@ bool Follower::run_writer() {
                                options_.repository, (*writer)->durable_seq(), state.last_seq())});
   }
   report_progress(**writer);
-  if (suspended()) {
-    if (space_shortfall() != 0) return false;
-    suspended_until_seq_ = daemon_.durable_seq();
-    progress_.set_state(pb::Progress::STATE_FAILING);  // Cleared by the first successful write.
-    send_progress();
-  }
+  if (awaits_space_ && !try_resume(**writer)) return false;
   const bool is_finished = follow(**writer);
   log_warnings(**writer);
   return is_finished;
@@ -505,7 +565,7 @@ bool Follower::follow(store::HistoryWriter& writer) {
     if (daemon_.take_publish_request()) scheduler.request_publish();
     if (!recover_lost_aggregate(writer, *tail, scheduler)) return false;
     writer.set_lag(scheduler.lag().count());
-    execute_command(writer);
+    if (execute_command(writer)) scheduler.request_publish();
     const auto batch_result = !skip_reason_.empty() || writer.needs_snapshot()
                                   ? BatchResult::kGap
                                   : read_records(writer, *tail, scheduler);
@@ -530,7 +590,7 @@ bool Follower::follow(store::HistoryWriter& writer) {
       continue;
     }
     scheduler.mark_caught_up();
-    if (!scheduler.has_unpublished() || writer.is_redacting()) {
+    if (!scheduler.has_unpublished()) {
       const auto more = maintain(writer);
       if (!more) return fail(more.error());
       if (*more) {

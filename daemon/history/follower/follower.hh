@@ -73,8 +73,10 @@ class Follower {
   /// Passes changed redaction rules to the writer. Must be called before adding each record or
   /// tree.
   void update_redaction_rules(store::HistoryWriter& writer);
-  /// Executes the daemon's oldest pending command, if there is one.
-  void execute_command(store::HistoryWriter& writer);
+  [[nodiscard]] bool has_command() const;
+  /// Executes the daemon's oldest pending command. Returns false if there is none, or if it has to
+  /// wait for a repair.
+  bool execute_command(store::HistoryWriter& writer);
   /// Runs one maintenance step while the writer is idle. Returns true if more work remains.
   Result<bool> maintain(store::HistoryWriter& writer);
   /// Writes one commit in place of the records starting at the position of `tail`. The commit holds
@@ -95,10 +97,17 @@ class Follower {
   void clear_failure();
   /// Handles a writer error, logging only the first of a series. Always returns false.
   bool fail(const Error& error);
-  /// Returns how many more bytes must be freed before the history can resume. Resuming needs twice
-  /// the keep-free amount plus space for a full tree.
+  /// Returns the free space that the history needs to resume: twice the keep-free amount, plus
+  /// space for a full tree.
+  [[nodiscard]] std::uint64_t resume_threshold(const DiskSpace& space) const;
+  /// Returns how many more bytes must be freed to reach resume_threshold().
   std::uint64_t space_shortfall();
+  /// Implements HistoryOptions::spare_bytes.
+  std::int64_t spare_bytes();
+  void handle_low_space(std::uint64_t shortfall);
   void suspend(std::uint64_t shortfall);
+  /// Ends the wait for disk space. Suspends the history and returns false if there is too little.
+  bool try_resume(store::HistoryWriter& writer);
 
   /// Applies the daemon's updates. If there is none, waits up to `timeout` for one.
   void poll_daemon(std::chrono::milliseconds timeout = {});
@@ -122,8 +131,13 @@ class Follower {
 
   std::atomic<bool> stopping_{false};
   Clock::time_point backlog_deadline_;  ///< Set together with stopping_.
-  /// The history was rewritten, so reopen the writer without the retry delay.
+  /// Opening a new writer may cure the error, so skip the retry delay.
   bool reopen_immediately_ = false;
+  unsigned repairs_ = 0, space_failures_ = 0;  ///< Since the last successful write.
+  /// No records are added until the free space has reached resume_threshold().
+  bool awaits_space_ = false;
+  /// When a suspended history next opens the writer to let epochs expire.
+  Clock::time_point next_expiry_;
   /// A suspension has been logged, and no write has succeeded since.
   bool is_suspension_logged_ = false;
   Seq resync_from_;

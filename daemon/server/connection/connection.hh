@@ -105,6 +105,8 @@ class Connection {
   }
   /// Call this after a record with this connection's origin() has been appended as `seq`.
   void on_record_appended(Seq seq) noexcept {
+    // The caller of a standard tool is the author of all its records (store::tool_caller()).
+    if (peer_.command.starts_with("xenstore")) return;
     if (first_seq_ == 0 && !started_by_.empty()) first_seq_ = seq;
   }
   /// Sets the process that uses this connection, once it is known.
