@@ -161,7 +161,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Low disk space for the Xenstore history on {{ $labels.instance }}
-          description: Free space on that filesystem, or the history will be suspended.
+          description: Free space on that filesystem, or the history will be shortened or suspended.
 
       - alert: XenstoreHistoryLagging
         expr: vxenstored_problem{problem="history-lagging"} == 1

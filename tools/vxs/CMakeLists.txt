@@ -22,6 +22,7 @@ vxs_library(vxs_tool
     output/report_filter.cc
     context/context.cc
     context/daemon_state.cc
+    context/expired.cc
     context/ha_member.cc
     context/history_command.cc
     context/history_sync.cc
@@ -49,6 +50,7 @@ vxs_library(vxs_tool
     diagnosis/investigator.cc
     diagnosis/orphans.cc
     health/health_snapshot.cc
+    health/history_reach.cc
     health/metrics_text.cc
     health/probe.cc
     health/problems.cc

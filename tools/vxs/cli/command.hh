@@ -32,7 +32,6 @@ struct Option {
     value_name = std::move(name);
     return *this;
   }
-  /// A required flag is a confirmation of something that cannot be undone.
   Option& required() {
     is_required = true;
     return *this;

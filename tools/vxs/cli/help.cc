@@ -314,10 +314,6 @@ std::string describe_parse_error(const CLI::App& root, const CLI::ParseError& er
   if (&command == &root) return "missing command";
   for (const CLI::Option* const option : command.get_options()) {
     if (!option->get_required() || option->count() != 0) continue;
-    if (option->get_items_expected_max() == 0) {  // A required flag is a confirmation.
-      return fmt::format("missing option {}, which confirms that this cannot be undone",
-                         option->get_name());
-    }
     return fmt::format("missing {} {}", option->get_positional() ? "argument" : "option",
                        option_synopsis(*option));
   }

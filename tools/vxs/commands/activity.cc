@@ -12,6 +12,7 @@
 #include "store/history/reader/commit_chain.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -37,9 +38,11 @@ struct ActivityPart {
   store::IndexPart part;
   std::size_t first = 0;
 
-  /// Returns the commits in the range of `filter`, newest first.
+  /// Returns the commits in the range of `filter`, newest first, without markers.
   [[nodiscard]] std::vector<store::IndexPart::Stamp> stamps(const reader::LogFilter& filter) const {
     auto result = part.stamps();
+    const auto markers = reader::find_keys(part, store::CommitKey::Kind::kMarker);
+    for (const auto& marker : markers.matches) result[marker.commit].seq = 0;  // In no range.
     result.erase(result.begin(), result.begin() + static_cast<std::ptrdiff_t>(first));
     std::erase_if(result, [&](const store::IndexPart::Stamp& stamp) {
       const auto [seq, time_us] = stamp;
@@ -57,8 +60,10 @@ Result<std::deque<ActivityPart>> parts_in_range(const reader::Repository& reposi
   const auto head = VXS_TRY(repository.main_head());
   std::deque<ActivityPart> parts;
   const auto visit_part = [&](const store::IndexPart& part, std::size_t first,
-                              const reader::CommitIdLookup&) {
-    parts.push_back({part, first});
+                              const reader::CommitIdLookup& id_of) {
+    const auto only_commit =
+        part.size() == 1 ? reader::read_commit_head(repository, id_of(0)) : reader::CommitHead{};
+    if (!only_commit || !only_commit->is_boundary) parts.push_back({part, first});
     return part.oldest_seq() > filter.after_seq &&
            part.committer_time() >= filter.since_us.value_or(0) / kSecondUs;
   };
@@ -69,16 +74,15 @@ Result<std::deque<ActivityPart>> parts_in_range(const reader::Repository& reposi
 }
 
 /// Divides the range into equal intervals. A bound that is not a time is replaced by the time of
-/// the first or last commit. Errors: kNotFound (no commit with a time is in the range), and those
-/// of set_range().
+/// the first or last commit. Errors: kNotFound (no commit with a time is in the range), kIo.
 Result<std::vector<ActivityInterval>> count_activity(const reader::Repository& repository,
-                                                     const ActivityOptions& options) {
+                                                     const ActivityOptions& options,
+                                                     const reader::LogFilter& filter) {
   const auto source = VXS_TRY(reader::history_source(repository));
   if (!source.has_times()) return not_found("cannot show activity: a dump has no times");
-  reader::LogFilter filter;
-  VXS_TRY(set_range(repository, options.since, options.until, filter));
   const auto parts = VXS_TRY(parts_in_range(repository, filter));
-  if (parts.empty()) return not_found("no changes found in this range");
+  if (parts.empty())
+    return no_results(repository, filter.range(), "no changes found in this range");
   const std::int64_t from = filter.since_us.value_or(parts.back().stamps(filter).back().time_us);
   const std::int64_t to =
       std::max(from, filter.until_us.value_or(parts.front().stamps(filter).front().time_us));
@@ -133,7 +137,10 @@ int run(Context& context, const ActivityOptions& options) {
   }
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto intervals = count_activity(*repository, options);
+  reader::LogFilter filter;
+  const auto intervals = set_range(*repository, options.since, options.until, filter).and_then([&] {
+    return count_activity(*repository, options, filter);
+  });
   if (!intervals) return report(context, intervals.error());
   if (context.json()) {
     for (const ActivityInterval& interval : *intervals) {
@@ -142,7 +149,8 @@ int run(Context& context, const ActivityOptions& options) {
   } else {
     write_histogram(context.out, *intervals);
   }
-  return kExitOk;
+  const auto noted = note_expired(context, *repository, filter.range());
+  return noted ? kExitOk : report(context, noted.error());
 }
 
 }  // namespace

@@ -23,8 +23,9 @@ struct AtOptions {
 
 class NodePrinter {
  public:
-  NodePrinter(Context& context, const AtOptions& options, const reader::TreeView& tree)
-      : context_(context), options_(options), tree_(tree) {}
+  NodePrinter(Context& context, const AtOptions& options, const reader::TreeView& tree,
+              const store::StalePaths& stale)
+      : context_(context), options_(options), tree_(tree), stale_(stale) {}
 
   Result<void> print_value(const std::string& path, const reader::HistoryNode& node) {
     if (context_.json()) return print_json(path, node);
@@ -80,6 +81,7 @@ class NodePrinter {
       const auto meta = VXS_TRY(tree_.meta(item.child.node));
       context_.out.write(Colour::kDim, "   (" + display_permissions(meta.perms) + ")");
     }
+    if (stale_.covers(item.path)) context_.out.write(Colour::kYellow, "   (may be stale)");
     context_.out.write("\n");
     return {};
   }
@@ -92,6 +94,7 @@ class NodePrinter {
     json["permissions"] = display_permissions(meta.perms);
     const auto children = VXS_TRY(tree_.children(node));
     json["child_count"] = children.size();
+    json["may_be_stale"] = stale_.covers(path);
     context_.out.write(json_line("node", std::move(json)));
     return {};
   }
@@ -99,6 +102,7 @@ class NodePrinter {
   Context& context_;
   const AtOptions& options_;
   const reader::TreeView& tree_;
+  const store::StalePaths& stale_;
   std::vector<Item> stack_;
 };
 
@@ -115,13 +119,15 @@ int run(Context& context, const AtOptions& options) {
   const auto tree = tree_at(*repository, *commit, *resolved);
   if (!tree) return report(context, tree.error());
   const std::string& path = resolved->path;
+  const auto stale = warn_if_stale(*tree, path);
+  if (!stale) return report(context, stale.error());
   const auto node = tree->find(path);
   if (!node) return report(context, node.error());
   if (!*node) {
     return report(context,
                   not_found(options.path + " does not exist at revision " + options.revision));
   }
-  NodePrinter printer(context, options, *tree);
+  NodePrinter printer(context, options, *tree, *stale);
   const auto result = options.action == "ls" ? printer.print_subtree(path, **node)
                                              : printer.print_value(path, **node);
   return result ? kExitOk : report(context, result.error());

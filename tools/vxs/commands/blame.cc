@@ -9,6 +9,7 @@
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -21,6 +22,11 @@ struct BlameOptions {
 
 void write_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels,
                 const std::string& text) {
+  if (commit.is_boundary()) {
+    out.write(Colour::kDim, fmt::format("{:>8}  {:<26}  {:<14}", "-", "-", "(expired)"));
+    out.write(" " + text + "\n");
+    return;
+  }
   out.write(Colour::kYellow, fmt::format("{:>8}", commit.seq()));
   out.write(Colour::kDim, fmt::format("  {}  ", format_commit_time(commit)));
   out.write(Colour::kCyan, fmt::format("{:<14}", commit_author(commit, labels)));
@@ -29,6 +35,11 @@ void write_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabe
 
 void add_commit(Json& json, const std::string& prefix, const reader::HistoryCommit& commit,
                 reader::VmLabels& labels) {
+  if (commit.is_boundary()) {
+    for (const char* const field : {"seq", "commit", "time", "author", "domid"})
+      json[prefix + field] = nullptr;
+    return;
+  }
   json[prefix + "seq"] = commit.seq();
   json[prefix + "commit"] = commit.id.hex();
   json[prefix + "time"] = commit_time_json(commit);
@@ -36,7 +47,8 @@ void add_commit(Json& json, const std::string& prefix, const reader::HistoryComm
   json[prefix + "domid"] = or_null(reader::domain_of(commit));
 }
 
-void print(Context& context, reader::VmLabels& labels, const reader::BlamedNode& node) {
+void print(Context& context, reader::VmLabels& labels, const reader::BlamedNode& node,
+           bool may_be_stale) {
   const std::string perms = display_permissions(node.perms);
   if (context.json()) {
     Json json{{"path", node.path}};
@@ -44,14 +56,28 @@ void print(Context& context, reader::VmLabels& labels, const reader::BlamedNode&
     add_commit(json, "", node.value_change.commit, labels);
     json["permissions"] = perms;
     add_commit(json, "permissions_", node.perms_change.commit, labels);
+    json["may_be_stale"] = may_be_stale;
     context.out.write(json_line("blame", std::move(json)));
     return;
   }
-  write_line(context.out, node.value_change.commit, labels,
-             node.path + " = " + display_value(node.value));
+  write_line(
+      context.out, node.value_change.commit, labels,
+      node.path + " = " + display_value(node.value) + (may_be_stale ? " (may be stale)" : ""));
   if (node.perms_change.commit.id != node.value_change.commit.id) {
     write_line(context.out, node.perms_change.commit, labels, node.path + " permissions " + perms);
   }
+}
+
+/// Returns the range in which expired history may hide the last change of one of `nodes`.
+reader::ChainQuery blamed_range(const std::vector<reader::BlamedNode>& nodes) {
+  reader::ChainQuery range{.after_seq = ~Seq{0}};
+  for (const reader::BlamedNode& node : nodes) {
+    for (const auto* const commit : {&node.value_change.commit, &node.perms_change.commit}) {
+      range.after_seq =
+          std::min(range.after_seq, commit->message.newest_seq() - (commit->is_boundary() ? 1 : 0));
+    }
+  }
+  return range;
 }
 
 int run(Context& context, const BlameOptions& options) {
@@ -63,6 +89,8 @@ int run(Context& context, const BlameOptions& options) {
   if (!resolved) return report(context, resolved.error());
   const auto tree = tree_at(*repository, *head, *resolved);
   if (!tree) return report(context, tree.error());
+  const auto stale = warn_if_stale(*tree, resolved->path);
+  if (!stale) return report(context, stale.error());
   const auto node = tree->find(resolved->path);
   if (!node) return report(context, node.error());
   if (!*node) {
@@ -74,8 +102,10 @@ int run(Context& context, const BlameOptions& options) {
   const auto nodes = reader::blame(*repository, *head, resolved->path);
   if (!nodes) return report(context, nodes.error());
   reader::VmLabels labels(*repository);
-  for (const reader::BlamedNode& node : *nodes) print(context, labels, node);
-  return kExitOk;
+  for (const reader::BlamedNode& node : *nodes)
+    print(context, labels, node, stale->covers(node.path));
+  const auto noted = note_expired(context, *repository, blamed_range(*nodes));
+  return noted ? kExitOk : report(context, noted.error());
 }
 
 }  // namespace

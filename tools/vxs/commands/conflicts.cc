@@ -1,7 +1,7 @@
 // `vxs conflicts`: lists failed transactions and the changes that they conflicted with.
 #include <fmt/format.h>
 
-#include <algorithm>
+#include <filesystem>
 #include <string>
 
 #include "store/base/result.hh"
@@ -12,6 +12,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -19,33 +20,24 @@ namespace vxs::tools {
 namespace {
 
 struct ConflictsOptions {
-  std::string since;
-  std::string domain;  ///< a VM; default: all domains
+  std::string since, until;
+  std::string domain;       ///< a VM; default: all domains
+  std::uint64_t limit = 0;  ///< 0: no limit
 };
 
-/// Returns the failed transactions in the history, newest first. Errors: kIo, kDamaged.
-Result<std::vector<reader::HistoryCommit>> failed_transactions(
-    const reader::Repository& repository) {
-  const auto refs = VXS_TRY(repository.refs("refs/conflicts/"));
-  std::vector<reader::HistoryCommit> failed;
-  for (const auto& ref : refs) {
-    auto commit = VXS_TRY(reader::read_commit(repository, ref.target));
-    failed.push_back(std::move(commit));
-  }
-  std::sort(failed.begin(), failed.end(),
-            [](const auto& a, const auto& b) { return a.seq() > b.seq(); });
-  return failed;
-}
-
-bool matches(const reader::HistoryCommit& commit, const Since& since,
-             const std::optional<reader::DomainInstance>& vm) {
-  if (commit.seq() <= since.seq) return false;
-  if (since.time_us && commit.time_us < *since.time_us) return false;
-  if (!vm) return true;
-  if (commit.seq() < vm->from_seq || commit.seq() > vm->to_seq) return false;
-  if (reader::domain_of(commit) == vm->domid) return true;
-  const auto cause = commit.message.conflict;
-  return cause && cause->domid == vm->domid;
+Result<reader::ChainQuery> conflicts_query(const reader::Repository& repository,
+                                           const ConflictsOptions& options) {
+  reader::LogFilter filter;
+  VXS_TRY(set_range(repository, options.since, options.until, filter));
+  if (options.domain.empty()) return filter.range();
+  const auto vm = VXS_TRY(find_vm(repository, options.domain));
+  restrict_range(filter, vm.from_seq, vm.to_seq);
+  reader::ChainQuery query = filter.range();
+  query.key_filters.emplace_back([domid = std::to_string(vm.domid)](const store::CommitKey& key) {
+    using enum store::CommitKey::Kind;
+    return (key.kind == kDomain || key.kind == kConflictDomain) && key.text == domid;
+  });
+  return query;
 }
 
 /// Returns the subject of the conflicting change, or "" if the change is unknown or no longer in
@@ -78,50 +70,64 @@ void write_conflict(Output& out, const reader::HistoryCommit& commit, const std:
   out.write("\n");
 }
 
+Result<void> print_conflict(Context& context, const reader::HistoryCommit& commit,
+                            reader::VmLabels& labels) {
+  if (context.json()) {
+    const auto json = VXS_TRY(entry_json(labels.repository(), {commit, {}}, labels, false));
+    context.out.write(json_line("commit", json));
+  } else {
+    const auto cause = commit.message.conflict.value_or(store::ConflictTrailer{});
+    const auto subject = VXS_TRY(conflicting_subject(labels.repository(), cause));
+    write_conflict(context.out, commit, subject, labels);
+  }
+  context.out.end_of_item();
+  return {};
+}
+
+Result<void> list_conflicts(Context& context, const ConflictsOptions& options) {
+  const auto repository = VXS_TRY(open_history(context));
+  auto query = VXS_TRY(conflicts_query(repository, options));
+  reader::VmLabels labels(repository);
+  Result<void> status;
+  std::uint64_t count = 0;
+  std::optional<Seq> stopped_at;
+  VXS_TRY(reader::walk_failed(repository, query, [&](const reader::HistoryCommit& commit) {
+    status = print_conflict(context, commit, labels);
+    if (++count == options.limit || !context.out.is_open()) stopped_at = commit.seq();
+    return status && !stopped_at;
+  }));
+  VXS_TRY(status);
+  query.after_seq = stopped_at.value_or(query.after_seq);
+  const auto head = VXS_TRY(repository.failed_head());
+  const auto expired = VXS_TRY(reader::find_expired(repository, head, query));
+  for (const reader::ExpiredRange& range : expired) note_expired(context, range);
+  // `git clone --depth` copies only `main` by default.
+  if (head.is_null() && !repository.shallow().empty() &&
+      !std::filesystem::exists(repository.path() + "/vxenstored")) {
+    print_error(
+        "note: this clone has no branch 'failed'; if the original has one, clone it with --mirror");
+  }
+  return {};
+}
+
 int run(Context& context, const ConflictsOptions& options) {
-  const auto repository = open_history(context);
-  if (!repository) return report(context, repository.error());
-  const auto since = parse_since(*repository, options.since);
-  if (!since) return report(context, since.error());
-  std::optional<reader::DomainInstance> vm;
-  if (!options.domain.empty()) {
-    const auto found = find_vm(*repository, options.domain);
-    if (!found) return report(context, found.error());
-    vm = *found;
-  }
-  const auto failed = failed_transactions(*repository);
-  if (!failed) return report(context, failed.error());
-  reader::VmLabels labels(*repository);
-  for (const auto& commit : *failed) {
-    if (!matches(commit, *since, vm) || !context.out.is_open()) continue;
-    if (context.json()) {
-      const auto json = entry_json(*repository, {commit, {}}, labels, false);
-      if (!json) return report(context, json.error());
-      context.out.write(json_line("commit", *json));
-    } else {
-      const auto cause = commit.message.conflict;
-      const auto subject =
-          conflicting_subject(*repository, cause.value_or(store::ConflictTrailer{}));
-      if (!subject) return report(context, subject.error());
-      write_conflict(context.out, commit, *subject, labels);
-    }
-    context.out.end_of_item();
-  }
-  return kExitOk;
+  const auto result = list_conflicts(context, options);
+  return result ? kExitOk : report(context, result.error());
 }
 
 }  // namespace
 
 Command conflicts_command() {
-  Command command(
-      "conflicts",
-      "List failed transactions and the changes they conflicted with\n\n"
-      "Lists transactions that failed with EAGAIN, newest first. The history retains the last "
-      "1,000, and at most 50 per domain.");
+  Command command("conflicts",
+                  "List failed transactions and the changes they conflicted with\n\n"
+                  "Lists transactions that failed with EAGAIN, newest first.");
   ConflictsOptions& options = command.runs<ConflictsOptions>(run);
   command.add("--since", &options.since, "Show conflicts after this revision").takes("REV");
+  command.add("--until", &options.until, "Show conflicts up to this revision").takes("REV");
   command.add("--domain", &options.domain, "Show only conflicts that this domain lost or caused")
       .takes("VM");
+  command.add("-n,--limit", &options.limit, "Show only the newest COUNT conflicts (0: all)")
+      .takes("COUNT");
   command.use_pager();
   command.examples = {"vxs conflicts --since 1h", "vxs conflicts --domain web1"};
   return command;

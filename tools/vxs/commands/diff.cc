@@ -35,12 +35,13 @@ Result<store::ObjectId> commit_at_or_oldest(const reader::Repository& repository
   if (commit || commit.error().kind != Error::Kind::kNotFound) return commit;
   const auto parsed = reader::parse_simple_revision(revision);
   if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return commit;
-  return reader::oldest_commit(repository).map([&](const reader::CommitHead& oldest) {
-    print_error(fmt::format(
-        "note: '{}' is older than the history; comparing from its first commit, #{} at {}",
-        revision, oldest.seq, reader::format_local_time(oldest.time_us)));
-    return oldest.id;
-  });
+  const auto oldest = VXS_TRY(reader::oldest_commit(repository));
+  if (parsed->to_us >= oldest.time_us && !repository.shallow().empty()) return commit;  // A hole.
+  print_error(fmt::format(
+      "note: '{}' is older than the history{}; comparing from its first commit, #{} at {}",
+      revision, oldest.is_boundary ? " (older history has expired)" : "", oldest.seq,
+      reader::format_local_time(oldest.time_us)));
+  return oldest.id;
 }
 
 /// Rewrites the operands "A", "A PATH", "A..B" and "A..B PATH" as "A B PATH". An omitted revision
@@ -85,6 +86,9 @@ int run(Context& context, const DiffOptions& raw_options) {
   if (!from) return report(context, from.error());
   const auto to = tree_at(*repository, *newer, *resolved);
   if (!to) return report(context, to.error());
+  auto stale = warn_if_stale(*to, path);
+  if (stale && !stale->find_guest(path)) stale = warn_if_stale(*from, path);
+  if (!stale) return report(context, stale.error());
   const auto from_node = from->find(path);
   if (!from_node) return report(context, from_node.error());
   const auto to_node = to->find(path);

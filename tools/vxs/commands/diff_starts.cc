@@ -78,6 +78,10 @@ class StartSnapshot {
 
   /// Reads the nodes as they were when the start ended, before any teardown.
   Result<void> read(const reader::Repository& repository) {
+    if (vm_.has_expired_start) {
+      return not_found(fmt::format("cannot compare the start of {}: its history has expired",
+                                   instance_label(vm_)));
+    }
     store::ObjectId previous;
     for (const InstanceCommit& commit : instance_.commits) {
       if (!previous.is_null() && (commit.time_us > end_us() || commit.seq >= vm_.cutoff.at.seq))

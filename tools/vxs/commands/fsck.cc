@@ -1,8 +1,11 @@
 // `vxs fsck`: checks the integrity of the journal and the history.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
+#include <chrono>
 #include <filesystem>
 #include <string>
+#include <thread>
 
 #include "daemon/client/query/queries.hh"
 #include "store/base/plural.hh"
@@ -10,6 +13,7 @@
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/history_command.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/permission.hh"
 
@@ -18,6 +22,7 @@ namespace {
 
 struct FsckOptions {
   std::string journal_dir;  ///< default: the daemon's journal
+  bool repair = false;
 };
 
 constexpr std::uint64_t kMaxPrinted = 100;
@@ -105,6 +110,24 @@ Result<bool> check_journal(const std::string& directory, const Location& locatio
   return true;
 }
 
+Result<void> set_epochs_aside(const Location& location,
+                              const std::set<store::EpochNumber>& epochs) {
+  using namespace std::chrono_literals;
+  VXS_TRY(run_epoch_command(location, "set-aside", epochs));
+  // The daemon has saved the request, and now verifies every pack.
+  const auto env = make_posix_env();
+  const auto deadline = std::chrono::steady_clock::now() + 10min;
+  while (env->exists(location.history_dir + "/vxenstored/repair-state")) {
+    if (std::chrono::steady_clock::now() > deadline) {
+      return io_error(
+          "timed out after 10 min waiting for the repair, which continues in the daemon; see 'vxs "
+          "status'");
+    }
+    std::this_thread::sleep_for(100ms);
+  }
+  return {};
+}
+
 int run(Context& context, const FsckOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
@@ -136,7 +159,19 @@ int run(Context& context, const FsckOptions& options) {
         {"refs/heads/main does not point to a commit; if this is a copy, its refs may be missing",
          "copy the whole repository, or use git clone"});
   }
-  return reporter.finish(counts);
+  const int exit_code = reporter.finish(counts);
+  if (!options.repair || exit_code == kExitOk) return exit_code;
+  const auto& epochs = counts.damaged_epochs;
+  if (epochs.empty()) {
+    reporter.print_note("history: nothing was repaired, because no epoch is damaged");
+    return exit_code;
+  }
+  context.out.flush();
+  if (const auto repaired = set_epochs_aside(*location, epochs); !repaired)
+    return report(context, repaired.error());
+  reporter.print_note(fmt::format("history: set aside {} ({}); run 'vxs fsck' again to verify",
+                                  plural(epochs.size(), "epoch"), fmt::join(epochs, ", ")));
+  return exit_code;
 }
 
 }  // namespace
@@ -146,10 +181,12 @@ Command fsck_command() {
       "fsck",
       "Check the integrity of the journal and the history\n\n"
       "Reads the journal as the daemon does at start-up and verifies every ref, object and index "
-      "file of the history. Changes nothing. Exits with status 1 if it finds a problem.");
+      "file of the history. Changes nothing without --repair. Exits with status 1 if it finds a "
+      "problem.");
   FsckOptions& options = command.runs<FsckOptions>(run);
   command.add("--journal-dir", &options.journal_dir, "Check this journal (default: the daemon's)")
       .takes("DIR");
+  command.add("--repair", &options.repair, "Make the daemon set the damaged epochs aside");
   command.examples = {"vxs fsck", "vxs fsck --repository /backup/history.git"};
   return command;
 }

@@ -48,7 +48,8 @@ Command git_command() {
   command.supports_json = false;
   command.use_pager();
   command.examples = {"vxs git log --graph --oneline",
-                      "git clone -u 'vxs git upload-pack' xen1:/var/lib/vxenstored/history.git"};
+                      "GIT_DEFAULT_REF_FORMAT=files git clone -u 'vxs git upload-pack' "
+                      "xen1:/var/lib/vxenstored/history.git"};
   return command;
 }
 

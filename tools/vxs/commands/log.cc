@@ -11,7 +11,6 @@
 #include "protocol/path_glob.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
-#include "store/history/format/epochs.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
@@ -19,6 +18,7 @@
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/terminal_log.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/history_sync.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/output/json.hh"
@@ -33,7 +33,6 @@ struct LogOptions {
   std::string since, until;
   std::string domain;       ///< select changes made by this VM
   std::uint64_t limit = 0;  ///< 0: no limit
-  std::string pin;          ///< select only the changes that this pin retains
   bool reverse = false, oneline = false;
 };
 
@@ -53,14 +52,15 @@ class LogPrinter {
         labels_(repository) {}
 
   int list() {
-    const auto head = options_.pin.empty() ? repository_.main_head()
-                                           : repository_.ref(store::pin_ref(options_.pin));
+    const auto head = repository_.main_head();
     if (!head) return report(context_, head.error());
     const auto printed = options_.reverse ? print_oldest_first(*head, filter_, options_.limit)
                                           : print_newest_first(*head);
     if (!printed) return report(context_, printed.error());
     if (error_) return report(context_, *error_);
-    return *printed == 0 ? report_no_matches() : kExitOk;
+    if (*printed == 0) return report_no_matches();
+    const auto noted = note_expired(context_, repository_, searched_);
+    return noted ? kExitOk : report(context_, noted.error());
   }
 
   int follow() {
@@ -70,7 +70,7 @@ class LogPrinter {
     store::ObjectId last_head;
     HistoryWatcher watcher(repository_.path());
     while (should_continue()) {
-      const auto head = repository_.main_head();
+      const auto head = repository_.refresh().and_then([&] { return repository_.main_head(); });
       if (!head && head.error().kind != Error::Kind::kNotFound) {
         return report(context_, head.error());
       }
@@ -91,10 +91,13 @@ class LogPrinter {
   Result<void> walk(const store::ObjectId& head, const reader::LogFilter& filter,
                     const std::function<bool(const reader::LogEntry&)>& visit) {
     Result<bool> matches;
+    searched_ = filter.range();
     const auto result = reader::walk_log(repository_, head, filter, [&](const auto& entry) {
       matches = matcher_.matches(entry.commit);
       if (!matches) return false;
-      return *matches ? visit(entry) : context_.out.is_open();
+      const bool continues = *matches ? visit(entry) : context_.out.is_open();
+      if (!continues) searched_.after_seq = entry.commit.message.newest_seq();
+      return continues;
     });
     if (result && !matches) return tl::make_unexpected(matches.error());
     return result;
@@ -147,6 +150,8 @@ class LogPrinter {
       error_ = printed ? newest.error() : printed.error();
       return false;
     }
+    if (const auto noted = note_expired(context_, repository_, searched_); !noted)
+      error_ = noted.error();
     filter.after_seq = newest->seq;
     filter.since_us.reset();
     context_.out.flush();
@@ -179,7 +184,8 @@ class LogPrinter {
   }
 
   void print_changes(const reader::LogEntry& entry) {
-    if (entry.commit.seq() == 0) return;  // A split commit moves files but changes no node.
+    // A split commit moves files but changes no node.
+    if (entry.commit.seq() == 0 && !entry.commit.is_boundary()) return;
     if (entry.commit.enclosing_range) return write_requests(context_.out, entry.commit);
     const auto result =
         for_each_change(repository_, entry.commit, filter_.path.empty() ? "/" : filter_.path,
@@ -196,7 +202,7 @@ class LogPrinter {
     const bool is_bare_word = options_.paths.size() == 1 &&
                               options_.paths.front().find_first_of("/:@") == std::string::npos;
     if (is_bare_word) text += ", and no VM or pin is named '" + options_.paths.front() + "'";
-    return report(context_, not_found(text));
+    return report(context_, no_results(repository_, searched_, text));
   }
 
   Context& context_;
@@ -206,6 +212,7 @@ class LogPrinter {
   const LogMatcher& matcher_;
   TerminalLog terminal_;
   reader::VmLabels labels_;
+  reader::ChainQuery searched_;  ///< the range that the last walk covered
   std::optional<Error> error_;
 };
 
@@ -239,20 +246,6 @@ Result<std::vector<ResolvedPath>> resolve_paths(const reader::Repository& reposi
     resolved_paths.push_back(std::move(resolved));
   }
   return resolved_paths;
-}
-
-/// With --pin, limits the log to the ten minutes before the pin. Otherwise a pin that has no
-/// commits of its own yet would show the entire earlier history.
-Result<void> limit_to_pin_window(const reader::Repository& repository, const std::string& pin,
-                                 reader::LogFilter& filter) {
-  constexpr std::int64_t kPinWindowUs = 600'000'000;
-  if (pin.empty()) return {};
-  const auto commit = repository.ref(store::pin_ref(pin));
-  if (!commit)
-    return not_found("cannot find pin '" + pin + "'; run 'vxs pin list' to see all pins");
-  const auto pinned = VXS_TRY(reader::read_commit(repository, *commit));
-  filter.since_us = std::max(filter.since_us.value_or(0), pinned.time_us - kPinWindowUs);
-  return {};
 }
 
 /// Sets `option` from an operand, unless an option or another operand has already set it.
@@ -344,9 +337,6 @@ int run(Context& context, const LogOptions& raw_options) {
   if (const auto result = set_range(*repository, options.since, options.until, filter); !result) {
     return report(context, result.error());
   }
-  if (const auto result = limit_to_pin_window(*repository, options.pin, filter); !result) {
-    return report(context, result.error());
-  }
   if (!options.domain.empty()) {
     const auto vm = find_vm(*repository, options.domain);
     if (!vm) return report(context, vm.error());
@@ -377,7 +367,9 @@ Command log_command() {
       "log",
       "List changes, newest first\n\n"
       "On a terminal, the columns are the time, sequence number, author, VM and change. In a pipe "
-      "or file, they are the sequence number, full time, commit ID and subject.");
+      "or file, they are the sequence number, full time, commit ID and subject.\n\n"
+      "A guest's write that changes nothing is recorded only in a transaction or below device/, "
+      "control/ or error/. 'vxs top' still counts it as a request.");
   LogOptions& options = command.runs<LogOptions>(run);
   command.add("FILTER", &options.paths,
               "Select a PATH, glob, VM, range (A..B) or last REV to show. A number is a REV; "
@@ -412,7 +404,6 @@ Command log_command() {
   command
       .add("-n,--limit", &options.limit, "Show only the newest COUNT changes (or -COUNT; 0: all)")
       .takes("COUNT");
-  command.add("--pin", &options.pin, "Show the changes that this pin retains").takes("NAME");
   command.add("-f,--follow", &options.follow, "Keep printing new changes as they happen");
   command.uses_pager = [&options] { return !options.follow; };
   command.examples = {"vxs log -5", "vxs log web1 --since '1 hour ago'",

@@ -13,6 +13,7 @@
 #include "store/history/reader/commit_chain.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -46,17 +47,19 @@ class NameLister {
       return status && !is_done();
     };
     VXS_TRY(reader::walk_index_parts(repository_, head, visit_part));
-    return status;
+    if (!status || is_done()) return status;
+    const auto expired = VXS_TRY(reader::find_expired(repository_, head));
+    for (const reader::ExpiredRange& range : expired) VXS_TRY(add_existing(range.boundary));
+    if (seen_.empty()) return no_results(repository_, {}, "no named VMs in the history");
+    return note_expired(context_, repository_, {});
   }
-
-  [[nodiscard]] bool empty() const noexcept { return seen_.empty(); }
 
  private:
   [[nodiscard]] bool is_done() const {
     return !context_.out.is_open() || (options_.limit != 0 && seen_.size() >= options_.limit);
   }
 
-  /// Adds the VMs that exist now. The index lacks those that are older than the history.
+  /// Adds the VMs that exist in `head`. The index lacks those that are older than the history.
   Result<void> add_existing(const store::ObjectId& head) {
     const auto tree = VXS_TRY(tree_at(repository_, head));
     const auto domains = VXS_TRY(tree.find("/local/domain"));
@@ -124,9 +127,8 @@ class NameLister {
 int run(Context& context, const NamesOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  NameLister lister(context, options, *repository);
-  if (const auto result = lister.run(); !result) return report(context, result.error());
-  return lister.empty() ? report(context, not_found("no named VMs in the history")) : kExitOk;
+  const auto result = NameLister(context, options, *repository).run();
+  return result ? kExitOk : report(context, result.error());
 }
 
 }  // namespace

@@ -5,11 +5,12 @@
 #include <iostream>
 #include <string>
 
-#include "store/history/format/epochs.hh"
+#include "store/history/format/pin_names.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/history_command.hh"
+#include "tools/vxs/health/history_reach.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
@@ -22,11 +23,11 @@ struct PinOptions {
 
 // Asks the daemon to execute a history command. Returns the exit code.
 int execute_in_daemon(const Location& location, const std::vector<std::string>& args) {
-  const auto result = run_history_command(location, args, [](auto, auto) {});
+  const auto result = run_history_command(location, args);
   if (result) return kExitOk;
   const std::string& message = result.error().message;
   print_error(message);
-  // The daemon reports errors only as text. These messages are from store::Pins::add() and
+  // The daemon reports errors only as text. These messages are from store::Retention::pin() and
   // unpin().
   if (message.starts_with("invalid pin name")) return kExitUsage;
   if (message.find("' already exists") != std::string::npos ||
@@ -44,6 +45,17 @@ std::string pin_json_line(const std::string& name, const reader::HistoryCommit& 
                            {"commit", commit.id.hex()},
                            {"time", reader::format_utc_time(commit.time_us)},
                            {"subject", commit.subject}});
+}
+
+void write_pinned_period(Output& out, const Location& location, const std::string& name) {
+  const auto reach = HistoryReach::measure(location);
+  if (!reach) return;
+  for (const reader::EpochUsage& each : reach->usage.epochs) {
+    if (std::ranges::find(each.pins, name) == each.pins.end()) continue;
+    out.write(fmt::format(
+        "It keeps the changes from {} to {}.\n", format_whole_seconds(each.since_us),
+        each.is_current ? "the end of the current epoch" : format_whole_seconds(each.until_us)));
+  }
 }
 
 int run(Context& context, const PinOptions& options) {
@@ -66,6 +78,7 @@ int run(Context& context, const PinOptions& options) {
   context.out.write(context.json()
                         ? pin_json_line(options.name, *pinned)
                         : fmt::format("Pinned #{} as {}\n", pinned_seq(*pinned), options.name));
+  if (!context.json()) write_pinned_period(context.out, *location, options.name);
   return kExitOk;
 }
 
@@ -101,11 +114,10 @@ int list_pins(Context& context) {
 }
 
 Command pin_add_command() {
-  Command command(
-      "add",
-      "Pin a revision\n\n"
-      "Pins share 5% of the history's size limit; if they need more, each pin preserves only its "
-      "newest changes. Requires a running daemon.");
+  Command command("add",
+                  "Pin a revision\n\n"
+                  "Prints the period that the pin keeps. Pinned epochs may use half of the "
+                  "history's size limit. Requires a running daemon.");
   PinOptions& options = command.runs<PinOptions>(run);
   command
       .add("NAME", &options.name,
@@ -137,12 +149,11 @@ Command pin_rm_command() {
 }  // namespace
 
 Command pin_command() {
-  Command command(
-      "pin",
-      "Name revisions and protect them from expiry\n\n"
-      "A pin preserves a revision and every change in the ten minutes before it. Its name is valid "
-      "wherever a revision is expected. The last three crashes of each VM are pinned "
-      "automatically. Without a command, lists the pins.");
+  Command command("pin",
+                  "Name revisions and protect them from expiry\n\n"
+                  "The history expires in parts called epochs, and a pin keeps the epoch that "
+                  "contains its revision. Its name is valid wherever a revision is expected. "
+                  "Without a command, lists the pins.");
   command.action = list_pins;
   command.subcommands = {pin_add_command(), pin_list_command(), pin_rm_command()};
   command.use_pager();

@@ -1,36 +1,42 @@
-// `vxs redact`: asks the daemon to remove secret values from the history.
+// `vxs redact`: keeps secret values out of new commits, and deletes the epochs that hold them.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <unistd.h>
 
 #include <algorithm>
-#include <filesystem>
+#include <chrono>
 #include <iostream>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "daemon/client/query/queries.hh"
 #include "daemon/config/config.hh"
+#include "protocol/path_glob.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/plural.hh"
 #include "store/base/result.hh"
-#include "store/history/format/damaged_directory.hh"
+#include "store/history/reader/secret_scan.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/history_command.hh"
+#include "tools/vxs/health/history_reach.hh"
 
 namespace vxs::tools {
 namespace {
 
 struct RedactOptions {
   std::optional<std::string> path;  ///< a path or a glob pattern
-  bool history = false;             ///< mandatory flag that confirms the rewrite
+  bool yes = false, dry_run = false;
 };
 
 constexpr const char* kCompletionMessage =
-    "Removed {subject} from every Git object, index file and commit subject in {history}.\n"
-    "New commits are redacted too. All commit IDs have changed.\n"
-    "{damaged}"
+    "\nDeleted {epochs}. No object or index file in {history}\n"
+    "holds {subject}, and new commits are redacted.\n"
     "\n"
     "Change any secret that was exposed. These places may still hold it:\n"
     "  live tree    the current values: overwrite or remove the nodes\n"
@@ -38,14 +44,16 @@ constexpr const char* kCompletionMessage =
     "  checkpoints  recent trees, until later ones replace them: {journal}, {state}\n"
     "  other paths  copies of a value in nodes that do not match: 'vxs log --value' finds them\n"
     "  clones       and backups of the history: delete them, and clone again\n"
-    "  archives     new commits go to new branches there: delete the other branches and\n"
-    "               refs/epochs, then run 'git gc --prune=now'\n"
+    "  archives     delete the branches that contain it, then run 'git gc --prune=now'\n"
     "  other files  trace files, exports, reports, poison requests and replicas in etcd\n";
 
-/// Converts the argument to a redaction pattern. A glob is passed on unchanged, and the daemon
-/// validates it.
 Result<std::string> resolve_pattern(const Context& context, const std::string& text) {
-  if (text.find('*') != std::string::npos) return text;
+  if (text.find('*') != std::string::npos) {
+    if (protocol::is_path_glob(text)) return text;
+    return invalid("invalid path pattern '" + text +
+                   "': expected an absolute path, in which * matches within a component and ** "
+                   "matches any number of components");
+  }
   if (text.find(':') == std::string::npos) return canonical_path(text);
   const auto repository = VXS_TRY(open_history(context));
   const auto head = VXS_TRY(repository.main_head());
@@ -54,71 +62,204 @@ Result<std::string> resolve_pattern(const Context& context, const std::string& t
   });
 }
 
-// Prints the progress in steps of 10%. `last_tenths` holds the step that was printed last.
-void show_progress(std::uint64_t done, std::uint64_t total, std::uint64_t& last_tenths) {
-  const std::uint64_t tenths = 10 * done / std::max<std::uint64_t>(1, total);
-  if (std::exchange(last_tenths, tenths) == tenths) return;
-  std::cerr << fmt::format("rewriting the history: {} of about {}\n", format_size(done),
-                           format_size(total));
-}
+struct AffectedEpoch {
+  reader::EpochUsage usage;
+  reader::Exposure exposure;
+
+  [[nodiscard]] const char* reason() const noexcept {
+    if (exposure == reader::Exposure::kCertain) return "has a match";
+    if (exposure == reader::Exposure::kPossible) return "may have a match";
+    return usage.epoch.is_adopted ? "adopted, unchecked" : "damaged, unchecked";
+  }
+};
+
+/// Runs the steps of a redaction. It keeps no state on disk, and each step can be repeated, so an
+/// interrupted run is completed by another.
+class Redactor {
+ public:
+  Redactor(Context& context, const Location& location, const RedactOptions& options,
+           std::vector<std::string> rules)
+      : out_(context.out),
+        location_(location),
+        options_(options),
+        rules_(std::move(rules)),
+        scanner_(location.history_dir, store::Redaction(rules_)) {}
+
+  /// Returns the number of deleted epochs. Fails with kRejected if the user declines.
+  Result<std::size_t> run() {
+    if (!options_.dry_run) VXS_TRY(check_daemon_writes_history(location_));
+    VXS_TRY(scan());
+    write_preview();
+    if (options_.dry_run) return 0;
+    if (!confirm()) return rejected("cancelled; nothing was changed");
+
+    VXS_TRY(add_rules());
+    VXS_TRY(scan());
+    while (!is_confirmed()) {
+      out_.write("\nThe history has changed since the preview.\n");
+      write_preview();
+      if (!confirm())
+        return rejected("cancelled; new commits are redacted, but nothing was deleted");
+      VXS_TRY(scan());
+    }
+    std::set<store::EpochNumber> numbers;
+    for (const AffectedEpoch& each : affected_) numbers.insert(each.usage.epoch.number);
+    // Even without any epoch, this deletes the copies that `git gc` has made.
+    VXS_TRY(run_epoch_command(location_, "drop", numbers));
+    if (const auto verified = verify(); !verified) {
+      return io_error("cannot verify the redaction: " + verified.error().message +
+                      "; repeat the command");
+    }
+    return numbers.size();
+  }
+
+ private:
+  Result<void> add_rules() {
+    std::vector<std::string> args = rules_;
+    args.insert(args.begin(), "redact");
+    VXS_TRY(run_history_command(location_, args));
+    const HistoryReach reach = VXS_TRY(HistoryReach::measure(location_));
+    first_redacted_ = reach.usage.epochs.back().epoch.number;
+    return {};
+  }
+
+  Result<void> scan() {
+    const HistoryReach before = VXS_TRY(HistoryReach::measure(location_));
+    std::map<store::EpochNumber, reader::Exposure> found;
+    std::uint64_t scanned_bytes = 0;
+    auto reported_at = std::chrono::steady_clock::now();
+    for (const reader::EpochUsage& each : before.usage.epochs) {
+      found[each.epoch.number] = VXS_TRY(scanner_.scan(each.epoch));
+      scanned_bytes += each.bytes;
+      const auto now = std::chrono::steady_clock::now();
+      if (now - reported_at < std::chrono::seconds(1)) continue;
+      reported_at = now;
+      std::cerr << fmt::format("scanned {} of {}\n", format_size(scanned_bytes),
+                               format_size(before.usage.bytes));
+    }
+    // Epochs may have expired or been pinned during the scan.
+    usage_ = VXS_TRY(HistoryReach::measure(location_)).usage;
+    affected_.clear();
+    for (const reader::EpochUsage& each : usage_.epochs) {
+      const reader::Exposure exposure = found[each.epoch.number];
+      // The daemon has applied the rules to every later value, even if its path is not recorded.
+      const bool is_redacted = first_redacted_ && each.epoch.number >= *first_redacted_;
+      if (exposure > (is_redacted ? reader::Exposure::kPossible : reader::Exposure::kNone))
+        affected_.push_back({each, exposure});
+    }
+    return {};
+  }
+
+  Result<void> verify() {
+    VXS_TRY(scan());
+    if (affected_.empty()) return scanner_.check_no_stray_files();
+    return io_error(fmt::format("epoch {} remains ({})", affected_[0].usage.epoch.number,
+                                affected_[0].reason()));
+  }
+
+  void write_preview() {
+    std::uint64_t bytes = 0;
+    std::vector<std::string> pins;
+    if (!affected_.empty()) {
+      out_.write(Colour::kBold,
+                 fmt::format("{:<5} {:<42} {:>10}  REASON\n", "EPOCH", "PERIOD", "SIZE"));
+    }
+    for (const AffectedEpoch& each : affected_) {
+      out_.write(fmt::format("{:<5} {:<42} {:>10}  {}\n", each.usage.epoch.number,
+                             format_epoch_period(each.usage), format_size(each.usage.bytes),
+                             each.reason()));
+      bytes += each.usage.bytes;
+      pins.insert(pins.end(), each.usage.pins.begin(), each.usage.pins.end());
+    }
+    out_.write(affected_.empty()
+                   ? "No epoch holds a matching value, so none will be deleted.\n"
+                   : fmt::format("Every change in {} of {} ({} of {}) will be deleted.\n",
+                                 affected_.size(), plural(usage_.epochs.size(), "epoch"),
+                                 format_size(bytes), format_size(usage_.bytes)));
+    if (!pins.empty())
+      out_.write(fmt::format("These pins will be lost: {}\n", fmt::join(pins, ", ")));
+    out_.write("Archives and clones keep any values that they have already received.\n");
+    out_.flush();
+  }
+
+  bool confirm() {
+    confirmed_ = affected_;
+    if (options_.yes) return true;
+    std::cerr << (affected_.empty() ? "Redact new commits? [y/N] "
+                                    : "This cannot be undone. Continue? [y/N] ");
+    std::string answer;
+    std::getline(std::cin, answer);
+    return answer == "y" || answer == "Y" || answer == "yes";
+  }
+
+  /// Returns true if the last preview listed every affected epoch and each of its pins.
+  [[nodiscard]] bool is_confirmed() const {
+    return std::ranges::all_of(affected_, [this](const AffectedEpoch& each) {
+      return std::ranges::any_of(confirmed_, [&each](const AffectedEpoch& shown) {
+        return shown.usage.epoch.number == each.usage.epoch.number &&
+               std::ranges::includes(shown.usage.pins, each.usage.pins);
+      });
+    });
+  }
+
+  Output& out_;
+  const Location& location_;
+  const RedactOptions& options_;
+  const std::vector<std::string> rules_;
+  reader::SecretScanner scanner_;
+  reader::HistoryUsage usage_;
+  std::vector<AffectedEpoch> affected_, confirmed_;
+  std::optional<store::EpochNumber> first_redacted_;  // An epoch that started under the new rules.
+};
 
 int run(Context& context, const RedactOptions& options) {
+  if (!options.yes && !options.dry_run &&
+      (::isatty(STDIN_FILENO) != 1 || !context.out.is_terminal())) {
+    return report(context, invalid("cannot ask for confirmation without a terminal: use --dry-run "
+                                   "for a preview, or --yes to delete history"));
+  }
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   // Without a path, apply the rules of the default configuration.
-  std::vector<std::string> args = config::Config().redaction_rules();
-  std::string subject = "passwords, clipboard contents and other credentials";
+  std::vector<std::string> rules = config::Config().redaction_rules();
+  std::string subject = "passwords, clipboard contents or other known credentials";
   if (options.path) {
     const auto pattern = resolve_pattern(context, *options.path);
     if (!pattern) return report(context, pattern.error());
-    subject = "the values of " + *pattern;
-    args = {*pattern};
+    subject = "a value of " + *pattern;
+    rules = {*pattern};
   }
-  args.insert(args.begin(), "redact");
-  const std::string damaged = fmt::format("{}/{}", location->history_dir, store::kDamagedDirectory);
-  std::error_code ignored;
-  const bool has_damaged_history = std::filesystem::exists(damaged + "/packed-refs", ignored);
-  std::uint64_t last_tenths = ~std::uint64_t{0};
-  const auto result = run_history_command(*location, args,
-                                          [&last_tenths](std::uint64_t bytes, std::uint64_t total) {
-                                            show_progress(bytes, total, last_tenths);
-                                          });
-  if (!result) {
-    print_error(result.error().message);
-    return kExitUnavailable;
-  }
-  if (!context.json()) {
-    const auto daemon = client::query_daemon_status(location->socket);
-    const std::string journal =
-        journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
-    const std::string deleted = has_damaged_history ? "The commits that were set aside in " +
-                                                          damaged + " have been deleted.\n"
-                                                    : "";
-    context.out.write(fmt::format(kCompletionMessage, fmt::arg("subject", subject),
-                                  fmt::arg("history", location->history_dir),
-                                  fmt::arg("damaged", deleted), fmt::arg("journal", journal),
-                                  fmt::arg("state", location->state_dir)));
-  }
+  if (const auto published = open_history(context); !published)
+    return report(context, published.error());
+  const auto deleted = Redactor(context, *location, options, std::move(rules)).run();
+  if (!deleted) return report(context, deleted.error());
+  if (options.dry_run) return kExitOk;
+  const auto daemon = client::query_daemon_status(location->socket);
+  const std::string journal =
+      journal_directory(context.common, *location, daemon ? &*daemon : nullptr);
+  context.out.write(
+      fmt::format(kCompletionMessage, fmt::arg("epochs", plural(*deleted, "epoch")),
+                  fmt::arg("subject", subject), fmt::arg("history", location->history_dir),
+                  fmt::arg("journal", journal), fmt::arg("state", location->state_dir)));
   return kExitOk;
 }
 
 }  // namespace
 
 Command redact_command() {
-  Command command(
-      "redact",
-      "Remove secret values from the history\n\n"
-      "Rewrites every commit without the matching values, and redacts them in new commits too. "
-      "Node names and permissions remain. Requires a running daemon and enough free space for a "
-      "second copy of the history. Also deletes commits that were set aside after damage. This "
-      "cannot be undone.");
+  Command command("redact",
+                  "Remove secret values from the history\n\n"
+                  "Lists the epochs that hold a matching value and asks for confirmation. Then "
+                  "redacts the values in new commits, and deletes those epochs with all their "
+                  "changes and pins. Requires a running daemon. This cannot be undone.");
   RedactOptions& options = command.runs<RedactOptions>(run);
   command.add("PATH|GLOB", &options.path,
               "Path or pattern to redact (default: known secrets and credentials)");
-  command.add("--history", &options.history, "Confirm the rewrite, which changes all commit IDs")
-      .required();
-  command.examples = {"vxs redact --history",
-                      "vxs redact --history '/local/domain/*/data/licence'"};
+  command.add("--dry-run", &options.dry_run, "List the affected epochs, and change nothing");
+  command.add("--yes", &options.yes, "Delete the affected epochs without asking")
+      .excludes("--dry-run");
+  command.supports_json = false;
+  command.examples = {"vxs redact --dry-run", "vxs redact '/local/domain/*/data/licence'"};
   return command;
 }
 

@@ -467,6 +467,7 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
   }
   const auto old_commit = VXS_TRY(reader::read_commit_head(repository, commit));
   const auto tree = VXS_TRY(tree_at(repository, commit, target));
+  if (is_first_attempt) VXS_TRY(warn_if_stale(tree, target.path));
   if (target.path.starts_with('@')) {
     return invalid(
         "cannot restore " + target.path +

@@ -13,6 +13,7 @@
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
@@ -32,7 +33,14 @@ Result<Selection> find_commit(const reader::Repository& repository, const std::s
   const bool by_seq = revision.kind == reader::Revision::Kind::kSeq;
   const auto id = VXS_TRY(by_seq ? reader::find_seq(repository, revision.seq)
                                  : reader::resolve_revision(repository, revision));
-  return Selection{id, by_seq ? revision.seq : 0};
+  const auto commit = VXS_TRY(reader::skip_markers(repository, id));
+  if (commit.is_boundary && !commit.gap) {
+    return not_found(
+        fmt::format("cannot show {0}: older history has expired, and only the tree of #{1} "
+                    "remains; run 'vxs at {1} ls /' to list it",
+                    text, commit.seq));
+  }
+  return Selection{commit.id, by_seq ? revision.seq : 0};
 }
 
 /// Reads the entry to show. For a merge commit, this is the transaction that was merged.
@@ -98,33 +106,46 @@ void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& 
   }
 }
 
-int run(Context& context, const ShowOptions& options) {
-  const auto repository = open_history(context);
-  if (!repository) return report(context, repository.error());
-  const auto selection = find_commit(*repository, options.revision);
-  if (!selection) return report(context, selection.error());
-  auto entry = read_entry(*repository, *selection);
-  if (!entry) return report(context, entry.error());
-  if (const auto added = add_started_by(*repository, entry->commit); !added) {
-    return report(context, added.error());
-  }
-  reader::VmLabels labels(*repository);
+/// Reports if the commit that has the client's Started-By trailer has expired.
+Result<void> note_expired_started_by(Context& context, const reader::Repository& repository,
+                                     const reader::HistoryCommit& commit) {
+  if (!commit.started_by().empty()) return {};
+  const Seq first_seq = reader::connection_of(commit).first_seq;
+  const auto range = VXS_TRY(reader::find_expired_record(repository, first_seq));
+  if (!range) return {};
   if (context.json()) {
-    const auto json = entry_json(*repository, *entry, labels, true);
-    if (!json) return report(context, json.error());
-    context.out.write(json_line("commit", *json));
-    return kExitOk;
+    note_expired(context, *range);
+  } else {
+    context.out.flush();
+    print_error("note: the client's parent process is unknown: " + range->describe());
   }
-  write_header(context.out, *entry, labels);
-  if (entry->commit.enclosing_range) {
-    write_requests(context.out, entry->commit);
-    return kExitOk;
+  return {};
+}
+
+Result<void> show_commit(Context& context, const ShowOptions& options) {
+  const auto repository = VXS_TRY(open_history(context));
+  const auto selection = VXS_TRY(find_commit(repository, options.revision));
+  auto entry = VXS_TRY(read_entry(repository, selection));
+  VXS_TRY(add_started_by(repository, entry.commit));
+  reader::VmLabels labels(repository);
+  if (context.json()) {
+    const auto json = VXS_TRY(entry_json(repository, entry, labels, true));
+    context.out.write(json_line("commit", json));
+  } else if (entry.commit.enclosing_range) {
+    write_header(context.out, entry, labels);
+    write_requests(context.out, entry.commit);
+  } else {
+    write_header(context.out, entry, labels);
+    VXS_TRY(for_each_change(repository, entry.commit, "/", [&](const reader::NodeChange& change) {
+      write_change(context.out, change);
+      return context.out.is_open();
+    }));
   }
-  const auto result =
-      for_each_change(*repository, entry->commit, "/", [&](const reader::NodeChange& change) {
-        write_change(context.out, change);
-        return context.out.is_open();
-      });
+  return note_expired_started_by(context, repository, entry.commit);
+}
+
+int run(Context& context, const ShowOptions& options) {
+  const auto result = show_commit(context, options);
   return result ? kExitOk : report(context, result.error());
 }
 

@@ -57,7 +57,7 @@ struct HistoryFiles {
   Seq seq = 0;
   std::string commit{};      ///< empty if there are no commits
   std::int64_t time_us = 0;  ///< of `commit`
-  std::uint64_t failed_transactions = 0, packs = 0, size_bytes = 0;
+  std::uint64_t packs = 0, size_bytes = 0;
   std::optional<store::LastGap> last_gap{};
 };
 
@@ -78,14 +78,12 @@ Result<HistoryFiles> inspect_history(const HealthSnapshot& health) {
   } else if (head.error().kind != Error::Kind::kNotFound) {
     return tl::make_unexpected(head.error());
   }
-  const auto failed = VXS_TRY(repository.refs("refs/conflicts/"));
-  history.failed_transactions = failed.size();
   history.packs = count_files(location.history_dir + "/objects/pack", "pack-", ".pack").count;
   history.size_bytes = history_disk_usage(location.history_dir);
   return history;
 }
 
-Json history_files_json(const HistoryFiles& history) {
+Json history_files_json(const HistoryFiles& history, const std::optional<HistoryReach>& reach) {
   return {
       {"repository", or_null(history.repository)},
       {"seq", history.seq},
@@ -93,7 +91,8 @@ Json history_files_json(const HistoryFiles& history) {
       {"time", history.commit.empty() ? Json() : Json(reader::format_utc_time(history.time_us))},
       {"last_gap_time",
        history.last_gap ? Json(reader::format_utc_time(history.last_gap->time_us)) : Json()},
-      {"failed_transactions", history.failed_transactions},
+      {"since", reach ? Json(reader::format_utc_time(reach->usage.since_us)) : Json()},
+      {"projected_days", reach && reach->projection ? Json(reach->projection->days) : Json()},
       {"packs", history.packs},
       {"size_bytes", history.size_bytes}};
 }
@@ -138,7 +137,7 @@ void write_section(Output& out, std::string_view name, Json fields, const Json& 
 
 /// Rows available for problems on a 24-row terminal. The rest are left for the summary and the
 /// shell prompt.
-constexpr std::size_t kMaxProblemRows = 11;
+constexpr std::size_t kMaxProblemRows = 10;
 constexpr std::size_t kColumns = 79;
 
 /// Wraps `text` into lines of at most kColumns bytes. The first line starts with `prefix`, and the
@@ -206,6 +205,7 @@ class SummaryWriter {
                                  format_size(segments.bytes), health_.journal_dir));
       row("history", history ? describe_history(*history) : history.error().message);
     }
+    if (!health_.daemon) write_retention();
     if (health_.replicator) write_replicator(*health_.replicator);
     if (const auto& ha = health_.ha_store; ha && ha->replicator) write_replicator(*ha->replicator);
     row("", "Run 'vxs status --all' for details.");
@@ -223,6 +223,12 @@ class SummaryWriter {
     if (history.commit.empty()) return fmt::format("no commits in {}", history.repository);
     return fmt::format("last change #{} at {} in {}", history.seq,
                        reader::format_local_time(history.time_us), history.repository);
+  }
+
+  void write_retention() {
+    if (const auto& reach = health_.history_reach) {
+      row("retention", fmt::format("{} now; {}", reach->format_age(), reach->format_projection()));
+    }
   }
 
   void write_confinement(const client::Status& daemon) {
@@ -265,6 +271,7 @@ class SummaryWriter {
                               ? "unknown size"
                               : format_size(history_disk_usage(health_.location.history_dir)),
                           *daemon.history_repository));
+    write_retention();
     row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", daemon.version.value_or(""),
                               number(daemon.pid), state(daemon.supervisor),
                               count(daemon.restarts, "restart")));
@@ -330,7 +337,7 @@ int run(Context& context, const StatusOptions& options) {
   json["daemon"] = daemon ? status_json(*daemon) : Json();
   json["daemon_error"] = daemon ? Json() : Json(daemon.error().message);
   json["journal"] = journal_files_json(*health);
-  json["history"] = history ? history_files_json(*history) : Json();
+  json["history"] = history ? history_files_json(*history, health->history_reach) : Json();
   json["history_error"] = history ? Json() : Json(history.error().message);
   json["replication"] = replicator ? status_json(*replicator) : Json();
   json["ha_store"] = ha_member ? status_json(*ha_member) : Json();

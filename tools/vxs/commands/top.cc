@@ -21,6 +21,7 @@
 #include "tools/vxs/commands/top_requests.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -107,13 +108,15 @@ class Top {
       if (is_added) --remaining;
       return is_added;
     };
-    return reader::walk_log(repository_, head, filter, [&](const auto& entry) {
+    counted_ = filter.range();
+    VXS_TRY(reader::walk_log(repository_, head, filter, [&](const auto& entry) {
       add(entry.commit);
-      return --remaining > 0;
-    });
+      if (--remaining == 0) counted_.after_seq = entry.commit.message.newest_seq();
+      return remaining > 0;
+    }));
+    if (tallies_.empty()) return no_results(repository_, counted_, "no writes found in this range");
+    return {};
   }
-
-  [[nodiscard]] bool empty() const noexcept { return tallies_.empty(); }
 
   Result<void> print() {
     std::vector<const Tallies::value_type*> rows;
@@ -133,7 +136,7 @@ class Top {
     if (!context_.json()) print_header();
     for (std::size_t i = 0; i < rows.size(); ++i)
       print(commits[i], rows[i]->first, rows[i]->second);
-    return {};
+    return note_expired(context_, repository_, counted_);
   }
 
  private:
@@ -174,7 +177,7 @@ class Top {
     }
   }
 
-  /// `count` is more than 1 for the coalesced writes of a rollup.
+  /// `count` is more than 1 for the coalesced writes of an aggregate commit.
   void add(const store::ObjectId& commit, std::int64_t time_us, std::string_view writer,
            std::string_view path, std::uint64_t count) {
     if (last_us_ == 0) last_us_ = time_us;
@@ -232,6 +235,7 @@ class Top {
   reader::VmLabels labels_;
   bool by_path_;
   std::size_t name_width_ = 20;  ///< width of the CLIENT or PATH column; grows to fit
+  reader::ChainQuery counted_;   ///< the range that count() covered
   Tallies tallies_;
   /// The writer_key() of each guest at the current position of the walk.
   std::unordered_map<DomId, std::string> guests_;
@@ -246,7 +250,6 @@ int run(Context& context, const TopOptions& options) {
   Result<void> status;
   if (repository) {
     status = top.emplace(context, options, *repository).count();
-    if (status && top->empty()) status = not_found("no writes found in this range");
   } else {
     status = tl::make_unexpected(repository.error());
   }

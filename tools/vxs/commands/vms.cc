@@ -16,6 +16,7 @@
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/diagnosis/explanation.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
@@ -94,9 +95,16 @@ class VmLister {
       }));
     }
     const bool lists_all = options_.orphans && options_.vm.empty() && options_.since.empty();
-    return lists_all && !is_full() ? print_unclaimed_orphans() : Result<void>();
+    if (lists_all && !is_full()) VXS_TRY(print_unclaimed_orphans());
+    const reader::ChainQuery searched{
+        .after_seq = std::max(since.seq, is_full() ? listed_after_seq_ : 0),
+        .since_us = since.time_us};
+    if (count_ != 0) return note_expired(context_, repository_, searched);
+    if (options_.orphans && options_.vm.empty()) return not_found("no orphaned nodes");
+    return no_results(repository_, searched,
+                      options_.vm.empty() ? "no matching VMs in the history"
+                                          : "no VM matching '" + options_.vm + "' in the history");
   }
-  [[nodiscard]] std::uint64_t count() const noexcept { return count_; }
 
  private:
   [[nodiscard]] bool is_full() const { return options_.limit != 0 && count_ >= options_.limit; }
@@ -161,6 +169,7 @@ class VmLister {
     }
     if (options_.orphans && orphans.empty()) return {};
     ++count_;
+    listed_after_seq_ = instance.first_seq - (vm.has_expired_start ? 1 : 0);
     if (context_.json()) {
       Json json = instance_json(instance.diagnosis);
       json["orphaned_paths"] = flatten(orphans);
@@ -252,6 +261,7 @@ class VmLister {
   std::vector<reader::DomainInstance> by_uuid_;  ///< Empty unless the VM was given by its UUID.
   std::optional<std::vector<Orphan>> orphans_;   ///< Those not yet listed; loaded on demand.
   std::uint64_t count_ = 0;
+  Seq listed_after_seq_ = 0;         ///< No listed VM started earlier.
   std::optional<std::string> date_;  ///< Of the previous row.
 };
 
@@ -263,13 +273,8 @@ int run(Context& context, const VmsOptions& options) {
   if (!repository) return report(context, repository.error());
   const auto investigator = Investigator::open(context.common, *repository, is_current);
   if (!investigator) return report(context, investigator.error());
-  VmLister lister(context, options, *repository, *investigator);
-  if (const auto result = lister.run(); !result) return report(context, result.error());
-  if (lister.count() != 0) return kExitOk;
-  if (options.orphans && options.vm.empty()) return report(context, not_found("no orphaned nodes"));
-  return report(context, not_found(options.vm.empty()
-                                       ? "no matching VMs in the history"
-                                       : "no VM matching '" + options.vm + "' in the history"));
+  const auto result = VmLister(context, options, *repository, *investigator).run();
+  return result ? kExitOk : report(context, result.error());
 }
 
 Command vms_command() {

@@ -16,6 +16,7 @@
 #include "store/history/format/device_name.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/since.hh"
 #include "tools/vxs/diagnosis/explanation.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
@@ -132,6 +133,9 @@ class HostOverview {
       write_summary(since_us);
       VXS_TRY(write_text());
     }
+    VXS_TRY(note_expired(
+        context_, repository_,
+        {.after_seq = since.seq, .up_to_seq = investigator_.head().seq, .since_us = since_us}));
     return problems_.empty() ? Verdict::kHealthy : problems_.front().diagnosis.verdict();
   }
 

@@ -6,6 +6,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/history/format/subject.hh"
+#include "store/history/reader/boundary.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commits/entry_summary.hh"
@@ -39,13 +40,19 @@ Json process_json(std::string_view process) {
           {"command", or_null(store::process_field(process, "command"))}};
 }
 
-Json conflict_json(const reader::HistoryCommit& commit) {
+bool has_expired(const reader::Repository& repository, const store::ConflictTrailer& cause) {
+  const auto range = reader::find_expired_record(repository, cause.seq.value_or(0));
+  return range && *range;
+}
+
+Json conflict_json(const reader::Repository& repository, const reader::HistoryCommit& commit) {
   const auto cause = commit.message.conflict;
   if (!cause) return {};
   return {{"seq", or_null(cause->seq)},
           {"domid", or_null(cause->domid)},
           {"request", cause->request},
-          {"path", cause->path}};
+          {"path", cause->path},
+          {"has_expired", has_expired(repository, *cause)}};
 }
 
 }  // namespace
@@ -54,7 +61,8 @@ std::string describe_cause(const reader::HistoryCommit& failed, const store::Con
                            reader::VmLabels& labels) {
   const std::string text = fmt::format("{} {} conflicts with ", cause.request, cause.path);
   if (!cause.seq) return text + "an unknown change from before a daemon restart";
-  return text + fmt::format("#{} by {}", *cause.seq,
+  return text + fmt::format("#{}{} by {}", *cause.seq,
+                            has_expired(labels.repository(), cause) ? " (expired)" : "",
                             cause.domid ? labels.label(failed, *cause.domid) : "an unknown domain");
 }
 
@@ -203,7 +211,7 @@ Result<Json> entry_json(const reader::Repository& repository, const reader::LogE
             {"op", or_null(snake_case(requests.category))},
             {"paths", std::move(paths)},
             {"transaction", or_null(commit.message.transaction)},
-            {"conflicts_with", conflict_json(commit)},
+            {"conflicts_with", conflict_json(repository, commit)},
             {"refusal", refusal ? refusal_json(*refusal) : Json()},
             {"base_seq", or_null(commit.message.base_seq)},
             {"subject", commit.subject},

@@ -110,9 +110,9 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
   for (const store::FormattedChange& change : parts.changes) {
     if (change.implicit) continue;
     ChangeDescription& action =
-        actions.emplace_back(store::describe_changes(std::span(&change, 1), parts.origin.domid));
+        actions.emplace_back(store::describe_changes(std::span(&change, 1), parts));
     action.node = &change;
-    action.domid = store::parse_xen_path(change.path).domid;
+    action.domid = store::affected_vm(change.path, parts);
   }
   const ChangeDescription& first = actions.front();
   const bool same_vm = std::ranges::all_of(
@@ -151,7 +151,7 @@ bool lists_keys(const reader::HistoryCommit& commit) {
   if (commit.is_failed_transaction()) return false;
   const reader::CommitView view(commit);
   const store::MessageParts& parts = view.parts();
-  return should_list_keys(view, store::describe_changes(parts.changes, parts.origin.domid));
+  return should_list_keys(view, store::describe_changes(parts.changes, parts));
 }
 
 std::string list_errors(const reader::Repository& repository, const reader::HistoryCommit& commit) {
@@ -197,7 +197,7 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
         .vm = label(*domid),
         .description = refusal ? describe_refusal(*refusal, commit, labels) : std::string(event)};
   }
-  const reader::CommitView view(commit);
+  const reader::CommitView view(commit, &labels.repository());
   const store::MessageParts& parts = view.parts();
   if (parts.by_daemon || parts.changes.empty()) {
     const auto action = store::daemon_action(commit.subject);
@@ -207,7 +207,7 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
   }
   EntrySummary summary;
   summary.author = commit_author(commit, labels);
-  const ChangeDescription action = store::describe_changes(parts.changes, parts.origin.domid);
+  const ChangeDescription action = store::describe_changes(parts.changes, parts);
   if (!commit.is_failed_transaction() && should_list_keys(view, action)) {
     list_keys(commit, parts, labels, summary);
     return summary;

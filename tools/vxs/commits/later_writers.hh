@@ -42,7 +42,8 @@ class LaterWriters {
         writers.last_change_.try_emplace(request.path, index);
         if (request.op == "rm") writers.last_removal_.try_emplace(request.path, index);
       }
-      if (parsed.complete || entry.commit.enclosing_range) return true;
+      if ((parsed.complete && !entry.commit.is_boundary()) || entry.commit.enclosing_range)
+        return true;
       diff_result = for_each_change(repository, entry.commit, path, [&](const auto& change) {
         writers.last_change_.try_emplace(change.path, index);
         if (change.removed) writers.last_removal_.try_emplace(change.path, index);
@@ -80,11 +81,12 @@ class LaterWriters {
     Seq seq = 0;
     std::string label;  ///< "web1 (dom7)", "daemon", or a command name without its pid
     reader::CommitConnection connection;
+    bool has_expired = false;  ///< stands for the unknown clients of a hole in the history
   };
 
   std::size_t add(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
-    writers_.push_back(
-        {commit.seq(), commit_author(commit, labels), reader::connection_of(commit)});
+    writers_.push_back({commit.seq(), commit_author(commit, labels), reader::connection_of(commit),
+                        commit.is_boundary()});
     const Seq first_seq = writers_.back().connection.first_seq;
     const std::string_view started_by = commit.started_by();
     if (!started_by.empty())
@@ -93,6 +95,8 @@ class LaterWriters {
   }
 
   [[nodiscard]] std::string describe_conflict(std::size_t index, std::string_view verb) const {
+    if (writers_[index].has_expired)
+      return fmt::format("the node was {} later, in history that has expired", verb);
     const std::string author = author_name(writers_[index]);
     if (author == author_name(writers_.back())) return {};
     return fmt::format("{} {} the node later, in #{}", author, verb, writers_[index].seq);

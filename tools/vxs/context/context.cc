@@ -67,6 +67,17 @@ Result<void> warn_if_squashed(const reader::Repository& repository, const store:
   return {};
 }
 
+Result<store::StalePaths> warn_if_stale(const reader::TreeView& tree, const std::string& path) {
+  auto stale = store::StalePaths::parse(VXS_TRY(tree.read_file(store::kStaleFile)));
+  if (const auto guest = stale.find_guest(path)) {
+    print_error(
+        fmt::format("warning: {} may be stale: dom{} was over its history quota, so its latest "
+                    "changes are missing",
+                    path, *guest));
+  }
+  return stale;
+}
+
 Result<reader::TreeView> tree_at(const reader::Repository& repository,
                                  const store::ObjectId& commit, const ResolvedPath& resolved) {
   const auto head = VXS_TRY(reader::read_commit_head(repository, commit));

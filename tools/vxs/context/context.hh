@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "store/base/result.hh"
+#include "store/history/format/stale_paths.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/repository.hh"
 #include "store/history/reader/revision.hh"
@@ -40,6 +41,10 @@ struct Context {
 /// a later record.
 [[nodiscard]] Result<void> warn_if_squashed(const reader::Repository& repository,
                                             const store::ObjectId& commit, std::string_view text);
+/// Prints a warning if `tree` may lack changes to `path` or its descendants, because a guest was
+/// over its history quota. Returns all stale paths of the tree.
+[[nodiscard]] Result<store::StalePaths> warn_if_stale(const reader::TreeView& tree,
+                                                      const std::string& path);
 /// Resolves a VM argument at HEAD. See store/history/reader/vm.hh for the syntax and the errors.
 [[nodiscard]] Result<reader::DomainInstance> find_vm(const reader::Repository& repository,
                                                      std::string_view text,

@@ -8,9 +8,7 @@
 
 #include "daemon/client/forwarding.hh"
 #include "daemon/client/query/queries.hh"
-#include "store/base/numbers.hh"
 #include "store/base/result.hh"
-#include "store/base/text.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -18,60 +16,80 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-/// Maximum time to wait without a progress report. The history writer may be lagging behind the
-/// store or waiting for a lock.
-constexpr std::chrono::seconds kProgressTimeout{30};
+/// The history writer may be lagging behind the store or waiting for a lock.
+constexpr std::chrono::seconds kHistoryCommandTimeout{30};
 constexpr std::chrono::milliseconds kPollInterval{100};
+/// Keeps a request within the maximum payload.
+constexpr std::size_t kMaxEpochsPerCommand = 150;
+
+/// The daemon of an HA store refuses history commands from clients of the proxy.
+std::string direct_daemon_socket(const Location& location) {
+  const auto own_socket =
+      std::filesystem::path(location.socket).replace_filename(client::kDaemonSocketName);
+  std::error_code error;
+  return std::filesystem::exists(own_socket, error) ? own_socket.string() : location.socket;
+}
+
+tl::unexpected<Error> daemon_required(const Error& error) {
+  if (is_permission_error(error.message)) return tl::unexpected(error);
+  return io_error(error.message +
+                  "; start vxenstored first, because only the daemon can modify the history");
+}
 
 Result<std::string> send_history_request(const Location& location,
                                          const std::vector<std::string>& args) {
   std::string arguments;
   for (const std::string& arg : args) arguments.append(arg).push_back('\0');
-  // The daemon of an HA store refuses this command from clients of the proxy.
-  const auto own_socket =
-      std::filesystem::path(location.socket).replace_filename(client::kDaemonSocketName);
-  std::error_code error;
-  const std::string socket =
-      std::filesystem::exists(own_socket, error) ? own_socket.string() : location.socket;
-  auto reply = client::send_control_command(socket, "vxs-history", arguments);
-  if (reply || is_permission_error(reply.error().message)) return reply;
-  return io_error(reply.error().message +
-                  "; start vxenstored first, because only the daemon can modify the history");
+  auto reply =
+      client::send_control_command(direct_daemon_socket(location), "vxs-history", arguments);
+  if (!reply) return daemon_required(reply.error());
+  return reply;
 }
 
 }  // namespace
 
-Result<void> run_history_command(
-    const Location& location, const std::vector<std::string>& args,
-    const std::function<void(std::uint64_t done, std::uint64_t total)>& on_progress) {
+Result<void> run_history_command(const Location& location, const std::vector<std::string>& args) {
   const auto command_id = VXS_TRY(send_history_request(location, args));
   std::string reply = command_id;
-  for (auto last_progress = Clock::now(); !reply.starts_with("error ");) {
-    const auto next = VXS_TRY(send_history_request(location, {"status", command_id}));
-    reply = next;
+  for (const auto deadline = Clock::now() + kHistoryCommandTimeout; !reply.starts_with("error ");) {
+    reply = VXS_TRY(send_history_request(location, {"status", command_id}));
     if (reply == "done") return {};
-    if (const auto words = split_words(reply); words.size() >= 3) {
-      const auto done = parse_integer<std::uint64_t>(words[1]);
-      const auto total = parse_integer<std::uint64_t>(words[2]);
-      if (done && total) {
-        on_progress(*done, *total);
-        last_progress = Clock::now();
-      }
-    }
-    if (reply == "unknown") {
-      return io_error(
-          "the daemon restarted before the command finished; a redaction resumes "
-          "automatically. Repeat the command to wait for completion");
-    }
-    if (Clock::now() - last_progress > kProgressTimeout) {
+    if (reply == "unknown")
+      return io_error("the daemon restarted before the command finished; repeat the command");
+    if (Clock::now() > deadline) {
       return io_error(fmt::format(
           "timed out after {} s waiting for the history writer; the command stays queued and runs "
           "when the history resumes. See 'vxs status' and the daemon's log",
-          kProgressTimeout.count()));
+          kHistoryCommandTimeout.count()));
     }
     std::this_thread::sleep_for(kPollInterval);
   }
   return io_error(reply.substr(reply.find(' ') + 1));
+}
+
+Result<void> check_daemon_writes_history(const Location& location) {
+  const auto daemon = client::query_daemon_status(direct_daemon_socket(location));
+  if (!daemon) return daemon_required(daemon.error());
+  const std::string repository = daemon->history_repository.value_or("");
+  std::error_code ignored;
+  if (std::filesystem::equivalent(repository, location.history_dir, ignored)) return {};
+  return io_error(fmt::format("cannot modify {}: the running daemon writes {}",
+                              location.history_dir,
+                              repository.empty() ? "no history" : repository));
+}
+
+Result<void> run_epoch_command(const Location& location, const std::string& command,
+                               const std::set<store::EpochNumber>& epochs) {
+  VXS_TRY(check_daemon_writes_history(location));
+  std::vector<std::string> args{command};
+  for (const store::EpochNumber number : epochs) {
+    if (args.size() > kMaxEpochsPerCommand) {
+      VXS_TRY(run_history_command(location, args));
+      args.resize(1);
+    }
+    args.push_back(std::to_string(number));
+  }
+  return run_history_command(location, args);
 }
 
 }  // namespace vxs::tools

@@ -2,21 +2,27 @@
 // command and polls until it has finished.
 #pragma once
 
-#include <cstdint>
-#include <functional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/history/format/epochs.hh"
 #include "tools/vxs/context/location.hh"
 
 namespace vxs::tools {
 
-/// Submits a command to the daemon (see daemon/history/history_command_queue.hh) and blocks until
-/// it has been executed. For a long-running command, `on_progress` is called with the completed and
-/// total number of bytes. On failure, returns a message that gives the cause and the remedy.
-[[nodiscard]] Result<void> run_history_command(
-    const Location& location, const std::vector<std::string>& args,
-    const std::function<void(std::uint64_t done, std::uint64_t total)>& on_progress);
+/// Submits a command to the daemon (see daemon/history/command_queue.hh) and blocks until it has
+/// been executed. On failure, returns a message that gives the cause and the remedy.
+[[nodiscard]] Result<void> run_history_command(const Location& location,
+                                               const std::vector<std::string>& args);
+
+/// Fails with kIo unless a running daemon writes `location.history_dir`.
+[[nodiscard]] Result<void> check_daemon_writes_history(const Location& location);
+
+/// Runs "drop" or "set-aside" on epochs of `location.history_dir`, even if there are none. Fails if
+/// the daemon writes another repository, where the numbers would denote other epochs.
+[[nodiscard]] Result<void> run_epoch_command(const Location& location, const std::string& command,
+                                             const std::set<store::EpochNumber>& epochs);
 
 }  // namespace vxs::tools

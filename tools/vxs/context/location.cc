@@ -81,8 +81,12 @@ Result<Location> resolve_location(const CommonOptions& common, StateDirAccess ac
   std::error_code ignored;
   location.is_own_history =
       std::filesystem::equivalent(location.history_dir, config->history_dir(), ignored);
-  location.history_max_bytes =
-      config->history_max_bytes(make_posix_env()->space(location.history_dir));
+  const DiskSpace space = make_posix_env()->space(location.history_dir);
+  location.history_max_bytes = config->history_max_bytes(space);
+  if (space.total != 0) {
+    location.history_spare_bytes =
+        static_cast<std::int64_t>(space.free - config->keep_free.bytes(space));
+  }
   return location;
 }
 

@@ -3,6 +3,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "protocol/ids.hh"
@@ -27,6 +28,8 @@ struct Location {
   std::string state_dir, history_dir, journal_dir, runtime_dir, socket;
   std::uint64_t history_max_bytes = 0;      ///< Size limit of the history; 0 means unlimited.
   std::chrono::seconds history_max_age{0};  ///< 0 means unlimited.
+  /// The free space above keep-free on the history's filesystem, if it is known.
+  std::optional<std::int64_t> history_spare_bytes{};
   bool is_own_history = true;  ///< False if `history_dir` is not the configured repository.
   DomId store_domid = 0, control_domid = 0;
 };

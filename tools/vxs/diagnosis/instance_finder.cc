@@ -10,6 +10,7 @@
 #include "store/base/numbers.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/message_parts.hh"
+#include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/tree_diff.hh"
@@ -146,6 +147,14 @@ class InstanceScanner {
           return true;
         }));
     for (const DomId domid : matching) other_names_.erase(domid);
+    // A name that was set before a boundary is not in the index.
+    const auto expired = VXS_TRY(reader::find_expired(repository_, newest.id));
+    for (const reader::ExpiredRange& range : expired) {
+      const auto boundary = VXS_TRY(reader::read_commit_head(repository_, range.boundary));
+      const auto existing = VXS_TRY(list_domain_paths(
+          {repository_, boundary.tree}, [&](DomId domid) { return other_names_.contains(domid); }));
+      for (const auto& [domid, seq] : existing) other_names_.erase(domid);
+    }
     return {};
   }
 
@@ -265,7 +274,6 @@ class InstanceScanner {
 
   /// Compares the domain paths before and after a commit that lists no changes.
   Result<void> scan_snapshot(const CommitRef& commit, const reader::HistoryCommit& parsed) {
-    if (parsed.message.rollup_start) return {};
     append_commit(shared_.snapshots, commit, kSharedCommitsPerEnd);
     store::ObjectId parent_tree;
     if (!parsed.parents.empty()) {

@@ -194,7 +194,7 @@ class InstanceReader {
     return {};
   }
 
-  /// Reads a commit that does not list its changes: a snapshot, gap, reset or aggregate commit.
+  /// Reads a commit that does not list its changes: a snapshot, gap, reset, boundary or aggregate.
   Result<void> read_snapshot(const HistoryCommit& commit) {
     const Stamp stamp{commit.time_us, commit.message.newest_seq(), {}, true};
     const bool is_first = history_.records.empty();
@@ -219,7 +219,12 @@ class InstanceReader {
       if (commit.message.gap) record.gap_since_us = parent.time_us;
     }
     // An instance that starts in a gap may also have failed in it.
-    if (is_first && commit.message.gap) record.gap_since_us = commit.time_us;
+    if (is_first && commit.is_boundary()) {
+      history_.has_expired_start = true;
+    } else if (is_first && commit.message.gap) {
+      record.gap_since_us = commit.time_us;
+    }
+    record.has_expired = commit.is_boundary();
     VXS_TRY(compare_trees(record, before, current.tree));
     add(std::move(record));
     infer_events(stamp, before);

@@ -11,6 +11,7 @@
 #include "store/history/format/device_name.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/message_parts.hh"
+#include "store/history/reader/boundary.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -109,6 +110,15 @@ Result<std::optional<Instance>> Investigator::diagnose(const InstanceLocation& l
         VXS_TRY(find_earlier_crashes(diagnosis.vm.name, recorded.commits.front()));
     if (!recorded.history.earlier_crashes.empty())
       diagnosis = diagnosis::diagnose(recorded.history);
+    const auto& runs = recorded.history.earlier_crashes;
+    const std::int64_t first_us =
+        runs.empty() ? diagnosis.vm.created_at.time_us : runs.back().start_us;
+    const auto expired = VXS_TRY(reader::find_expired(
+        *repository_, head_.id,
+        {.since_us = first_us - diagnosis::kTeardownTime, .until_us = first_us}));
+    if (!expired.empty() && !diagnosis.vm.has_expired_start)
+      diagnosis.notes.emplace_back(
+          "older history has expired, so any crashes just before this start are not counted");
   }
   return Instance{std::move(diagnosis), location.first_seq, location.end_seq,
                   std::move(recorded.commits)};

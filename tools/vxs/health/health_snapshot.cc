@@ -70,10 +70,11 @@ void inspect_state_dir(HealthSnapshot& health) {
   }
   const auto env = make_posix_env();
   store::RepositoryFiles history(*env, history_dir, false);
-  if (auto findings = store::DamagedDirectory(history).findings()) {
+  if (auto findings = store::read_damage_report(history)) {
     health.history_damage = *std::move(findings);
   }
   health.history_gap = store::LastGap::read(history);
+  if (auto reach = HistoryReach::measure(health.location)) health.history_reach = *std::move(reach);
   health.history_space = env->space(history_dir);
   health.journal_space = env->space(health.journal_dir);
 }
@@ -88,8 +89,7 @@ bool state_dir_responds(const Location& location) {
     inspect_state_dir(health);
     (void)make_posix_env()->space(location.state_dir);
     (void)history_disk_usage(location.history_dir);
-    const auto repository = reader::Repository::open(location.history_dir);
-    if (repository) (void)repository->refs("refs/conflicts/");
+    (void)reader::Repository::open(location.history_dir);
   });
 }
 
@@ -151,7 +151,11 @@ FileTotals count_files(const std::string& directory, std::string_view prefix,
 }
 
 std::uint64_t history_disk_usage(const std::string& repository) {
-  return count_files(repository + "/objects/pack", "", "").bytes;
+  return count_files(repository + "/objects/pack", "", "").bytes +
+         count_files(fmt::format("{}/{}", repository, store::kIndexDirectory), "", "").bytes +
+         count_files(fmt::format("{}/{}/objects/pack", repository, store::kDamagedDirectory), "",
+                     "")
+             .bytes;
 }
 
 Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {

@@ -13,9 +13,10 @@
 #include "daemon/process/crash_record.hh"
 #include "store/base/env.hh"
 #include "store/base/result.hh"
-#include "store/history/format/damaged_directory.hh"
+#include "store/history/format/damage_report.hh"
 #include "store/history/format/last_gap.hh"
 #include "tools/vxs/context/context.hh"
+#include "tools/vxs/health/history_reach.hh"
 #include "tools/vxs/health/usage_format.hh"
 
 namespace vxs::tools {
@@ -37,7 +38,7 @@ struct FileTotals {
 /// prefix and suffix. Both are 0 if the directory cannot be read.
 [[nodiscard]] FileTotals count_files(const std::string& directory, std::string_view prefix,
                                      std::string_view suffix);
-/// Returns the total size in bytes of the pack directory of a history repository.
+/// Returns the total size in bytes of the packs and the index of a history repository.
 [[nodiscard]] std::uint64_t history_disk_usage(const std::string& repository);
 
 struct HealthSnapshot {
@@ -49,6 +50,7 @@ struct HealthSnapshot {
   process::CrashRecord crashes;
   std::vector<store::DamageFinding> history_damage;  ///< oldest first
   std::optional<store::LastGap> history_gap;
+  std::optional<HistoryReach> history_reach;
   /// If set, the directories of the history and the journal must not be accessed, and the fields
   /// that describe them are empty.
   bool is_state_dir_hung = false;

@@ -137,6 +137,16 @@ void add_history(MetricsWriter& writer, const HealthSnapshot& health,
     writer.gauge("history_bytes", "Disk usage of the history in bytes.",
                  history_disk_usage(health.location.history_dir));
   }
+  if (const auto& reach = health.history_reach) {
+    writer.gauge("history_start_timestamp_seconds",
+                 "Unix time back to which the history reaches without a hole.",
+                 reach->usage.since_us / 1'000'000);
+    if (reach->projection) {
+      writer.gauge("history_projected_retention_seconds",
+                   "How far back the history will reach at the current rate.",
+                   reach->projection->days * 86'400);
+    }
+  }
   if (health.location.history_max_bytes != 0) {
     writer.gauge("history_limit_bytes", "Maximum size of the history in bytes (max-size).",
                  health.location.history_max_bytes);

@@ -377,8 +377,8 @@ class ProblemFinder {
       add("history-disk-low",
           fmt::format("Low disk space for the history: {} free in {}.", format_size(space.free),
                       directory),
-          fmt::format("The history is suspended when free space falls to {} (keep-free). Free some "
-                      "disk space.",
+          fmt::format("At {} (keep-free), the oldest changes are deleted or the history is "
+                      "suspended. Free some disk space.",
                       format_size(min_free)));
     }
     const auto& over_quota = daemon.history_over_quota_domains;
@@ -386,7 +386,8 @@ class ProblemFinder {
       add("history-quota-exceeded",
           fmt::format("The history quota was exceeded by {}.", to_text(*over_quota)),
           "Values written over the quota are omitted from the history. Run 'vxs top' to see the "
-          "writes, or raise guest-rate in the [history] section of the configuration.");
+          "writes, or raise max-size and guest-burst in the [history] section of the "
+          "configuration.");
     }
   }
 
@@ -420,7 +421,7 @@ class ProblemFinder {
         fmt::format("Damage to the history was found at {}: {}.", format_time_to_second(time_us),
                     latest.text),
         fmt::format("Xenstore is unaffected. Check the disk and run 'vxs fsck'. {}/{} has the "
-                    "report and any commits that were set aside; delete it to clear this problem.",
+                    "report and any epochs that were set aside; delete it to clear this problem.",
                     health_.location.history_dir, store::kDamagedDirectory),
         time_us);
   }

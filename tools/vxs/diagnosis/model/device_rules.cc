@@ -120,6 +120,10 @@ class DeviceRules {
       if (!is_open() && state_.was_connected) result.outcome = Outcome::kConnected;
       return result;
     }
+    if (finding->verdict == Verdict::kFailed && may_follow_expired_cause(*finding)) {
+      finding->verdict = Verdict::kUnknown;
+      finding->message += ". The original cause may have expired from the history";
+    }
     constexpr std::array kOutcomes{Outcome::kConnected, Outcome::kWaiting, Outcome::kUnknown,
                                    Outcome::kFailed};
     result.outcome = kOutcomes[static_cast<std::size_t>(finding->verdict)];
@@ -128,6 +132,17 @@ class DeviceRules {
     add_evidence(*finding);
     result.finding = std::move(finding);
     return result;
+  }
+
+  /// Drivers and scripts also give up after a refused request, which leaves no trace in the tree.
+  [[nodiscard]] bool may_follow_expired_cause(const Finding& finding) const {
+    if (!is_expired(vm_, device_.created_at) || state_.was_connected ||
+        first_driver_error() != nullptr)
+      return false;
+    const DeviceStep* const closer = first_closing_step();
+    if (closer == nullptr) return false;
+    if (finding.cause == Cause::kHotplugError) return closer->stamp.is_inferred;
+    return finding.is_silence || finding.cause == Cause::kBackendError;
   }
 
   [[nodiscard]] std::string headline(Verdict verdict) const {

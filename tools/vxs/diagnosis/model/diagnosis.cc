@@ -148,7 +148,13 @@ void add_notes(Diagnosis& diagnosis) {
   if (vm.is_hvm && !vm.guest_started_at && !vm.ended_at && diagnosis.findings.empty())
     diagnosis.notes.emplace_back(
         "an HVM guest that is paused or has not booted looks the same as one without PV drivers");
-  if (!vm.gaps.empty())
+  if (vm.has_expired_start)
+    diagnosis.notes.push_back(
+        fmt::format("older history has expired, so the changes of this VM up to #{} are missing",
+                    vm.created_at.seq));
+  if (std::ranges::any_of(vm.gaps, &Gap::has_expired))
+    diagnosis.notes.emplace_back("part of the history of this VM has expired, which leaves a gap");
+  if (!std::ranges::all_of(vm.gaps, &Gap::has_expired))
     diagnosis.notes.emplace_back(
         "the history of this VM has a gap, so some of its changes are missing");
 }

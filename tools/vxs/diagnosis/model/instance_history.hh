@@ -63,6 +63,7 @@ struct Record {
   /// Set if changes between this time and `stamp` may be missing.
   std::optional<std::int64_t> gap_since_us{};
   bool is_host_reboot = false;
+  bool has_expired = false;  ///< It is the net result of expired history.
 };
 
 /// A previous instance of the same VM.
@@ -88,6 +89,7 @@ struct InstanceHistory {
   bool has_times = true;            ///< False for a dump.
   bool has_shutdown_events = true;  ///< False if shutdowns may be missing, as in a log.
   bool is_partial = false;          ///< The absence of a node proves nothing.
+  bool has_expired_start = false;   ///< The first record is the state at a boundary.
 };
 
 }  // namespace vxs::diagnosis

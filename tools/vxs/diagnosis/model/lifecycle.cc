@@ -41,6 +41,7 @@ class Replayer {
     vm_.has_times = history.has_times;
     vm_.has_shutdown_events = history.has_shutdown_events;
     vm_.is_partial = history.is_partial;
+    vm_.has_expired_start = history.has_expired_start;
     vm_.created_at = history.records.front().stamp;
     const std::string& creator = vm_.created_at.actor.name;
     if (creator.starts_with("xenopsd")) vm_.toolstack = Lifecycle::Toolstack::kXenopsd;
@@ -56,7 +57,8 @@ class Replayer {
       end(stamp, "host reboot");
       return;
     }
-    if (record.gap_since_us && !vm_.ended_at) vm_.gaps.push_back({*record.gap_since_us, stamp});
+    if (record.gap_since_us && !vm_.ended_at)
+      vm_.gaps.push_back({*record.gap_since_us, stamp, record.has_expired});
     if (!record.domain_event.empty()) {
       apply_event(record.domain_event, stamp);
       return;
@@ -331,9 +333,13 @@ class Replayer {
     const bool is_frontend = role.kind == Kind::kFrontend && !is_guest(stamp);
     const bool is_first_backend = role.kind == Kind::kBackend &&
                                   (role.host_domid == 0 || (vm_.is_partial && stamp.is_inferred));
+    // A boundary can fall between the removal of a frontend and that of its backend.
+    const bool is_remnant =
+        vm_.has_expired_start && !(change.kind == store::ChangeKind::kCreate && role.key.empty());
     if (found == vm_.devices.rend())
-      return is_frontend || is_first_backend ? add_device(device_class, role.device_id, stamp)
-                                             : nullptr;
+      return is_frontend || (is_first_backend && !is_remnant)
+                 ? add_device(device_class, role.device_id, stamp)
+                 : nullptr;
     if (!found->state.is_detaching || found->state.frontend != Xenbus::kAbsent) return &*found;
     if (is_frontend && change.kind == store::ChangeKind::kCreate)
       return add_device(device_class, role.device_id, stamp);
@@ -359,7 +365,8 @@ class Replayer {
   /// Whether a device that is created now is not part of the start.
   [[nodiscard]] bool is_hotplug(const Stamp& stamp) const {
     if (stamp.is_inferred || !vm_.built_at || vm_.awaits_migration) return false;
-    if (vm_.guest_started_at || vm_.created_at.is_inferred) return true;
+    // A boundary can be in the middle of a start.
+    if (vm_.guest_started_at || (vm_.created_at.is_inferred && !vm_.has_expired_start)) return true;
     const std::int64_t delay_us = stamp.time_us - vm_.last_setup_step().time_us;
     return delay_us > (stamp.actor == vm_.created_at.actor ? kBuildTime : kReactionTime);
   }

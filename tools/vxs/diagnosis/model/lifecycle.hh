@@ -50,6 +50,7 @@ struct RefusedRequest : store::Refusal {
 struct Gap {
   std::int64_t since_us = 0;
   Stamp until;
+  bool has_expired = false;  ///< The changes were recorded, but have expired.
 };
 
 /// The end of the period in which components could make progress.
@@ -112,7 +113,7 @@ struct Lifecycle {
   std::map<DomId, std::string> domain_labels;
   std::vector<EarlierRun> earlier_crashes;
   std::int64_t until_us = 0;
-  bool has_times = true, has_shutdown_events = true, is_partial = false;
+  bool has_times = true, has_shutdown_events = true, is_partial = false, has_expired_start = false;
 
   [[nodiscard]] bool has_crashed() const;
   /// Whether the toolstack is known to be a command that only creates this VM.

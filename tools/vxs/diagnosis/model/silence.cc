@@ -18,6 +18,14 @@ const Gap* gap_between(const Lifecycle& vm, const Stamp& since, const Cutoff& cu
   return nullptr;
 }
 
+bool is_expired(const Lifecycle& vm, const Stamp& stamp) {
+  if (!stamp.is_inferred) return false;
+  return (vm.has_expired_start && stamp.seq == vm.created_at.seq) ||
+         std::ranges::any_of(vm.gaps, [&](const Gap& gap) {
+           return gap.has_expired && gap.until.seq == stamp.seq;
+         });
+}
+
 std::optional<Finding> judge_silence(const Lifecycle& vm, const Wait& wait, const Cutoff& cutoff,
                                      const std::string& actor, const std::string& device,
                                      Silence silence) {
@@ -37,6 +45,17 @@ std::optional<Finding> judge_silence(const Lifecycle& vm, const Wait& wait, cons
   }
   const std::int64_t waited_us = cutoff.at.time_us - wait.since.time_us;
   const bool is_overdue = waited_us >= silence.limit_us - kTimeoutTolerance;
+  // The duration of such a wait is unknown, and a refusal that explains it may have expired.
+  if (is_expired(vm, wait.since)) {
+    if (!is_overdue && cutoff.kind == Cutoff::Kind::kGuestStopped) return std::nullopt;
+    Finding unknown = incomplete_finding(
+        wait.since,
+        fmt::format("{} {} waiting for {} to {}, but the history that led to this has expired",
+                    subject, cutoff.kind == Cutoff::Kind::kOpen ? "is" : "was", actor,
+                    wait.action));
+    unknown.hint = std::move(finding.hint);
+    return unknown;
+  }
   if (is_overdue && gap_between(vm, wait.since, cutoff) != nullptr) {
     finding.verdict = Verdict::kUnknown;
     finding.message = fmt::format(

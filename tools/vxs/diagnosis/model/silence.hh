@@ -29,6 +29,9 @@ struct Silence {
 /// Returns the last gap that overlaps the period from `since` to `cutoff`, or null.
 [[nodiscard]] const Gap* gap_between(const Lifecycle& vm, const Stamp& since, const Cutoff& cutoff);
 
+/// Returns true if the change has expired, so that only its result is known.
+[[nodiscard]] bool is_expired(const Lifecycle& vm, const Stamp& stamp);
+
 /// Returns a finding for an explicit error.
 [[nodiscard]] Finding error_finding(Cause cause, const Stamp& at, std::string message,
                                     std::string hint);

@@ -53,8 +53,9 @@ class VmRules {
     result.start_finding = with_headline(start_finding(start), "starting", "failed to start");
     if (!result.start_finding) result.start_finding = early_shutdown();
     if (result.start_finding) result.start_finding->evidence = evidence();
-    for (auto finding : {result.start_finding, crash(), stub_domain_lost(), request_finding(),
-                         not_destroyed(), exhausted_driver_domain(), ended_in_gap()}) {
+    for (auto finding :
+         {result.start_finding, crash(), stub_domain_lost(), request_finding(), not_destroyed(),
+          exhausted_driver_domain(), ended_in_gap(), expired_teardown()}) {
       if (!finding) continue;
       finding->evidence = evidence();
       result.findings.push_back(*std::move(finding));
@@ -136,6 +137,7 @@ class VmRules {
   [[nodiscard]] std::optional<Finding> start_finding(const std::optional<Wait>& wait) const {
     if (has_device(Outcome::kFailed)) return std::nullopt;
     if (wait && wait->phase == Phase::kMigration) return incoming_migration(*wait);
+    if (auto finding = expired_start()) return finding;
     if (is_aborted()) {
       if (gap_between(vm_, vm_.created_at, cutoff_) != nullptr)
         return incomplete_finding(
@@ -159,6 +161,19 @@ class VmRules {
                                "it is still restoring a large VM",
                   "Check whether the process is still running, and read " + toolstack_log(vm_),
                   Verdict::kUnknown});
+  }
+
+  /// Only the identity of the domain's creator shows whether the toolstack aborted the start.
+  [[nodiscard]] std::optional<Finding> expired_start() const {
+    if (!vm_.has_expired_start || vm_.guest_started_at || is_open() || vm_.has_crashed())
+      return std::nullopt;
+    // An HVM guest without PV drivers never shows that it has started.
+    if (vm_.is_hvm && cutoff_.at.time_us - vm_.created_at.time_us > kBootTime) return std::nullopt;
+    Finding finding = incomplete_finding(
+        cutoff_.at,
+        "it stopped without any sign that the guest ran, but the history of its start has expired");
+    finding.hint = "Read " + toolstack_log(vm_);
+    return finding;
   }
 
   [[nodiscard]] std::optional<Finding> incoming_migration(const Wait& wait) const {
@@ -443,7 +458,22 @@ class VmRules {
 
   [[nodiscard]] std::optional<Finding> ended_in_gap() const {
     if (cutoff_.kind != Cutoff::Kind::kUnknown || !vm_.ended_at) return std::nullopt;
-    Finding finding = incomplete_finding(cutoff_.at, "it disappeared during a gap in the history");
+    Finding finding = incomplete_finding(
+        cutoff_.at, is_expired(vm_, cutoff_.at) ? "the history of its end has expired"
+                                                : "it disappeared during a gap in the history");
+    finding.hint = "Read " + toolstack_log(vm_);
+    return finding;
+  }
+
+  /// A boundary during the teardown shows no devices, even if they had failed.
+  [[nodiscard]] std::optional<Finding> expired_teardown() const {
+    const bool ended_soon =
+        vm_.ended_at && vm_.ended_at->time_us - vm_.created_at.time_us < kTeardownTime;
+    if (!vm_.has_expired_start || !ended_soon || !vm_.guest_started_at ||
+        has_device(Outcome::kConnected))
+      return std::nullopt;
+    Finding finding =
+        incomplete_finding(cutoff_.at, "all of its history except its end has expired");
     finding.hint = "Read " + toolstack_log(vm_);
     return finding;
   }

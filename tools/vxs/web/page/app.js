@@ -4,7 +4,7 @@ import { followHistory, hostName, isExternalRepository, storeTokenFromUrl, useHa
 import { shortcuts, useKeyboardShortcuts } from './keyboard.js';
 import { Overview, useStatus } from './overview.js';
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from './preact.js';
-import { rangeOf, RangePicker } from './range.js';
+import { RangePicker } from './range.js';
 import { routeUrl, useRoute } from './route.js';
 import { SearchBox } from './search_box.js';
 import { parseTime } from './time.js';
@@ -37,11 +37,12 @@ function useView(view) {
   return loaded[view] ?? Placeholder;
 }
 
-/// Returns the query result for the failed transactions in the time range.
-function useConflicts(isEnabled, route) {
-  const result = useQuery(isEnabled ? 'conflicts' : null);
-  const { from, to } = rangeOf(route.fields);
-  return { ...result, rows: result.rows.filter((row) => !(parseTime(row.time) < from || parseTime(row.time) > to)) };
+/// Returns the query result for the newest failed transactions in the time range. Its additional
+/// field `loadMore` is a function if there may be older ones.
+function useConflicts(isEnabled, { fields: { since, until } }) {
+  const [limit, setLimit] = useState(200);
+  const result = useQuery(isEnabled ? 'conflicts' : null, { since, until, limit });
+  return { ...result, loadMore: result.rows.length === limit ? () => setLimit(3 * limit) : null };
 }
 
 function Header({ view, route, status, conflicts, openHelp }) {
@@ -54,7 +55,7 @@ function Header({ view, route, status, conflicts, openHelp }) {
       <span class="host">${hostName()}</span></h1>
     <nav id="views">${tabs.map(([key, name]) => html`<a key=${key} href=${routeUrl(key)}
       aria-current=${view === key ? 'page' : null}>${name}
-      ${key === 'conflicts' && conflicts.rows.length > 0 && html` <small>${conflicts.rows.length}</small>`}</a>`)}</nav>
+      ${key === 'conflicts' && conflicts.rows.length > 0 && html` <small>${conflicts.rows.length}${conflicts.loadMore && '+'}</small>`}</a>`)}</nav>
     <${SearchBox} key=${route.fields.q} initialText=${route.fields.q ?? ''} />
     ${hasTimes && html`<${RangePicker} route=${route} />`}
     <button class="shortcuts" onClick=${openHelp} title="Keyboard shortcuts (?)" aria-label="Keyboard shortcuts">?</button>

@@ -3,7 +3,7 @@ import { useQuery } from './client.js';
 import { html, useState } from './preact.js';
 import { routeUrl, urlWith } from './route.js';
 import { formatDate, formatDateTime, formatDuration, formatTime, parseTime, zoneName } from './time.js';
-import { classes, collator, Command, formatCount, Panel, Permissions, Placeholder, Value } from './widgets.js';
+import { classes, collator, Command, Expired, formatCount, Panel, Permissions, Placeholder, Value } from './widgets.js';
 import { explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
 
 /// Returns the revision that identifies a change for `vxs show`.
@@ -158,10 +158,10 @@ function ChangeDetails({ row }) {
 
 /// The side panel that shows one commit.
 export function ChangePanel({ name }) {
-  const { rows: [row], error, isComplete } = useQuery('show', { commit: name }, { isImmutable: true, keepsRows: true });
+  const { rows: [row], expired, error, isComplete } = useQuery('show', { commit: name }, { isImmutable: true, keepsRows: true });
   return html`<${Panel} kind="commit-panel" title=${`Change ${row?.seq ? `#${row.seq}` : name.slice(0, 12)}`} close=${urlWith({ change: '' })}
     tools=${html`<${Steppers} seq=${row?.seq} urlFor=${(change) => urlWith({ change })} />`}>
-    ${row ? html`<${ChangeDetails} row=${row} />`
+    ${row ? html`<${ChangeDetails} row=${row} /><${Expired} ranges=${expired} />`
       : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="This change is not in the history." />`}
   <//>`;
 }

@@ -174,7 +174,7 @@ const Grid = ({ range, width, conflicts }) => html`<div class="grid">
 </div>`;
 
 /// `loadMore` loads older instances, and is null if there are none.
-export function Chart({ instances, tabs, placeholder, loadMore, conflicts, route }) {
+export function Chart({ instances, tabs, notes, placeholder, loadMore, conflicts, route }) {
   const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, { changes: 1, limit: 50 });
   const busyWriters = new Map(writers.filter(isNoisyGuest).map((row) => [row.author, row]));
   const element = useRef();
@@ -202,6 +202,7 @@ export function Chart({ instances, tabs, placeholder, loadMore, conflicts, route
         <button onClick=${reset} title="Reset the time range (0)">Fit</button>
       </span>
     </div>
+    ${notes}
     <${Axis} range=${range} width=${width} conflicts=${markers} />
     ${placeholder}
     <div class="lanes" style=${{ height: `${height}px` }} ...${useGestures(controls, width)}>

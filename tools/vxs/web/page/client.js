@@ -172,9 +172,10 @@ export function useHasPainted() {
   return hasPainted;
 }
 
-const emptyResult = { rows: [], isComplete: false, isStale: false, error: null, note: null };
+const emptyResult = { rows: [], expired: [], isComplete: false, isStale: false, error: null, note: null };
 
-/// Runs a query and returns {rows, isComplete, isStale, error, note}. No request is made if `command`
+/// Runs a query and returns {rows, expired, isComplete, isStale, error, note}, where `expired` lists
+/// the ranges of expired history that limit the rows. No request is made if `command`
 /// is null. The previous rows remain visible during a refresh and when only `limit` changes.
 /// Options:
 ///   isBackground  is refreshed less often, and does not delay the other queries
@@ -192,12 +193,14 @@ export function useQuery(command, fields = {}, { isBackground = false, isImmutab
     let isFirst = true;
     async function run() {
       const rows = [];
+      const expired = [];
       let note = null;
       let error = null;
       let lastUpdate = performance.now();
       try {
         for await (const row of streamRows(command, fields, controller.signal)) {
-          if (row.note === undefined) rows.push(row);
+          if (row.schema?.startsWith('expired/')) expired.push(row);
+          else if (row.note === undefined) rows.push(row);
           else note = row.note;
           if (rows.length === maxRows) break;
           // On the first load, show partial results of a slow query every 100 ms.
@@ -213,7 +216,7 @@ export function useQuery(command, fields = {}, { isBackground = false, isImmutab
         if (error.status === 0 && !isFirst) return; // Keep the old rows; the header reports the outage.
       }
       isFirst = false;
-      if (!controller.signal.aborted) setResult({ queryKey, url, rows, note, error, isComplete: true });
+      if (!controller.signal.aborted) setResult({ queryKey, url, rows, expired, note, error, isComplete: true });
       signalFirstPaint();
     }
     run();

@@ -4,7 +4,7 @@ import { useQuery } from './client.js';
 import { html } from './preact.js';
 import { routeUrl } from './route.js';
 import { formatDateTime, parseTime } from './time.js';
-import { Placeholder } from './widgets.js';
+import { Expired, Placeholder } from './widgets.js';
 
 const rowHeight = 30;
 const mainX = 12;
@@ -15,7 +15,7 @@ const describeChange = (row) => `${row.author ?? ''} ${row.description}`.trim();
 /// Returns the rows of the graph from top to bottom: the start of the transaction, its requests,
 /// the concurrent changes and the failure.
 function buildSteps(conflict, changes, others, cause) {
-  const { request, path, seq } = conflict.conflicts_with;
+  const { request, path, seq, has_expired: hasExpired } = conflict.conflicts_with;
   const isListed = others.some((row) => row.seq === seq);
   const concurrent = [...(isListed || !cause ? [] : [cause]), ...[...others].reverse()];
   return [
@@ -25,6 +25,7 @@ function buildSteps(conflict, changes, others, cause) {
       at: branchX,
       text: `${change.op} ${change.path}${change.new_value ? ` = ${change.new_value}` : ''}`,
     })),
+    ...(hasExpired ? [{ at: mainX, text: `The conflicting change, #${seq}, has expired`, isCause: true }] : []),
     ...concurrent.map((row) => ({ at: mainX, text: describeChange(row), seq: row.seq, isCause: row.seq === seq })),
     { at: branchX, text: `EAGAIN: the result of ${request} ${path} has changed`, isEnd: true },
   ];
@@ -60,7 +61,7 @@ function Branches({ conflict }) {
   </div>`;
 }
 
-export function Conflicts({ route, conflicts: { rows, error, isComplete } }) {
+export function Conflicts({ route, conflicts: { rows, expired, error, isComplete, loadMore } }) {
   const open = route.fields.conflict;
   return html`<div class="view conflicts">
     ${rows.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No transaction conflicts in this time range." />`}
@@ -75,6 +76,8 @@ export function Conflicts({ route, conflicts: { rows, error, isComplete } }) {
         ${isOpen && row.conflicts_with && html`<${Branches} conflict=${row} />`}
       </section>`;
     })}
-    ${rows.length > 0 && html`<p class="placeholder">The history keeps the last 50 conflicts of each domain. Conflicts are not recorded while a domain is over its history quota.</p>`}
+    <${Expired} ranges=${expired} />
+    ${loadMore && html`<button class="more" onClick=${loadMore}>Load older conflicts</button>`}
+    ${rows.length > 0 && html`<p class="placeholder">Conflicts are not recorded while a domain is over its history quota.</p>`}
   </div>`;
 }

@@ -5,7 +5,7 @@ import { Histogram } from './histogram.js';
 import { html, useEffect, useMemo, useState } from './preact.js';
 import { navigate, routeUrl, urlWith } from './route.js';
 import { zoneName } from './time.js';
-import { Command, Placeholder } from './widgets.js';
+import { Command, Expired, Placeholder } from './widgets.js';
 
 const filterFields = [
   ['path', 'Path or pattern', '/tool/**'],
@@ -37,7 +37,7 @@ function Filters({ filter, isCollapsed }) {
 
 function Changes({ filter, isCollapsed, route }) {
   const [limit, setLimit] = useState(200);
-  const { rows, error, isComplete } = useQuery('log', { ...filter, limit });
+  const { rows, expired, error, isComplete } = useQuery('log', { ...filter, limit });
   const groups = useMemo(() => (isCollapsed ? groupRepeats(rows) : undefined), [rows, isCollapsed]);
   const hasMore = isComplete && rows.length === limit;
   // Look past a flood of repeats, within bounds, until there is a screenful of rows.
@@ -47,12 +47,13 @@ function Changes({ filter, isCollapsed, route }) {
   return html`
     <div class="column-headers"><span class="seq">Seq</span><span>Time <small>${zoneName()}</small></span><span>Author</span><span>VM</span><span>Change</span></div>
     <${ChangeList} rows=${rows} groups=${groups} route=${route} />
+    <${Expired} ranges=${expired} />
     ${hasMore && html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load older changes</button>`}`;
 }
 
 export function Log({ route }) {
-  const { path, vm, by, value, op, domain, pin, since, until, repeats } = route.fields;
-  const filter = { path, vm, by, value, op, domain, pin, since, until };
+  const { path, vm, by, value, op, domain, since, until, repeats } = route.fields;
+  const filter = { path, vm, by, value, op, domain, since, until };
   return html`<div class="view log">
     <${Filters} key=${JSON.stringify(filter)} filter=${filter} isCollapsed=${!repeats} />
     <${Histogram} route=${route} />

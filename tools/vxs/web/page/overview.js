@@ -68,11 +68,11 @@ function Figures({ status: { daemon, history, requestRate } }) {
 }
 
 function VmProblems() {
-  const { rows, error, isComplete } = useQuery(useHasPainted() ? 'why' : null, {}, { isBackground: true, maxRows: maxListedVms });
+  const { rows, expired, error, isComplete } = useQuery(useHasPainted() ? 'why' : null, {}, { isBackground: true, maxRows: maxListedVms });
   usePeriodicRefresh(rows.some((row) => row.verdict === 'in_progress'));
   if (rows.length === 0) {
     if (error && error.status !== 404) return html`<span class="figure error" title=${error.message}>Cannot diagnose VMs</span>`;
-    return isComplete && html`<span class="figure">No recent VM failures</span>`;
+    return isComplete && html`<span class="figure">No recent VM failures${expired.length > 0 && ' (older history has expired)'}</span>`;
   }
   const groups = Object.entries(problemNames).map(([verdict, name]) => [name, rows.filter((row) => row.verdict === verdict)]).filter(([, vms]) => vms.length > 0);
   const first = groups[0]?.[1][0] ?? rows[0];

@@ -5,17 +5,18 @@ import { html } from './preact.js';
 import { routeUrl } from './route.js';
 import { useMatchingNames } from './search_box.js';
 import { instanceKey, VmCard } from './vms.js';
-import { Placeholder } from './widgets.js';
+import { Expired, Placeholder } from './widgets.js';
 
 const maxNames = 10;
 
 function ChangeResults({ title, query, route }) {
   const { since, until } = route.fields;
-  const { rows, error, isComplete } = useQuery('log', { ...query, since, until, limit: 10 });
+  const { rows, expired, error, isComplete } = useQuery('log', { ...query, since, until, limit: 10 });
   return html`<section>
     <h2>${title} ${rows.length > 0 && html`<a href=${routeUrl('log', query)}>Show all</a>`}</h2>
     ${rows.length === 0 && html`<${Placeholder} error=${error?.status === 400 ? null : error} isComplete=${isComplete} emptyText="No matches." />`}
     <${ChangeList} rows=${rows} route=${route} />
+    <${Expired} ranges=${expired} />
   </section>`;
 }
 

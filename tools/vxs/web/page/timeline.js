@@ -8,7 +8,7 @@ import { urlWith } from './route.js';
 import { parseTime } from './time.js';
 import { VmPanel } from './vm_panel.js';
 import { instanceKey, VmCard } from './vms.js';
-import { classes, Placeholder } from './widgets.js';
+import { classes, Expired, Placeholder } from './widgets.js';
 
 const filters = {
   __proto__: null, // The keys are looked up with untrusted input from the URL.
@@ -33,7 +33,7 @@ const FilterTabs = ({ instances, hasMore, show }) => html`<nav aria-label="Filte
     ${filter.name} <small>${instances.filter(filter.matches).length}${hasMore && '+'}</small></a>`)}
 </nav>`;
 
-function Cards({ instances, selectedKey, tabs, placeholder, loadMore, route }) {
+function Cards({ instances, selectedKey, tabs, notes, placeholder, loadMore, route }) {
   const element = useRef();
   const hasSelected = instances.some((instance) => instanceKey(instance) === selectedKey);
   useEffect(() => {
@@ -44,6 +44,7 @@ function Cards({ instances, selectedKey, tabs, placeholder, loadMore, route }) {
   }, [selectedKey, hasSelected]);
   return html`<div class=${classes('view cards', route.fields.vm && 'sidebar')} ref=${element}>
     <div class="toolbar">${tabs}</div>
+    ${notes}
     ${placeholder}
     ${instances.map((instance) => html`<${VmCard} key=${instanceKey(instance)} instance=${instance}
       isOpen=${instanceKey(instance) === selectedKey} fields=${{ show: route.fields.show }} />`)}
@@ -54,7 +55,7 @@ function Cards({ instances, selectedKey, tabs, placeholder, loadMore, route }) {
 export function Timeline({ route, conflicts }) {
   const { vm, at, since, until, show = '' } = route.fields;
   const [limit, setLimit] = useState(40);
-  const { rows, error, isComplete } = useQuery('vms', { since, limit }, { keepsRows: true });
+  const { rows, expired, error, isComplete } = useQuery('vms', { since, limit }, { keepsRows: true });
   const diagnosis = useQuery(vm ? 'why' : null, { vm, at });
   const inRange = useMemo(() => rows.filter((instance) => !(parseTime(instance.start_time) > rangeOf({ until }).to)), [rows, until]);
   const instances = useMemo(() => inRange.filter((filters[show] ?? filters['']).matches), [inRange, show]);
@@ -65,6 +66,7 @@ export function Timeline({ route, conflicts }) {
     instances,
     loadMore,
     route,
+    notes: html`<${Expired} ranges=${expired} />`,
     tabs: html`<${FilterTabs} instances=${inRange} hasMore=${hasMore || !isComplete} show=${show} />`,
     placeholder: instances.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText=${emptyText} />`,
   };

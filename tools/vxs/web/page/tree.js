@@ -5,7 +5,7 @@ import { useQuery } from './client.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { navigate, routeUrl, urlWith, useDraftFields } from './route.js';
 import { formatDateTime, parseTime } from './time.js';
-import { classes, collator, Command, formatCount, Panel, Permissions, Placeholder, Value } from './widgets.js';
+import { classes, collator, Command, Expired, formatCount, Panel, Permissions, Placeholder, Value } from './widgets.js';
 import { parseDevicePath } from './xen.js';
 
 const maxHighlights = 2000;
@@ -23,6 +23,9 @@ function ancestorsOf(path) {
 /// A ref callback that scrolls a node into view. It waits for one frame, because a
 /// new element is not yet attached to the document.
 const reveal = (element) => requestAnimationFrame(() => element?.scrollIntoView({ block: 'nearest' }));
+
+const StaleTag = ({ node }) => node.may_be_stale && html`<span class="tag"
+  title="A guest was over its history quota, so its latest changes are missing.">may be stale</span>`;
 
 /// One node and, if it is open, its children. `tree` is the state that Tree() shares with all nodes.
 function Node({ row, depth, vmName, tree }) {
@@ -44,6 +47,7 @@ function Node({ row, depth, vmName, tree }) {
         ${vmName && html`<span class="tag">${vmName}</span>`}
         ${hasOldValue && html`<span class="old"><${Value} path=${path} value=${change.old_value} /> →</span>`}
         ${value !== '' && html`<${Value} path=${path} value=${value} />`}
+        <${StaleTag} node=${row} />
         ${childCount > 0 && !isOpen && html`<small>${formatCount(childCount, 'node')}</small>`}
         ${change && html`<small class="what">${{ create: 'added', rm: 'removed', perms: 'permissions changed' }[change.op] ?? 'changed'}</small>`}
         ${!change && !isOpen && tree.changedDirectories.has(path) && html`<small class="what">changes inside</small>`}
@@ -82,7 +86,7 @@ function NodePanel({ path, tree: { at, isFixed }, route }) {
   return html`<${Panel} title=${path} close=${close}>
     ${node
       ? html`<dl>
-          <dt>Value</dt><dd><${Value} path=${node.path} value=${node.value} /></dd>
+          <dt>Value</dt><dd><${Value} path=${node.path} value=${node.value} /><${StaleTag} node=${node} /></dd>
           <dt>Permissions</dt><dd><${Permissions} text=${node.permissions} /></dd>
         </dl>`
       : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText=${at ? 'This node does not exist at this revision.' : 'This node does not exist.'} />`}
@@ -94,6 +98,7 @@ function NodePanel({ path, tree: { at, isFixed }, route }) {
       <${Command} name="restore" options=${{ at: last.seq }} operands=${[node.path]} />`}
     <h3>Changes to this subtree</h3>
     <${ChangeList} rows=${changes.rows} route=${route} />
+    <${Expired} ranges=${changes.expired} />
     ${changes.rows.length === 0 && html`<${Placeholder} error=${changes.error} isComplete=${changes.isComplete} emptyText="No changes in the history." />`}
   <//>`;
 }

@@ -1,6 +1,7 @@
 // Small components that several views share.
 import { escapeInvisible, isExternalRepository } from './client.js';
 import { createContext, html, useContext, useEffect, useRef, useState } from './preact.js';
+import { formatDateTime, parseTime } from './time.js';
 import { explainPermissions, explainValue, isErrorValue } from './xen.js';
 
 /// The latest object from `vxs status`, or null until it has been loaded.
@@ -23,7 +24,15 @@ export function Panel({ title, close, kind, tools, children }) {
 /// Shown instead of an empty result: the error, a loading message or `emptyText`.
 export function Placeholder({ error, isComplete, emptyText }) {
   if (error && error.status !== 404) return html`<p class="placeholder error">${error.message}</p>`;
+  if (/\bha(s|ve) expired\b/.test(error?.message)) return html`<p class="placeholder expired">${error.message}</p>`;
   return html`<p class="placeholder">${isComplete ? emptyText : 'Loading…'}</p>`;
+}
+
+/// Reports the expired history that limits a result. `ranges` is `expired` from useQuery().
+export function Expired({ ranges }) {
+  const format = (time) => formatDateTime(parseTime(time), false);
+  return ranges.map(({ start_time: start, end_time: end }) => html`<p class="note expired" key=${end}>
+    ${start ? `The history from ${format(start)} to ${format(end)} has expired.` : `History older than ${format(end)} has expired.`}</p>`);
 }
 
 /// A button that opens a drop-down. Navigation, Esc and a click elsewhere close it.

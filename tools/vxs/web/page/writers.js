@@ -4,7 +4,7 @@ import { usePeriodicRefresh, useQuery } from './client.js';
 import { html } from './preact.js';
 import { routeUrl, urlWith } from './route.js';
 import { isNoisyGuest } from './vms.js';
-import { classes, Command, Placeholder } from './widgets.js';
+import { classes, Command, Expired, Placeholder } from './widgets.js';
 
 const groupings = { command: 'By command', client: 'By process', path: 'By path' };
 
@@ -30,7 +30,7 @@ const Requests = ({ clients }) => html`<table class="requests">
 
 export function Writers({ route }) {
   const { since, until, by = 'command' } = route.fields;
-  const { rows: objects, error, isComplete } = useQuery('top', { by, since, until, limit: 100 });
+  const { rows: objects, expired, error, isComplete } = useQuery('top', { by, since, until, limit: 100 });
   const rows = objects.filter((row) => row.schema.startsWith('top/'));
   const clients = objects.filter((row) => row.schema.startsWith('client/')).slice(0, 5);
   usePeriodicRefresh(clients.length > 0);
@@ -59,5 +59,6 @@ export function Writers({ route }) {
         <td class="top">${isByPath ? row.author : html`<a href=${routeUrl('tree', { path: row.path })}>${row.path}</a>`}</td>
       </tr>`)}</tbody>
     </table>`}
+    <${Expired} ranges=${expired} />
   </div>`;
 }
