@@ -121,6 +121,12 @@ class FullDisk : public testing::Test {
     std::nth_element(latencies.begin(), latencies.end() - 2, latencies.end());
     return *(latencies.end() - 2);
   }
+  /// Fills the disk to just below keep-free (6.4 MiB), apart from the journal's reserve.
+  void take_freed_space() {
+    const std::uint64_t target = 5 * kMebibyte + status_number(*client_, "journal-limit-bytes") -
+                                 status_number(*client_, "journal-bytes");
+    mount_.fill(target);
+  }
   [[nodiscard]] std::string history_state() { return status_value(*client_, "history-state"); }
   [[nodiscard]] std::size_t count_in_log(const std::string& text) const {
     const std::string log = daemon_->output();
@@ -143,8 +149,15 @@ TEST_F(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   Neighbour neighbour(dir_.path() + "/disk/neighbour");
   const auto deadline = Clock::now() + kFloodTimeout;
   const auto baseline = p99_write_latency();
+  while (count_in_log("deleting the oldest changes") == 0) {
+    ASSERT_LT(Clock::now(), deadline) << daemon_->output();
+    for (int i = 0; i < 500; ++i) (void)write();
+  }
+  for (int i = 0; i < 5000; ++i) (void)write();
+  EXPECT_EQ(count_in_log("history suspended"), 0U) << daemon_->output();
   while (history_state() != "suspended") {
     ASSERT_LT(Clock::now(), deadline) << daemon_->output();
+    take_freed_space();
     for (int i = 0; i < 500; ++i) (void)write();
   }
   // Free space is now below the minimum. Writes must not wait for the history, and records retained
@@ -152,31 +165,23 @@ TEST_F(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   //
   // If the history was lagging, dropping its backlog from the journal frees enough space for it to
   // resume briefly. Repeat the writes until the history stays suspended for a whole round.
-  //
-  // Compare trees, not commits. If space ran out during the start of an epoch, the suspended writer
-  // completes that step later, which moves main to a rollup commit with the same tree.
-  const auto main_tree = [&] {
-    return history_test::git_ok(daemon_->history_dir(), "rev-parse main^{tree}");
-  };
   std::string head;
-  std::string tree;
-  std::string tree_after;
+  std::string head_before;
   auto best_p99 = p99_write_latency();
   for (bool stayed_suspended = false; !stayed_suspended;) {
     ASSERT_LT(Clock::now(), deadline) << daemon_->output();
     const std::size_t resume_count = count_in_log(kResumedMessage);
     stayed_suspended = history_state() == "suspended";
-    tree = main_tree();
+    head_before = main_head(daemon_->history_dir());
     for (int i = 0; i < 20'000; i += 100) best_p99 = std::min(best_p99, p99_write_latency());
     head = main_head(daemon_->history_dir());
-    tree_after = main_tree();
     // The daemon logs asynchronously, so the message may appear after the commits.
     const auto has_resumed = [&] { return count_in_log(kResumedMessage) != resume_count; };
     stayed_suspended = stayed_suspended && history_state() == "suspended" &&
-                       !(tree_after == tree ? has_resumed() : support::eventually(has_resumed));
+                       !(head == head_before ? has_resumed() : support::eventually(has_resumed));
   }
   EXPECT_LT(best_p99, 10 * baseline + 2ms);
-  EXPECT_EQ(tree_after, tree) << "the history advanced while it was suspended";
+  EXPECT_EQ(head, head_before) << "the history advanced while it was suspended";
 
   mount_.remove_ballast();
   const auto has_caught_up = [&] {
@@ -191,9 +196,7 @@ TEST_F(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   // Each gap commit states its reason, normally "low disk space". "records are no longer in the
   // journal" is also valid, because the journal drops the records that a lagging history needs once
   // they exceed a limit.
-  const auto subjects =
-      git(daemon_->history_dir(),
-          "log --format=%s main --glob=refs/epochs/* --not --branches=rollup/1[m] " + head);
+  const auto subjects = git(daemon_->history_dir(), "log --format=%s main --not " + head);
   std::istringstream lines(subjects.out);
   int low_space_gaps = 0;
   for (std::string line; std::getline(lines, line);) {

@@ -1,4 +1,4 @@
-// End-to-end tests of the history's limits: the quota and its reserve, epochs, pins, the maximum
+// End-to-end tests of the history's limits: the quota and its reserve, epochs, the maximum
 // age and the history in memory. They use a real daemon, fake guests, vxs and stock git.
 #include <gmock/gmock.h>
 
@@ -63,8 +63,8 @@ class HistoryLimits : public testing::Test {
     ASSERT_EQ(abuse::write(*guest, "device/vif/0/state", "4"), kOk);
     ASSERT_EQ(abuse::write(*dom0, backend(domid) + "/state", "4"), kOk);
   }
-  void stop(std::uint32_t domid, bool has_crashed) {
-    machine.shutdown(domid, has_crashed ? support::kCrash : support::kReboot);
+  void stop(std::uint32_t domid) {
+    machine.shutdown(domid, support::kReboot);
     const std::string event = "(dom" + std::to_string(domid) + "): ";
     ASSERT_TRUE(eventually([&] { return log().find(event + "shutdown") != std::string::npos; }));
     ASSERT_EQ(rm(*dom0, "/local/domain/0/backend/vif/" + std::to_string(domid)), kOk);
@@ -104,7 +104,7 @@ class HistoryLimits : public testing::Test {
 
 TEST_F(HistoryLimits, FloodOfResetsEndsNoEpoch) {
   support::reserve_shared_memory();
-  start("max-size = '64M'");  // 512 records per epoch.
+  start("max-size = '64M'");
   boot(5, "evil");
   for (int i = 0; i < 3000; ++i) {
     ASSERT_EQ(call(*guest, support::kResetWatches, {""}), kOk);
@@ -112,13 +112,16 @@ TEST_F(HistoryLimits, FloodOfResetsEndsNoEpoch) {
       ASSERT_EQ(abuse::write(*guest, "data/x", std::to_string(i)), kOk);
     }
   }
-  EXPECT_EQ(git("for-each-ref refs/epochs"), "");
+  catch_up();
+  const auto env = make_posix_env();
+  store::RepositoryFiles files(*env, daemon->history_dir(), false);
+  EXPECT_THAT(store::read_epochs(files).value(), testing::SizeIs(1));
   EXPECT_GT(status(*dom0, "history-seq"), 3000);
 }
 
 TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
   support::reserve_shared_memory();
-  start("guest-burst = '64K'\nguest-rate = '64K/day'");
+  start("guest-burst = '64K'");
   boot(5, "web1");
   connect(5);
   std::mt19937_64 random{1};
@@ -127,7 +130,7 @@ TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
     for (char& c : value) c = static_cast<char>('a' + random() % 26);
     ASSERT_EQ(abuse::write(*guest, "data/stats", value), kOk);
   }
-  stop(5, false);
+  stop(5);
   boot(6, "web1");
   connect(6);
   catch_up();
@@ -148,7 +151,7 @@ TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
   const long commits = status(*dom0, "history-commits");
   toggle(500);
   EXPECT_LE(status(*dom0, "history-commits"), commits + 5);
-  stop(6, false);
+  stop(6);
   boot(7, "web1");
   connect(7);
   const auto unknown = vxs({"why", "web1"});
@@ -156,15 +159,47 @@ TEST_F(HistoryLimits, DiagnosisIsRightOrUnknownForGuestOverQuota) {
   EXPECT_THAT(unknown.out, HasSubstr("quota"));
 }
 
-TEST_F(HistoryLimits, EvictionOfCrashPinIsLogged) {
+TEST_F(HistoryLimits, QuotaFollowsFromMaxSizeAndStaleValuesAreMarked) {
+  support::reserve_shared_memory();
+  start("max-size = '64M'");
+  boot(5, "evil");
+  ASSERT_EQ(abuse::write(*guest, "data/ip", "10.0.0.1"), kOk);
+  for (int i = 0; i < 600; ++i) {
+    ASSERT_EQ(abuse::write(*guest, "junk", std::string(2000, 'v') + std::to_string(i)), kOk);
+  }
+  ASSERT_EQ(abuse::write(*guest, "data/ip", "10.0.0.2"), kOk);
+  catch_up();
+  EXPECT_TRUE(is_logged("dom5 exceeded its history quota (burst 1 MiB, then 1 MiB per day)"));
+  const std::string seq = std::to_string(status(*dom0, "history-seq"));
+  for (const char* revision : {"now", "HEAD", seq.c_str()}) {
+    EXPECT_THAT(vxs({"at", revision, "read", "evil:data/ip"}).err, HasSubstr("may be stale: dom5"))
+        << revision;
+  }
+  EXPECT_THAT(vxs({"at", "now", "ls", "evil:data"}).out, HasSubstr("(may be stale)"));
+  EXPECT_THAT(vxs({"--json", "at", "now", "read", "evil:data/ip"}).out,
+              HasSubstr(R"("may_be_stale":true)"));
+  EXPECT_THAT(vxs({"blame", "evil:data/ip"}).out, HasSubstr("(may be stale)"));
+  EXPECT_THAT(vxs({"diff", "HEAD~1"}).err, HasSubstr("may be stale"));
+  EXPECT_EQ(vxs({"at", "now", "read", "evil:name"}).err, "");
+  start("max-size = '64M'");  // Writes the aggregate commit.
+  const auto current = vxs({"at", "now", "read", home(5) + "/data/ip"});
+  EXPECT_EQ(current.out + current.err, "<omitted>\n");
+}
+
+TEST_F(HistoryLimits, LogDoesNotAttributeAForgedBackendToItsVictim) {
   support::reserve_shared_memory();
   start("");
-  for (std::uint32_t domid = 4; domid <= 8; ++domid) {
-    boot(domid, domid == 4 ? "web1" : "evil");
-    stop(domid, true);
-  }
-  EXPECT_TRUE(is_logged("history: removed pin 'crash-evil-"));
-  EXPECT_THAT(git("for-each-ref refs/pinned"), HasSubstr("crash-web1-"));
+  boot(6, "victim");
+  boot(7, "evil");
+  const auto log_write = [&](const std::string& state) {
+    EXPECT_EQ(abuse::write(*guest, "backend/vif/6/0/state", state), kOk);
+    return vxs({"--json", "log", "-n", "1"}).out;
+  };
+  for (const char* state : {"5", "6"})
+    EXPECT_THAT(log_write(state), testing::Not(HasSubstr("victim")));
+  ASSERT_EQ(abuse::write(*dom0, home(6) + "/device/vif/0/backend", home(7) + "/backend/vif/6/0"),
+            kOk);
+  EXPECT_THAT(log_write("4"), HasSubstr(R"("vm_label":"victim)"));
 }
 
 TEST_F(HistoryLimits, IdleDaemonDeletesExpiredChanges) {
@@ -194,7 +229,7 @@ TEST_F(HistoryLimits, IdleDaemonDeletesExpiredChanges) {
   EXPECT_TRUE(eventually([&] { return !has_trace(); }));
   ASSERT_EQ(abuse::write(*dom0, "/tool/new", "1"), kOk);
   EXPECT_THAT(log(), HasSubstr("/tool/new"));
-  EXPECT_THAT(vxs({"retention"}).out, HasSubstr("after at most 30d"));
+  EXPECT_THAT(vxs({"retention"}).out, HasSubstr("max-age 30d"));
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 

@@ -44,7 +44,8 @@ class History : public Abuse {
   FakeGuest& bad_guest() { return guest(kBadDomid); }
 
   [[nodiscard]] std::string git(const std::string& arguments) {
-    return run_in_shell("git -C " + daemon().history_dir() + ' ' + arguments + " 2>&1").output;
+    return run_in_shell("git --git-dir " + daemon().history_dir() + ' ' + arguments + " 2>&1")
+        .output;
   }
   [[nodiscard]] std::string vxs(const std::string& arguments) {
     const auto space = arguments.find(' ');
@@ -124,6 +125,19 @@ TEST_F(History, CommitFloodIsSquashedAndOthersAreServed) {
   EXPECT_LT(commits, iteration / 2 + 2000) << "no commits were squashed";
 }
 
+TEST_F(History, RewriteOfTheSameValueFiresWatchesButMakesNoCommit) {
+  const std::string path = domain_path(kBadDomid, "/k");
+  ASSERT_EQ(write(bad_guest(), "k", "v"), kOk);
+  WireClient watcher(daemon().socket_path());
+  watcher.send({.type = kWatch, .payload = zstrings({path, "t"})});
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(watcher.receive(seconds(30)));  // The reply and an event.
+  ASSERT_EQ(write(bad_guest(), "k", "v"), kOk);
+  EXPECT_EQ(watcher.receive(seconds(30)).value().payload, zstrings({path, "t"}));
+  ASSERT_TRUE(wait_for_history());
+  EXPECT_EQ(git("rev-list --count --author='<dom2@' --grep=" + path + " main"), "1\n");
+  EXPECT_EQ(vxs("at " + std::to_string(status(dom0(), "history-seq")) + " read " + path), "v\n");
+}
+
 TEST_F(SmallJournal, PacksAndJournalStayWithinLimits) {
   const std::string value(2000, 'v');
   int iteration = 0;
@@ -131,7 +145,7 @@ TEST_F(SmallJournal, PacksAndJournalStayWithinLimits) {
       [&] {
         const std::string path = "f/" + std::to_string(iteration % 50);
         const std::string reply =
-            write(bad_guest(), path, value + std::to_string(iteration++ % 10));
+            write(bad_guest(), path, value + std::to_string(iteration++ % 11));
         EXPECT_THAT(reply, AnyOf(kOk, "!ENOSPC", "!ENOMEM"));
       },
       128 * kMiB);
@@ -253,9 +267,7 @@ class HistoryQuota : public History {
   static constexpr int kScaleDivisor = 16;
   HistoryQuota()
       : History({"--config",
-                 write_config(kFloodSeconds != 0
-                                  ? ""
-                                  : "[history]\nguest-burst = '4M'\nguest-rate = '6M/day'\n")}) {}
+                 write_config(kFloodSeconds != 0 ? "" : "[history]\nguest-burst = '4M'\n")}) {}
 
   static std::string random_text(std::size_t size) {
     static std::mt19937_64 random{support::run_seed(1)};
@@ -345,7 +357,8 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
   const std::string dom0_log = vxs("log --domain 0 " + domain_path(kBadDomid, "/control"));
   EXPECT_EQ(std::count(dom0_log.begin(), dom0_log.end(), '\n'), dom0_writes) << dom0_log;
   EXPECT_TRUE(eventually([&] {
-    return vxs("at now read " + domain_path(kBadDomid, '/' + last_created_path)) == "<omitted>\n";
+    return vxs("at now read " + domain_path(kBadDomid, '/' + last_created_path))
+        .ends_with("<omitted>\n");
   })) << "a write from before the crash is missing from the history: "
       << last_created_path;
   EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<omitted>\n");

@@ -103,12 +103,8 @@ class JournalSpace : public Abuse {
         "  history caught up after %ld ms\n",
         static_cast<long>(
             std::chrono::duration_cast<milliseconds>(steady_clock::now() - started).count()));
-    // Older commits may have moved from `main` to refs/epochs (docs/reference/git-format.md). The
-    // `rollup/1m` branch may not exist yet, so exclude it with a glob, which git accepts even if
-    // nothing matches.
-    const std::string revisions = " main --glob='refs/epochs/*' --not --branches='rollup/1[m]'";
-    const std::string log = run_in_shell("git -C " + daemon().history_dir() +
-                                         " log --author='^dom0 ' --format=%B" + revisions)
+    const std::string log = run_in_shell("git --git-dir " + daemon().history_dir() +
+                                         " log --author='<dom0@' --format=%B main")
                                 .output;
     int missing = 0;
     for (int i = 1; i <= write_count_; ++i) {
@@ -120,8 +116,8 @@ class JournalSpace : public Abuse {
     EXPECT_EQ(missing, 0) << "total writes: " << write_count_;
     EXPECT_EQ(log.find("Squashed:"), std::string::npos)
         << "dom0 did not cause the lag, so its commits must not be squashed";
-    EXPECT_EQ(run_in_shell("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" +
-                           revisions)
+    EXPECT_EQ(run_in_shell("git --git-dir " + daemon().history_dir() +
+                           " log --grep='^gap: ' --format=%s main")
                   .output,
               "");
     EXPECT_EQ(rm(dom0(), kCounterPath), kOk);

@@ -2,3 +2,7 @@ vxs_add_test(recordings
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/why_test.py
   RUNS vxs
   LABELS sanitize_long)
+
+vxs_add_test(recordings_boundary
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/boundary_test.py
+  RUNS vxs)

@@ -75,8 +75,9 @@ class RecordingsTest(unittest.TestCase):
         self.repository = directory / "history.git"
         data = lzma.decompress(path.read_bytes())
         if path.name.endswith(".fast-export.xz"):
-            subprocess.run(["git", "init", "--quiet", "--bare", "--initial-branch=main", self.repository], check=True)
-            subprocess.run(["git", "-C", self.repository, "fast-import", "--quiet"], input=data, check=True)
+            subprocess.run(["git", "init", "--quiet", "--bare", "--object-format=sha1", "--initial-branch=main",
+                            self.repository], env={**os.environ, "GIT_DEFAULT_REF_FORMAT": "files"}, check=True)
+            subprocess.run(["git", "--git-dir", self.repository, "fast-import", "--quiet"], input=data, check=True)
         else:
             command = [VXS, "--utc", "ingest", "--output", self.repository, "-"]
             subprocess.run(command, input=data, check=True, stdout=subprocess.DEVNULL)

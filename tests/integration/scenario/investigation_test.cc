@@ -169,7 +169,7 @@ TEST(Investigation, GitBisectFindsBreakingCommit) {
   command.argv = {"/bin/sh",
                   "-e",
                   "-c",
-                  "git clone -q --mirror \"$1\" \"$2\" && cd \"$2\"\n"
+                  "git clone -q --mirror \"$1\" \"$2\" && cd \"$2\" && export GIT_DIR=.\n"
                   "git bisect start --no-checkout --first-parent main \"$4\"\n"
                   "git bisect run sh -c \"git show BISECT_HEAD:$3 | grep -q xenbr0\"\n"
                   "git log -1 --format=%s refs/bisect/bad > found",

@@ -44,10 +44,22 @@ class SimulatedHost {
     options.max_size = static_cast<std::uint64_t>(params.changes) * 8000;
     options.squash_rate = 0;
     options.guest_burst_bytes = 0;
+    if (params.epochs != 0) {
+      options.clock = [this] {
+        return (params_.start_us +
+                static_cast<std::int64_t>(scenario_.last_seq()) * BusyHistoryOptions::kStepUs) /
+               1'000'000;
+      };
+    }
     writer_ = value_or_throw(store::open_history_writer(*env_, options));
   }
 
   Seq run() {
+    if (params_.epochs != 0) {
+      scenario_.write("/tool/expired", "1");
+      start_epoch();
+      check(writer_->drop_epochs({1}));
+    }
     add_initial_records();
     int newest_domid = 2;
     for (int i = 0; i < params_.changes; ++i) {
@@ -60,6 +72,9 @@ class SimulatedHost {
         add_all();
       }
       write_as_guest(newest_domid);
+      if (params_.epochs == 0) continue;
+      if (i % 10 == 0) fail_transaction();
+      if ((i + 1) % (params_.changes / params_.epochs + 1) == 0) start_epoch();
     }
     add_all();
     check(writer_->publish());
@@ -70,6 +85,11 @@ class SimulatedHost {
   }
 
  private:
+  void start_epoch() {
+    add_all();
+    check(writer_->add_redaction_rules({}));
+  }
+
   void add_initial_records() {
     scenario_.write("/tool/seldom", "1");
     scenario_.write(std::string(kBackendRoot) + "none", "");

@@ -11,6 +11,9 @@ namespace vxs::history_test {
 struct BusyHistoryOptions {
   /// Number of guest writes. Starting and stopping VMs adds further records.
   int changes = 20'000;
+  /// If not 0, the changes fill this many epochs, an earlier epoch has expired, and a transaction
+  /// fails after every tenth change.
+  int epochs = 0;
   std::int64_t start_us = 1'700'000'000'000'000;
   static constexpr std::int64_t kStepUs = 20'000;  ///< Time between records.
   static constexpr int kChangesPerVm = 400;        ///< Guest writes between two VM starts.

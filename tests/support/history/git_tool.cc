@@ -36,9 +36,18 @@ std::string indexer_error(const std::string& pack) {
   git_indexer_progress progress{};
   std::string error;
   const std::string data = contents(pack);
+  // The indexer pauses for more input if a mapped window ends within a zlib header. The history
+  // writer makes these windows small, for the whole process.
+  const auto append = [&] {
+    int result = git_indexer_append(indexer, data.data(), data.size(), &progress);
+    for (unsigned before = 0; result == 0 && before != progress.received_objects;) {
+      before = progress.received_objects;
+      result = git_indexer_append(indexer, "", 0, &progress);
+    }
+    return result;
+  };
   if (git_indexer_new(&indexer, scratch.path().c_str(), 0600, nullptr, nullptr) != 0 ||
-      git_indexer_append(indexer, data.data(), data.size(), &progress) != 0 ||
-      git_indexer_commit(indexer, &progress) != 0) {
+      append() != 0 || git_indexer_commit(indexer, &progress) != 0) {
     error = pack + ": indexer: " + git_error_last()->message + "\n";
   } else {
     const std::string libgit2_index =
@@ -61,8 +70,8 @@ Output shell(const std::string& command) {
 
 Output git(const std::string& repository, const std::string& arguments) {
   return shell(
-      "GIT_CONFIG_NOSYSTEM=1 GIT_CONFIG_GLOBAL=/dev/null GIT_PAGER=cat git -c "
-      "safe.directory='*' -C '" +
+      "GIT_CONFIG_NOSYSTEM=1 GIT_CONFIG_GLOBAL=/dev/null GIT_PAGER=cat "
+      "GIT_DEFAULT_REF_FORMAT=files git -c safe.bareRepository=all -c safe.directory='*' -C '" +
       repository + "' " + arguments);
 }
 

@@ -13,9 +13,9 @@ namespace vxs::history_test {
 /// deletes when it opens a supported repository.
 inline void make_layout1_repository(const std::string& path) {
   const Output output = shell("(set -e; mkdir -m 700 '" + path + "'; cd '" + path + "'" + R"sh(
-    export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1
+    export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 GIT_DEFAULT_REF_FORMAT=files GIT_DIR=.
     umask 077
-    git init -q --bare --initial-branch=main .
+    git init -q --bare --object-format=sha1 --initial-branch=main
     meta=$(echo '. 0.0 n0 layout=1' | git hash-object -w --stdin)
     tree=$(printf '100644 blob %s\t.meta\n' "$meta" | git mktree)
     commit=$(printf 'daemon: initial tree\n\nSeq: 1\nDomain: daemon\n' |

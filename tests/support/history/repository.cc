@@ -56,7 +56,7 @@ std::string main_head(const std::string& repository) {
 }
 
 std::set<std::string> history_commits(const std::string& repository) {
-  const auto outcome = git(repository, "rev-list refs/heads/main --glob=refs/epochs/*");
+  const auto outcome = git(repository, "rev-list refs/heads/main");
   if (outcome.exit_code != 0) throw std::runtime_error("git rev-list: " + outcome.out);
   std::set<std::string> commits;
   std::istringstream lines(outcome.out);

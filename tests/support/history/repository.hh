@@ -19,9 +19,7 @@ GitOutcome git(const std::string& repository, const std::string& arguments);
 
 // Returns the commit ID of `main`, or "" if there are no commits yet.
 std::string main_head(const std::string& repository);
-// Returns all commits reachable from `main` or refs/epochs/*. When an epoch ends, `main` continues
-// from `rollup/1m` and no longer reaches that epoch's commits (docs/reference/git-format.md). On a
-// small disk this happens after a few thousand writes.
+// Returns all commits reachable from `main`.
 std::set<std::string> history_commits(const std::string& repository);
 
 // Runs `git fsck --full --strict` and returns its complaints, or "". Dangling objects are ignored,

@@ -27,6 +27,18 @@ void add_domain(Model& model) {
   model["/local/domain/5/" + kLongName] = {"long", "n5#1", "4.4", false, false, false};
 }
 
+void write_failed_branch(LayoutRepo& repository, const store::ObjectId& transaction) {
+  const store::ObjectId tree = repository.write_object(GIT_OBJECT_TREE, "");
+  const std::string purpose = "start recording failed transactions\n";
+  const store::ObjectId root =
+      repository.write_commit(tree, {}, "vxenstored", commit_time(10),
+                              "history: " + purpose + "\nAfter-Seq: 9\nMarker: " + purpose + kBoot);
+  repository.set_ref(
+      "refs/heads/failed",
+      repository.write_commit(tree, {root, transaction}, "vxenstored", commit_time(10),
+                              "history: record failed transaction #10" + trailers(10, "")));
+}
+
 }  // namespace
 
 SampleHistory write_sample_history(LayoutRepo& repository) {
@@ -114,7 +126,7 @@ SampleHistory write_sample_history(LayoutRepo& repository) {
                  trailers(10, guest_trailers +
                                   "Transaction: 8\nBase-Seq: 7\nRequest: create /tool/third never\n"
                                   "Conflicts-With: seq=8 domain=0 request=DIRECTORY path=/tool\n"));
-  repository.set_ref("refs/conflicts/10", history.failed_transaction);
+  write_failed_branch(repository, history.failed_transaction);
 
   model.erase("/tool/example");
   model.erase("/tool/example/child");

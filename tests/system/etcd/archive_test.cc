@@ -1,11 +1,11 @@
 // Tests vxenstored-archive, the script that pushes a host's history to a Git server, with real
 // daemons and stock git. Also verifies the systemd units for replication.
+// tests/integration/daemon/history/followers_test.py covers histories that expire.
 #include <gmock/gmock.h>
 #include <unistd.h>
 
 #include <fstream>
 #include <regex>
-#include <thread>
 
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
@@ -31,8 +31,14 @@ class Archive : public testing::Test {
                         required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
   }
   static std::string git(const std::string& repository, std::vector<std::string> arguments) {
-    arguments.insert(arguments.begin(), {"/usr/bin/git", "--git-dir", repository});
+    arguments.insert(arguments.begin(), {"git", "--git-dir", repository});
     return run_program(arguments).out;
+  }
+  void create_server(const std::string& object_format) {
+    ASSERT_EQ(run_program({"git", "init", "--bare", "--object-format=" + object_format,
+                           "--initial-branch=main", server_})
+                  .exit_code,
+              0);
   }
   // Runs the script for the history of an HA store.
   CompletedProcess sync_ha(const std::string& history) {
@@ -54,7 +60,7 @@ class Archive : public testing::Test {
 };
 
 TEST_F(Archive, PushesUnrelatedHistoryToNewBranch) {
-  ASSERT_EQ(run_program({"/usr/bin/git", "init", "--quiet", "--bare", server_}).exit_code, 0);
+  create_server("sha1");
   const VxenstoredProcess host, other;
   write_and_wait(host, "one");
   ASSERT_EQ(push(host, url_).err, "");
@@ -79,7 +85,7 @@ TEST_F(Archive, PushesUnrelatedHistoryToNewBranch) {
 
 // Two hosts have served the store, and the second one never fetched the first one's last commits.
 TEST_F(Archive, HaArchiveKeepsBothHistoriesAndStandbyFetchesNewest) {
-  ASSERT_EQ(run_program({"/usr/bin/git", "init", "--quiet", "--bare", server_}).exit_code, 0);
+  create_server("sha1");
   const auto sync_ha = [&](const VxenstoredProcess& host) {
     return Archive::sync_ha(host.history_dir()).err;
   };
@@ -98,20 +104,21 @@ TEST_F(Archive, HaArchiveKeepsBothHistoriesAndStandbyFetchesNewest) {
   EXPECT_EQ(git(server_, {"for-each-ref", "--format=%(objectname)", "refs/heads/main-*"}),
             head(second));
 
-  // The history of a running daemon is never modified, and unpushed commits are pushed before
-  // fetching.
+  // The history of a running daemon is never modified. Standby hosts follow the newest branch, so
+  // a leader must not return to an older one.
+  const std::string before = head(first);
+  EXPECT_THAT(sync_ha(first), HasSubstr("pushing to new branch main-3"));
+  EXPECT_EQ(head(first), before);
+
+  // Unpushed commits are pushed before the history is replaced.
   write_and_wait(first, "four");
-  const std::string last = head(first);
-  EXPECT_EQ(sync_ha(first), "");
-  EXPECT_EQ(head(first), last);
   first.kill9();
-  // Delay: commit times have a resolution of one second.
-  std::this_thread::sleep_for(std::chrono::seconds(1));
+  const std::string last = head(first);
   write_and_wait(second, "five");
-  EXPECT_EQ(sync_ha(second), "");
+  EXPECT_THAT(sync_ha(second), HasSubstr("pushing to new branch main-4"));
   EXPECT_EQ(sync_ha(first), "");
   EXPECT_EQ(head(first), head(second));
-  EXPECT_EQ(git(server_, {"rev-parse", "main"}), last);
+  EXPECT_EQ(git(server_, {"rev-parse", "--branches=unpushed/*"}), last);
 }
 
 TEST_F(Archive, ReportsConfigurationAndConnectionErrors) {
@@ -127,6 +134,8 @@ TEST_F(Archive, ReportsConfigurationAndConnectionErrors) {
   expect_failure("--upload-pack=x", 2, "invalid ARCHIVE '--upload-pack=x': expected");
   expect_failure("https://me:secret@archive/a.git", 2, "the URL contains a password");
   expect_failure(url_, 1, ("cannot list the refs of " + url_ + ": ").c_str());
+  create_server("sha256");
+  expect_failure(url_, 2, "the archive uses SHA-256, but the history uses SHA-1");
 }
 
 TEST(ReplicationUnits, PassSystemdVerifyAndUseValidCommands) {
@@ -135,8 +144,7 @@ TEST(ReplicationUnits, PassSystemdVerifyAndUseValidCommands) {
   const std::regex command("ExecStart=/usr/(?:sbin|lib/vxenstored)/([a-z-]+)( [a-z]+)?");
   for (const char* unit :
        {"vxenstored-archive.service", "vxenstored-archive.timer", "vxenstored-replicate.service",
-        "vxenstored-ha.service", "vxenstored-ha-locks.service", "vxenstored-ha-locks.timer",
-        "vxenstored-commit-graph.service", "vxenstored-commit-graph.timer"}) {
+        "vxenstored-ha.service", "vxenstored-ha-locks.service", "vxenstored-ha-locks.timer"}) {
     const std::string text = support::contents(required_env("VXS_SOURCE_DIR") + "/systemd/" + unit);
     ASSERT_THAT(text, HasSubstr("Description=")) << unit;
     if (std::smatch match; std::regex_search(text, match, command) && match[2].matched) {

@@ -161,7 +161,10 @@ TEST(HaStore, HistoryContinuesWithSameCommitsAfterFailover) {
     return run_program({"env", "HA_ARCHIVE=file://" + server, "HA_HISTORY=" + history(host),
                         support::required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
   };
-  ASSERT_EQ(git(server, {"init", "--quiet", "--bare"}).exit_code, 0);
+  ASSERT_EQ(
+      git(server, {"init", "--quiet", "--bare", "--object-format=sha1", "--initial-branch=main"})
+          .exit_code,
+      0);
   // Use a long TTL so that failover happens only when the leader resigns, even if a loaded machine
   // delays its heartbeats.
   const std::vector<std::string> long_ttl{"--ttl", "10s"};

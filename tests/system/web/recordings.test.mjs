@@ -1,7 +1,7 @@
 // Tests the diagnosis and the waterfalls on recordings of a real Xen host (tests/recordings), without
 // a daemon: histories, an ingested log and an ingested dump.
 import assert from 'node:assert/strict';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { loadRecording, openPage, startBrowser, startServer, vxs } from './support.mjs';
 
@@ -20,6 +20,7 @@ after(async () => {
 ///   show(route)           navigates to a route such as log?vm=vm01
 ///   see(selector, text)   waits for an element with that text, and returns it
 ///   query(...args)        runs vxs on the same history
+///   repository            the path of that history
 function testRecording(name, recording, steps) {
   test(name, async () => {
     const repository = `${await mkdtemp(`${dir}/`)}/history.git`;
@@ -32,7 +33,7 @@ function testRecording(name, recording, steps) {
       return element;
     };
     try {
-      await steps({ page, see, show: (route) => page.goto(`${server.origin}/#/${route}`), query: (...args) => vxs(['--repository', repository, ...args]) });
+      await steps({ page, see, repository, show: (route) => page.goto(`${server.origin}/#/${route}`), query: (...args) => vxs(['--repository', repository, ...args]) });
       assert.deepEqual(page.errors, []);
     } finally {
       await page.context().close();
@@ -134,5 +135,24 @@ testRecording('no view of a dump claims a time', 'dumps/vxenstored/script-hangs.
     assert.deepEqual((await page.locator('time').allInnerTexts()).filter(Boolean), [], route);
     assert.doesNotMatch(await page.locator('body').innerText(), /1970-|NaN|undefined|\bnull\b|\b\d[\d.]* (ms|s|min)\b/, route);
     assert.equal(await page.locator('#range, .histogram, .axis, .bar').count(), 0, route);
+  }
+});
+
+testRecording('the views report history that expires while the server runs', basic, async ({ see, show, query, repository }) => {
+  await see('.lane', 'vm01');
+  const { commit, seq } = (await query('log', '--vm', 'vm02', '--op', 'introduced'))[0];
+  await writeFile(`${repository}/shallow`, `${commit}\n`);
+  for (const view of ['log', 'writers']) {
+    await show(view);
+    await see(`.view.${view} .note.expired`, /History older than .* has expired/);
+  }
+  await show('timeline');
+  await see('.lane', 'vm02');
+  await see('.note.expired', 'has expired');
+  await show('timeline?vm=vm02');
+  await see('.vm-panel .note', 'older history has expired');
+  for (const [view, fields] of [['log', 'path=/missing'], ['tree', `at=${seq - 1}`], ['compare', 'from=2']]) {
+    await show(`${view}?${fields}`);
+    await see(`.view.${view} .placeholder.expired`, 'older history has expired');
   }
 });

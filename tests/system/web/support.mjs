@@ -40,7 +40,8 @@ export async function vxs(args, environment = process.env) {
 /// dump or log of another daemon.
 export async function loadRecording(name, repository) {
   const script = name.endsWith('.fast-export')
-    ? 'git init --quiet --bare --initial-branch=main "$2" && xzcat "$1" | git -C "$2" fast-import --quiet'
+    ? 'GIT_DEFAULT_REF_FORMAT=files git init --quiet --bare --object-format=sha1 ' +
+      '--initial-branch=main "$2" && xzcat "$1" | git --git-dir "$2" fast-import --quiet'
     : 'xzcat "$1" | "$0" ingest - --output "$2"';
   const file = fileURLToPath(new URL(`../../recordings/${name}.xz`, import.meta.url));
   await promisify(execFile)('bash', ['-o', 'pipefail', '-c', script, `${build}/tools/vxs`, file, repository]);

@@ -2,7 +2,6 @@ vxs_test(history_process_integration_test
   SOURCES
     attribution_test.cc
     boots_test.cc
-    commit_graph_test.cc
     disk_cost_test.cc
     domain_events_test.cc
     history_process_test.cc
@@ -14,3 +13,8 @@ vxs_test(history_process_integration_test
   RUNS fakexen slow_disk vxenstored
   LABELS sanitize threads
   SANITIZERS_SKIP DiskCost.* Rotation.* Stop.*)
+
+# The archive, clones and standby hosts follow a history that expires.
+vxs_add_test(history_followers
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/followers_test.py
+  RUNS other_boot vxenstored vxs)

@@ -50,6 +50,20 @@ TEST_F(Attribution, RecordsScriptThatStartedClient) {
       << started_by;
 }
 
+TEST_F(Attribution, ScriptIsTheAuthorOfEveryCommitOfATool) {
+  // The daemon identifies a tool by the name of its process.
+  std::string own_name;
+  std::getline(std::ifstream("/proc/self/comm"), own_name);
+  std::ofstream("/proc/self/comm") << "xenstore-write";
+  support::WireClient client(daemon_.socket_path());
+  EXPECT_EQ(support::write(client, "/first", "1"), "");
+  EXPECT_EQ(support::write(client, "/second", "2"), "");
+  std::ofstream("/proc/self/comm") << own_name;
+  ASSERT_TRUE(wait_for_commit("second"));
+  const std::string author = git(daemon_.history_dir(), "log -1 --format=%an main").text;
+  EXPECT_TRUE(trailer("Started-By", "first").ends_with(" command=" + author)) << author;
+}
+
 TEST_F(Attribution, OnlyFirstCommitHasStartedByAndLaterCommitsReferToIt) {
   support::WireClient client(daemon_.socket_path());
   ASSERT_EQ(support::write(client, "/first", "1"), "");

@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <fstream>
 #include <memory>
+#include <random>
 #include <string>
 #include <vector>
 
@@ -230,8 +231,6 @@ TEST_F(HistoryProcessTest, Bug_UnmapsPacksWhenIdle) {
 TEST_F(HistoryProcessTest, Bug_ReleasesCatchUpMemoryWhenIdle) {
   support::reserve_shared_memory();
   constexpr std::int64_t kSlackKb = 2 << 10;
-  // With a size limit, the rollup would hold these records until their minute has ended.
-  config_.history_max_size = {.percent = 0, .mib = 0};
   write(500, 10);
   auto history = start();
   ASSERT_TRUE(history.run_until_durable(journal_->last_seq()));
@@ -391,6 +390,28 @@ class HistoryOnSmallDisk : public HistoryProcessTest {
     if (bytes <= free) return disk_->fill(bytes);
     std::filesystem::resize_file(ballast, std::filesystem::file_size(ballast) - (bytes - free));
   }
+  // Adds about 8 MiB of incompressible history, which fills several epochs.
+  void fill_epochs(HistoryDriver& history) {
+    commit(1);
+    std::mt19937 random(1);
+    std::string value(4000, 0);
+    for (int i = 0; i < 2000; ++i) {
+      std::ranges::generate(value, [&random] { return static_cast<char>(random()); });
+      const std::vector<store::Change> changes = {{.kind = store::ChangeKind::kWrite,
+                                                   .implicit = false,
+                                                   .path = "/0",
+                                                   .value = value,
+                                                   .perms = {}}};
+      ASSERT_TRUE(journal_->append(store::CommitRecord{
+          .seq = journal_->last_seq() + 1, .time_us = 1'700'000'000'000'000, .changes = changes}));
+    }
+    history->publish_soon();
+    ASSERT_TRUE(history.run_until_durable(journal_->last_seq()));
+  }
+  [[nodiscard]] bool has_expired_epochs() const {
+    return env_->exists(config_.history_dir() + "/shallow");
+  }
+
   std::optional<test::SmallMount> disk_;
 };
 
@@ -410,6 +431,40 @@ TEST_F(HistoryOnSmallDisk, Bug_LogsErrorOnceAndResumeOnlyAfterSuccessfulWrite) {
   EXPECT_EQ(history->status().state, State::kWriting);
   EXPECT_THAT(history.log(),
               ElementsAre(StartsWith("error: cannot write history"), "info: history resumed"));
+}
+
+TEST_F(HistoryOnSmallDisk, DropsOldestEpochsInsteadOfSuspending) {
+  config_.keep_free = {.percent = 2, .mib = 1024};
+  auto history = start();
+  ASSERT_NO_FATAL_FAILURE(fill_epochs(history));
+  ASSERT_FALSE(has_expired_epochs());
+  for (const std::uint64_t free : {kMib, std::uint64_t{0}}) {
+    set_free(free);
+    commit(5);
+    history->publish_soon();
+    ASSERT_TRUE(history.run_until_durable(journal_->last_seq()))
+        << testing::PrintToString(history.log());
+  }
+  history.stop();
+  EXPECT_GE(env_->space(config_.state_dir).free, 2 * kMib);
+  EXPECT_TRUE(has_expired_epochs());
+  EXPECT_EQ(history.snapshot_count(), 0) << "there must be no gap";
+  EXPECT_THAT(history.log(), testing::Each(testing::HasSubstr("deleting the oldest changes")));
+  EXPECT_EQ(history_test::fsck_errors(config_.history_dir()), "");
+}
+
+TEST_F(HistoryOnSmallDisk, KeepsEpochsIfDroppingThemWouldNotHelpAndStillExecutesCommands) {
+  config_.keep_free = {.percent = 20, .mib = 1024};
+  auto history = start();
+  ASSERT_NO_FATAL_FAILURE(fill_epochs(history));
+  set_free(kMib);
+  commit(5);
+  history->publish_soon();
+  ASSERT_TRUE(history.run_until_state(State::kSuspended));
+  EXPECT_FALSE(has_expired_epochs());
+  const std::uint64_t id = history->add_command({"drop", "1"});
+  EXPECT_TRUE(history.run_until([&] { return history->command_status(id) == "done"; }));
+  EXPECT_TRUE(has_expired_epochs());
 }
 
 // The history must leave disk space for other programs. While it is suspended, the journal must not

@@ -111,7 +111,7 @@ TEST(Rotation, DoesNotDelayRequests) {
       {.args = {"--state-dir", dir.path() + "/state", "--config", configuration},
        .env = {{"SLOW_DISK", "900/1000"}, {"LD_PRELOAD", support::helper_path("libslow_disk.so")}},
        .parent_dir = "/dev/shm"});
-  const std::string epochs = dir.path() + "/state/history.git/refs/epochs";
+  const std::string epochs = dir.path() + "/state/history.git/vxenstored/epochs";
   Flood flood(daemon.socket_path());
   WireClient client(daemon.socket_path());
   milliseconds max_latency{0};
@@ -123,11 +123,8 @@ TEST(Rotation, DoesNotDelayRequests) {
     EXPECT_EQ(support::write(client, "/request", std::to_string(++requests)), "");
     max_latency = std::max(max_latency, duration_cast<milliseconds>(steady_clock::now() - sent));
     if (sent - begin < milliseconds(2000)) return false;  // Cover at least one whole stall.
-    std::error_code ignored;
-    // Once the second epoch has ended, `main` has moved past the first epoch.
-    return std::ranges::count_if(
-               std::filesystem::directory_iterator(epochs, ignored),
-               [](const auto& ref) { return ref.path().extension() != ".lock"; }) > 1;
+    // The list has a line for each epoch, and a checksum. Wait for the second epoch to end.
+    return std::ranges::count(support::contents(epochs), '\n') > 3;
   })) << daemon.output();
   const auto elapsed = duration_cast<milliseconds>(steady_clock::now() - begin);
   std::printf("%ld requests in %ld ms, maximum latency %ld ms\n", requests,

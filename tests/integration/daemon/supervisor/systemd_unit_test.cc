@@ -121,7 +121,6 @@ TEST(Units, HaveLowSecurityExposure) {
   std::map<std::string, std::string> capabilities{
       {"vxenstored", change_user + " CAP_SYS_RESOURCE"},
       {"vxenstored-archive", "CAP_CHOWN CAP_DAC_READ_SEARCH CAP_SETGID CAP_SETUID"},
-      {"vxenstored-commit-graph", "CAP_SETGID CAP_SETUID"},
       {"vxenstored-exporter", "CAP_DAC_READ_SEARCH"},
       {"vxenstored-ha", change_user},
       {"vxenstored-replicate", "CAP_DAC_OVERRIDE"},

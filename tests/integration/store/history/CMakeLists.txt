@@ -2,6 +2,7 @@ vxs_test(history_integration_test
   SOURCES
     commit_window_test.cc
     git_readers.cc
+    history_adoption_test.cc
     history_age_test.cc
     history_compaction_test.cc
     history_damage_test.cc
@@ -28,8 +29,6 @@ vxs_test(history_integration_test
   LINK vxs_test_env vxs_test_history
   LABELS sanitize_long
   SANITIZERS_SKIP HistoryFaults.* HistoryFixture.* HistoryMemory* HistorySize*
-    HistoryDamageTest.RepairResumes*
-    HistoryPinsTest.WriterCrash* HistoryRedactTest.Crash* HistoryRedactTest.DoesNotInstall*
     PackCompactionTest.*Packs*)
 
 # Replaces fsync() to track which directories were synced.

@@ -35,7 +35,7 @@ class CommitWindowTest : public HistoryFixture {
 
 TEST_F(CommitWindowTest, KeepsNewestCommitsAndEvictsOldest) {
   auto store = objects();
-  CommitWindow window(store);
+  CommitWindow window(store, {});
   EXPECT_TRUE(window.empty());
   constexpr Seq kPushed = CommitWindow::kCapacity + 1000;
   // Only even sequence numbers have a commit.
@@ -57,7 +57,7 @@ TEST_F(CommitWindowTest, KeepsNewestCommitsAndEvictsOldest) {
 TEST_F(CommitWindowTest, Bug_DoesNotFragmentHeap) {
   auto store = objects();
   std::vector<std::string> temporaries;  // Simulates temporary allocations made for commits.
-  CommitWindow window(store);
+  CommitWindow window(store, {});
   const std::int64_t before = anonymous_kb();
   for (Seq i = 1; i <= CommitWindow::kCapacity; ++i) {
     window.push(commit(i));
@@ -73,7 +73,7 @@ TEST_F(CommitWindowTest, Bug_DoesNotFragmentHeap) {
 
 TEST_F(CommitWindowTest, SplitCommitReplacesPrecedingEntry) {
   auto store = objects();
-  CommitWindow window(store);
+  CommitWindow window(store, {});
   window.push(commit(1));
   window.push({.seq = 9, .commit = {}, .tree = {}, .first_seq = 5});
   window.push(commit(9));
@@ -92,7 +92,7 @@ TEST_F(CommitWindowTest, LoadsOlderCommitsOnDemandWhileAppending) {
   flush();
   const Seq newest = scenario.last_seq();
   auto store = objects();
-  CommitWindow window(store);
+  CommitWindow window(store, {});
   const auto id =
       store::RepositoryFiles(*env, repository, false).read_ref(store::RepositoryFiles::kMain);
   ASSERT_TRUE(id);

@@ -17,7 +17,7 @@ std::string run_for_errors(const std::string& repository, const std::string& com
   const support::TempDir out(support::scratch_parent());
   const Output output =
       shell("OUT='" + out.path() + "'; export GIT_CONFIG_NOSYSTEM=1 GIT_CONFIG_GLOBAL=/dev/null; " +
-            "cd '" + repository + "' && { " + command + "; } 2>&1 >/dev/null");
+            "cd '" + repository + "' && export GIT_DIR=. && { " + command + "; } 2>&1 >/dev/null");
   if (output.status == 0) return output.text;
   return output.text + "exit status " + std::to_string(output.status) + "\n";
 }
@@ -36,9 +36,9 @@ Reader git_reader(const char* command) {
 const std::array<Reader, 7>& all_readers() {
   static const std::array<Reader, 7> readers{
       Reader{"git fsck --full --strict", &fsck_errors},
-      git_reader(
-          "git clone -q --mirror \"file://$PWD\" $OUT/c && git -C $OUT/c rev-list --objects --all"),
-      git_reader("git clone -q --mirror . $OUT/c && git -C $OUT/c rev-list --objects --all"),
+      git_reader("git clone -q --mirror \"file://$PWD\" $OUT/c && git --git-dir $OUT/c rev-list "
+                 "--objects --all"),
+      git_reader("git clone -q --mirror . $OUT/c && git --git-dir $OUT/c rev-list --objects --all"),
       git_reader("git log -p -100 main"),
       git_reader("git log --graph --oneline --all"),
       git_reader("git blame main -- .meta"),

@@ -63,14 +63,14 @@ TEST_F(PackCompactionTest, RemovesSupersededPacksAfterGracePeriodAcrossRestart) 
   ASSERT_TRUE(compactor.open());
   while (*compactor.step(now)) {
   }
-  const std::size_t needed = compactor.pack_count();
+  const std::size_t needed = compactor.packs().size();
   EXPECT_LT(needed, 20U);
   EXPECT_GT(packs_on_disk(repository), 90U);
   EXPECT_EQ(fsck_errors(repository), "");
 
   store::PackCompactor restarted(files, *objects);
   ASSERT_TRUE(restarted.open());
-  EXPECT_EQ(restarted.pack_count(), needed);
+  EXPECT_EQ(restarted.packs().size(), needed);
   EXPECT_FALSE(*restarted.step(now + store::PackCompactor::kGracePeriod / 2));
   EXPECT_TRUE(
       *restarted.step(store::PackCompactor::Clock::now() + store::PackCompactor::kGracePeriod));
@@ -115,11 +115,8 @@ TEST_F(PackCompactionTest, Bug_PacksWithManyObjectsAreCompactedOnlyOnce) {
   const auto compact_all = [&] {
     store::PackCompactor compactor(files, *objects, 4096, kMaxObjects);
     EXPECT_TRUE(compactor.open());
-    // Keep stepping after an error. This test also creates packs with `git pack-objects`, and
-    // step() fails if such a pack uses an encoding that vxenstored does not write. The compactor
-    // then excludes that pack and continues with the other packs.
-    for (auto more = compactor.step(); !more || *more;) more = compactor.step();
-    return compactor.pack_count();
+    while (compactor.step().value()) continue;
+    return compactor.packs().size();
   };
   const std::size_t compacted = compact_all();
   EXPECT_EQ(compacted, 17U);
@@ -135,8 +132,8 @@ TEST_F(PackCompactionTest, Bug_PacksWithManyObjectsAreCompactedOnlyOnce) {
     std::ofstream object_list(scratch.path() + "/three");
     for (std::size_t k = 3 * i; k < 3 * i + 3; ++k) object_list << main_objects.at(k) << '\n';
     object_list.close();
-    git_ok(repository,
-           "pack-objects -q --window=0 objects/pack/pack < " + scratch.path() + "/three");
+    git_ok(repository, "pack-objects -q --window=0 --no-reuse-delta objects/pack/pack-1 < " +
+                           scratch.path() + "/three");
     if (i % 10 == 9) compact_all();
   }
   const std::string obsolete = *files.read_state("obsolete");

@@ -40,7 +40,7 @@ TEST_F(HistoryDepthTest, Bug_ConflictCreatingDeepPathTakesLinearTime) {
                       2);
   }
   EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
-  EXPECT_EQ(git_ok(repository, "show refs/conflicts/3:" + deep_path(kDepth).substr(1)), "x\n");
+  EXPECT_EQ(git_ok(repository, "show failed^2:" + deep_path(kDepth).substr(1)), "x\n");
 }
 
 TEST_F(HistoryDepthTest, Bug_MergeCreatingDeepPathTakesLinearTime) {
@@ -65,8 +65,7 @@ TEST_F(HistoryDepthTest, Bug_BranchWritingToDeepDirectoryTakesLinearTime) {
                       "/k", 2);
   }
   EXPECT_LT(flush_cpu_seconds(), kLimitSeconds);
-  EXPECT_EQ(git_ok(repository, "show refs/conflicts/202:" + deep_path(kDepth).substr(1) + "/a"),
-            "x\n");
+  EXPECT_EQ(git_ok(repository, "show failed^2:" + deep_path(kDepth).substr(1) + "/a"), "x\n");
 }
 
 }  // namespace

@@ -36,7 +36,10 @@ class HistoryFairnessTest : public HistoryOverQuotaTest {
   void boot(DomId domid, std::uint8_t vm, DomId host = 0) {
     scenario.state(store::DomainDiscovered{.domid = domid, .incarnation = 0, .handle = {vm}});
     scenario.write(home(domid) + "/name", "vm" + std::to_string(vm));
-    scenario.write(frontend(domid) + "/state", "1");
+    auto changes = scenario.write_changes(scenario.tree(), frontend(domid) + "/state", "1");
+    changes.push_back({store::ChangeKind::kCreate, frontend(domid) + "/backend",
+                       backend(domid, host), changes.back().perms});
+    scenario.commit(changes, store::CommitKind::kTransaction);
     scenario.write(backend(domid, host), "");
     scenario.write(backend(domid, host) + "/state", "1");
     flush();
@@ -45,10 +48,6 @@ class HistoryFairnessTest : public HistoryOverQuotaTest {
     scenario.remove(home(domid));
     scenario.state(store::DomainRemoved{domid});
     flush();
-  }
-  void crash(DomId domid) {
-    scenario.state(store::DomainShutdown{.domid = domid, .seen = true, .reason = 3});
-    destroy(domid);
   }
   /// Changes the frontend's state repeatedly while the backend follows. Returns the bytes written.
   std::uint64_t toggle(DomId guest, DomId host, int rounds) {
@@ -71,13 +70,35 @@ class HistoryFairnessTest : public HistoryOverQuotaTest {
     const auto it = image.find(path);
     return it == image.end() ? "(missing)" : it->second.substr(0, it->second.find(" | "));
   }
-  std::vector<std::string> refs(const std::string& prefix) {
-    return lines(git_ok(repository, "for-each-ref --format='%(refname)' " + prefix));
+  /// Writes `count` nodes named `name`, each in its own new directory, in one transaction of dom5.
+  void create_many(const std::string& parent, int count, const std::string& name,
+                   std::size_t value_size) {
+    const auto perms = scenario.perms({{5, protocol::Access::kNone, 0}});
+    std::vector<OwnedChange> changes;
+    for (int i = 0; i < count; ++i) {
+      const std::string directory = parent + '/' + std::to_string(i);
+      changes.push_back({store::ChangeKind::kCreate, directory, "", perms, true});
+      changes.push_back({store::ChangeKind::kCreate,
+                         std::string(directory).append("/").append(name), random_text(value_size),
+                         perms});
+    }
+    scenario.commit(changes, store::CommitKind::kTransaction, 5);
+  }
+  /// The size of the packs and of both kinds of index, after compaction.
+  std::uintmax_t disk_bytes() {
+    while (writer->maintain().value()) {
+    }
+    EXPECT_TRUE(writer->remove_superseded_packs());
+    std::uintmax_t bytes = 0;
+    for (const auto& file : std::filesystem::recursive_directory_iterator(repository)) {
+      if (file.is_regular_file()) bytes += file.file_size();
+    }
+    return bytes;
   }
 };
 
 TEST_F(HistoryFairnessTest, RecordsWithoutCommitsEndNoEpoch) {
-  limit_size(64U << 20U);  // 512 records per epoch.
+  limit_size(64U << 20U);
   boot(5, 1);
   exhaust_quota();
   for (int round = 0; round < 40; ++round) {
@@ -92,16 +113,8 @@ TEST_F(HistoryFairnessTest, RecordsWithoutCommitsEndNoEpoch) {
     scenario.write("/tool/x", std::to_string(round));
     flush();
   }
-  EXPECT_THAT(refs("refs/epochs"), testing::IsEmpty());
-
-  // A new writer counts the commits of the previous one.
-  for (int i = 0; i < 256; ++i) scenario.write("/tool/x", std::to_string(i));
-  flush();
-  reopen();
-  for (int i = 0; i < 3 * 512; ++i) scenario.state(store::ConnectionReset{.connection = 17});
-  scenario.write("/tool/x", "last");
-  flush();
-  EXPECT_EQ(refs("refs/epochs").size(), 1U);
+  store::RepositoryFiles files(*env, repository, false);
+  EXPECT_THAT(store::read_epochs(files).value(), testing::SizeIs(1));
 }
 
 TEST_F(HistoryFairnessTest, GuestPaysForItsBackends) {
@@ -201,80 +214,94 @@ TEST_F(HistoryFairnessTest, NewWriterDoesNotRefillAPartlyUsedQuota) {
   EXPECT_TRUE(is_over_quota(5));
 }
 
-TEST_F(HistoryFairnessTest, RebootsDoNotMultiplyTheConflictsOfAVm) {
-  burst_bytes = 10'000'000;
-  reopen();
-  scenario.conflict({}, 0, scenario.last_seq(), "/tool/x", 0);
-  const std::string of_dom0 = "refs/conflicts/" + std::to_string(scenario.last_seq());
-  for (DomId domid = 10; domid < 13; ++domid) {
+TEST_F(HistoryFairnessTest, GuestCannotHideTheConfigurationOfItsBackend) {
+  boot(1, 9);
+  for (const DomId host : {DomId{0}, DomId{1}}) {
+    const auto guest = static_cast<DomId>(10 + host);
+    const std::string params = backend(guest, host) + "/params";
+    boot(guest, static_cast<std::uint8_t>(guest), host);
+    toggle(guest, host, 300);
+    ASSERT_EQ(recorded(backend(guest, host) + "/state"), "<omitted>");
+    const auto before = commit_count();
+    scenario.write(params, "first");
+    scenario.set_perms(params, scenario.perms({{host, protocol::Access::kNone, 0}}));
+    scenario.write(params, "second", host);
+    // Like a backend that publishes its properties whenever the frontend reconnects.
+    for (int i = 0; i < 10; ++i) scenario.write(params, "second", host);
+    flush();
+    EXPECT_EQ(commit_count(), before + 3);
+    flush_aggregate();
+    EXPECT_EQ(recorded(params), "second");
+  }
+}
+
+TEST_F(HistoryFairnessTest, DomainCannotChargeAGuestThatItDoesNotServe) {
+  boot(10, 1);
+  for (int i = 0; i < 200; ++i) scenario.write(backend(10, 7) + "/state", random_text(500), 7);
+  flush();
+  EXPECT_EQ(over_quota_domains(), std::vector<DomId>{7});
+}
+
+TEST_F(HistoryFairnessTest, FailedTransactionsAreChargedToTheirAuthor) {
+  boot(10, 1, 1);
+  scenario.time_step_us = 100;  // Far above the commit rate.
+  writer->set_lag(60'000'000);
+  for (int i = 0; i < 500; ++i) {
+    for (const DomId author : {DomId{0}, DomId{1}}) {
+      scenario.conflict({{store::ChangeKind::kWrite, backend(10, 1) + "/state", "4", {}}}, author,
+                        scenario.last_seq(), frontend(10), 0);
+    }
+  }
+  flush();
+  EXPECT_EQ(over_quota_domains(), std::vector<DomId>{1});
+  EXPECT_EQ(git_ok(repository, "rev-list --count --author='<dom0@' main..failed"), "500\n");
+}
+
+TEST_F(HistoryFairnessTest, LargeTransactionNeitherOverdrawsTheQuotaNorIsAggregatedAtOnce) {
+  create_many(home(5) + "/data", 200, random_text(1000), 2000);
+  scenario.time_step_us = store::HistoryQuota::kDayUs / 2;
+  scenario.write("/tool/x", "1");
+  flush();
+  EXPECT_TRUE(is_over_quota(5));
+  EXPECT_LT(writer->stats().bytes, burst_bytes);
+  scenario.write("/tool/x", "2");
+  flush();
+  EXPECT_EQ(image_of_commit(repository, "main"), image_with_omitted("/data/[0-9]+/"));
+}
+
+TEST_F(HistoryFairnessTest, InvalidatingDeviceStatesIsBounded) {
+  std::string deep = home(5) + "/device";
+  for (int i = 0; i < 100; ++i) deep += "/d";
+  scenario.write(deep, "", 5);
+  create_many(deep, 200, "state", 1);
+  exhaust_quota();
+  const auto before = writer->stats().bytes;
+  for (int i = 0; i < 200; ++i) scenario.write(deep + '/' + std::to_string(i) + "/state", "4", 5);
+  flush();
+  EXPECT_LT(writer->stats().bytes - before, 3 * kReserve);
+}
+
+// The guarantee in docs/reference/git-format.md, for the smallest max-size.
+TEST_F(HistoryFairnessTest, GuestAddsAtMostAThirdOfTheSizeLimitInAWeek) {
+  constexpr std::uint64_t kMaxSize = 64U << 20U;
+  burst_bytes = bytes_per_day = kMaxSize / 64;
+  limit_size(kMaxSize);
+  scenario.time_step_us = store::HistoryQuota::kDayUs / 1500;
+  for (DomId domid = 10; domid < 17; ++domid) {  // One boot per day.
     boot(domid, 1);
-    for (int i = 0; i < 60; ++i) {
-      scenario.conflict({}, domid, scenario.last_seq(), "/tool/x", 0);
-      // The guest can also make its backend's transactions fail.
-      scenario.conflict({{store::ChangeKind::kWrite, backend(domid) + "/state", "4", {}}}, 0,
-                        scenario.last_seq(), frontend(domid), 0);
+    for (int i = 0; i < 500; ++i) {
+      // Random names are also expensive in the index.
+      scenario.write(home(domid) + "/data/" + random_text(200), random_text(800), domid);
+      scenario.write(home(domid) + "/error/" + random_text(100), "1", domid);
+      scenario.conflict({{store::ChangeKind::kWrite, "/tool/x", random_text(2000), {}}}, domid,
+                        scenario.last_seq(), "/tool/x", 0);
+      if (i % 50 == 0) flush();
     }
     destroy(domid);
   }
-  EXPECT_THAT(refs("refs/conflicts"),
-              testing::AllOf(testing::SizeIs(51), testing::Contains(of_dom0)));
-}
-
-TEST_F(HistoryFairnessTest, NumberOfPinsEvictsFromTheVmWithTheMost) {
-  for (DomId domid = 10; domid < 59; ++domid) {
-    boot(domid, static_cast<std::uint8_t>(domid));
-    crash(domid);
-  }
-  for (DomId domid = 100; domid < 105; ++domid) {
-    boot(domid, 1);
-    crash(domid);
-  }
-  const auto pins = refs("refs/pinned");
-  EXPECT_EQ(pins.size(), 50U);
-  EXPECT_THAT(pins, testing::Contains(testing::HasSubstr("crash-vm10-")));
-  EXPECT_THAT(writer->take_warnings(),
-              testing::AllOf(testing::SizeIs(4),
-                             testing::Each(testing::HasSubstr("removed pin 'crash-vm1-"))));
-}
-
-// The flood precedes the other VM's crash, so it is part of every pin.
-TEST_F(HistoryFairnessTest, SizeOfPinsEvictsFromTheLargestUser) {
-  burst_bytes = 1'000'000;
-  limit_size(4U << 20U);  // 210 KB for all pins.
-  const auto flood = [&](DomId domid) {
-    for (int i = 0; i < 70; ++i) scenario.write(home(domid) + "/data/x", random_text(4000), domid);
-  };
-  boot(10, 2);
-  boot(20, 1);
-  flood(20);
-  crash(10);
-  crash(20);
-  for (DomId domid = 21; domid < 50; ++domid) {  // Five VMs, of which vm1 has the largest pins.
-    const auto vm = static_cast<std::uint8_t>(domid < 23 ? 1 : 3 + domid % 4);
-    boot(domid, vm);
-    if (vm == 1) flood(domid);
-    for (int i = 0; i < 10; ++i) scenario.write(home(domid) + "/data/x", random_text(500), domid);
-    crash(domid);
-  }
-  (void)writer->take_warnings();
-  const Seq last_crash = scenario.last_seq();
-  const auto has_early_epoch = [&] {
-    return std::ranges::any_of(
-        std::filesystem::directory_iterator(repository + "/refs/epochs"),
-        [&](const auto& file) { return std::stoull(file.path().filename()) < last_crash + 64; });
-  };
-  for (int round = 0; has_early_epoch(); ++round) {
-    ASSERT_LT(round, 1000);
-    for (int i = 0; i < 30; ++i) scenario.write("/tool/x", random_text(4000));
-    flush();
-    while (writer->maintain().value()) {
-    }
-  }
-  EXPECT_THAT(refs("refs/pinned"), testing::Contains(testing::HasSubstr("crash-vm2-")));
-  const auto warnings = writer->take_warnings();
-  EXPECT_THAT(warnings, testing::Contains(testing::HasSubstr("5% of max-size")));
-  EXPECT_THAT(warnings, testing::Each(testing::Not(testing::HasSubstr("crash-vm2-"))));
-  EXPECT_EQ(fsck_errors(repository), "");
+  std::printf("  %ju bytes in a week\n", disk_bytes());
+  EXPECT_GT(writer->stats().bytes, 7 * bytes_per_day);
+  EXPECT_LT(disk_bytes(), kMaxSize / 3);
 }
 
 }  // namespace

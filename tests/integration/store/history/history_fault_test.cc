@@ -76,7 +76,7 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
       EXPECT_EQ((*writer)->durable_seq(), 4U);
       EXPECT_EQ(repository_errors(repository), "") << fail_index;
       EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
-      EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 1U);
+      EXPECT_EQ(lines(git_ok(repository, "rev-list --first-parent --merges failed")).size(), 1U);
       EXPECT_TRUE(std::filesystem::is_empty(repository + "/vxenstored/tmp")) << fail_index;
     }
     EXPECT_TRUE(reached_end);
@@ -84,13 +84,13 @@ TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
 }
 
 // Runs git maintenance commands concurrently with the writer at the two most dangerous points: when
-// a new pack is not yet reachable from any ref, and just before packed-refs is replaced.
+// a new pack is not yet reachable from any ref, and just before `failed` is updated.
 TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
   const auto real = make_posix_env();
   for (const std::string command :
        {"gc --quiet --prune=now", "repack -adq", "repack -Adq", "repack -dq --geometric=2",
         "prune --expire=now", "pack-refs --all --prune"}) {
-    for (const std::string lock : {"/refs/heads/main.lock", "/packed-refs.lock"}) {
+    for (const std::string lock : {"/refs/heads/main.lock", "/refs/heads/failed.lock"}) {
       SCOPED_TRACE(command + " before " + lock);
       const support::TempDir scratch(support::scratch_parent());
       const std::string repository = scratch.path() + "/h.git";
@@ -114,7 +114,7 @@ TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
                           scenario.last_seq(), "/a", 2);
         publish_last();
       }
-      EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 3U);
+      EXPECT_EQ(lines(git_ok(repository, "rev-list --first-parent --merges failed")).size(), 3U);
       EXPECT_EQ(fsck_errors(repository), "");  // An object lost earlier would still be missing.
     }
   }

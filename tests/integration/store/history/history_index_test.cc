@@ -67,8 +67,8 @@ class HistoryIndexTest : public HistoryFixture {
     for (const std::string& name : index_files()) {
       const auto part = store::IndexPart::parse(*env->read_file(index_directory() + '/' + name));
       ASSERT_TRUE(part) << name;
-      EXPECT_EQ(part->id(0).hex(), name);
-      EXPECT_EQ(git(repository, "cat-file -e " + name).status, 0) << name;
+      EXPECT_EQ(part->id(0), store::parse_epoch_file(name).id);
+      EXPECT_EQ(git(repository, "cat-file -e " + part->id(0).hex()).status, 0) << name;
     }
   }
 
@@ -160,7 +160,7 @@ TEST_F(HistoryIndexTest, ResultsMatchUnindexedQueries) {
     add_random_records(400);
     reopen();  // The new writer indexes the commits that its predecessor did not.
     run_maintenance(*writer);
-    EXPECT_TRUE(std::filesystem::exists(index_directory() + '/' +
+    EXPECT_TRUE(std::filesystem::exists(index_directory() + "/part-1-" +
                                         git_ok(repository, "rev-parse main").substr(0, 40)));
   }
   add_random_records(100);  // These records are not indexed.
@@ -266,7 +266,7 @@ TEST_F(HistoryIndexTest, CrashAtAnyStepPreservesResults) {
     reopen();
     run_maintenance(*writer);
     expect_valid_index_files();
-    EXPECT_EQ(index_files().size(), 1U);
+    EXPECT_EQ(index_files().size(), store::kBranches.size());
     EXPECT_EQ(query_results(), before);
   }
   EXPECT_TRUE(reached_end);
@@ -275,26 +275,18 @@ TEST_F(HistoryIndexTest, CrashAtAnyStepPreservesResults) {
 TEST_F(HistoryIndexTest, RemovesFilesOfExpiredEpochs) {
   adjust_options = [](store::HistoryOptions& options) { options.max_size = 1U << 20U; };
   reopen();
-  const auto epochs = [this] {
-    return lines(git_ok(repository, "for-each-ref --format='%(refname)' refs/epochs"));
-  };
-  std::string first;
-  for (int i = 0; i < 500 && (first.empty() || epochs().front() == first); ++i) {
-    add_random_records(90);
-    if (first.empty() && !epochs().empty()) first = epochs().front();
-  }
-  ASSERT_NE(epochs().front(), first);
+  for (int i = 0; i < 500 && !env->exists(repository + "/shallow"); ++i) add_random_records(90);
   run_maintenance(*writer);
   expect_valid_index_files();
   expect_same_results_without_index();
-  // An index file ends at each epoch boundary and at each rollup commit from which `main`
-  // continues.
-  const auto rollup_commits = lines(git_ok(repository, "rev-list --first-parent rollup/1m"));
-  EXPECT_LE(index_files().size(), 2 * epochs().size() + rollup_commits.size() + 1);
-  for (const std::string& epoch : epochs()) {
-    EXPECT_TRUE(std::filesystem::exists(index_directory() + '/' +
-                                        git_ok(repository, "rev-parse " + epoch).substr(0, 40)))
-        << epoch;
+  store::RepositoryFiles files(*env, repository, false);
+  auto epochs = store::read_epochs(files).value();
+  EXPECT_GT(epochs.front().number, 1U);
+  EXPECT_LE(index_files().size(), store::kBranches.size() * epochs.size());
+  epochs.pop_back();
+  for (const store::Epoch& epoch : epochs) {
+    const auto name = store::index_file_name(epoch.number, epoch.end.heads[store::kMainBranch]);
+    EXPECT_TRUE(env->exists(index_directory() + '/' + name)) << name;
   }
 }
 

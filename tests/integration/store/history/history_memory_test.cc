@@ -179,28 +179,6 @@ TEST_F(HistoryMemoryTest, ReleasesIndexingMemoryWhenIdle) {
             1U);
   EXPECT_LT(idle_heap_bytes(), baseline + kSlack);
 }
-
-// The message of a one-minute rollup commit lists all its records and can be megabytes long.
-TEST_F(HistoryMemoryTest, ReleasesRollupMemoryWhenIdle) {
-  constexpr std::size_t kSlack = 256U << 10U;
-  scenario.keep_versions = false;
-  scenario.time_step_us = 1000;
-  make_records(1, 10'000);
-  scenario.time_step_us = 3'600'000'000;
-  make_records(1, 40);  // Advance until the busy minute and hour are rolled up and published.
-  const auto idle_heap_bytes = [&] {
-    while (writer->maintain().value()) {
-    }
-    writer->release_memory();
-    const auto heap = ::mallinfo2();
-    return heap.uordblks + heap.hblkhd;
-  };
-  recreate_repository([](store::HistoryOptions& options) { options.max_size = 1U << 30U; });
-  flush();
-  const std::size_t after_busy_minute = idle_heap_bytes();
-  reopen();
-  EXPECT_LT(after_busy_minute, idle_heap_bytes() + kSlack);
-}
 #endif
 
 // Fails each file operation in turn while publishing a streamed pack, then continues with a new

@@ -59,7 +59,7 @@ TEST_F(HistoryOverQuotaTest, WritesToOmittedNodesCreateNoCommitOrPack) {
   flush_aggregate();
   EXPECT_EQ(commit_count(), before);
   EXPECT_EQ(writer->stats().packs, packs);
-  EXPECT_EQ(git_ok(repository, "for-each-ref refs/conflicts"), "");
+  EXPECT_EQ(git_ok(repository, "for-each-ref refs/heads/failed"), "");
   EXPECT_EQ(git_ok(repository, "cat-file blob main:local/domain/~0xx/5/data/full"), "<omitted>\n");
   EXPECT_EQ(writer->durable_seq(), scenario.last_seq());
 }
@@ -82,13 +82,13 @@ TEST_F(HistoryOverQuotaTest, AggregatesChangesOncePerMinuteWithOneLinePerNode) {
                      5);
   scenario.write("/tool/x", "meanwhile");
   flush();
-  EXPECT_EQ(commit_count(), before + 1) << "only dom0's write should be committed";
+  EXPECT_EQ(commit_count(), before + 4) << "only dom0's write and three stale paths";
   EXPECT_EQ(git_ok(repository, "rev-parse main:local/domain/~0xx/5"), old_tree);
 
   scenario.time_step_us = kMinuteUs;
   scenario.write("/tool/x", "a minute later");
   flush();
-  EXPECT_EQ(commit_count(), before + 3);
+  EXPECT_EQ(commit_count(), before + 6);
   const std::string message = log("-1 --format=%B main~1");
   EXPECT_TRUE(std::regex_search(
       message,
@@ -127,7 +127,7 @@ TEST_F(HistoryOverQuotaTest, OtherDomainsWritingPendingNodesGetOwnCommits) {
   scenario.write("/local/domain/5/other", "new value", 0);  // Unrelated to pending changes.
   scenario.remove("/local/domain/5/data", 0);               // Needs no aggregate commit.
   flush();
-  EXPECT_EQ(commit_count(), before + 4 + 2);
+  EXPECT_EQ(commit_count(), before + 4 + 2 + 2);  // Also two aggregates and two stale paths.
   EXPECT_EQ(log("-4 --author=dom0@ --format=%s main"),
             "dom0: rm /local/domain/5/data\n"
             "dom0: create /local/domain/5/other \"new value\"\n"
@@ -298,11 +298,79 @@ TEST_F(HistoryOverQuotaTest, ChargesTransactionsConflictsDeepPathsAndSquashedCom
                                    [&](int) {
                                      for (int i = 0; i < 10; ++i) {
                                        scenario.write("/local/domain/10/a", random_text(900), 10);
-                                       scenario.write("/local/domain/11/a", "small", 11);
+                                       scenario.write("/local/domain/11/a", std::to_string(i), 11);
                                      }
                                    }),
             max_bytes);
   EXPECT_FALSE(is_over_quota(11)) << "dom11 was charged for another domain's writes";
+}
+
+TEST_F(HistoryOverQuotaTest, OnlyAGuestsPlainRewriteMakesNoCommit) {
+  const std::string home = "/local/domain/5/";
+  const auto commits_for_rewrite = [&](const std::string& path, const std::string& value,
+                                       DomId domid = 5,
+                                       store::CommitKind kind = store::CommitKind::kSingle) {
+    scenario.write(home + path, value);
+    flush();
+    const auto before = writer->stats().commits;
+    scenario.commit(scenario.write_changes(scenario.tree(), home + path, value), kind, domid);
+    flush();
+    return writer->stats().commits - before;
+  };
+  for (const char* path : {"data/old", "data", "data/device", "devices"}) {
+    for (const char* value : {"1", ""}) EXPECT_EQ(commits_for_rewrite(path, value), 0U) << path;
+  }
+  reopen();
+  EXPECT_EQ(writer->durable_seq(), scenario.last_seq());
+  for (const char* path : {"device/a", "control/a", "error/a", "secret/a"}) {
+    EXPECT_EQ(commits_for_rewrite(path, "<redacted>"), 1U) << path;
+  }
+  EXPECT_EQ(commits_for_rewrite("data/old", "1", 0), 1U);
+  EXPECT_EQ(commits_for_rewrite("data/old", "1", 5, store::CommitKind::kTransaction), 1U);
+  scenario.start("ingested-access-log-1");
+  EXPECT_EQ(commits_for_rewrite("data/old", "1"), 1U);
+}
+
+TEST_F(HistoryOverQuotaTest, RewriteIsNotComparedWithAStaleValue) {
+  exhaust_quota();
+  scenario.write("/local/domain/5/misc/child", "1", 5);
+  scenario.write("/local/domain/5/data/old", "deferred", 5);
+  scenario.write("/local/domain/5/data/old", "old value", 6);
+  flush_aggregate();
+  EXPECT_EQ(lines(log("--oneline --author='<dom6@'")).size(), 1U);
+  EXPECT_EQ(image_of_commit(repository, "main"), image_with_omitted("/data/full$"));
+}
+
+TEST_F(HistoryOverQuotaTest, StalePathsAreListedUntilTheTreeHasCaughtUp) {
+  const auto stale = [&] {
+    flush();
+    const auto file = git(repository, "cat-file blob main:.special/stale");
+    return file.status == 0 ? file.text : "";
+  };
+  exhaust_quota();
+  EXPECT_EQ(stale(), "5 /local/domain/5/data\n");
+  flush_aggregate();
+  EXPECT_EQ(stale(), "");
+
+  const auto before = commit_count();
+  for (int i = 0; i < 100; ++i) {
+    scenario.write("/local/domain/5/n" + std::to_string(i), "1", 5);
+    scenario.remove("/local/domain/5/n" + std::to_string(i), 5);
+  }
+  EXPECT_TRUE(stale().ends_with("\n5 /local/domain/5\n"));
+  EXPECT_EQ(commit_count(), before + 9);
+  flush_aggregate();
+  EXPECT_EQ(stale(), "");
+
+  scenario.remove("/local/domain/5/misc", 5);
+  flush();
+  reopen();
+  scenario.write("/local/domain/5/data/old", "new", 5);
+  flush_aggregate();
+  EXPECT_EQ(stale(), "5 /local/domain/5/misc\n") << "the crash lost this change";
+  ASSERT_TRUE(writer->recover_aggregate(scenario.tree(), scenario.last_seq(), 0));
+  EXPECT_EQ(stale(), "");
+  expect_valid_history();
 }
 
 }  // namespace

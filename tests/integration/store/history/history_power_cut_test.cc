@@ -6,11 +6,12 @@
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
+#include <map>
 #include <random>
 #include <set>
 #include <sstream>
 
-#include "tests/support/history/history_fixture.hh"
+#include "tests/integration/store/history/epoch_fixture.hh"
 #include "tests/support/long_run.hh"
 #include "tests/support/shared_memory.hh"
 #include "tests/support/store/fault_env.hh"
@@ -158,6 +159,227 @@ TEST_P(HistoryPowerCut, DurableCommitsSurviveAndRepositoryStaysValid) {
 
 INSTANTIATE_TEST_SUITE_P(Losses, HistoryPowerCut, ::testing::Values(true, false),
                          [](const auto& info) { return info.param ? "All" : "Some"; });
+
+class HistoryEpochCrashTest : public EpochFixture {
+ protected:
+  enum class Fault : std::uint8_t { kKill, kPowerCut, kTotalPowerCut, kSingleError };
+  using Files = std::map<std::string, std::string>;
+  using Operation = std::function<Result<void>()>;
+
+  HistoryEpochCrashTest() {
+    settings.repository = repository;
+    settings.sync = true;
+    restore({});
+    reopen();
+  }
+  ~HistoryEpochCrashTest() override {
+    writer.reset();
+    mirrored_env = nullptr;
+  }
+
+  /// Starts with a new simulated disk that holds `image`.
+  void restore(const Files& image) {
+    writer.reset();
+    std::filesystem::remove_all(repository);
+    auto disk = std::make_unique<store::test::FaultEnv>(
+        store::test::FaultEnv::mirroring(*posix_, scratch.path(), seed() + random()));
+    mirrored_env = disk.get();
+    env = std::move(disk);
+    for (const auto& [path, bytes] : image) {
+      require(env->make_directories(path.substr(0, path.rfind('/'))));
+      mirrored_env->put_file(path, bytes);
+    }
+  }
+  /// Returns all files except the temporary ones.
+  [[nodiscard]] static Files disk_image() {
+    Files image;
+    for (const std::string& path : mirrored_env->names()) {
+      if (path.find("/vxenstored/tmp/") == std::string::npos)
+        image[path] = mirrored_env->contents(path);
+    }
+    return image;
+  }
+  /// Opens a writer and runs `operation`, with a fault at the `nth` modification. Returns false if
+  /// there were fewer modifications. A power cut then follows the last one.
+  bool run_with_fault(Fault fault, std::uint64_t nth, const Operation& operation) {
+    writer.reset();
+    mirrored_env->fail(store::test::kAnyModification, nth, ENOSPC, fault != Fault::kSingleError);
+    auto opened = store::open_history_writer(*env, settings);
+    if (opened) writer = *std::move(opened);
+    const bool has_succeeded = writer && operation();
+    if (writer) durable_ = std::max(durable_, writer->durable_seq());
+    writer.reset();
+    const bool was_triggered = mirrored_env->fault_triggered();
+    EXPECT_TRUE(has_succeeded || was_triggered);
+    mirrored_env->clear_faults();
+    if (fault == Fault::kPowerCut || fault == Fault::kTotalPowerCut)
+      mirrored_env->power_cut(fault == Fault::kPowerCut);
+    return was_triggered;
+  }
+  /// Interrupts `operation` at each modification with each kind of fault. For each distinct result,
+  /// repeats the operation with a new writer and calls `check`.
+  void for_each_fault(const Operation& operation, const std::function<void()>& check) {
+    const Files before = disk_image();
+    std::set<std::pair<Seq, Files>> seen;
+    for (const Fault fault :
+         {Fault::kKill, Fault::kPowerCut, Fault::kTotalPowerCut, Fault::kSingleError}) {
+      bool was_triggered = true;
+      for (std::uint64_t nth = 1; was_triggered && !HasFailure(); ++nth) {
+        SCOPED_TRACE(testing::Message() << "fault " << static_cast<int>(fault) << " at " << nth);
+        restore(before);
+        durable_ = 0;
+        was_triggered = run_with_fault(fault, nth, operation);
+        if (!seen.emplace(durable_, disk_image()).second) continue;
+        ASSERT_NO_FATAL_FAILURE(recover());
+        require(operation());
+        check();
+        EXPECT_EQ(fsck_findings(), "");
+        require(writer->drop_epochs(ended_epochs()));
+        EXPECT_EQ(fsck_findings(), "") << "the current epoch depends on an earlier one";
+      }
+    }
+  }
+  void recover() {
+    EXPECT_EQ(is_damaged_ ? "" : fsck_errors(repository), "");
+    reopen();
+    ASSERT_TRUE(writer);
+    EXPECT_GE(writer->durable_seq(), durable_);
+    if (is_damaged_) return;
+    // A power cut can tear the state files that are written without a sync.
+    EXPECT_THAT(lines(damage_report()), testing::Each(testing::EndsWith("no commit was affected")));
+  }
+  /// Publishes the remaining records without compaction, which has its own tests.
+  Result<void> publish_records() {
+    std::vector<store::Change> changes;
+    for (const OwnedRecord& record : scenario.records()) VXS_TRY(writer->add(record.view(changes)));
+    return writer->publish();
+  }
+  /// Leaves an epoch with two packs after one that has ended, and unpublished records.
+  void prepare_damage() {
+    run_epochs(1);
+    write("/d/newest", "1");
+    require(catch_up());
+    require(writer->remove_superseded_packs());
+    generate_round();
+    is_damaged_ = true;
+  }
+
+  std::unique_ptr<Env> posix_ = make_posix_env();
+  Seq durable_ = 0;
+  bool is_damaged_ = false;
+};
+
+TEST_F(HistoryEpochCrashTest, PublicationOfBothBranches) {
+  write("/d/first", "1");
+  for (int i = 0; i < 2; ++i) {  // The first pass creates `failed`.
+    reopen();
+    require(catch_up());
+    generate_round();
+    write("/d/last", "1");
+    for_each_fault([&] { return publish_records(); }, [&] { expect_records_after(0, repository); });
+  }
+}
+
+TEST_F(HistoryEpochCrashTest, EpochStart) {
+  run_round();
+  for (int i = 0; i < 3; ++i) generate_round();
+  for_each_fault([&] { return publish_records(); },
+                 [&] {
+                   EXPECT_EQ(epochs().size(), 2U);
+                   expect_records_after(0, repository);
+                 });
+}
+
+TEST_F(HistoryEpochCrashTest, ExpiryAroundAPin) {
+  run_epochs(2);
+  require(writer->pin("kept", head()));
+  run_epochs(1);
+  require(writer->remove_superseded_packs());
+  settings.max_age_seconds = 3600;
+  now += settings.max_age_seconds;
+  for_each_fault(
+      [&] { return catch_up(); },
+      [&] {
+        EXPECT_THAT(ended_epochs(), testing::ElementsAre(2));
+        EXPECT_THAT(files_of(3, ""), testing::IsEmpty());
+        EXPECT_EQ(git(repository, "merge-base --is-ancestor pinned/kept epochs/main/2").status, 0);
+      });
+}
+
+TEST_F(HistoryEpochCrashTest, RemovalOfASecret) {
+  write("/secret", "hunter2");
+  run_round();
+  require(writer->pin("leaked", head()));
+  const auto remove_secret = [&]() -> Result<void> {
+    VXS_TRY(writer->add_redaction_rules(std::vector<std::string>{"/secret"}));
+    return writer->drop_epochs(ended_epochs());
+  };
+  for_each_fault(remove_secret, [&] {
+    writer.reset();
+    mirrored_env->power_cut(/*keep_some=*/false);
+    for (const std::string& path : mirrored_env->names())
+      EXPECT_EQ(mirrored_env->contents(path).find("hunter2"), std::string::npos) << path;
+    reopen();
+  });
+}
+
+TEST_F(HistoryEpochCrashTest, RepairOfAnOldEpoch) {
+  prepare_damage();
+  const Seq boundary = epochs().back().start.seq;
+  mirrored_env->damage(repository + '/' + files_of(1, ".pack").at(0), 40);
+  for_each_fault([] { return Result<void>{}; },
+                 [&] {
+                   require(publish_records());
+                   expect_records_after(boundary, repository);
+                   EXPECT_THAT(damage_report(), testing::HasSubstr("set aside epoch 1"));
+                 });
+}
+
+TEST_F(HistoryEpochCrashTest, RepairOfADestroyedHead) {
+  prepare_damage();
+  const Seq snapshot = writer->durable_seq() + 1;
+  const std::string lost = head().hex();
+  for (const std::string& name : files_of(2, ".pack"))
+    mirrored_env->put_file(repository + '/' + name, "garbage");
+  for_each_fault([&] { return catch_up(); },
+                 [&] {
+                   EXPECT_EQ(fsck_errors(repository), "");
+                   expect_records_after(snapshot, repository);
+                   EXPECT_FALSE(epochs().front().is_set_aside);
+                   EXPECT_THAT(
+                       git_ok(repository, "cat-file commit " + epochs().at(2).start.heads[0].hex()),
+                       testing::HasSubstr("parent " + lost));
+                 });
+}
+
+TEST_F(HistoryEpochCrashTest, CloneFastForwardsThroughFiftyExpiries) {
+  const support::TempDir clone(support::scratch_parent());
+  run_round();
+  git_ok(repository, "clone -q -c maintenance.auto=false --no-local . " + clone.path());
+  for (int i = 0; epochs().back().number < epochs().size() + 55 && !HasFailure(); ++i) {
+    SCOPED_TRACE(i);
+    if (i % 7 == 6) {
+      scenario.remove("/d");
+      scenario.start("boot-" + std::to_string(i));
+    }
+    if (i % 20 == 1) require(writer->pin("evidence", head()));
+    if (i % 20 == 17) require(writer->unpin("evidence"));
+    for (int round = 0; round < 4; ++round) generate_round();
+    run_with_fault(static_cast<Fault>(i % 4), 1 + random() % 200, [&] { return catch_up(); });
+    EXPECT_LE(bytes_below(repository), settings.max_size);
+    // Without a "+", the refspec refuses anything but a fast-forward.
+    git_ok(clone.path(), "fetch -q origin failed:failed");
+    git_ok(clone.path(), "pull -q --ff-only");
+    ASSERT_NO_FATAL_FAILURE(recover());
+    require(catch_up());
+    EXPECT_LE(bytes_below(repository), settings.max_size);
+  }
+  expect_valid();
+  git_ok(clone.path(), "pull -q --ff-only");
+  EXPECT_EQ(git_ok(clone.path(), "rev-parse HEAD"), head().hex() + '\n');
+  expect_records_after(0, clone.path(), "origin/");
+  EXPECT_EQ(fsck_errors(clone.path()), "");
+}
 
 }  // namespace
 }  // namespace vxs::history_test

@@ -43,7 +43,7 @@ TEST_F(HistoryRoundTripTest, ChangesConflictsEventsAndGaps) {
   publish();
   expect_round_trips({TrailerKey::kTransaction, TrailerKey::kConflictsWith,
                       TrailerKey::kBecameDirectory, TrailerKey::kSplit, TrailerKey::kDomainEvent,
-                      TrailerKey::kGap, TrailerKey::kReason});
+                      TrailerKey::kGap, TrailerKey::kReason, TrailerKey::kMarker});
 }
 
 TEST_F(HistoryRoundTripTest, SquashedAndAggregateCommits) {
@@ -60,20 +60,6 @@ TEST_F(HistoryRoundTripTest, SquashedAndAggregateCommits) {
   }
   flush_aggregate();
   expect_round_trips({TrailerKey::kSquashed, TrailerKey::kAggregated, TrailerKey::kRecord});
-}
-
-TEST_F(HistoryRoundTripTest, RollupsAndEpochs) {
-  adjust_options = [](store::HistoryOptions& options) { options.max_size = 1U << 20U; };
-  reopen();
-  scenario.time_step_us = 20'000'000;
-  for (int i = 0; i < 900; ++i) {
-    scenario.random_step(random);
-    scenario.write("/tool/x", std::to_string(i));
-    if (i % 25 == 0) flush();
-  }
-  flush();
-  EXPECT_NE(log("--format=%B rollup/1h").find(" ×"), std::string::npos);
-  expect_round_trips({TrailerKey::kSquashed, TrailerKey::kPreviousEpoch, TrailerKey::kRollupStart});
 }
 
 }  // namespace

@@ -107,7 +107,10 @@ TEST_F(HistorySnapshotTest, GapIsOneCommitWithMinimalDiff) {
 
 TEST(HistoryShadowTree, EscapesValueThatResemblesSha1Collision) {
   const support::TempDir scratch;
-  ASSERT_EQ(shell("git init -q --bare '" + scratch.path() + "'").status, 0);
+  ASSERT_EQ(shell("GIT_DEFAULT_REF_FORMAT=files git init -q --bare --object-format=sha1 '" +
+                  scratch.path() + "'")
+                .status,
+            0);
   auto objects = store::ObjectStore::open(scratch.path());
   ASSERT_TRUE(objects);
   objects->hasher().simulate_collision("evil\x01\n");

@@ -147,7 +147,9 @@ TEST_F(HistorySquashTest, Bug_ConflictsAreRateLimitedAndDoNotInterruptSquashing)
   }
   flush();
   EXPECT_LT(commit_count() + writer->stats().conflicts, 500U);
-  EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 50U);
+  EXPECT_GE(writer->stats().conflicts, 50U);
+  EXPECT_EQ(lines(log("--first-parent --merges --oneline failed")).size(),
+            writer->stats().conflicts);
   EXPECT_EQ(writer->durable_seq(), scenario.last_seq());
   EXPECT_EQ(repository_errors(repository), "");
 }
@@ -220,13 +222,13 @@ TEST_F(HistorySquashTest, TransactionBasedOnSquashedRecordReportsActualBase) {
       scenario.conflict({{store::ChangeKind::kWrite, "/a", "x", {}, false}}, 7, 4, "/a", 5);
   failed.conflict.time_us = now_us;
   flush();
-  const std::string message = git_ok(repository, "log -1 --format=%B refs/conflicts/7");
+  const std::string message = git_ok(repository, "log -1 --format=%B failed^2");
   EXPECT_NE(message.find("Base-Seq: 4\nBase-Used: 2\n"), std::string::npos) << message;
   // The result must be the same when the commit window is reloaded from the repository.
   reopen();
   scenario.conflict({{store::ChangeKind::kWrite, "/a", "y", {}, false}}, 7, 4, "/a", 5);
   flush();
-  EXPECT_NE(git_ok(repository, "log -1 --format=%B refs/conflicts/8").find("Base-Used: 2\n"),
+  EXPECT_NE(git_ok(repository, "log -1 --format=%B failed^2").find("Base-Used: 2\n"),
             std::string::npos);
   EXPECT_EQ(repository_errors(repository), "");
 }

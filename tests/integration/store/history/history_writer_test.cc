@@ -39,8 +39,13 @@ TEST_F(HistoryWriterTest, TreesMatchModelForRandomRecords) {
   std::map<Seq, TreeImage> expected;
   for (int i = 0; i < 400; ++i) {
     scenario.random_step(random);
-    if (scenario.records().back().kind == OwnedRecord::Kind::kCommit) {
-      expected[scenario.last_seq()] = image_of(scenario.tree());
+    if (const OwnedRecord& record = scenario.records().back();
+        record.kind == OwnedRecord::Kind::kCommit) {
+      TreeImage image = image_of(scenario.tree());
+      const bool is_redundant =
+          record.commit.kind == CommitKind::kSingle && record.commit.origin.domid != 0 &&
+          record.changes[0].kind == store::ChangeKind::kWrite && image == expected.rbegin()->second;
+      if (!is_redundant) expected[scenario.last_seq()] = std::move(image);
     }
     if (random() % 20 == 0) flush();
     if (random() % 50 == 0) {
@@ -71,7 +76,7 @@ TEST_F(HistoryWriterTest, SubjectsNameActorAndAction) {
   scenario.write("/tool/x", "\x1b[31m\n", 5);
   flush();
   EXPECT_EQ(log("--reverse --format='%an <%ae>|%s' main"),
-            "dom5 <dom5@testhost>|dom5: add vif0 to dom5\n"
+            "dom5 <dom5@testhost>|dom5: set vif0 frontend to Initialised\n"
             "dom5 <dom5@testhost>|dom5: set vif0 frontend to Connected\n"
             "dom5 <dom5@testhost>|dom5: create /tool/x \"two words\"\n"
             "dom0 <dom0@testhost>|dom0: perms /tool/x n5#2,r0#stale\n"
@@ -131,22 +136,22 @@ TEST_F(HistoryWriterTest, MergeHasBranchAsSecondParent) {
   EXPECT_EQ(repository_errors(repository), "");
 }
 
-TEST_F(HistoryWriterTest, ConflictRefNamesConflictingChange) {
+TEST_F(HistoryWriterTest, FailedTransactionNamesConflictingChange) {
   scenario.write("/a", "1");
   scenario.write("/a", "2", 4);
   scenario.conflict({{store::ChangeKind::kWrite, "/a", "9", {}, false}}, 3, 1, "/a", 2);
   flush();
-  EXPECT_EQ(git_ok(repository, "for-each-ref --format='%(refname)' refs/conflicts"),
-            "refs/conflicts/3\n");
-  EXPECT_EQ(log("-1 --format='%s%n%(trailers:key=Conflicts-With)' refs/conflicts/3"),
+  EXPECT_EQ(git_ok(repository, "ls-tree failed"), "");
+  EXPECT_EQ(log("--grep=^Conflicts-With: main"), "");
+  EXPECT_EQ(log("-1 --format='%s%n%(trailers:key=Conflicts-With)' failed^2"),
             "conflict in transaction 9: dom3: write /a 1→9\n"
             "Conflicts-With: seq=2 domain=0 request=READ path=/a\n\n");
-  EXPECT_EQ(log("-1 --format=%s refs/conflicts/3^"), "dom0: create /a 1\n");
+  EXPECT_EQ(log("-1 --format=%s failed^2^"), "dom0: create /a 1\n");
   EXPECT_EQ(git_ok(repository, "show main:a"), "2\n");
   EXPECT_EQ(repository_errors(repository), "");
 }
 
-TEST_F(HistoryWriterTest, LimitsConflictRefsAndPreservesOtherRefs) {
+TEST_F(HistoryWriterTest, KeepsEveryFailedTransactionAndPreservesOtherRefs) {
   scenario.keep_versions = false;
   scenario.write("/a", "1");
   flush();
@@ -155,7 +160,7 @@ TEST_F(HistoryWriterTest, LimitsConflictRefsAndPreservesOtherRefs) {
   reopen();
   for (int i = 0; i < 60; ++i) scenario.conflict({}, 9, 1, "/a", 1);
   flush();
-  EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 50U);
+  EXPECT_EQ(lines(git_ok(repository, "rev-list --first-parent --merges failed")).size(), 60U);
   reopen();
   for (int i = 0; i < 1200; ++i) {
     scenario.conflict({}, static_cast<DomId>(100 + i % 40), 1, "/a", 1);
@@ -165,7 +170,7 @@ TEST_F(HistoryWriterTest, LimitsConflictRefsAndPreservesOtherRefs) {
     }
   }
   flush();
-  EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 1000U);
+  EXPECT_EQ(lines(git_ok(repository, "rev-list --first-parent --merges failed")).size(), 1260U);
   EXPECT_EQ(git_ok(repository, "rev-parse refs/tags/user"), git_ok(repository, "rev-parse main"));
   EXPECT_EQ(repository_errors(repository), "");
   scenario.write("/a", "2");
@@ -363,7 +368,8 @@ TEST_F(HistoryWriterTest, SameRecordsGiveTheSameCommitIds) {
   for (int i = 0; i < 300; ++i) scenario.random_step(random);
   flush();
   const std::string expected_head = git_ok(repository, "rev-parse main");
-  const std::string expected_conflicts = git_ok(repository, "for-each-ref refs/conflicts");
+  const std::string expected_conflicts =
+      git_ok(repository, "rev-list --first-parent --merges failed");
   for (int variant = 0; variant < 3; ++variant) {
     const support::TempDir other(support::scratch_parent());
     repository = other.path() + "/again.git";
@@ -383,7 +389,7 @@ TEST_F(HistoryWriterTest, SameRecordsGiveTheSameCommitIds) {
     }
     publish();
     EXPECT_EQ(git_ok(repository, "rev-parse main"), expected_head);
-    EXPECT_EQ(git_ok(repository, "for-each-ref refs/conflicts"), expected_conflicts);
+    EXPECT_EQ(git_ok(repository, "rev-list --first-parent --merges failed"), expected_conflicts);
     EXPECT_EQ(repository_errors(repository), "");
     writer.reset();
   }

@@ -33,7 +33,7 @@ TEST_F(PackCompactionTest, Bug_NoProcessExtendsGracePeriod) {
   EXPECT_FALSE(*packs.compactor.step(now));
   EXPECT_EQ(packs_on_disk(repository), total_packs);
   EXPECT_TRUE(*packs.compactor.step(now + store::PackCompactor::kGracePeriod));
-  EXPECT_EQ(packs_on_disk(repository), packs.compactor.pack_count());
+  EXPECT_EQ(packs_on_disk(repository), packs.compactor.packs().size());
   pclose(process);
 }
 
@@ -43,7 +43,7 @@ TEST_F(PackCompactionTest, LimitsSizeOfSupersededPacks) {
   make_packs(14, 256U << 10U, 16);
   StandaloneCompactor packs(*env, repository);
   while (*packs.compactor.step()) continue;
-  EXPECT_EQ(packs.compactor.pack_count(), 1U);
+  EXPECT_EQ(packs.compactor.packs().size(), 1U);
   EXPECT_EQ(packs_on_disk(repository), 1U + 11U) << "11 of the 14 superseded packs should remain";
   EXPECT_EQ(fsck_errors(repository), "");
 }
@@ -53,10 +53,10 @@ TEST_F(PackCompactionTest, LimitsSizeOfSupersededPacks) {
 TEST_F(PackCompactionTest, Bug_CopiesPacksOfEndedEpochOnce) {
   make_packs(30, 200);
   StandaloneCompactor packs(*env, repository);
-  ASSERT_TRUE(packs.compactor.seal_group(store::epoch_pack_group(30)));
+  packs.publish_blob("next", 2);
   while (*packs.compactor.step()) continue;
-  EXPECT_EQ(packs.compactor.pack_count(), 1U);
-  EXPECT_EQ(packs_on_disk(repository), 30U + 1U);
+  EXPECT_EQ(packs.compactor.packs().size(), 2U);
+  EXPECT_EQ(packs_on_disk(repository), 30U + 2U);
 }
 
 // A host with five changes per second produces a 45 KB pack every ten seconds.
@@ -64,7 +64,7 @@ TEST_F(PackCompactionTest, Bug_DoesNotMergeCompactedPackWithLowerTier) {
   make_packs(2 * 24, 45'000);
   StandaloneCompactor packs(*env, repository);
   while (*packs.compactor.step()) continue;
-  EXPECT_EQ(packs.compactor.pack_count(), 2U);
+  EXPECT_EQ(packs.compactor.packs().size(), 2U);
   EXPECT_EQ(packs_on_disk(repository), 2U * 24U + 2U);
 }
 
@@ -86,7 +86,7 @@ TEST_F(PackCompactionTest, RemovesPacksWhoseGracePeriodEndedBeforeOpen) {
   ASSERT_TRUE(packs.files.write_state("obsolete", updated));
   ASSERT_TRUE(packs.compactor.open());
   EXPECT_TRUE(*packs.compactor.remove_expired());
-  EXPECT_EQ(packs_on_disk(repository), packs.compactor.pack_count());
+  EXPECT_EQ(packs_on_disk(repository), packs.compactor.packs().size());
 }
 
 // Compaction needs space for both the old and the new packs. Without enough free space it must not
@@ -96,30 +96,23 @@ TEST_F(PackCompactionTest, SkipsCompactionWithoutEnoughFreeSpace) {
   writer.reset();
   auto disk = store::test::FaultEnv::wrapping(*env);
   StandaloneCompactor packs(disk, repository);
-  const std::size_t before = packs.compactor.pack_count();
+  const std::size_t before = packs.compactor.packs().size();
   disk.set_space({.free = 100, .total = 1'000'000});
   EXPECT_FALSE(*packs.compactor.step());
   EXPECT_TRUE(packs.compactor.reduce_backlog());
-  EXPECT_EQ(packs.compactor.pack_count(), before);
+  EXPECT_EQ(packs.compactor.packs().size(), before);
   disk.set_space({});
   while (*packs.compactor.step()) continue;
-  EXPECT_LT(packs.compactor.pack_count(), before);
+  EXPECT_LT(packs.compactor.packs().size(), before);
 }
 
-TEST_F(PackCompactionTest, PackLimitAppliesAcrossPackGroups) {
-  std::vector<std::string> known;
-  for (const char* group : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
-    reopen();
-    make_packs(7, 100);
-    StandaloneCompactor packs(*env, repository);
-    for (const std::string& name : pack_names()) {
-      if (std::ranges::find(known, name) != known.end()) continue;
-      ASSERT_TRUE(packs.files.set_pack_group(name, group));
-      known.push_back(name);
-    }
+TEST_F(PackCompactionTest, PackLimitAppliesAcrossEpochs) {
+  StandaloneCompactor packs(*env, repository);
+  for (int i = 0; i < 84; ++i) {  // No epoch has eight packs of similar size.
+    packs.publish_blob(std::to_string(i), 1 + i / 7);
+    ASSERT_TRUE(packs.compactor.reduce_backlog());
   }
-  // No pack group contains eight packs of similar size.
-  EXPECT_LE(StandaloneCompactor(*env, repository).compactor.pack_count(), 49U);
+  EXPECT_LE(packs.compactor.packs().size(), store::PackCompactor::kMaxPacks);
 }
 
 TEST_F(PackCompactionTest, DamagedPackIsReportedOnceAndSkipped) {
@@ -214,7 +207,7 @@ TEST_F(PackCompactionTest, Bug_RemovesSupersededPacksOnFullDisk) {
   ASSERT_TRUE(compactor.open());
   const auto later = store::PackCompactor::Clock::now() + store::PackCompactor::kGracePeriod;
   failing.fail(store::test::kCreate, 1, ENOSPC, true);
-  EXPECT_FALSE(compactor.remove_expired(later)) << "writing the list of obsolete packs should fail";
+  EXPECT_TRUE(compactor.remove_expired(later));
   EXPECT_EQ(packs_on_disk(repository), 1U);
   EXPECT_EQ(repository_errors(repository), "");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
@@ -258,14 +251,14 @@ TEST_F(PackCompactionTest, Bug_RepeatedCompactionDoesNotDuplicatePack) {
     ASSERT_TRUE(files.write_state("repack-state", *compacted + '\n' + obsolete));
     store::PackCompactor compactor(files, *objects);
     ASSERT_TRUE(compactor.open());
-    EXPECT_EQ(compactor.pack_count(), 1U) << "repack-state identifies the superseded packs";
+    EXPECT_EQ(compactor.packs().size(), 1U) << "repack-state identifies the superseded packs";
   }
   ASSERT_TRUE(files.write_state("repack-state", "pack-nonexistent\n" + obsolete));
   store::PackCompactor compactor(files, *objects);
   ASSERT_TRUE(compactor.open());
-  EXPECT_EQ(compactor.pack_count(), 9U);
+  EXPECT_EQ(compactor.packs().size(), 9U);
   while (*compactor.step()) continue;
-  EXPECT_EQ(compactor.pack_count(), 1U);
+  EXPECT_EQ(compactor.packs().size(), 1U);
   EXPECT_EQ(packs_on_disk(repository), 9U) << "compaction should reproduce the same pack";
   EXPECT_EQ(repository_errors(repository), "");
 }
@@ -310,14 +303,14 @@ TEST_F(PackCompactionTest, MergesLargePacksWithDuplicates) {
       blob.write(store::ObjectType::kBlob, builder, objects->hasher());
     }
     const auto finished = builder.finish(objects->hasher());
-    ASSERT_TRUE(finished && files.publish_pack(*finished));
+    ASSERT_TRUE(finished && files.publish_pack(*finished, "pack-" + finished->pack.checksum.hex()));
     stems.push_back(pack_path("pack-" + finished->pack.checksum.hex()));
   }
   store::PackMerger merge(*objects, files.spool("merge", 10'000), stems);
   std::uint64_t budget = 1U << 30U;
   ASSERT_TRUE(merge.copy(budget).value_or(false));
   const auto merged = merge.finish();
-  ASSERT_TRUE(merged && files.publish_pack(*merged));
+  ASSERT_TRUE(merged && files.publish_pack(*merged, "pack-" + merged->pack.checksum.hex()));
   EXPECT_EQ(merged->objects, std::size_t{(kPacks - 1) * kStride + kObjects});
   git_ok(repository, "verify-pack " + pack_path("pack-" + merged->pack.checksum.hex()) + ".idx");
 }

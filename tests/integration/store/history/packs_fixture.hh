@@ -55,6 +55,12 @@ struct StandaloneCompactor {
       : files(env, repository, false), objects(store::ObjectStore::open(repository).value()) {
     EXPECT_TRUE(compactor.open());
   }
+  void publish_blob(const std::string& text, store::EpochNumber epoch) {
+    store::PackBuilder pack;
+    pack.add(objects.hasher().hash(store::ObjectType::kBlob, text), store::ObjectType::kBlob, text);
+    EXPECT_TRUE(compactor.publish_pack(pack.finish(objects.hasher()).value(), epoch));
+  }
+
   store::RepositoryFiles files;
   store::ObjectStore objects;
   store::PackCompactor compactor{files, objects};

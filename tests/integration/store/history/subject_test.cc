@@ -46,6 +46,10 @@ class SubjectTest : public HistoryFixture {
                                 CommitKind::kTransaction),
                 "xl");
   }
+  std::string author() {
+    flush();
+    return lines(log("-1 --format='%an <%ae>' main")).at(0);
+  }
   std::string subject() {
     flush();
     return log("-1 --format=%s main");
@@ -124,8 +128,8 @@ TEST_F(SubjectTest, MultiNodeCommitNamesTheVmAndTheDevice) {
 TEST_F(SubjectTest, TruncatesLongGuestControlledNames) {
   create_vm("web2");
   scenario.write(kDomainPath + "/device/" + std::string(200, 'x') + "/" + std::string(300, 'y'),
-                 "1", 3);
-  EXPECT_EQ(subject(), "web2 (dom3): add " + std::string(32, 'x') + "…/" + std::string(32, 'y') +
+                 "1");
+  EXPECT_EQ(subject(), "dom0: add " + std::string(32, 'x') + "…/" + std::string(32, 'y') +
                            "… to web2 (dom3)\n");
 }
 
@@ -140,6 +144,83 @@ TEST_F(SubjectTest, UsesCurrentVmNameAfterRestartAndRename) {
   flush();
   scenario.write(kDomainPath + "/x", "1", 3);
   EXPECT_EQ(subject(), "db1 (dom3): create x 1\n");
+}
+
+TEST_F(SubjectTest, AuthorIsTheProgramOrTheVm) {
+  create_vm("xl");
+  EXPECT_EQ(author(), "xl <dom0@testhost>");
+  scenario.write(kDomainPath + "/x", "1", 3);
+  EXPECT_EQ(author(), "xl (dom3) <dom3@testhost>");
+  scenario.write("/tool/x", "1");
+  EXPECT_EQ(author(), "dom0 <dom0@testhost>");
+  set_process(scenario.write("/tool/x", "2"), "xenstore-write", "pid=790 command=vif-bridge");
+  EXPECT_EQ(author(), "vif-bridge <dom0@testhost>");
+  set_process(scenario.write("/tool/x", "3"), " a<b>\n");
+  EXPECT_EQ(author(), R"(\x20a\x3cb\x3e\n <dom0@testhost>)");
+  scenario.write(kDomainPath + "/name", "xl <dom0@testhost>");
+  scenario.write(kDomainPath + "/x", "2", 3);
+  EXPECT_EQ(author(), R"("xl \x3cdom0@testhost\x3e" (dom3) <dom3@testhost>)");
+  EXPECT_EQ(log("--author='^xl <' --format=%s"), "xl: create xl (dom3)\n");
+  EXPECT_EQ(repository_errors(repository), "");
+}
+
+TEST_F(SubjectTest, AuthorOmitsANameThatIsRedactedOrThatAGuestMayWrite) {
+  using enum protocol::Access;
+  create_vm("web2");
+  const auto author_with = [&](std::initializer_list<protocol::PermEntry> entries) {
+    scenario.set_perms(kDomainPath + "/name", scenario.perms(entries));
+    scenario.write(kDomainPath + "/x", std::to_string(scenario.last_seq()), 3);
+    return author();
+  };
+  EXPECT_EQ(author_with({{3, kNone, 0}}), "dom3 <dom3@testhost>");
+  EXPECT_EQ(author_with({{0, kWrite, 0}}), "dom3 <dom3@testhost>");
+  EXPECT_EQ(author_with({{0, kNone, 0}, {7, kWrite, 0}}), "dom3 <dom3@testhost>");
+  EXPECT_EQ(author_with({{0, kNone, 0}, {3, kRead, 0}}), "web2 (dom3) <dom3@testhost>");
+  writer->redact({"/local/domain/*/name"});
+  scenario.write(kDomainPath + "/name", "customer");
+  EXPECT_EQ(author_with({{0, kNone, 0}}), "dom3 <dom3@testhost>");
+}
+
+TEST_F(SubjectTest, SquashedCommitHasAnAuthorOnlyIfItsRecordsAgree) {
+  scenario.time_step_us = 0;
+  writer->set_lag(60'000'000);
+  for (int i = 0; i < 210; ++i) set_process(scenario.write("/a", std::to_string(i)), "xl");
+  EXPECT_EQ(author(), "xl <dom0@testhost>");
+  ASSERT_GT(writer->stats().squashed, 0U);
+  for (const char* command : {"xl", "qemu", "xl"})
+    set_process(scenario.write("/a", command), command);
+  EXPECT_EQ(author(), "vxenstored <vxenstored@testhost>");
+}
+
+TEST_F(SubjectTest, NamesADeviceOnlyIfTheToolstackAttachedTheBackend) {
+  create_vm("web2");
+  add_vif();
+  scenario.write(kFrontend + "/backend", kBackend);
+  const std::string forged = "/local/domain/7/backend/vif/3/0";
+  const auto forge = [&] {
+    scenario.write(forged + "/state", "5", 7);
+    scenario.write(forged + "/state", "6", 7);
+    scenario.commit({create(forged + "/a"), create(forged + "/b")}, CommitKind::kMerge, 7,
+                    scenario.last_seq() - 1);
+    scenario.remove(forged, 7);
+  };
+  forge();
+  EXPECT_EQ(subject(), "dom7: rm backend/vif/3/0\n");
+  scenario.conflict({create(forged), create(forged + "/a"), create("/b")}, 7, scenario.last_seq(),
+                    "/b", 0);
+  writer->set_lag(60'000'000);
+  forge();
+  flush();
+  const std::string subjects = log("--all --author='<dom7@' --format=%s");
+  EXPECT_EQ(subjects.find("dom3"), std::string::npos) << subjects;
+  EXPECT_NE(subjects.find("squash"), std::string::npos) << subjects;
+
+  writer->set_lag(0);
+  scenario.write("/libxl/3/device/vbd/768/backend", "/local/domain/7/backend/qdisk/3/768");
+  scenario.write("/local/domain/7/backend/qdisk/3/768/state", "2", 7);
+  EXPECT_EQ(subject(), "dom7: set hda backend to InitWait on web2 (dom3)\n");
+  scenario.remove(kFrontend, 3);
+  EXPECT_EQ(subject(), "web2 (dom3): rm device/vif/0\n");
 }
 
 }  // namespace

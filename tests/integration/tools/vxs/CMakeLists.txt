@@ -7,6 +7,7 @@ vxs_test(vxs_integration_test
     damage_test.cc
     diagnosis_test.cc
     evidence_test.cc
+    expiry_test.cc
     fixture.cc
     follow_test.cc
     fsck_test.cc
@@ -18,6 +19,7 @@ vxs_test(vxs_integration_test
     metrics_test.cc
     permission_test.cc
     query_latency_test.cc
+    redact_test.cc
     restore_test.cc
     retention_test.cc
     secrets_test.cc

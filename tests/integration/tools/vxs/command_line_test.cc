@@ -158,7 +158,10 @@ TEST_F(CommandLineTest, LocatesStateDirectoryLikeDaemon) {
 TEST_F(CommandLineTest, ReadsCloneWithoutStateDirectory) {
   const std::string clone = dir_.path() + "/clone.git";
   ASSERT_EQ(std::system("git --version >/dev/null"), 0) << "git is required (apt install git)";
-  ASSERT_EQ(std::system(("git clone -q --mirror " + repository_.path() + " " + clone).c_str()), 0);
+  ASSERT_EQ(std::system(("GIT_DEFAULT_REF_FORMAT=files git clone -q --mirror " +
+                         repository_.path() + " " + clone)
+                            .c_str()),
+            0);
   EXPECT_EQ(run_vxs({"--repository", clone, "log"}, {}).out, vxs({"log"}).out);
   EXPECT_EQ(run_vxs({"--repository", clone, "conflicts"}, {}).out, vxs({"conflicts"}).out);
 }
@@ -201,7 +204,7 @@ TEST_F(CommandLineTest, ErrorsNameTheCauseAndARemedy) {
   EXPECT_THAT(vxs({"show", "9999"}).err, HasSubstr("the history ends at #11"));
   EXPECT_THAT(vxs({"at", "2001-01-01", "ls", "/"}).err, HasSubstr("use 1 or a later revision"));
   EXPECT_THAT(vxs({"web", "--listen", "99999"}).err, HasSubstr("address '99999'"));
-  EXPECT_THAT(vxs({"redact"}).err, HasSubstr("--history, which confirms"));
+  EXPECT_THAT(vxs({"redact"}).err, HasSubstr("or --yes to delete history"));
 }
 
 TEST_F(CommandLineTest, DiffFromBeforeTheHistoryStartsAtTheOldestCommit) {

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
-#include "store/history/format/epochs.hh"
+#include "store/history/format/pin_names.hh"
 #include "tests/integration/tools/vxs/fixture.hh"
 
 namespace vxs::test {
@@ -186,9 +186,11 @@ TEST_F(ConflictsTest, SupportsFiltersAndJson) {
   EXPECT_EQ(entries[0]["domid"], 5);
   EXPECT_EQ(entries[0]["transaction"], 8);
   EXPECT_EQ(entries[0]["paths"], nlohmann::json({"/tool/third"}));
-  EXPECT_EQ(
-      entries[0]["conflicts_with"],
-      nlohmann::json({{"seq", 8}, {"domid", 0}, {"request", "DIRECTORY"}, {"path", "/tool"}}));
+  EXPECT_EQ(entries[0]["conflicts_with"], nlohmann::json({{"seq", 8},
+                                                          {"domid", 0},
+                                                          {"request", "DIRECTORY"},
+                                                          {"path", "/tool"},
+                                                          {"has_expired", false}}));
 }
 
 TEST_F(PathTest, PrintsGitPathAtRevision) {

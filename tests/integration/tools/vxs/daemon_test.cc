@@ -174,10 +174,12 @@ TEST_F(DaemonTest, PinsRevisionAndResolvesItByName) {
   ASSERT_EQ(vxs_with_retry({"log", "/tool/x"}).exit_code, 0);
   const VxsResult pinned = vxs({"pin", "add", "before-upgrade"});
   EXPECT_EQ(pinned.exit_code, 0) << pinned.err;
-  EXPECT_THAT(pinned.out, testing::MatchesRegex("Pinned #[0-9]+ as before-upgrade\n"));
+  EXPECT_THAT(pinned.out, testing::MatchesRegex(
+                              "Pinned #[0-9]+ as before-upgrade\n"
+                              "It keeps the changes from .* to the end of the current epoch.\n"));
   ASSERT_FALSE(dom0.call(support::kWrite, std::string("/tool/x\0after", 13)).is_error());
   EXPECT_EQ(vxs({"at", "before-upgrade", "read", "/tool/x"}).out, "before\n");
-  EXPECT_THAT(vxs({"log", "--pin", "before-upgrade", "/tool/x"}).out, HasSubstr("/tool/x before"));
+  EXPECT_THAT(vxs({"log", "before-upgrade", "/tool/x"}).out, HasSubstr("/tool/x before"));
   const VxsResult pins = vxs({"--json", "pin", "list"});
   EXPECT_EQ(nlohmann::json::parse(pins.out)["name"], "before-upgrade") << pins.out << pins.err;
   EXPECT_THAT(vxs({"pin"}).out, HasSubstr("before-upgrade"));
@@ -205,15 +207,15 @@ TEST_F(DaemonTest, RedactRemovesValuesFromEntireHistory) {
     write("/tool/other", std::to_string(i));
   }
   const auto history_contains_secret = [this] {
-    return std::system(("git -C " + daemon_->history_dir() +
+    return std::system(("git --git-dir " + daemon_->history_dir() +
                         " cat-file --batch-all-objects --batch | grep -aq hunter2")
                            .c_str()) == 0;
   };
   ASSERT_TRUE(support::eventually([&] { return history_contains_secret(); }));
-  EXPECT_EQ(vxs({"redact", "/tool/pin"}).exit_code, 2) << "--history is required";
-  const VxsResult redacted = vxs({"redact", "--history", "/tool/pin"});
+  EXPECT_EQ(vxs({"redact", "/tool/pin"}).exit_code, 2) << "--yes is required";
+  const VxsResult redacted = vxs({"redact", "--yes", "/tool/pin"});
   EXPECT_EQ(redacted.exit_code, 0) << redacted.err;
-  EXPECT_THAT(redacted.out, HasSubstr("delete the other branches"));
+  EXPECT_THAT(redacted.out, HasSubstr("delete the branches"));
   EXPECT_FALSE(history_contains_secret());
   write("/tool/pin", "hunter2-again");
   write("/tool/other", "last");
@@ -225,7 +227,9 @@ TEST_F(DaemonTest, RedactRemovesValuesFromEntireHistory) {
   ASSERT_FALSE(reconnected.call(support::kWrite, std::string("/tool/other\0end", 15)).is_error());
   EXPECT_THAT(vxs_with_retry({"log", "-n", "1", "--value", "end"}).out, HasSubstr("/tool/other"));
   EXPECT_FALSE(history_contains_secret());
-  EXPECT_EQ(std::system(("git -C " + daemon_->history_dir() + " fsck --full --strict").c_str()), 0);
+  EXPECT_EQ(
+      std::system(("git --git-dir " + daemon_->history_dir() + " fsck --full --strict").c_str()),
+      0);
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 

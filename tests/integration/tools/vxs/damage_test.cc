@@ -29,7 +29,10 @@ class DamagedHistory : public testing::Test {
     EXPECT_TRUE(support::eventually([&] {
       return vxs({"at", "now", "read", path}).out == value + "\n";
     })) << daemon_.output();
-    return SampleTest::parse_json_lines(vxs({"--json", "log", "-n", "1"}).out).at(0).at("seq");
+    return SampleTest::parse_json_lines(vxs({"--json", "status"}).out)
+        .at(0)
+        .at("history")
+        .at("seq");
   }
   [[nodiscard]] std::string read(const std::string& path) const {
     support::WireClient client(daemon_.socket_path());
@@ -71,13 +74,43 @@ TEST_F(DamagedHistory, ContinuesWithOrWithoutJournalAndIsReported) {
     EXPECT_THAT(vxs({"status"}).out, testing::HasSubstr("Damage to the history was found"));
     EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
   }
-  const VxsResult redact = vxs({"redact", "--history", "/tool/a"});
-  for (const char* text : {"vxenstored/damaged have been deleted", "live tree", "journal",
-                           "checkpoints", "archives"}) {
+  const VxsResult redact = vxs({"redact", "--yes", "/tool/a"});
+  EXPECT_TRUE(
+      std::filesystem::is_empty(daemon_.history_dir() + "/vxenstored/damaged/objects/pack"));
+  for (const char* text :
+       {"damaged, unchecked", "live tree", "journal", "checkpoints", "archives"}) {
     EXPECT_THAT(redact.out, testing::HasSubstr(text));
   }
   std::filesystem::remove_all(daemon_.history_dir() + "/vxenstored/damaged");
   EXPECT_THAT(vxs({"status"}).out, testing::Not(testing::HasSubstr("Damage")));
+}
+
+TEST_F(DamagedHistory, FsckRepairSetsOnlyDamagedEpochAside) {
+  std::vector<std::string> seqs;
+  for (const char* value : {"first", "second", "third"}) {
+    seqs.push_back(std::to_string(record("/tool/a", value)));
+    ASSERT_EQ(vxs({"redact", "--yes", "/unused"}).exit_code, 0);  // Ends the epoch.
+  }
+  for (const auto& file :
+       std::filesystem::directory_iterator(daemon_.history_dir() + "/objects/pack")) {
+    const std::string name = file.path().filename();
+    if (!name.starts_with("pack-2-") || !name.ends_with(".pack")) continue;
+    // Do not truncate the file, which the history process may have mapped.
+    std::fstream(file.path(), std::ios::in | std::ios::out).seekp(20) << "damage";
+  }
+  const VxsResult check = vxs({"fsck"});
+  EXPECT_EQ(check.exit_code, 1);
+  EXPECT_THAT(check.out, testing::HasSubstr("vxs fsck --repair"));
+  EXPECT_THAT(vxs({"redact", "--dry-run", "/unused"}).out,
+              testing::HasSubstr("damaged, unchecked"));
+  EXPECT_THAT(vxs({"fsck", "--repair"}).out, testing::HasSubstr("set aside 1 epoch (2)"));
+  record("/tool/a", "fourth");
+  const VxsResult again = vxs({"fsck"});
+  EXPECT_EQ(again.exit_code, 0) << again.out;
+  EXPECT_EQ(vxs({"at", seqs[0], "read", "/tool/a"}).out, "first\n");
+  EXPECT_EQ(vxs({"at", seqs[2], "read", "/tool/a"}).out, "third\n");
+  EXPECT_THAT(vxs({"retention"}).out, testing::HasSubstr("\ndamaged "));
+  EXPECT_THAT(vxs({"status"}).out, testing::Not(testing::HasSubstr("after a gap")));
 }
 
 // Regression test. The history appeared to be ahead, so the journal was discarded.

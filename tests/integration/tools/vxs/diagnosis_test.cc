@@ -204,7 +204,7 @@ TEST_F(VxsDiagnosisTest, HostRebootEndsVms) {
   EXPECT_THAT(vxs({"vms"}), HasSubstr("ended by a host reboot"));
 }
 
-TEST_F(VxsDiagnosisTest, RolledUpRecordsGiveTheSameDiagnosis) {
+TEST_F(VxsDiagnosisTest, SquashedRecordsGiveTheSameDiagnosis) {
   writer->set_lag(600'000);
   constexpr DomId kToolstack = 7;  // Not dom0, whose changes are not squashed immediately.
   scenario.write(home(3) + "/name", "web", kToolstack);

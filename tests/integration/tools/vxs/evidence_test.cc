@@ -199,31 +199,6 @@ TEST_F(RecordedEvidence, LogOfVmIncludesCleanUpButNotSuccessors) {
   EXPECT_THAT(SampleTest::seqs(vxs({"log", "-r", "db"})), ElementsAre("12", "13", "14"));
 }
 
-TEST_F(RecordedEvidence, RollupsKeepRefusalsVmNodesAndWriteCounts) {
-  adjust_options = [](store::HistoryOptions& options) { options.max_size = 2U << 20U; };
-  reopen();
-  scenario.keep_versions = false;
-  expect_vm_filter_follows_uuid();
-  scenario.state(store::RequestRefused{
-      .domid = 11, .request = "RM", .error = "EACCES", .path = "/tool", .count = 3});
-  for (int i = 0; i < 100; ++i) scenario.write("/local/domain/11/data/x", std::to_string(i), 11);
-  const std::string until = std::to_string(scenario.last_seq());
-  scenario.time_step_us = 20'000'000;
-  for (int i = 0; i < 4000; ++i) {
-    scenario.write("/tool/key" + std::to_string(i % 40), std::to_string(i));
-    if (i % 20 == 19) flush();
-  }
-  const auto refused = SampleTest::parse_json_lines(vxs({"--json", "log", "--op", "refused"}));
-  ASSERT_EQ(refused.size(), 1U);
-  EXPECT_FALSE(refused[0]["squashed"].is_null()) << "the individual commit has not expired";
-  EXPECT_EQ(refused[0]["description"], "RM /tool refused 3 times: permission denied (EACCES)");
-  EXPECT_EQ(logged_values("1"), "12345");
-  EXPECT_THAT(vxs({"log", "--vm", "other"}), HasSubstr("×"));
-  EXPECT_THAT(vxs({"--json", "top", "--until", until}),
-              HasSubstr(R"("path":"/local/domain/11/data/x","change_count":100,)"));
-  (void)vxs({"fsck"});
-}
-
 TEST_F(RecordedEvidence, RefusalIsCommitWithoutChanges) {
   create_vm(1, "web", kUuid);
   scenario.state(store::RequestRefused{.domid = 1,

@@ -93,9 +93,12 @@ TEST_F(FsckTest, ReportsTreeThatViolatesLayout) {
   EXPECT_EQ(entries[3]["problem_count"], 3);
 }
 
-TEST_F(FsckTest, ReportsMisnamedConflictRef) {
-  repository_.set_ref("refs/conflicts/77", history_.failed_transaction);
-  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("refs/conflicts/77 points to commit"));
+TEST_F(FsckTest, ReportsFailedBranchThatRefersToAnotherCommit) {
+  const auto link = repository_.write_commit(repository_.write_object(GIT_OBJECT_TREE, ""),
+                                             {history_.create, history_.remove}, "vxenstored",
+                                             kFirstTime + 1000, "link\n\nSeq: 11\n");
+  repository_.set_ref("refs/heads/failed", link);
+  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("is not the transaction that belongs to"));
 }
 
 }  // namespace

@@ -25,7 +25,7 @@ class SameOwner(unittest.TestCase):
         self.shell(f"""
             printf '%s\\n' '/tool = ""' '/tool/a = "one"' >dump
             vxs ingest -o history.git dump
-            git init --bare archive.git
+            git init --bare --object-format=sha1 --initial-branch=main archive.git
             mkdir -p history.git/hooks history.git/vxenstored
             for hook in pre-push reference-transaction; do cp exploit history.git/hooks/$hook; done
             for key in core.sshCommand core.fsmonitor core.pager diff.external; do
@@ -59,19 +59,18 @@ class SameOwner(unittest.TestCase):
         self.assertIn("one", self.shell(f"echo main:tool/a | {self.git} cat-file --batch"))
         self.assertEqual(self.shell(f"{self.git} show missing || echo $?"), "128")
         self.shell(f"{self.git} log -p --ext-diff; {self.git} fsck --strict")
-        self.shell(f"{self.git} commit-graph write --reachable")
 
     def test_does_not_discard_output_files(self):
-        self.assertEqual(self.shell(f"{self.git} bundle create b main || echo $?"), "128")
-        self.shell(f"{self.git} bundle create - main >b; git bundle list-heads b")
+        self.assertEqual(self.shell(f"{self.git} archive -o b main || echo $?"), "128")
+        self.shell(f"{self.git} archive main >b; tar -tf b tool/a")
 
     def test_clones_and_fetches(self):
         for url in (f"file://{self.history}", f"xen1:{self.history}"):
             self.assertEqual(self.shell(f"""
                 export GIT_SSH=$PWD/ssh
                 git clone --mirror -u 'vxs git upload-pack' {url} clone
-                git -C clone fetch --upload-pack 'vxs git upload-pack'
-                git -C clone show main:tool/a
+                git --git-dir=clone fetch --upload-pack 'vxs git upload-pack'
+                git --git-dir=clone show main:tool/a
                 rm -r clone"""), "one")
 
     def test_archives_and_fetches_on_standby(self):

@@ -196,6 +196,9 @@ class OutputTest(unittest.TestCase):
         vxs("path", "/missing")
         vxs("retention")
         vxs("status")
+        (repository / "shallow").write_text(vxs("show", "HEAD~20")[0]["commit"] + "\n")
+        for query in (["log"], ["blame", "/local"], ["vms"]):
+            self.assertEqual(vxs(*query)[-1]["schema"], "expired/v1")
         self.assertEqual(vxs("fsck")[-1]["problem_count"], 0)
         # fsck reports a repository without refs as damaged.
         subprocess.run(["git", "--git-dir", repository, "update-ref", "-d", "refs/heads/main"], check=True)
@@ -246,7 +249,6 @@ class OutputTest(unittest.TestCase):
             ingested = self.vxs("ingest", self.dir / name, "-o", self.dir / f"{name}.git")[0]
             for query in (["log", "-p"], ["blame", "/a"]):
                 self.vxs(*query, options=["--repository", ingested["repository"]])
-        self.assertEqual(self.vxs("redact", "/tool/x", may_be_empty=True), [])
 
     def check_fleet(self):
         url, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))

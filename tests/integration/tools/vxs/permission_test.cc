@@ -88,7 +88,7 @@ class Unprivileged : public testing::Test {
                                           {"pin", "add", "name"},
                                           {"pin", "rm", "name"},
                                           {"pin", "list"},
-                                          {"redact", "--history", "/secret"},
+                                          {"redact", "--yes", "/secret"},
                                           {"web"}};
     for (const Arguments& command : commands) expect_denied(command);
     EXPECT_FALSE(std::filesystem::exists(file));

@@ -50,6 +50,7 @@ class QueryLatencyTest : public ::testing::Test {
 TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
   BusyHistoryOptions options;
   options.changes = support::run_size(options.changes);
+  options.epochs = 30;
   const std::string middle = std::to_string(write_busy_history(repository, options) / 2);
   measure({"log", "-n", "20"}, "data/key");
   measure({"log", "/tool/seldom"}, "create /tool/seldom 1");
@@ -71,6 +72,12 @@ TEST_F(QueryLatencyTest, QueriesStayWithinCpuThreshold) {
   measure({"vms", "-n", "10"}, "vm");
   measure({"vms", "early"}, "early (dom2)");
   measure({"vms", "--orphans"}, "orphan (dom32000)");
+  measure({"blame", "/tool/expired"}, "(expired)");
+  measure({"conflicts", "-n", "20"}, "conflicts with");
+  measure({"conflicts", "--until", middle, "-n", "20"}, "conflicts with");
+  measure({"--json", "conflicts", "-n", "200"}, "conflicts_with");
+  measure({"activity"}, "COMMITS");
+  measure({"names"}, "early");
   measure({"top"}, "changes");
   measure({"diff", "--starts", "first", "early"}, "");
   measure({"why"}, " among ");

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "store/history/reader/disk_usage.hh"
 #include "tests/support/history/history_fixture.hh"
 #include "tests/support/history/layout1_repository.hh"
 #include "tests/support/run_vxs.hh"
@@ -45,44 +46,59 @@ class VxsRetentionTest : public HistoryFixture {
   std::string config = scratch.path() + "/vxenstored.toml";
 };
 
-TEST_F(VxsRetentionTest, ReportsAgeAndProjectionPerResolution) {
+TEST_F(VxsRetentionTest, ReportsReachHolesAndPins) {
+  write(20);
+  const auto head = store::ObjectId::from_hex(git_ok(repository, "rev-parse main").substr(0, 40));
+  ASSERT_TRUE(writer->pin("early", head.value()));
   write(4000);
   const json report = retention_json();
   EXPECT_EQ(report["max_size_bytes"], 64U << 20U);
-  const std::string full_since = report["full"]["since"];
-  const std::string rollup_1m_since = report["rollup_1m"]["since"];
-  const std::string rollup_1h_since = report["rollup_1h"]["since"];
-  EXPECT_GT(full_since, rollup_1m_since);
-  EXPECT_THAT(rollup_1h_since, testing::StartsWith(kStartTimePrefix));
-  for (const char* resolution : {"full", "rollup_1m", "rollup_1h"}) {
-    SCOPED_TRACE(resolution);
-    EXPECT_GT(report[resolution]["size_bytes"], 0);
-    EXPECT_GT(report[resolution]["growth_bytes_per_day"], 0);
-    EXPECT_GT(report[resolution]["projected_days"], 1);
-  }
-  // The oldest remaining epoch starts right after the end of an expired one.
-  std::string epoch = git_ok(
-      repository, "for-each-ref refs/epochs --sort=committerdate --count=1 --format='%(refname)'");
-  if (epoch.ends_with('\n')) epoch.pop_back();
-  const std::string oldest = git_ok(
-      repository,
-      "log --first-parent --format='%aI %(trailers:key=Previous-Epoch,valueonly,separator=)' " +
-          epoch + " | awk 'NF == 2 { print first; exit } { first = $1 }'");
-  EXPECT_EQ(full_since.substr(0, 16), oldest.substr(0, 16));
-  const std::string text = vxs({"retention"}).out;
-  EXPECT_THAT(text, HasSubstr("every change"));
-  EXPECT_THAT(text, HasSubstr("The history is limited to 64 MiB"));
+  EXPECT_GT(report["size_bytes"], 1U << 20U);
+  EXPECT_LE(report["size_bytes"], 2U << 20U);
+  EXPECT_EQ(std::string(report["since"]).substr(0, 19),
+            lines(log("--format=%aI main")).back().substr(0, 19));
+  EXPECT_THAT(std::string(report["epochs"][0]["since"]), testing::StartsWith(kStartTimePrefix));
+  EXPECT_EQ(report["epochs"][0]["pins"], json::array({"early"}));
+  EXPECT_EQ(report["epochs"][1]["follows_hole"], true);
+  EXPECT_THAT(vxs({"retention"}).out,
+              testing::ContainsRegex("max-size 64 MiB.*\npinned .*: early\nhole "));
+  EXPECT_THAT(vxs({"status"}).out,
+              testing::ContainsRegex("retention +[0-9]+ years now; .* at the current rate"));
+  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("no problems found"));
+  std::filesystem::remove(repository + "/shallow");
+  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("shallow lacks the boundary"));
 }
 
-TEST_F(VxsRetentionTest, EstimatesAgeWhenPackGroupTimesAreMissing) {
-  write(200);
-  std::filesystem::remove(repository + "/vxenstored/pack-groups");
-  reopen();
-  const json report = retention_json();
-  const std::string end = git_ok(repository,
-                                 "for-each-ref refs/epochs --sort=committerdate --count=1 "
-                                 "--format='%(committerdate:iso-strict)'");
-  EXPECT_EQ(std::string(report["full"]["since"]).substr(0, 16), end.substr(0, 16));
+TEST_F(VxsRetentionTest, ProjectionMatchesActualReachAndFollowsCurrentRate) {
+  const auto now_us = [this] { return scenario.records().back().commit.time_us; };
+  const auto measure = [&] { return store::reader::measure_history(repository, now_us()).value(); };
+  const auto projected_days = [&] {
+    return project_retention(measure(), {.max_size = 2U << 20U}).value().days;
+  };
+  write(1000);
+  const double projected = projected_days();
+  write(4000);
+  EXPECT_NEAR(static_cast<double>(now_us() - measure().since_us) / 86'400e6, projected,
+              projected / 5);
+  scenario.time_step_us /= 4;
+  write(800);
+  EXPECT_NEAR(projected_days(), projected / 4, projected / 20);
+}
+
+TEST(RetentionProjection, UsesTightestLimitAndExcludesPinnedEpochs) {
+  using Limit = store::reader::Projection::Limit;
+  store::reader::HistoryUsage usage{
+      .epochs = {{.epoch = {}, .bytes = 200}}, .bytes = 200, .bytes_per_day = 10};
+  const auto project = [&usage](const store::reader::RetentionLimits& limits) {
+    const auto projection = project_retention(usage, limits).value();
+    return std::pair(projection.days, projection.limit);
+  };
+  EXPECT_FALSE(project_retention(usage, {}));
+  EXPECT_EQ(project({800, 0, 10'000}), std::pair(70.0, Limit::kMaxSize));
+  EXPECT_EQ(project({800, 86'400, 10'000}), std::pair(1.0, Limit::kMaxAge));
+  EXPECT_EQ(project({800, 0, -120}), std::pair(7.0, Limit::kDiskSpace));
+  usage.epochs[0].pins = {"kept"};
+  EXPECT_EQ(project({.max_size = 800}), std::pair(50.0, Limit::kMaxSize));
 }
 
 TEST_F(VxsRetentionTest, CommandsRefuseLayoutVersion1) {

@@ -110,6 +110,7 @@ TEST(ReportFilter, MasksNestedAndBase64Strings) {
 TEST_F(SecretsTest, HistoryIsMaskedByDefault) {
   add_vm();
   EXPECT_FALSE(history_has_secret());
+  EXPECT_THAT(vxs({"redact", "--dry-run"}).out, testing::HasSubstr("No epoch holds"));
   EXPECT_EQ(vxs({"at", "now", "read", kParams}).out, std::string(kMasked) + '\n');
   EXPECT_EQ(get(kParams), kTarget);
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
@@ -184,10 +185,9 @@ TEST_F(SecretsTest, RedactWithoutPathCleansExistingHistory) {
   disable_redaction();
   add_vm();
   ASSERT_TRUE(history_has_secret());
-  const VxsResult outcome = vxs({"redact", "--history"});
+  const VxsResult outcome = vxs({"redact", "--yes"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
-  EXPECT_THAT(outcome.out, testing::StartsWith(
-                               "Removed passwords, clipboard contents and other credentials from"));
+  EXPECT_THAT(outcome.out, testing::HasSubstr("Deleted 1 epoch."));
   EXPECT_FALSE(history_has_secret());
   EXPECT_EQ(vxs({"at", "now", "read", kParams}).out, std::string(kMasked) + '\n');
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);

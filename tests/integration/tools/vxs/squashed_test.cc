@@ -203,9 +203,9 @@ TEST_F(VxsSquashedTest, Bug_UnknownConflictCauseIsNotReportedAsDom0) {
   auto& with_known_seq = scenario.conflict({}, 9, 1, "/b", 2);
   with_known_seq.conflict.blocking_domid = kDomIdInvalid;
   flush();
-  EXPECT_EQ(log("-1 --format='%(trailers:key=Conflicts-With)' refs/conflicts/8"),
+  EXPECT_EQ(log("-1 --format='%(trailers:key=Conflicts-With)' failed~^2"),
             "Conflicts-With: seq=unknown domain=unknown request=READ path=/b\n\n");
-  EXPECT_EQ(log("-1 --format='%(trailers:key=Conflicts-With)' refs/conflicts/9"),
+  EXPECT_EQ(log("-1 --format='%(trailers:key=Conflicts-With)' failed^2"),
             "Conflicts-With: seq=2 domain=unknown request=READ path=/b\n\n");
   const std::string text = vxs({"conflicts"}).out;
   EXPECT_THAT(text, HasSubstr("READ /b conflicts with an unknown change"));
@@ -215,7 +215,11 @@ TEST_F(VxsSquashedTest, Bug_UnknownConflictCauseIsNotReportedAsDom0) {
       << "dom0 is the known cause of only the conflict of dom6";
   const auto entries = parse_json_lines(vxs({"--json", "conflicts", "--domain", "9"}).out);
   ASSERT_EQ(entries.size(), 2U);
-  const json expected{{"seq", nullptr}, {"domid", nullptr}, {"request", "READ"}, {"path", "/b"}};
+  const json expected{{"seq", nullptr},
+                      {"domid", nullptr},
+                      {"request", "READ"},
+                      {"path", "/b"},
+                      {"has_expired", false}};
   EXPECT_TRUE(entries[0]["conflicts_with"] == expected || entries[1]["conflicts_with"] == expected)
       << text;
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);

@@ -101,7 +101,6 @@ TEST_F(StatusTest, ReportsMissingDaemonAndShowsHistory) {
   EXPECT_THAT(run.out, HasSubstr("last change #11 at "));
   const VxsResult all = vxs({"status", "--all"});
   EXPECT_THAT(all.out, HasSubstr("  seq:                         11\n"));
-  EXPECT_THAT(all.out, HasSubstr("  failed-transactions:         1\n"));
 }
 
 TEST_F(StatusTest, AllPrintsEveryDaemonStatusField) {

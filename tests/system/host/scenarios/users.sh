@@ -28,17 +28,17 @@ check "the daemon gets the supervisor's OOM score" within 90 grep -qx -- -900 "/
 check 'and its limits' within 90 grep -q 'open files *200000' "/proc/$(daemon_pid)/limits"
 
 check 'vxs git reads the history' within 30 vxs git show main:tool/rotated
-run git clone --quiet --mirror -u 'vxs git upload-pack' file://$history /root/clone.git
-check 'the clone is complete' equal "$(git -C /root/clone.git show main:tool/rotated)" 1
+run env GIT_DEFAULT_REF_FORMAT=files git clone --quiet --mirror -u 'vxs git upload-pack' file://$history /root/clone.git
+check 'the clone is complete' equal "$(git --git-dir=/root/clone.git show main:tool/rotated)" 1
 
 mkdir -p /etc/vxenstored /etc/systemd/system/vxenstored-archive.service.d
 printf '[Service]\nReadWritePaths=/srv\n' >/etc/systemd/system/vxenstored-archive.service.d/test.conf
 echo ARCHIVE=/srv/archive.git >/etc/vxenstored/archive.conf
-git init --quiet --bare /srv/archive.git
+GIT_DEFAULT_REF_FORMAT=files git init --quiet --bare --object-format=sha1 --initial-branch=main \
+  /srv/archive.git
 chown -R vxenstored-history: /srv/archive.git
 systemctl daemon-reload
-run systemctl start vxenstored-archive vxenstored-commit-graph
+run systemctl start vxenstored-archive
 check 'the archive is complete' equal "$(vxs --repository /srv/archive.git git show main:tool/rotated)" 1
-check 'the commit-graph exists' test -d $history/objects/info/commit-graphs
 check "Git ran only as the history's user" equal "$(find $history /srv/archive.git ! -user vxenstored-history)" ''
 check 'vxs status finds no problems' vxs status

@@ -38,7 +38,7 @@ TEST(Markers, ShutdownMarkerIsUsedOnlyWithValidChecksum) {
     return ShutdownMarker::take(*env, dir.path()).value_or(ShutdownMarker{}).last_seq;
   };
   EXPECT_EQ(seq_from(bytes), 120U);
-  EXPECT_EQ(seq_from(with_changed_byte(bytes, 1, 2)), 120U);
+  EXPECT_EQ(seq_from(with_changed_byte(bytes, 1, 2)), 0U);
   EXPECT_EQ(seq_from(with_changed_byte(bytes, 1, 3)), 0U);
   EXPECT_EQ(seq_from("120 b\n"), 0U);
 }
@@ -50,7 +50,7 @@ TEST(Markers, SavedConfigurationIsIgnoredIfCorrupt) {
     return saved ? saved->startup.at(0).text : "none";
   };
   EXPECT_EQ(text_from(with_checksum(fields)), "a = 1");
-  EXPECT_EQ(text_from(with_changed_byte(with_checksum(fields), 9, 2)), "a = 1");
+  EXPECT_EQ(text_from(with_changed_byte(with_checksum(fields), 9, 2)), "none");
   EXPECT_EQ(text_from(with_changed_byte(with_checksum(fields), 9, 3)), "none");
   EXPECT_EQ(text_from(fields), "a = 1") << "an earlier version";
 }

@@ -67,7 +67,6 @@ TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
                                                           {"on-reboot", "'restore'"},
                                                           {"log-level", "'debug'"},
                                                           {"history.guest-burst", "'65537K'"},
-                                                          {"history.guest-rate", "'7M/day'"},
                                                           {"xen", "'off'"},
                                                           {"confinement", "false"},
                                                           {"replication.journal", "true"},

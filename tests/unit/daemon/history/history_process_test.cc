@@ -57,7 +57,7 @@ TEST_F(RestoredTree, IsRejectedIfAnyByteOfItsFileChanges) {
   }
 }
 
-TEST(CommandQueue, OffersCommandsInOrderAndTracksRedactions) {
+TEST(CommandQueue, OffersCommandsInOrderAndKeepsTheirResults) {
   CommandQueue queue;
   const std::uint64_t redact = queue.add({"redact", "/a"});
   const std::uint64_t unpin = queue.add({"unpin", "x"});
@@ -65,14 +65,12 @@ TEST(CommandQueue, OffersCommandsInOrderAndTracksRedactions) {
 
   pb::Progress progress;
   progress.set_command_id(redact);
-  progress.set_redact_total_bytes(10);
   queue.update(progress);
-  EXPECT_EQ(queue.status(redact), "running 0 10");
+  EXPECT_EQ(queue.status(unpin), "pending");
   EXPECT_EQ(queue.next()->id, unpin);
 
   progress.set_command_id(unpin);
   progress.set_command_error("no such pin");
-  progress.set_redact_total_bytes(0);
   queue.update(progress);
   EXPECT_EQ(queue.status(redact), "done");
   EXPECT_EQ(queue.status(unpin), "error no such pin");

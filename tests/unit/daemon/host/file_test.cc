@@ -7,6 +7,7 @@
 #include <regex>
 
 #include "daemon/config/file.hh"
+#include "daemon/config/history_size.hh"
 #include "protocol/credentials.hh"
 #include "protocol/path_glob.hh"
 #include "tests/support/contents.hh"
@@ -82,10 +83,9 @@ TEST_F(File, HistoryAcceptsBooleanOrTable) {
   EXPECT_FALSE(config.history_enabled);
   EXPECT_THAT(config.redact, ElementsAre("/vm/*/pw", "/keys/**"));
   EXPECT_TRUE(parse_valid({"--config", write_file("")}).redact.empty());
-  const Config quota_config = parse_valid(
-      {"--config", write_file("[history]\nguest-burst = '0M'\nguest-rate = '7M/day'\n")});
+  const Config quota_config =
+      parse_valid({"--config", write_file("[history]\nguest-burst = '0M'\n")});
   EXPECT_EQ(quota_config.guest_burst_bytes, 0U);
-  EXPECT_EQ(quota_config.guest_bytes_per_day, 7U << 20);
   EXPECT_THAT(file_error("[history]\nguest-burst = -1\n"),
               HasSubstr(":2: invalid value '-1' for 'history.guest-burst'"));
   const KeepFree size =
@@ -166,11 +166,6 @@ TEST_F(File, SizesAcceptUnits) {
   EXPECT_EQ(history("max-size = '1K'").history_max_size.mib, 1U) << "0 would mean unlimited";
   EXPECT_EQ(history("max-size = 0").history_max_size.mib, 0U);
   EXPECT_EQ(history("guest-burst = '1.5 MiB'").guest_burst_bytes, 3U << 19);
-  EXPECT_EQ(history("guest-rate = '1M/hour'").guest_bytes_per_day, 24U << 20);
-  for (const std::string rate : {"100M", "100/day", "100M/", "100M/2d", "1T/hour"}) {
-    EXPECT_THAT(file_error("[history]\nguest-rate = '" + rate + "'\n"),
-                HasSubstr("\"100MiB/day\""));
-  }
   EXPECT_THAT(file_error("journal-max-size = 256\n"), HasSubstr("from 4 MiB to 1 TiB with a unit"));
 }
 
@@ -220,8 +215,10 @@ TEST_F(File, HistoryInMemoryIsAlwaysLimited) {
   EXPECT_EQ(limit_mib("", 0), 64U);
   EXPECT_EQ(limit_mib("max-size = '1G'", 50'000), 1024U);
   EXPECT_EQ(limit_mib("max-size = 0", 1000), 250U);
-  EXPECT_EQ(parse("").guest_burst_bytes, 4 * kMib);
-  EXPECT_EQ(parse("guest-burst = '9M'").guest_burst_bytes, 9 * kMib);
+  EXPECT_EQ(guest_quota_bytes(parse("").guest_burst_bytes, 256 * kMib), 4 * kMib);
+  EXPECT_EQ(guest_quota_bytes(kMib, 256 * kMib), kMib);
+  EXPECT_EQ(guest_quota_bytes(0, 256 * kMib), 0U);
+  EXPECT_EQ(guest_quota_bytes(9 * kMib, 0), 9 * kMib);
 }
 
 TEST_F(File, UnknownKeySuggestsClosestMatch) {
@@ -361,7 +358,6 @@ TEST_F(File, UncommentedExampleMatchesDefaults) {
   EXPECT_EQ(uncommented.keep_free, defaults.keep_free);
   EXPECT_EQ(uncommented.history_max_size, defaults.history_max_size);
   EXPECT_EQ(uncommented.guest_burst_bytes, defaults.guest_burst_bytes);
-  EXPECT_EQ(uncommented.guest_bytes_per_day, defaults.guest_bytes_per_day);
   EXPECT_EQ(uncommented.log_level, defaults.log_level);
   EXPECT_EQ(uncommented.xen, defaults.xen);
   EXPECT_EQ(uncommented.keep_orphans, defaults.keep_orphans);

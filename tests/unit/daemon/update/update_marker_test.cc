@@ -55,7 +55,7 @@ TEST(UpdateMarker, VerifiesChecksumUnlessEarlierVersionWroteMarker) {
     EXPECT_EQ(::pwrite(fd.get(), &seq, sizeof seq, kSeqOffset), 8);
     return UpdateMarker::read(fd.get()).value_or(UpdateMarker{}).seq;
   };
-  EXPECT_EQ(seq_after_writing(sample().seq ^ 0x100), sample().seq);
+  EXPECT_EQ(seq_after_writing(sample().seq ^ 0x100), 0U);
   EXPECT_EQ(seq_after_writing(sample().seq ^ 0x300), 0U);
   const std::string padding(17, '\0');
   ASSERT_EQ(::pwrite(fd.get(), padding.data(), padding.size(), 1024 - 17), 17);

@@ -17,24 +17,23 @@ TEST(ChecksumLine, HasStableFormat) {
   EXPECT_EQ(verify_checksum("123456789#crc32c=e3069283\n").state, ChecksumState::kIntact);
 }
 
-TEST(ChecksumLine, CorrectsAnySingleBit) {
+TEST(ChecksumLine, DetectsAnySingleBit) {
   for (const std::string& contents : {std::string(), std::string("epoch 1234\n\0\xff", 13)}) {
     const std::string bytes = with_checksum(contents);
     for (std::size_t bit = 0; bit < 8 * bytes.size(); ++bit) {
       const CheckedContents file = verify_checksum(with_flipped_bit(bytes, bit));
-      EXPECT_EQ(file.state, ChecksumState::kCorrected) << bit;
-      EXPECT_EQ(file.contents, contents) << bit;
+      EXPECT_EQ(file.state, ChecksumState::kCorrupt) << bit;
     }
   }
 }
 
-TEST(ChecksumLine, NeverReturnsWrongContentsForTwoFlippedBits) {
+TEST(ChecksumLine, DetectsAnyTwoFlippedBits) {
   const std::string contents = "1234 boot-id\n";
   const std::string bytes = with_checksum(contents);
   for (std::size_t first = 0; first < 8 * bytes.size(); ++first) {
     for (std::size_t second = 0; second < first; ++second) {
       const auto file = verify_checksum(with_flipped_bit(with_flipped_bit(bytes, first), second));
-      ASSERT_TRUE(file.is_corrupt() || file.contents == contents) << first << ' ' << second;
+      ASSERT_TRUE(file.is_corrupt()) << first << ' ' << second;
     }
   }
 }

@@ -11,6 +11,5 @@ vxs_test(history_test
     revision_test.cc
     squash_policy_test.cc
     tree_view_test.cc
-    write_coalescer_test.cc
   LINK vxs_test_history
   LABELS sanitize)

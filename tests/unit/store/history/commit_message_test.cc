@@ -33,8 +33,7 @@ class MessageGenerator {
                           .range = maybe(RecordRange{number(), number(), flip(), number()}),
                           .conflict = maybe(conflict()),
                           .split = text(),
-                          .previous_epoch = maybe(number()),
-                          .rollup_start = maybe(number()),
+                          .marker = text(),
                           .gap = maybe(RecordRange{number(), number()}),
                           .missing_changes = maybe(number()),
                           .reason = text(),
@@ -43,10 +42,10 @@ class MessageGenerator {
     while (flip()) {
       message.records.push_back({number(), maybe(time()), maybe(domain()), maybe(number()),
                                  maybe(time()), maybe(number()), maybe(number()), connection(),
-                                 text(), text(), message.requests.size()});
+                                 text(), message.requests.size()});
       add_requests(message);
     }
-    if (message.records.empty()) message.domain_event = text();
+    message.domain_event = text();
     while (flip()) message.became_directories.push_back(path());
     if (flip()) message.other_lines.push_back({0, keep("X-Future: " + std::string(text()))});
     return message;
@@ -170,7 +169,6 @@ TEST(CommitMessage, ToleratesArbitraryText) {
     const std::string text = "s\n\n" + generator.hostile_bytes() + generator.hostile_bytes();
     EXPECT_TRUE(CommitMessage::parse(text).format().starts_with("s\n\n"));
     EXPECT_EQ(CommitMessage::parse_strict(text).subject, "s");
-    EXPECT_EQ(replace_request_values(text, [](const auto&) { return std::nullopt; }), text);
   }
 }
 

@@ -1,0 +1,120 @@
+#!/usr/bin/python3
+"""Moves the boundary of expired history through real recordings. See README.md."""
+
+import json
+import lzma
+import os
+import pathlib
+import subprocess
+import tempfile
+import unittest
+
+from why_test import RECORDINGS, VXS, read_marks, revision
+
+STRIDE = int(os.environ.get("VXS_STRIDE", "10"))
+# The evidence for these marks leaves no trace in the tree: earlier crashes, a request that was
+# cleared again, and a refusal. Once it has expired, vxs reports the remaining state, with a note.
+TRACELESS = {
+    "crash-loop.looping": "in_progress",
+    "shutdown-ignored.waiting": "healthy",
+    "shutdown-ignored.failed": "healthy",
+    "suspend-unanswered.failed": "healthy",
+    "backend-node-quota.driver-domain": "healthy",
+}
+
+
+class BoundaryTest(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="vxs-boundary-")))
+        self.repository = None
+
+    def git(self, *arguments, **options):
+        environment = os.environ | {"GIT_DEFAULT_REF_FORMAT": "files", "GIT_DEFAULT_HASH": "sha1"}
+        command = ["git", "-C", self.repository, *arguments]
+        return subprocess.check_output(command, env=environment, **options).decode()
+
+    def load(self, group):
+        """Imports a recording. Returns the ID and sequence number of its commits, oldest first."""
+        self.repository = self.directory / group
+        self.repository.mkdir()
+        self.git("init", "--quiet", "--bare", "--initial-branch=main")
+        stream = lzma.decompress((RECORDINGS / f"vxenstored/{group}.fast-export.xz").read_bytes())
+        self.git("fast-import", "--quiet", input=stream)
+        words = self.git("log", "--first-parent", "--reverse",
+                         "--format=%H %(trailers:key=Seq,key=After-Seq,valueonly)").split()
+        return list(zip(words[::2], map(int, words[1::2])))
+
+    def vxs(self, *arguments):
+        """Returns the objects that vxs prints. There must be some, unless they have expired."""
+        command = [VXS, "--json", "--repository", self.repository, *map(str, arguments)]
+        result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        self.assertIn(result.returncode, (0, 1, 4, 5), result.stderr)
+        if result.returncode != 0 and not result.stdout:
+            self.assertIn("expired", result.stderr, arguments)
+        return [json.loads(line) for line in result.stdout.splitlines()]
+
+    def test_commands_on_shallow_clones(self):
+        commits = self.load("basic")
+        original = self.repository
+        log, blame = self.vxs("log", "-p"), self.vxs("blame", "/")
+        for depth in range(1, len(commits) - 10, 2 * STRIDE):
+            with self.subTest(depth=depth):
+                clone = self.directory / f"depth{depth}"
+                self.git("clone", "--quiet", "--bare", f"--depth={depth}", f"file://{original}", clone)
+                self.repository = clone
+                self.check_commands(log, blame)
+
+    def check_commands(self, full_log, full_blame):
+        *blame, expired = self.vxs("blame", "/")
+        seq = expired["last_seq"]
+        self.assertEqual([(node["seq"], node["author"]) for node in blame],
+                         [(node["seq"], node["author"]) if node["seq"] > seq else (None, None)
+                          for node in full_blame])
+        self.assertEqual([(entry["commit"], entry["changes"]) for entry in self.vxs("log", "-p")[:-1]],
+                         [(entry["commit"], entry["changes"]) for entry in full_log if entry["seq"] > seq])
+        for command in ("log", "top", "activity", "names", "vms", "why"):
+            self.assertIn(self.vxs(command)[-1:], ([], [expired]), command)
+        self.assertTrue(self.vxs("at", seq, "ls", "/local"))
+        self.assertEqual(self.vxs("show", seq) + self.vxs("at", seq - 1, "ls", "/"), [])
+        for query in (["diff", seq], ["show"], ["conflicts"], ["log", "--vm", "vm02"],
+                      ["diff", "--starts", "vm01", "vm02"]):
+            self.vxs(*query)
+        for vm in self.vxs("vms")[-2:-1]:
+            if vm["incarnation"]:
+                found = self.vxs("why", f"dom{vm['domid']}#{vm['incarnation']}")
+                self.assertEqual(found[0]["summary"], vm["summary"])
+
+    def test_no_verdict_is_wrong(self):
+        for path in sorted(RECORDINGS.glob("vxenstored/*.marks")):
+            commits = self.load(path.stem)
+            shallow = self.repository / "shallow"
+            for number, (label, (vm, time)) in enumerate(read_marks(path).items()):
+                shallow.unlink(missing_ok=True)
+                query = ("why", vm, "--at", revision(time))
+                [truth] = self.vxs(*query)
+                own = {entry["seq"] for entry in self.vxs(
+                    "log", "--vm", f"dom{truth['domid']}", "--since", truth["start_time"], "--until", revision(time))}
+                for commit, seq in [each for each in commits if each[1] in own][number % STRIDE::STRIDE]:
+                    shallow.write_text(commit + "\n")
+                    with self.subTest(label, boundary=seq):
+                        self.check_diagnosis(label, truth, self.vxs(*query))
+
+    def check_diagnosis(self, label, truth, objects):
+        if not objects:
+            self.assertFalse(truth["exists"])
+            return
+        [found] = objects
+        self.assertTrue(any("expired" in note["message"] for note in found["notes"]))
+        self.assertIsNone(found["start_time"])
+        if found["verdict"] == "unknown":
+            # A VM that works must not become a problem merely by outliving the history.
+            self.assertFalse(truth["verdict"] == "healthy" and truth["exists"], found["summary"])
+        elif found["verdict"] != TRACELESS.get(label):
+            self.assertEqual(found["verdict"], truth["verdict"], found["summary"])
+            if cause := found["cause"]:
+                real = [(finding["kind"], finding["device"]) for finding in truth["findings"]]
+                self.assertIn((cause["kind"], cause["device"]), real, found["summary"])
+
+
+if __name__ == "__main__":
+    unittest.main()
