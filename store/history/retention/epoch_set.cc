@@ -166,17 +166,6 @@ Result<void> EpochSet::set_start(const EpochBoundary& start) {
   return apply();
 }
 
-Result<void> EpochSet::correct_times(std::int64_t now_us) {
-  constexpr std::int64_t kToleranceUs = 86'400 * kSecondUs;
-  bool has_changed = false;
-  for (Epoch& epoch : epochs_) {
-    if (epoch.start.time_us <= now_us + kToleranceUs) continue;
-    epoch.start.time_us = now_us;
-    has_changed = true;
-  }
-  return has_changed ? write_epochs(files_, epochs_) : Result<void>{};
-}
-
 Result<void> EpochSet::drop(const std::set<EpochNumber>& numbers) {
   if (VXS_TRY(needs_adoption()))
     return io_error("cannot expire history: another program has moved its objects");

@@ -57,8 +57,6 @@ class EpochSet {
   /// Sets the start of the current epoch, if it began without a commit. Call it between publishing
   /// its first pack and updating the branches.
   [[nodiscard]] Result<void> set_start(const EpochBoundary& start);
-  /// Moves start times that are far in the future back to `now_us`, so that their epochs can age.
-  [[nodiscard]] Result<void> correct_times(std::int64_t now_us);
 
   /// Deletes epochs, and the refs that point into them. Ignores the current epoch.
   [[nodiscard]] Result<void> drop(const std::set<EpochNumber>& numbers);

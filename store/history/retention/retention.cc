@@ -7,6 +7,7 @@
 
 #include "protocol/escape.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/time_text.hh"
 #include "store/history/format/pin_names.hh"
 
 namespace vxs::store {
@@ -16,6 +17,11 @@ namespace {
 /// Also applies without a size limit, because damage, secrets and low disk space cost whole epochs.
 constexpr std::uint64_t kMaxEpochCapacity = 256U << 20U;
 constexpr std::uint64_t kMinEpochCapacity = 16U << 10U;
+
+/// Returns true if the clock was set back by more than a day. Either time may be the wrong one.
+bool starts_in_future(const Epoch& epoch, std::int64_t now_us) noexcept {
+  return epoch.start.time_us - now_us > 86'400 * kSecondUs;
+}
 
 }  // namespace
 
@@ -110,7 +116,18 @@ bool Retention::is_epoch_full() const {
 bool Retention::is_epoch_old(std::int64_t time_us) const noexcept {
   const std::int64_t start_us = epochs_.current().start.time_us;
   return limits_.max_age_us != 0 && start_us != 0 &&
-         time_us - start_us >= limits_.max_age_us / kEpochsPerAgeLimit;
+         (time_us - start_us >= limits_.max_age_us / kEpochsPerAgeLimit ||
+          starts_in_future(epochs_.current(), time_us));
+}
+
+EpochNumber Retention::find_newest_too_old(std::int64_t now_us) const {
+  EpochNumber newest = 0;
+  for (const Epoch& epoch : epochs_.ended()) {
+    if (is_pinned(epoch) || starts_in_future(epoch, now_us)) continue;
+    if (now_us - epoch.start.time_us < limits_.max_age_us) break;
+    newest = epoch.number;
+  }
+  return newest;
 }
 
 std::set<EpochNumber> Retention::select_expired(std::int64_t now_us, std::uint64_t incoming) {
@@ -127,9 +144,8 @@ std::set<EpochNumber> Retention::select_expired(std::int64_t now_us, std::uint64
     }
   };
   if (limits_.max_age_us != 0) {
-    shrink_to(0, [&](const Epoch& epoch) {
-      return !is_pinned(epoch) && now_us - epoch.start.time_us >= limits_.max_age_us;
-    });
+    const EpochNumber newest = find_newest_too_old(now_us);
+    shrink_to(0, [&](const Epoch& epoch) { return !is_pinned(epoch) && epoch.number <= newest; });
   }
   shrink_to(retained_bytes(max_size_), [&](const Epoch& epoch) {
     return !is_pinned(epoch) || pinned > max_size_ / kPinnedSizeDivisor;
@@ -152,7 +168,6 @@ std::set<EpochNumber> Retention::select_expired(std::int64_t now_us, std::uint64
 }
 
 Result<void> Retention::expire(std::int64_t now_us, std::uint64_t incoming) {
-  if (limits_.max_age_us != 0) VXS_TRY(epochs_.correct_times(now_us));
   // The size of the index and of the epochs that were set aside.
   const auto other_bytes = [this] {
     return total_bytes([](const Epoch&) { return true; }) - compactor_.bytes_in_use();

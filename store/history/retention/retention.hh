@@ -54,6 +54,9 @@ class Retention {
   /// The size of the epoch's packs and index files.
   [[nodiscard]] std::uint64_t bytes(const Epoch& epoch) const;
   [[nodiscard]] std::uint64_t total_bytes(const Filter& filter) const;
+  /// Returns the epoch up to which the maximum age is exceeded, or 0. Epochs expire in order, even
+  /// if a wrong clock has dated some of them.
+  [[nodiscard]] EpochNumber find_newest_too_old(std::int64_t now_us) const;
   [[nodiscard]] std::set<EpochNumber> select_expired(std::int64_t now_us, std::uint64_t incoming);
 
   RepositoryFiles& files_;

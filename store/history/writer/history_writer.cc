@@ -172,9 +172,9 @@ Result<void> HistoryWriter::start_epoch_at(std::int64_t time_us) {
 Result<void> HistoryWriter::start_epoch_if_old(std::int64_t time_us) {
   if (!retention_->is_epoch_old(time_us) || needs_snapshot_ || branches_->head().commit.is_null())
     return {};
-  time_us = std::min(time_us, now_us());  // The clock may have been corrected since the record.
-  return retention_->is_epoch_old(time_us) ? repair_on_damage(start_epoch_at(time_us))
-                                           : Result<void>{};
+  const std::int64_t now = now_us();  // The clock may have been corrected since the record.
+  if (!retention_->is_epoch_old(now)) return {};
+  return repair_on_damage(start_epoch_at(std::min(time_us, now)));
 }
 
 Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,

@@ -77,6 +77,20 @@ TEST_F(HistoryAgeTest, ClockThatIsSetBackNeitherDeletesNorPreventsExpiry) {
   expect_valid();
 }
 
+TEST_F(HistoryAgeTest, Bug_BootWithClockInThePastDeletesNothing) {
+  idle(4);
+  now -= 1000 * kMaxAge;
+  reopen();
+  run_round();
+  now += 1000 * kMaxAge;  // NTP corrects the clock.
+  run_round();
+  idle(19);
+  expect_records_after(0, repository);
+  idle(5);
+  EXPECT_FALSE(holds_round(3));
+  expect_valid();
+}
+
 TEST_F(HistoryAgeTest, RecordsFromTheFutureDeleteNothing) {
   now += 1000 * kMaxAge;
   generate_round();
