@@ -21,6 +21,7 @@ std::string_view leading_components(std::string_view path, int count) noexcept {
 /// Returns the subtree to list for `path`, if `guest` already has `count` entries.
 std::string_view choose_subtree(DomId guest, std::string_view path, std::ptrdiff_t count) {
   constexpr std::ptrdiff_t kMaxNarrow = 8;
+  constexpr std::ptrdiff_t kMaxWithinDomains = 16;
   constexpr std::ptrdiff_t kMaxEntries = 24;
   constexpr std::size_t kMaxLength = 160;
   std::string_view narrow = path;
@@ -30,6 +31,8 @@ std::string_view choose_subtree(DomId guest, std::string_view path, std::ptrdiff
     wide = leading_components(path, 3);
   } else if (path.starts_with("/local/domain/")) {
     wide = leading_components(path, 6);  // /local/domain/0/backend/TYPE/GUEST
+    // A directory that another guest shares must not let this one discredit the whole tree.
+    if (count >= kMaxWithinDomains || wide.size() > kMaxLength) wide = leading_components(path, 3);
   }
   if (count < kMaxNarrow && narrow.size() <= kMaxLength) return narrow;
   return count < kMaxEntries && wide.size() <= kMaxLength ? wide : "/";

@@ -5,6 +5,7 @@
 #include <random>
 #include <regex>
 
+#include "store/history/format/stale_paths.hh"
 #include "store/history/reader/blame.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/check.hh"
@@ -339,6 +340,18 @@ TEST_F(HistoryOverQuotaTest, RewriteIsNotComparedWithAStaleValue) {
   flush_aggregate();
   EXPECT_EQ(lines(log("--oneline --author='<dom6@'")).size(), 1U);
   EXPECT_EQ(image_of_commit(repository, "main"), image_with_omitted("/data/full$"));
+}
+
+TEST(StalePaths, Bug_SharedDirectoryDoesNotMakeOtherDomainsStale) {
+  for (const std::string& name : {std::string("short"), std::string(200, 'x')}) {
+    store::StalePaths stale;
+    for (int i = 0; i < 100; ++i) {
+      const std::string path = "/local/domain/6/data/" + name + std::to_string(i);
+      stale.add(5, path);
+      EXPECT_TRUE(stale.covers(path));
+    }
+    EXPECT_FALSE(stale.covers("/local/domain/7/name"));
+  }
 }
 
 TEST_F(HistoryOverQuotaTest, StalePathsAreListedUntilTheTreeHasCaughtUp) {
