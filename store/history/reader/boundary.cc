@@ -2,68 +2,11 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <tuple>
-
 #include "store/base/time_text.hh"
-#include "store/history/format/epochs.hh"
-#include "store/history/format/message_builder.hh"
-#include "store/history/git/commit_object.hh"
 #include "store/history/reader/revision.hh"
 
 namespace vxs::store::reader {
 namespace {
-
-/// Returns the last commit of the newest epoch before `boundary`, if one has survived.
-Result<std::optional<CommitHead>> find_commit_before_hole(const Repository& repository,
-                                                          const CommitHead& boundary) {
-  // A clone has no list of epochs. The times order the markers of an idle host.
-  const auto position = [](const CommitHead& commit) {
-    return std::tuple(commit.seq, commit.committer_time, commit.time_us);
-  };
-  const bool is_on_failed = boundary.tree == ObjectHasher().hash(ObjectType::kTree, "");
-  const auto refs =
-      VXS_TRY(repository.refs(epoch_ref_prefix(is_on_failed ? kFailedBranch : kMainBranch)));
-  std::optional<CommitHead> found;
-  for (const GitRefName& ref : refs) {
-    // An epoch that has just expired, or is damaged, must not make newer ones unreadable.
-    const auto end = parse_commit_head(
-        ref.target, repository.object(ref.target, GIT_OBJECT_COMMIT).value_or(""));
-    if (!end || position(*end) >= position(boundary)) continue;
-    if (!found || position(*end) > position(*found)) found = *end;
-  }
-  return found;
-}
-
-std::string format_boundary_snapshot(const CommitHead& boundary, const ParsedCommit& stored,
-                                     const std::optional<CommitHead>& before) {
-  CommitMessage message{.after_seq = boundary.seq,
-                        .time_us = boundary.time_us,
-                        .reason = kBoundaryReason,
-                        .boot_id = boot_id_trailer(stored.message)};
-  std::string subject = fmt::format("snapshot: history up to #{} has expired", boundary.seq);
-  std::vector<ObjectId> parents;
-  if (before) {
-    parents.push_back(before->id);
-    message.gap =
-        RecordRange{.first = std::min(before->seq + 1, boundary.seq), .last = boundary.seq};
-    subject =
-        fmt::format("gap: history from #{} to #{} has expired", message.gap->first, boundary.seq);
-  }
-  if (boundary.gap)
-    subject += fmt::format(" ({})", find_trailer(stored.message, TrailerKey::kReason));
-  message.subject = subject;
-  const std::string daemon = format_daemon_identity(stored.host);
-  std::string text;
-  append_commit(text, {.tree = stored.tree,
-                       .parents = parents,
-                       .author = daemon,
-                       .author_time = stored.author_time,
-                       .committer = daemon,
-                       .committer_time = stored.committer_time,
-                       .message = message.format()});
-  return text;
-}
 
 bool overlaps_query(const ExpiredRange& range, const ChainQuery& query) {
   return range.last_seq > query.after_seq &&
@@ -73,20 +16,6 @@ bool overlaps_query(const ExpiredRange& range, const ChainQuery& query) {
 }
 
 }  // namespace
-
-Result<std::string> read_commit_text(const Repository& repository, const ObjectId& id) {
-  auto text = repository.object(id, GIT_OBJECT_COMMIT);
-  const auto& shallow = repository.shallow();
-  if (!text || shallow.empty()) return text;
-  const auto stored = store::parse_commit(*text);
-  if (!stored || stored->parents.empty()) return text;
-  // `git clone --depth` can keep a merge, but cut off the base of its transaction.
-  const bool lacks_base = stored->parents.size() > 1 && shallow.contains(stored->parents[1]);
-  if (!lacks_base && !shallow.contains(id)) return text;
-  const CommitHead boundary = VXS_TRY(parse_commit_head(id, *text));
-  const auto before = VXS_TRY(find_commit_before_hole(repository, boundary));
-  return format_boundary_snapshot(boundary, *stored, before);
-}
 
 std::string ExpiredRange::describe() const {
   const std::string end = fmt::format("#{} at {}", last_seq, format_local_time(end_us));

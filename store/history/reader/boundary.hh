@@ -17,10 +17,6 @@
 
 namespace vxs::store::reader {
 
-/// Returns a raw commit object or, for a boundary, that of its snapshot. Errors: kIo.
-[[nodiscard]] Result<std::string> read_commit_text(const Repository& repository,
-                                                   const ObjectId& id);
-
 /// The changes that are missing before a boundary. Times are microseconds since 1970.
 struct ExpiredRange {
   ObjectId boundary{};

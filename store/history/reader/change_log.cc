@@ -5,7 +5,6 @@
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/path_trace.hh"
-#include "store/history/reader/revision_lookup.hh"
 
 namespace vxs::store::reader {
 namespace {

@@ -92,6 +92,9 @@ struct CommitHead {
 };
 [[nodiscard]] Result<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes);
 
+/// Returns a raw commit object or, for a boundary, that of its snapshot. Errors: kIo.
+[[nodiscard]] Result<std::string> read_commit_text(const Repository& repository,
+                                                   const ObjectId& id);
 /// Reads and parses a commit. A boundary is read as a snapshot; see boundary.hh. Errors: kIo.
 [[nodiscard]] Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id);
 /// Reports whether `vxs ingest` wrote the history, and from what kind of input. Reads only the head

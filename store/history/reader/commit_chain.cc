@@ -13,7 +13,6 @@
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
-#include "store/history/reader/boundary.hh"
 
 namespace vxs::store::reader {
 namespace {

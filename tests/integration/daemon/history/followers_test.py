@@ -70,6 +70,7 @@ def wait_until(condition):
     deadline = time.monotonic() + TIMEOUT
     while not condition():
         assert time.monotonic() < deadline, "timed out"
+        # Delay: the polling interval.
         time.sleep(0.05)
 
 

@@ -53,7 +53,7 @@ pid_t history_pid(WireClient& client) {
 TEST(Isolation, DaemonContainsNoGitOrCompressionCode) {
   const std::string history = support::contents(built_daemon_file("vxenstored-history"));
   const std::string daemon = support::contents(built_daemon_file("vxenstored"));
-  for (const char* text : {"git_odb_open", "compress2", "SHA1"}) {
+  for (const char* text : {"git_odb_open", "deflateInit", "SHA1"}) {
     EXPECT_NE(history.find(text), std::string::npos) << text;
     EXPECT_EQ(daemon.find(text), std::string::npos) << text;
   }
