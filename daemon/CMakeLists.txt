@@ -110,6 +110,7 @@ vxs_library(vxs_server
     server/execution/connection_manager.cc
     server/execution/refusal_recorder.cc
     server/execution/state_recorder.cc
+    server/execution/transaction_recorder.cc
     server/execution/transactions.cc
     server/lifecycle/identity_checker.cc
     server/lifecycle/lifecycle.cc
@@ -119,6 +120,7 @@ vxs_library(vxs_server
     server/control/control_clients.cc
     server/control/control_nodes.cc
     server/control/control_quota.cc
+    server/control/control_transactions.cc
     server/control/control_vxs_quota.cc
     server/control/control_watches.cc
     server/handlers/handler_table.cc

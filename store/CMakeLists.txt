@@ -121,10 +121,14 @@ vxs_library(vxs_history
     history/format/stale_paths.cc
     history/format/subject.cc
     history/format/trailer.cc
+    history/format/transaction_steps.cc
+    history/format/xen_operation.cc
+    history/format/watch_log.cc
     history/format/xen_path.cc
     history/index/commit_keys.cc
     history/index/index_part.cc
     history/index/indexer.cc
+    history/reader/attempts.cc
     history/reader/blame.cc
     history/reader/boundary.cc
     history/reader/change_log.cc
@@ -144,12 +148,14 @@ vxs_library(vxs_history
     history/reader/tree_view.cc
     history/reader/vm.cc
     history/reader/vm_nodes.cc
+    history/reader/watches.cc
   LINK vxs_journal PkgConfig::libcrypto PkgConfig::libgit2 PkgConfig::zlib)
 
 vxs_library(vxs_history_writer
   SOURCES
     history/refs/branches.cc
     history/refs/commit_window.cc
+    history/shadow/pending_values.cc
     history/shadow/shadow_dir.cc
     history/shadow/shadow_tree.cc
     history/shadow/snapshot_builder.cc
@@ -168,4 +174,6 @@ vxs_library(vxs_history_writer
     history/writer/redaction_rules.cc
     history/writer/repair.cc
     history/writer/squash_policy.cc
+    history/writer/watch_log_writer.cc
+    history/writer/watch_recorder.cc
   LINK vxs_history)

@@ -10,9 +10,12 @@ vxs_library(vxs_transactions
     limits.cc
     node_usage.cc
     operation.cc
+    overwrites.cc
     recent_changes.cc
     reply_hash.cc
+    retry_tracker.cc
     rights.cc
+    step_results.cc
     working_tree.cc
     write_deduplicator.cc
   LINK vxs_tree)

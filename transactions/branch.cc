@@ -47,9 +47,11 @@ Branch::Branch(TxId id, const Head& head, const Caller& caller, const BranchOpti
       limits_(options.limits),
       key_(options.key),
       started_us_(options.started_us),
+      start_(options.start),
       base_seq_(head.seq()),
       change_tracking_(head.track_changes()),
       work_(new_working_tree(head)) {
+  if (start_.wall_us == 0 || start_.seq > base_seq_) start_ = {.seq = base_seq_};
   log_.reserve(kTypicalOperations);
 }
 
@@ -116,6 +118,8 @@ OperationReply Branch::execute(const Operation& operation, std::string& scratch)
   } else {
     work_->apply();
   }
+  results_.add(log_.size() - 1, operation, reply);
+  if (reply.ok && operation.kind >= OperationKind::kWrite) ++write_count_;
   if (limits_ != nullptr) {
     limits_->record_peak(Resource::kTransactionNodes, touched_.size());
     limits_->record_peak(Resource::kTransactionRequests, log_.size());
@@ -133,6 +137,11 @@ std::size_t Branch::load(const BranchLogEntry& entry) {
                   .reply_hash = entry.reply_hash,
                   .refused = entry.kind == BranchLogEntry::Kind::kRefused,
                   .doomed = entry.doomed});
+  if (const OperationKind kind = entry.operation.kind;
+      kind >= OperationKind::kWrite && !log_.back().refused &&
+      entry.reply_hash == hash_reply(key_, kind, {.ok = true, .data = kOkReply})) {
+    ++write_count_;
+  }
   if (limits_ == nullptr) return lookup_steps(entry.operation);
   const auto nodes = accessed_nodes(entry.operation.path, entry.ancestor_length);
   // doom() restarts the count, so there is no bound on the total for a doomed transaction.
@@ -276,6 +285,7 @@ bool Branch::replay_request(WorkingTree& work, const LoggedOperation& logged, st
       work.stage(work.tree().lookup(operation.path), caller_, operation, scratch);
   steps_taken += lookup_steps(operation) + reply.data.size() / 256 + work.staged().size() / 4;
   const bool is_same = hash_reply(key_, operation.kind, reply) == logged.reply_hash;
+  if (is_same && !logged.refused) results_.add(work.position(), operation, reply);
   if (!doomed() && (!is_same || logged.doomed)) return false;
   if (!is_same || logged.refused || work.staged().empty()) {
     work.skip();
@@ -306,13 +316,13 @@ void Branch::doom(const Head& base, const Operation& operation) {
     // Not even the writes fit in the quotas, so continue without them.
     for (LoggedOperation& logged : log_) logged.refused = true;
   } else if (&base != &work_->base() && is_complete(*work_)) {
-    conflict_ = blame(old_base, base_seq_, base, operation);
+    conflict_ = blame(old_base, base_seq_, base, caller_, log_, operation);
     outcome_ = {.base_seq = base_seq_, .changes = work_->take_changes()};
   } else if (inputs_unchanged(old_base, base.tree(), operation)) {
     // The cause precedes the restart.
     conflict_ = {.path = std::string(operation.path), .request = operation.kind};
   } else {
-    conflict_ = blame(old_base, base_seq_, base, operation);
+    conflict_ = blame(old_base, base_seq_, base, caller_, log_, operation);
   }
   // Otherwise, the nodes of the failed replay could poison the transaction and prevent its retry.
   touched_.clear();
@@ -322,7 +332,7 @@ void Branch::doom(const Head& base, const Operation& operation) {
 void Branch::doom_unless_unchanged_in(const Head& head) {
   // Keep the base, because the owner of the branch tracks it.
   if (const Operation* changed = doomed() ? nullptr : find_changed_input(head))
-    conflict_ = blame(work_->base().tree(), base_seq_, head, *changed);
+    conflict_ = blame(work_->base().tree(), base_seq_, head, caller_, log_, *changed);
 }
 
 void Branch::set_working_tree(std::unique_ptr<WorkingTree> work) {
@@ -360,6 +370,11 @@ std::size_t Branch::rebase(const Head& head, std::size_t steps) {
 
 // --- commit ------------------------------------------------------------------------
 
+Branch::Attempt Branch::attempt() const noexcept {
+  if (doomed() && outcome_) return {.base_seq = outcome_->base_seq, .changes = outcome_->changes};
+  return {.base_seq = base_seq_, .changes = work_->changes()};
+}
+
 Decision Branch::decide(const Head& head) {
   using Kind = Decision::Kind;
   if (poisoned_) return {.kind = Kind::kRefused, .error = ErrorCode::kNomem};
@@ -372,7 +387,7 @@ Decision Branch::decide(const Head& head) {
     WorkingTree merged(head, limits_ != nullptr);
     std::size_t steps = kUnlimitedSteps;
     if (const Operation* failed = replay(merged, steps)) {
-      conflict_ = blame(work_->base().tree(), base_seq_, head, *failed);
+      conflict_ = blame(work_->base().tree(), base_seq_, head, caller_, log_, *failed);
     } else {
       outcome_ = {.base_seq = base_seq_, .changes = merged.take_changes()};
     }
@@ -387,8 +402,8 @@ Decision Branch::decide(const Head& head) {
   if (const auto error = check_commit_quotas(head, changes))
     return {.kind = Kind::kRefused, .base_seq = base_seq, .error = *error};
   return {.kind = Kind::kCommit,
-          .commit =
-              base_seq == head.seq() ? store::CommitKind::kTransaction : store::CommitKind::kMerge,
+          .commit = start_.seq == head.seq() ? store::CommitKind::kTransaction
+                                             : store::CommitKind::kMerge,
           .base_seq = base_seq,
           .changes = changes};
 }

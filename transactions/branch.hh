@@ -35,6 +35,7 @@
 #include "transactions/operation.hh"
 #include "transactions/path_hash.hh"
 #include "transactions/reply_hash.hh"
+#include "transactions/step_results.hh"
 #include "transactions/working_tree.hh"
 
 namespace vxs::transactions {
@@ -42,13 +43,13 @@ namespace vxs::transactions {
 /// The outcome of TRANSACTION_END, as computed by Branch::decide().
 struct Decision {
   enum class Kind : std::uint8_t {
-    kNoChanges,       ///< success without a journal record: the transaction changed nothing
-    kAlreadyApplied,  ///< success without a journal record: other commits made the same changes
+    kNoChanges,       ///< success without a commit: the transaction changed nothing
+    kAlreadyApplied,  ///< success without a commit: other commits made the same changes
     kCommit,          ///< apply `changes` to the head
     kConflict,        ///< fail with EAGAIN
     kRefused,         ///< fail with `error`: a quota is exceeded
   } kind = Kind::kNoChanges;
-  /// For kCommit, either kTransaction or kMerge.
+  /// For kCommit, kMerge if the head has moved since the start, otherwise kTransaction.
   store::CommitKind commit = store::CommitKind::kTransaction;
   Seq base_seq = 0;
   /// For kCommit, the changes to apply to the head. For kConflict, the changes that the transaction
@@ -65,9 +66,10 @@ struct Decision {
 inline constexpr std::size_t kUnlimitedSteps = ~std::size_t{0};
 
 struct BranchOptions {
-  Limits* limits = nullptr;  ///< the caller's quotas, if any; must outlive every call
-  HashKey key{};             ///< the key for hashing replies
-  std::int64_t started_us = 0;
+  Limits* limits = nullptr;     ///< the caller's quotas, if any; must outlive every call
+  HashKey key{};                ///< the key for hashing replies
+  std::int64_t started_us = 0;  ///< monotonic
+  BranchStart start{};          ///< if its time is unknown, the branch starts at its first base
 };
 
 class Branch {
@@ -84,8 +86,14 @@ class Branch {
   [[nodiscard]] const Caller& caller() const noexcept { return caller_; }
   /// The start time of the transaction, as passed to the constructor.
   [[nodiscard]] std::int64_t started_us() const noexcept { return started_us_; }
+  [[nodiscard]] const BranchStart& start() const noexcept { return start_; }
+  /// The earlier attempts of this transaction; see RetryTracker.
+  [[nodiscard]] const store::RetryLink& retry() const noexcept { return retry_; }
+  [[nodiscard]] bool is_retry() const noexcept { return retry_.previous != 0; }
+  void set_retry(const store::RetryLink& link) noexcept { retry_ = link; }
   /// The version of the tree that the branch is based on. rebase() advances it.
   [[nodiscard]] Seq base_seq() const noexcept { return base_seq_; }
+  [[nodiscard]] const store::Tree& base_tree() const noexcept { return work_->base().tree(); }
   /// True if a conflict was detected, so that TRANSACTION_END will fail with EAGAIN.
   [[nodiscard]] bool doomed() const noexcept { return conflict_.has_value(); }
   /// Conclusive only after catch_up().
@@ -95,8 +103,21 @@ class Branch {
   /// The number of distinct nodes accessed. Only counted for callers with quotas (E10).
   [[nodiscard]] std::size_t touched_nodes() const noexcept { return touched_.size(); }
   [[nodiscard]] std::span<const LoggedOperation> log() const noexcept { return log_; }
+  /// The number of successful WRITE, MKDIR, RM and SET_PERMS requests, with or without an effect.
+  [[nodiscard]] std::size_t write_count() const noexcept { return write_count_; }
+  /// See StepResults::list(). After a restart, the steps end where the replay has stopped.
+  void list_steps(std::vector<store::TransactionStep>& steps) const { results_.list(log_, steps); }
+
+  struct Attempt {
+    Seq base_seq = 0;
+    std::span<const store::Change> changes{};
+  };
+  /// Returns the uncommitted changes and the version that they apply to. For a doomed branch, these
+  /// are the changes from before it was doomed. Valid until the branch is modified.
+  [[nodiscard]] Attempt attempt() const noexcept;
+
   /// The size of the requests and their changes. It is an upper bound on the size of the journal
-  /// record, and a measure of the cost of a replay.
+  /// record without steps and overwrites, and a measure of the cost of a replay.
   [[nodiscard]] std::size_t log_bytes() const noexcept;
   /// The most memory that the branch has held at once, excluding its base (G6). Whoever opens the
   /// transaction charges this amount to the caller, and refunds it at the end. In between, the
@@ -196,12 +217,16 @@ class Branch {
   Limits* limits_;
   HashKey key_;
   std::int64_t started_us_;
+  BranchStart start_;
+  store::RetryLink retry_;
   Seq base_seq_;
   std::shared_ptr<const RecentChanges> change_tracking_;  ///< see Head::track_changes()
 
   std::array<std::byte, 512> first_arena_block_;  ///< enough for a small transaction
   std::pmr::monotonic_buffer_resource arena_{first_arena_block_.data(), first_arena_block_.size()};
   std::vector<LoggedOperation> log_;
+  StepResults results_;
+  std::size_t write_count_ = 0;
   std::optional<BranchLogEntry> entry_;
 
   std::unique_ptr<WorkingTree> work_;     ///< set until release_trees()

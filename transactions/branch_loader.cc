@@ -17,6 +17,7 @@ Result<bool, BranchLogError> BranchLoader::advance(std::string_view log, std::si
     std::size_t steps_taken = 1;
     if (entry->kind == BranchLogEntry::Kind::kStarted) {
       if (found != open_.end()) return invalid_entry("transaction is already open");
+      options_.start = entry->start;
       open_.emplace(entry->tx_id, std::make_unique<Branch>(entry->tx_id, base_, caller_, options_));
     } else if (found == open_.end()) {
       return invalid_entry("transaction is not open");

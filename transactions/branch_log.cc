@@ -21,6 +21,7 @@ namespace {
 using Kind = BranchLogEntry::Kind;
 
 constexpr std::size_t kEntryHeaderSize = 12;
+constexpr std::size_t kStartEntrySize = 28;
 constexpr std::size_t kOperationHeaderSize = 40;
 constexpr std::size_t kPermEntrySize = 12;
 constexpr std::uint8_t kPoisoned = 1;
@@ -76,6 +77,10 @@ std::string_view encoded_value(const Operation& operation) noexcept {
 std::span<const protocol::PermEntry> encoded_perms(const Operation& operation) noexcept {
   if (operation.kind != OperationKind::kSetPerms || !operation.perms) return {};
   return operation.perms->entries();
+}
+
+bool has_start(const BranchLogEntry& entry) noexcept {
+  return entry.kind == Kind::kStarted && entry.start.wall_us != 0;
 }
 
 bool is_canonical(std::string_view path, OperationKind kind) {
@@ -159,7 +164,11 @@ const char* decode_fields(std::string_view bytes, store::PermTable& table, Branc
   out.poisoned = (flags & kPoisoned) != 0;
   out.doomed = (flags & kDoomed) != 0;
   if (!out.has_operation()) {
-    if (bytes.size() != kEntryHeaderSize || operation != 0 || flags != 0)
+    if (bytes.size() == kStartEntrySize) {
+      out.start.wall_us = static_cast<std::int64_t>(in.number<std::uint64_t>());
+      out.start.seq = in.number<Seq>();
+    }
+    if (bytes.size() != encoded_size(out) || operation != 0 || flags != 0)
       return "unexpected data in a start or end entry";
     return nullptr;
   }
@@ -176,7 +185,7 @@ tl::unexpected<BranchLogError> failure(std::size_t offset, std::string_view reas
 }  // namespace
 
 std::size_t encoded_size(const BranchLogEntry& entry) noexcept {
-  if (!entry.has_operation()) return kEntryHeaderSize;
+  if (!entry.has_operation()) return has_start(entry) ? kStartEntrySize : kEntryHeaderSize;
   const Operation& operation = entry.operation;
   const std::size_t value = encoded_value(operation).size();
   const std::size_t perms = encoded_perms(operation).size();
@@ -196,6 +205,10 @@ void encode(const BranchLogEntry& entry, char* out) noexcept {
   writer.number(static_cast<std::uint8_t>(has_operation ? flags : 0));
   writer.number(static_cast<std::uint8_t>(has_operation ? operation.kind : OperationKind::kRead));
   writer.number(std::uint8_t{0});
+  if (has_start(entry)) {
+    writer.number(static_cast<std::uint64_t>(entry.start.wall_us));
+    writer.number(entry.start.seq);
+  }
   if (!has_operation) return;
   const auto value = encoded_value(operation);
   const auto perms = encoded_perms(operation);

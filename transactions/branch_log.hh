@@ -15,7 +15,12 @@
 //  10  1  operation (OperationKind); 0 in start and end entries
 //  11  1  0
 //
-// Start and end entries have no further fields. An operation entry continues with:
+// An end entry has no further fields. If the start time is known, a start entry continues with:
+//
+//  12  8  wall-clock time in microseconds, nonzero
+//  20  8  sequence number of the head
+//
+// An operation entry continues with:
 //
 //  12  2  path length of the nearest existing ancestor
 //  14  2  capacity for names (DIRECTORY_PART); 65535 for a DIRECTORY that allows a large reply
@@ -40,6 +45,12 @@
 
 namespace vxs::transactions {
 
+/// The moment of TRANSACTION_START. Neither a rebase nor a restart changes it.
+struct BranchStart {
+  std::int64_t wall_us = 0;  ///< 0 if unknown
+  Seq seq = 0;               ///< the version of the head
+};
+
 struct BranchLogEntry {
   enum class Kind : std::uint8_t {
     kStarted = 1,   ///< the transaction started
@@ -60,6 +71,7 @@ struct BranchLogEntry {
   std::size_t ancestor_length = 0;  ///< see LoggedOperation
   std::uint64_t reply_hash = 0;     ///< result of hash_reply(); 0 for kNotRun
   std::size_t charged_bytes = 0;    ///< see Branch::charged_bytes(); at most 16 MiB are stored
+  BranchStart start{};              ///< for kStarted
 
   [[nodiscard]] bool has_operation() const noexcept {
     return kind != Kind::kStarted && kind != Kind::kEnded;

@@ -1,7 +1,11 @@
 #include "transactions/conflict.hh"
 
+#include <algorithm>
+#include <set>
 #include <string>
+#include <utility>
 
+#include "protocol/path.hh"
 #include "store/base/text.hh"
 
 namespace vxs::transactions {
@@ -58,6 +62,128 @@ bool node_unchanged_for(OperationKind kind, const Node& base, const Node& head) 
   }
 }
 
+/// Returns the deepest node on `path` whose permissions differ between the versions, or "".
+std::string_view deepest_permission_change(const Tree& base, const Tree& head,
+                                           std::string_view path) {
+  std::string_view deepest;
+  for (PairCursor cursor(base, head, path); cursor.base() != nullptr && cursor.head() != nullptr;
+       cursor.descend()) {
+    if (cursor.base()->perms() != cursor.head()->perms())
+      deepest = path.substr(0, path.size() - cursor.rest_size());
+    if (cursor.at_end()) break;
+  }
+  if (deepest.size() > 1 && deepest.ends_with('/')) deepest.remove_suffix(1);
+  return deepest;
+}
+
+bool is_permitted(const Caller& caller, OperationKind kind, const Node& node) noexcept {
+  Rights required = kind < OperationKind::kWrite ? kRightRead : kRightWrite;
+  if (kind == OperationKind::kSetPerms) required = kRightWrite | kRightOwner;
+  return (rights_of(caller, *node.perms()) & required) == required;
+}
+
+/// Finds the difference between the versions that matters to `operation`, and returns the change
+/// that made it.
+const RecentChanges::Entry* find_cause(const Tree& base, const Tree& head,
+                                       const RecentChanges::Range& changes, const Caller& caller,
+                                       const Operation& operation) {
+  using Effect = RecentChanges::Effect;
+  const OperationKind kind = operation.kind;
+  std::string_view path = operation.path;
+  if (kind == OperationKind::kRm && path != "/") {
+    // RM of a missing node succeeds if its parent exists (B4).
+    const std::string_view parent = protocol::parent_path(path);
+    if ((base.find(parent) == nullptr) != (head.find(parent) == nullptr)) path = parent;
+  }
+  const Tree::Lookup old = base.lookup(path);
+  const Tree::Lookup now = head.lookup(path);
+  const std::string_view existing =
+      now.ancestor_length != 0 ? path.substr(0, now.ancestor_length) : "/";
+  if (now.ancestor_length < old.ancestor_length)
+    return changes.removal(path.substr(0, old.ancestor_length));
+  if (is_permitted(caller, kind, *old.ancestor) != is_permitted(caller, kind, *now.ancestor))
+    return changes.last_change(existing, Effect::kPermissions);
+  if (now.ancestor_length > old.ancestor_length)
+    return changes.last_change(existing, Effect::kCreated);
+  if (old.node != nullptr && now.node != nullptr &&
+      !node_unchanged_for(kind, *old.node, *now.node)) {
+    const auto* cause = kind == OperationKind::kRead ? changes.last_change(path, Effect::kValue)
+                                                     : changes.last_child_change(path);
+    if (cause != nullptr || !changes.is_complete()) return cause;
+  }
+  // This leaves the node's own permissions, or those that it inherited within the transaction.
+  const std::string_view changed = deepest_permission_change(base, head, path);
+  return changed.empty() ? nullptr : changes.last_change(changed, Effect::kPermissions);
+}
+
+/// What a transaction did to a node before reading it. This conceals some concurrent changes.
+struct OwnWrites {
+  OwnWrites(std::span<const LoggedOperation> log, const Operation& read) {
+    for (const LoggedOperation& logged : log) {
+      const Operation& earlier = logged.operation;
+      if (&earlier == &read) break;
+      const bool is_removal = earlier.kind == OperationKind::kRm;
+      if (logged.refused || earlier.kind < OperationKind::kWrite ||
+          earlier.kind == OperationKind::kSetPerms || !is_in_subtree(earlier.path, read.path)) {
+        continue;
+      }
+      creates_node |= !is_removal;
+      std::string_view rest = earlier.path.substr(read.path.size());
+      consume_prefix(rest, "/");
+      const std::string_view child = consume_until(rest, '/');
+      if (!child.empty() && (!is_removal || rest.empty())) children.insert(child);
+    }
+  }
+
+  bool creates_node = false;            ///< unless it exists
+  std::set<std::string_view> children;  ///< created or removed
+};
+
+/// Returns the path of a child that is in only one version and not in `ignored`, or "".
+std::string find_changed_child(const Node* old, const Node* now, std::string_view path,
+                               const std::set<std::string_view>& ignored) {
+  for (const auto& [node, other] : {std::pair(now, old), std::pair(old, now)}) {
+    std::string names;
+    if (node != nullptr) node->append_child_names(names, 0, kMaxReply);
+    for (std::string_view rest = names; !rest.empty();) {
+      const std::string_view name = consume_until(rest, '\0');
+      if (!ignored.contains(name) && (other == nullptr || other->find_child(name) == nullptr))
+        return std::string(path == "/" ? "" : path).append("/").append(name);
+    }
+  }
+  return {};
+}
+
+/// Returns the cause of a read's conflict if `own` could make find_cause() name a concealed change.
+const RecentChanges::Entry* find_unconcealed_cause(const Tree& base, const Tree& head,
+                                                   const RecentChanges::Range& changes,
+                                                   const Operation& read, const OwnWrites& own) {
+  using Effect = RecentChanges::Effect;
+  const std::string_view path = read.path;
+  const Node* const old = base.find(path);
+  const Node* const now = head.find(path);
+  if (read.kind == OperationKind::kDirectory || read.kind == OperationKind::kDirectoryPart) {
+    if (!own.creates_node && own.children.empty()) return nullptr;
+    const std::string child = find_changed_child(old, now, path, own.children);
+    if (child.empty()) return nullptr;
+    return head.find(child) != nullptr ? changes.last_change(child, Effect::kCreated)
+                                       : changes.removal(child);
+  }
+  if (!own.creates_node) return nullptr;
+  if (read.kind == OperationKind::kRead) {
+    // A missing node reads like an empty one.
+    if (now != nullptr && !now->value().empty()) return changes.last_change(path, Effect::kValue);
+    return changes.first_change(path, Effect::kValue);
+  }
+  // A missing node inherits its permissions, so only a change to their source is visible.
+  const auto source = [path](const Tree& tree) {
+    return path.substr(0, std::max<std::size_t>(tree.lookup(path).ancestor_length, 1));
+  };
+  const auto* last = changes.last_change(source(head), Effect::kPermissions);
+  if (last != nullptr && last->effect == Effect::kPermissions) return last;
+  return changes.first_change(source(base), Effect::kPermissions);
+}
+
 }  // namespace
 
 bool inputs_unchanged(const Tree& base, const Tree& head, const Operation& operation,
@@ -81,30 +207,23 @@ bool inputs_unchanged(const Tree& base, const Tree& head, const Operation& opera
   }
 }
 
-Conflict blame(const Tree& base, Seq base_seq, const Head& head, const Operation& operation) {
+Conflict blame(const Tree& base, Seq base_seq, const Head& head, const Caller& caller,
+               std::span<const LoggedOperation> log, const Operation& operation) {
   Conflict conflict{.path = std::string(operation.path), .request = operation.kind};
-  const bool match_value = operation.kind == OperationKind::kRead;
-  const bool match_children = operation.kind == OperationKind::kDirectory ||
-                              operation.kind == OperationKind::kDirectoryPart;
-  if (const auto culprit = head.recent_changes().find_last_change(operation.path, match_value,
-                                                                  match_children, base_seq)) {
-    conflict.blocking_seq = culprit->seq;
-    conflict.blocking_domid = culprit->author;
-    return conflict;
+  const RecentChanges::Range changes = head.changes_since(base_seq);
+  const auto is_permitted_in = [&](const Tree& tree) {
+    return is_permitted(caller, operation.kind, *tree.lookup(operation.path).ancestor);
+  };
+  const RecentChanges::Entry* cause = nullptr;
+  if (operation.kind < OperationKind::kWrite && is_permitted_in(base) &&
+      is_permitted_in(head.tree())) {
+    cause =
+        find_unconcealed_cause(base, head.tree(), changes, operation, OwnWrites(log, operation));
   }
-  // The change is no longer in the ring buffer. Fall back to the generation of the deepest changed
-  // node on the path.
-  conflict.blocking_seq = head.seq();
-  PairCursor cursor(base, head.tree(), operation.path);
-  while (cursor.base() != nullptr && cursor.head() != nullptr && cursor.base() != cursor.head()) {
-    if (cursor.base()->generation() != cursor.head()->generation()) {
-      conflict.blocking_seq = cursor.head()->generation();
-    }
-    if (cursor.at_end()) break;
-    cursor.descend();
-  }
-  if (cursor.base() == nullptr && cursor.head() != nullptr) {
-    conflict.blocking_seq = cursor.head()->generation();
+  if (cause == nullptr) cause = find_cause(base, head.tree(), changes, caller, operation);
+  if (cause != nullptr) {
+    conflict.blocking_seq = cause->source.seq;
+    conflict.blocking_domid = cause->source.domid;
   }
   return conflict;
 }

@@ -2,6 +2,7 @@
 // or to find its cause.
 #pragma once
 
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -17,7 +18,7 @@ namespace vxs::transactions {
 struct Conflict {
   std::string path;
   OperationKind request = OperationKind::kRead;
-  Seq blocking_seq = 0;  ///< 0 if unknown (detected while restoring after a restart)
+  Seq blocking_seq = 0;  ///< 0 if unknown (before a restart, or too many changes ago)
   DomId blocking_domid = kDomIdInvalid;  ///< author of that commit; kDomIdInvalid if unknown
 };
 
@@ -31,8 +32,10 @@ struct Conflict {
                                     const Operation& operation,
                                     std::string_view* shared_subtree = nullptr);
 
-/// Identifies the commit since `base` that changed the reply to `operation` on the head.
+/// Identifies the commit since `base` that changed the reply to `caller`'s `operation` on the head.
+/// REQUIRES: `operation` is part of an element of `log`.
 [[nodiscard]] Conflict blame(const store::Tree& base, Seq base_seq, const Head& head,
+                             const Caller& caller, std::span<const LoggedOperation> log,
                              const Operation& operation);
 
 }  // namespace vxs::transactions

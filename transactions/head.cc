@@ -1,13 +1,25 @@
 #include "transactions/head.hh"
 
+#include <optional>
+
 namespace vxs::transactions {
 
 Head::Head(store::TreeStats& stats, store::PermTable& table, store::Tree tree, Seq seq)
-    : stats_(stats), table_(table), tree_(std::move(tree)), seq_(seq) {}
+    : stats_(stats), table_(table), tree_(std::move(tree)), seq_(seq) {
+  recent_->reset(seq);
+}
 
-bool Head::commit(std::span<const store::Change> changes, Seq seq, DomId author) {
-  const bool is_tracked = recent_.use_count() > 1;
-  if (!is_tracked) recent_->clear();
+bool Head::commit(std::span<const store::Change> changes, Seq seq, DomId author,
+                  ConnectionId connection) {
+  const CommitSource source{.seq = seq, .connection = connection, .domid = author};
+  std::optional<store::Tree> before;
+  if (recent_.use_count() == 1) {
+    recent_->reset(seq);
+  } else if (!changes.empty() && store::run_length(changes) == changes.size()) {
+    recent_->add_run(tree_, changes, source);  // a snapshot would prevent an update in place
+  } else {
+    before = tree_;
+  }
   for (auto rest = changes; !rest.empty();) {
     const auto run = store::pop_run(rest);
     if (const store::Change& change = run.front(); change.kind == store::ChangeKind::kWrite) {
@@ -18,8 +30,8 @@ bool Head::commit(std::span<const store::Change> changes, Seq seq, DomId author)
       if (ledger_ != nullptr) ledger_->record_request(tree_, run);
       if (!tree_.apply_run(run, seq)) return false;
     }
-    if (is_tracked) recent_->add(run, seq, author);
   }
+  if (before) recent_->add_commit(*before, tree_, changes, source);
   seq_ = seq;
   return true;
 }

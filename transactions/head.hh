@@ -28,27 +28,28 @@ class Head {
   /// Applies a commit's changes to produce version `seq`. The changes must have been evaluated
   /// against the current version. Returns false if a change cannot be applied, which is a bug in
   /// the caller; the runs (store::run_length()) before that change remain applied.
-  [[nodiscard]] bool commit(std::span<const store::Change> changes, Seq seq, DomId author);
+  [[nodiscard]] bool commit(std::span<const store::Change> changes, Seq seq, DomId author,
+                            ConnectionId connection = 0);
 
   /// Reports all future changes to `ledger`, which must outlive the Head. Existing nodes are not
   /// reported; count them with NodeLedger::add_tree(). Pass nullptr to stop reporting.
   void set_ledger(NodeLedger* ledger) noexcept { ledger_ = ledger; }
 
-  /// Wraps an earlier version in a separate Head, for use as a rebase target. The result has no
-  /// recent changes.
+  /// Wraps an earlier version in a separate Head, for use as a rebase target.
   [[nodiscard]] Head at_version(store::Tree tree, Seq seq) const {
     Head version(stats_, table_, std::move(tree), seq);
     version.working_bytes_ = working_bytes_;
+    version.recent_ = recent_;
     return version;
   }
 
-  /// Changes are added to recent_changes() only while a copy of the result exists. Every branch
+  /// Changes are recorded for changes_since() only while a copy of the result exists. Every branch
   /// holds one.
   [[nodiscard]] std::shared_ptr<const RecentChanges> track_changes() const noexcept {
     return recent_;
   }
-  /// The recent changes and their authors, used to identify the cause of a conflict.
-  [[nodiscard]] const RecentChanges& recent_changes() const noexcept { return *recent_; }
+  /// Returns the changes that led from version `seq` to this one, and their authors.
+  [[nodiscard]] RecentChanges::Range changes_since(Seq seq) const { return {*recent_, seq, seq_}; }
 
   /// Returns the size in bytes of the nodes that only snapshots keep alive: the bases and working
   /// trees of branches, and any checkpoint in progress.

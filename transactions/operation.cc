@@ -12,12 +12,10 @@ using store::Change;
 using store::ChangeKind;
 using store::Tree;
 
-constexpr std::string_view kOk{"OK\0", 3};
-
 OperationReply failure(ErrorCode error) {
   return OperationReply{.ok = false, .error = error, .data = {}};
 }
-OperationReply success(std::string_view data = kOk) {
+OperationReply success(std::string_view data = kOkReply) {
   return OperationReply{.ok = true, .data = data};
 }
 
@@ -156,26 +154,30 @@ OperationReply set_perms(const Tree::Lookup& found, const Caller& caller,
 
 }  // namespace
 
-std::string_view operation_name(OperationKind kind) noexcept {
+protocol::MessageType message_type(OperationKind kind) noexcept {
   switch (kind) {
     case OperationKind::kRead:
-      return "READ";
+      return protocol::MessageType::kRead;
     case OperationKind::kDirectory:
-      return "DIRECTORY";
+      return protocol::MessageType::kDirectory;
     case OperationKind::kDirectoryPart:
-      return "DIRECTORY_PART";
+      return protocol::MessageType::kDirectoryPart;
     case OperationKind::kGetPerms:
-      return "GET_PERMS";
+      return protocol::MessageType::kGetPerms;
     case OperationKind::kWrite:
-      return "WRITE";
+      return protocol::MessageType::kWrite;
     case OperationKind::kMkdir:
-      return "MKDIR";
+      return protocol::MessageType::kMkdir;
     case OperationKind::kRm:
-      return "RM";
+      return protocol::MessageType::kRm;
     case OperationKind::kSetPerms:
-      return "SET_PERMS";
+      return protocol::MessageType::kSetPerms;
   }
-  return "?";
+  return protocol::MessageType::kError;
+}
+
+std::string_view operation_name(OperationKind kind) noexcept {
+  return protocol::message_name(message_type(kind));
 }
 
 OperationReply evaluate(const Tree& tree, store::PermTable& table, const Caller& caller,

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "protocol/error.hh"
+#include "protocol/wire.hh"
 #include "store/tree/change.hh"
 #include "store/tree/perm_set.hh"
 #include "store/tree/tree.hh"
@@ -30,8 +31,15 @@ enum class OperationKind : std::uint8_t {
   kSetPerms,
 };
 
+[[nodiscard]] protocol::MessageType message_type(OperationKind kind) noexcept;
 /// Returns the protocol name of the request, such as "READ".
 [[nodiscard]] std::string_view operation_name(OperationKind kind) noexcept;
+
+/// Returns true if `path` is `root` or one of its descendants. Both must be canonical.
+[[nodiscard]] inline bool is_in_subtree(std::string_view path, std::string_view root) noexcept {
+  return path.starts_with(root) &&
+         (path.size() == root.size() || root == "/" || path[root.size()] == '/');
+}
 
 /// A parsed request. The caller owns the memory that the views point to.
 struct Operation {
@@ -59,6 +67,9 @@ struct OperationReply {
   /// For kDirectoryPart, the length of the generation that precedes the names, including its NUL.
   std::size_t generation_length = 0;
 };
+
+/// The reply to a successful request that modifies the tree.
+inline constexpr std::string_view kOkReply{"OK\0", 3};
 
 /// The maximum size of a reply payload in bytes (A6, B0.6).
 inline constexpr std::size_t kMaxReply = 4096;

@@ -127,7 +127,34 @@ struct ClientActivity {
   friend bool operator==(const ClientActivity&, const ClientActivity&) = default;
 };
 
-/// One reply. `Entry` is Watcher, DomainUsage, OwnedSubtree or ClientActivity.
+/// The CONTROL command whose reply is a page of OpenTransaction. Its optional argument is the
+/// position at which to continue, from Page::next.
+inline constexpr const char* kTransactionsCommand = "vxs-transactions";
+
+struct OpenTransaction {
+  ConnectionId connection = 0;
+  TxId id = 0;
+  DomId domid = 0;
+  std::int32_t pid = 0;         ///< 0 for a ring.
+  std::string command{};        ///< The process name; arbitrary bytes.
+  std::int64_t started_us = 0;  ///< In microseconds since 1970; 0 if unknown.
+  std::int64_t age_us = 0;
+  Seq start_seq = 0;
+  std::uint64_t requests = 0;
+  std::uint64_t writes = 0;   ///< Successful WRITE, MKDIR, RM and SET_PERMS requests.
+  std::uint32_t attempt = 0;  ///< 0 unless it is inferred to be a retry.
+  bool has_conflict = false;  ///< A conflict was already detected, so a commit will fail.
+  std::string last_path{};    ///< The first 200 bytes of the path of the latest request.
+  std::string host{};         ///< HA stores only: the member on which the process runs.
+  static auto columns(auto& s) {
+    return std::tie(s.connection, s.id, s.domid, s.pid, s.command, s.started_us, s.age_us,
+                    s.start_seq, s.requests, s.writes, s.attempt, s.has_conflict, s.last_path,
+                    s.host);
+  }
+  friend bool operator==(const OpenTransaction&, const OpenTransaction&) = default;
+};
+
+/// One reply. `Entry` is Watcher, DomainUsage, OwnedSubtree, ClientActivity or OpenTransaction.
 template <typename Entry>
 struct Page {
   std::vector<Entry> entries;
@@ -143,6 +170,7 @@ struct Page {
 [[nodiscard]] std::string to_text(const DomainUsage& entry);
 [[nodiscard]] std::string to_text(const OwnedSubtree& entry);
 [[nodiscard]] std::string to_text(const ClientActivity& entry);
+[[nodiscard]] std::string to_text(const OpenTransaction& entry);
 /// Ends a page after which the list continues at `next`.
 [[nodiscard]] std::string more_line(std::uint64_t next);
 /// Stands for `count` further instances of the preceding domid.

@@ -110,9 +110,26 @@ class ConfigReader {
     return key_ == name;
   }
 
+  /// Returns the full name of the current key in the table that has such a key, or "".
+  [[nodiscard]] std::string find_in_other_table(const toml::node& node) const {
+    for (const auto& [prefix, on_key] : {std::pair("", &ConfigReader::top_level_key),
+                                         std::pair("history.", &ConfigReader::history_key),
+                                         std::pair("quota.", &ConfigReader::hard_quota_key),
+                                         std::pair("timeout.", &ConfigReader::timeout_key),
+                                         std::pair("trace.", &ConfigReader::trace_key)}) {
+      // The probe's key is empty, so the handler only collects its candidates.
+      ConfigReader probe(path_, config_);
+      (probe.*on_key)(node);
+      if (std::ranges::count(probe.candidates_, key_) != 0) return prefix + std::string(key_);
+    }
+    return {};
+  }
+
   void report_unknown_key(const toml::node& node) {
     std::string text = "unknown key '" + prefix_ + protocol::escaped(key_) + "'";
-    if (const auto match = closest_match(key_, candidates_); !match.empty()) {
+    if (const std::string other = key_.empty() ? "" : find_in_other_table(node); !other.empty()) {
+      text += "; did you mean '" + other + (other == key_ ? "', before the first table?" : "'?");
+    } else if (const auto match = closest_match(key_, candidates_); !match.empty()) {
       text += "; did you mean '" + prefix_ + std::string(match) + "'?";
     }
     fail(node.source(), text);

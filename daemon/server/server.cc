@@ -265,7 +265,7 @@ std::vector<std::pair<const Connection*, std::int64_t>> Server::open_transaction
   std::vector<std::pair<const Connection*, std::int64_t>> open;
   for (const auto& [id, connection] : connections_) {
     if (!connection->has_transactions()) continue;
-    // The start times do not survive a restart.
+    // The monotonic start times do not survive a restart.
     std::int64_t oldest_us = connection->branch_loader ? 0 : clock_.monotonic_us();
     for (const auto& [tx, branch] : connection->branches) {
       oldest_us = std::min(oldest_us, branch->started_us());
@@ -309,7 +309,7 @@ void Server::reply_to_executed(Connection& connection, const Header& header,
   const auto type = static_cast<MessageType>(header.type);
   if (type == MessageType::kResetWatches) transactions_.drop_all(connection);
   delivery_.send_reply(connection, header,
-                       executed.conflict ? reply_error(ErrorCode::kAgain) : reply_data());
+                       executed.error ? reply_error(*executed.error) : reply_data());
   if (type != MessageType::kWatch) return;
   // Every new watch fires an initial event (B9).
   const auto strings = protocol::split_strings<3>(payload);

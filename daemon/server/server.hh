@@ -232,6 +232,10 @@ class Server {
   [[nodiscard]] const Connections& connections() const noexcept { return connections_; }
   [[nodiscard]] std::size_t connection_count() const noexcept { return connections_.size(); }
   [[nodiscard]] std::size_t branch_count() const noexcept { return transactions_.open_count(); }
+  /// See TransactionRecorder::unrecorded_count().
+  [[nodiscard]] std::uint64_t unrecorded_transactions() const noexcept {
+    return transactions_.unrecorded_count();
+  }
   [[nodiscard]] ServerCounters counters() const noexcept;
 
  private:

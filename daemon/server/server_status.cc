@@ -1,6 +1,27 @@
 #include "daemon/server/server_status.hh"
 
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+
 namespace vxs::daemon {
+namespace {
+
+std::optional<std::uint64_t> oldest_transaction_ms(Server& server) {
+  if (server.branch_count() == 0) return std::nullopt;
+  const std::int64_t now = server.clock().wall_us();
+  std::optional<std::int64_t> oldest;
+  for (const auto& [id, connection] : server.connections()) {
+    for (const auto& [tx, branch] : connection->branches) {
+      if (branch->start().wall_us != 0)
+        oldest = std::min(oldest.value_or(now), branch->start().wall_us);
+    }
+  }
+  if (!oldest) return std::nullopt;
+  return static_cast<std::uint64_t>(now - *oldest) / 1000;
+}
+
+}  // namespace
 
 client::Status server_status(Server& server) {
   client::Status status;
@@ -12,6 +33,8 @@ client::Status server_status(Server& server) {
   status.connections = server.connection_count();
   status.watches = server.watches().size();
   status.open_transactions = server.branch_count();
+  status.oldest_transaction_ms = oldest_transaction_ms(server);
+  status.unrecorded_transactions = server.unrecorded_transactions();
   status.nodes = server.head().tree().node_count();
   status.tree_bytes = server.head().tree().bytes();
   status.snapshot_bytes = server.head().snapshot_bytes();

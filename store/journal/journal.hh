@@ -58,9 +58,9 @@ struct ReplayedRecord {
 /// The most recent request of a connection that the journal records as executed.
 struct ExecutedRequest {
   std::uint64_t ordinal = 0;
-  bool conflict = false;  ///< The reply is EAGAIN if true, and OK otherwise.
-  TxId tx_id = 0;         ///< The transaction that the request ended, or 0.
-  Seq seq = 0;            ///< Sequence number of the request's record.
+  std::optional<protocol::ErrorCode> error{};  ///< The reply, unless it is OK.
+  TxId tx_id = 0;                              ///< The transaction that the request ended, or 0.
+  Seq seq = 0;                                 ///< Sequence number of the request's record.
 };
 
 /// Result of recovery. Used for the log, `vxs status` and the first commit.

@@ -53,6 +53,25 @@ QueryResult query_with_timeout(const std::string& socket, std::chrono::milliseco
   return io_error(timeout_error(socket, timeout), ETIMEDOUT);
 }
 
+/// Reads a list whose pages are selected by position. Positions can shift between two pages, so
+/// entries with the same `key_of` are returned once.
+template <typename Entry>
+Result<std::vector<Entry>> query_by_position(const std::string& socket, const char* command,
+                                             const auto& key_of) {
+  std::vector<Entry> entries;
+  std::set<decltype(key_of(Entry()))> seen;
+  for (std::uint64_t first = 0;;) {
+    const std::string text =
+        VXS_TRY(send_control_command(socket, command, std::to_string(first) + '\0'));
+    auto page = VXS_TRY(Page<Entry>::parse(text));
+    for (Entry& entry : page.entries) {
+      if (seen.insert(key_of(entry)).second) entries.push_back(std::move(entry));
+    }
+    if (!page.next || *page.next <= first) return entries;
+    first = *page.next;
+  }
+}
+
 }  // namespace
 
 std::string not_vxenstored_error(const std::string& socket) {
@@ -131,18 +150,15 @@ Result<std::vector<OwnedSubtree>> query_owned_subtrees(const std::string& socket
 }
 
 Result<std::vector<ClientActivity>> query_client_activity(const std::string& socket) {
-  std::vector<ClientActivity> clients;
-  std::set<std::tuple<DomId, std::string>> seen;  // Positions can shift between two pages.
-  for (std::uint64_t first = 0;;) {
-    const std::string text =
-        VXS_TRY(send_control_command(socket, kClientsCommand, std::to_string(first) + '\0'));
-    auto page = VXS_TRY(Page<ClientActivity>::parse(text));
-    for (ClientActivity& client : page.entries) {
-      if (seen.emplace(client.domid, client.command).second) clients.push_back(std::move(client));
-    }
-    if (!page.next || *page.next <= first) return clients;
-    first = *page.next;
-  }
+  return query_by_position<ClientActivity>(socket, kClientsCommand, [](const auto& client) {
+    return std::tuple(client.domid, client.command);
+  });
+}
+
+Result<std::vector<OpenTransaction>> query_open_transactions(const std::string& socket) {
+  return query_by_position<OpenTransaction>(socket, kTransactionsCommand, [](const auto& open) {
+    return std::tuple(open.connection, open.id);
+  });
 }
 
 Result<std::vector<Watcher>> query_watchers(const std::string& socket, const std::string& path) {

@@ -43,6 +43,11 @@ inline constexpr std::chrono::milliseconds kReplyTimeout{5000};
 /// query can cause another one to be omitted.
 [[nodiscard]] Result<std::vector<ClientActivity>> query_client_activity(const std::string& socket);
 
+/// Returns the open transactions of all clients. If they need several replies, a transaction that
+/// ends during the query can cause another one to be omitted.
+[[nodiscard]] Result<std::vector<OpenTransaction>> query_open_transactions(
+    const std::string& socket);
+
 /// Returns all watches that a change to `path` can trigger.
 [[nodiscard]] Result<std::vector<Watcher>> query_watchers(const std::string& socket,
                                                           const std::string& path);

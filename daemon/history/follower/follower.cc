@@ -58,6 +58,7 @@ store::HistoryOptions writer_options(const pb::Task& task) {
     options.exempt_domains.push_back(static_cast<DomId>(domid));
   }
   options.max_age_seconds = follow.max_age_seconds();
+  options.record_watches = true;
   return options;
 }
 
@@ -251,7 +252,7 @@ void Follower::report_progress(store::HistoryWriter& writer) {
         kError,
         fmt::format("history: dom{0} exceeded its history quota (burst {1}, then {2} per "
                     "day). Its values are omitted, and the nodes it creates and removes are "
-                    "aggregated into at most one commit per minute. Run 'vxs log --domain {0}' to "
+                    "aggregated into at most one commit per minute. Run 'vxs log --by dom{0}' to "
                     "see its changes; raise {3} in [history] to allow more",
                     domid, format_size(options_.guest_burst_bytes),
                     format_size(options_.guest_bytes_per_day),
@@ -433,7 +434,8 @@ bool Follower::write_gap_commit(store::HistoryWriter& writer, Seq from) {
   const bool has_gap = !is_import || !is_first_commit;
   const auto added =
       writer.add_snapshot(snapshot->tree, seq, snapshot->time_us, has_gap ? gap_from : 0, seq,
-                          gap.records, gap.reason, domain_instances(snapshot->system));
+                          gap.records, gap.reason, domain_instances(snapshot->system),
+                          {.state = &snapshot->system, .keeps_connections = !is_import});
   if (!added) return fail(added.error());
   snapshot.reset();  // Publishing needs memory too.
   if (!publish(writer)) return false;

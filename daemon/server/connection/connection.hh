@@ -28,6 +28,7 @@
 #include "store/state/record.hh"
 #include "transactions/branch.hh"
 #include "transactions/branch_loader.hh"
+#include "transactions/retry_tracker.hh"
 
 namespace vxs::daemon {
 
@@ -201,6 +202,7 @@ class Connection {
   /// Logs open transactions so that they survive a restart. If nullptr, they are not preserved.
   TransactionLog* log = nullptr;
   TxId next_tx = 1;
+  transactions::RetryTracker retries;
   /// False while the domain is being released and after it has been destroyed (F6). This is
   /// independent of Phase, because it applies in every phase and a failed release is rolled back.
   bool receives_events = true;

@@ -7,6 +7,7 @@
 #include "daemon/server/control/control_clients.hh"
 #include "daemon/server/control/control_nodes.hh"
 #include "daemon/server/control/control_quota.hh"
+#include "daemon/server/control/control_transactions.hh"
 #include "daemon/server/control/control_vxs_quota.hh"
 #include "daemon/server/control/control_watches.hh"
 #include "protocol/arguments.hh"
@@ -56,6 +57,9 @@ Control::Control(const ControlContext& context, LiveUpdate& live_update) : conte
   add(client::kClientsCommand, {.parameters = "[<number>]", .run = [this](ControlArgs args) {
                                   return control_vxs_clients(context_, args);
                                 }});
+  add(client::kTransactionsCommand, {.parameters = "[<number>]", .run = [this](ControlArgs args) {
+                                       return control_vxs_transactions(context_, args);
+                                     }});
   add(client::kWatchesCommand, {.parameters = "<path> [<number>]", .run = [this](ControlArgs args) {
                                   return control_vxs_watches(context_, args);
                                 }});

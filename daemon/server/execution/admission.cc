@@ -39,8 +39,8 @@ std::string_view topmost_changed(std::string_view path, std::size_t ancestor_len
   return path.substr(0, path.find('/', ancestor_length + 1));
 }
 
-/// Returns an upper bound on the size of the request's journal record, or 0 if it produces no
-/// record.
+/// Returns an upper bound on the size of the request's journal record, or 0 if it needs no
+/// record. No request waits for the optional parts that TransactionRecorder adds.
 std::uint64_t max_record_size(const Connection& connection, const Header& header,
                               std::string_view payload) {
   switch (static_cast<MessageType>(header.type)) {

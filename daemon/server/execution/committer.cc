@@ -53,8 +53,8 @@ void Committer::charge(Account& payer, const store::Record& record, std::uint64_
   std::span<const store::Change> changes;
   if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
     changes = commit->changes;
-  } else if (const auto* conflict = std::get_if<store::ConflictRecord>(&record)) {
-    changes = conflict->changes;
+  } else if (const auto* attempt = std::get_if<store::AttemptRecord>(&record)) {
+    changes = attempt->changes;
   }
   for (const auto& change : changes) {
     bytes += kHistoryBytesPerDirectory;
@@ -78,7 +78,7 @@ void Committer::apply(const store::CommitRecord& record, transactions::Branch* b
   Account* const payer = guest != nullptr ? guest->account.get() : nullptr;
   const std::size_t old_bytes = payer != nullptr ? head_.old_version_bytes() : 0;
   [[maybe_unused]] const bool applied =
-      head_.commit(record.changes, record.seq, record.origin.domid);
+      head_.commit(record.changes, record.seq, record.origin.domid, record.origin.connection);
   assert(applied);  // the changes were evaluated on this version of the tree
   if (payer != nullptr && head_.old_version_bytes() > old_bytes)
     payer->add_superseded(head_.old_version_bytes() - old_bytes, record.seq);

@@ -70,7 +70,7 @@ void ConnectionManager::remove(Connection& connection) {
 }
 
 void ConnectionManager::drop_session(Connection& connection) {
-  transactions_.drop_all(connection);
+  transactions_.abandon_all(connection);
   live_update_.on_connection_closed(connection.id());
   admission_.take(connection);
   connection.set_wait_reason(Connection::Wait::kNone);
@@ -112,6 +112,7 @@ void ConnectionManager::reset_ring(Connection& connection) {
 }
 
 void ConnectionManager::session_closed(Connection& connection) {
+  transactions_.abandon_all(connection);
   if (domains_.session(connection.id()).watches.empty()) return;
   recorder_.force_record(
       store::ConnectionReset{.connection = connection.id(), .ring_disabled = false});

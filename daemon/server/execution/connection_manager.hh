@@ -51,7 +51,9 @@ class ConnectionManager {
   /// output and any held request, and undoes disable_ring().
   /// REQUIRES: peer().ring. Must not be called during a request of the same connection.
   void reset_ring(Connection& connection);
-  /// Records the removal of a disconnected client's watches. Call remove() next.
+  /// See Transactions::abandon_all().
+  void abandon_transactions(Connection& connection) { transactions_.abandon_all(connection); }
+  /// Records the end of a disconnected client's transactions and watches. Call remove() next.
   void session_closed(Connection& connection);
   /// Like session_closed(), for all connections that did not survive the restart.
   void close_lost_sessions();

@@ -6,6 +6,39 @@ namespace vxs::daemon {
 
 using protocol::ErrorCode;
 
+namespace {
+
+/// Adds the details that the history needs to a record about watches, before it is applied.
+void describe_watcher(store::StateRecord& record, const Domains& domains,
+                      const Connections& connections) {
+  ConnectionId id = 0;
+  const auto* added = std::get_if<store::WatchAdded>(&record.change);
+  if (added != nullptr) {
+    id = added->connection;
+    record.watch_number = domains.session(id).next_watch;
+  } else if (const auto* removed = std::get_if<store::WatchRemoved>(&record.change)) {
+    id = removed->connection;
+    record.watch_number = domains.session(id).watches.find(removed->path, removed->token)->number;
+  } else if (const auto* reset = std::get_if<store::ConnectionReset>(&record.change)) {
+    id = reset->connection;
+  }
+  Connection* connection = find_connection(connections, id);
+  if (connection == nullptr) return;
+  const Peer& peer = connection->peer();
+  record.watcher = {.domid = peer.caller.domid,
+                    .incarnation = peer.caller.incarnation,
+                    .connection = id,
+                    .pid = peer.pid,
+                    .command = peer.command,
+                    .host = peer.host};
+  // Finding the parent process is slow, and only a standard tool is named after it.
+  if (added != nullptr && peer.command.starts_with("xenstore")) {
+    record.watcher.started_by = connection->origin().started_by;
+  }
+}
+
+}  // namespace
+
 StateRecorder::StateRecorder(Domains& domains, Watches& watches, const Connections& connections,
                              const RecordLog& log, Committer& committer, const Delivery& delivery,
                              Rings& rings, Clock& clock)
@@ -58,14 +91,15 @@ Result<void, ErrorCode> StateRecorder::append(const store::StateChange& change,
   // A ring reset is not a request, so charge the guest that the record names instead of the
   // requester.
   const auto* reset = std::get_if<store::ConnectionReset>(&change);
-  return committer_.append(
-      store::StateRecord{
-          .seq = log_.next_seq(),
-          .time_us = clock_.wall_us(),
-          .change = change,
-          .request = completes == Completes::kRequest ? current_request_ : store::RequestId{}},
-      reset != nullptr ? find_connection(connections_, reset->connection)
-                       : delivery_.requesting_guest());
+  store::StateRecord record{
+      .seq = log_.next_seq(),
+      .time_us = clock_.wall_us(),
+      .change = change,
+      .request = completes == Completes::kRequest ? current_request_ : store::RequestId{}};
+  describe_watcher(record, domains_, connections_);
+  return committer_.append(record, reset != nullptr
+                                       ? find_connection(connections_, reset->connection)
+                                       : delivery_.requesting_guest());
 }
 
 void StateRecorder::apply(const store::StateChange& change) {

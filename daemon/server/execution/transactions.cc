@@ -28,11 +28,14 @@ constexpr unsigned kMaxRebases = 4;
 /// it (E13).
 constexpr std::int64_t kConflictChargeWindowUs = 50'000;
 
-transactions::BranchOptions branch_options(const Connection& connection, std::int64_t started_us) {
+transactions::BranchOptions branch_options(const Connection& connection,
+                                           std::int64_t started_us = 0,
+                                           const transactions::BranchStart& start = {}) {
   // Every ring has a log, so the key is secret whenever the client is a guest.
   return {.limits = connection.account.get(),
           .key = connection.log != nullptr ? connection.log->key() : transactions::HashKey(),
-          .started_us = started_us};
+          .started_us = started_us,
+          .start = start};
 }
 
 }  // namespace
@@ -51,6 +54,7 @@ Transactions::Transactions(transactions::Head& head, const RecordLog& log, Commi
       clock_(clock),
       observer_(observer),
       crashes_(crashes),
+      recorder_(head, log, committer, accounts, clock),
       branches_(limits) {}
 
 Reply Transactions::start(Connection& connection) {
@@ -68,10 +72,12 @@ Reply Transactions::start(Connection& connection) {
   while (id == 0 || connection.branches.contains(id)) ++id;
   connection.next_tx = id + 1;
   const std::int64_t now = clock_.monotonic_us();
+  const transactions::BranchStart start{.wall_us = clock_.wall_us(), .seq = head_.seq()};
   auto branch = std::make_unique<transactions::Branch>(id, head_, connection.caller(),
-                                                       branch_options(connection, now));
+                                                       branch_options(connection, now, start));
   if (connection.log != nullptr) {
-    connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kStarted});
+    connection.log->add(
+        {.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kStarted, .start = start});
   }
   add(connection, std::move(branch));
   if (connection.consecutive_conflicts >= TransactionGuards::kConflictThreshold &&
@@ -88,6 +94,8 @@ Reply Transactions::start(Connection& connection) {
 transactions::OperationReply Transactions::execute(const Request& request,
                                                    const transactions::Operation& operation) {
   transactions::Branch& branch = *request.branch;
+  if (branch.log().empty() && !branch.is_retry())
+    branch.set_retry(request.connection.retries.take(branch, operation));
   const auto result = branch.execute(operation, scratch_);
   if (request.connection.log != nullptr && branch.last_entry() != nullptr) {
     request.connection.log->add(*branch.last_entry());
@@ -98,7 +106,8 @@ transactions::OperationReply Transactions::execute(const Request& request,
 void Transactions::add(Connection& connection, std::unique_ptr<transactions::Branch> branch) {
   if (connection.account)
     connection.account->add_transactions(1, static_cast<std::int64_t>(branch->charged_bytes()));
-  branches_.add(*branch, clock_.monotonic_us());
+  // A branch from the previous process has no monotonic start time.
+  branches_.add(*branch, branch->started_us() != 0 ? branch->started_us() : clock_.monotonic_us());
   observer_.object_event(true, "transaction", branch.get());
   const TxId id = branch->id();
   connection.branches.emplace(id, std::move(branch));
@@ -131,6 +140,16 @@ std::unique_ptr<transactions::Branch> Transactions::take(Connection& connection,
 void Transactions::drop_all(Connection& connection) {
   if (std::exchange(connection.branch_loader, nullptr)) loading_.erase(connection.id());
   while (!connection.branches.empty()) drop(connection, connection.branches.begin()->first);
+}
+
+void Transactions::abandon_all(Connection& connection) {
+  for (const auto& entry : connection.branches) {
+    crashes_.run(connection.responsible_domain(), Work::kTransactions, [&] {
+      recorder_.record_abandoned(connection, *entry.second, store::AttemptOutcome::kDisconnected);
+    });
+  }
+  connection.retries.clear();
+  drop_all(connection);
 }
 
 bool Transactions::prepare(Connection& connection, const protocol::Header& header,
@@ -195,11 +214,15 @@ Reply Transactions::end(const Request& request, bool commit) {
   const TxId id = branch.id();
   Reply reply = reply_data();
   if (!commit) {
+    // The reply need not wait for the record, because it is the same if the record is lost.
+    recorder_.record_abandoned(connection, branch, store::AttemptOutcome::kAborted);
     drop(connection, id);
     return reply;
   }
 
   const Decision decision = branch.decide(head_);
+  if (decision.kind != Decision::Kind::kCommit)
+    recorder_.record_uncommitted(connection, branch, decision);
   switch (decision.kind) {
     case Decision::Kind::kNoChanges:
     case Decision::Kind::kAlreadyApplied:
@@ -210,26 +233,10 @@ Reply Transactions::end(const Request& request, bool commit) {
     case Decision::Kind::kConflict:
       ++conflict_count_;
       charge_for_conflict(connection, branch, *decision.conflict);
-      // The client gets EAGAIN even if the conflict cannot be recorded for the history.
-      (void)committer_.append(
-          store::ConflictRecord{.seq = log_.next_seq(),
-                                .time_us = clock_.wall_us(),
-                                .origin = connection.origin(),
-                                .tx_id = id,
-                                .base_seq = decision.base_seq,
-                                .changes = decision.changes,
-                                .path = decision.conflict->path,
-                                .blocking_seq = decision.conflict->blocking_seq,
-                                .blocking_domid = decision.conflict->blocking_domid,
-                                .request = operation_name(decision.conflict->request)},
-          delivery_.requesting_guest());
       reply = reply_error(ErrorCode::kAgain);
       break;
     case Decision::Kind::kCommit: {
-      store::CommitRecord record = committer_.new_commit(connection.origin(), decision.changes);
-      record.kind = decision.commit;
-      record.tx_id = id;
-      record.base_seq = decision.base_seq;
+      const store::CommitRecord record = recorder_.new_commit(connection, branch, decision);
       if (const auto appended = committer_.append(record, delivery_.requesting_guest());
           !appended) {
         reply = reply_error(appended.error());
@@ -244,7 +251,7 @@ Reply Transactions::end(const Request& request, bool commit) {
       break;
     }
   }
-  // The reply for kAlreadyApplied is held too, even though it appends no record: the earlier
+  // The reply for kAlreadyApplied is held too, even though it commits nothing: the earlier
   // records that wrote the same values may not be durable yet.
   reply.from_head = decision.kind != Decision::Kind::kNoChanges;
   auto ended_branch = take(connection, id);
@@ -289,7 +296,7 @@ void Transactions::resume(Connection& connection) {
     return;
   }
   connection.branch_loader = std::make_unique<transactions::BranchLoader>(
-      head_, connection.caller(), branch_options(connection, 0));
+      head_, connection.caller(), branch_options(connection));
   loading_.emplace(connection.id(), &connection);
   load(connection, connection.account ? kStartupSteps : transactions::kUnlimitedSteps);
 }

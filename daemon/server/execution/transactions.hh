@@ -19,6 +19,7 @@
 #include "daemon/server/connection/rings.hh"
 #include "daemon/server/delivery/delivery.hh"
 #include "daemon/server/execution/committer.hh"
+#include "daemon/server/execution/transaction_recorder.hh"
 #include "daemon/server/quotas/accounts.hh"
 #include "daemon/server/quotas/fairness.hh"
 #include "protocol/wire.hh"
@@ -63,6 +64,9 @@ class Transactions {
   void drop(Connection& connection, TxId id);
   /// Discards all of the connection's transactions. Must be called before it is destroyed.
   void drop_all(Connection& connection);
+  /// Like drop_all(), but records the transactions as disconnected. Use it if the client has gone
+  /// or was reset, and not if the next process may resume them.
+  void abandon_all(Connection& connection);
   /// Reopens the transactions that the previous process wrote to Connection::log, on the current
   /// version of the tree. For a guest this takes constant time, and prepare() or rebase_old() does
   /// the rest. If the log is invalid, logs an error and reopens none.
@@ -81,6 +85,10 @@ class Transactions {
   [[nodiscard]] std::uint64_t merge_count() const noexcept { return merge_count_; }
   /// The number of transactions, since the process started, that failed with EAGAIN.
   [[nodiscard]] std::uint64_t conflict_count() const noexcept { return conflict_count_; }
+  /// See TransactionRecorder::unrecorded_count().
+  [[nodiscard]] std::uint64_t unrecorded_count() const noexcept {
+    return recorder_.unrecorded_count();
+  }
 
  private:
   /// A guest that has added more than this to old versions of the tree waits while they exceed
@@ -110,6 +118,7 @@ class Transactions {
   Clock& clock_;
   Observer& observer_;
   CrashLedger& crashes_;
+  TransactionRecorder recorder_;
   transactions::BranchSet branches_;
   std::map<ConnectionId, Connection*> loading_;  ///< the connections that have a branch_loader
   std::uint64_t merge_count_ = 0;

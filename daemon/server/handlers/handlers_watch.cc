@@ -95,7 +95,7 @@ Reply handle_reset_watches(HandlerContext& context, const Request& request) {
   const Reply reply = record_and_reply(
       context,
       store::ConnectionReset{.connection = request.connection.id(), .ring_disabled = false});
-  if (reply.ok) context.transactions.drop_all(request.connection);
+  if (reply.ok) context.transactions.abandon_all(request.connection);
   return reply;
 }
 

@@ -542,6 +542,9 @@ Result<void, ErrorCode> Lifecycle::destroy(DomId domid, std::string_view reason,
     if (!result) break;
     apply_target(id);
   }
+  // The history can attribute records to the domain only until its removal.
+  if (result && connection != nullptr && !journal_.failing())
+    connections_.abandon_transactions(*connection);
   const bool was_introduced = domain.introduced;
   const store::DomainRemoved removal{.domid = domid};
   if (result) result = completes_request ? record(removal) : record_step(removal);

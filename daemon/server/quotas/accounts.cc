@@ -504,6 +504,13 @@ Accounts::Space Accounts::check_space(const Account& account, std::uint64_t byte
   return is_first_small_record || used + bytes <= share_ ? Space::kFits : Space::kLater;
 }
 
+bool Accounts::has_spare_space(const Account* account, std::uint64_t bytes,
+                               std::uint64_t journal_bytes) {
+  if (account != nullptr) return check_space(*account, bytes, journal_bytes) == Space::kFits;
+  // This exceeds guest_budget(), so that guests cannot suppress the records of the toolstack.
+  return journal_budget_ == 0 || journal_bytes + bytes <= journal_budget_ - journal_budget_ / 8;
+}
+
 bool Accounts::is_light_writer(const Account& account) const {
   const std::int64_t now = clock_.monotonic_us();
   return account.recent_writes_.at(now) * 2 * open_count_ <= recent_writes_.at(now);

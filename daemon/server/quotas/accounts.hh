@@ -293,6 +293,10 @@ class Accounts final : public transactions::NodeLedger {
   /// `bytes` is the size of the record, and `journal_bytes` is the current size of the journal.
   [[nodiscard]] Space check_space(const Account& account, std::uint64_t bytes,
                                   std::uint64_t journal_bytes);
+  /// Returns true if optional data fits into the journal without using up the space that writes
+  /// need. `account` is nullptr for a client without quotas.
+  [[nodiscard]] bool has_spare_space(const Account* account, std::uint64_t bytes,
+                                     std::uint64_t journal_bytes);
   /// Adds a guest's record `seq` to the history backlog. `work` is the estimated cost, in bytes, of
   /// writing it to history.
   void add_history_backlog(Seq seq, std::uint64_t work);

@@ -9,24 +9,23 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "store/history/format/message_parts.hh"
+#include "store/history/format/xen_operation.hh"
 
 namespace vxs::store {
 
 struct ChangeDescription {
   enum class Kind : std::uint8_t {
-    kNone,     ///< There are no explicit changes.
-    kVm,       ///< A VM was created or removed.
-    kDevices,  ///< Devices of one VM were added or removed.
-    kDevice,   ///< One key of a frontend or backend was set; see `node`, `names` and `key`.
-    kNode,     ///< One other node changed; see `node`.
-    kNodes,    ///< Several nodes changed.
+    kNone,       ///< There are no explicit changes.
+    kOperation,  ///< A toolstack or driver performed `operation`.
+    kDevice,     ///< One key of a frontend or backend was set; see `node`, `device` and `key`.
+    kNode,       ///< One other node changed; see `node`.
+    kNodes,      ///< Several nodes changed.
   } kind = Kind::kNone;
-  bool is_removal = false;         ///< For kVm and kDevices.
-  std::optional<DomId> domid;      ///< The affected VM. Not set for kNode and kNodes.
-  std::vector<std::string> names;  ///< For kDevices and kDevice: escaped names such as "vif0".
+  XenOperation operation;
+  std::optional<DomId> domid;  ///< The affected VM. Not set for kNode and kNodes.
+  std::string device;          ///< For kDevice: an escaped name such as "vif0".
   const FormattedChange* node = nullptr;
   bool is_frontend = false;  ///< For kDevice: frontend rather than backend.
   DomId host_domid = 0;      ///< For kDevice: the domain that hosts this end.
@@ -34,8 +33,7 @@ struct ChangeDescription {
   std::string_view value;    ///< For kDevice: the formatted new value, such as "4".
 };
 /// Classifies `changes`, which are some or all of those in `parts` and must outlive the result.
-/// Only a toolstack creates and removes VMs and devices, so a guest's changes are never kVm or
-/// kDevices.
+/// A guest's changes are never described as an operation of the toolstack.
 [[nodiscard]] ChangeDescription describe_changes(std::span<const FormattedChange> changes,
                                                  const MessageParts& parts);
 /// Returns the VM to which a node that `parts` changes belongs, if any.
@@ -49,10 +47,6 @@ using HasValue = std::function<bool(std::string_view path, std::string_view valu
 [[nodiscard]] bool is_attached_backend(std::string_view path, const HasValue& has_value);
 /// Returns true if a guest changes a backend in a driver domain that is not attached to any device.
 [[nodiscard]] bool has_unconfirmed_backend(const MessageParts& parts, const HasValue& has_value);
-
-/// Returns device_name() for untrusted input: both parts are escaped and truncated to 32 bytes.
-[[nodiscard]] std::string escaped_device_name(std::string_view device_class,
-                                              std::string_view device);
 
 /// Returns the new value of a change, for example "4" for "3→4".
 [[nodiscard]] std::string_view new_value(const FormattedChange& change) noexcept;

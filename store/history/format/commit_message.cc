@@ -1,11 +1,13 @@
 #include "store/history/format/commit_message.hh"
 
 #include <algorithm>
+#include <array>
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/message_parts.hh"
+#include "store/history/format/placeholders.hh"
 
 namespace vxs::store {
 namespace {
@@ -14,6 +16,11 @@ constexpr std::string_view kRepeatMarker = " ×";
 constexpr std::string_view kUnknownCause = "unknown";
 constexpr std::string_view kDaemonDomain = "daemon";
 constexpr std::string_view kMultipleDomains = "multiple";
+constexpr std::string_view kMoreOverwrites = "… list may be incomplete";
+/// Indexed by AttemptOutcome.
+constexpr auto kOutcomeNames = std::to_array<std::string_view>(
+    {"conflict", "aborted", "disconnected", "refused", "unchanged"});
+static_assert(kOutcomeNames.size() == static_cast<std::size_t>(AttemptOutcome::kUnchanged) + 1);
 
 // Parsing of fields.
 
@@ -55,6 +62,21 @@ std::optional<ConflictTrailer> parse_conflict(std::string_view text) noexcept {
   return conflict;
 }
 
+/// Parses "81 first=75 attempt=3".
+std::optional<RetryLink> parse_retry(std::string_view text) noexcept {
+  const auto previous = parse_first_word(text);
+  const auto first = parse_integer<Seq>(process_field(text, "first"));
+  const auto attempt = parse_integer<std::uint32_t>(process_field(text, "attempt"));
+  if (!previous || !first || !attempt) return std::nullopt;
+  return RetryLink{*previous, *first, *attempt};
+}
+
+std::optional<OutcomeTrailer> parse_outcome(std::string_view text) noexcept {
+  const auto* const name = std::ranges::find(kOutcomeNames, consume_until(text, ' '));
+  if (name == kOutcomeNames.end()) return std::nullopt;
+  return OutcomeTrailer{static_cast<AttemptOutcome>(name - kOutcomeNames.begin()), text};
+}
+
 /// Parses "1234 time=1700000000.5 domain=5 connection=17 pid=812 uid=0 command=xl create". Unknown
 /// and malformed fields are ignored.
 RecordTrailer parse_record_trailer(std::string_view text) noexcept {
@@ -92,6 +114,30 @@ bool set_once(Field& field, const Field& value) noexcept {
   return true;
 }
 
+/// Like store_trailer(), for the trailers that describe how a transaction ran.
+bool store_detail(DetailTrailers& details, const Trailer& trailer) {
+  switch (trailer.key) {
+    case TrailerKey::kStarted:
+      return set_once(details.started_us, parse_utc_time(trailer.text));
+    case TrailerKey::kRebasedTo:
+      return set_once(details.rebased_to, parse_first_word(trailer.text));
+    case TrailerKey::kRetryOf:
+      return set_once(details.retry, parse_retry(trailer.text));
+    case TrailerKey::kStep:
+      details.step_lines.push_back(trailer.text);
+      return true;
+    case TrailerKey::kOverwrote: {
+      if (trailer.text == kMoreOverwrites) return set_once(details.overwrites_incomplete, true);
+      const auto change = parse_conflict(trailer.text);
+      if (!change || change->path.empty()) return false;
+      details.overwrites.push_back({change->seq, change->domid, change->path});
+      return true;
+    }
+    default:
+      return false;
+  }
+}
+
 /// Stores one trailer in `message`. Returns false if it is unknown, malformed or repeated.
 bool store_trailer(CommitMessage& message, const Trailer& trailer) {
   const std::string_view text = trailer.text;
@@ -117,6 +163,8 @@ bool store_trailer(CommitMessage& message, const Trailer& trailer) {
       return set_once(message.base_seq, parse_first_word(text));
     case TrailerKey::kBaseUsed:
       return set_once(message.base_used, parse_first_word(text));
+    case TrailerKey::kOutcome:
+      return set_once(message.outcome, parse_outcome(text));
     case TrailerKey::kSquashed:
     case TrailerKey::kAggregated:
       return set_once(message.range, parse_range(text, trailer.key == TrailerKey::kAggregated));
@@ -146,10 +194,9 @@ bool store_trailer(CommitMessage& message, const Trailer& trailer) {
       return set_once(message.reason, text);
     case TrailerKey::kBoot:
       return set_once(message.boot_id, text);
-    case TrailerKey::kUnknown:
-      break;
+    default:
+      return store_detail(record != nullptr ? record->details : message.details, trailer);
   }
-  return false;
 }
 
 CommitMessage parse_message(std::string_view text, std::string_view lines) {
@@ -206,12 +253,32 @@ void append_field(std::string& out, const RecordRange& range) {
   if (range.count) append_field(out += ' ', *range.count);
 }
 
-void append_field(std::string& out, const ConflictTrailer& conflict) {
+void append_other_change(std::string& out, std::optional<Seq> seq, std::optional<DomId> domid) {
   const auto or_unknown = [](const auto& number) {
     return number ? std::to_string(*number) : std::string(kUnknownCause);
   };
-  out.append("seq=").append(or_unknown(conflict.seq));
-  out.append(" domain=").append(or_unknown(conflict.domid));
+  out.append("seq=").append(or_unknown(seq));
+  out.append(" domain=").append(or_unknown(domid));
+}
+
+void append_field(std::string& out, const OverwriteTrailer& overwrite) {
+  append_other_change(out, overwrite.seq, overwrite.domid);
+  out.append(" path=").append(overwrite.path);
+}
+
+void append_field(std::string& out, const RetryLink& retry) {
+  append_field(out, retry.previous);
+  append_field(out += " first=", retry.first);
+  append_field(out += " attempt=", retry.attempt);
+}
+
+void append_field(std::string& out, const OutcomeTrailer& outcome) {
+  out += outcome_name(outcome.kind);
+  if (!outcome.error.empty()) (out += ' ') += outcome.error;
+}
+
+void append_field(std::string& out, const ConflictTrailer& conflict) {
+  append_other_change(out, conflict.seq, conflict.domid);
   out.append(" request=").append(conflict.request);
   out.append(" path=").append(conflict.path);
 }
@@ -237,6 +304,29 @@ void append_request_lines(std::string& out, std::span<const RequestTrailer> requ
     append_field_line(out, TrailerKey::kRequest, request);
 }
 
+void append_time_line(std::string& out, TrailerKey key, std::optional<std::int64_t> time_us) {
+  if (!time_us) return;
+  begin_trailer(out, key);
+  append_utc_time(out, *time_us);
+  out += '\n';
+}
+
+void append_start_details(std::string& out, const DetailTrailers& details) {
+  append_time_line(out, TrailerKey::kStarted, details.started_us);
+  append_if_present(out, TrailerKey::kRebasedTo, details.rebased_to);
+  append_if_present(out, TrailerKey::kRetryOf, details.retry);
+}
+
+void append_steps_and_overwrites(std::string& out, const DetailTrailers& details) {
+  for (const std::string_view line : details.step_lines) {
+    append_trailer(out, TrailerKey::kStep, line);
+  }
+  for (const OverwriteTrailer& overwrite : details.overwrites) {
+    append_field_line(out, TrailerKey::kOverwrote, overwrite);
+  }
+  if (details.overwrites_incomplete) append_trailer(out, TrailerKey::kOverwrote, kMoreOverwrites);
+}
+
 /// Inserts `other_lines` among the trailers in `out`, which start at offset `begin`.
 void insert_other_lines(std::string& out, std::size_t begin,
                         std::span<const CommitMessage::OtherLine> other_lines) {
@@ -255,6 +345,10 @@ void insert_other_lines(std::string& out, std::size_t begin,
 }
 
 }  // namespace
+
+std::string_view outcome_name(AttemptOutcome outcome) noexcept {
+  return kOutcomeNames[static_cast<std::size_t>(outcome)];
+}
 
 std::optional<DomainTrailer> DomainTrailer::parse(std::string_view text) noexcept {
   if (text == kDaemonDomain) return DomainTrailer{.kind = DomainTrailer::Kind::kDaemon};
@@ -320,6 +414,12 @@ std::string_view RequestTrailer::new_value() const noexcept {
   return old_and_new ? old_and_new->second : text;
 }
 
+bool RequestTrailer::repeats_value() const noexcept {
+  const auto old_and_new = split_once(value, kValueArrow);
+  return old_and_new && old_and_new->first == old_and_new->second && !value.ends_with(kEllipsis) &&
+         value.find(kRedacted) == std::string_view::npos;
+}
+
 std::uint64_t RequestTrailer::repeat_count() const noexcept {
   std::string_view text = value;
   return strip_repeat_count(text);
@@ -341,11 +441,7 @@ std::string CommitMessage::format(std::string_view record_lines) const {
   const std::size_t begin = out.size();
   append_if_present(out, TrailerKey::kSeq, seq);
   append_if_present(out, TrailerKey::kAfterSeq, after_seq);
-  if (time_us) {
-    begin_trailer(out, TrailerKey::kTime);
-    append_utc_time(out, *time_us);
-    out += '\n';
-  }
+  append_time_line(out, TrailerKey::kTime, time_us);
   append_if_present(out, TrailerKey::kDomain, domain);
   append_if_present(out, TrailerKey::kIncarnation, incarnation);
   if (connection != ConnectionTrailer{})
@@ -354,12 +450,15 @@ std::string CommitMessage::format(std::string_view record_lines) const {
   append_if_present(out, TrailerKey::kTransaction, transaction);
   append_if_present(out, TrailerKey::kBaseSeq, base_seq);
   append_if_present(out, TrailerKey::kBaseUsed, base_used);
+  append_start_details(out, details);
+  append_if_present(out, TrailerKey::kOutcome, outcome);
   if (range) {
     append_field_line(out, range->is_aggregate ? TrailerKey::kAggregated : TrailerKey::kSquashed,
                       *range);
   }
   append_request_lines(
       out, std::span(requests).first(records.empty() ? requests.size() : records[0].first_request));
+  append_steps_and_overwrites(out, details);
   for (std::size_t i = 0; i < records.size(); ++i) append_record(out, records[i], requests_of(i));
   out += record_lines;
   for (const std::string_view path : became_directories) {
@@ -410,7 +509,9 @@ void append_record(std::string& out, const RecordTrailer& record,
   }
   out += '\n';
   append_if_present(out, TrailerKey::kStartedBy, record.started_by);
+  append_start_details(out, record.details);
   append_request_lines(out, requests);
+  append_steps_and_overwrites(out, record.details);
 }
 
 std::string format_unlisted(std::uint64_t count) {

@@ -72,11 +72,50 @@ struct RequestTrailer {
   [[nodiscard]] std::string_view values() const noexcept;
   /// Returns the value or permissions that the request set: "9".
   [[nodiscard]] std::string_view new_value() const noexcept;
+  /// Returns true if the line proves that a write left the value unchanged, as in "1→1".
+  [[nodiscard]] bool repeats_value() const noexcept;
   /// Returns the number of writes that this line stands for: 118.
   [[nodiscard]] std::uint64_t repeat_count() const noexcept;
 
   friend bool operator==(const RequestTrailer&, const RequestTrailer&) = default;
 };
+
+/// A concurrent change that a transaction replaced, such as "seq=53 domain=0 path=/a/owner".
+struct OverwriteTrailer {
+  std::optional<Seq> seq{};      ///< The record that made the change, if known.
+  std::optional<DomId> domid{};  ///< The author of that record, if known.
+  std::string_view path{};
+
+  friend bool operator==(const OverwriteTrailer&, const OverwriteTrailer&) = default;
+};
+
+/// Describes how a transaction ran. For a merged transaction, only the merge has these trailers.
+struct DetailTrailers {
+  /// The time of TRANSACTION_START. If it is absent, the other fields were not recorded.
+  std::optional<std::int64_t> started_us{};
+  std::optional<Seq> rebased_to{};
+  std::optional<RetryLink> retry{};            ///< Always inferred.
+  std::vector<std::string_view> step_lines{};  ///< Abbreviated; use expand_steps().
+  std::vector<OverwriteTrailer> overwrites{};
+  bool overwrites_incomplete = false;  ///< There may be more, even if `overwrites` is empty.
+
+  friend bool operator==(const DetailTrailers&, const DetailTrailers&) = default;
+};
+
+/// The end of a transaction that made no commit, such as "aborted" or "refused ENOSPC".
+struct OutcomeTrailer {
+  AttemptOutcome kind = AttemptOutcome::kConflict;
+  std::string_view error{};  ///< For kRefused.
+
+  friend bool operator==(const OutcomeTrailer&, const OutcomeTrailer&) = default;
+};
+
+/// Returns "conflict", "aborted", "disconnected", "refused" or "unchanged".
+[[nodiscard]] std::string_view outcome_name(AttemptOutcome outcome) noexcept;
+
+/// A marker on `failed` that names a domain stands for the failed transactions of that guest which
+/// the history omits during this period.
+inline constexpr std::int64_t kOmissionPeriodUs = 3'600'000'000;
 
 /// One record of a squashed or aggregate commit.
 struct RecordTrailer {
@@ -93,6 +132,7 @@ struct RecordTrailer {
   /// The position of this record's first request in CommitMessage::requests. Its requests end where
   /// those of the next record start.
   std::size_t first_request = 0;
+  DetailTrailers details{};
 
   friend bool operator==(const RecordTrailer&, const RecordTrailer&) = default;
 };
@@ -106,7 +146,7 @@ struct RecordRange {
   friend bool operator==(const RecordRange&, const RecordRange&) = default;
 };
 
-/// The reason why a transaction failed.
+/// The reason why a transaction failed with EAGAIN.
 struct ConflictTrailer {
   std::optional<Seq> seq{};            ///< The record that changed `path`, if known.
   std::optional<DomId> domid{};        ///< The domain that changed `path`, if known.
@@ -140,6 +180,9 @@ struct CommitMessage {
   std::optional<std::uint64_t> transaction{};
   std::optional<Seq> base_seq{};
   std::optional<Seq> base_used{};
+  DetailTrailers details{};
+  /// Set for a failed transaction, although a conflict may have only `conflict`.
+  std::optional<OutcomeTrailer> outcome{};
 
   // The changes.
   std::optional<RecordRange> range{};  ///< Set for a squashed or aggregate commit.

@@ -92,9 +92,15 @@ bool denotes_credential(std::string_view name) {
 }  // namespace credential_names
 
 bool is_credential_path(std::string_view path) {
-  while (!path.empty()) {
-    if (credential_names::denotes_credential(consume_until(path, '/'))) return true;
+  // Consecutive paths share most of their components, and checking a component is expensive.
+  thread_local std::string harmless_path;
+  std::string_view harmless = harmless_path;
+  for (std::string_view rest = path; !rest.empty();) {
+    const std::string_view name = consume_until(rest, '/');
+    if (name != consume_until(harmless, '/') && credential_names::denotes_credential(name))
+      return true;
   }
+  harmless_path = path;
   return false;
 }
 

@@ -1,5 +1,7 @@
 #include "store/history/format/device_name.hh"
+#include "protocol/escape.hh"
 #include "store/base/numbers.hh"
+#include "store/history/format/message_parts.hh"
 
 #include <optional>
 
@@ -72,6 +74,21 @@ std::string device_name(std::string_view type, std::string_view id) {
   const bool ends_in_digit = !type.empty() && kDigits.find(type.back()) != std::string_view::npos;
   const bool is_numeric = id.find_first_not_of(kDigits) == std::string_view::npos;
   return std::string(type).append(is_numeric && !ends_in_digit ? "" : "/").append(id);
+}
+
+std::string escaped_device_name(std::string_view device_class, std::string_view device) {
+  constexpr std::size_t kMaxLength = 32;  // Guests can choose arbitrary device names.
+  const auto escape_and_truncate = [](std::string_view name) {
+    std::string text = protocol::escaped(name.substr(0, kMaxLength));
+    if (name.size() > kMaxLength) text += kEllipsis;
+    return text;
+  };
+  return device_name(escape_and_truncate(device_class), escape_and_truncate(device));
+}
+
+std::string_view frontend_class(std::string_view backend_class) noexcept {
+  if (backend_class == "qdisk" || backend_class == "vbd3" || backend_class == "tap") return "vbd";
+  return backend_class == "qusb" ? "vusb" : backend_class;
 }
 
 DeviceMatch match_device(std::string_view input, DomId domid, std::string_view type,

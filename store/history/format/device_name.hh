@@ -15,6 +15,13 @@ namespace vxs::store {
 /// would be ambiguous: "vbd3/7", "vif/x". Guests choose both arguments; the result is not escaped.
 [[nodiscard]] std::string device_name(std::string_view type, std::string_view id);
 
+/// Returns device_name() for untrusted input: both parts are escaped and truncated to 32 bytes.
+[[nodiscard]] std::string escaped_device_name(std::string_view device_class,
+                                              std::string_view device);
+
+/// Returns the class of the frontends that a class of backends serves: "vbd" for "qdisk".
+[[nodiscard]] std::string_view frontend_class(std::string_view backend_class) noexcept;
+
 /// How well user input matches a device. Ordered: prefer the devices with the highest value.
 enum class DeviceMatch : std::uint8_t {
   kNone,

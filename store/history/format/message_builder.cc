@@ -9,10 +9,12 @@
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
+#include "store/history/format/change_description.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/format/trailer.hh"
+#include "store/history/format/transaction_steps.hh"
 
 namespace vxs::store {
 namespace {
@@ -79,7 +81,7 @@ class FieldBuilder {
     return paths;
   }
 
-  ConflictTrailer conflict(const ConflictRecord& record) {
+  ConflictTrailer conflict(const AttemptRecord& record) {
     ConflictTrailer conflict{.seq = unless_zero(record.blocking_seq),
                              .request = escape(record.request),
                              .path = escape(record.path)};
@@ -87,6 +89,26 @@ class FieldBuilder {
       conflict.domid = record.blocking_domid;
     }
     return conflict;
+  }
+
+  DetailTrailers details(const MessageParts& parts, std::span<const RequestTrailer> requests) {
+    const TransactionDetails& recorded = parts.details;
+    if (recorded.started_us == 0 || parts.kind == MessageKind::kBranch) return {};
+    DetailTrailers details{.started_us = recorded.started_us,
+                           .rebased_to = unless_zero(recorded.rebased_to),
+                           .overwrites_incomplete = recorded.overwrites_incomplete};
+    if (recorded.retry.previous != 0) details.retry = recorded.retry;
+    if (parts.redaction != nullptr) {
+      for (std::string& line : format_steps(recorded, requests, *parts.redaction)) {
+        details.step_lines.push_back(keep(std::move(line)));
+      }
+    }
+    for (const Overwrite& overwrite : recorded.overwrites) {
+      OverwriteTrailer trailer{.seq = unless_zero(overwrite.seq), .path = escape(overwrite.path)};
+      if (trailer.seq && overwrite.domid != kDomIdInvalid) trailer.domid = overwrite.domid;
+      details.overwrites.push_back(trailer);
+    }
+    return details;
   }
 
  private:
@@ -100,6 +122,18 @@ class FieldBuilder {
 
   std::forward_list<std::string> texts_;
 };
+
+/// A subject must not quote the value of a change that `requests` omit, because a later redaction
+/// could not determine its path.
+std::string make_subject_of_listed(MessageParts parts, std::span<const RequestTrailer> requests) {
+  if (requests.empty() || requests.back().is_listed()) return make_subject(parts);
+  const FormattedChange* const node = describe_changes(parts.changes, parts).node;
+  if (node == nullptr || node < &parts.changes[requests.size() - 1]) return make_subject(parts);
+  FormattedChange quoted = *node;
+  quoted.value = kEllipsis;
+  parts.changes = {&quoted, 1};
+  return make_subject(parts);
+}
 
 DomainTrailer combined_domain(bool single_domain, const MessageParts& first) noexcept {
   if (single_domain) return {.domid = first.origin.domid};
@@ -125,10 +159,8 @@ std::string format_snapshot(std::string_view subject, const SnapshotParts& parts
 }  // namespace
 
 std::string make_message(const MessageParts& parts) {
-  const std::string subject = make_subject(parts);
   FieldBuilder fields;
-  CommitMessage message{.subject = subject,
-                        .seq = parts.seq,
+  CommitMessage message{.seq = parts.seq,
                         .time_us = parts.time_us,
                         .base_used = unless_zero(parts.base_used),
                         .boot_id = parts.boot_id};
@@ -144,11 +176,18 @@ std::string make_message(const MessageParts& parts) {
     message.transaction = parts.tx_id;
     message.base_seq = parts.base_seq;
   }
-  if (parts.kind != MessageKind::kMerge) message.requests = fields.requests(parts.changes);
+  message.requests = fields.requests(parts.changes);
+  message.details = fields.details(parts, message.requests);
+  const std::string subject = make_subject_of_listed(parts, message.requests);
+  message.subject = subject;
   if (parts.kind == MessageKind::kOrdinary || parts.kind == MessageKind::kMerge) {
     message.became_directories = fields.became_directories(parts.changes);
   }
-  if (parts.conflict != nullptr) message.conflict = fields.conflict(*parts.conflict);
+  if (const AttemptRecord* const attempt = parts.attempt) {
+    const bool is_refused = attempt->outcome == AttemptOutcome::kRefused;
+    message.outcome = {attempt->outcome, is_refused ? protocol::error_name(attempt->error) : ""};
+    if (attempt->outcome == AttemptOutcome::kConflict) message.conflict = fields.conflict(*attempt);
+  }
   return message.format();
 }
 
@@ -165,7 +204,9 @@ void append_record_lines(std::string& out, const MessageParts& parts) {
     record.transaction = unless_zero(parts.tx_id);
     record.base_seq = unless_zero(parts.base_seq);
   }
-  append_record(out, record, fields.requests(parts.changes));
+  const std::vector<RequestTrailer> requests = fields.requests(parts.changes);
+  record.details = fields.details(parts, requests);
+  append_record(out, record, requests);
 }
 
 std::string make_squash_message(const SquashParts& parts) {
@@ -250,6 +291,20 @@ std::string make_failed_link_message(Seq seq, std::int64_t time_us, std::string_
   const std::string subject = "history: record failed transaction #" + std::to_string(seq);
   return CommitMessage{.subject = subject, .seq = seq, .time_us = time_us, .boot_id = boot_id}
       .format();
+}
+
+std::string make_omission_message(const AttemptRecord& first, std::string_view reason,
+                                  std::string_view boot_id) {
+  const std::string subject =
+      "history: omit failed transactions of " + domain_name(first.origin.domid);
+  const CommitMessage message{.subject = subject,
+                              .after_seq = first.seq,
+                              .time_us = first.time_us,
+                              .domain = DomainTrailer{.domid = first.origin.domid},
+                              .marker = "omit failed transactions",
+                              .reason = reason,
+                              .boot_id = boot_id};
+  return message.format();
 }
 
 std::string make_snapshot_message(const SnapshotParts& parts) {

@@ -82,6 +82,11 @@ struct DomainEventParts {
 [[nodiscard]] std::string make_failed_link_message(Seq seq, std::int64_t time_us,
                                                    std::string_view boot_id);
 
+/// Returns the message of the marker on `failed` that stands for `first`, and for the other omitted
+/// transactions of its guest during kOmissionPeriodUs.
+[[nodiscard]] std::string make_omission_message(const AttemptRecord& first, std::string_view reason,
+                                                std::string_view boot_id);
+
 struct SnapshotParts {
   Seq seq = 0;
   bool has_commit = false;  ///< Record `seq` already has a commit, so use `After-Seq:`.

@@ -17,6 +17,8 @@
 
 namespace vxs::store {
 
+class Redaction;
+
 /// Marks truncated text.
 inline constexpr std::string_view kEllipsis = "…";
 /// Separates the old and new value of a write, as in "3→4". An arrow inside a value is escaped.
@@ -32,8 +34,8 @@ struct FormattedChange {
 };
 
 /// The role of a commit. kBranch is a transaction committed on its base, kMerge merges that commit
-/// into `main`, and kConflict is a failed transaction.
-enum class MessageKind : std::uint8_t { kOrdinary, kBranch, kMerge, kConflict };
+/// into `main`, and kFailed is a failed transaction.
+enum class MessageKind : std::uint8_t { kOrdinary, kBranch, kMerge, kFailed };
 
 struct MessageParts {
   MessageKind kind = MessageKind::kOrdinary;
@@ -43,7 +45,7 @@ struct MessageParts {
   bool in_transaction = false;
   TxId tx_id = 0;
   Seq base_seq = 0;
-  /// For kBranch and kConflict: the commit used instead of the transaction's base, or 0 if the base
+  /// For kBranch and kFailed: the commit used instead of the transaction's base, or 0 if the base
   /// itself was used.
   Seq base_used = 0;
   std::string_view note;
@@ -51,7 +53,9 @@ struct MessageParts {
   /// The changes may include nodes that only look like a backend, so the subject names no device.
   /// See has_unconfirmed_backend().
   bool is_unconfirmed = false;
-  const ConflictRecord* conflict = nullptr;
+  const AttemptRecord* attempt = nullptr;  ///< For kFailed.
+  TransactionDetails details;
+  const Redaction* redaction = nullptr;  ///< Required if `details` has steps.
   std::string_view boot_id;
   /// Returns a VM's formatted name, or "" if it is unknown. May be null if no names are available.
   const std::function<std::string(DomId)>* lookup_vm_name = nullptr;

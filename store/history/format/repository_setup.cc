@@ -18,7 +18,7 @@ std::string readme(const std::string& host, const std::string& version) {
          "directories are split into buckets (~12xx/1234). Values are untrusted guest data: do\n"
          "not print them unescaped on a terminal.\n\n"
          "    vxs git log --oneline --graph main\n"
-         "    vxs git log --full-history -p -- PATH\n"
+         "    vxs git log --first-parent -p -- PATH\n"
          "    vxs git log --grep=^Conflicts-With: failed\n\n"
          "Use vxs(1) to query the history. The vxenstored documentation describes the format.\n"
          "Only vxenstored may write to this repository; make any other changes in a clone.\n";

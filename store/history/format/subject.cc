@@ -9,13 +9,18 @@
 #include "store/base/text.hh"
 #include "store/history/format/change_description.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/device_name.hh"
 #include "store/history/format/xen_path.hh"
 
 namespace vxs::store {
 namespace {
 
-constexpr std::string_view kMergePrefix = "merge transaction ";
-constexpr std::string_view kConflictPrefix = "conflict in transaction ";
+/// Returns the words before "transaction" in the subject of a merge or a failed transaction.
+std::string_view transaction_prefix(const MessageParts& parts) noexcept {
+  if (parts.attempt == nullptr) return "merge";
+  const AttemptOutcome outcome = parts.attempt->outcome;
+  return outcome == AttemptOutcome::kConflict ? "conflict in" : outcome_name(outcome);
+}
 
 std::string subject_path(std::string_view path, const MessageParts& parts) {
   const std::string domain_path = "/local/domain/" + std::to_string(parts.origin.domid) + "/";
@@ -34,7 +39,7 @@ std::string format_on_vm(const MessageParts& parts, DomId domid) {
 /// Returns "set vif0 backend to InitWait on web2 (dom3)". Returns "" unless the key is a Xenbus
 /// state or hotplug-status.
 std::string describe_device_state(const MessageParts& parts, const ChangeDescription& description) {
-  std::string text = "set " + description.names.front();
+  std::string text = "set " + description.device;
   if (description.key == "hotplug-status") {
     text.append(" hotplug-status to ").append(description.value);
   } else {
@@ -47,16 +52,11 @@ std::string describe_device_state(const MessageParts& parts, const ChangeDescrip
 }
 
 /// Returns text such as "add vif0 to web2 (dom3)".
-std::string describe_devices(const MessageParts& parts, const ChangeDescription& description) {
-  constexpr std::size_t kMaxListed = 3;
-  std::string text = description.is_removal ? "remove " : "add ";
-  for (std::size_t i = 0; i < description.names.size() && i < kMaxListed; ++i) {
-    text += (i == 0 ? "" : ", ") + description.names[i];
-  }
-  if (description.names.size() > kMaxListed) {
-    text += " and " + std::to_string(description.names.size() - kMaxListed) + " more";
-  }
-  return text + (description.is_removal ? " from " : " to ") + vm_label(parts, *description.domid);
+std::string describe_operation(const MessageParts& parts, const XenOperation& operation) {
+  if (operation.preposition == "on") return operation.text + format_on_vm(parts, operation.domid);
+  std::string text = operation.text + ' ';
+  if (!operation.preposition.empty()) text.append(operation.preposition) += ' ';
+  return text + vm_label(parts, operation.domid);
 }
 
 std::string describe_node(const MessageParts& parts, const FormattedChange& change) {
@@ -133,10 +133,8 @@ std::string describe_action(const MessageParts& parts) {
   if (!parts.note.empty()) return protocol::escaped(parts.note);
   const ChangeDescription description = describe_changes(parts.changes, parts);
   switch (description.kind) {
-    case ChangeDescription::Kind::kVm:
-      return (description.is_removal ? "remove " : "create ") + vm_label(parts, *description.domid);
-    case ChangeDescription::Kind::kDevices:
-      return describe_devices(parts, description);
+    case ChangeDescription::Kind::kOperation:
+      return describe_operation(parts, description.operation);
     case ChangeDescription::Kind::kDevice:
       if (std::string text = describe_device_state(parts, description); !text.empty()) return text;
       return describe_node(parts, *description.node);
@@ -238,9 +236,9 @@ std::string summarise_nodes(const MessageParts& parts, bool follows_actor) {
 
 std::string make_subject(const MessageParts& parts) {
   std::string subject = format_actor(parts) + ": " + describe_action(parts);
-  if (parts.kind != MessageKind::kMerge && parts.kind != MessageKind::kConflict) return subject;
-  return std::string(parts.kind == MessageKind::kMerge ? kMergePrefix : kConflictPrefix) +
-         std::to_string(parts.tx_id) + ": " + subject;
+  if (parts.kind != MessageKind::kMerge && parts.kind != MessageKind::kFailed) return subject;
+  return std::string(transaction_prefix(parts)) + " transaction " + std::to_string(parts.tx_id) +
+         ": " + subject;
 }
 
 std::optional<std::string_view> daemon_action(std::string_view subject) noexcept {

@@ -32,7 +32,7 @@ inline constexpr std::size_t kMaxSubjectPath = 120;
 
 /// Returns the subject of a single record in the form "ACTOR: VERB OBJECT", for example
 /// "xl: add vif0 to web2 (dom3)" or "xl: write /tool/x 1→2". Merges and failed transactions have
-/// the prefix "merge transaction 7: " or "conflict in transaction 7: ".
+/// a prefix such as "merge transaction 7: " or "conflict in transaction 7: ".
 [[nodiscard]] std::string make_subject(const MessageParts& parts);
 
 /// Returns the text after "daemon: ", or nullopt if the subject does not start with that actor.

@@ -15,6 +15,7 @@
 #include "store/history/format/message_parts.hh"
 #include "store/history/format/refusal.hh"
 #include "store/history/format/trailer.hh"
+#include "store/history/format/transaction_steps.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/tree_object.hh"
@@ -149,7 +150,6 @@ class MessageKeys {
   void add_message(std::string_view message) {
     for (std::string_view lines = trailer_lines(message); !lines.empty();) {
       const Trailer trailer = consume_trailer(lines);
-      if (trailer.key == TrailerKey::kConflictsWith) add_conflict(message);
       add(trailer);
     }
   }
@@ -179,6 +179,7 @@ class MessageKeys {
         break;
       case TrailerKey::kRecord:
         add_domain(process_field(trailer.text, "domain"));
+        if (!process_field(trailer.text, "transaction").empty()) on_key_({Kind::kTransaction, {}});
         add_process(trailer.text);
         break;
       case TrailerKey::kConnection:
@@ -206,15 +207,41 @@ class MessageKeys {
         describes_changes = true;
         break;
       default:
+        add_transaction(trailer);
         break;
     }
   }
 
-  void add_conflict(std::string_view message) {
-    const auto cause = CommitMessage::parse(message).conflict.value_or(ConflictTrailer{});
-    on_key_({Kind::kConflictPath, cause.path});
-    if (cause.domid) on_key_({Kind::kConflictDomain, std::to_string(*cause.domid)});
-    describes_changes = true;
+  void add_transaction(const Trailer& trailer) {
+    switch (trailer.key) {
+      case TrailerKey::kTransaction:
+        on_key_({Kind::kTransaction, {}});
+        break;
+      case TrailerKey::kRetryOf:
+        on_key_({Kind::kRetry, process_field(trailer.text, "first")});
+        break;
+      case TrailerKey::kOverwrote:
+        on_key_({Kind::kOverwrite, {}});
+        break;
+      case TrailerKey::kOutcome:
+        describes_changes = has_failed_ = true;
+        break;
+      case TrailerKey::kStep:
+        if (const auto step = StepTrailer::parse(trailer.text); has_failed_ || step.is_write()) {
+          add_accessed_path(step.path);
+        }
+        break;
+      case TrailerKey::kConflictsWith:
+        add_accessed_path(process_field(trailer.text, "path"));
+        describes_changes = true;
+        break;
+      default:
+        break;
+    }
+  }
+
+  void add_accessed_path(std::string_view path) {
+    if (!path.empty()) on_key_({Kind::kNodeWritten, path});
   }
 
   void add_domain(std::string_view text) {
@@ -260,6 +287,7 @@ class MessageKeys {
 
   const std::function<void(const CommitKey&)>& on_key_;
   std::string_view domain_;  // Domain of the record being parsed.
+  bool has_failed_ = false;
 };
 
 tl::unexpected<Error> parse_error(const ObjectId& id) {
@@ -324,7 +352,7 @@ Result<ChainCommit> read_commit_keys(const ReadObject& read, const ObjectId& id,
   info.committer_time = commit->committer_time;
   std::string branch_text;
   std::optional<ParsedCommit> branch;
-  if (commit->parents.size() > 1) {
+  if (commit->parents.size() > 1 && !trailers.describes_changes) {
     VXS_TRY(read(commit->parents[1], ObjectType::kCommit, branch_text));
     branch = parse_commit(branch_text);
     if (!branch) return parse_error(commit->parents[1]);

@@ -22,20 +22,21 @@ struct CommitKey {
     kDomain = 'd',   ///< The domain with ID `text` made the change.
     /// An aggregate commit, whose records may predate earlier commits. `text` is empty.
     kAggregate = 'e',
+    kRetry = 'f',   ///< A retry of the transaction whose first attempt is record `text`.
     kMarker = 'k',  ///< A marker, which records no change. `text` is empty.
     /// The domain with ID `text` was introduced, shut down, resumed or released, or one of its
     /// requests was refused.
     kDomainEvent = 'l',
     kNodeCreated = 'm',  ///< The node `text` was created or its permissions changed.
     kVmName = 'n',       ///< A VM was named `text`, formatted as in commit messages.
+    kOverwrite = 'o',    ///< A transaction overwrote a concurrent change. `text` is empty.
     kProcess = 'p',      ///< This process ("pid=812" or "command=xl") or its child made the change.
     kRefusedPath = 'r',  ///< A request for the path `text` was refused. The node did not change.
+    kTransaction = 't',  ///< The change was made in a transaction. `text` is empty.
     /// A node was set to the value `text` (see is_indexed_value()). "…" stands for any value that
     /// the message does not show in full.
     kValue = 'v',
-    kNodeWritten = 'w',     ///< The node `text` was written.
-    kConflictPath = 'x',    ///< A transaction failed because the node `text` had changed.
-    kConflictDomain = 'y',  ///< A transaction failed because of the domain with ID `text`.
+    kNodeWritten = 'w',  ///< The node `text` was written, or a failed transaction accessed it.
   } kind = Kind::kSubtree;
   std::string_view text;
 

@@ -15,7 +15,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::string_view kMagic = "vxsindx3";
+constexpr std::string_view kMagic = "vxsindx4";
 constexpr std::size_t kChecksumOffset = kMagic.size();
 constexpr std::size_t kParentOffset = kChecksumOffset + 4;
 constexpr std::size_t kIdsChecksumOffset = kParentOffset + ObjectId::kSize;

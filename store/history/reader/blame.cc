@@ -9,7 +9,6 @@
 #include "store/history/format/redaction.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
-#include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/tree_view.hh"
@@ -86,30 +85,26 @@ class Blamer {
       const auto read = VXS_TRY(read_commit_head(repository_, head.first_parent));
       parent = read;
     }
-    const bool is_merge = !head.second_parent.is_null();
-    const auto source = VXS_TRY(read_commit(repository_, is_merge ? head.second_parent : head.id));
+    const auto source = VXS_TRY(read_commit(repository_, head.id));
     const std::vector<HistoryCommit> records = expand_records(source);  // Newest first.
     return diff_trees(TreeView(repository_, parent.tree), TreeView(repository_, head.tree), path_,
                       [&](const NodeChange& change) {
-                        attribute(change, records, is_merge ? head.id : ObjectId{});
+                        attribute(change, records);
                         return !pending_.empty();
                       });
   }
 
-  void attribute(const NodeChange& change, const std::vector<HistoryCommit>& records,
-                 const ObjectId& merge) {
+  void attribute(const NodeChange& change, const std::vector<HistoryCommit>& records) {
     const auto found = pending_.find(change.path);
     if (found == pending_.end()) return;
     PendingNode& pending = found->second;
     if (pending.needs_value && (change.created || change.value_changed())) {
       const std::string value = format_value(nodes_[pending.index].value);
-      nodes_[pending.index].value_change = {find_last_change(records, change.path, "write", &value),
-                                            merge};
+      nodes_[pending.index].value_change = find_last_change(records, change.path, "write", &value);
       pending.needs_value = false;
     }
     if (pending.needs_perms && (change.created || change.perms_changed())) {
-      nodes_[pending.index].perms_change = {
-          find_last_change(records, change.path, "perms", nullptr), merge};
+      nodes_[pending.index].perms_change = find_last_change(records, change.path, "perms", nullptr);
       pending.needs_perms = false;
     }
     if (!pending.needs_value && !pending.needs_perms) pending_.erase(found);
@@ -124,18 +119,20 @@ class Blamer {
                                                const std::string* value) {
     const HistoryCommit* truncated = nullptr;
     for (const HistoryCommit& record : records) {
-      const CommitRequests listed = parse_requests(record);
-      const auto last = std::ranges::find_if(
-          listed.requests.rbegin(), listed.requests.rend(),
-          [&](const auto& r) { return r.path == path && (r.op == "create" || r.op == op); });
-      if (last != listed.requests.rend()) {
+      const std::vector<RequestTrailer>& requests = record.message.requests;
+      const auto last =
+          std::ranges::find_if(requests.rbegin(), requests.rend(), [&](const auto& r) {
+            return r.path == path && (r.op == "create" || r.op == op) && !r.repeats_value();
+          });
+      if (last != requests.rend()) {
         const bool matches_value =
-            value == nullptr || last->new_value == *value ||
-            (last->new_value == kRedacted && *value == format_value(kRedacted)) ||
-            (last->new_value.starts_with(kOmitted) && *value == format_value(kOmitted));
+            value == nullptr || last->new_value() == *value ||
+            (last->new_value() == kRedacted && *value == format_value(kRedacted)) ||
+            (last->new_value().starts_with(kOmitted) && *value == format_value(kOmitted));
         return truncated == nullptr || matches_value ? record : *truncated;
       }
-      if (!listed.complete && truncated == nullptr) truncated = &record;
+      const bool is_complete = std::ranges::all_of(requests, &RequestTrailer::is_listed);
+      if (!is_complete && truncated == nullptr) truncated = &record;
     }
     return truncated == nullptr ? records.front() : *truncated;
   }

@@ -15,8 +15,9 @@ struct BlamedNode {
   std::string path;
   std::string value;
   std::vector<protocol::PermEntry> perms;
-  LogEntry value_change;  ///< The commit that created the node or last changed its value.
-  LogEntry perms_change;  ///< The commit that created the node or last changed its permissions.
+  HistoryCommit value_change;  ///< The commit that created the node or last changed its value.
+  HistoryCommit
+      perms_change;  ///< The commit that created the node or last changed its permissions.
 };
 
 /// Blames the nodes at and below `path` as of `head`, which must be a commit on `main`. Parents

@@ -1,7 +1,12 @@
 #include "store/history/reader/change_log.hh"
 
+#include <algorithm>
+#include <deque>
+#include <utility>
+
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
+#include "store/history/format/transaction_steps.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/path_trace.hh"
@@ -9,23 +14,56 @@
 namespace vxs::store::reader {
 namespace {
 
+// The numbers of failed transactions that are read ahead. A query may need only the newest.
+constexpr std::size_t kInitialFailedBatch = 8;
+constexpr std::size_t kMaxFailedBatch = 512;
+
+KeyPredicate has_key_kind(CommitKey::Kind kind) {
+  return [kind](const CommitKey& key) { return key.kind == kind; };
+}
+
+/// Returns true if the message shows a request at or below `path`, which a comparison of trees may
+/// miss: one that repeated a value, was undone, or belongs to a failed transaction.
+bool lists_path(const HistoryCommit& commit, std::string_view path) {
+  const auto is_inside = [path](std::string_view node) {
+    return !node.empty() && store::may_touch({CommitKey::Kind::kNodeWritten, node}, path);
+  };
+  const auto matches_request = [&](const RequestTrailer& request) {
+    if (request.op == "rm" && commit.is_failed_transaction()) {
+      return store::may_touch({CommitKey::Kind::kSubtree, request.path}, path);
+    }
+    return request.is_listed() && is_inside(request.path);
+  };
+  const auto matches_step = [&](const StepTrailer& step) {
+    return (step.is_write() || commit.is_failed_transaction()) && is_inside(step.path);
+  };
+  return std::ranges::any_of(commit.message.requests, matches_request) ||
+         std::ranges::any_of(commit.message.details.step_lines, matches_step, StepTrailer::parse) ||
+         (commit.message.conflict && is_inside(commit.message.conflict->path));
+}
+
 class LogWalker {
  public:
   LogWalker(const Repository& repository, const LogFilter& filter,
-            const std::function<bool(const LogEntry&)>& visit)
+            const std::function<bool(const HistoryCommit&)>& visit)
       : repository_(repository),
         filter_(filter),
         visit_(visit),
-        path_(filter.path.empty() ? "/" : filter.path) {}
+        path_(filter.path.empty() ? "/" : filter.path),
+        failed_up_to_(filter.source == LogSource::kApplied ? 0
+                                                           : filter.up_to_seq.value_or(~Seq{0})) {}
 
   Result<void> run(const ObjectId& newest) {
-    Result<void> status;
-    const auto done =
-        walk_chain(repository_, newest, query(), [&](const auto& head, const std::string& bytes) {
-          status = visit_commit(head, bytes);
-          return status && should_continue_;
-        });
-    return done ? status : done;
+    if (filter_.source != LogSource::kFailed) {
+      Result<void> status;
+      VXS_TRY(
+          walk_chain(repository_, newest, query(), [&](const auto& head, const std::string& bytes) {
+            status = visit_commit(head, bytes);
+            return status && should_continue_;
+          }));
+      VXS_TRY(status);
+    }
+    return visit_failed_after(0);
   }
 
  private:
@@ -36,6 +74,13 @@ class LogWalker {
     query.include_aggregates = true;
     query.index_visitor = filter_.index_visitor;
     query.key_filters = filter_.key_filters;
+    query.prune = filter_.prune;
+    if (filter_.only_transactions) {
+      query.key_filters.push_back(has_key_kind(CommitKey::Kind::kTransaction));
+    }
+    if (filter_.only_overwrites) {
+      query.key_filters.push_back(has_key_kind(CommitKey::Kind::kOverwrite));
+    }
     if (!matches_all_paths()) {
       query.key_filters.emplace_back(
           [this](const auto& key) { return may_touch(key, filter_.path); });
@@ -57,6 +102,11 @@ class LogWalker {
     if (filter_.up_to_seq && commit.seq() > *filter_.up_to_seq) return false;
     if (commit.is_boundary() && commit.message.after_seq > filter_.up_to_seq.value_or(~Seq{0}))
       return false;
+    if (filter_.only_transactions && !commit.message.transaction) return false;
+    const DetailTrailers& details = commit.message.details;
+    if (filter_.only_overwrites && details.overwrites.empty() && !details.overwrites_incomplete) {
+      return false;
+    }
     return !filter_.domain || domain_of(commit) == filter_.domain;
   }
 
@@ -67,68 +117,91 @@ class LogWalker {
     return trace_.node;
   }
 
-  /// Returns true if the node at the filter path differs from that in the commit's first parent.
-  Result<bool> touches(const CommitHead& head) {
-    if (matches_all_paths()) return true;
-    const auto node = VXS_TRY(find_node(head.tree));
+  /// Returns true if the commit lists the filter path, or that node differs in its first parent.
+  Result<bool> touches(const HistoryCommit& commit) {
+    if (matches_all_paths() || lists_path(commit, filter_.path)) return true;
+    const auto node = VXS_TRY(find_node(commit.tree));
     CommitHead parent;  // The root commit is compared with the empty tree.
-    if (!head.first_parent.is_null()) {
-      const auto read = VXS_TRY(read_commit_head(repository_, head.first_parent));
-      parent = read;
-    }
+    if (!commit.parents.empty()) parent = VXS_TRY(read_commit_head(repository_, commit.parents[0]));
     return find_node(parent.tree).map([&](const auto& before) { return before != node; });
   }
 
   Result<void> visit_commit(const CommitHead& head, const std::string& bytes) {
     if (head.is_marker || (head.is_boundary && !head.gap)) return {};
-    if (head.is_squashed) return visit_records(head, bytes);
-    const auto is_touched = VXS_TRY(touches(head));
-    if (head.aggregated && is_touched) return visit_records(head, bytes);
-    if (!head.second_parent.is_null()) {
-      const auto branch = read_commit_head(repository_, head.second_parent);
-      const auto is_branch_touched =
-          VXS_TRY(branch ? touches(*branch) : tl::make_unexpected(branch.error()));
-      if (is_branch_touched) return report(read_commit(repository_, head.second_parent), head.id);
-    }
-    if (!is_touched || (head.is_structural && !matches_all_paths())) return {};
-    return report(parse_commit(head.id, bytes), ObjectId{});
+    if (head.is_structural && !matches_all_paths()) return {};
+    const HistoryCommit commit =
+        VXS_TRY(head.second_parent.is_null() ? parse_commit(head.id, bytes)
+                                             : read_commit(repository_, head.id));
+    if (head.is_squashed) return visit_records(head, commit);
+    const bool is_touched = VXS_TRY(touches(commit));
+    if (!is_touched) return {};
+    if (head.aggregated) return visit_records(head, commit);
+    return matches(commit) ? report(commit, head.seq) : Result<void>{};
   }
 
   /// Visits the matching records of a squashed or aggregate commit. This uses the listed requests
   /// instead of comparing trees, because one record may have undone another.
-  Result<void> visit_records(const CommitHead& head, const std::string& bytes) {
-    const auto commit = VXS_TRY(parse_commit(head.id, bytes));
-    for (HistoryCommit& record : expand_records(commit)) {
+  Result<void> visit_records(const CommitHead& head, const HistoryCommit& commit) {
+    for (const HistoryCommit& record : expand_records(commit)) {
       // The records of an aggregate commit only become visible with that commit, so report them
       // even if their own sequence numbers are older.
       if (!head.aggregated && record.seq() <= filter_.after_seq) break;
-      if (!matches(record)) continue;
-      if (!may_touch(record, filter_.path)) continue;
-      should_continue_ = visit_({std::move(record), {}});
+      if (!matches(record) || !may_touch(record, filter_.path)) continue;
+      VXS_TRY(report(record, head.aggregated ? head.seq : record.seq()));
       if (!should_continue_) break;
     }
     return {};
   }
 
-  Result<void> report(Result<HistoryCommit> commit, const ObjectId& merge) {
-    if (!commit) return tl::make_unexpected(commit.error());
-    if (!matches(*commit)) return {};
-    should_continue_ = visit_({*std::move(commit), merge});
+  /// Visits a change that `main` has had since record `position`.
+  Result<void> report(const HistoryCommit& commit, Seq position) {
+    VXS_TRY(visit_failed_after(position));
+    should_continue_ = should_continue_ && visit_(commit);
+    return {};
+  }
+
+  Result<void> visit_failed_after(Seq position) {
+    while (should_continue_) {
+      if (failed_.empty() && failed_up_to_ > position) VXS_TRY(read_failed_batch());
+      if (failed_.empty() || failed_.front().seq() <= position) break;
+      const HistoryCommit& commit = failed_.front();
+      const bool is_touched = VXS_TRY(touches(commit));
+      if (is_touched && matches(commit)) should_continue_ = visit_(commit);
+      failed_.pop_front();
+    }
+    return {};
+  }
+
+  Result<void> read_failed_batch() {
+    ChainQuery batch = query();
+    batch.index_visitor = {};
+    const Seq up_to_seq = std::exchange(failed_up_to_, 0);
+    batch.up_to_seq = up_to_seq;
+    VXS_TRY(walk_failed(repository_, batch, [&](const HistoryCommit& commit) {
+      // The check ensures progress in a corrupt repository.
+      if (commit.seq() != 0 && commit.seq() <= up_to_seq) failed_.push_back(commit);
+      return failed_.size() < batch_size_;
+    }));
+    if (failed_.size() == batch_size_) failed_up_to_ = failed_.back().seq() - 1;
+    batch_size_ = std::min(2 * batch_size_, kMaxFailedBatch);
     return {};
   }
 
   const Repository& repository_;
   const LogFilter& filter_;
-  const std::function<bool(const LogEntry&)>& visit_;
+  const std::function<bool(const HistoryCommit&)>& visit_;
   TracedPath path_;
   PathTrace trace_;  // Result of the previous lookup.
   bool should_continue_ = true;
+  std::deque<HistoryCommit> failed_;  // Read but not yet visited, newest first.
+  Seq failed_up_to_;                  // The upper bound for the next batch; 0 at the end.
+  std::size_t batch_size_ = kInitialFailedBatch;
 };
 
 }  // namespace
 
 Result<void> walk_log(const Repository& repository, const ObjectId& head, const LogFilter& filter,
-                      const std::function<bool(const LogEntry&)>& visit) {
+                      const std::function<bool(const HistoryCommit&)>& visit) {
   return LogWalker(repository, filter, visit).run(head);
 }
 

@@ -1,9 +1,10 @@
 // Lists the changes in the history, optionally filtered by path, domain, time or sequence number.
 //
-// Each change is reported exactly once, as with `git log --full-history --no-merges`. A merged
-// transaction is represented by its own commit, not by the merge commit.
+// Each change is reported exactly once, as with `git log --first-parent`. A merged transaction is
+// represented by the merge commit, which shows its effect on `main`.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -18,6 +19,9 @@
 
 namespace vxs::store::reader {
 
+/// Selects the changes on `main`, the transactions on `failed`, or both.
+enum class LogSource : std::uint8_t { kApplied, kFailed, kAll };
+
 /// A commit must satisfy all conditions that are set. Times are microseconds since 1970.
 struct LogFilter {
   std::string path;                         ///< Canonical path; empty matches all paths.
@@ -27,7 +31,11 @@ struct LogFilter {
   std::optional<std::int64_t> until_us{};   ///< Latest time, inclusive.
   std::optional<Seq> up_to_seq{};           ///< Upper bound on the sequence number, inclusive.
   std::vector<KeyPredicate> key_filters{};  ///< See ChainQuery::key_filters.
-  IndexVisitor index_visitor{};             ///< See ChainQuery::index_visitor.
+  IndexVisitor index_visitor{};             ///< See ChainQuery. Applies only to `main`.
+  KeyPruner prune{};  ///< See ChainQuery. Must allow for the keys of all other conditions.
+  LogSource source = LogSource::kApplied;
+  bool only_transactions = false;
+  bool only_overwrites = false;  ///< Only transactions that have an `Overwrote:` trailer.
 
   /// Returns a query that has only the bounds on sequence numbers and times.
   [[nodiscard]] ChainQuery range() const {
@@ -36,19 +44,17 @@ struct LogFilter {
   }
 };
 
-struct LogEntry {
-  HistoryCommit commit;
-  ObjectId merge;  ///< The merge commit on `main`; null if `commit` itself is on `main`.
-};
-
-/// Calls `visit` for each matching commit reachable from `head`, newest first, until it returns
-/// false. The records of a squashed commit are visited individually (see expand_records()). A path
-/// filter follows the node when it changes from a file to a directory or moves into a bucket.
-/// Markers and the oldest boundary are omitted, and a hole is visited as a gap.
+/// Calls `visit` for each matching commit reachable from `head`, and from the current head of
+/// `failed` if that is selected, newest first, until it returns false. The records of a squashed
+/// commit are visited individually (see expand_records()). Markers and the oldest boundary are
+/// omitted, and a hole is visited as a gap.
+///
+/// A path filter follows the node when it changes from a file to a directory or moves into a
+/// bucket. It also matches writes of the same value, and the paths that a failed transaction read.
 /// Errors: kIo.
 [[nodiscard]] Result<void> walk_log(const Repository& repository, const ObjectId& head,
                                     const LogFilter& filter,
-                                    const std::function<bool(const LogEntry&)>& visit);
+                                    const std::function<bool(const HistoryCommit&)>& visit);
 
 /// Calls `visit` for each failed transaction in the range of `query`, newest first, until it
 /// returns false. The key filters apply to the transactions. Errors: kIo.

@@ -15,6 +15,7 @@
 #include "store/history/format/git_path.hh"
 #include "store/history/format/meta_file.hh"
 #include "store/history/format/state_files.hh"
+#include "store/history/format/watch_log.hh"
 #include "store/history/git/pack_file.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -63,7 +64,7 @@ class Checker {
   }
 
  private:
-  enum class TreeKind : std::uint8_t { kDirectory, kBucket, kSpecial, kDomains };
+  enum class TreeKind : std::uint8_t { kDirectory, kBucket, kSpecial, kPlainFiles };
   struct PendingTree {
     ObjectId id;
     TreeKind kind = TreeKind::kDirectory;
@@ -134,7 +135,10 @@ class Checker {
     HistoryCommit child;
     while (!id.is_null()) {
       const bool is_new = chain_commits_.insert(id).second;
-      auto commit = read_commit(repository_, id);
+      // Unlike read_commit(), this does not depend on other objects.
+      auto commit = read_commit_text(repository_, id).and_then([&](const std::string& text) {
+        return parse_commit(id, text);
+      });
       if (!commit && is_new) add_finding(commit.error().message, kCorruptAdvice);
       if (!commit) return;
       if (!child.id.is_null()) check_order(*commit, child);
@@ -251,6 +255,7 @@ class Checker {
     for (const std::string_view name : kStateFiles) {
       check_checksum("vxenstored/" + std::string(name));
     }
+    check_checksum(std::string(kPendingWatchesFile));
   }
 
   void check_checksum(const std::string& name) {
@@ -307,8 +312,8 @@ class Checker {
       }
       if (pending.kind == TreeKind::kSpecial) {
         check_special(*tree, pending.id);
-      } else if (pending.kind == TreeKind::kDomains) {
-        check_domain_files(*tree);
+      } else if (pending.kind == TreeKind::kPlainFiles) {
+        check_plain_files(*tree);
       } else {
         check_directory(*tree, pending);
       }
@@ -321,10 +326,13 @@ class Checker {
 
   void check_special(std::string_view tree, const ObjectId& id) {
     (void)for_each_entry(tree, [&](const TreeEntry& entry) {
-      if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kDomains);
+      if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kPlainFiles);
       const auto file = repository_.blob(entry.id);
       if (!file) {
         add_finding(file.error().message, kCorruptAdvice);
+      } else if (entry.name == "watch-log") {
+        if (WatchLogHeader::parse(*file)) return;
+        add_finding(fmt::format("tree {}: invalid watch log", id.hex()), kModifiedAdvice);
       } else if (entry.name != "stale" &&
                  (!file->ends_with('\n') ||
                   !parse_permissions(std::string_view(*file).substr(0, file->size() - 1)))) {
@@ -335,10 +343,11 @@ class Checker {
     });
   }
 
-  /// Checks `.special/domains` or one of its buckets.
-  void check_domain_files(std::string_view tree) {
+  /// Checks a directory in `.special`, or one of its buckets.
+  void check_plain_files(std::string_view tree) {
     (void)for_each_entry(tree, [&](const TreeEntry& entry) {
-      if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kDomains);
+      if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kPlainFiles);
+      if (!seen_.insert(entry.id).second) return;
       if (const auto file = repository_.blob(entry.id); !file)
         add_finding(file.error().message, kCorruptAdvice);
     });

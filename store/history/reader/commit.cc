@@ -3,14 +3,18 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <deque>
+#include <set>
 #include <tuple>
 #include <utility>
 
 #include "store/base/time_text.hh"
 #include "store/history/format/epochs.hh"
 #include "store/history/format/message_builder.hh"
+#include "store/history/format/placeholders.hh"
 #include "store/history/format/stale_paths.hh"
 #include "store/history/git/commit_object.hh"
+#include "store/history/reader/tree_view.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -75,7 +79,53 @@ std::string format_boundary_snapshot(const CommitHead& boundary, const ParsedCom
   return text;
 }
 
+/// Returns the value of a node as a `Request:` line shows it, or "" if there is no such node.
+Result<std::string> read_formatted_value(const TreeView& tree, std::string_view path) {
+  const auto node = VXS_TRY(tree.find(path));
+  if (!node) return std::string();
+  bool is_missing = false;
+  const std::string value = VXS_TRY(tree.value(*node, &is_missing));
+  return is_missing && (value == kRedacted || value == kOmitted) ? value : format_value(value);
+}
+
+/// Adds the requests of its transaction to a merge that lists none.
+Result<void> add_merged_requests(const Repository& repository, HistoryCommit& merge) {
+  const std::string text = VXS_TRY(read_commit_text(repository, merge.parents[1]));
+  const HistoryCommit branch = VXS_TRY(parse_commit(merge.parents[1], text));
+  const CommitHead parent = VXS_TRY(read_commit_head(repository, merge.parents[0]));
+  CommitMessage message = merge.message;
+  message.requests = branch.message.requests;
+  std::string subject = merge.subject.substr(0, merge.subject.find(": ")) + ": " + branch.subject;
+  std::deque<std::string> values;
+  std::set<std::string_view> written;
+  for (RequestTrailer& request : message.requests) {
+    if (request.op == "perms" || !written.insert(request.path).second || !request.is_listed() ||
+        request.value.find(kValueArrow) == std::string_view::npos) {
+      continue;
+    }
+    const std::string old_value =
+        VXS_TRY(read_formatted_value(TreeView(repository, parent.tree), request.path));
+    if (old_value.empty()) continue;
+    values.push_back(fmt::format("{}{}{}", old_value, kValueArrow, request.new_value()));
+    if (subject.ends_with(request.value)) {
+      subject.replace(subject.size() - request.value.size(), request.value.size(), values.back());
+    }
+    request.value = values.back();
+  }
+  message.subject = subject;
+  merge.text = std::make_shared<const std::string>(message.format());
+  merge.message = CommitMessage::parse_strict(*merge.text);
+  merge.subject = merge.message.subject;
+  return {};
+}
+
 }  // namespace
+
+std::string_view HistoryCommit::outcome() const noexcept {
+  if (message.outcome) return outcome_name(message.outcome->kind);
+  if (message.has_malformed(TrailerKey::kOutcome)) return "unknown";
+  return is_failed_transaction() ? outcome_name(AttemptOutcome::kConflict) : "committed";
+}
 
 std::string_view HistoryCommit::domain_event() const noexcept { return message.domain_event; }
 
@@ -171,7 +221,11 @@ Result<std::string> read_commit_text(const Repository& repository, const ObjectI
 
 Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id) {
   const auto object = VXS_TRY(read_commit_text(repository, id));
-  return parse_commit(id, object);
+  HistoryCommit commit = VXS_TRY(parse_commit(id, object));
+  if (commit.is_merge() && commit.message.transaction && commit.message.requests.empty()) {
+    VXS_TRY(add_merged_requests(repository, commit));
+  }
+  return commit;
 }
 
 Result<HistorySource> history_source(const Repository& repository) {

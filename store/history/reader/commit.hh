@@ -49,8 +49,11 @@ struct HistoryCommit {
   [[nodiscard]] bool is_merge() const noexcept { return parents.size() > 1; }
   [[nodiscard]] bool is_boundary() const noexcept { return message.reason == kBoundaryReason; }
   [[nodiscard]] bool is_failed_transaction() const noexcept {
-    return message.conflict || message.has_malformed(TrailerKey::kConflictsWith);
+    return message.outcome || message.conflict || message.has_malformed(TrailerKey::kOutcome) ||
+           message.has_malformed(TrailerKey::kConflictsWith);
   }
+  /// Returns "committed", the outcome_name() of a failed transaction, or "unknown".
+  [[nodiscard]] std::string_view outcome() const noexcept;
   /// Returns the record's sequence number, or 0 if the commit is not the result of a record.
   [[nodiscard]] Seq seq() const noexcept { return message.seq.value_or(0); }
 
@@ -95,7 +98,8 @@ struct CommitHead {
 /// Returns a raw commit object or, for a boundary, that of its snapshot. Errors: kIo.
 [[nodiscard]] Result<std::string> read_commit_text(const Repository& repository,
                                                    const ObjectId& id);
-/// Reads and parses a commit. A boundary is read as a snapshot; see boundary.hh. Errors: kIo.
+/// Reads and parses a commit. A boundary is read as a snapshot; see boundary.hh. A merge that lists
+/// no requests gets those of its transaction, with the old values that `main` had. Errors: kIo.
 [[nodiscard]] Result<HistoryCommit> read_commit(const Repository& repository, const ObjectId& id);
 /// Reports whether `vxs ingest` wrote the history, and from what kind of input. Reads only the head
 /// of `main`. Errors: kNotFound (no commits yet), kIo.

@@ -43,6 +43,7 @@ HistoryCommit record_as_commit(const HistoryCommit& enclosing, std::size_t index
                     .started_by = fields.started_by,
                     .transaction = fields.transaction,
                     .base_seq = fields.base_seq,
+                    .details = fields.details,
                     .requests = std::vector(requests.begin(), requests.end())};
   record.subject = record_subject(record);
   return record;

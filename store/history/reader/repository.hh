@@ -38,6 +38,9 @@ class Repository {
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   [[nodiscard]] bool trusts_index() const noexcept { return index_ == Index::kTrusted; }
+  /// No daemon writes to a copy, so a time of day refers to its last day; see parse_revision().
+  void mark_as_copy() noexcept { is_copy_ = true; }
+  [[nodiscard]] bool is_copy() const noexcept { return is_copy_; }
   /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
   /// kIo.
   [[nodiscard]] Result<ObjectId> main_head() const;
@@ -80,6 +83,7 @@ class Repository {
 
   std::string path_;
   Index index_ = Index::kIgnored;
+  bool is_copy_ = false;
   std::unique_ptr<Env> env_ = make_posix_env();
   mutable GitOdb odb_;
   mutable std::set<ObjectId> shallow_;

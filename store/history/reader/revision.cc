@@ -157,7 +157,8 @@ std::string format_time(const std::tm& fields, const char* format, std::int64_t 
 
 Result<Revision> parse_simple_revision(std::string_view text, std::time_t now) {
   if (is_head(text)) return Revision{};
-  const std::string_view number = text.substr(text.starts_with('#') ? 1 : 0);
+  std::string_view number = text.substr(text.starts_with('#') ? 1 : 0);
+  if (number.ends_with('?')) number.remove_suffix(1);  // `vxs watches` marks inexact revisions.
   if (const auto seq = parse_integer<Seq>(number); seq && text.size() < kCommitDigits) {
     Revision revision;
     revision.kind = Revision::Kind::kSeq;

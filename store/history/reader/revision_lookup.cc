@@ -125,10 +125,13 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
   constexpr std::size_t kPrintedIdDigits = 10;
   auto revision = parse_simple_revision(text);
   if (revision && revision->kind == Revision::Kind::kTime) {
-    // An ingested log ends in the past, so "1h" and "07:24" are relative to its last line.
+    // An ingested log ends in the past, so "1h" and "07:24" are relative to its last line. In a
+    // copy, which may still be updated, that applies only to a time without a date.
+    const bool lacks_date = text.find(':') <= 2;
     const auto head = repository.main_head().and_then(
         [&](const ObjectId& id) { return read_commit(repository, id); });
-    if (head && head->source().is_ingested() && head->source().has_times()) {
+    if (head && head->source().has_times() &&
+        (head->source().is_ingested() || (repository.is_copy() && lacks_date))) {
       return parse_simple_revision(text, head->time_us / kSecondUs);
     }
   }
@@ -285,9 +288,17 @@ Result<ObjectId> find_seq(const Repository& repository, Seq seq) {
     }
     VXS_TRY(check_recorded(repository, *head, seq));
     return not_found(fmt::format(
-        "cannot find a commit for #{}: it did not change any node, or was not recorded", seq));
+        "cannot find a commit for #{0}: it did not change any node, or was not recorded; if it "
+        "registered a watch, run 'vxs watches --at {0}'",
+        seq));
   }
   return found;
+}
+
+Result<HistoryCommit> read_record(const Repository& repository, Seq seq) {
+  const ObjectId id = VXS_TRY(find_seq(repository, seq));
+  const HistoryCommit commit = VXS_TRY(read_commit(repository, id));
+  return find_record(commit, seq).value_or(commit);
 }
 
 }  // namespace vxs::store::reader

@@ -35,6 +35,9 @@ namespace vxs::store::reader {
 /// kIo.
 [[nodiscard]] Result<ObjectId> find_seq(const Repository& repository, Seq seq);
 
+/// Returns the record `seq` as walk_log() presents it. Errors: those of find_seq().
+[[nodiscard]] Result<HistoryCommit> read_record(const Repository& repository, Seq seq);
+
 /// Returns the oldest commit of the history, which may be a boundary beyond a hole. Errors:
 /// kNotFound (empty history), kIo.
 [[nodiscard]] Result<CommitHead> oldest_commit(const Repository& repository);

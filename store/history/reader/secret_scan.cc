@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <span>
 #include <thread>
 #include <unordered_set>
 #include <vector>
@@ -16,6 +17,7 @@
 #include "store/history/format/damage_report.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/format/secrets.hh"
+#include "store/history/format/transaction_steps.hh"
 #include "store/history/git/pack_file.hh"
 #include "store/history/git/tree_object.hh"
 #include "store/history/index/index_part.hh"
@@ -63,6 +65,23 @@ bool is_blank_value(std::string_view text) noexcept {
   return text.empty() || text == "\"\"" || text == kRedacted || text == kOmitted;
 }
 
+/// Removes the values of listed requests, which are a client's text, from the subject.
+std::string subject_without_values(const CommitMessage& message) {
+  std::string_view longest;
+  for (const RequestTrailer& request : message.requests) {
+    if (!request.is_listed()) continue;
+    for (const std::string_view text : {request.new_value(), request.values()}) {
+      const bool is_delimited = text.starts_with('"') || text.find(kValueArrow) != text.npos;
+      if (is_delimited && text.size() > longest.size() && message.subject.find(text) != text.npos) {
+        longest = text;
+      }
+    }
+  }
+  std::string subject(message.subject);
+  subject.erase(subject.rfind(longest), longest.size());
+  return subject;
+}
+
 /// Scans one pack. A value enters an epoch through the tree of its first commit or through a later
 /// commit's change, so a tree needs no scan if the commit's message shows every change in full.
 class PackSecretScan {
@@ -88,13 +107,16 @@ class PackSecretScan {
     std::string text;
     const ParsedCommit commit = VXS_TRY(objects_.read_commit(id, text));
     const CommitMessage message = CommitMessage::parse(commit.message);
-    // The changes of a merge are listed in its second parent.
+    // If a merge or a link lists no changes, its second parent does.
     bool needs_tree = is_boundary || (message.requests.empty() && commit.parents.size() < 2);
     for (const RequestTrailer& request : message.requests) {
       if (!scan_request(request, message.requests.size() > 1)) needs_tree = true;
     }
+    scan_transient_credentials(message.requests);
+    scan_steps(message.details);
+    for (const RecordTrailer& record : message.records) scan_steps(record.details);
     if (is_boundary) scan_boundary_message(message);
-    if (has_hidden_vm_name(message.subject) || has_hidden_vm_name(commit.author))
+    if (has_hidden_vm_name(subject_without_values(message)) || has_hidden_vm_name(commit.author))
       note(Exposure::kPossible);
     if (!needs_tree || commit.tree == clean_tree_) return {};
     VXS_TRY(for_each_secret(objects_.reader(), redaction_, commit.tree, clean_tree_,
@@ -133,18 +155,47 @@ class PackSecretScan {
     return false;
   }
 
+  /// A step has its full path, and only a complete value can contain a credential.
+  void scan_steps(const DetailTrailers& details) {
+    for (const std::string_view line : details.step_lines) {
+      const StepTrailer step = StepTrailer::parse(line);
+      if (!step.has_node_value() || is_blank_value(step.value)) continue;
+      if (redaction_.hides(step.path, "any")) note(Exposure::kCertain);
+      if (!step.value.ends_with(kEllipsis) && shows_credential(step.path, step.value)) {
+        note(Exposure::kPossible);
+      }
+    }
+  }
+
+  /// A value that its own commit replaced is in no tree, so its possibly truncated text must
+  /// decide.
+  void scan_transient_credentials(std::span<const RequestTrailer> requests) {
+    const bool is_complete = std::ranges::all_of(requests, &RequestTrailer::is_listed);
+    for (auto request = requests.begin(); request != requests.end(); ++request) {
+      if (!shows_credential(request->path, request->values())) continue;
+      const auto replaces = [&](const RequestTrailer& later) {
+        return later.op == "rm" ? request->path.starts_with(later.path)
+                                : later.op == "write" && later.path == request->path;
+      };
+      if (!is_complete || std::any_of(request + 1, requests.end(), replaces)) {
+        note(Exposure::kPossible);
+      }
+    }
+  }
+
+  [[nodiscard]] bool shows_credential(std::string_view path, std::string_view text) const {
+    return redaction_.masks(path) && protocol::mask_displayed_credentials(text) != text;
+  }
+
   /// An epoch's first commit can quote an overwritten value that is in none of the epoch's trees.
   void scan_boundary_message(const CommitMessage& message) {
     // The subject can show a request that the list omits.
     const bool may_quote_unlisted =
-        message.subject.find(kValueArrow) != std::string_view::npos &&
+        subject_without_values(message).find(kValueArrow) != std::string_view::npos &&
         !std::ranges::all_of(message.requests, &RequestTrailer::is_listed);
     if (may_quote_unlisted) note(Exposure::kPossible);
     for (const RequestTrailer& request : message.requests) {
-      if (redaction_.masks(request.path) &&
-          protocol::mask_displayed_credentials(request.values()) != request.values()) {
-        note(Exposure::kPossible);
-      }
+      if (shows_credential(request.path, request.values())) note(Exposure::kPossible);
     }
   }
 
@@ -159,8 +210,8 @@ class PackSecretScan {
     return false;
   }
 
-  /// A value that was overwritten or removed within its commit is a blob that no tree refers to.
-  /// Only the commit's message can have its path.
+  /// The writer stores no value that its own commit replaces (PendingValues), but the result must
+  /// not rely on that. Only a commit's message can have the path of a blob that no tree refers to.
   Result<void> scan_unreferenced_blobs(const std::vector<ObjectId>& blobs,
                                        const std::vector<ObjectId>& trees) {
     std::unordered_set<ObjectId, ObjectIdHash> suspects;

@@ -115,8 +115,8 @@ std::optional<VmSpec> parse_vm_spec(std::string_view text, bool allow_revision) 
   return text.empty() ? std::nullopt : std::optional(spec);
 }
 
-/// Calls `visit` for each record selected by `query`, newest first. A merge is replaced by its
-/// transaction's commit, and a squashed commit is expanded into its records.
+/// Calls `visit` for each record selected by `query`, newest first. A squashed commit is expanded
+/// into its records.
 Result<void> walk_records(const Repository& repository, const ObjectId& newest,
                           const ChainQuery& query,
                           const std::function<bool(const HistoryCommit&)>& visit) {
@@ -124,12 +124,11 @@ Result<void> walk_records(const Repository& repository, const ObjectId& newest,
   const auto done =
       walk_chain(repository, newest, query, [&](const CommitHead& head, const std::string& bytes) {
         auto commit = head.second_parent.is_null() ? parse_commit(head.id, bytes)
-                                                   : read_commit(repository, head.second_parent);
+                                                   : read_commit(repository, head.id);
         if (!commit) {
           status = tl::make_unexpected(commit.error());
           return false;
         }
-        commit->tree = head.tree;
         return std::ranges::all_of(expand_records(*commit), visit);
       });
   return done ? status : done;

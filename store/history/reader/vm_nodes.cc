@@ -90,8 +90,7 @@ Result<void> VmNodes::find_uuids(const Repository& repository, const ObjectId& h
   };
   ObjectId earlier = head;  // A commit from before the oldest change that was found.
   std::size_t changes = 0;
-  VXS_TRY(walk_log(repository, head, filter, [&](const LogEntry& entry) {
-    const HistoryCommit& commit = entry.commit;
+  VXS_TRY(walk_log(repository, head, filter, [&](const HistoryCommit& commit) {
     const Seq seq = commit.message.newest_seq();
     if (seq > vm.to_seq && exists_after(repository, commit, domain_path)) last_seq_ = seq - 1;
     const auto value = link_after(repository, commit, link);
@@ -120,15 +119,15 @@ Result<void> VmNodes::find_uuid_reuse(const Repository& repository, const Object
     const std::string_view uuid = key.is_node() ? uuid_in_path(key.text) : std::string_view();
     return !uuid.empty() && std::ranges::find(uuids_, uuid, &UuidRange::uuid) != uuids_.end();
   });
-  return walk_log(repository, head, filter, [&](const LogEntry& entry) {
-    const Seq seq = entry.commit.message.newest_seq();
+  return walk_log(repository, head, filter, [&](const HistoryCommit& commit) {
+    const Seq seq = commit.message.newest_seq();
     for (UuidRange& range : uuids_) {
       // Only the transaction that creates a VM has too many changes to list.
       const auto is_reuse = [&](const RequestTrailer& request) {
         return request.is_listed() ? request.op != "rm" && uuid_in_path(request.path) == range.uuid
-                                   : !entry.commit.enclosing_range;
+                                   : !commit.enclosing_range;
       };
-      if (seq > range.unlinked_at && std::ranges::any_of(entry.commit.message.requests, is_reuse)) {
+      if (seq > range.unlinked_at && std::ranges::any_of(commit.message.requests, is_reuse)) {
         range.last = std::min(range.last, seq - 1);
       }
     }

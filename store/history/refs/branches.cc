@@ -129,7 +129,20 @@ void Branches::add_failed(const ObjectId& transaction, Seq seq, std::int64_t tim
   failed_seq_ = seq;
 }
 
+void Branches::omit_failed(const AttemptRecord& record, std::string_view reason) {
+  const auto [last, is_first] = omission_times_.try_emplace(record.origin.domid, record.time_us);
+  const std::int64_t age_us = record.time_us - last->second;
+  if (!is_first && age_us >= 0 && age_us < kOmissionPeriodUs) return;
+  last->second = record.time_us;
+  if (record.seq <= failed_seq_) return;
+  if (failed_.is_null()) add_failed_marker(record.time_us);
+  advance_failed(std::array{failed_}, record.time_us,
+                 make_omission_message(record, reason, boot_id_));
+  failed_seq_ = record.seq;
+}
+
 void Branches::start_epoch() {
+  omission_times_.clear();
   window_.emplace(objects_, head_.commit);
   window_->push({head_.seq, head_.commit, head_.tree, head_.seq});
 }

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -15,6 +16,7 @@
 #include "store/history/git/object_store.hh"
 #include "store/history/git/repository_files.hh"
 #include "store/history/refs/commit_window.hh"
+#include "store/state/record.hh"
 
 namespace vxs::store {
 
@@ -62,6 +64,9 @@ class Branches {
                Seq first_seq = 0);
   /// Appends the commit of a failed transaction to `failed`, unless record `seq` is already there.
   void add_failed(const ObjectId& transaction, Seq seq, std::int64_t time_us);
+  /// Notes on `failed` that a guest's transaction is omitted, unless a marker in this epoch already
+  /// covers it. See kOmissionPeriodUs.
+  void omit_failed(const AttemptRecord& record, std::string_view reason);
   /// Appends a commit without a transaction to `failed`, as its root or to replace a destroyed
   /// head.
   void add_failed_marker(std::int64_t time_us);
@@ -96,6 +101,7 @@ class Branches {
   std::string last_seq_line_;  // The line for the head in the `last-seq` file.
   ObjectId failed_;
   Seq failed_seq_ = 0;
+  std::map<DomId, std::int64_t> omission_times_;  // The time of the last marker for each guest.
   BranchHeads published_{};
   std::string scratch_;
 };

@@ -4,6 +4,7 @@
 #include <cassert>
 #include <cstddef>
 #include <map>
+#include <span>
 
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
@@ -51,6 +52,7 @@ void ShadowTree::adopt(std::unique_ptr<ShadowDir> root) {
   root_ = std::move(root);
   cursor_ = nullptr;
   dirty_.clear();
+  values_ = {};
   splits_.clear();
   memory_ = new_memory_ = 0;
   std::vector<ShadowDir*> pending{root_.get()};
@@ -90,6 +92,7 @@ void ShadowTree::start_empty() {
 
 Result<void> ShadowTree::open(const ObjectId& root) {
   dirty_.clear();
+  values_ = {};
   splits_.clear();
   memory_ = new_memory_ = 0;
   root_ = std::make_unique<ShadowDir>("", nullptr);
@@ -288,18 +291,34 @@ void ShadowTree::mark_dirty(ShadowDir& dir) {
   }
 }
 
-Result<ObjectId> ShadowTree::flush() {
-  std::ranges::sort(dirty_,
+Result<void> ShadowTree::write_dirty(std::vector<ShadowDir*>::iterator first) {
+  const std::span dirs(first, dirty_.end());
+  std::ranges::sort(dirs,
                     [](const ShadowDir* a, const ShadowDir* b) { return a->depth > b->depth; });
   PackBuilder& pack = objects_.pack();
   ObjectHasher& hasher = objects_.hasher();
-  for (ShadowDir* dir : dirty_) {
+  values_.write(pack);
+  for (ShadowDir* dir : dirs) {
     if (!dir->write(pack, hasher)) return damaged(missing_entry_error(dir->name, *dir->parent));
     update_memory_usage(*dir);
     mark_used(*dir);  // Ancestors come later, so they are evicted later.
   }
-  dirty_.clear();
+  dirty_.erase(first, dirty_.end());
+  return {};
+}
+
+Result<ObjectId> ShadowTree::flush() {
+  VXS_TRY(write_dirty(dirty_.begin()));
   return root_->tree.id();
+}
+
+Result<void> ShadowTree::flush_special() {
+  const ShadowDir* special = root_->find_child(".special");
+  return write_dirty(std::partition(dirty_.begin(), dirty_.end(), [special](const ShadowDir* dir) {
+    constexpr std::uint32_t kMaxSpecialDepth = 3;  // .special/DIRECTORY/BUCKET
+    while (dir->depth > 1 && dir->depth <= kMaxSpecialDepth) dir = dir->parent;
+    return dir != special;
+  }));
 }
 
 std::vector<std::string> ShadowTree::take_pending_splits() { return std::exchange(splits_, {}); }
@@ -427,31 +446,48 @@ Result<bool> ShadowTree::has_recorded_value(std::string_view path) {
          found.entry->id != objects_.hasher().hash(ObjectType::kBlob, "\n");
 }
 
+StoredValue ShadowTree::encode_value(std::string_view path, std::string_view value,
+                                     std::string& text) {
+  text = placeholder(path, value, omit_values_);
+  if (text.empty() && redaction_ != nullptr) {
+    if (const auto masked = redaction_->mask(path, value)) text = protocol::escaped(*masked);
+  }
+  if (text.empty()) {
+    text.reserve(value.size() + 1);
+    text.append(value) += '\n';
+    if (const auto id = objects_.hasher().hash_guest_blob(text)) return {*id, EntryMode::kFile};
+    // The value looks like one half of a SHA-1 collision, which stock git would reject too.
+    // Escaping makes it harmless.
+    text = escape_complete_value(value);
+  }
+  text += '\n';
+  return {objects_.hasher().hash(ObjectType::kBlob, text), EntryMode::kEscaped};
+}
+
 StoredValue ShadowTree::put_value(std::string_view path, std::string_view value,
                                   const ObjectId& existing_blob) {
-  PackBuilder& pack = objects_.pack();
-  std::string replacement(placeholder(path, value, omit_values_));
-  if (replacement.empty() && redaction_ != nullptr) {
-    if (const auto masked = redaction_->mask(path, value)) replacement = protocol::escaped(*masked);
+  std::string text;
+  const StoredValue stored = encode_value(path, value, text);
+  if (stored.id != existing_blob) objects_.pack().add(stored.id, ObjectType::kBlob, text);
+  return stored;
+}
+
+StoredValue ShadowTree::set_value(const Change& change, const ObjectId& existing_blob) {
+  if (change.value.empty() || omit_values_) {  // The blob reveals nothing.
+    values_.erase(change.path);
+    return put_value(change.path, change.value);
   }
-  if (!replacement.empty()) {
-    const std::string text = replacement + '\n';
-    const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
-    if (id != existing_blob) pack.add(id, ObjectType::kBlob, text);
-    return {id, EntryMode::kEscaped};
-  }
-  std::string text(value);
-  text += '\n';
-  if (const auto id = objects_.hasher().hash_guest_blob(text)) {
-    if (*id != existing_blob) pack.add(*id, ObjectType::kBlob, text);
-    return {*id, EntryMode::kFile};
-  }
-  // The value looks like one half of a SHA-1 collision, which stock git would reject too. Escaping
-  // makes it harmless.
-  text = escape_complete_value(value) + '\n';
-  const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
-  pack.add(id, ObjectType::kBlob, text);
-  return {id, EntryMode::kEscaped};
+  std::string text;
+  const StoredValue stored = encode_value(change.path, change.value, text);
+  if (stored.id != existing_blob) values_.set(change.path, stored.id, std::move(text));
+  return stored;
+}
+
+Result<void> ShadowTree::read_value(const ObjectId& blob, std::string& out) {
+  const std::string* const pending = values_.find(blob);
+  if (pending == nullptr) return objects_.read(blob, ObjectType::kBlob, out);
+  out = *pending;
+  return {};
 }
 
 Result<ChangeInfo> ShadowTree::apply(const Change& change, Seq seq) {
@@ -564,7 +600,7 @@ Result<ChangeInfo> ShadowTree::create(const Change& change, Seq seq) {
     numbering_seq_ = seq;
     next_number_ = 0;
   }
-  const StoredValue value = put_value(change.path, change.value);
+  const StoredValue value = set_value(change);
   info.new_value = value;
   insert_entry(container.tree, value.mode, found.name, value.id);
   std::string line;
@@ -596,7 +632,7 @@ Result<ChangeInfo> ShadowTree::write(const Change& change) {
     auto found = VXS_TRY(locate(change.path));
     if (!found.entry) return rejected(apply_error(change, "node does not exist"));
     if (found.entry->mode != EntryMode::kDirectory) {
-      const StoredValue value = put_value(change.path, change.value, found.entry->id);
+      const StoredValue value = set_value(change, found.entry->id);
       info.old_value = {found.entry->id, found.entry->mode};
       info.new_value = value;
       patch_entry(found.container->tree, *found.entry, value.mode, value.id);
@@ -610,8 +646,9 @@ Result<ChangeInfo> ShadowTree::write(const Change& change) {
   if (entry) info.old_value = {entry->id, entry->mode};
   if (change.value.empty()) {
     if (entry) erase_entry(dir->tree, *entry);
+    values_.erase(change.path);
   } else {
-    const StoredValue value = put_value(change.path, change.value);
+    const StoredValue value = set_value(change);
     info.new_value = value;
     if (entry) {
       patch_entry(dir->tree, *entry, value.mode, value.id);
@@ -629,6 +666,7 @@ Result<ChangeInfo> ShadowTree::remove(const Change& change) {
   }
   auto found = VXS_TRY(locate(change.path));
   if (!found.entry) return rejected(apply_error(change, "node does not exist"));
+  values_.erase_subtree(change.path);
   ShadowDir& container = *found.container;
   if (found.entry->mode == EntryMode::kDirectory) {
     drop_child(container, found.name);
@@ -695,13 +733,27 @@ Result<ShadowDir*> ShadowTree::containing_directory(std::string_view git_path,
   return dir;
 }
 
-Result<std::string> ShadowTree::read_file(std::string_view git_path) {
+Result<ObjectId> ShadowTree::find_object(std::string_view git_path) {
   const auto dir = VXS_TRY(containing_directory(git_path, false));
-  if (dir == nullptr) return std::string();
+  if (dir == nullptr) return ObjectId{};
   const auto entry = find_entry(dir->tree.bytes(), git_path.substr(git_path.rfind('/') + 1));
+  return entry ? entry->id : ObjectId{};
+}
+
+Result<void> ShadowTree::link_object(std::string_view git_path, EntryMode mode,
+                                     const ObjectId& id) {
+  if (id.is_null()) return {};
+  const auto dir = VXS_TRY(containing_directory(git_path, true));
+  insert_entry(dir->tree, mode, git_path.substr(git_path.rfind('/') + 1), id);
+  ++dir->child_count;
+  mark_dirty(*dir);
+  return {};
+}
+
+Result<std::string> ShadowTree::read_file(std::string_view git_path) {
+  const ObjectId id = VXS_TRY(find_object(git_path));
   std::string text;
-  if (!entry) return text;
-  VXS_TRY(objects_.read(entry->id, ObjectType::kBlob, text));
+  if (!id.is_null()) VXS_TRY(objects_.read(id, ObjectType::kBlob, text));
   return text;
 }
 

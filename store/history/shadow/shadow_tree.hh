@@ -17,6 +17,7 @@
 #include "store/history/format/meta_file.hh"
 #include "store/history/format/redaction.hh"
 #include "store/history/git/object_store.hh"
+#include "store/history/shadow/pending_values.hh"
 #include "store/history/shadow/shadow_dir.hh"
 #include "store/tree/change.hh"
 
@@ -64,6 +65,12 @@ class ShadowTree {
   [[nodiscard]] Result<std::string> read_file(std::string_view git_path);
   /// Writes such a file. Empty `text` removes the file and any directories that become empty.
   [[nodiscard]] Result<void> write_file(std::string_view git_path, std::string_view text);
+  /// Returns the ID of such a file or directory as of the last flush(), or the null ID.
+  [[nodiscard]] Result<ObjectId> find_object(std::string_view git_path);
+  /// Adds an object that the current epoch already has. Does nothing for the null ID. REQUIRES:
+  /// `git_path` does not exist.
+  [[nodiscard]] Result<void> link_object(std::string_view git_path, EntryMode mode,
+                                         const ObjectId& id);
 
   /// Sets the creation number of the next node that record `seq` creates. By default, a record's
   /// nodes are numbered consecutively from 0.
@@ -72,10 +79,17 @@ class ShadowTree {
     next_number_ = number;
   }
 
-  /// Writes all modified directories to the open pack and returns the ID of the root.
+  /// Writes the new values and modified directories to the open pack and returns the ID of the
+  /// root.
   [[nodiscard]] Result<ObjectId> flush();
+  /// Writes only the modified directories in `.special`, so that the caller can measure their size.
+  [[nodiscard]] Result<void> flush_special();
   /// The number of directories that flush() would write.
   [[nodiscard]] std::size_t changed_directories() const noexcept { return dirty_.size(); }
+  /// The size of the values that have been set since the last flush().
+  [[nodiscard]] std::size_t pending_value_bytes() const noexcept { return values_.bytes(); }
+  /// Reads the blob of a value, which need not have been flushed. Error: kDamaged.
+  [[nodiscard]] Result<void> read_value(const ObjectId& blob, std::string& out);
 
   /// Returns the Xenstore paths of the directories that have grown beyond kMaxFlatChildren since
   /// the last call.
@@ -133,11 +147,18 @@ class ShadowTree {
   ShadowDir& make_child(ShadowDir& dir, std::string name);
   void drop_child(ShadowDir& dir, std::string_view git_name);
   void mark_dirty(ShadowDir& dir);
+  /// Writes the directories from `first` to the end of dirty_, and removes them from it.
+  Result<void> write_dirty(std::vector<ShadowDir*>::iterator first);
   void update_memory_usage(ShadowDir& dir) noexcept;
   void mark_used(ShadowDir& dir) noexcept;
   void mark_reloaded(ShadowDir& dir) noexcept;
   /// Evicts the oldest directories of `list` until the counter `bytes` is below `limit`.
   void evict(UseLink& list, const std::size_t& bytes, std::size_t limit);
+
+  /// Computes the blob for a node's value, or for its placeholder, and sets `text` to its contents.
+  StoredValue encode_value(std::string_view path, std::string_view value, std::string& text);
+  /// Like put_value(), but defers the write until flush().
+  StoredValue set_value(const Change& change, const ObjectId& existing_blob = {});
 
   Result<ChangeInfo> create(const Change& change, Seq seq);
   Result<ChangeInfo> write(const Change& change);
@@ -169,6 +190,7 @@ class ShadowTree {
   ShadowDir* cursor_ = nullptr;
   std::string cursor_path_;
   std::vector<ShadowDir*> dirty_;
+  PendingValues values_;
   std::vector<std::string> splits_;
   std::size_t memory_ = 0;
   std::size_t new_memory_ = 0;        // the share of memory_ that new_dirs_ uses

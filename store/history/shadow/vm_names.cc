@@ -22,7 +22,7 @@ VmNames::Name VmNames::read(DomId domid) {
   const auto found = tree_.locate("/local/domain/" + std::to_string(domid) + "/name");
   if (!found || !found->entry || found->entry->mode != EntryMode::kFile) return {};
   std::string name;
-  if (!objects_.read(found->entry->id, ObjectType::kBlob, name)) return {};
+  if (!tree_.read_value(found->entry->id, name)) return {};
   if (name.ends_with('\n')) name.pop_back();
   return {format_vm_name(name), is_protected_from_guests(*found)};
 }

@@ -14,12 +14,12 @@
 namespace vxs::store {
 
 /// A pure cache of the tree, so the same records produce the same names regardless of when the
-/// writer was opened. `tree` and `objects` must outlive this object.
+/// writer was opened. `tree` must outlive this object.
 class VmNames {
  public:
   /// `privileged` lists the domains that are not guests.
-  VmNames(ShadowTree& tree, ObjectStore& objects, std::vector<DomId> privileged)
-      : tree_(tree), objects_(objects), privileged_(std::move(privileged)) {}
+  VmNames(ShadowTree& tree, std::vector<DomId> privileged)
+      : tree_(tree), privileged_(std::move(privileged)) {}
 
   /// Returns the name formatted for a commit message, or "" if the VM has no usable name (see
   /// format_vm_name()).
@@ -46,7 +46,6 @@ class VmNames {
   [[nodiscard]] bool is_protected_from_guests(const ShadowTree::Lookup& leaf);
 
   ShadowTree& tree_;
-  ObjectStore& objects_;
   std::vector<DomId> privileged_;
   std::unordered_map<DomId, Name> names_;
   std::vector<DomId> changed_;

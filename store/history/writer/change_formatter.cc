@@ -32,7 +32,7 @@ const std::string* ChangeFormatter::find_cached(const ObjectId& id) const {
   return nullptr;
 }
 
-Result<std::string> ChangeFormatter::format_stored_value(std::string_view path,
+Result<std::string> ChangeFormatter::format_stored_value(ShadowTree& tree, std::string_view path,
                                                          const StoredValue& stored) {
   if (stored.id.is_null()) return format_value({});
   const bool is_escaped = stored.mode == EntryMode::kEscaped;
@@ -44,7 +44,7 @@ Result<std::string> ChangeFormatter::format_stored_value(std::string_view path,
     if (is_plain || !redaction_.masks(path)) return cached;
   }
   std::string text;
-  VXS_TRY(objects_.read(stored.id, ObjectType::kBlob, text));
+  VXS_TRY(tree.read_value(stored.id, text));
   if (text.ends_with('\n')) text.pop_back();
   if (is_escaped) {
     if (text == kRedacted || text == kOmitted) return text;
@@ -58,8 +58,7 @@ Result<std::string> ChangeFormatter::format_stored_value(std::string_view path,
 
 Result<std::vector<FormattedChange>> ChangeFormatter::apply_all(ShadowTree& tree,
                                                                 std::span<const Change> changes,
-                                                                Seq seq, bool best_effort,
-                                                                bool with_values) {
+                                                                Seq seq, bool best_effort) {
   std::vector<FormattedChange> formatted;
   formatted.reserve(changes.size());
   for (const Change& change : changes) {
@@ -70,7 +69,6 @@ Result<std::vector<FormattedChange>> ChangeFormatter::apply_all(ShadowTree& tree
     entry.implicit = change.implicit;
     entry.parent_became_directory = applied.parent_became_directory;
     entry.path = change.path;
-    if (!with_values) continue;
     if (change.kind == ChangeKind::kSetPerms) {
       if (change.perms) entry.value = format_permissions(change.perms->entries());
       continue;
@@ -83,7 +81,7 @@ Result<std::vector<FormattedChange>> ChangeFormatter::apply_all(ShadowTree& tree
     const auto masked = redaction_.mask(change.path, change.value);
     if (!masked) cache_formatted_value(applied.new_value, change.value);
     if (change.kind == ChangeKind::kWrite) {
-      auto old_value = VXS_TRY(format_stored_value(change.path, applied.old_value));
+      auto old_value = VXS_TRY(format_stored_value(tree, change.path, applied.old_value));
       // An empty value is never hidden, but the value that it replaces must be.
       if (change.value.empty() && old_value != format_value({}) &&
           redaction_.hides(change.path, old_value)) {

@@ -29,8 +29,7 @@ class ChangeFormatter {
   /// message. `best_effort` selects ShadowTree::apply_leniently(). Errors: kRejected, kDamaged.
   [[nodiscard]] Result<std::vector<FormattedChange>> apply_all(ShadowTree& tree,
                                                                std::span<const Change> changes,
-                                                               Seq seq, bool best_effort,
-                                                               bool with_values);
+                                                               Seq seq, bool best_effort);
   /// Returns the text that stands for the value of an over-quota guest: its size and a hash.
   [[nodiscard]] std::string format_omitted_value(std::string_view path, std::string_view value);
   void release_memory() noexcept {
@@ -42,7 +41,8 @@ class ChangeFormatter {
   using Values = std::unordered_map<ObjectId, std::string, ObjectIdHash>;  // By blob ID.
 
   [[nodiscard]] const std::string* find_cached(const ObjectId& id) const;
-  Result<std::string> format_stored_value(std::string_view path, const StoredValue& stored);
+  Result<std::string> format_stored_value(ShadowTree& tree, std::string_view path,
+                                          const StoredValue& stored);
   void cache_formatted_value(const StoredValue& stored, std::string_view value);
 
   ObjectStore& objects_;

@@ -21,6 +21,8 @@ namespace {
 
 /// Approximate size of a directory that is stored as a delta.
 constexpr std::uint64_t kBytesPerDirectory = 112;
+/// Limits the memory for the values of an open squashed commit.
+constexpr std::size_t kMaxSquashedValueBytes = 1U << 20U;
 
 MessageParts message_parts_of(const CommitRecord& record) {
   MessageParts parts;
@@ -33,6 +35,7 @@ MessageParts message_parts_of(const CommitRecord& record) {
   parts.tx_id = record.tx_id;
   parts.base_seq = record.base_seq;
   parts.note = record.note;
+  parts.details = record.details;
   return parts;
 }
 
@@ -47,10 +50,14 @@ CommitWriter::CommitWriter(RepositoryFiles& files, ObjectStore& objects, Branche
       cache_bytes_(options.cache_bytes),
       formatter_(objects, redaction),
       shadow_(objects),
-      vm_names_(shadow_, objects, options.exempt_domains),
+      vm_names_(shadow_, options.exempt_domains),
       squash_policy_(options.squash_rate, options.exempt_domains),
       quota_(options.guest_burst_bytes, options.guest_bytes_per_day, options.exempt_domains),
-      quota_file_(files) {
+      quota_file_(files),
+      records_watches_(options.record_watches),
+      watches_(watch_log_, quota_, has_value_,
+               options.exempt_domains.empty() ? DomId{0} : options.exempt_domains.front(),
+               options.exempt_domains.empty() ? DomId{0} : options.exempt_domains.back()) {
   shadow_.set_redaction(&redaction);
 }
 
@@ -73,7 +80,27 @@ Result<void> CommitWriter::prepare_shadow() {
     lost_stale_paths_ = VXS_TRY(shadow_.read_file(kStaleFile));
     has_lost_aggregate_ |= !lost_stale_paths_.empty();  // A clone has no quota file.
   }
+  if (records_watches_ && !watch_log_.is_open()) VXS_TRY(watch_log_.open());
   shadow_ready_ = true;
+  return {};
+}
+
+Result<ObjectId> CommitWriter::flush_with_watches() {
+  const std::uint64_t bytes_before = objects_.pack().bytes();
+  VXS_TRY(watch_log_.write());
+  charged_pack_bytes_ += objects_.pack().bytes() - bytes_before;  // The watchers have paid.
+  return shadow_.flush();
+}
+
+Result<void> CommitWriter::add_to_watch_log(const StateRecord& record) {
+  VXS_TRY(prepare_shadow());
+  watches_.add(record);
+  if (watch_log_.is_full()) VXS_TRY(flush_squash());
+  if (!watch_log_.is_full()) return {};
+  const ObjectId root = VXS_TRY(flush_with_watches());
+  add_daemon_commit(
+      root, record.seq, record.time_us,
+      make_marker_message("record watches", record.seq, record.time_us, branches_.boot_id()));
   return {};
 }
 
@@ -99,7 +126,7 @@ Result<void> CommitWriter::add_record(const Record& record) {
   if (const auto* state = std::get_if<StateRecord>(&record)) return add_state(*state);
   VXS_TRY(prepare_shadow());
   if (const auto* commit = std::get_if<CommitRecord>(&record)) return add_commit(*commit);
-  if (const auto* conflict = std::get_if<ConflictRecord>(&record)) return add_conflict(*conflict);
+  if (const auto* attempt = std::get_if<AttemptRecord>(&record)) return add_attempt(*attempt);
   return add_start(std::get<StartRecord>(record));
 }
 
@@ -130,6 +157,7 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
   MessageParts parts = message_parts_of(record);
   parts.boot_id = branches_.boot_id();
   parts.lookup_vm_name = &lookup_vm_name_;
+  parts.redaction = &redaction_;
 
   const bool by_guest = !parts.by_daemon && !branches_.head().commit.is_null();
   if (by_guest && is_redundant(record)) {
@@ -144,6 +172,7 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
     squash_policy_.charge_omitted(payer.domid, record.time_us);
     return add_to_aggregate(record, payer);
   }
+  if (payer.is_over_quota) parts.details.steps = {};  // The reserve is for changes.
   const bool best_effort =
       aggregate_.extract_overlapping(record.changes, partial_aggregate_) || has_lost_aggregate_;
   VXS_TRY(write_partial_aggregate(payer, record.time_us));
@@ -166,10 +195,9 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
     }
   }
 
-  const bool with_values = parts.kind == MessageKind::kOrdinary;
   const auto formatted =
-      VXS_TRY(formatter_.apply_all(shadow_, record.changes, record.seq, best_effort, with_values));
-  const auto root = VXS_TRY(shadow_.flush());
+      VXS_TRY(formatter_.apply_all(shadow_, record.changes, record.seq, best_effort));
+  const auto root = VXS_TRY(flush_with_watches());
   set_changes(parts, formatted);
   const ObjectId commit =
       branches_.write_commit(root, std::span(parents).first(parent_count), format_author(parts),
@@ -186,7 +214,7 @@ Result<CommitWriter::Branch> CommitWriter::write_branch(const CommitWindow::Matc
                                                         MessageParts parts) {
   ShadowTree tree(objects_, &shadow_);
   VXS_TRY(tree.open(base.tree));
-  const auto formatted = VXS_TRY(formatter_.apply_all(tree, changes, parts.seq, true, true));
+  const auto formatted = VXS_TRY(formatter_.apply_all(tree, changes, parts.seq, true));
   const auto root = VXS_TRY(tree.flush());
   set_changes(parts, formatted);
   // Record which base was used if the transaction's real base is outside the commit window or was
@@ -198,28 +226,41 @@ Result<CommitWriter::Branch> CommitWriter::write_branch(const CommitWindow::Matc
       base};
 }
 
-Result<void> CommitWriter::add_conflict(const ConflictRecord& record) {
+void CommitWriter::omit_attempt(const AttemptRecord& record, std::string_view reason) {
+  const std::uint64_t bytes_before = objects_.pack().bytes();
+  branches_.omit_failed(record, reason);
+  const std::uint64_t bytes = objects_.pack().bytes() - bytes_before;
+  quota_.charge(record.origin.domid, static_cast<double>(bytes));
+  charged_pack_bytes_ += bytes;
+}
+
+Result<void> CommitWriter::add_attempt(const AttemptRecord& record) {
   if (branches_.head().commit.is_null()) return {};  // There is no commit to use as the base.
   const Payer payer = quota_.author_as_payer(record.origin, record.changes, record.time_us);
   if (payer.is_over_quota) {
     squash_policy_.charge_omitted(payer.domid, record.time_us);
+    omit_attempt(record, "over history quota");
     return {};
   }
-  // Skip the conflicts of a guest that exceeds its commit rate, because each one would end the
+  // Skip the attempts of a guest that exceeds its commit rate, because each one would end the
   // current squashed commit.
-  if (quota_.is_guest(payer.domid) && squash_policy_.admit(payer.domid, record.time_us, 0) > 1)
+  if (quota_.is_guest(payer.domid) && squash_policy_.admit(payer.domid, record.time_us, 0) > 1) {
+    omit_attempt(record, "above commit rate");
     return {};
+  }
   VXS_TRY(flush_squash());
   const auto base = VXS_TRY(branches_.find_base(record.base_seq));
   MessageParts parts;
-  parts.kind = MessageKind::kConflict;
+  parts.kind = MessageKind::kFailed;
   parts.seq = record.seq;
   parts.time_us = record.time_us;
   parts.origin = record.origin;
   parts.in_transaction = true;
   parts.tx_id = record.tx_id;
   parts.base_seq = record.base_seq;
-  parts.conflict = &record;
+  parts.attempt = &record;
+  parts.details = record.details;
+  parts.redaction = &redaction_;
   parts.boot_id = branches_.boot_id();
   parts.lookup_vm_name = &lookup_vm_name_;
   // The branch copies cached directories but does not fill the cache. Load them here, or a guest
@@ -247,7 +288,7 @@ Result<void> CommitWriter::add_state(const StateRecord& record) {
     return add_refusal(record, *refused);
   }
   const auto domid = affected_domain(record.change);
-  if (!domid) return {};
+  if (!domid) return records_watches_ ? add_to_watch_log(record) : Result<void>{};
   VXS_TRY(prepare_shadow());
   const std::string path = domain_file_path(*domid);
   const auto text = VXS_TRY(shadow_.read_file(path));
@@ -255,7 +296,8 @@ Result<void> CommitWriter::add_state(const StateRecord& record) {
   if (!update) return {};
   VXS_TRY(flush_squash());
   VXS_TRY(shadow_.write_file(path, update->text));
-  const auto root = VXS_TRY(shadow_.flush());
+  if (update->event == "released") watches_.add_release(*domid, record.seq, record.time_us);
+  const auto root = VXS_TRY(flush_with_watches());
   const std::string_view contents = update->text.empty() ? text : update->text;
   const std::string name = *domid == 0 ? std::string() : vm_names_.lookup(*domid);
   add_daemon_commit(
@@ -308,22 +350,23 @@ Result<void> CommitWriter::add_to_squash(const CommitRecord& record, MessagePart
                                          const Payer& payer, unsigned max_records,
                                          bool best_effort) {
   const std::size_t directories = shadow_.changed_directories();
-  const std::uint64_t bytes = objects_.pack().bytes();
+  const std::uint64_t bytes = objects_.pack().bytes() + shadow_.pending_value_bytes();
   vm_names_.begin_record(record.changes);
   const auto formatted =
-      VXS_TRY(formatter_.apply_all(shadow_, record.changes, record.seq, best_effort, true));
+      VXS_TRY(formatter_.apply_all(shadow_, record.changes, record.seq, best_effort));
   // The changed directories are not written until the flush, so estimate their size.
-  const std::uint64_t cost = objects_.pack().bytes() - bytes +
+  const std::uint64_t cost = objects_.pack().bytes() + shadow_.pending_value_bytes() - bytes +
                              kBytesPerDirectory * (1 + shadow_.changed_directories() - directories);
   set_changes(parts, formatted);
   squash_.add(parts, format_author(parts), payer, cost);
   vm_names_.end_record();
-  return squash_.count() >= max_records || squash_.is_full() ? flush_squash() : Result<void>{};
+  const bool is_full = squash_.is_full() || shadow_.pending_value_bytes() > kMaxSquashedValueBytes;
+  return squash_.count() >= max_records || is_full ? flush_squash() : Result<void>{};
 }
 
 Result<void> CommitWriter::flush_squash() {
   if (squash_.empty()) return {};
-  const auto root = shadow_.flush();
+  const auto root = flush_with_watches();
   if (!root) {
     fatal_error_ = root.error();
     return tl::unexpected(root.error());
@@ -478,7 +521,8 @@ Result<void> CommitWriter::recover_aggregate(const Tree& tree, Seq seq, std::int
                                              std::span<const DomainSnapshot> domains) {
   VXS_TRY(prepare_shadow());
   VXS_TRY(flush_squash());
-  const auto root = VXS_TRY(import_tree(tree, seq, domains));
+  VXS_TRY(import_tree(tree, seq, domains));
+  const auto root = VXS_TRY(shadow_.flush());
   if (root == branches_.head().tree) return {};
   add_daemon_commit(
       root, branches_.last_seq(), time_us,
@@ -493,7 +537,8 @@ Result<void> CommitWriter::recover_aggregate(const Tree& tree, Seq seq, std::int
 Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
                                         Seq gap_from, Seq gap_to, std::uint64_t changes,
                                         std::string_view reason,
-                                        std::span<const DomainSnapshot> domains) {
+                                        std::span<const DomainSnapshot> domains,
+                                        WatchSnapshot watches) {
   if (seq <= branches_.last_seq() && !branches_.head().tree.is_null()) return {};
   VXS_TRY(prepare_shadow());
   VXS_TRY(flush_squash());
@@ -502,8 +547,12 @@ Result<void> CommitWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t 
     VXS_TRY(gap.write(files_));
   }
   // This boot's start record, which normally sets the boot ID, may have been skipped.
+  const std::string previous_boot_id = branches_.boot_id();
   branches_.use_own_boot_id();
-  const auto root = VXS_TRY(import_tree(tree, seq, domains));
+  watches.keeps_connections &= previous_boot_id == branches_.boot_id();
+  VXS_TRY(import_tree(tree, seq, domains));
+  VXS_TRY(watches_.add_snapshot(watches, seq, time_us));
+  const auto root = VXS_TRY(flush_with_watches());
   add_daemon_commit(root, seq, time_us,
                     make_snapshot_message({.seq = seq,
                                            .time_us = time_us,
@@ -530,14 +579,19 @@ Result<void> CommitWriter::add_gap(Seq seq, std::int64_t time_us, std::string_vi
 
 Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from) {
   if (start.seq <= branches_.last_seq()) return {};
+  VXS_TRY(prepare_shadow());
   VXS_TRY(aggregate_.empty() ? flush_squash() : write_aggregate(aggregate_, start.time_us));
   const std::string previous_boot_id = branches_.boot_id();
   branches_.set_boot_id(sanitise_name(start.boot_id));
   shadow_ready_ = has_lost_aggregate_ = false;
   aggregate_.clear();
   vm_names_.clear();
-  shadow_.start_empty();
-  const auto root = VXS_TRY(shadow_.flush());
+  VXS_TRY(watch_log_.keep_across([this] {
+    shadow_.start_empty();
+    return Result<void>{};
+  }));
+  watches_.add_reset(start.seq, start.time_us);
+  const auto root = VXS_TRY(flush_with_watches());
   const std::uint64_t lost_records = (start.seq - from) % kSeqJump;
   std::string_view reason = "host rebooted";
   if (branches_.head().commit.is_null()) {
@@ -563,7 +617,9 @@ Result<void> CommitWriter::add_reset(const StartRecord& start, Seq from) {
 
 Result<void> CommitWriter::add_epoch_marker(std::int64_t time_us) {
   VXS_TRY(flush_squash());
-  const ObjectId tree = branches_.head().tree;
+  VXS_TRY(prepare_shadow());
+  watch_log_.request_compaction();
+  const ObjectId tree = VXS_TRY(flush_with_watches());
   add_daemon_commit(
       tree, branches_.last_seq(), time_us,
       make_marker_message("start epoch", branches_.last_seq(), time_us, branches_.boot_id()));
@@ -596,8 +652,8 @@ Result<void> CommitWriter::redact_tree(std::int64_t time_us) {
   return {};
 }
 
-Result<ObjectId> CommitWriter::import_tree(const Tree& tree, Seq seq,
-                                           std::span<const DomainSnapshot> domains) {
+Result<void> CommitWriter::import_tree(const Tree& tree, Seq seq,
+                                       std::span<const DomainSnapshot> domains) {
   std::vector<std::string> domain_files;
   for (const DomainSnapshot& domain : domains) {
     const auto previous = VXS_TRY(shadow_.read_file(domain_file_path(domain.domid)));
@@ -608,15 +664,14 @@ Result<ObjectId> CommitWriter::import_tree(const Tree& tree, Seq seq,
       VXS_TRY(build_snapshot(tree, seq, shadow_, objects_, cache_bytes_, should_omit_values));
   shadow_ready_ = false;
   vm_names_.clear();
-  VXS_TRY(shadow_.open(nodes));
+  VXS_TRY(watch_log_.keep_across([&] { return shadow_.open(nodes); }));
   for (std::size_t i = 0; i < domains.size(); ++i) {
     VXS_TRY(shadow_.write_file(domain_file_path(domains[i].domid), domain_files[i]));
   }
-  const ObjectId root = VXS_TRY(shadow_.flush());
   shadow_ready_ = true;
   has_lost_aggregate_ = false;
   aggregate_.clear();
-  return root;
+  return {};
 }
 
 Result<void> CommitWriter::add_splits(Seq seq, std::int64_t time_us) {

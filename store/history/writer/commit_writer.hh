@@ -28,6 +28,8 @@
 #include "store/history/writer/pending_squash.hh"
 #include "store/history/writer/quota_file.hh"
 #include "store/history/writer/squash_policy.hh"
+#include "store/history/writer/watch_log_writer.hh"
+#include "store/history/writer/watch_recorder.hh"
 #include "store/state/record.hh"
 #include "store/tree/tree.hh"
 
@@ -55,7 +57,8 @@ class CommitWriter {
   [[nodiscard]] Result<void> add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
                                           Seq gap_from, Seq gap_to, std::uint64_t changes,
                                           std::string_view reason,
-                                          std::span<const DomainSnapshot> domains = {});
+                                          std::span<const DomainSnapshot> domains = {},
+                                          WatchSnapshot watches = {});
   [[nodiscard]] Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason);
   [[nodiscard]] Result<void> add_reset(const StartRecord& start, Seq from);
   /// Adds a commit at which an epoch can start without keeping the last change in its message.
@@ -81,6 +84,7 @@ class CommitWriter {
                                                std::span<const DomainSnapshot> domains = {});
   /// Saves the over-quota guests and has_pending_aggregate() for the next writer. Error: kIo.
   [[nodiscard]] Result<void> save_quota_state();
+  [[nodiscard]] WatchLogWriter& watch_log() noexcept { return watch_log_; }
 
   /// Reduces the directory cache to its limit. REQUIRES: no squashed commit is open.
   void trim_cache();
@@ -98,6 +102,10 @@ class CommitWriter {
 
   /// Loads the head's tree into the shadow tree, unless the shadow tree is already up to date.
   Result<void> prepare_shadow();
+  /// Flushes the shadow tree for a commit on `main`, which also carries the pending watch events.
+  Result<ObjectId> flush_with_watches();
+  /// Adds the record to the watch log, and writes a marker if too many events are pending.
+  Result<void> add_to_watch_log(const StateRecord& record);
   Result<void> add_record(const Record& record);
   Result<void> add_commit(const CommitRecord& record);
   /// Returns true if the record is a guest's write that changes nothing and needs no commit.
@@ -106,7 +114,9 @@ class CommitWriter {
   [[nodiscard]] bool has_value(std::string_view path, std::string_view value);
   /// Sets the changes of `parts`, and checks their backends against the shadow tree.
   void set_changes(MessageParts& parts, std::span<const FormattedChange> changes);
-  Result<void> add_conflict(const ConflictRecord& record);
+  Result<void> add_attempt(const AttemptRecord& record);
+  /// Marks a guest's failed transaction as omitted, at the guest's expense.
+  void omit_attempt(const AttemptRecord& record, std::string_view reason);
   Result<void> add_start(const StartRecord& record);
   /// Updates the domain's file and writes a commit if the record is a domain event.
   Result<void> add_state(const StateRecord& record);
@@ -126,9 +136,9 @@ class CommitWriter {
   /// Commits `aggregate`, which holds either all pending changes or a subset of them.
   Result<void> write_aggregate(PendingAggregate& aggregate, std::int64_t time_us);
   void commit_aggregate(const PendingAggregate& aggregate, const ObjectId& tree);
-  /// Writes the full tree to the open pack and makes it the shadow tree. Returns the root tree's
-  /// ID.
-  Result<ObjectId> import_tree(const Tree& tree, Seq seq, std::span<const DomainSnapshot> domains);
+  /// Writes the full tree to the open pack and makes it the shadow tree, which the caller must
+  /// flush.
+  Result<void> import_tree(const Tree& tree, Seq seq, std::span<const DomainSnapshot> domains);
   /// Splits each directory that has grown too large into buckets, with one commit per directory.
   Result<void> add_splits(Seq seq, std::int64_t time_us);
   /// Appends a commit with the given message to `main`, with the daemon as its author.
@@ -170,6 +180,10 @@ class CommitWriter {
   // Size of the open pack before the current record or the open squashed commit. Later bytes have
   // not been charged to a domain yet.
   std::uint64_t charged_pack_bytes_ = 0;
+
+  const bool records_watches_;
+  WatchLogWriter watch_log_{files_, shadow_, branches_};
+  WatchRecorder watches_;
 
   std::optional<Error> fatal_error_;
   HistoryStats stats_;

@@ -25,8 +25,8 @@ struct HistoryOptions {
   /// of one second's worth. Above this rate, or when the history lags (see set_lag()), up to 64
   /// records are squashed into one commit that lists them. 0 disables squashing.
   std::uint32_t squash_rate = 200;
-  /// Domains exempt from `squash_rate` and the history quota: the control and store domains
-  /// (conformance item G1).
+  /// Domains exempt from `squash_rate` and the history quota: the control and store domains,
+  /// in that order (conformance item G1).
   std::vector<DomId> exempt_domains{0};
   /// The history quota: the bytes that one guest's commits may add to the packs in a burst (0 for
   /// unlimited) and per day, measured by record timestamps. An over-quota guest's values are stored
@@ -59,6 +59,8 @@ struct HistoryOptions {
   const std::atomic<bool>* stopping = nullptr;
   /// Redaction rules (redaction.hh): path globs, or protocol::kCredentialsRule.
   std::vector<std::string> redact{};
+  /// Whether to write the watch log. Set it only if the records include all changes to watches.
+  bool record_watches = false;
 };
 
 struct HistoryStats {

@@ -180,7 +180,8 @@ Result<void> HistoryWriter::start_epoch_if_old(std::int64_t time_us) {
 Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
                                          Seq gap_from, Seq gap_to, std::uint64_t changes,
                                          std::string_view reason,
-                                         std::span<const DomainSnapshot> domains) {
+                                         std::span<const DomainSnapshot> domains,
+                                         WatchSnapshot watches) {
   VXS_TRY(check_usable());
   VXS_TRY(start_epoch_if_old(time_us));
   const bool has_lost_heads = needs_snapshot_ && epochs_->current().awaits_snapshot();
@@ -194,8 +195,8 @@ Result<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::int64_t
         std::min(seq, (has_lost_epoch ? epochs_->ended().back().start.seq : durable_seq_) + 1);
     gap_to = seq;
   }
-  VXS_TRY(repair_on_damage(
-      commits_->add_snapshot(tree, seq, time_us, gap_from, gap_to, changes, reason, domains)));
+  VXS_TRY(repair_on_damage(commits_->add_snapshot(tree, seq, time_us, gap_from, gap_to, changes,
+                                                  reason, domains, watches)));
   if (has_lost_heads) {
     if (!branches_->heads()[kFailedBranch].is_null()) branches_->add_failed_marker(time_us);
     branches_->start_epoch();
@@ -250,7 +251,9 @@ Result<void> HistoryWriter::publish_all() {
   VXS_TRY(publish_pack());
   if (pending_start_) VXS_TRY(fatal_on_error(epochs_->set_start(*pending_start_)));
   pending_start_.reset();
+  VXS_TRY(commits_->watch_log().save_pending());
   VXS_TRY(branches_->publish(durable_seq_));
+  commits_->watch_log().on_published();
   VXS_TRY(commits_->save_quota_state());
   durable_seq_ = branches_->last_seq();
   return repair_->needs_snapshot() ? repair_->finish() : Result<void>{};

@@ -121,7 +121,8 @@ class HistoryWriter {
   [[nodiscard]] Result<void> add_snapshot(const Tree& tree, Seq seq, std::int64_t time_us,
                                           Seq gap_from, Seq gap_to, std::uint64_t changes,
                                           std::string_view reason,
-                                          std::span<const DomainSnapshot> domains = {});
+                                          std::span<const DomainSnapshot> domains = {},
+                                          WatchSnapshot watches = {});
   /// Writes a gap commit with the tree of its parent. Use it if changes may be missing before `seq`
   /// and the resulting state is unknown too. REQUIRES: there is a commit, and `seq` is newer.
   [[nodiscard]] Result<void> add_gap(Seq seq, std::int64_t time_us, std::string_view reason);

@@ -8,7 +8,9 @@ void PendingSquash::add(const MessageParts& parts, std::string_view author, cons
                         std::uint64_t cost) {
   assert(parts.kind == MessageKind::kOrdinary);
   if (empty()) {
+    first_message_ = make_message(parts);
     parts_ = parts;
+    parts_.details = {};
     author_ = author;
     command_ = parts.origin.command;
     started_by_ = parts.origin.started_by;
@@ -39,7 +41,7 @@ void PendingSquash::add(const MessageParts& parts, std::string_view author, cons
 }
 
 std::string PendingSquash::message() const {
-  if (count_ == 1) return make_message(parts_);
+  if (count_ == 1) return first_message_;
   return make_squash_message({.first = parts_,
                               .last_seq = last_seq_,
                               .last_us = time_us_,

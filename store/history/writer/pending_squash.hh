@@ -46,7 +46,8 @@ class PendingSquash {
   std::vector<FormattedChange> changes_;
   std::vector<Payer> payers_;
   std::vector<std::uint64_t> costs_;
-  std::string lines_;  // the Record and Request lines
+  std::string first_message_;  // used if no other record follows
+  std::string lines_;          // the Record and Request lines
   std::size_t count_ = 0;
   Seq last_seq_ = 0;
   std::int64_t time_us_ = 0;

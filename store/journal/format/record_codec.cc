@@ -40,7 +40,7 @@ template <typename T>
 struct Encoding;
 // clang-format off
 template <> struct Encoding<CommitRecord> : EncodedAs<pb::Commit, pb::RECORD_TYPE_COMMIT> {};
-template <> struct Encoding<ConflictRecord> : EncodedAs<pb::Conflict, pb::RECORD_TYPE_CONFLICT> {};
+template <> struct Encoding<AttemptRecord> : EncodedAs<pb::Attempt, pb::RECORD_TYPE_ATTEMPT> {};
 template <> struct Encoding<StartRecord> : EncodedAs<pb::Start, pb::RECORD_TYPE_START> {};
 template <> struct Encoding<WatchAdded> : EncodedAs<pb::WatchAdded, pb::RECORD_TYPE_WATCH_ADDED> {};
 template <> struct Encoding<WatchRemoved>
@@ -78,14 +78,14 @@ class Messages {
     constexpr std::size_t kMaxKeptPayloadBytes = std::size_t{64} << 10;
     constexpr int kMaxKeptElements = 256;
     const pb::Commit& commit = of<CommitRecord>();
-    const pb::Conflict& conflict = of<ConflictRecord>();
+    const pb::Attempt& attempt = of<AttemptRecord>();
     return payload_bytes > kMaxKeptPayloadBytes ||
-           std::max({commit.changes_size(), commit.perm_lists_size(), conflict.changes_size(),
-                     conflict.perm_lists_size()}) > kMaxKeptElements;
+           std::max({commit.changes_size(), commit.perm_lists_size(), attempt.changes_size(),
+                     attempt.perm_lists_size()}) > kMaxKeptElements;
   }
 
  private:
-  std::tuple<pb::Commit, pb::Conflict, pb::Start, pb::WatchAdded, pb::WatchRemoved,
+  std::tuple<pb::Commit, pb::Attempt, pb::Start, pb::WatchAdded, pb::WatchRemoved,
              pb::ConnectionReset, pb::DomainDiscovered, pb::DomainIntroduced, pb::DomainRemoved,
              pb::DomainShutdown, pb::DomainTarget, pb::DomainFeatures, pb::QuotaSet,
              pb::RequestRefused>
@@ -273,7 +273,15 @@ bool from_message(const pb::RequestRefused& in, RequestRefused& out) {
   return narrow(in.domid(), out.domid) && narrow(in.limit(), out.limit) && is_complete(out);
 }
 
-// Starts, commits and conflicts. ChangePacker and ChangeUnpacker handle their changes.
+// Starts, commits and attempts. Their changes and transaction details are packed separately.
+
+std::uint64_t error_number(std::optional<protocol::ErrorCode> error) noexcept {
+  return error ? static_cast<std::uint64_t>(*error) + 1 : 0;
+}
+bool narrow_error(std::uint64_t number, protocol::ErrorCode& out) noexcept {
+  out = static_cast<protocol::ErrorCode>(number - 1);
+  return number >= 1 && number <= error_number(protocol::ErrorCode::kPerm);
+}
 
 bool to_message(const StartRecord& in, pb::Start& out) {
   out.set_time_us(in.time_us);
@@ -337,7 +345,7 @@ bool from_message(const pb::Commit& in, CommitRecord& out) {
          from_message(in.origin(), out.origin);
 }
 
-bool to_message(const ConflictRecord& in, pb::Conflict& out) {
+bool to_message(const AttemptRecord& in, pb::Attempt& out) {
   out.set_time_us(in.time_us);
   out.set_tx_id(in.tx_id);
   out.set_base_seq(in.base_seq);
@@ -345,9 +353,11 @@ bool to_message(const ConflictRecord& in, pb::Conflict& out) {
   out.set_blocking_seq(in.blocking_seq);
   out.set_blocking_domid(in.blocking_domid);
   out.mutable_request()->assign(in.request);
-  return to_message(in.origin, *out.mutable_origin());
+  out.set_outcome(static_cast<std::uint64_t>(in.outcome));
+  out.set_error(in.outcome == AttemptOutcome::kRefused ? error_number(in.error) : 0);
+  return in.outcome <= AttemptOutcome::kUnchanged && to_message(in.origin, *out.mutable_origin());
 }
-bool from_message(const pb::Conflict& in, ConflictRecord& out) {
+bool from_message(const pb::Attempt& in, AttemptRecord& out) {
   out.time_us = in.time_us();
   out.tx_id = in.tx_id();
   out.base_seq = in.base_seq();
@@ -355,7 +365,10 @@ bool from_message(const pb::Conflict& in, ConflictRecord& out) {
   out.blocking_seq = in.blocking_seq();
   out.blocking_domid = static_cast<DomId>(in.blocking_domid());
   out.request = in.request();
-  return from_message(in.origin(), out.origin);
+  out.outcome = static_cast<AttemptOutcome>(in.outcome());
+  return in.outcome() <= static_cast<std::uint64_t>(AttemptOutcome::kUnchanged) &&
+         (out.outcome != AttemptOutcome::kRefused || narrow_error(in.error(), out.error)) &&
+         from_message(in.origin(), out.origin);
 }
 
 bool has_value(ChangeKind kind) noexcept {
@@ -363,6 +376,28 @@ bool has_value(ChangeKind kind) noexcept {
 }
 bool has_perms(ChangeKind kind) noexcept {
   return kind == ChangeKind::kCreate || kind == ChangeKind::kSetPerms;
+}
+
+/// Returns the length of the common prefix of the two paths, or 0 if it is too short to be worth
+/// the two bytes needed to encode it.
+std::size_t shared_prefix_length(std::string_view previous_path, std::string_view path) noexcept {
+  constexpr std::size_t kMaxPrefixLength = 127;
+  const std::size_t limit = std::min({previous_path.size(), path.size(), kMaxPrefixLength});
+  std::size_t length = 0;
+  while (length < limit && previous_path[length] == path[length]) ++length;
+  return length > 2 ? length : 0;
+}
+
+/// Prepends the first `length` bytes of `previous_path` to `path`, using memory from `storage`.
+bool prepend_prefix(std::string_view previous_path, std::uint64_t length,
+                    std::pmr::memory_resource& storage, std::string_view& path) {
+  if (length == 0) return true;
+  if (length > previous_path.size()) return false;
+  const std::size_t size = length + path.size();
+  auto* const out = static_cast<char*>(storage.allocate(size, 1));
+  std::ranges::copy(path, std::copy_n(previous_path.data(), length, out));
+  path = {out, size};
+  return true;
 }
 
 /// Stores changes as described in "Compact encoding of commits" (docs/internals/journal-format.md).
@@ -420,17 +455,6 @@ class ChangePacker {
     }
     return next.path.rfind('/') == change.path.size() &&
            (next.path.data() == change.path.data() || next.path.starts_with(change.path));
-  }
-
-  /// Returns the length of the common prefix of the two paths, or 0 if it is too short to be worth
-  /// the two bytes needed to encode it.
-  static std::size_t shared_prefix_length(std::string_view previous_path,
-                                          std::string_view path) noexcept {
-    constexpr std::size_t kMaxPrefixLength = 127;
-    const std::size_t limit = std::min({previous_path.size(), path.size(), kMaxPrefixLength});
-    std::size_t length = 0;
-    while (length < limit && previous_path[length] == path[length]) ++length;
-    return length > 2 ? length : 0;
   }
 
   /// Returns the 1-based index of `set` in lists_, adding it if necessary.
@@ -539,9 +563,10 @@ class ChangeUnpacker {
     change.implicit = in.implicit();
     change.path = in.path();
     change.value = in.value();
+    const std::string_view previous_path = changes_.empty() ? "" : changes_.back().path;
     if (!narrow_kind(in.kind(), ChangeKind::kSetPerms, change.kind) ||
-        !prepend_prefix(in.shared(), change.path) || !is_plausible_path(change.path) ||
-        !std::in_range<std::uint32_t>(in.perms())) {
+        !prepend_prefix(previous_path, in.shared(), paths_, change.path) ||
+        !is_plausible_path(change.path) || !std::in_range<std::uint32_t>(in.perms())) {
       return false;
     }
     if (has_perms(change.kind)) {
@@ -550,17 +575,6 @@ class ChangeUnpacker {
     }
     if (!add_ancestors(change, in.above())) return false;
     changes_.push_back(std::move(change));
-    return true;
-  }
-
-  /// Prepends the first `length` bytes of the previous change's path to `path`.
-  bool prepend_prefix(std::uint64_t length, std::string_view& path) {
-    if (length == 0) return true;
-    if (changes_.empty() || length > changes_.back().path.size()) return false;
-    const std::size_t size = length + path.size();
-    auto* const out = static_cast<char*>(paths_.allocate(size, 1));
-    std::ranges::copy(path, std::copy_n(changes_.back().path.data(), length, out));
-    path = {out, size};
     return true;
   }
 
@@ -590,8 +604,100 @@ class ChangeUnpacker {
   std::pmr::monotonic_buffer_resource paths_;  ///< Storage for paths rebuilt from a shared prefix.
 };
 
+bool is_valid_step(const TransactionStep& step) noexcept {
+  using enum protocol::MessageType;
+  constexpr std::array kRequests{kRead, kWrite,     kSetPerms,      kMkdir,
+                                 kRm,   kDirectory, kDirectoryPart, kGetPerms};
+  return !step.path.empty() && std::ranges::find(kRequests, step.request) != kRequests.end();
+}
+
+/// Replaces the details of `record`, a commit or an attempt. Returns false if they are invalid.
+bool pack_details(const TransactionDetails& in, auto& record) {
+  if (record.has_details()) record.clear_details();
+  if (in.started_us == 0) return true;
+  pb::TransactionDetails& out = *record.mutable_details();
+  out.set_started_us(in.started_us);
+  out.set_rebased_to(in.rebased_to);
+  out.set_previous_attempt(in.retry.previous);
+  out.set_first_attempt(in.retry.first);
+  out.set_attempt(in.retry.attempt);
+  out.set_step_count(in.step_count);
+  out.set_overwrites_incomplete(in.overwrites_incomplete);
+  std::string_view previous_path;
+  for (const TransactionStep& step : in.steps) {
+    if (!is_valid_step(step)) return false;
+    const std::size_t shared = shared_prefix_length(previous_path, step.path);
+    pb::Step& message = *out.add_steps();
+    message.set_request(static_cast<std::uint64_t>(step.request));
+    message.set_shared(shared);
+    message.mutable_path()->assign(step.path.substr(shared));
+    message.set_error(error_number(step.error));
+    if (!step.data.empty()) message.mutable_data()->assign(step.data);
+    message.set_omitted_bytes(step.omitted_bytes);
+    previous_path = step.path;
+  }
+  for (const Overwrite& overwrite : in.overwrites) {
+    if (overwrite.path.empty()) return false;
+    pb::Overwrite& message = *out.add_overwrites();
+    message.set_seq(overwrite.seq);
+    message.set_domid(overwrite.domid);
+    message.mutable_path()->assign(overwrite.path);
+  }
+  return in.steps.size() <= TransactionDetails::kMaxSteps && in.steps.size() <= in.step_count &&
+         in.overwrites.size() <= TransactionDetails::kMaxOverwrites;
+}
+
+/// Reverses pack_details(), and validates its input.
+class DetailsUnpacker {
+ public:
+  /// Returns false if the input is invalid. `out` refers to `in`, and is valid until the next call.
+  bool unpack(const pb::TransactionDetails& in, TransactionDetails& out) {
+    if (in.started_us() == 0 || std::cmp_greater(in.steps_size(), in.step_count()) ||
+        std::cmp_greater(in.steps_size(), TransactionDetails::kMaxSteps) ||
+        std::cmp_greater(in.overwrites_size(), TransactionDetails::kMaxOverwrites)) {
+      return false;
+    }
+    steps_.clear();
+    overwrites_.clear();
+    paths_.release();
+    for (const pb::Step& step : in.steps()) {
+      if (!add_step(step)) return false;
+    }
+    for (const pb::Overwrite& overwrite : in.overwrites()) {
+      overwrites_.push_back({.seq = overwrite.seq(), .path = overwrite.path()});
+      if (overwrite.path().empty() || !narrow(overwrite.domid(), overwrites_.back().domid))
+        return false;
+    }
+    out = {.started_us = in.started_us(),
+           .rebased_to = in.rebased_to(),
+           .retry = {in.previous_attempt(), in.first_attempt(), in.attempt()},
+           .steps = steps_,
+           .step_count = in.step_count(),
+           .overwrites = overwrites_,
+           .overwrites_incomplete = in.overwrites_incomplete()};
+    return true;
+  }
+
+ private:
+  bool add_step(const pb::Step& in) {
+    const std::string_view previous_path = steps_.empty() ? "" : steps_.back().path;
+    steps_.push_back({.request = static_cast<protocol::MessageType>(in.request()),
+                      .path = in.path(),
+                      .data = in.data(),
+                      .omitted_bytes = in.omitted_bytes()});
+    TransactionStep& step = steps_.back();
+    return in.request() < protocol::kMessageTypeEnd &&
+           (in.error() == 0 || narrow_error(in.error(), step.error.emplace())) &&
+           prepend_prefix(previous_path, in.shared(), paths_, step.path) && is_valid_step(step);
+  }
+
+  std::vector<TransactionStep> steps_;
+  std::vector<Overwrite> overwrites_;
+  std::pmr::monotonic_buffer_resource paths_;  ///< Storage for paths rebuilt from a shared prefix.
+};
+
 template <typename T>
-concept HasChanges = std::is_same_v<T, CommitRecord> || std::is_same_v<T, ConflictRecord>;
+concept HasChanges = std::is_same_v<T, CommitRecord> || std::is_same_v<T, AttemptRecord>;
 
 template <typename T>
 std::uint16_t record_type(const T&) noexcept {
@@ -599,6 +705,22 @@ std::uint16_t record_type(const T&) noexcept {
 }
 std::uint16_t record_type(const StateRecord& record) noexcept {
   return std::visit([](const auto& change) { return record_type(change); }, record.change);
+}
+
+/// These two copy StateRecord::watcher and watch_number, if the message has such fields.
+void set_watcher(const StateRecord& in, auto& out) {
+  if constexpr (requires { out.watch_number(); }) out.set_watch_number(in.watch_number);
+  if constexpr (requires { out.watcher(); }) {
+    if (in.watcher.connection == 0) return out.clear_watcher();
+    to_message(in.watcher, *out.mutable_watcher());
+  }
+}
+bool get_watcher(const auto& in, StateRecord& out) {
+  if constexpr (requires { in.watch_number(); }) out.watch_number = in.watch_number();
+  if constexpr (requires { in.watcher(); }) {
+    if (in.watcher().connection() != 0) return from_message(in.watcher(), out.watcher);
+  }
+  return true;
 }
 
 }  // namespace
@@ -623,7 +745,8 @@ class RecordEncoder::Impl {
     auto& message = messages_.of<T>();
     if (!to_message(record, message)) return nullptr;
     if constexpr (HasChanges<T>) {
-      if (!packer_.pack(record.changes, *message.mutable_changes(),
+      if (!pack_details(record.details, message) ||
+          !packer_.pack(record.changes, *message.mutable_changes(),
                         *message.mutable_perm_lists())) {
         return nullptr;
       }
@@ -637,6 +760,7 @@ class RecordEncoder::Impl {
           message.set_time_us(record.time_us);
           message.set_by_connection(record.request.connection);
           message.set_by_ordinal(record.request.ordinal);
+          set_watcher(record, message);
           return to_message(change, message) ? &message : nullptr;
         },
         record.change);
@@ -687,8 +811,8 @@ class RecordDecoder::Impl {
     switch (type) {
       case Encoding<CommitRecord>::kType:
         return parse_record<CommitRecord>(seq, payload);
-      case Encoding<ConflictRecord>::kType:
-        return parse_record<ConflictRecord>(seq, payload);
+      case Encoding<AttemptRecord>::kType:
+        return parse_record<AttemptRecord>(seq, payload);
       case Encoding<StartRecord>::kType:
         return parse_record<StartRecord>(seq, payload);
       case Encoding<WatchAdded>::kType:
@@ -730,6 +854,8 @@ class RecordDecoder::Impl {
     record.seq = seq;
     if (!parse_message(payload, message) || !from_message(message, record)) return false;
     if constexpr (HasChanges<T>) {
+      if (message.has_details() && !details_.unpack(message.details(), record.details))
+        return false;
       return unpacker_.unpack(message.changes(), message.perm_lists(), record.changes);
     }
     return true;
@@ -740,15 +866,18 @@ class RecordDecoder::Impl {
     auto& message = messages_.of<T>();
     T change;
     if (!parse_message(payload, message) || !from_message(message, change)) return false;
-    record_ = StateRecord{.seq = seq,
-                          .time_us = message.time_us(),
-                          .change = change,
-                          .request = {message.by_connection(), message.by_ordinal()}};
+    StateRecord record{.seq = seq,
+                       .time_us = message.time_us(),
+                       .change = change,
+                       .request = {message.by_connection(), message.by_ordinal()}};
+    if (!get_watcher(message, record)) return false;
+    record_ = record;
     return true;
   }
 
   Messages messages_;
   ChangeUnpacker unpacker_;
+  DetailsUnpacker details_;
   Record record_;
   bool too_large_ = false;
 };

@@ -360,8 +360,8 @@ void Recovery::update_report(const Record& record) {
   if (const auto* start = std::get_if<StartRecord>(&record)) {
     report_.start_count = std::max(report_.start_count, start->incarnation);
     report_.history = start->history;
-  } else if (const auto* conflict = std::get_if<ConflictRecord>(&record)) {
-    origin = &conflict->origin;
+  } else if (const auto* attempt = std::get_if<AttemptRecord>(&record)) {
+    origin = &attempt->origin;
   } else if (const auto* commit = std::get_if<CommitRecord>(&record)) {
     origin = &commit->origin;
   } else if (const auto* state = std::get_if<StateRecord>(&record)) {
@@ -401,10 +401,11 @@ void Recovery::record_executed_request(const Record& record) {
   if (const auto* commit = std::get_if<CommitRecord>(&record)) {
     request = {commit->origin.connection, commit->origin.ordinal};
     executed.tx_id = commit->tx_id;
-  } else if (const auto* conflict = std::get_if<ConflictRecord>(&record)) {
-    request = {conflict->origin.connection, conflict->origin.ordinal};
-    executed.tx_id = conflict->tx_id;
-    executed.conflict = true;
+  } else if (const auto* attempt = std::get_if<AttemptRecord>(&record)) {
+    request = {attempt->origin.connection, attempt->origin.ordinal};
+    executed.tx_id = attempt->tx_id;
+    if (attempt->outcome == AttemptOutcome::kConflict) executed.error = protocol::ErrorCode::kAgain;
+    if (attempt->outcome == AttemptOutcome::kRefused) executed.error = attempt->error;
   } else if (const auto* state = std::get_if<StateRecord>(&record)) {
     request = state->request;
   }

@@ -1,0 +1,237 @@
+#include "store/history/format/xen_operation.hh"
+
+#include <algorithm>
+#include <initializer_list>
+#include <vector>
+
+#include "protocol/path_glob.hh"
+#include "store/history/format/device_name.hh"
+#include "store/history/format/xen_path.hh"
+
+namespace vxs::store {
+namespace {
+
+/// A change with its parsed path, in which all directories of one device have the same class.
+struct PlacedChange {
+  const FormattedChange* change;
+  XenPath place;
+
+  [[nodiscard]] bool matches(std::string_view glob) const {
+    return protocol::path_glob_matches(glob, change->path);
+  }
+  [[nodiscard]] bool sets_value() const {
+    return change->kind == ChangeKind::kCreate || change->kind == ChangeKind::kWrite;
+  }
+  [[nodiscard]] bool is_in_device() const { return place.side != XenPath::Side::kNone; }
+  [[nodiscard]] bool is_in(const XenPath& device) const {
+    return is_in_device() && place.domid == device.domid &&
+           place.device_class == device.device_class && place.device == device.device;
+  }
+};
+using PlacedChanges = std::span<const PlacedChange>;
+
+PlacedChange place_change(const FormattedChange& change) {
+  XenPath place = parse_xen_path(change.path);
+  place.device_class = frontend_class(place.device_class);
+  // The frontend of the first console is outside `device`. Its backend identifies the operation.
+  if (place.side == XenPath::Side::kNone && place.host_domid != 0 &&
+      (place.subpath == "console" || place.subpath.starts_with("console/"))) {
+    place.side = XenPath::Side::kFrontend;
+    place.device_class = "console";
+    place.device = "0";
+  }
+  return {&change, place};
+}
+
+std::string name_of_device(const XenPath& device) {
+  return escaped_device_name(device.device_class, device.device);
+}
+
+/// Matches the creation or removal of exactly one domain path.
+std::optional<XenOperation> match_domain(PlacedChanges changes, ChangeKind kind, DomId actor) {
+  std::optional<DomId> domid;
+  for (const PlacedChange& each : changes) {
+    if (each.change->kind != kind || !each.place.subpath.empty() ||
+        each.place.domid.value_or(actor) == actor || !each.matches("/local/domain/*")) {
+      continue;
+    }
+    if (domid && domid != each.place.domid) return std::nullopt;
+    domid = each.place.domid;
+  }
+  if (!domid) return std::nullopt;
+  return XenOperation{*domid, kind == ChangeKind::kCreate ? "create" : "remove"};
+}
+
+/// Returns true if changes[index] removes a directory that held `device`. libxl removes such
+/// directories once they are empty, from the bottom up.
+bool prunes_directory(PlacedChanges changes, std::size_t index, const XenPath& device) {
+  const PlacedChange& each = changes[index];
+  if (each.change->kind != ChangeKind::kRemove) return false;
+  const std::string_view path = each.change->path;
+  const std::string_view previous = index == 0 ? "" : changes[index - 1].change->path;
+  if (previous.substr(0, previous.rfind('/')) == path) return true;
+  // QEMU and driver domains remove the device's own directory themselves.
+  return each.place.domid == device.domid &&
+         (each.matches("/local/domain/*/backend/*/*") || each.matches("/local/domain/*/device/*"));
+}
+
+/// Returns true if every explicit change belongs to one of `devices`, which must not be empty.
+bool changes_only_devices(PlacedChanges changes, std::span<const XenPath> devices) {
+  for (std::size_t i = 0; i < changes.size(); ++i) {
+    const auto contains = [&](const XenPath& device) { return changes[i].is_in(device); };
+    if (!changes[i].change->implicit && std::ranges::none_of(devices, contains) &&
+        !prunes_directory(changes, i, devices.front())) {
+      return false;
+    }
+  }
+  return true;
+}
+
+/// Matches the creation or removal of up to eight devices of one VM.
+std::optional<XenOperation> match_devices(PlacedChanges changes, ChangeKind kind) {
+  constexpr std::size_t kMaxDevices = 8;
+  constexpr std::size_t kMaxListed = 3;
+  std::vector<XenPath> devices;
+  for (const PlacedChange& each : changes) {
+    if (each.change->kind != kind || !each.is_in_device() || !each.place.subpath.empty()) continue;
+    // libxl's copy does not make a device, but may be all that remains of one.
+    const bool is_cleanup = kind == ChangeKind::kRemove && changes.size() > 1;
+    if (each.place.side == XenPath::Side::kToolstack && !is_cleanup) continue;
+    if (std::ranges::any_of(devices, [&](const XenPath& seen) { return each.is_in(seen); }))
+      continue;
+    devices.push_back(each.place);
+    if (devices.size() > kMaxDevices || each.place.domid != devices.front().domid) return {};
+  }
+  if (devices.empty() || !changes_only_devices(changes, devices)) return std::nullopt;
+  const bool is_removal = kind == ChangeKind::kRemove;
+  std::string text = is_removal ? "remove " : "add ";
+  for (std::size_t i = 0; i < devices.size() && i < kMaxListed; ++i) {
+    text += (i == 0 ? "" : ", ") + name_of_device(devices[i]);
+  }
+  if (devices.size() > kMaxListed) {
+    text += " and " + std::to_string(devices.size() - kMaxListed) + " more";
+  }
+  return XenOperation{*devices.front().domid, std::move(text), is_removal ? "from" : "to"};
+}
+
+/// Returns the change that sets the node `key` of a backend, or null.
+const PlacedChange* find_backend_key(PlacedChanges changes, std::string_view key) {
+  const auto found = std::ranges::find_if(changes, [&](const PlacedChange& each) {
+    return each.sets_value() && each.place.side == XenPath::Side::kBackend &&
+           each.place.subpath == key;
+  });
+  return found == changes.end() ? nullptr : &*found;
+}
+
+/// Matches the request to close a backend, which precedes its removal. A forced request also
+/// removes the frontend.
+std::optional<XenOperation> match_unplug(PlacedChanges changes) {
+  const PlacedChange* online = find_backend_key(changes, "online");
+  if (online == nullptr || after_arrow(online->change->value) != "0" ||
+      !changes_only_devices(changes, {&online->place, 1})) {
+    return std::nullopt;
+  }
+  const bool is_forced = std::ranges::any_of(
+      changes, [](const PlacedChange& each) { return each.change->kind == ChangeKind::kRemove; });
+  return XenOperation{*online->place.domid,
+                      (is_forced ? "force-unplug " : "unplug ") + name_of_device(online->place),
+                      "from"};
+}
+
+/// Matches `xl cd-insert` and `xl cd-eject`.
+std::optional<XenOperation> match_medium(PlacedChanges changes) {
+  const PlacedChange* params = find_backend_key(changes, "params");
+  const auto describes_medium = [&](const PlacedChange& each) {
+    return each.sets_value() && each.is_in(params->place) &&
+           (each.place.subpath == "params" || each.place.subpath == "type");
+  };
+  if (params == nullptr || !std::ranges::all_of(changes, describes_medium)) return std::nullopt;
+  return XenOperation{*params->place.domid, "change medium of " + name_of_device(params->place),
+                      "on"};
+}
+
+/// Returns the first change that matches `required`, provided that every explicit change sets a
+/// node of the same VM which matches that glob or one of `others`. Otherwise returns null.
+const PlacedChange* find_setting(PlacedChanges changes, std::string_view required,
+                                 std::initializer_list<std::string_view> others) {
+  const auto found = std::ranges::find_if(changes, [&](const PlacedChange& each) {
+    return each.place.domid && each.matches(required);
+  });
+  if (found == changes.end()) return nullptr;
+  const auto belongs = [&](const PlacedChange& each) {
+    if (each.change->implicit) return true;
+    const auto matches = [&](std::string_view glob) { return each.matches(glob); };
+    return each.sets_value() && (!each.place.domid || each.place.domid == found->place.domid) &&
+           (matches(required) || std::ranges::any_of(others, matches));
+  };
+  return std::ranges::all_of(changes, belongs) ? &*found : nullptr;
+}
+
+/// Matches the end of the domain builder's work, `xl mem-set`, `xl vcpu-set` and `xl rename`.
+std::optional<XenOperation> match_settings(PlacedChanges changes) {
+  if (const auto* ring =
+          find_setting(changes, "/local/domain/*/store/ring-ref", {"/local/domain/**", "/vm/**"})) {
+    return XenOperation{*ring->place.domid, "build"};
+  }
+  if (const auto* target = find_setting(changes, "/local/domain/*/memory/target",
+                                        {"/local/domain/*/memory/static-max", "/vm/*/memory"})) {
+    return XenOperation{*target->place.domid, "set memory " + target->change->value, "on"};
+  }
+  if (const auto* cpu = find_setting(changes, "/local/domain/*/cpu/*/availability", {})) {
+    return XenOperation{*cpu->place.domid, "set online vCPUs", "on"};
+  }
+  if (const auto* name = find_setting(changes, "/local/domain/*/name", {"/vm/*/name"})) {
+    const std::string& value = name->change->value;
+    if (const std::size_t arrow = value.find(kValueArrow); arrow != std::string::npos) {
+      return XenOperation{*name->place.domid, "rename from " + value.substr(0, arrow), "to"};
+    }
+  }
+  return std::nullopt;
+}
+
+/// A single change is more informative than the name of an operation.
+bool has_several_explicit(std::span<const FormattedChange> changes) {
+  return std::ranges::count(changes, false, &FormattedChange::implicit) > 1;
+}
+
+}  // namespace
+
+std::optional<XenOperation> match_toolstack_operation(std::span<const FormattedChange> changes,
+                                                      DomId actor) {
+  if (changes.size() == 1 && changes.front().kind == ChangeKind::kWrite) return std::nullopt;
+  std::vector<PlacedChange> placed;
+  placed.reserve(changes.size());
+  for (const FormattedChange& change : changes) placed.push_back(place_change(change));
+  if (auto found = match_domain(placed, ChangeKind::kCreate, actor)) return found;
+  if (auto found = match_devices(placed, ChangeKind::kCreate)) return found;
+  if (auto found = match_domain(placed, ChangeKind::kRemove, actor)) return found;
+  if (has_several_explicit(changes)) {
+    for (const auto match : {match_unplug, match_medium, match_settings}) {
+      if (auto found = match(placed)) return found;
+    }
+  }
+  return match_devices(placed, ChangeKind::kRemove);
+}
+
+std::optional<XenOperation> match_driver_operation(std::span<const FormattedChange> changes) {
+  if (!has_several_explicit(changes)) return std::nullopt;
+  const XenPath end = place_change(changes.front()).place;
+  const bool is_frontend = end.side == XenPath::Side::kFrontend;
+  if (!is_frontend && end.side != XenPath::Side::kBackend) return std::nullopt;
+  bool has_feature = false;
+  for (const FormattedChange& change : changes) {
+    const PlacedChange each = place_change(change);
+    const std::string_view key = each.place.subpath;
+    if (!each.sets_value() || !each.is_in(end) || each.place.side != end.side) return std::nullopt;
+    // The name must not conceal a new device or a step of the handshake.
+    if (key.empty() || key == "state" || key.starts_with("hotplug-")) return std::nullopt;
+    has_feature = has_feature || key.starts_with("feature-");
+  }
+  if (!has_feature) return std::nullopt;
+  return XenOperation{
+      *end.domid,
+      "publish " + name_of_device(end) + (is_frontend ? " frontend" : " backend") + " features",
+      "on"};
+}
+
+}  // namespace vxs::store
