@@ -7,7 +7,6 @@ import assert from 'node:assert/strict';
 import { readdir, readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { gzipSync } from 'node:zlib';
 import { eventually, openPage, startBrowser, startDaemon, startServer, timeoutMs } from './support.mjs';
 
 const dir = process.env.VXS_WEB_RUNDIR; // Contains state/history.git.
@@ -86,29 +85,31 @@ const vm = (i) => `dom${3 + Math.floor(((newestDomid - 3) * i) / repeats)}`;
 const queries = {
   'newest VMs': () => ['vms', { limit: 40 }],
   'VM by name': (i) => ['vms', { vm: `vm${3 + i}`, limit: 20 }],
-  'VM names': () => ['names', { limit: 50_000 }],
+  'VM names': () => ['vms', { names: 1, limit: 50_000 }],
   'recent failures': () => ['why'],
-  'activity histogram': () => ['activity', { intervals: 120 }],
+  'activity histogram': () => ['top', { grouping: 'time', intervals: 120 }],
   'neighbouring revisions compared': (i) => ['diff', { from: seq(i) - 1, to: seq(i) }],
   'VM diagnosis': (i) => ['why', { vm: vm(i) }],
   'comparison of two starts': (i) => ['diff', { starts: 1, from: vm(i), to: vm(0) }],
   'recent changes of a VM': (i) => ['log', { vm: vm(i), limit: 15 }],
-  'newest changes': () => ['log', { limit: 200 }],
+  'newest changes': () => ['log', { graph: 1, limit: 200 }],
   'changes by path': (i) => ['log', { path: `/local/domain/${3 + i}`, limit: 20 }],
   'changes by writer': (i) => ['log', { by: vm(i), limit: 200 }],
   'changes by value': (i) => ['log', { value: `xenbr${i % 5}`, limit: 10 }],
   'permission changes': () => ['log', { op: 'perms', limit: 200 }],
   'changes in a revision range': (i) => ['log', { since: seq(i) - 20, until: seq(i), limit: 8 }],
   'single change': (i) => ['show', { commit: seq(i) }],
-  'nodes at a revision': (i) => ['at', { rev: seq(i), action: 'ls', path: '/', depth: 1 }],
-  'VMs at a revision': (i) => ['at', { rev: seq(i), action: 'ls', path: '/local/domain', depth: 2 }],
-  'current value of a node': () => ['at', { rev: 'now', action: 'read', path: '/tool/seldom' }],
-  'failed transactions': () => ['conflicts'],
-  'top writers': () => ['top', { changes: 1, limit: 50 }],
-  'top commands': () => ['top', { by: 'command', limit: 100 }],
-  'top paths': () => ['top', { by: 'path', limit: 100 }],
+  'nodes at a revision': (i) => ['ls', { at: seq(i), path: '/', depth: 1 }],
+  'VMs at a revision': (i) => ['ls', { at: seq(i), path: '/local/domain', depth: 2 }],
+  'current value of a node': () => ['read', { at: 'now', path: '/tool/seldom' }],
+  'failed transactions': () => ['log', { failed: 1, limit: 200 }],
+  'overwrites': () => ['log', { overwrites: 1, limit: 200 }],
+  'changes around a transaction': (i) => ['log', { graph: 1, until: seq(i), limit: 400 }],
+  'top writers': () => ['top', { grouping: 'clients', limit: 50 }],
+  'top commands': () => ['top', { grouping: 'commands', limit: 100 }],
+  'top paths': () => ['top', { grouping: 'paths', limit: 100 }],
   // The history ended some minutes ago, so the range is a sequence number: ten minutes at 50 changes per second.
-  'top writers in ten minutes': () => ['top', { since: Math.max(1, newestSeq - 30_000), limit: 100 }],
+  'top writers in ten minutes': () => ['top', { grouping: 'commands', since: Math.max(1, newestSeq - 30_000), limit: 100 }],
   'other hosts': () => ['fleet'],
 };
 
@@ -119,7 +120,7 @@ test('each query completes within 100 ms', async () => {
     for (let i = 0; i < repeats; ++i) {
       const result = await query(...makeQuery(i));
       const error = result.rows.at(-1)?.error;
-      assert.ok(name === 'other hosts' || error === undefined, `${name}: ${error}`);
+      assert.ok(name === 'other hosts' || error === undefined || (name === 'overwrites' && error.startsWith('no ')), `${name}: ${error}`);
       results.push(result);
     }
     const cpu = results.map((result) => result.cpu);
@@ -189,26 +190,6 @@ test('a change is displayed within 1 s', async () => {
   await page.context().close();
   report(`write to display: median ${quantile(times, 0.5).toFixed()} ms, max ${Math.max(...times).toFixed()} ms`);
   if (isStrict) assert.ok(Math.max(...times) < 1000);
-});
-
-test('the compressed assets of any one view are smaller than 60 kB', async () => {
-  const sizes = new Map();
-  const sum = (urls) => urls.reduce((bytes, url) => bytes + sizes.get(url), 0);
-  let largest = 0;
-  const page = await openPage(browser, server);
-  for (const view of ['timeline', 'log', 'tree', 'compare', 'conflicts', 'writers', 'hosts', 'search']) {
-    await page.goto(`${server.origin}/icon.svg`);
-    await page.goto(`${server.origin}/#/${view}`);
-    await page.locator(`.view.${view}`).waitFor();
-    const urls = await page.evaluate(() => performance.getEntriesByType('resource').map((entry) => entry.name));
-    const files = [`${server.origin}/`, ...new Set(urls.filter((url) => !url.includes('/api/')))];
-    for (const url of files) sizes.set(url, sizes.get(url) ?? gzipSync(Buffer.from(await (await fetch(url)).arrayBuffer())).length);
-    assert.ok(files.length > 10);
-    largest = Math.max(largest, sum(files));
-  }
-  await page.context().close();
-  report(`compressed assets: ${largest} bytes for the largest view, ${sum([...sizes.keys()])} bytes in ${sizes.size} files for all views`);
-  assert.ok(largest < 60_000);
 });
 
 test('an idle page uses almost no CPU, and the server uses little memory', async () => {

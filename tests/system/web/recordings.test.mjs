@@ -1,9 +1,10 @@
 // Tests the diagnosis and the waterfalls on recordings of a real Xen host (tests/recordings), without
 // a daemon: histories, an ingested log and an ingested dump.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
-import { loadRecording, openPage, startBrowser, startServer, vxs } from './support.mjs';
+import { assertAccessible, loadRecording, openPage, startBrowser, startServer, vxs, waitForFrames } from './support.mjs';
 
 let dir;
 let browser;
@@ -112,12 +113,62 @@ testRecording('a driver domain links to the VMs that depend on it', 'vxenstored/
   await see('.finding.failed h3', /vm66 .*driver domain vm65/);
 });
 
+testRecording('a history without start times does not claim any', basic, async ({ page, see, show }) => {
+  await show('transactions?change=86');
+  await see('.mark.no-start[aria-current]');
+  await see('.legend', 'start not recorded');
+  await see('aside', /time not recorded.*Overwritesnot recorded.*in orderNot recorded.*watchesNot recorded/s);
+  assert.equal(await page.locator('.marks .mark:not(.no-start, .is-change)').count(), 0);
+});
+
+testRecording('the chart has an arrow for each conflict and overwrite of a real host', 'vxenstored/races.fast-export', async ({ page, show, query }) => {
+  const rows = [...(await query('log', '--failed')).filter((row) => row.conflicts_with), ...(await query('log', '--overwrites'))];
+  assert.ok(rows.length > 1);
+  for (const { seq, conflicts_with: cause, transaction } of rows) {
+    await show(`transactions?change=${seq}`);
+    await page.locator(`.arrow[data-from="${(cause ?? transaction.overwrites[0]).seq}"][data-to="${seq}"]`).waitFor({ state: 'attached' });
+  }
+});
+
+testRecording('a copy names its host, a search opens a change, and axis labels do not overlap', basic, async ({ page, see, show, repository }) => {
+  const address = execFileSync('git', ['--git-dir', repository, 'log', '-1', '--format=%ce'], { encoding: 'utf8' });
+  assert.equal(await page.locator('#top .host').innerText(), address.trim().split('@')[1]);
+  await page.fill('#search', '#86');
+  await page.keyboard.press('Enter');
+  await see('aside h2', '#86');
+  await show('log?change=86');
+  await see('.histogram .ticks span');
+  await waitForFrames(page);
+  const boxes = await page.locator('.histogram .ticks span').evaluateAll((labels) => labels.map((label) => label.getBoundingClientRect().toJSON()));
+  assert.ok(boxes.length > 1 && boxes.slice(1).every((box, i) => box.left >= boxes[i].right));
+});
+
+testRecording('axe-core finds nothing in the views', basic, async ({ page, see, show }) => {
+  const views = {
+    timeline: ['.lane.device', '#vm-problems'],
+    'timeline?vm=vm02': ['.card.open', 'aside .change'],
+    'log?vm=vm02&change=95': ['.log .change.open', 'aside .nodes'],
+    'tree?at=86&path=/local/domain/2/name': ['.node.open', 'aside .change'],
+    'compare?from=85&to=86': ['.compare .nodes li'],
+    writers: ['.writes'],
+    'search?q=vm01': ['.search .card', '.search .change'],
+  };
+  for (const [route, selectors] of Object.entries(views)) {
+    await show(route);
+    for (const selector of selectors) await see(selector);
+    await assertAccessible(page);
+  }
+});
+
 testRecording('an ingested log has the same cause and a waterfall', 'oxenstored/basic.log', async ({ see, show }) => {
   await see('.state', 'Saved history');
   await show('timeline?vm=vm02');
   await see('.span.hotplug_script.failed .message', 'xenbr7');
   await show('log');
   await see('.histogram', /\d+ commits/);
+  await show('transactions');
+  await see('.marks .mark');
+  await see('.races', 'ingested');
 });
 
 testRecording('no view of a dump claims a time', 'dumps/vxenstored/script-hangs.waiting.f', async ({ page, see, show }) => {

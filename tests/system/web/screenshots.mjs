@@ -1,18 +1,30 @@
-// Takes the README's screenshots, in the light and dark colour schemes: the diagnosis of a VM whose
-// bridge did not exist, from a recording of a real host.
+// Takes the documentation's screenshots from recordings of a real host, in the light and dark colour
+// schemes: the diagnosis of a VM whose bridge did not exist, and a transaction that was retried.
 // Usage: node screenshots.mjs WORK_DIR OUTPUT_DIR
-import { loadRecording, openPage, startBrowser, startServer } from './support.mjs';
+import { loadRecording, openPage, startBrowser, startServer, vxs, waitForFrames } from './support.mjs';
 
 const [workDir, outputDir] = process.argv.slice(2);
-const repository = `${workDir}/history.git`;
-await loadRecording('vxenstored/basic.fast-export', repository);
-const server = await startServer(['--repository', repository]);
-server.address = server.address.replace(/host=[^&]*/, 'host=xen1');
 const browser = await startBrowser();
-for (const colorScheme of ['light', 'dark']) {
-  const page = await openPage(browser, server, { path: '#/timeline?vm=vm02', colorScheme, viewport: { width: 1200, height: 720 }, deviceScaleFactor: 1.5 });
-  for (const selector of ['.span.failed', '.card.open', '#vm-problems', '.state.repository', 'aside .change']) await page.locator(selector).first().waitFor();
-  await page.screenshot({ path: `${outputDir}/web-ui-${colorScheme}.png` });
+
+/// `findRoute(query)` returns the route to show. The picture is taken once `selectors` are visible.
+async function capture(name, recording, viewport, findRoute, selectors) {
+  const repository = `${workDir}/${recording}.git`;
+  await loadRecording(`vxenstored/${recording}.fast-export`, repository);
+  const server = await startServer(['--repository', repository]);
+  const route = await findRoute((...args) => vxs(['--repository', repository, ...args]));
+  const page = await openPage(browser, server, { path: `#/${route}`, viewport, deviceScaleFactor: 1.5 });
+  for (const selector of ['.state.repository', ...selectors]) await page.locator(selector).first().waitFor();
+  for (const colorScheme of ['light', 'dark']) {
+    await page.emulateMedia({ colorScheme });
+    await waitForFrames(page);
+    await page.screenshot({ path: `${outputDir}/${name}-${colorScheme}.png` });
+  }
+  await page.context().close();
+  await server.stop();
 }
+
+await capture('web-ui', 'basic', { width: 1200, height: 720 }, () => 'timeline?vm=vm02', ['.span.failed', '.card.open', '#vm-problems', 'aside .change']);
+await capture('transactions', 'races', { width: 1400, height: 830 },
+  async (query) => `transactions?change=${(await query('log', '--failed', 'web2:memory/target'))[0].seq}`,
+  ['.mark[aria-current]', '.race.open', '.attempts', '.steppers a[href]:last-child']);
 await browser.close();
-await server.stop();

@@ -9,7 +9,7 @@ import net from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { eventually, openPage, startBrowser, startDaemon, startServer, timeoutMs, vxs, waitForFrames } from './support.mjs';
+import { assertAccessible, eventually, openPage, startBrowser, startDaemon, startServer, timeoutMs, vxs, waitForFrames } from './support.mjs';
 
 const run = promisify(execFile);
 const xssPayload = '<img src=x onerror=document.title="owned">';
@@ -21,20 +21,12 @@ let page;
 
 /// Causes a conflict: a transaction reads `path`, and another client writes `value` to it before the commit.
 async function makeConflict(path, value) {
-  const [READ, START, END, WRITE] = [2, 6, 7, 11];
-  const socket = net.connect(daemon.environment.XENSTORED_PATH);
-  async function request(type, transaction, text) {
-    const header = new Uint32Array([type, 0, transaction, Buffer.byteLength(text)]);
-    socket.write(Buffer.concat([Buffer.from(header.buffer), Buffer.from(text)]));
-    const [reply] = await once(socket, 'data');
-    return reply.toString('latin1', header.byteLength, reply.length - 1);
-  }
-  const id = Number(await request(START, 0, '\0'));
-  await request(READ, id, `${path}\0`);
-  await request(WRITE, id, `/tool/copy\0${value}`);
+  const client = await daemon.connect('<img src=x>');
+  await client.start();
+  await client.read(path);
+  await client.write('/tool/copy', value);
   await daemon.write(path, value);
-  assert.equal(await request(END, id, 'T\0'), 'EAGAIN');
-  socket.end();
+  assert.equal(await client.end(), 'EAGAIN');
 }
 
 before(async () => {
@@ -62,8 +54,9 @@ after(async () => {
 const navigate = (path) => page.goto(`${server.origin}/${path}`);
 
 test('escapes HTML in a guest name in every view', async () => {
+  const [conflict] = await vxs(['log', '--failed'], daemon.environment);
   for (const path of ['#/', '#/timeline?vm=dom7', '#/log', '#/log?change=3', '#/tree?path=/local/domain/7/name',
-    '#/compare?from=2', '#/conflicts', '#/writers?by=path', `#/search?q=${encodeURIComponent(xssPayload)}`]) {
+    '#/compare?from=2', `#/transactions?change=${conflict.seq}`, '#/writers?grouping=paths', `#/search?q=${encodeURIComponent(xssPayload)}`]) {
     await navigate('icon.svg'); // Clear the previous view.
     await navigate(path);
     await page.locator('main', { hasText: /onerror|domain\/7/ }).waitFor();
@@ -127,6 +120,7 @@ test('the Hosts view lists the VMs of all hosts and escapes their names', async 
   await tab.keyboard.press('7');
   await tab.locator('tr.bad', { hasText: `${xssPayload} ▲ also running on xen2` }).waitFor();
   await tab.locator('tr', { hasText: 'xen3 unreachable' }).waitFor();
+  await assertAccessible(tab);
   assert.equal(await tab.locator('img').count(), 0);
   assert.deepEqual(tab.errors, []);
   await tab.context().close();
@@ -134,7 +128,7 @@ test('the Hosts view lists the VMs of all hosts and escapes their names', async 
 
 test('long guest values do not overflow a phone screen', async () => {
   const phone = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
-  for (const path of ['#/log', '#/compare?from=2', '#/conflicts', '#/writers?by=path', '#/search?q=onerror']) {
+  for (const path of ['#/log', '#/compare?from=2', '#/transactions', '#/writers?grouping=paths', '#/search?q=onerror']) {
     await phone.goto(`${server.origin}/${path}`);
     const view = phone.locator(`.view.${/\w+/.exec(path)}`, { hasText: /xxx/ });
     assert.equal(await view.evaluate((element) => element.scrollWidth - element.clientWidth), 0, path);

@@ -1,7 +1,10 @@
 // Shared helpers for the web UI tests. They start the daemon, the web server and Debian's Chromium.
+import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import net from 'node:net';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -9,8 +12,9 @@ import { promisify } from 'node:util';
 
 const build = process.env.VXS_BUILD_DIR;
 if (!build) throw new Error('VXS_BUILD_DIR is not set: run tests/system/web/run');
-// `run` installs playwright-core in the build directory to keep the source tree clean.
-const { chromium } = createRequire(`${build}/tests/system/web/npm/`)('playwright-core');
+// `run` installs the packages in the build directory to keep the source tree clean.
+const require = createRequire(`${build}/tests/system/web/npm/`);
+const { chromium } = require('playwright-core');
 
 /// Default timeout. It is long because the machine may be loaded and `vxs web` runs at low priority.
 export const timeoutMs = Number(process.env.VXS_WEB_TIMEOUT_MS ?? 300_000);
@@ -27,6 +31,49 @@ export async function eventually(description, condition) {
 /// Waits until the page has handled earlier scrolling and drawn the result.
 export async function waitForFrames(page) {
   for (let i = 0; i < 3; ++i) await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(resolve)));
+}
+
+/// Asserts that axe-core finds nothing in the light colour scheme, and no colour problem in the dark.
+export async function assertAccessible(page) {
+  if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(require('axe-core').source);
+  for (const [colorScheme, runOnly] of [['dark', ['color-contrast', 'link-in-text-block']], ['light', undefined]]) {
+    await page.emulateMedia({ colorScheme });
+    const findings = await page.evaluate(async (options) => {
+      const { violations } = await window.axe.run(options);
+      return violations.map(({ id, nodes: [node] }) => `${id}: ${node.target}: ${node.failureSummary}`);
+    }, { runOnly, resultTypes: ['violations'], preload: false });
+    assert.equal(findings.join('\n'), '', `${page.url()} (${colorScheme})\n${findings.join('\n')}`);
+  }
+}
+
+/// Connects a minimal Xenstore client, which the history records under the command `name`. Its
+/// methods return the reply or the name of the error.
+async function connectClient(socketPath, name) {
+  const [READ, WATCH, START, END, WRITE, WATCH_EVENT] = [2, 4, 6, 7, 11, 15];
+  const socket = net.connect(socketPath).on('error', () => {});
+  let transaction = 0;
+  let input = Buffer.alloc(0);
+  socket.on('data', (bytes) => {
+    input = Buffer.concat([input, bytes]);
+    for (let end; input.length >= 16 && input.length >= (end = 16 + input.readUInt32LE(12)); input = input.subarray(end)) {
+      if (input.readUInt32LE(0) !== WATCH_EVENT) socket.emit('reply', input.toString('utf8', 16, end).replace(/\0$/, ''));
+    }
+  });
+  async function request(type, text) {
+    const header = new Uint32Array([type, 0, transaction, Buffer.byteLength(text)]);
+    socket.write(Buffer.concat([Buffer.from(header.buffer), Buffer.from(text)]));
+    return (await once(socket, 'reply'))[0];
+  }
+  // The daemon identifies the process at its first request.
+  writeFileSync('/proc/self/comm', name);
+  await request(READ, '/\0');
+  return {
+    read: (path) => request(READ, `${path}\0`),
+    write: (path, value) => request(WRITE, `${path}\0${value}`),
+    watch: (path) => request(WATCH, `${path}\0token\0`),
+    start: async () => (transaction = Number(await request(START, '\0'))),
+    end: (flag = 'T') => request(END, `${flag}\0`).finally(() => (transaction = 0)),
+  };
 }
 
 /// Runs `vxs --json` and returns the objects that it prints, whatever its exit status.
@@ -48,7 +95,7 @@ export async function loadRecording(name, repository) {
 }
 
 /// Starts a daemon that keeps all its files in `dir`.
-/// Returns {environment, pid, write(path, value), waitForHistory(), stop()}.
+/// Returns {environment, pid, write(path, value), connect(name), waitForHistory(), stop()}.
 export async function startDaemon(dir) {
   const environment = { ...process.env, XENSTORED_RUNDIR: dir, XENSTORED_PATH: `${dir}/socket` };
   const options = ['--no-fork', '--xen', 'off', '--pid-file', `${dir}/pid`];
@@ -62,6 +109,7 @@ export async function startDaemon(dir) {
     environment,
     pid: child.pid,
     write,
+    connect: (name) => connectClient(environment.XENSTORED_PATH, name),
     /// Waits until the history has caught up. vxs itself waits for only two seconds.
     async waitForHistory() {
       await eventually('the history', async () => (await vxs(['status'], environment))[0].daemon?.history_lag_records === 0);

@@ -156,10 +156,12 @@ testTask('shows the writer and the previous value of a node', '#/tree?path=/loca
 });
 
 testTask('shows the cause of a transaction conflict', '', async (input) => {
-  await input.open(page.locator('#views a:has-text("Conflicts")').first());
-  await waitForText('.branches li.bad', 'xl write /tool/pool/master host1→host2');
-  await waitForText('.branches li.bad', 'EAGAIN');
-  await waitForText('.branches li', 'create /tool/pool/slave');
+  await input.open(page.locator('#views a:has-text("Transactions")').first());
+  await input.open(page.locator('.mark.is-conflict[href]'));
+  await waitForText('aside .outcome', /EAGAIN.*READ \/tool\/pool\/master/);
+  await waitForText('aside .nodes li', 'slave');
+  await input.open(page.locator('aside .outcome a'));
+  await waitForText('aside .subject', 'write /tool/pool/master host1→host2');
 });
 
 testTask('shows the tree before a removal and the command to restore it', '#/log?by=cleanup', async (input) => {
@@ -197,7 +199,7 @@ testTask('filters the log by path and operation', '#/log', async (input) => {
   await input.choose(page.locator('select[name=op]'), 'perms');
   await page.waitForURL(/op=perms/);
   await page.locator('.change', { hasText: 'create' }).first().waitFor({ state: 'detached' });
-  assert.match(await page.locator('.change').first().innerText(), /tidy\s+(web2 \(dom3\)\s+)?perms web2:data \(owner: dom0, others: none\)/);
+  assert.match(await page.locator('.change').first().innerText(), /tidy\[\d+\]\s+(web2 \(dom3\)\s+)?perms web2:data \(owner: dom0, others: none\)/);
 });
 
 testTask('searches for the changes of a command', '', async (input) => {
@@ -273,8 +275,8 @@ testTask('a preset time range applies to all views', '#/log', async (input) => {
   await input.open(page.locator('#views a', { hasText: 'Writers' }));
   await waitForText('tbody', 'scenario_test');
   assert.equal(await page.locator('tbody tr').count(), 1);
-  await input.open(page.locator('#views a', { hasText: 'Conflicts' }));
-  await waitForText('.placeholder', 'No transaction conflicts in this time range');
+  await input.open(page.locator('#views a', { hasText: 'Transactions' }));
+  await waitForText('.races .placeholder', /^No .*failed/);
   await input.open(page.locator('#views a', { hasText: 'Timeline' }));
   await waitForText('.lane.vm', 'slow1');
   assert.equal(await page.locator('.lane.vm', { hasText: 'crash1' }).count(), 0);
@@ -398,7 +400,7 @@ test('keyboard shortcuts control views, rows, the panel, search and help', () =>
     await page.keyboard.press('Escape');
     await page.locator('aside').waitFor({ state: 'detached' });
     await page.keyboard.press('5');
-    await waitForText('.branches', 'EAGAIN');
+    await waitForText('.race', 'conflict with');
     await page.keyboard.press('/');
     await page.keyboard.type('hang1');
     await page.keyboard.press('Enter');
@@ -469,7 +471,7 @@ test('supports both colour schemes and fits laptop and phone screens', async () 
   assert.equal(await background(), 'rgb(255, 255, 255)');
   for (const [width, height] of [[1280, 720], [390, 800]]) {
     await page.setViewportSize({ width, height });
-    for (const path of ['#/', '#/log', '#/tree', '#/compare', '#/conflicts', '#/writers', '#/search?q=web1']) {
+    for (const path of ['#/', '#/log', '#/tree', '#/compare', '#/transactions', '#/writers', '#/search?q=web1']) {
       await onPage(path, async () => {
         await page.locator('.view [data-row]').first().waitFor();
         assert.equal(await isTooWide(), false, `${path} at ${width}`);

@@ -1,9 +1,10 @@
 # The web UI of `vxs web`. Its files are embedded in the binary unmodified.
 set(page
-  app.js changes.js chart.js client.js compare.js conflicts.js histogram.js hosts.js icon.svg
-  index.html keyboard.js lanes.js log.js overview.js preact.js range.js route.js search.js
-  search_box.js style.css time.js timeline.js tree.js vm_panel.js vms.js waterfall.js widgets.js
-  writers.js xen.js)
+  app.js changes.js chart.js client.js compare.js filters.js gestures.js graph.js histogram.js
+  hosts.js icon.svg index.html keyboard.js lanes.js log.js overview.js preact.js races.js range.js
+  route.js search.js search_box.js style.css time.js timeline.js transaction_chart.js
+  transaction_details.js transaction_layout.js transactions.js tree.js vm_panel.js vms.js
+  waterfall.js widgets.js writers.js xen.js)
 set(labels "")
 set(rows "")
 set(files "")

@@ -17,7 +17,7 @@ const views = {
   log: 'Log',
   tree: 'Tree',
   compare: 'Compare',
-  conflicts: 'Conflicts',
+  transactions: 'Transactions',
   writers: 'Writers',
   hosts: 'Hosts',
   search: 'Search',
@@ -37,25 +37,16 @@ function useView(view) {
   return loaded[view] ?? Placeholder;
 }
 
-/// Returns the query result for the newest failed transactions in the time range. Its additional
-/// field `loadMore` is a function if there may be older ones.
-function useConflicts(isEnabled, { fields: { since, until } }) {
-  const [limit, setLimit] = useState(200);
-  const result = useQuery(isEnabled ? 'conflicts' : null, { since, until, limit });
-  return { ...result, loadMore: result.rows.length === limit ? () => setLimit(3 * limit) : null };
-}
-
-function Header({ view, route, status, conflicts, openHelp }) {
+function Header({ view, route, status, openHelp }) {
   const hosts = useQuery(useHasPainted() ? 'fleet' : null, {}, { isImmutable: true });
   const tabs = Object.entries(views).filter(([key]) => key !== 'search' && (key !== 'hosts' || hosts.rows.length > 0));
   const version = (!isExternalRepository() && status?.daemon?.version) || status?.vxs_version;
   const hasTimes = !status?.history?.time || parseTime(status.history.time) > 0;
   return html`<header id="top">
     <h1><a href=${routeUrl('timeline')}>vxenstored</a> <small class="version" title=${version}>${version?.split('+')[0]}</small>
-      <span class="host">${hostName()}</span></h1>
-    <nav id="views">${tabs.map(([key, name]) => html`<a key=${key} href=${routeUrl(key)}
-      aria-current=${view === key ? 'page' : null}>${name}
-      ${key === 'conflicts' && conflicts.rows.length > 0 && html` <small>${conflicts.rows.length}${conflicts.loadMore && '+'}</small>`}</a>`)}</nav>
+      ${hostName() && html`<span class="host">${hostName()}</span>`}</h1>
+    <nav id="views" aria-label="Views">${tabs.map(([key, name]) => html`<a key=${key} href=${routeUrl(key)}
+      aria-current=${view === key ? 'page' : null}>${name}</a>`)}</nav>
     <${SearchBox} key=${route.fields.q} initialText=${route.fields.q ?? ''} />
     ${hasTimes && html`<${RangePicker} route=${route} />`}
     <button class="shortcuts" onClick=${openHelp} title="Keyboard shortcuts (?)" aria-label="Keyboard shortcuts">?</button>
@@ -98,17 +89,18 @@ function App() {
   useEffect(() => {
     document.title = [views[view], hostName(), 'vxenstored'].filter(Boolean).join(' – ');
   }, [view]);
-  const conflicts = useConflicts(hasPainted || view === 'conflicts', route);
+  // Warnings about the history as a whole, such as a delay, accompany the result of any query.
+  const { note } = useQuery(hasPainted ? 'log' : null, { limit: 1 }, { isBackground: true });
   const status = useStatus(connection === 'live');
   if (connection === 'unauthorised') return html`<${Unauthorised} />`;
   const { change } = route.fields;
   return html`<${StatusContext.Provider} value=${status}>
-    <${Header} view=${view} route=${route} status=${status} conflicts=${conflicts} openHelp=${() => setShowHelp(true)} />
+    <${Header} view=${view} route=${route} status=${status} openHelp=${() => setShowHelp(true)} />
     <${Overview} connection=${connection} status=${status} />
-    ${conflicts.note && html`<p class="note">${conflicts.note}</p>`}
+    ${note && html`<p class="note" role="status">${note}</p>`}
     <main class=${change ? 'has-change' : ''}><${ErrorBoundary} route=${route}>
-      <${View} route=${route} conflicts=${conflicts} />
-      ${change && html`<${ChangePanel} name=${change} />`}
+      <${View} route=${route} />
+      ${change && html`<${ChangePanel} name=${change} view=${view} />`}
     <//></main>
     ${showHelp && html`<${HelpDialog} close=${() => setShowHelp(false)} />`}
   <//>`;

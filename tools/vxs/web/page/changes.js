@@ -1,8 +1,11 @@
 // Lists of changes and of changed nodes, and the panel that shows one commit.
 import { useQuery } from './client.js';
+import { GraphCell } from './graph.js';
 import { html, useState } from './preact.js';
+import { collisionsOf, describeOutcome, isAttempt, kindOf, kinds } from './races.js';
 import { routeUrl, urlWith } from './route.js';
 import { formatDate, formatDateTime, formatDuration, formatTime, parseTime, zoneName } from './time.js';
+import { Attempts, MatchingWatches, Outcome, Requests, TransactionFacts } from './transaction_details.js';
 import { classes, collator, Command, Expired, formatCount, Panel, Permissions, Placeholder, Value } from './widgets.js';
 import { explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
 
@@ -10,9 +13,9 @@ import { explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
 const revisionOf = (row) => String(row.seq ?? row.commit);
 const dayOf = (row) => formatDate(parseTime(row.time));
 
-/// Whether a change is an error report, a failed transaction, a refused request or a crash.
+/// Whether a change is an error report, a refused request or a crash.
 const isFailure = (row) =>
-  row.is_error || row.conflicts_with !== null || row.op === 'refused' || (row.op === 'shutdown' && /crash|watchdog/.test(row.description));
+  row.is_error || row.op === 'refused' || (row.op === 'shutdown' && /crash|watchdog/.test(row.description));
 
 const describe = ({ op, description }) =>
   op === 'perms' ? description.replace(/(?<= )[nrwb]\d[\w#,]*$/, (text) => `(${explainPermissions(text)})`) : description;
@@ -20,12 +23,14 @@ const describe = ({ op, description }) =>
 const minRepeats = 5;
 
 /// Groups the writes that one author repeats to the same nodes on one day, such as a counter, at the
-/// position of the newest. Returns an array of groups, each an array of changes. Errors and the
-/// steps of a device's handshake are never grouped.
+/// position of the newest. Returns an array of groups, each an array of changes. Errors, races and
+/// the steps of a device's handshake are never grouped.
 export function groupRepeats(rows) {
   const repeats = new Map();
+  const causes = new Set(rows.flatMap(collisionsOf).map(({ seq }) => seq));
+  const isInRace = (row) => isAttempt(row) || row.transaction?.is_merge || row.transaction?.attempt || causes.has(row.seq);
   const groupOf = rows.map((row) => {
-    if (row.op !== 'write' || isFailure(row) || row.paths.some((path) => parseDevicePath(path).key)) return [row];
+    if (row.op !== 'write' || isFailure(row) || isInRace(row) || row.paths.some((path) => parseDevicePath(path).key)) return [row];
     const key = JSON.stringify([dayOf(row), row.author, row.paths]);
     if (!repeats.has(key)) repeats.set(key, []);
     repeats.get(key).push(row);
@@ -34,22 +39,30 @@ export function groupRepeats(rows) {
   return rows.flatMap((row, i) => (groupOf[i].length < minRepeats ? [[row]] : groupOf[i][0] === row ? [groupOf[i]] : []));
 }
 
-function ChangeRow({ row, route }) {
+/// Labels a transaction that failed, overwrote a change or is a retry.
+export function OutcomeTag({ row }) {
+  const attempt = row.transaction?.attempt;
+  const text = [attempt && `attempt ${attempt}`, describeOutcome(row)].filter(Boolean).join(': ');
+  return text && html`<b class=${`outcome-tag is-${kindOf(row)}`} title=${attempt && 'Retries are inferred'}>${kinds[kindOf(row)][0]} ${text}</b> `;
+}
+
+function ChangeRow({ row, cell, route }) {
   const name = revisionOf(row);
   return html`<a data-row class=${classes('change', route.fields.change === name && 'open', isFailure(row) && 'bad')} href=${urlWith({ change: name })}>
+    ${cell && html`<${GraphCell} ...${cell} />`}
     <span class="seq">${row.seq && `#${row.seq}`}</span>
     <time>${formatTime(parseTime(row.time))}</time>
-    <span class="author">${row.author}</span>
+    <span class="author">${row.client ?? row.author}</span>
     <span class="vm">${row.vm_label}</span>
-    <span class="description" title=${row.description}>${describe(row)}</span>
+    <span class="description" title=${row.description}><${OutcomeTag} row=${row} />${describe(row)}</span>
   </a>`;
 }
 
-function RepeatedChange({ rows, route }) {
+function RepeatedChange({ rows, cell, route }) {
   const [isOpen, setOpen] = useState(false);
   const period = parseTime(rows[0].time) - parseTime(rows.at(-1).time);
   return html`<div class="repeats">
-    <${ChangeRow} row=${rows[0]} route=${route} />
+    <${ChangeRow} row=${rows[0]} cell=${cell} route=${route} />
     <button aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)} title="Show or hide the repeated writes">
       ×${rows.length}${period > 0 && html` <small>in ${formatDuration(period)}</small>`}</button>
     ${isOpen && html`<div>${rows.slice(1).map((row) => html`<${ChangeRow} key=${row.seq} row=${row} route=${route} />`)}</div>`}
@@ -57,8 +70,8 @@ function RepeatedChange({ rows, route }) {
 }
 
 /// Lists changes one per row, newest first, with a heading for each day. Pass `rows`, or `groups`
-/// from groupRepeats(). Clicking a row opens its details in the side panel.
-export function ChangeList({ rows, groups = rows.map((row) => [row]), route }) {
+/// from groupRepeats(), and optionally `cells` from layOutGraph(). Clicking a row opens the side panel.
+export function ChangeList({ rows, groups = rows.map((row) => [row]), cells, route }) {
   return html`<div class="changes">
     ${groups.flatMap((group, i) => {
       const [row] = group;
@@ -66,8 +79,8 @@ export function ChangeList({ rows, groups = rows.map((row) => [row]), route }) {
       return [
         day && (i === 0 || day !== dayOf(groups[i - 1][0])) && html`<h3 key=${`${day} ${i}`}>${day}</h3>`,
         group.length === 1
-          ? html`<${ChangeRow} key=${row.commit + row.seq} row=${row} route=${route} />`
-          : html`<${RepeatedChange} key=${day + row.author + row.paths} rows=${group} route=${route} />`,
+          ? html`<${ChangeRow} key=${row.commit + row.seq} row=${row} cell=${cells?.[i]} route=${route} />`
+          : html`<${RepeatedChange} key=${day + row.author + row.paths} rows=${group} cell=${cells?.[i]} route=${route} />`,
       ];
     })}
   </div>`;
@@ -104,14 +117,14 @@ export function NodeChanges({ changes: all, linkTo }) {
 }
 
 /// Links to the changes before and after `seq`. `urlFor(seq)` returns the URL for one of them. Set
-/// `isNewest` if there can be no later change.
-export function Steppers({ seq, urlFor, isNewest = false }) {
-  const [previous] = useQuery(seq > 1 ? 'log' : null, { until: seq - 1, limit: 1 }, { isImmutable: true }).rows;
+/// `isNewest` if there can be no later change, and `graph` to include failed attempts.
+export function Steppers({ seq, urlFor, isNewest = false, graph = false }) {
+  const [previous] = useQuery(seq > 1 ? 'log' : null, { graph, until: seq - 1, limit: 1 }, { isImmutable: true }).rows;
   // The log is newest first, and many sequence numbers have no commit. Search a window after `seq`,
   // and widen it while it is empty.
   const [widened, setWidened] = useState({});
   const width = widened.seq === seq ? widened.width : 16;
-  const later = useQuery(seq && !isNewest ? 'log' : null, { since: seq, until: seq + width });
+  const later = useQuery(seq && !isNewest ? 'log' : null, { graph, since: seq, until: seq + width });
   if (later.isComplete && later.rows.length === 0 && width < 65_536) setWidened({ seq, width: 16 * width });
   const next = later.isComplete ? later.rows.findLast((row) => row.seq > seq) : null;
   // Each link keeps the focus while it is disabled, so that Enter can be pressed repeatedly.
@@ -121,7 +134,7 @@ export function Steppers({ seq, urlFor, isNewest = false }) {
 
 const maxListedNodes = 300;
 
-function ChangeDetails({ row }) {
+function ChangeDetails({ row, view }) {
   const client = row.process ?? {};
   const parent = row.started_by ?? {};
   const changes = row.changes ?? [];
@@ -129,10 +142,12 @@ function ChangeDetails({ row }) {
   const vm = row.vm_label && `dom${/(\d+)\)?$/.exec(row.vm_label)?.[1]}@${revisionOf(row)}`;
   return html`
     <p class=${classes('subject', isFailure(row) && 'cause')}>${describe(row)}</p>
+    <${Outcome} row=${row} />
     <dl>
-      ${row.author && html`<dt>Author</dt><dd>${row.author}</dd>`}
+      ${row.author && html`<dt>Author</dt><dd>${row.client ?? row.author}</dd>`}
       ${row.vm_label && html`<dt>VM</dt><dd><a href=${routeUrl('timeline', { vm })}>${row.vm_label}</a></dd>`}
       ${time > 0 && html`<dt>Time</dt><dd>${formatDateTime(time)} <small>${zoneName(time)}</small></dd>`}
+      ${row.transaction && html`<${TransactionFacts} row=${row} />`}
       <dt>Commit</dt><dd><q class="commit" title=${row.commit}>${row.commit.slice(0, 12)}</q></dd>
       ${client.command && html`<dt>Client</dt><dd>
         ${client.command}${client.pid && ` (pid ${client.pid})`}${client.host && ` on ${client.host}`}
@@ -140,28 +155,30 @@ function ChangeDetails({ row }) {
         ${parent.unit && `, unit ${parent.unit}`}
         ${Number.isInteger(parent.login_uid) && `, login ${parent.login_uid}`}
       </dd>`}
-      ${row.conflicts_with && html`<dt>Conflict</dt><dd>
-        <a href=${routeUrl('conflicts', { conflict: row.seq })}>Transaction failed because of a concurrent change</a></dd>`}
     </dl>
     <p class="links">
       ${client.pid > 0 && html`<a href=${routeUrl('log', { by: client.pid })}>All changes by this process</a>`}
       ${row.seq > 1 && html`<a href=${routeUrl('tree', { at: row.seq - 1, path: row.paths[0] })}>Tree before this change</a>`}
       <a href=${routeUrl('compare', { from: revisionOf(row), to: 'now' })}>Compare with now</a>
       ${vm && html`<a href=${routeUrl('timeline', { vm, at: revisionOf(row) })}>Diagnose the VM at this change</a>`}
+      ${view !== 'transactions' && row.seq && html`<a href=${routeUrl('transactions', { change: row.seq })}>Concurrent transactions</a>`}
     </p>
-    <${Command} name="show" operands=${[revisionOf(row)]} />
+    ${row.transaction && html`<${Requests} row=${row} /><${Attempts} row=${row} />`}
+    ${row.watches && html`<${MatchingWatches} key=${row.seq} row=${row} />`}
+    ${(changes.length > 0 || row.requests?.length > 0) && html`<h3>${isAttempt(row) ? 'Discarded changes' : 'Changes'}</h3>`}
     <${NodeChanges} changes=${changes.slice(0, maxListedNodes)}
       linkTo=${({ path, op }) => routeUrl('tree', { path, at: op === 'rm' ? row.seq - 1 : row.seq })} />
     ${row.requests?.map((request) => html`<p><q>${request}</q></p>`)}
-    ${changes.length > maxListedNodes && html`<p class="muted">${formatCount(changes.length - maxListedNodes, 'node')} not shown. The command lists all.</p>`}`;
+    ${changes.length > maxListedNodes && html`<p class="muted">${formatCount(changes.length - maxListedNodes, 'node')} not shown. The command lists all.</p>`}
+    <${Command} name="show" operands=${[revisionOf(row)]} />`;
 }
 
 /// The side panel that shows one commit.
-export function ChangePanel({ name }) {
+export function ChangePanel({ name, view }) {
   const { rows: [row], expired, error, isComplete } = useQuery('show', { commit: name }, { isImmutable: true, keepsRows: true });
-  return html`<${Panel} kind="commit-panel" title=${`Change ${row?.seq ? `#${row.seq}` : name.slice(0, 12)}`} close=${urlWith({ change: '' })}
-    tools=${html`<${Steppers} seq=${row?.seq} urlFor=${(change) => urlWith({ change })} />`}>
-    ${row ? html`<${ChangeDetails} row=${row} /><${Expired} ranges=${expired} />`
+  return html`<${Panel} kind="commit-panel" title=${`${row?.transaction ? 'Transaction' : 'Change'} ${row?.seq ? `#${row.seq}` : name.slice(0, 12)}`} close=${urlWith({ change: '' })}
+    tools=${html`<${Steppers} graph seq=${row?.seq} urlFor=${(change) => urlWith({ change })} />`}>
+    ${row ? html`<${ChangeDetails} row=${row} view=${view} /><${Expired} ranges=${expired} />`
       : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="This change is not in the history." />`}
   <//>`;
 }

@@ -1,6 +1,7 @@
 // The chart of the Timeline view: one lane for each domain instance and each of its devices. Only
 // lanes near the viewport are rendered, because a host can have thousands of instances.
 import { useHasPainted, useQuery } from './client.js';
+import { useGestures } from './gestures.js';
 import { defaultRange, deviceBars, instanceBar, placeAnnotation, toPercent } from './lanes.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
 import { rangeFields, rangeOf } from './range.js';
@@ -114,41 +115,6 @@ function useZoom(route, fallback) {
   };
 }
 
-/// Connects the input devices to the result of useZoom(), and returns the event handlers for the
-/// lanes. Ctrl+wheel, + and - zoom. Dragging, Shift+wheel and the arrow keys pan.
-function useGestures(controls, width) {
-  const latest = useRef();
-  latest.current = controls;
-  useEffect(() => {
-    const onKeyDown = (event) => {
-      if (event.target.matches('input, select') || event.ctrlKey || event.metaKey || event.altKey) return;
-      const { zoom, pan, reset } = latest.current;
-      ({ '+': () => zoom(0.5), '=': () => zoom(0.5), '-': () => zoom(2), 0: reset, ArrowLeft: () => pan(-0.25), ArrowRight: () => pan(0.25) })[event.key]?.();
-    };
-    addEventListener('keydown', onKeyDown);
-    return () => removeEventListener('keydown', onKeyDown);
-  }, []);
-  const drag = useRef(null);
-  return {
-    onWheel(event) {
-      if (!event.ctrlKey && !event.metaKey && !event.shiftKey) return;
-      event.preventDefault();
-      if (event.shiftKey) controls.pan((event.deltaY || event.deltaX) / 1000);
-      else controls.zoom(event.deltaY > 0 ? 1.25 : 0.8, Math.min(1, Math.max(0, (event.clientX - marginWidth) / width)));
-    },
-    onPointerDown: (event) => (drag.current = { x: event.clientX, pan: controls.pan }),
-    onPointerMove(event) {
-      if (event.buttons !== 1 || !drag.current) return;
-      const distance = drag.current.x - event.clientX;
-      if (Math.abs(distance) < 4 && !event.currentTarget.hasPointerCapture(event.pointerId)) return;
-      event.currentTarget.setPointerCapture(event.pointerId); // This also keeps the click from the lane.
-      drag.current.pan(distance / width);
-    },
-    onPointerUp: () => (drag.current = null),
-    onDragStart: (event) => event.preventDefault(),
-  };
-}
-
 /// Draws the date, the time labels and, below them, the conflict markers. Where markers would
 /// overlap, only the first is drawn.
 function Axis({ range, width, conflicts }) {
@@ -160,7 +126,7 @@ function Axis({ range, width, conflicts }) {
       ${conflicts.map(({ row, at }) => {
         if (at < nextFree) return null;
         nextFree = at + 15_000 / width;
-        return html`<a key=${row.commit} class="conflict" style=${{ left: `${at}%` }} href=${routeUrl('conflicts', { conflict: row.seq })}
+        return html`<a key=${row.commit} class="conflict" style=${{ left: `${at}%` }} href=${routeUrl('transactions', { change: row.seq })}
           title=${`${formatTime(parseTime(row.time))}: transaction conflict (${row.author})`}>✕ EAGAIN ${row.author}</a>`;
       })}
     </div>
@@ -174,8 +140,10 @@ const Grid = ({ range, width, conflicts }) => html`<div class="grid">
 </div>`;
 
 /// `loadMore` loads older instances, and is null if there are none.
-export function Chart({ instances, tabs, notes, placeholder, loadMore, conflicts, route }) {
-  const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, { changes: 1, limit: 50 });
+export function Chart({ instances, tabs, notes, placeholder, loadMore, route }) {
+  const { since, until } = route.fields;
+  const { rows: attempts } = useQuery(useHasPainted() ? 'log' : null, { failed: 1, since, until, limit: 200 }, { keepsRows: true });
+  const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, { grouping: 'clients', limit: 50 });
   const busyWriters = new Map(writers.filter(isNoisyGuest).map((row) => [row.author, row]));
   const element = useRef();
   const viewport = useViewport(element);
@@ -187,10 +155,10 @@ export function Chart({ instances, tabs, notes, placeholder, loadMore, conflicts
     if (viewport.top + 2 * viewport.height > height) loadMore?.();
   }, [loadMore === null, viewport, height]);
   const isVisible = (i) => tops[i] < viewport.top + viewport.height + 600 && (tops[i + 1] ?? height) > viewport.top - 600;
-  const markers = conflicts
+  const markers = attempts
+    .filter((row) => row.conflicts_with)
     .map((row) => ({ row, at: toPercent(range, parseTime(row.time)) }))
     .filter(({ at }) => at > 0 && at < 100)
-    .slice(0, 200)
     .reverse();
   return html`<div class="view timeline" ref=${element}>
     <div class="toolbar">
@@ -205,7 +173,7 @@ export function Chart({ instances, tabs, notes, placeholder, loadMore, conflicts
     ${notes}
     <${Axis} range=${range} width=${width} conflicts=${markers} />
     ${placeholder}
-    <div class="lanes" style=${{ height: `${height}px` }} ...${useGestures(controls, width)}>
+    <div class="lanes" style=${{ height: `${height}px` }} ...${useGestures(controls, width, marginWidth)}>
       ${instances.length > 0 && html`<${Grid} range=${range} width=${width} conflicts=${markers} />`}
       ${instances.map((instance, i) => html`<${InstanceLanes}
         key=${instanceKey(instance)} isVisible=${isVisible(i)} instance=${instance} top=${tops[i]} range=${range} show=${route.fields.show}

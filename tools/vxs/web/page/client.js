@@ -55,7 +55,7 @@ function apiUrl(command, fields) {
   for (const [name, value] of Object.entries(fields)) {
     for (const item of [value].flat()) {
       if (item === undefined || item === null || item === '' || item === false) continue;
-      query.append(name, ['since', 'until', 'rev', 'at', 'from', 'to'].includes(name) ? withTimeZone(item) : item);
+      query.append(name, ['since', 'until', 'at', 'from', 'to'].includes(name) ? withTimeZone(item) : item);
     }
   }
   return `/api/${command}?${query}`;
@@ -137,7 +137,7 @@ export function followHistory(onStatus) {
   async function listen(signal) {
     for (let retryDelay = 1000; !signal.aborted; retryDelay = Math.min(2 * retryDelay, 15_000)) {
       try {
-        for await (const row of streamRows('log', { follow: 1, limit: 1 }, signal)) {
+        for await (const row of streamRows('log', { follow: 1, graph: 1, limit: 1 }, signal)) {
           if (row.note === undefined) onStatus('live');
           retryDelay = 1000;
           scheduleRefresh();
@@ -175,7 +175,7 @@ export function useHasPainted() {
 const emptyResult = { rows: [], expired: [], isComplete: false, isStale: false, error: null, note: null };
 
 /// Runs a query and returns {rows, expired, isComplete, isStale, error, note}, where `expired` lists
-/// the ranges of expired history that limit the rows. No request is made if `command`
+/// the expired or unrecorded ranges that limit the rows. No request is made if `command`
 /// is null. The previous rows remain visible during a refresh and when only `limit` changes.
 /// Options:
 ///   isBackground  is refreshed less often, and does not delay the other queries
@@ -199,7 +199,7 @@ export function useQuery(command, fields = {}, { isBackground = false, isImmutab
       let lastUpdate = performance.now();
       try {
         for await (const row of streamRows(command, fields, controller.signal)) {
-          if (row.schema?.startsWith('expired/')) expired.push(row);
+          if (/^(expired|omitted_attempts|watch_note)\//.test(row.schema)) expired.push(row);
           else if (row.note === undefined) rows.push(row);
           else note = row.note;
           if (rows.length === maxRows) break;

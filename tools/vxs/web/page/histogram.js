@@ -1,6 +1,7 @@
 // The activity histogram of the Log view. Clicking a bar or dragging across bars selects a time
 // range.
 import { useQuery } from './client.js';
+import { useSize } from './gestures.js';
 import { toPercent } from './lanes.js';
 import { html, useRef, useState } from './preact.js';
 import { navigate, urlWith } from './route.js';
@@ -8,9 +9,10 @@ import { formatDateTime, formatDuration, parseTime, ticks } from './time.js';
 import { classes, formatCount } from './widgets.js';
 
 export function Histogram({ route: { fields: { since, until } } }) {
-  const { rows } = useQuery('activity', { since, until, intervals: innerWidth > 900 ? 120 : 40 }, { isBackground: true, keepsRows: true });
+  const { rows } = useQuery('top', { grouping: 'time', since, until, intervals: innerWidth > 900 ? 120 : 40 }, { isBackground: true, keepsRows: true });
   const [selection, setSelection] = useState(null); // {anchor, head}, as indices into `rows`.
   const element = useRef();
+  const size = useSize(element);
   const range = { from: parseTime(rows[0]?.start_time), to: parseTime(rows.at(-1)?.end_time) };
   if (!(range.to > range.from)) return null;
   const peak = Math.max(...rows.map((row) => row.commit_count));
@@ -48,6 +50,6 @@ export function Histogram({ route: { fields: { since, until } } }) {
         title=${`${formatDateTime(parseTime(row.start_time))}: ${formatCount(row.commit_count, 'commit')}`}>
         ${row.commit_count > 0 && html`<i style=${{ height: `${100 * Math.sqrt(row.commit_count / peak)}%` }} />`}</span>`)}
     </div>
-    <div class="ticks">${ticks(range, innerWidth - 40).map(({ at, text }) => html`<span style=${{ left: `${toPercent(range, at)}%` }}>${text}</span>`)}</div>
+    <div class="ticks">${ticks(range, size.width).map(({ at, text }) => html`<span style=${{ left: `${toPercent(range, at)}%` }}>${text}</span>`)}</div>
   </figure>`;
 }

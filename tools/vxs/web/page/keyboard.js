@@ -4,12 +4,13 @@ import { useEffect } from './preact.js';
 
 export const shortcuts = [
   ['/', 'Search'],
-  ['1 … 7', 'Switch view: Timeline, Log, Tree, Compare, Conflicts, Writers, Hosts'],
+  ['1 … 7', 'Switch view: Timeline, Log, Tree, Compare, Transactions, Writers, Hosts'],
   ['↓ ↑ or j k', 'Next or previous row'],
   ['Enter', 'Open the selected row'],
   ['Esc', 'Close the menu, dialog or panel'],
-  ['+ − 0', 'Timeline: zoom in, zoom out, reset'],
-  ['← →', 'Timeline: pan. Tree slider: step. Log histogram: move, or select with Shift'],
+  ['n p', 'Transactions: select the next or previous transaction'],
+  ['+ − 0', 'Charts: zoom in, zoom out, reset'],
+  ['← →', 'Charts: pan. Tree slider: step. Log histogram: move, or select with Shift'],
   ['?', 'Show keyboard shortcuts'],
 ];
 

@@ -97,5 +97,5 @@ export function Overview({ connection, status }) {
       <${VmProblems} />
     </section>
     ${problems.map(({ severity, message, advice }) => html`<p class=${`note ${severity}`}
-      role=${severity === 'critical' ? 'alert' : 'note'}><b>${message}</b> ${advice}</p>`)}`;
+      role=${severity === 'critical' ? 'alert' : 'status'}><b>${message}</b> ${advice}</p>`)}`;
 }

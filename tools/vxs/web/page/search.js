@@ -11,7 +11,7 @@ const maxNames = 10;
 
 function ChangeResults({ title, query, route }) {
   const { since, until } = route.fields;
-  const { rows, expired, error, isComplete } = useQuery('log', { ...query, since, until, limit: 10 });
+  const { rows, expired, error, isComplete } = useQuery('log', { since, until, ...query, limit: 10 });
   return html`<section>
     <h2>${title} ${rows.length > 0 && html`<a href=${routeUrl('log', query)}>Show all</a>`}</h2>
     ${rows.length === 0 && html`<${Placeholder} error=${error?.status === 400 ? null : error} isComplete=${isComplete} emptyText="No matches." />`}
@@ -39,7 +39,10 @@ function VmResults({ text }) {
 
 export function Search({ route }) {
   const text = route.fields.q ?? '';
-  if (text === '') return html`<div class="view search"><p class="placeholder">Search for a VM, path, command, process ID or value.</p></div>`;
+  if (text === '') return html`<div class="view search"><p class="placeholder">Search for a VM, path, command, process ID, value or change (#86).</p></div>`;
+  if (/^#\d+$/.test(text)) {
+    return html`<div class="view search"><${ChangeResults} title=${`Changes up to ${text}`} query=${{ graph: 1, since: '', until: text.slice(1) }} route=${route} /></div>`;
+  }
   const isPath = text.startsWith('/') || text.includes(':');
   return html`<div class="view search">
     ${isPath && html`<${ChangeResults} title="Changes at or below this path" query=${{ path: text }} route=${route} />`}

@@ -6,7 +6,7 @@ import { navigate, routeUrl } from './route.js';
 /// Returns {names, isComplete}: the names of current and past VMs that contain `text`, ignoring
 /// case. Names that start with it come first.
 export function useMatchingNames(text, count, isEnabled = true) {
-  const { rows, isComplete } = useQuery(isEnabled ? 'names' : null, { limit: 50_000 }, { isImmutable: true });
+  const { rows, isComplete } = useQuery(isEnabled ? 'vms' : null, { names: 1, limit: 50_000 }, { isImmutable: true });
   const position = (name) => name.toLowerCase().indexOf(text.toLowerCase());
   const matches = text === '' ? [] : rows.map((row) => row.vm).filter((name) => position(name) >= 0);
   const rank = (name) => (name === text ? 0 : position(name) === 0 ? 1 : 2);
@@ -28,8 +28,9 @@ export function SearchBox({ initialText }) {
   };
   const onSubmit = (event) => {
     event.preventDefault();
+    const q = event.target.elements.q.value.trim();
     if (names[selected]) openVm(names[selected]);
-    else open(routeUrl('search', { q: event.target.elements.q.value.trim() }));
+    else open(routeUrl('search', { q, change: /^#(\d+)$/.exec(q)?.[1] }));
   };
   const onKeyDown = (event) => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
@@ -47,7 +48,7 @@ export function SearchBox({ initialText }) {
       autocomplete="off" role="combobox" aria-controls="suggestions" aria-expanded=${names.length > 0}
       aria-activedescendant=${names[selected] && `suggestion-${selected}`}
       onInput=${onInput} onKeyDown=${onKeyDown} onFocus=${() => setFocus(true)} onBlur=${() => setFocus(false)} />
-    ${names.length > 0 && html`<ul id="suggestions" role="listbox" onMouseDown=${(event) => event.preventDefault()}>
+    ${names.length > 0 && html`<ul id="suggestions" role="listbox" aria-label="VMs" onMouseDown=${(event) => event.preventDefault()}>
       ${names.map((name, i) => html`<li id=${`suggestion-${i}`} role="option" aria-selected=${i === selected} onClick=${() => openVm(name)}>${name}</li>`)}
     </ul>`}
   </form>`;

@@ -50,6 +50,8 @@ export function formatDuration(ms) {
   const [unit, , text] = units.find(([size, limit]) => ms < size * limit) ?? [1, 0, () => ''];
   return text(ms / unit);
 }
+/// Like formatDuration(), but takes microseconds and shows them below a millisecond.
+export const formatMicroseconds = (us) => (us < 1000 ? `${us} µs` : formatDuration(us / 1000));
 
 const steps = [
   ...[1, 2, 5, 10, 20, 50, 100, 200, 500], // ms
@@ -66,12 +68,16 @@ export function ticks({ from, to }, width, startsWithDate = true) {
   const step = stepFor(to - from, Math.max(2, width / 130));
   const zoneOffset = new Date(from).getTimezoneOffset() * 60_000;
   const list = [];
+  let previousEnd = -Infinity; // A label that would overlap the previous one is skipped.
   let day = startsWithDate ? '' : formatDate(from);
   for (let at = Math.ceil((from - zoneOffset) / step) * step + zoneOffset; at <= to; at += step) {
     const time = step >= 86_400_000 ? '' : formatTime(at, step < 1000).slice(0, step >= 60_000 ? 5 : undefined);
     const text = formatDate(at) === day && time ? time : `${formatDate(at)} ${time}`;
+    const end = at + ((7 * text.length + 4) / width) * (to - from);
+    if (at < previousEnd || end > to) continue;
+    list.push({ at, text });
     day = formatDate(at);
-    if (((to - at) / (to - from)) * width > 7 * text.length) list.push({ at, text });
+    previousEnd = end;
   }
   return list;
 }

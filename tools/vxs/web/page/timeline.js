@@ -52,7 +52,7 @@ function Cards({ instances, selectedKey, tabs, notes, placeholder, loadMore, rou
   </div>`;
 }
 
-export function Timeline({ route, conflicts }) {
+export function Timeline({ route }) {
   const { vm, at, since, until, show = '' } = route.fields;
   const [limit, setLimit] = useState(40);
   const { rows, expired, error, isComplete } = useQuery('vms', { since, limit }, { keepsRows: true });
@@ -75,6 +75,6 @@ export function Timeline({ route, conflicts }) {
   return html`
     ${showsCards
       ? html`<${Cards} ...${list} selectedKey=${diagnosis.rows[0] ? instanceKey(diagnosis.rows[0]) : vm} />`
-      : html`<${Chart} ...${list} conflicts=${conflicts.rows} />`}
+      : html`<${Chart} ...${list} />`}
     ${vm && html`<${VmPanel} key=${vm} query=${diagnosis} instances=${rows} route=${route} />`}`;
 }

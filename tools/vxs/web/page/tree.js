@@ -59,7 +59,7 @@ function Node({ row, depth, vmName, tree }) {
 
 function Children({ path, depth, tree }) {
   const hasVms = path === '/local/domain';
-  const { rows, error, isComplete, isStale } = useQuery('at', { rev: tree.at || 'now', action: 'ls', path, depth: hasVms ? 2 : 1 },
+  const { rows, error, isComplete, isStale } = useQuery('ls', { at: tree.at || 'now', path, depth: hasVms ? 2 : 1 },
     { isImmutable: tree.isFixed, keepsRows: true });
   const values = new Map(rows.map((row) => [row.path, row.value]));
   const removed = [...tree.changes.values()].filter((change) => change.op === 'rm' && !values.has(change.path));
@@ -78,7 +78,7 @@ function Children({ path, depth, tree }) {
 
 function NodePanel({ path, tree: { at, isFixed }, route }) {
   const options = { isImmutable: isFixed, keepsRows: true };
-  const { rows: [node], error, isComplete } = useQuery('at', { rev: at || 'now', action: 'read', path }, options);
+  const { rows: [node], error, isComplete } = useQuery('read', { at: at || 'now', path }, options);
   const changes = useQuery('log', { path, until: at, limit: 20 }, options);
   const [last] = changes.rows;
   const close = urlWith({ path: '' });
@@ -107,7 +107,7 @@ function NodePanel({ path, tree: { at, isFixed }, route }) {
 /// movement highlights the differences from the position at which it began.
 function Slider({ route, seq }) {
   const { since, until } = route.fields;
-  const [bounds] = useQuery('activity', { since, until, intervals: 1 }, { keepsRows: true }).rows;
+  const [bounds] = useQuery('top', { grouping: 'time', since, until, intervals: 1 }, { keepsRows: true }).rows;
   const [draft, setDraft] = useDraftFields(route, 120);
   const origin = useRef();
   const begin = () => (origin.current = draft?.at ?? seq);

@@ -28,11 +28,11 @@ export function Placeholder({ error, isComplete, emptyText }) {
   return html`<p class="placeholder">${isComplete ? emptyText : 'Loading…'}</p>`;
 }
 
-/// Reports the expired history that limits a result. `ranges` is `expired` from useQuery().
+/// Reports the expired or unrecorded history that limits a result. `ranges` is `expired` from useQuery().
 export function Expired({ ranges }) {
   const format = (time) => formatDateTime(parseTime(time), false);
-  return ranges.map(({ start_time: start, end_time: end }) => html`<p class="note expired" key=${end}>
-    ${start ? `The history from ${format(start)} to ${format(end)} has expired.` : `History older than ${format(end)} has expired.`}</p>`);
+  return ranges.map(({ start_time: start, end_time: end, schema, message }) => html`<p class="note expired">
+    ${!schema.startsWith('expired/') ? `Note: ${message}` : start ? `The history from ${format(start)} to ${format(end)} has expired.` : `History older than ${format(end)} has expired.`}</p>`);
 }
 
 /// A button that opens a drop-down. Navigation, Esc and a click elsewhere close it.
