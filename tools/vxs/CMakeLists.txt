@@ -28,11 +28,26 @@ vxs_library(vxs_tool
     context/history_sync.cc
     context/live_store.cc
     context/location.cc
+    context/past_node.cc
     context/since.cc
+    commits/commit_details.cc
+    commits/contention.cc
+    commits/coverage.cc
     commits/entry.cc
+    commits/entry_json.cc
     commits/entry_summary.cc
+    commits/graph_layout.cc
+    commits/log_printer.cc
+    commits/log_text.cc
+    commits/matching_watches.cc
     commits/refusal_format.cc
-    commits/terminal_log.cc
+    commits/transaction.cc
+    commits/watch_matcher.cc
+    selection/author_filter.cc
+    selection/grep_pattern.cc
+    selection/node_filter.cc
+    selection/operands.cc
+    selection/selection.cc
     diagnosis/model/device_record.cc
     diagnosis/model/device_rules.cc
     diagnosis/model/diagnosis.cc
@@ -61,16 +76,14 @@ vxs_library(vxs_tool
     web/metrics_server.cc
     web/query.cc
     web/server.cc
-  LINK vxs_client_query vxs_history vxs_web_assets PkgConfig::libevent_extra)
+  LINK vxs_client_query vxs_history vxs_transactions vxs_web_assets PkgConfig::libevent_extra)
 
 vxs_executable(vxs
   SOURCES
     cli/command_line.cc
     cli/help.cc
-    commands/activity.cc
-    commands/at.cc
+    cli/shared_options.cc
     commands/blame.cc
-    commands/conflicts.cc
     commands/diff.cc
     commands/diff_starts.cc
     commands/export.cc
@@ -81,10 +94,9 @@ vxs_executable(vxs
     commands/ingest.cc
     commands/lock.cc
     commands/log.cc
-    commands/log_matcher.cc
+    commands/ls.cc
     commands/mapped_input.cc
     commands/metrics.cc
-    commands/names.cc
     commands/path.cc
     commands/pin.cc
     commands/quota.cc
@@ -92,12 +104,16 @@ vxs_executable(vxs
     commands/replicator.cc
     commands/report.cc
     commands/restore.cc
-    commands/retention.cc
     commands/show.cc
     commands/status.cc
+    commands/status_history.cc
     commands/top.cc
+    commands/top_changes.cc
     commands/top_requests.cc
+    commands/top_transactions.cc
+    commands/top_time.cc
     commands/vms.cc
+    commands/vm_names.cc
     commands/wait.cc
     commands/watches.cc
     commands/web.cc

@@ -24,7 +24,8 @@ struct Option {
   /// The variable that receives the value, exactly as the user typed it. A bool makes the option a
   /// flag. Only a positional argument may be empty, so an empty string means "not given".
   using Target = std::variant<Ignored, bool*, unsigned*, std::uint64_t*, std::string*,
-                              std::optional<std::string>*, std::vector<std::string>*>;
+                              std::optional<std::uint64_t>*, std::optional<std::string>*,
+                              std::vector<std::string>*>;
   using Normaliser = std::string (*)(std::string);
 
   /// Names the value in the help, such as "REV". A "COUNT" must not be negative.
@@ -56,7 +57,7 @@ struct Option {
   }
   /// `name` is an option that was added to the same command earlier.
   Option& excludes(std::string name) {
-    excluded = std::move(name);
+    excluded.push_back(std::move(name));
     return *this;
   }
 
@@ -68,7 +69,8 @@ struct Option {
   std::vector<std::string> choices{};
   std::optional<int> max_values{};
   Normaliser normalise = nullptr;
-  std::string needed{}, excluded{};
+  std::string needed{};
+  std::vector<std::string> excluded{};
 };
 
 struct Command {

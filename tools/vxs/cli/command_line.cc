@@ -72,7 +72,7 @@ void add_option(CLI::App& app, const Option& option) {
   if (option.max_values) added->expected(0, *option.max_values);
   if (option.normalise != nullptr) added->transform(option.normalise);
   if (!option.needed.empty()) added->needs(app.get_option(option.needed));
-  if (!option.excluded.empty()) added->excludes(app.get_option(option.excluded));
+  for (const std::string& name : option.excluded) added->excludes(app.get_option(name));
 }
 
 /// The command that each CLI11 subcommand was created from.
@@ -142,6 +142,22 @@ std::vector<const char*> expand_bare_colour(const CLI::App& app, int argc,
   return args;
 }
 
+/// Returns the first operand unless it is a command. CLI11 would skip it, and take a later word as
+/// the command.
+std::optional<std::string> find_unknown_command(const CLI::App& app,
+                                                const std::vector<const char*>& args) {
+  for (std::size_t i = 1; i < args.size(); ++i) {
+    const std::string word = args[i];
+    if (!word.starts_with('-'))
+      return find_subcommand(app, word) == nullptr ? std::optional(word) : std::nullopt;
+    const std::size_t equals = word.find('=');
+    const CLI::Option* const option = app.get_option_no_throw(word.substr(0, equals));
+    if (option == nullptr) break;
+    if (equals == std::string::npos && option->get_items_expected_max() != 0) ++i;
+  }
+  return std::nullopt;
+}
+
 int print_usage_error(const CLI::App& command, const std::string& message) {
   std::cerr << "vxs: " << printable(message) << '\n' << format_short_usage(command);
   return kExitUsage;
@@ -200,8 +216,13 @@ std::optional<Invocation> parse_command_line(const std::vector<CommandGroup>& gr
     std::cout << format_help(app);
     return std::nullopt;
   }
+  const std::vector<const char*> args = expand_bare_colour(app, argc, argv);
+  if (const auto name = find_unknown_command(app, args)) {
+    exit_code = print_usage_error(app, describe_unknown_command(app, *name));
+    return std::nullopt;
+  }
   try {
-    cli11::parse(app, argc, expand_bare_colour(app, argc, argv).data());
+    cli11::parse(app, argc, args.data());
   } catch (const CLI::ParseError& error) {
     const CLI::App& command = selected_command(app);
     // `vxs lgo --help` and `vxs export --version 1 FILE` are mistakes and must not succeed.

@@ -20,11 +20,11 @@ constexpr std::size_t kHelpColumns = 80;
 /// Decides between commands that are equally similar to a mistyped name: the earlier one is
 /// suggested. Commands that are not listed come last.
 constexpr std::string_view kSuggestionOrder =
-    "why vms top restore wait watches report web log show at diff blame conflicts path status "
-    "metrics quota retention fsck pin redact export import";
+    "why vms top restore wait watches report web log show ls read diff blame path status "
+    "metrics quota fsck pin redact export import";
 
 /// Placeholders that several commands share. A command's help explains only the ones that it uses.
-constexpr std::array<std::pair<const char*, const char*>, 3> kPlaceholders{{
+constexpr std::array<std::pair<const char*, const char*>, 4> kPlaceholders{{
     {"REV",
      "A revision: a sequence number (83, '#83'), commit ID, pin, HEAD, HEAD~3, 23^, or a time (1h, "
      "'1 hour ago', today, yesterday, 07:24, 2026-11-22T07:24:05, @1700000000)"},
@@ -33,6 +33,21 @@ constexpr std::array<std::pair<const char*, const char*>, 3> kPlaceholders{{
     {"PATH",
      "A Xenstore path: absolute, relative to /local/domain/0, or relative to a VM's domain path "
      "(web1:device/vif/0/state)"},
+    {"AUTHOR",
+     "A client as vxs prints it: a command (xl), a process ('xl[656]'), a VM, 'dom0 kernel' or "
+     "daemon"},
+}};
+
+/// Words that are not commands, and the commands that serve their purpose. `xl list` and
+/// `docker ps` list VMs.
+constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kEquivalents{{
+    {"activity", "'top time'"},
+    {"at", "'ls --at REV' or 'read --at REV'"},
+    {"conflicts", "'log --failed' or 'top conflicts'"},
+    {"list", "'vms'"},
+    {"names", "'vms --names'"},
+    {"ps", "'vms'"},
+    {"retention", "'status --history'"},
 }};
 
 /// Pairs of a term and its explanation.
@@ -300,10 +315,11 @@ std::string describe_unknown_command(const CLI::App& parent, const std::string& 
   std::ranges::stable_sort(names, {}, [&](std::string_view candidate) {
     return std::ranges::find(order, candidate) - order.begin();
   });
-  // `xl list` and `docker ps` correspond to `vxs vms`.
-  const bool lists_vms = is_root && (name == "list" || name == "ps");
-  return fmt::format("unknown command '{}{}'{}", prefix, name,
-                     did_you_mean(lists_vms ? "vms" : name, names, prefix));
+  for (const auto& [word, equivalent] : kEquivalents) {
+    if (is_root && word == name)
+      return fmt::format("unknown command '{}'; did you mean {}?", name, equivalent);
+  }
+  return fmt::format("unknown command '{}{}'{}", prefix, name, did_you_mean(name, names, prefix));
 }
 
 std::string describe_parse_error(const CLI::App& root, const CLI::ParseError& error) {

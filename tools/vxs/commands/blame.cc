@@ -5,11 +5,14 @@
 
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/vm.hh"
+#include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/entry_summary.hh"
+#include "tools/vxs/commits/transaction.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/expired.hh"
+#include "tools/vxs/context/past_node.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -17,11 +20,11 @@ namespace vxs::tools {
 namespace {
 
 struct BlameOptions {
-  std::string path;
+  std::string path, revision;
 };
 
-void write_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels,
-                const std::string& text) {
+void write_blame_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels,
+                      const std::string& text) {
   if (commit.is_boundary()) {
     out.write(Colour::kDim, fmt::format("{:>8}  {:<26}  {:<14}", "-", "-", "(expired)"));
     out.write(" " + text + "\n");
@@ -47,32 +50,50 @@ void add_commit(Json& json, const std::string& prefix, const reader::HistoryComm
   json[prefix + "domid"] = or_null(reader::domain_of(commit));
 }
 
-void print(Context& context, reader::VmLabels& labels, const reader::BlamedNode& node,
-           bool may_be_stale) {
+std::string describe_overwritten(const std::vector<Collision>& collisions) {
+  std::string text;
+  for (const Collision& collision : collisions) text += "; overwrote " + collision.describe();
+  return text;
+}
+
+Json overwritten_json(const std::vector<Collision>& collisions) {
+  Json json = Json::array();
+  for (const Collision& collision : collisions) json.push_back(collision.json());
+  return json;
+}
+
+Result<void> print(Context& context, reader::VmLabels& labels, const reader::BlamedNode& node,
+                   bool may_be_stale) {
   const std::string perms = display_permissions(node.perms);
+  const auto lost = VXS_TRY(find_overwritten(node.value_change, labels, node.path));
+  const auto lost_by_perms = VXS_TRY(find_overwritten(node.perms_change, labels, node.path));
   if (context.json()) {
     Json json{{"path", node.path}};
     add_bytes(json, "value", node.value);
-    add_commit(json, "", node.value_change.commit, labels);
+    add_commit(json, "", node.value_change, labels);
     json["permissions"] = perms;
-    add_commit(json, "permissions_", node.perms_change.commit, labels);
+    add_commit(json, "permissions_", node.perms_change, labels);
+    json["overwrites"] = overwritten_json(lost);
+    json["permissions_overwrites"] = overwritten_json(lost_by_perms);
     json["may_be_stale"] = may_be_stale;
     context.out.write(json_line("blame", std::move(json)));
-    return;
+    return {};
   }
-  write_line(
-      context.out, node.value_change.commit, labels,
-      node.path + " = " + display_value(node.value) + (may_be_stale ? " (may be stale)" : ""));
-  if (node.perms_change.commit.id != node.value_change.commit.id) {
-    write_line(context.out, node.perms_change.commit, labels, node.path + " permissions " + perms);
+  write_blame_line(context.out, node.value_change, labels,
+                   node.path + " = " + display_value(node.value) +
+                       (may_be_stale ? " (may be stale)" : "") + describe_overwritten(lost));
+  if (node.perms_change.id != node.value_change.id) {
+    write_blame_line(context.out, node.perms_change, labels,
+                     node.path + " permissions " + perms + describe_overwritten(lost_by_perms));
   }
+  return {};
 }
 
 /// Returns the range in which expired history may hide the last change of one of `nodes`.
-reader::ChainQuery blamed_range(const std::vector<reader::BlamedNode>& nodes) {
-  reader::ChainQuery range{.after_seq = ~Seq{0}};
+reader::ChainQuery blamed_range(const std::vector<reader::BlamedNode>& nodes, Seq newest) {
+  reader::ChainQuery range{.after_seq = ~Seq{0}, .up_to_seq = newest};
   for (const reader::BlamedNode& node : nodes) {
-    for (const auto* const commit : {&node.value_change.commit, &node.perms_change.commit}) {
+    for (const auto* const commit : {&node.value_change, &node.perms_change}) {
       range.after_seq =
           std::min(range.after_seq, commit->message.newest_seq() - (commit->is_boundary() ? 1 : 0));
     }
@@ -83,28 +104,19 @@ reader::ChainQuery blamed_range(const std::vector<reader::BlamedNode>& nodes) {
 int run(Context& context, const BlameOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto head = repository->main_head();
-  if (!head) return report(context, head.error());
-  const auto resolved = resolve_path(*repository, *head, options.path);
-  if (!resolved) return report(context, resolved.error());
-  const auto tree = tree_at(*repository, *head, *resolved);
-  if (!tree) return report(context, tree.error());
-  const auto stale = warn_if_stale(*tree, resolved->path);
-  if (!stale) return report(context, stale.error());
-  const auto node = tree->find(resolved->path);
-  if (!node) return report(context, node.error());
-  if (!*node) {
-    std::string hint = vm_path_hint(*repository, options.path);
-    if (hint.empty()) hint = "; run 'vxs log " + options.path + "' to see whether it was removed";
-    return report(context,
-                  not_found("cannot blame " + options.path + ": path does not exist" + hint));
-  }
-  const auto nodes = reader::blame(*repository, *head, resolved->path);
+  const auto found =
+      find_past_node(*repository, options.path, options.revision, IfDestroyed::kUseLastState);
+  if (!found) return report(context, found.error());
+  const auto nodes = reader::blame(*repository, found->commit, found->path);
   if (!nodes) return report(context, nodes.error());
   reader::VmLabels labels(*repository);
-  for (const reader::BlamedNode& node : *nodes)
-    print(context, labels, node, stale->covers(node.path));
-  const auto noted = note_expired(context, *repository, blamed_range(*nodes));
+  for (const reader::BlamedNode& node : *nodes) {
+    const auto printed = print(context, labels, node, found->stale.covers(node.path));
+    if (!printed) return report(context, printed.error());
+  }
+  const auto head = reader::read_commit_head(*repository, found->commit);
+  if (!head) return report(context, head.error());
+  const auto noted = note_expired(context, *repository, blamed_range(*nodes, head->seq));
   return noted ? kExitOk : report(context, noted.error());
 }
 
@@ -114,8 +126,10 @@ Command blame_command() {
   Command command("blame", "Show who last changed each node in a subtree");
   BlameOptions& options = command.runs<BlameOptions>(run);
   command.add("PATH", &options.path, "Xenstore path").required();
+  add_at_option(command, options.revision);
   command.use_pager();
-  command.examples = {"vxs blame /local/domain/0/backend/vif/1/0", "vxs blame web1:memory/target"};
+  command.examples = {"vxs blame /local/domain/0/backend/vif/1/0",
+                      "vxs blame web1:memory/target --at 1h"};
   return command;
 }
 

@@ -1,4 +1,4 @@
-// The commands of vxs. NAME_command() is defined in NAME.cc.
+// The commands of vxs. NAME_command() is defined in NAME.cc, and read_command() in ls.cc.
 #pragma once
 
 #include <vector>
@@ -7,10 +7,7 @@
 
 namespace vxs::tools {
 
-Command activity_command();
-Command at_command();
 Command blame_command();
-Command conflicts_command();
 Command diff_command();
 Command export_command();
 Command fleet_command();
@@ -20,15 +17,15 @@ Command import_command();
 Command ingest_command();
 Command lock_command();
 Command log_command();
+Command ls_command();
 Command metrics_command();
-Command names_command();
 Command path_command();
 Command pin_command();
 Command quota_command();
+Command read_command();
 Command redact_command();
 Command report_command();
 Command restore_command();
-Command retention_command();
 Command show_command();
 Command status_command();
 Command top_command();
@@ -41,15 +38,14 @@ Command why_command();
 /// Returns the commands in the order in which `vxs help` lists them.
 [[nodiscard]] inline std::vector<CommandGroup> all_commands() {
   return {
-      {"Diagnose VMs", {vms_command, names_command, why_command, report_command, ingest_command}},
+      {"Diagnose VMs", {vms_command, why_command, report_command, ingest_command}},
       {"Browse the history",
-       {log_command, show_command, diff_command, blame_command, at_command, top_command,
-        activity_command, conflicts_command, path_command, git_command, web_command}},
+       {log_command, show_command, diff_command, blame_command, ls_command, read_command,
+        top_command, path_command, git_command, web_command}},
       {"Work with the live store", {wait_command, watches_command, restore_command, lock_command}},
       {"Monitor the daemon", {status_command, quota_command, metrics_command, fleet_command}},
       {"Manage the history and journal",
-       {pin_command, retention_command, redact_command, fsck_command, export_command,
-        import_command}},
+       {pin_command, redact_command, fsck_command, export_command, import_command}},
   };
 }
 

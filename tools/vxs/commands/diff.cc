@@ -3,13 +3,16 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/diff_starts.hh"
 #include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/commits/transaction.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -33,7 +36,7 @@ Result<store::ObjectId> commit_at_or_oldest(const reader::Repository& repository
                                             const std::string& revision) {
   const auto commit = commit_at(repository, revision);
   if (commit || commit.error().kind != Error::Kind::kNotFound) return commit;
-  const auto parsed = reader::parse_simple_revision(revision);
+  const auto parsed = reader::parse_revision(repository, revision);
   if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return commit;
   const auto oldest = VXS_TRY(reader::oldest_commit(repository));
   if (parsed->to_us >= oldest.time_us && !repository.shallow().empty()) return commit;  // A hole.
@@ -65,6 +68,40 @@ Result<DiffOptions> expand_operands(const reader::Repository& repository, DiffOp
   if (options.from.empty()) options.from = "HEAD";
   if (options.to.empty()) options.to = "HEAD";
   return options;
+}
+
+/// Reports the lost updates at or below `path` between two commits. The trees cannot show them.
+Result<void> note_overwrites(Context& context, const reader::Repository& repository,
+                             const store::ObjectId& from, const store::ObjectId& to,
+                             const std::string& path) {
+  constexpr std::size_t kMaxNotes = 10;
+  context.out.flush();
+  if (!context.out.is_open()) return {};
+  const auto first = VXS_TRY(reader::read_commit_head(repository, from));
+  const auto last = VXS_TRY(reader::read_commit_head(repository, to));
+  reader::LogFilter filter;
+  filter.after_seq = std::min(first.seq, last.seq);
+  filter.up_to_seq = std::max(first.seq, last.seq);
+  filter.only_overwrites = true;
+  reader::VmLabels labels(repository);
+  std::size_t count = 0;
+  Result<std::vector<Collision>> lost;
+  const auto head = VXS_TRY(repository.main_head());
+  VXS_TRY(reader::walk_log(repository, head, filter, [&](const reader::HistoryCommit& commit) {
+    lost = find_overwritten(commit, labels);
+    if (!lost) return false;
+    for (const Collision& collision : *lost) {
+      if (path != "/" && !(collision.path + '/').starts_with(path + '/')) continue;
+      if (++count > kMaxNotes) return false;
+      print_error(fmt::format("note: #{} by {} overwrote {}: {}", commit.seq(),
+                              commit_client(commit, labels), collision.describe(),
+                              labels.path(commit, collision.path)));
+    }
+    return true;
+  }));
+  VXS_TRY(lost);
+  if (count > kMaxNotes) print_error("note: run 'vxs log --overwrites' to list the others");
+  return {};
 }
 
 int run(Context& context, const DiffOptions& raw_options) {
@@ -106,7 +143,9 @@ int run(Context& context, const DiffOptions& raw_options) {
     context.out.end_of_item();
     return context.out.is_open();
   });
-  return result ? kExitOk : report(context, result.error());
+  if (!result) return report(context, result.error());
+  const auto noted = note_overwrites(context, *repository, *older, *newer, path);
+  return noted ? kExitOk : report(context, noted.error());
 }
 
 }  // namespace

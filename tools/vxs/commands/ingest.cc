@@ -210,7 +210,7 @@ void print_ingested(Output& out, const std::string& path, const ingest::IngestRe
                       : "It begins after the start of the daemon, so older nodes are missing.\n");
   }
   out.write("\nNext:\n");
-  for (const char* command : {"why", "vms", is_dump ? "at HEAD ls /" : "log", "web"}) {
+  for (const char* command : {"why", "vms", is_dump ? "ls" : "log", "web"}) {
     out.write(fmt::format("  vxs --repository {} {}\n", shell_word(path), command));
   }
 }

@@ -2,6 +2,7 @@
 #include "store/history/reader/path_trace.hh"
 
 #include "store/history/reader/revision_lookup.hh"
+#include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/output/json.hh"
@@ -54,7 +55,7 @@ Command path_command() {
       "not exist, prints the location that it would have and exits with status 1.");
   PathOptions& options = command.runs<PathOptions>(run);
   command.add("PATH", &options.path, "Node to locate").required();
-  command.add("--at", &options.revision, "Use this revision (default: HEAD)").takes("REV");
+  add_at_option(command, options.revision);
   command.examples = {"vxs path web1:name", "vxs git show main:$(vxs path /tool/a)"};
   return command;
 }

@@ -60,8 +60,7 @@ Result<std::vector<RecentRefusal>> recent_refusals(const reader::Repository& rep
   });
   reader::VmLabels labels(repository);
   std::vector<RecentRefusal> refusals;
-  VXS_TRY(reader::walk_log(repository, head, filter, [&](const reader::LogEntry& entry) {
-    const reader::HistoryCommit& commit = entry.commit;
+  VXS_TRY(reader::walk_log(repository, head, filter, [&](const reader::HistoryCommit& commit) {
     const std::string_view event = commit.domain_event();
     if (const auto refusal = store::parse_refusal(event)) {
       refusals.push_back({.refusal = *refusal,

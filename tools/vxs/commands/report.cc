@@ -151,8 +151,8 @@ class Report {
     VXS_TRY(set_range(repository, options_.since, "", filter));
     reader::VmLabels labels(repository);
     std::uint64_t commits = 0;
-    return reader::walk_log(repository, head, filter, [&](const auto& entry) {
-      write_commit(entry.commit, labels);
+    return reader::walk_log(repository, head, filter, [&](const auto& commit) {
+      write_commit(commit, labels);
       return !options_.since.empty() || ++commits < kDefaultMaxCommits;
     });
   }
@@ -162,7 +162,7 @@ class Report {
     for (const auto& [key, name, text] : commit.trailers()) {
       using enum store::TrailerKey;
       if (key == kRequest) requests.push_back(hide_value(text));
-      if (key == kDomainEvent || key == kConflictsWith)
+      if (key == kDomainEvent || key == kConflictsWith || key == kOverwrote)
         requests.push_back(fmt::format("{}: {}", name, text));
     }
     const std::string author = commit_author(commit, labels);

@@ -453,7 +453,27 @@ struct RestoreSource {
   std::size_t ancestor_count = 0;
   AffectedDomains domains;
   LaterWriters writers;
+  std::vector<std::string> kept;  ///< the subtrees that were created after the revision
 };
+
+/// Returns the roots of the subtrees below `path` that only `head_tree` has.
+Result<std::vector<std::string>> find_later_subtrees(const reader::TreeView& old_tree,
+                                                     const reader::TreeView& head_tree,
+                                                     const std::string& path) {
+  std::vector<std::string> roots;
+  VXS_TRY(reader::diff_trees(old_tree, head_tree, path, [&](const reader::NodeChange& change) {
+    const bool is_below_root = !roots.empty() && change.path.starts_with(roots.back() + '/');
+    if (change.created && !change.removed && !is_below_root) roots.push_back(change.path);
+    return true;
+  }));
+  return roots;
+}
+
+void print_kept(const std::vector<std::string>& kept) {
+  if (kept.empty()) return;
+  std::cerr << "vxs: nodes that were created after that revision are kept; to remove them, run:\n";
+  for (const std::string& path : kept) std::cerr << "    xenstore-rm " << printable(path) << '\n';
+}
 
 Result<RestoreSource> read_source(const Context& context, const RestoreOptions& options,
                                   bool is_first_attempt) {
@@ -482,8 +502,15 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
   auto writers = VXS_TRY(LaterWriters::read(repository, head, target.path, old_commit.seq));
   auto domains =
       VXS_TRY(read_domains(*nodes, tree, reader::TreeView(repository, head_commit.tree)));
+  // The nodes of a later domain with the same domid are not offered for removal.
+  auto kept = VXS_TRY(find_later_subtrees(tree, {repository, head_commit.tree}, target.path));
+  std::erase_if(kept, [&](const std::string& path) {
+    return std::ranges::any_of(store::guests_in_path(path), [&](DomId domid) {
+      return domains.contains(domid) && !domains.at(domid).refusal.empty();
+    });
+  });
   return RestoreSource{*std::move(nodes), old_reader.ancestor_count(), std::move(domains),
-                       std::move(writers)};
+                       std::move(writers), std::move(kept)};
 }
 
 /// Makes one attempt to restore the nodes. Returns the exit code, or nullopt after a conflict.
@@ -508,9 +535,11 @@ Result<std::optional<int>> try_restore(Context& context, const RestoreOptions& o
   }
   print_steps(context, steps, should_apply);
   for (const std::string& message : skipped) std::cerr << "vxs: " << printable(message) << '\n';
+  print_kept(source.kept);
   if (steps.empty()) {
-    std::cerr << (skipped.empty() ? "nothing to restore: the nodes already match that revision\n"
-                                  : "nothing else to restore\n");
+    std::cerr << (skipped.empty() && source.kept.empty()
+                      ? "nothing to restore: the nodes already match that revision\n"
+                      : "nothing else to restore\n");
   } else if (refused_count != 0 && !options.force) {
     std::cerr << "vxs: nothing was changed because "
               << plural(static_cast<std::uint64_t>(refused_count), "node was", "nodes were")
@@ -571,7 +600,7 @@ Command restore_command() {
       "restore",
       "Restore nodes and their permissions from the history\n\n"
       "Restores PATH and its descendants in one transaction. Nodes created after the revision are "
-      "kept. Without --apply, only prints the changes.\n\n"
+      "kept and listed. Without --apply, only prints the changes.\n\n"
       "Undoes one client's changes: the first client to change PATH after the revision. To protect "
       "other work, refuses nodes that a second client has changed, that a driver uses, that carry "
       "requests to a VM, that belonged to a destroyed domain or a reused domid, or whose value is "

@@ -5,6 +5,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -17,11 +18,13 @@
 #include "store/base/version.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commands/status_history.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/health/health_snapshot.hh"
 #include "tools/vxs/health/problems.hh"
+#include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 #include "tools/vxs/output/permission.hh"
 
@@ -256,10 +259,19 @@ class SummaryWriter {
         fmt::format("{}, {}, {}", count(daemon.connections, "connection"),
                     daemon.watches ? plural(*daemon.watches, "watch", "watches") : "? watches",
                     count(daemon.open_transactions, "open transaction")));
+    if (daemon.oldest_transaction_ms) {
+      row("", fmt::format(
+                  "oldest transaction open for {}; see 'vxs top transactions'",
+                  format_elapsed(static_cast<std::int64_t>(*daemon.oldest_transaction_ms * 1000))));
+    }
     row("since start",
         fmt::format("{}, {}, {}, {}", count(daemon.requests, "request"),
                     count(daemon.commits, "change"), count(daemon.conflicts, "conflict"),
                     count(daemon.rejected_writes, "rejected write")));
+    if (daemon.unrecorded_transactions.value_or(0) != 0) {
+      row("", count(daemon.unrecorded_transactions, "failed transaction") +
+                  " not recorded: low journal space");
+    }
     row("journal", fmt::format("{} of {} in {}", size(daemon.journal_bytes),
                                size(daemon.journal_limit_bytes), health_.journal_dir));
     row("history",
@@ -305,6 +317,36 @@ std::vector<Problem> find_all_problems(const HealthSnapshot& health) {
   return problems;
 }
 
+/// Whether --repository selected a history to which this host's problems do not apply.
+bool is_copy_of_history(const HealthSnapshot& health) {
+  const std::string own(health.daemon ? health.daemon->history_repository.value_or("") : "");
+  std::error_code ignored;
+  return !health.location.is_own_history &&
+         !std::filesystem::equivalent(own, health.location.history_dir, ignored);
+}
+
+Result<void> write_copy_summary(Context& context, const HistoryFiles& history) {
+  const auto repository = VXS_TRY(open_history(context));
+  const auto oldest = VXS_TRY(reader::oldest_commit(repository));
+  const auto source = VXS_TRY(reader::history_source(repository));
+  const auto describe = [&](Seq seq, std::int64_t time_us) {
+    return fmt::format("#{}{}", seq,
+                       source.has_times() ? " at " + reader::format_local_time(time_us) : "");
+  };
+  const auto row = [&](std::string_view name, const std::string& text) {
+    context.out.write(Colour::kBold, fmt::format("{:<13}", name));
+    context.out.write(text + '\n');
+  };
+  row("history",
+      fmt::format("{} in {}", source.is_ingested() ? "ingested" : "a copy", history.repository));
+  row("first change", describe(oldest.seq, oldest.time_us) +
+                          (oldest.is_boundary ? "; older history has expired" : ""));
+  row("last change", describe(history.seq, history.time_us));
+  row("size", format_size(history.size_bytes));
+  row("", "Omit --repository for the status of this host.");
+  return {};
+}
+
 Json problems_json(const std::vector<Problem>& problems) {
   Json list = Json::array();
   for (const Problem& problem : problems) {
@@ -321,6 +363,10 @@ Json problems_json(const std::vector<Problem>& problems) {
 }  // namespace
 
 int run(Context& context, const StatusOptions& options) {
+  if (options.history) {
+    const auto printed = print_history_status(context);
+    return printed ? kExitOk : report(context, printed.error());
+  }
   const auto health = take_health_snapshot(context.common);
   if (!health) return report(context, health.error());
   const auto& daemon = health->daemon;
@@ -328,6 +374,12 @@ int run(Context& context, const StatusOptions& options) {
     error.message = with_permission_hint(std::move(error.message));
     return error;
   });
+  if (!context.common.repository.empty() && is_copy_of_history(*health) && !context.json() &&
+      !options.all) {
+    const auto written = history.and_then(
+        [&](const HistoryFiles& files) { return write_copy_summary(context, files); });
+    return written ? kExitOk : report(context, written.error());
+  }
   const auto problems = find_all_problems(*health);
   const auto ha_member = health->ha_store ? health->ha_store->replicator : std::nullopt;
   const auto& replicator = health->replicator;
@@ -369,8 +421,12 @@ Command status_command() {
       "and history. Exits with status 1 if a problem is critical.");
   StatusOptions& options = command.runs<StatusOptions>(run);
   command.add("--all", &options.all, "Show every problem and every status field");
+  command
+      .add("--history", &options.history,
+           "Show the history's reach, size, growth, limits, holes and pinned periods")
+      .excludes("--all");
   command.uses_pager = [&options] { return options.all; };
-  command.examples = {"vxs status", "vxs status --all --json"};
+  command.examples = {"vxs status", "vxs status --history", "vxs status --all --json"};
   return command;
 }
 

@@ -6,7 +6,8 @@
 namespace vxs::tools {
 
 struct StatusOptions {
-  bool all = false;  ///< print every problem and every status field
+  bool all = false;      ///< print every problem and every status field
+  bool history = false;  ///< print only the reach, size and limits of the history
 };
 
 /// Returns the exit code.

@@ -71,36 +71,40 @@ void write_activity_table(Output& out, const std::vector<client::ClientActivity>
 
 }  // namespace
 
-bool print_top_requests(Context& context, std::uint64_t limit) {
-  if (!context.common.repository.empty()) return false;
-  const auto location = resolve_location(context.common);
-  if (!location) return false;
-  auto clients = client::query_client_activity(location->socket);
-  if (!clients) {
-    if (client::is_unresponsive_error(clients.error())) {
-      print_error("warning: cannot show the request counters: " + clients.error().message);
+Result<void> print_top_requests(Context& context, const AuthorFilter& author, std::uint64_t limit) {
+  if (!context.common.repository.empty())
+    return invalid("cannot show requests with --repository: only the running daemon counts them");
+  const auto location = VXS_TRY(resolve_location(context.common));
+  auto clients = VXS_TRY(client::query_client_activity(location.socket));
+  if (!author.selects_all()) {
+    auto all = std::exchange(clients, {});
+    const std::vector<std::string> names = activity_labels(location.socket, all);
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      if (author.matches(names[i], static_cast<DomId>(all[i].domid)))
+        clients.push_back(std::move(all[i]));
     }
-    return false;
+    if (clients.empty())
+      return not_found("no matching clients; the daemon counts requests by command and by domain");
   }
-  const std::size_t client_count = clients->size();
+  const std::size_t client_count = clients.size();
   double rate = 0;
-  for (const client::ClientActivity& client : *clients) rate += client.requests_per_second;
-  std::ranges::stable_sort(*clients, [](const auto& a, const auto& b) {
+  for (const client::ClientActivity& client : clients) rate += client.requests_per_second;
+  std::ranges::stable_sort(clients, [](const auto& a, const auto& b) {
     return std::tie(a.requests_per_second, a.requests) >
            std::tie(b.requests_per_second, b.requests);
   });
-  if (limit != 0 && client_count > limit) clients->resize(limit);
-  const std::vector<std::string> labels = activity_labels(location->socket, *clients);
+  if (limit != 0 && client_count > limit) clients.resize(limit);
+  const std::vector<std::string> labels = activity_labels(location.socket, clients);
   if (context.json()) {
     for (std::size_t i = 0; i < labels.size(); ++i) {
-      context.out.write(json_line("client", activity_json((*clients)[i], labels[i])));
+      context.out.write(json_line("client", activity_json(clients[i], labels[i])));
     }
-    return true;
+    return {};
   }
   context.out.write(fmt::format("{:.1f} requests/s now from {}; totals since the daemon started\n",
                                 rate, plural(client_count, "client")));
-  write_activity_table(context.out, *clients, labels);
-  return true;
+  write_activity_table(context.out, clients, labels);
+  return {};
 }
 
 }  // namespace vxs::tools

@@ -14,7 +14,9 @@
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
+#include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commands/vm_names.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/since.hh"
@@ -78,9 +80,14 @@ class VmLister {
     const auto since = VXS_TRY(parse_since(repository_, options_.since));
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     if (reader::looks_like_uuid(options_.vm)) {
-      by_uuid_ =
+      instances_ =
           VXS_TRY(reader::find_vms_by_uuid(repository_, investigator_.head().id, options_.vm));
-      for (const reader::DomainInstance& vm : by_uuid_) query.domids.insert(vm.domid);
+      for (const reader::DomainInstance& vm : instances_) query.domids.insert(vm.domid);
+    } else if (options_.vm.find_first_of("@#\"") != std::string::npos ||
+               options_.vm.ends_with(store::kEllipsis)) {
+      const auto vm = VXS_TRY(reader::find_vm(repository_, investigator_.head().id, options_.vm));
+      instances_ = {vm};
+      query.domids = {vm.domid};
     } else if (const auto domid = domid_in_argument(options_.vm)) {
       query.domids = {*domid};
     } else if (options_.orphans) {
@@ -98,6 +105,7 @@ class VmLister {
     if (lists_all && !is_full()) VXS_TRY(print_unclaimed_orphans());
     const reader::ChainQuery searched{
         .after_seq = std::max(since.seq, is_full() ? listed_after_seq_ : 0),
+        .up_to_seq = investigator_.head().seq,
         .since_us = since.time_us};
     if (count_ != 0) return note_expired(context_, repository_, searched);
     if (options_.orphans && options_.vm.empty()) return not_found("no orphaned nodes");
@@ -111,8 +119,8 @@ class VmLister {
 
   [[nodiscard]] bool matches(const Instance& instance) const {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
-    if (!by_uuid_.empty()) {
-      return std::ranges::any_of(by_uuid_, [&](const reader::DomainInstance& found) {
+    if (!instances_.empty()) {
+      return std::ranges::any_of(instances_, [&](const reader::DomainInstance& found) {
         return found.domid == vm.domid && instance.first_seq <= found.to_seq &&
                found.from_seq < instance.end_seq && instance.first_seq != found.to_seq;
       });
@@ -258,8 +266,8 @@ class VmLister {
   const reader::Repository& repository_;
   const Investigator& investigator_;
   reader::TreeView tree_;
-  std::vector<reader::DomainInstance> by_uuid_;  ///< Empty unless the VM was given by its UUID.
-  std::optional<std::vector<Orphan>> orphans_;   ///< Those not yet listed; loaded on demand.
+  std::vector<reader::DomainInstance> instances_;  ///< Empty for a plain name or domid.
+  std::optional<std::vector<Orphan>> orphans_;     ///< Those not yet listed; loaded on demand.
   std::uint64_t count_ = 0;
   Seq listed_after_seq_ = 0;         ///< No listed VM started earlier.
   std::optional<std::string> date_;  ///< Of the previous row.
@@ -271,7 +279,14 @@ int run(Context& context, const VmsOptions& options) {
   bool is_current = false;
   const auto repository = open_history(context, &is_current);
   if (!repository) return report(context, repository.error());
-  const auto investigator = Investigator::open(context.common, *repository, is_current);
+  if (options.names) {
+    const auto printed = find_revision(*repository, options.at.empty() ? "HEAD" : options.at)
+                             .and_then([&](const store::ObjectId& newest) {
+                               return print_vm_names(context, *repository, newest, options.limit);
+                             });
+    return printed ? kExitOk : report(context, printed.error());
+  }
+  const auto investigator = Investigator::open(context.common, *repository, is_current, options.at);
   if (!investigator) return report(context, investigator.error());
   const auto result = VmLister(context, options, *repository, *investigator).run();
   return result ? kExitOk : report(context, result.error());
@@ -287,8 +302,13 @@ Command vms_command() {
   command.add("VM", &options.vm, "List only the instances of this VM");
   command.add("--since", &options.since, "List only VMs that existed after this revision")
       .takes("REV");
+  add_at_option(command, options.at);
   command.add("-n,--limit", &options.limit, "List at most COUNT VMs (0: all)").takes("COUNT");
   command.add("--orphans", &options.orphans, "List the nodes that destroyed VMs have left behind");
+  command.add("--names", &options.names, "Print each name once, existing VMs first; this is faster")
+      .excludes("VM")
+      .excludes("--since")
+      .excludes("--orphans");
   command.use_pager();
   command.examples = {"vxs vms --since today", "vxs vms web1", "vxs vms --orphans"};
   return command;

@@ -10,9 +10,10 @@ namespace vxs::tools {
 
 struct VmsOptions {
   std::string vm;  ///< default: all VMs
-  std::string since;
+  std::string since, at;
   std::uint64_t limit = 0;  ///< 0: no limit
   bool orphans = false;     ///< list only VMs with orphaned nodes
+  bool names = false;       ///< print only the names
 };
 
 /// Returns the exit code.

@@ -1,24 +1,36 @@
-// `vxs watches`: lists the clients that watch a node.
+// `vxs watches`: lists the watches of the running daemon, or those in the history.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "daemon/client/query/open_store.hh"
 #include "daemon/client/query/queries.hh"
 #include "store/base/result.hh"
+#include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
+#include "store/history/reader/watches.hh"
+#include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
+#include "tools/vxs/commits/matching_watches.hh"
+#include "tools/vxs/commits/watch_matcher.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/expired.hh"
 #include "tools/vxs/context/live_store.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
+#include "tools/vxs/selection/author_filter.hh"
 
 namespace vxs::tools {
 namespace {
 
+constexpr std::string_view kEndedWatchesHint = "; use --all to include those that have ended";
+
 struct WatchesOptions {
-  std::string path;
+  std::string path, author, revision;
+  bool all = false;
 };
 
 /// Returns the display name of the client, such as "xl[812]", "web1 (dom7)" or "dom0 kernel".
@@ -65,7 +77,7 @@ Json watcher_json(const client::Watcher& watcher, const std::string& name) {
   return json;
 }
 
-int run(Context& context, const WatchesOptions& options) {
+int list_live_watches(Context& context, const WatchesOptions& options) {
   const auto location = resolve_location(context.common);
   if (!location) return report(context, location.error());
   const auto target = parse_live_path(options.path);
@@ -84,7 +96,8 @@ int run(Context& context, const WatchesOptions& options) {
   auto watchers = client::query_watchers(location->socket, path);
   if (!watchers) return report(context, watchers.error());
   if (watchers->empty()) {
-    return report(context, {Error::Kind::kNotFound, 0, "no watches match " + path});
+    return report(context, {Error::Kind::kNotFound, 0,
+                            "no watches match " + path + std::string(kEndedWatchesHint)});
   }
   if (!context.json()) {
     TerminalLine(context.out)
@@ -108,18 +121,197 @@ int run(Context& context, const WatchesOptions& options) {
   return kExitOk;
 }
 
+/// Returns how a watch ended. "unknown" means that the history lost track of it.
+std::string_view watch_end_reason(const reader::WatchPeriod::End& end) {
+  switch (end.cause) {
+    case store::WatchEvent::Kind::kUnwatch:
+      return "removed";
+    case store::WatchEvent::Kind::kClose:
+    case store::WatchEvent::Kind::kRelease:
+      return "closed";
+    default:
+      return "unknown";
+  }
+}
+
+/// Selects and prints watches from the history.
+class RecordedWatchList {
+ public:
+  /// An empty path selects all watches.
+  RecordedWatchList(WatchFormatter& formatter, ResolvedPath path, AuthorFilter author)
+      : formatter_(formatter), path_(std::move(path)), author_(std::move(author)) {}
+
+  void add(const reader::WatchPeriod& period) {
+    const store::WatchEvent& event = period.start;
+    if (event.seq > path_.vm.to_seq || (period.end && period.end->seq < path_.vm.from_seq)) return;
+    if (event.is_watch() && !has_path(event)) return;
+    if (event.kind != store::WatchEvent::Kind::kLost && !has_author(event)) {
+      has_unknown_client_ |= event.client.command == store::kUnknownWatcher;
+    } else if (event.is_watch()) {
+      periods_.push_back(period);
+    } else if (std::string note = formatter_.omission(event); !note.empty()) {
+      notes_.push_back(std::move(note));
+    }
+  }
+
+  [[nodiscard]] bool empty() const noexcept { return periods_.empty(); }
+
+  void print(Context& context, bool with_ends) {
+    std::ranges::stable_sort(periods_, {}, [](const auto& period) { return period.start.seq; });
+    if (context.json()) {
+      for (const auto& period : periods_) print_json(context.out, period);
+    } else if (!empty()) {
+      print_table(context.out, with_ends);
+    }
+    if (has_unknown_client_ && empty()) {
+      notes_.emplace_back("the clients of some watches were not recorded; see --by unknown");
+    }
+    context.out.flush();
+    for (const std::string& note : notes_) {
+      if (context.json()) {
+        context.out.write(json_line("watch_note", {{"message", note}}));
+      } else {
+        print_error("note: " + note);
+      }
+    }
+  }
+
+ private:
+  [[nodiscard]] bool has_path(const store::WatchEvent& watch) const {
+    return path_.path.empty() || watch_covers(watch, path_.path) ||
+           watch_is_within(watch, path_.path);
+  }
+
+  [[nodiscard]] bool has_author(const store::WatchEvent& event) {
+    const store::WatchClient& client = event.client;
+    return author_.selects_all() ||
+           author_.matches(formatter_.client(event), client.domid, event.seq) ||
+           (!client.tool.empty() && author_.matches(client.tool, client.domid, event.seq));
+  }
+
+  void print_json(Output& out, const reader::WatchPeriod& period) {
+    const auto& end = period.end;
+    Json json = formatter_.json(period.start);
+    json["end_seq"] = end ? Json(end->seq) : Json();
+    json["end_time"] = end ? Json(reader::format_utc_time(end->time_us)) : Json();
+    json["end_reason"] = end ? Json(watch_end_reason(*end)) : Json();
+    out.write(json_line("recorded_watch", json));
+  }
+
+  void print_table(Output& out, bool with_ends) {
+    struct Row {
+      std::string client, from, until, path;
+    };
+    std::vector<Row> rows{{"CLIENT", "FROM", "UNTIL", "PATH"}};
+    const auto revision = [](Seq seq, bool is_exact) {
+      return fmt::format("#{}{}", seq, is_exact ? "" : "?");
+    };
+    for (const auto& [watch, end] : periods_) {
+      rows.push_back({escape_line_breaks(formatter_.client(watch)),
+                      revision(watch.seq, watch.kind == store::WatchEvent::Kind::kWatch),
+                      end ? revision(end->seq, watch_end_reason(*end) != "unknown") : "-",
+                      WatchFormatter::path(watch)});
+    }
+    for (const auto column : {&Row::client, &Row::from, &Row::until}) {
+      std::size_t width = 0;
+      for (const Row& row : rows) width = std::max(width, (row.*column).size());
+      for (Row& row : rows) (row.*column).resize(width + 2, ' ');
+    }
+    for (const Row& row : rows) {
+      const bool is_heading = &row == rows.data();
+      out.write(is_heading ? Colour::kBold : Colour::kCyan, row.client);
+      out.write(is_heading ? Colour::kBold : Colour::kYellow,
+                with_ends ? row.from + row.until : row.from);
+      out.write(is_heading ? Colour::kBold : Colour::kNone, row.path);
+      out.write("\n");
+    }
+  }
+
+  WatchFormatter& formatter_;
+  const ResolvedPath path_;
+  const AuthorFilter author_;
+  std::vector<reader::WatchPeriod> periods_;
+  std::vector<std::string> notes_;
+  bool has_unknown_client_ = false;
+};
+
+/// Adds the watches at `revision`, which resolved to `commit`. Returns false if none were recorded.
+Result<bool> add_watches_at(RecordedWatchList& list, const reader::Repository& repository,
+                            const reader::Revision& revision, const reader::HistoryCommit& commit) {
+  // Watches also change between commits.
+  reader::WatchPoint point{commit.message.newest_seq()};
+  if (revision.kind == reader::Revision::Kind::kHead) point = {};
+  if (revision.kind == reader::Revision::Kind::kSeq) point.seq = revision.seq;
+  if (revision.kind == reader::Revision::Kind::kTime) point.time_us = revision.to_us;
+  const auto head = VXS_TRY(repository.main_head());
+  const auto events = VXS_TRY(reader::read_watches_at(repository, head, point));
+  if (!events) return false;
+  for (const store::WatchEvent& event : *events) list.add({event});
+  return true;
+}
+
+Result<void> list_recorded_watches(Context& context, const WatchesOptions& options) {
+  const auto repository = VXS_TRY(open_history(context));
+  const bool has_revision = !options.revision.empty();
+  const auto revision =
+      VXS_TRY(reader::parse_revision(repository, has_revision ? options.revision : "HEAD"));
+  const auto id = VXS_TRY(reader::resolve_revision(repository, revision));
+  const auto commit = VXS_TRY(reader::read_commit(repository, id));
+  auto path =
+      VXS_TRY(options.path.empty() ? ResolvedPath{} : resolve_path(repository, id, options.path));
+  auto author = VXS_TRY(AuthorFilter::resolve(repository, options.author));
+  reader::VmLabels labels(repository);
+  WatchFormatter formatter(commit, labels);
+  RecordedWatchList list(formatter, std::move(path), std::move(author));
+  const bool all = options.all || (!options.author.empty() && !has_revision);
+  const auto add = [&](const reader::WatchPeriod& period) { list.add(period); };
+  const bool is_recorded = VXS_TRY(all ? reader::walk_watches(repository, id, add)
+                                       : add_watches_at(list, repository, revision, commit));
+  if (!is_recorded) {
+    return not_found(fmt::format("cannot list watches: they were not recorded {}",
+                                 has_revision ? "at this revision" : "in this history"));
+  }
+  list.print(context, all);
+  if (!list.empty()) return all ? note_expired(context, repository, {}) : Result<void>{};
+  std::string message = "no matching watches";
+  if (!options.path.empty()) {
+    const std::string hint = vm_path_hint(repository, options.path);
+    if (!hint.empty()) return not_found(message + " on the path " + options.path + hint);
+  }
+  if (!has_revision && !repository.trusts_index()) {
+    message += fmt::format(" up to #{}, where this copy ends", commit.message.newest_seq());
+  }
+  if (all) return no_results(repository, {}, message);
+  return not_found(message.append(has_revision ? " at this revision" : kEndedWatchesHint));
+}
+
+int run(Context& context, const WatchesOptions& options) {
+  if (!options.path.empty() && options.author.empty() && options.revision.empty() && !options.all &&
+      context.common.repository.empty()) {
+    return list_live_watches(context, options);
+  }
+  const auto result = list_recorded_watches(context, options);
+  return result ? kExitOk : report(context, result.error());
+}
+
 }  // namespace
 
 Command watches_command() {
   Command command(
       "watches",
-      "List the clients that watch a node\n\n"
-      "Shows how many watch events were delivered, merged, coalesced or dropped on each connection "
-      "since the daemon started, and how many are unread.");
+      "List current and past watches\n\n"
+      "Shows each watch with its client and the revision at which it was registered. Without --at, "
+      "--by implies --all, so it also finds a client that has exited.\n\n"
+      "With only a PATH, queries the running daemon instead of the history, and shows how many "
+      "events were delivered, merged, coalesced or dropped on each connection.");
   WatchesOptions& options = command.runs<WatchesOptions>(run);
-  command.add("PATH", &options.path, "Watched node").required();
+  command.add("PATH", &options.path, "Show only watches that cover this node or are below it");
+  add_by_option(command, options.author);
+  add_at_option(command, options.revision);
+  command.add("-a,--all", &options.all, "Include watches that have ended").excludes("--at");
   command.use_pager();
-  command.examples = {"vxs watches web1:device/vif/0/state", "vxs watches @releaseDomain"};
+  command.examples = {"vxs watches web1:device/vif/0/state", "vxs watches --by xl",
+                      "vxs watches --all web1:device", "vxs watches @releaseDomain --at 83"};
   return command;
 }
 

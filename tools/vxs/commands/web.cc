@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "store/history/format/message_parts.hh"
+#include "store/history/git/commit_object.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/output/json.hh"
@@ -31,6 +33,21 @@ std::string local_hostname() {
   return name.data();
 }
 
+/// Returns the host that wrote the newest commit, or "" if the history does not name one.
+std::string recorded_hostname(const reader::Repository& repository) {
+  const auto head = repository.main_head();
+  if (!head) return {};
+  const std::string text = repository.object(*head, GIT_OBJECT_COMMIT).value_or("");
+  const auto commit = store::parse_commit(text);
+  return commit && commit->host != "unknown" ? store::sanitise_name(commit->host) : "";
+}
+
+/// Returns the host whose history the page shows. Fails if the history is unreadable.
+Result<std::string> displayed_hostname(const Context& context) {
+  const auto repository = VXS_TRY(open_history(context));
+  return context.common.repository.empty() ? local_hostname() : recorded_hostname(repository);
+}
+
 /// Returns the start of the command line for the vxs subprocesses that serve API requests. They
 /// inherit the global options of this process.
 std::vector<std::string> subprocess_args(const CommonOptions& common) {
@@ -48,12 +65,12 @@ std::string default_listen_address(const CommonOptions& common, const Location& 
   return common.repository.empty() ? location.runtime_dir + "/web.socket" : "127.0.0.1:0";
 }
 
-void print_instructions(Context& context, const web::Listener& listener, const std::string& token) {
+void print_instructions(Context& context, const web::Listener& listener, const std::string& host,
+                        const std::string& token) {
   const int port = listener.port == 0 ? kDefaultTunnelPort : listener.port;
   // The token goes in the URL fragment, which browsers do not send to the server.
-  const std::string url =
-      fmt::format("http://localhost:{}/#host={}{}&token={}", port, local_hostname(),
-                  context.common.repository.empty() ? "" : "&copy=1", token);
+  const std::string url = fmt::format("http://localhost:{}/#host={}{}&token={}", port, host,
+                                      context.common.repository.empty() ? "" : "&copy=1", token);
   const passwd* const user = ::getpwuid(::geteuid());
   const std::string ssh =
       fmt::format("ssh -CN -L {}:{} {}@{}", port,
@@ -77,7 +94,8 @@ int run(Context& context, const WebOptions& options) {
   if (!location) return report(context, location.error());
   // Fail before printing the URL if the history is unreadable, because the web UI could only show
   // that error.
-  if (const auto history = open_history(context); !history) return report(context, history.error());
+  const auto host = displayed_hostname(context);
+  if (!host) return report(context, host.error());
   const std::string listen_address =
       options.listen.empty() ? default_listen_address(context.common, *location) : options.listen;
   auto listener = web::listen_on(listen_address);
@@ -87,7 +105,7 @@ int run(Context& context, const WebOptions& options) {
   constexpr int kNiceIncrement = 10;
   (void)!::nice(kNiceIncrement);
   web::Server server(std::move(listener->socket), token, subprocess_args(context.common));
-  print_instructions(context, *listener, token);
+  print_instructions(context, *listener, *host, token);
   server.run();
   if (!listener->path.empty()) ::unlink(listener->path.c_str());
   return kExitOk;

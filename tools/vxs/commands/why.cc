@@ -14,6 +14,7 @@
 #include "store/base/plural.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/device_name.hh"
+#include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/expired.hh"
@@ -253,8 +254,7 @@ Command why_command() {
       .add("DEVICE", &options.device,
            "Show every step for one device (vif0, vif8.0, xvda) or device type (vbd)")
       .at_most(2);
-  command.add("--at", &options.at, "Answer as of this revision, ignoring later changes")
-      .takes("REV");
+  add_at_option(command, options.at);
   command
       .add("--since", &options.since,
            "Without a VM, include VMs that ended after this revision (default: the last day or the "

@@ -3,14 +3,13 @@
 #include <fmt/format.h>
 
 #include "protocol/escape.hh"
-#include "store/base/numbers.hh"
 #include "store/base/result.hh"
+#include "store/base/text.hh"
+#include "store/history/format/refusal.hh"
 #include "store/history/format/subject.hh"
-#include "store/history/reader/boundary.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commits/entry_summary.hh"
-#include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -26,44 +25,23 @@ void add_side(Json& json, const std::string& prefix, const std::optional<std::st
   json[prefix + "permissions"] = value ? Json(display_permissions(perms)) : Json();
 }
 
-/// Converts the process in a Connection: or Started-By: trailer. Returns null if there is none.
-Json process_json(std::string_view process) {
-  if (process.empty()) return {};
-  const auto number = [&](std::string_view key) {
-    return or_null(parse_integer<std::uint64_t>(store::process_field(process, key)));
-  };
-  return {{"host", or_null(store::process_field(process, "host"))},
-          {"pid", number("pid")},
-          {"uid", number("uid")},
-          {"login_uid", number("login")},
-          {"unit", or_null(store::process_field(process, "unit"))},
-          {"command", or_null(store::process_field(process, "command"))}};
-}
-
-bool has_expired(const reader::Repository& repository, const store::ConflictTrailer& cause) {
-  const auto range = reader::find_expired_record(repository, cause.seq.value_or(0));
-  return range && *range;
-}
-
-Json conflict_json(const reader::Repository& repository, const reader::HistoryCommit& commit) {
-  const auto cause = commit.message.conflict;
-  if (!cause) return {};
-  return {{"seq", or_null(cause->seq)},
-          {"domid", or_null(cause->domid)},
-          {"request", cause->request},
-          {"path", cause->path},
-          {"has_expired", has_expired(repository, *cause)}};
-}
-
 }  // namespace
 
-std::string describe_cause(const reader::HistoryCommit& failed, const store::ConflictTrailer& cause,
-                           reader::VmLabels& labels) {
-  const std::string text = fmt::format("{} {} conflicts with ", cause.request, cause.path);
-  if (!cause.seq) return text + "an unknown change from before a daemon restart";
-  return text + fmt::format("#{}{} by {}", *cause.seq,
-                            has_expired(labels.repository(), cause) ? " (expired)" : "",
-                            cause.domid ? labels.label(failed, *cause.domid) : "an unknown domain");
+std::string commit_client(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+  const reader::CommitConnection connection = reader::connection_of(commit);
+  if (connection.command.empty() || !reader::domain_of(commit))
+    return commit_author(commit, labels);
+  return escape_line_breaks(format_process(connection, commit.started_by()));
+}
+
+std::string short_commit_id(const reader::HistoryCommit& commit) {
+  return commit.id.hex().substr(0, kShortIdLength);
+}
+
+std::string_view change_subject(const reader::HistoryCommit& commit) {
+  const auto parts = split_once(commit.subject, ": ");
+  const bool has_prefix = commit.is_merge() && parts && parts->first.starts_with("merge ");
+  return has_prefix ? parts->second : std::string_view(commit.subject);
 }
 
 std::string format_process(const reader::CommitConnection& connection,
@@ -93,16 +71,17 @@ void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmL
     out.write(": " + summary.description);
     return;
   }
-  if (lists_keys(commit)) {
+  if (lists_keys(commit) && !commit.is_failed_transaction()) {
     const EntrySummary summary = summarise_entry(commit, labels);
     out.write(Colour::kCyan, summary.author);
     out.write(summary.vm.empty() ? ": " : ": " + summary.vm + ' ');
     out.write(summary.is_error ? Colour::kRed : Colour::kNone, summary.description);
     return;
   }
-  const std::size_t space = std::min(commit.subject.find(' '), commit.subject.size());
-  out.write(Colour::kCyan, commit.subject.substr(0, space));
-  out.write(commit.subject.substr(space));
+  const std::string_view subject = change_subject(commit);
+  const std::size_t space = std::min(subject.find(' '), subject.size());
+  out.write(Colour::kCyan, subject.substr(0, space));
+  out.write(subject.substr(space));
   if (const std::string errors = list_errors(labels.repository(), commit); !errors.empty()) {
     out.write(Colour::kRed, ": " + errors);
   }
@@ -111,13 +90,18 @@ void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmL
 void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   const Seq seq = commit.seq();
   out.write(Colour::kYellow, fmt::format("{:>8}", seq == 0 ? "-" : std::to_string(seq)));
-  out.write(Colour::kDim, fmt::format("  {}  {}  ", format_commit_time(commit),
-                                      commit.id.hex().substr(0, kShortIdLength)));
+  out.write(Colour::kDim,
+            fmt::format("  {}  {}  ", format_commit_time(commit), short_commit_id(commit)));
   write_subject(out, commit, labels);
 }
 
-void write_requests(Output& out, const reader::HistoryCommit& commit) {
-  for (const auto& request : commit.message.requests) out.write("    " + request.format() + "\n");
+std::vector<StyledText> format_requests(const reader::HistoryCommit& commit) {
+  std::vector<StyledText> lines;
+  lines.reserve(commit.message.requests.size());
+  for (const auto& request : commit.message.requests) {
+    lines.push_back({Colour::kNone, "    " + request.format()});
+  }
+  return lines;
 }
 
 std::string change_op(const reader::NodeChange& change) {
@@ -128,31 +112,36 @@ std::string change_op(const reader::NodeChange& change) {
   return "perms";
 }
 
-void write_change(Output& out, const reader::NodeChange& change) {
-  const auto write_line = [&](Colour colour, char marker, const std::string& text) {
-    out.write(colour, fmt::format("    {} {}", marker, change.path) + text);
-    out.write("\n");
+std::vector<StyledText> format_change(const reader::NodeChange& change) {
+  std::vector<StyledText> lines;
+  const auto add_line = [&](Colour colour, char marker, const std::string& text) {
+    lines.push_back({colour, fmt::format("    {} {}", marker, change.path) + text});
   };
   if (change.removed) {
-    write_line(Colour::kRed, '-', " = " + display_value(*change.old_value));
+    add_line(Colour::kRed, '-', " = " + display_value(*change.old_value));
   }
   if (change.created) {
-    write_line(Colour::kGreen, '+',
-               fmt::format(" = {} ({})", display_value(*change.new_value),
-                           display_permissions(change.new_perms)));
-    return;
+    add_line(Colour::kGreen, '+',
+             fmt::format(" = {} ({})", display_value(*change.new_value),
+                         display_permissions(change.new_perms)));
+    return lines;
   }
-  if (change.removed) return;
+  if (change.removed) return lines;
   if (change.value_changed()) {
-    write_line(Colour::kYellow, '~',
-               fmt::format(": {} → {}", display_value(*change.old_value),
-                           display_value(*change.new_value)));
+    add_line(Colour::kYellow, '~',
+             fmt::format(": {} → {}", display_value(*change.old_value),
+                         display_value(*change.new_value)));
   }
   if (change.perms_changed()) {
-    write_line(Colour::kMagenta, 'p',
-               fmt::format(": {} → {}", display_permissions(change.old_perms),
-                           display_permissions(change.new_perms)));
+    add_line(Colour::kMagenta, 'p',
+             fmt::format(": {} → {}", display_permissions(change.old_perms),
+                         display_permissions(change.new_perms)));
   }
+  return lines;
+}
+
+void write_change(Output& out, const reader::NodeChange& change) {
+  for (const StyledText& line : format_change(change)) write_line(out, line);
 }
 
 Json change_json(const reader::NodeChange& change) {
@@ -172,67 +161,6 @@ Result<void> for_each_change(const reader::Repository& repository,
   }
   return reader::diff_trees(reader::TreeView(repository, parent_tree),
                             reader::TreeView(repository, commit.tree), path, visit);
-}
-
-Result<Json> entry_json(const reader::Repository& repository, const reader::LogEntry& entry,
-                        reader::VmLabels& labels, bool with_changes) {
-  const reader::HistoryCommit& commit = entry.commit;
-  reader::CommitRequests requests = reader::parse_requests(commit);
-  const bool is_split_or_squashed =
-      requests.category == "split" || commit.enclosing_range.has_value();
-  Json changes = Json::array();
-  if ((with_changes && !commit.enclosing_range) ||
-      (!is_split_or_squashed && (!requests.complete || requests.requests.empty()))) {
-    const bool collect_paths = !requests.complete || requests.requests.empty();
-    if (collect_paths) requests.requests.clear();
-    const auto result =
-        for_each_change(repository, commit, "/", [&](const reader::NodeChange& change) {
-          if (collect_paths)
-            requests.requests.push_back({change_op(change), false, change.path, {}});
-          if (with_changes) changes.push_back(change_json(change));
-          return true;
-        });
-    VXS_TRY(result);
-  }
-  const reader::CommitConnection connection = reader::connection_of(commit);
-  Json paths = Json::array();
-  for (const auto& request : requests.requests) paths.push_back(request.path);
-  const EntrySummary summary = summarise_entry(commit, labels);
-  const auto refusal = store::parse_refusal(commit.domain_event());
-  Json json{{"seq", or_null(commit.message.seq)},
-            {"commit", commit.id.hex()},
-            {"time", commit_time_json(commit)},
-            {"author", or_null(summary.author)},
-            {"vm_label", or_null(summary.vm)},
-            {"description", summary.description},
-            {"is_error", summary.is_error},
-            {"domid", or_null(reader::domain_of(commit))},
-            {"connection", or_null(connection.id)},
-            {"op", or_null(snake_case(requests.category))},
-            {"paths", std::move(paths)},
-            {"transaction", or_null(commit.message.transaction)},
-            {"conflicts_with", conflict_json(repository, commit)},
-            {"refusal", refusal ? refusal_json(*refusal) : Json()},
-            {"base_seq", or_null(commit.message.base_seq)},
-            {"subject", commit.subject},
-            {"process", process_json(connection.peer)},
-            {"started_by", process_json(commit.started_by())},
-            {"merge_commit", entry.merge.is_null() ? Json() : Json(entry.merge.hex())},
-            {"squashed", nullptr},
-            {"aggregated", nullptr},
-            {"requests", nullptr},
-            {"changes", nullptr}};
-  if (commit.enclosing_range) {
-    // "changes" stays null, because a tree diff would cover all records of the commit.
-    json[commit.enclosing_range->is_aggregate ? "aggregated" : "squashed"] = {
-        {"first_seq", commit.enclosing_range->first}, {"last_seq", commit.enclosing_range->last}};
-    json["requests"] = Json::array();
-    for (const auto& request : commit.message.requests)
-      json["requests"].push_back(request.format());
-  } else if (with_changes) {
-    json["changes"] = std::move(changes);
-  }
-  return json;
 }
 
 }  // namespace vxs::tools

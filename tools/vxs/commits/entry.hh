@@ -1,4 +1,4 @@
-// Formats commits and node changes as text and as JSON for `log`, `show`, `diff` and `conflicts`.
+// Formats commits and node changes as text and as JSON for `log`, `show` and `diff`.
 #pragma once
 
 #include <functional>
@@ -23,6 +23,14 @@ namespace vxs::tools {
 [[nodiscard]] std::string format_process(const reader::CommitConnection& connection,
                                          std::string_view started_by);
 
+/// Like commit_author(), but with the process ID of a socket client: "xl[656]".
+[[nodiscard]] std::string commit_client(const reader::HistoryCommit& commit,
+                                        reader::VmLabels& labels);
+
+[[nodiscard]] std::string short_commit_id(const reader::HistoryCommit& commit);
+/// Returns the subject, without the prefix "merge transaction 7: " of a merge.
+[[nodiscard]] std::string_view change_subject(const reader::HistoryCommit& commit);
+
 /// Returns the commit's local time, or "-" if it was ingested from a dump and so has none.
 [[nodiscard]] std::string format_commit_time(const reader::HistoryCommit& commit);
 /// Returns the commit's time in UTC, or null if it has none.
@@ -35,30 +43,18 @@ void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::
 /// A refused request is described in words.
 void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
 
-/// Returns a description such as "READ /a conflicts with #8 by dom3".
-[[nodiscard]] std::string describe_cause(const reader::HistoryCommit& failed,
-                                         const store::ConflictTrailer& cause,
-                                         reader::VmLabels& labels);
-
-/// Writes a change as an indented line with a marker: "+" created, "-" removed, "~" value changed,
+/// Formats a change as an indented line with a marker: "+" created, "-" removed, "~" value changed,
 /// "p" permissions changed. A change that needs two markers takes two lines.
+[[nodiscard]] std::vector<StyledText> format_change(const reader::NodeChange& change);
 void write_change(Output& out, const reader::NodeChange& change);
 
-/// Writes one line for each request in a record of a squashed or aggregate commit. A tree diff
+/// Returns one line for each request in a record of a squashed or aggregate commit. A tree diff
 /// cannot be used, because it would include the changes of the other records.
-void write_requests(Output& out, const reader::HistoryCommit& commit);
+[[nodiscard]] std::vector<StyledText> format_requests(const reader::HistoryCommit& commit);
 
 /// Returns the operation name of a change: create, write, rm, perms, write_perms or replace.
 [[nodiscard]] std::string change_op(const reader::NodeChange& change);
 [[nodiscard]] nlohmann::ordered_json change_json(const reader::NodeChange& change);
-
-/// Returns the fields of a "commit" object. `with_changes` fills in "changes", except for a record
-/// of a squashed or aggregate commit, which has "requests" instead. Otherwise trees are read only
-/// if the commit does not list all its requests. Errors: kIo, kDamaged.
-[[nodiscard]] Result<nlohmann::ordered_json> entry_json(const reader::Repository& repository,
-                                                        const reader::LogEntry& entry,
-                                                        reader::VmLabels& labels,
-                                                        bool with_changes);
 
 /// Calls `visit` for each change at or below `path` between the commit and its first parent, until
 /// `visit` returns false. Errors: kIo, kDamaged.

@@ -6,6 +6,7 @@
 #include <span>
 
 #include "store/base/plural.hh"
+#include "store/base/text.hh"
 #include "store/history/format/change_description.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/format/xen_path.hh"
@@ -31,7 +32,7 @@ std::string join_with_commas(const std::vector<std::string>& names) {
 /// Describes a change to one device key, for example "vif0 backend 1→2 InitWait", "vif0
 /// hotplug-status connected" or "vif0 frontend ring-ref 768".
 std::string format_device_change(const ChangeDescription& action) {
-  std::string text = action.names.front() + ' ';
+  std::string text = action.device + ' ';
   if (action.key == "hotplug-status") return text + "hotplug-status " + std::string(action.value);
   text += action.is_frontend ? "frontend " : "backend ";
   if (action.key != "state") return text + std::string(action.key) + ' ' + action.node->value;
@@ -119,7 +120,7 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
       actions, [&](const ChangeDescription& action) { return action.domid == first.domid; });
   const bool same_device =
       same_vm && std::ranges::all_of(actions, [&](const ChangeDescription& action) {
-        return action.kind == ChangeDescription::Kind::kDevice && action.names == first.names &&
+        return action.kind == ChangeDescription::Kind::kDevice && action.device == first.device &&
                action.is_frontend == first.is_frontend;
       });
   const DomId domid = same_vm ? first.domid.value_or(0) : DomId{0};
@@ -138,7 +139,7 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
   }
   summary.description = join_with_commas(summary.keys);
   if (same_device) {
-    summary.heading = first.names.front() + (first.is_frontend ? " frontend" : " backend");
+    summary.heading = first.device + (first.is_frontend ? " frontend" : " backend");
     summary.description = summary.heading + ' ' + summary.description;
   } else {
     summary.heading = plural(actions.size(), "node");
@@ -147,8 +148,16 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
 
 }  // namespace
 
+std::string EntrySummary::with_vm() const {
+  if (vm.empty()) return description;
+  // A path is the first word, or follows a verb.
+  const std::string prefix = vm.substr(0, vm.rfind(" (")) + ':';
+  std::string_view words = description;
+  const bool names_vm = consume_until(words, ' ').starts_with(prefix) || words.starts_with(prefix);
+  return names_vm ? description : vm + ' ' + description;
+}
+
 bool lists_keys(const reader::HistoryCommit& commit) {
-  if (commit.is_failed_transaction()) return false;
   const reader::CommitView view(commit);
   const store::MessageParts& parts = view.parts();
   return should_list_keys(view, store::describe_changes(parts.changes, parts));
@@ -199,6 +208,9 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
   }
   const reader::CommitView view(commit, &labels.repository());
   const store::MessageParts& parts = view.parts();
+  if (parts.changes.empty() && commit.message.transaction) {
+    return {.author = commit_author(commit, labels), .vm = "", .description = "no changes"};
+  }
   if (parts.by_daemon || parts.changes.empty()) {
     const auto action = store::daemon_action(commit.subject);
     return {.author = action ? "daemon" : "",
@@ -208,7 +220,7 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
   EntrySummary summary;
   summary.author = commit_author(commit, labels);
   const ChangeDescription action = store::describe_changes(parts.changes, parts);
-  if (!commit.is_failed_transaction() && should_list_keys(view, action)) {
+  if (should_list_keys(view, action)) {
     list_keys(commit, parts, labels, summary);
     return summary;
   }
@@ -217,12 +229,8 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
     summary.vm = label(*action.domid);
   }
   switch (action.kind) {
-    case ChangeDescription::Kind::kVm:
-      summary.description = action.is_removal ? "remove" : "create";
-      break;
-    case ChangeDescription::Kind::kDevices:
-      summary.description =
-          (action.is_removal ? "remove " : "add ") + join_with_commas(action.names);
+    case ChangeDescription::Kind::kOperation:
+      summary.description = action.operation.text;
       break;
     case ChangeDescription::Kind::kDevice:
       summary.description = format_device_change(action);
@@ -237,7 +245,6 @@ EntrySummary summarise_entry(const reader::HistoryCommit& commit, reader::VmLabe
     case ChangeDescription::Kind::kNone:
       summary.description = store::summarise_nodes(parts) + (view.complete() ? "" : " and more");
   }
-  if (commit.is_failed_transaction()) summary.description = "FAILED " + summary.description;
   return summary;
 }
 

@@ -18,6 +18,9 @@ struct EntrySummary {
   std::string heading{};
   std::vector<std::string> keys{};
   bool is_error = false;  ///< A hotplug script or driver reported an error.
+
+  /// Returns `description`, preceded by `vm` unless a path such as "web1:name" already names it.
+  [[nodiscard]] std::string with_vm() const;
 };
 
 /// Returns the author of a commit for display: "xl", "web1 (dom7)", "dom0 kernel" or "daemon". A
@@ -26,7 +29,7 @@ struct EntrySummary {
                                         store::reader::VmLabels& labels);
 
 /// Whether summarise_entry() lists the commit's keys and values. It does so if the commit changes a
-/// few keys, or one key that reports an error, and does not add or remove a VM or device.
+/// few keys, or one key that reports an error, and is not an operation with a name.
 [[nodiscard]] bool lists_keys(const store::reader::HistoryCommit& commit);
 
 [[nodiscard]] EntrySummary summarise_entry(const store::reader::HistoryCommit& commit,

@@ -35,16 +35,23 @@ class LaterWriters {
     filter.path = path;
     filter.after_seq = after_seq;
     Result<void> diff_result;
-    const auto result = reader::walk_log(repository, head, filter, [&](const auto& entry) {
-      const std::size_t index = writers.add(entry.commit, labels);
-      const reader::CommitRequests parsed = reader::parse_requests(entry.commit);
+    const auto result = reader::walk_log(repository, head, filter, [&](const auto& commit) {
+      bool has_effect = commit.enclosing_range || commit.is_boundary();
+      if (!has_effect) {  // The log also lists writes of the same value.
+        diff_result = for_each_change(repository, commit, path, [&](const auto&) {
+          has_effect = true;
+          return false;
+        });
+        if (!diff_result || !has_effect) return diff_result.has_value();
+      }
+      const std::size_t index = writers.add(commit, labels);
+      const reader::CommitRequests parsed = reader::parse_requests(commit);
       for (const auto& request : parsed.requests) {
         writers.last_change_.try_emplace(request.path, index);
         if (request.op == "rm") writers.last_removal_.try_emplace(request.path, index);
       }
-      if ((parsed.complete && !entry.commit.is_boundary()) || entry.commit.enclosing_range)
-        return true;
-      diff_result = for_each_change(repository, entry.commit, path, [&](const auto& change) {
+      if ((parsed.complete && !commit.is_boundary()) || commit.enclosing_range) return true;
+      diff_result = for_each_change(repository, commit, path, [&](const auto& change) {
         writers.last_change_.try_emplace(change.path, index);
         if (change.removed) writers.last_removal_.try_emplace(change.path, index);
         return true;

@@ -20,6 +20,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   const auto location = VXS_TRY(resolve_location(context.common));
   const auto member =
       context.common.repository.empty() ? read_ha_member(location.socket) : std::nullopt;
+  bool is_copy = false;
   if (member && !member->is_serving()) {
     print_error(fmt::format(
         "warning: the local history may be stale, because this host does not serve the HA store "
@@ -28,8 +29,9 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
         member->has_leader() ? "; run this command on " + member->leader.value_or("") : ""));
   } else if (const auto result = sync_history(location.history_dir); !result) {
     print_error("warning: recent changes may be missing: " + result.error().message);
-  } else if (is_current != nullptr) {
-    *is_current = *result;
+  } else {
+    if (is_current != nullptr) *is_current = *result;
+    is_copy = !*result && (!location.is_own_history || !context.common.state_dir.empty());
   }
   // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the
   // hashes.
@@ -43,8 +45,10 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
   using Index = reader::Repository::Index;
   const bool is_trusted = location.is_own_history || context.common.trust_index;
-  return reader::Repository::open(location.history_dir,
-                                  is_trusted ? Index::kTrusted : Index::kIgnored);
+  auto repository = reader::Repository::open(location.history_dir,
+                                             is_trusted ? Index::kTrusted : Index::kIgnored);
+  if (repository && is_copy) repository->mark_as_copy();
+  return repository;
 }
 
 Result<store::ObjectId> find_revision(const reader::Repository& repository,

@@ -321,7 +321,7 @@ class InstanceScanner {
   Result<void> scan_boundary(const CommitRef& commit, const reader::HistoryCommit& parsed,
                              DomId domid) {
     const auto changes =
-        VXS_TRY(parsed.is_merge() ? reader::read_commit(repository_, parsed.parents[1]) : parsed);
+        VXS_TRY(parsed.is_merge() ? reader::read_commit(repository_, parsed.id) : parsed);
     const std::string domain_path = "/local/domain/" + std::to_string(domid);
     for (const reader::HistoryCommit& record : reader::expand_records(changes)) {
       if (!selects(domid)) break;

@@ -136,13 +136,12 @@ class InstanceReader {
   // Commits.
 
   Result<void> read_commit(const ObjectId& id) {
-    auto commit = VXS_TRY(reader::read_commit(repository_, id));
+    const auto commit = VXS_TRY(reader::read_commit(repository_, id));
     const InstanceCommit current{commit.message.newest_seq(), commit.time_us, id, commit.tree,
                                  commit.parents.empty() ? ObjectId{} : commit.parents.front()};
     if (instance_.commits.empty()) note_source(commit);
     VXS_TRY(close_gap(current));
     instance_.commits.push_back(current);
-    if (commit.is_merge()) commit = VXS_TRY(reader::read_commit(repository_, commit.parents[1]));
     const store::CommitMessage& message = commit.message;
     const bool is_aggregate = message.range && message.range->is_aggregate;
     if (is_aggregate || (message.requests.empty() && commit.domain_event().empty()))

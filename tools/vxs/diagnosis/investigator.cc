@@ -95,8 +95,13 @@ Result<Investigator> Investigator::open(const CommonOptions& common,
   const auto id = VXS_TRY(reader::resolve_revision(repository, parsed));
   const auto head = VXS_TRY(reader::read_commit_head(repository, id));
   const bool is_time = parsed.kind == reader::Revision::Kind::kTime;
-  const bool is_unrecorded = is_time && parsed.from_us > newest.time_us && !is_current && !is_copy;
-  if (parsed.kind == reader::Revision::Kind::kHead || is_unrecorded) return at_end();
+  const bool is_unrecorded = is_time && parsed.from_us > newest.time_us && !is_current;
+  if (parsed.kind == reader::Revision::Kind::kHead || (is_unrecorded && !is_copy)) return at_end();
+  if (is_unrecorded) {
+    print_error(fmt::format("note: {} is after the last recorded change, at {}",
+                            reader::format_local_time(parsed.from_us),
+                            reader::format_local_time(newest.time_us)));
+  }
   return Investigator(repository, head, std::max(head.time_us, is_time ? parsed.from_us : 0));
 }
 

@@ -84,6 +84,13 @@ Result<IngestReport> ingest_dump(const std::vector<Input>& inputs, const IngestO
   return IngestReport{.source = source, .nodes = nodes, .counts = {}, .end_us = {}};
 }
 
+/// Returns the program that decompresses `bytes`, or "". The caller has already handled gzip.
+std::string_view find_decompressor(std::string_view bytes) {
+  if (bytes.starts_with("\3757zXZ")) return "xz";
+  if (bytes.starts_with("\x28\xb5\x2f\xfd")) return "zstd";
+  return bytes.starts_with("BZh") && bytes.substr(0, 10).ends_with("1AY&SY") ? "bzip2" : "";
+}
+
 }  // namespace
 
 std::optional<Format> detect_format(std::string_view text) {
@@ -125,6 +132,11 @@ Result<IngestReport> ingest(const std::vector<Input>& inputs, const IngestOption
   std::vector<Input> readable;
   std::vector<std::string_view> unreadable;
   for (const Input& input : inputs) {
+    if (const std::string_view program = find_decompressor(input.text); !program.empty()) {
+      return rejected("cannot ingest " + input.name +
+                      ": the file is compressed; decompress it with '" + std::string(program) +
+                      " -dk'");
+    }
     const auto detected = detect_format(input.text);
     if (!detected) {
       unreadable.emplace_back(input.name);

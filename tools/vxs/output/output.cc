@@ -68,7 +68,43 @@ void append_printable(std::string& out, std::string_view text) {
   }
 }
 
+bool starts_character(char c) { return (static_cast<unsigned char>(c) & 0xc0) != 0x80; }
+
+/// Returns the size in bytes of the first `columns` characters of escaped text.
+std::size_t prefix_size(std::string_view text, std::size_t columns) {
+  for (std::size_t size = 0; size < text.size(); ++size) {
+    if (!starts_character(text[size])) continue;
+    if (columns == 0) return size;
+    --columns;
+  }
+  return text.size();
+}
+
 }  // namespace
+
+std::size_t display_width(std::string_view text) {
+  return static_cast<std::size_t>(std::ranges::count_if(printable(text), starts_character));
+}
+
+std::vector<std::string> fold_line(std::string_view text, std::size_t first_width,
+                                   std::size_t width) {
+  const std::string escaped = printable(text);
+  std::string_view rest = escaped;
+  std::vector<std::string> lines;
+  do {
+    std::size_t end = prefix_size(rest, lines.empty() ? first_width : width);
+    if (end < rest.size()) {
+      // Move the word at the edge to the next line if it fits there.
+      const std::size_t start = rest.rfind(' ', end) + 1;
+      const std::string_view word = rest.substr(start, rest.find(' ', start) - start);
+      if (prefix_size(word, width) == word.size()) end = start == 0 ? 0 : start - 1;
+    }
+    lines.emplace_back(rest.substr(0, end));
+    rest.remove_prefix(end);
+    consume_prefix(rest, " ");
+  } while (!rest.empty());
+  return lines;
+}
 
 std::string printable(std::string_view text) {
   std::string out;
@@ -124,28 +160,35 @@ void Output::write(Colour colour, std::string_view text) {
 
 void TerminalLine::write(Colour colour, std::string_view text) {
   if (out_.width() == 0) return out_.write(colour, text);
-  const std::string escaped = printable(text);
-  const auto starts_character = [](char c) {
-    return (static_cast<unsigned char>(c) & 0xc0) != 0x80;
-  };
-  // `end` is the number of bytes that fit. `ellipsis_start` leaves one column for an ellipsis.
-  std::size_t end = 0;
-  std::size_t ellipsis_start = 0;
-  std::size_t columns = 0;
-  for (; end < escaped.size(); ++end) {
-    if (!starts_character(escaped[end])) continue;
-    if (columns + 1 == columns_left_) ellipsis_start = end;
-    if (columns == columns_left_) break;
-    ++columns;
-  }
   if (columns_left_ == 0) return;
-  if (end == escaped.size()) {
+  const std::string escaped = printable(text);
+  if (const std::size_t columns = display_width(escaped); columns <= columns_left_) {
     out_.write(colour, escaped);
     columns_left_ -= columns;
     return;
   }
-  out_.write(colour, escaped.substr(0, ellipsis_start) + "…");
+  out_.write(colour, escaped.substr(0, prefix_size(escaped, columns_left_ - 1)) + "…");
   columns_left_ = 0;
+}
+
+void write_line(Output& out, const StyledText& line) {
+  out.write(line.colour, line.text);
+  out.write("\n");
+}
+
+void write_hanging(Output& out, const StyledText& line, std::size_t column) {
+  if (out.width() <= column) return write_line(out, line);
+  const std::size_t width = out.width() - column;
+  std::size_t indent = 0;
+  for (std::string& part : fold_line(line.text, width, width)) {
+    out.write(std::string(std::exchange(indent, column), ' '));
+    write_line(out, {line.colour, std::move(part)});
+  }
+}
+
+void Output::write_symbols(Colour colour, std::string_view symbols) {
+  if (!colours_ || colour == Colour::kNone) return write_raw(symbols);
+  buffer_.append(escape_sequence(colour)).append(symbols).append("\x1b[0m");
 }
 
 void Output::write_raw(std::string_view bytes) {

@@ -14,6 +14,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "tools/vxs/output/pager.hh"
 
@@ -57,6 +58,9 @@ class Output {
   void write(Colour colour, std::string_view text);
   /// Writes `bytes` without escaping them.
   void write_raw(std::string_view bytes);
+  /// Writes vxs's own symbols, such as the lines of a graph. write() escapes these characters, so
+  /// a guest cannot imitate them.
+  void write_symbols(Colour colour, std::string_view symbols);
   /// Marks the end of an item, such as a log entry. Flushes the buffer if it has not been flushed
   /// recently, so that a slow command shows its output promptly.
   void end_of_item();
@@ -93,6 +97,28 @@ class TerminalLine {
   Output& out_;
   std::size_t columns_left_;  ///< 0 if the line is full or `out_` has no width
 };
+
+/// One line of text, without a newline.
+struct StyledText {
+  Colour colour = Colour::kNone;
+  std::string text;
+};
+
+/// Writes `line` and a newline.
+void write_line(Output& out, const StyledText& line);
+/// Like write_line(), for a line that already has `column` characters. Folds the text at the
+/// terminal's edge, and indents further lines to `column`.
+void write_hanging(Output& out, const StyledText& line, std::size_t column);
+
+/// Returns the number of columns that Output::write() needs for `text`, which has no newline or
+/// tab.
+[[nodiscard]] std::size_t display_width(std::string_view text);
+
+/// Escapes one line of text, and breaks it into a line of at most `first_width` columns, which may
+/// be empty, and further lines of at most `width`. Breaks at spaces, except in a word that is wider
+/// than `width`. REQUIRES: `width` is not 0.
+[[nodiscard]] std::vector<std::string> fold_line(std::string_view text, std::size_t first_width,
+                                                 std::size_t width);
 
 /// Escapes `text` as Output::write() does. Use it for other streams, such as standard error.
 [[nodiscard]] std::string printable(std::string_view text);

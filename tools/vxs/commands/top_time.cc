@@ -1,29 +1,23 @@
-// `vxs activity`: prints a histogram of commits over time. It reads only the index.
+#include "tools/vxs/commands/top_time.hh"
+
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "store/base/result.hh"
 #include "store/base/time_text.hh"
 #include "store/history/reader/commit_chain.hh"
-#include "tools/vxs/commands/commands.hh"
-#include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/expired.hh"
-#include "tools/vxs/context/since.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {
-
-struct ActivityOptions {
-  std::string since, until;
-  std::uint64_t intervals = 20;
-};
 
 constexpr std::uint64_t kMaxIntervals = 10'000;
 
@@ -73,37 +67,68 @@ Result<std::deque<ActivityPart>> parts_in_range(const reader::Repository& reposi
   return parts;
 }
 
-/// Divides the range into equal intervals. A bound that is not a time is replaced by the time of
-/// the first or last commit. Errors: kNotFound (no commit with a time is in the range), kIo.
-Result<std::vector<ActivityInterval>> count_activity(const reader::Repository& repository,
-                                                     const ActivityOptions& options,
-                                                     const reader::LogFilter& filter) {
-  const auto source = VXS_TRY(reader::history_source(repository));
-  if (!source.has_times()) return not_found("cannot show activity: a dump has no times");
-  const auto parts = VXS_TRY(parts_in_range(repository, filter));
-  if (parts.empty())
-    return no_results(repository, filter.range(), "no changes found in this range");
-  const std::int64_t from = filter.since_us.value_or(parts.back().stamps(filter).back().time_us);
-  const std::int64_t to =
-      std::max(from, filter.until_us.value_or(parts.front().stamps(filter).front().time_us));
-  const std::int64_t width = (to - from) / static_cast<std::int64_t>(options.intervals) + 1;
+/// Divides the range of `filter` into equal intervals. A bound that is not a time is replaced by
+/// the time of the first or last commit.
+std::vector<ActivityInterval> make_intervals(const reader::LogFilter& filter, std::int64_t first_us,
+                                             std::int64_t last_us, std::uint64_t count) {
+  const std::int64_t from = filter.since_us.value_or(first_us);
+  const std::int64_t to = std::max(from, filter.until_us.value_or(last_us));
+  const std::int64_t width = (to - from) / static_cast<std::int64_t>(count) + 1;
   std::vector<ActivityInterval> intervals;
   for (std::int64_t start = from; start <= to; start += width) {
     intervals.push_back({.start_us = start, .end_us = std::min(start + width, to + 1)});
   }
+  return intervals;
+}
+
+void count_stamps(const std::vector<store::IndexPart::Stamp>& stamps,
+                  std::vector<ActivityInterval>& intervals) {
+  const std::int64_t from = intervals.front().start_us;
+  const std::int64_t width = intervals.front().end_us - from;
   ActivityInterval* interval = &intervals.back();
-  for (const ActivityPart& part : parts) {
-    for (const auto [seq, time_us] : part.stamps(filter)) {
-      if (time_us < interval->start_us || time_us >= interval->end_us) {
-        // A time can be out of bounds if the clock was set back.
-        const std::int64_t offset = std::clamp(time_us, from, to) - from;
-        interval = &intervals[static_cast<std::size_t>(offset / width)];
-      }
-      ++interval->commits;
-      interval->first_seq = std::min(interval->first_seq, seq);
-      interval->last_seq = std::max(interval->last_seq, seq);
+  for (const auto [seq, time_us] : stamps) {
+    if (time_us < interval->start_us || time_us >= interval->end_us) {
+      // A time can be out of bounds if the clock was set back.
+      const std::int64_t offset = std::clamp(time_us, from, intervals.back().end_us - 1) - from;
+      interval = &intervals[static_cast<std::size_t>(offset / width)];
     }
+    ++interval->commits;
+    interval->first_seq = std::min(interval->first_seq, seq);
+    interval->last_seq = std::max(interval->last_seq, seq);
   }
+}
+
+/// Counts all commits in the range of `filter`. The result is empty if there are none.
+Result<std::vector<ActivityInterval>> count_range(const reader::Repository& repository,
+                                                  const reader::LogFilter& filter,
+                                                  std::uint64_t count) {
+  const auto parts = VXS_TRY(parts_in_range(repository, filter));
+  if (parts.empty()) return {};
+  auto intervals = make_intervals(filter, parts.back().stamps(filter).back().time_us,
+                                  parts.front().stamps(filter).front().time_us, count);
+  for (const ActivityPart& part : parts) count_stamps(part.stamps(filter), intervals);
+  return intervals;
+}
+
+/// Counts the commits that have a selected change. The result is empty if there are none.
+Result<std::vector<ActivityInterval>> count_selected(const reader::Repository& repository,
+                                                     const Selection& selection,
+                                                     std::uint64_t count) {
+  const auto head = VXS_TRY(repository.main_head());
+  std::vector<store::IndexPart::Stamp> stamps;
+  store::ObjectId previous;
+  Result<bool> matches;
+  VXS_TRY(reader::walk_log(repository, head, selection.filter(), [&](const auto& commit) {
+    matches = selection.matches(commit);
+    if (matches && *matches && std::exchange(previous, commit.id) != commit.id)
+      stamps.push_back({commit.message.newest_seq(), commit.time_us});
+    return matches.has_value();
+  }));
+  VXS_TRY(matches);
+  if (stamps.empty()) return {};
+  auto intervals =
+      make_intervals(selection.filter(), stamps.back().time_us, stamps.front().time_us, count);
+  count_stamps(stamps, intervals);
   return intervals;
 }
 
@@ -129,43 +154,30 @@ void write_histogram(Output& out, const std::vector<ActivityInterval>& intervals
   }
 }
 
-int run(Context& context, const ActivityOptions& options) {
-  if (options.intervals == 0 || options.intervals > kMaxIntervals) {
-    return report(context,
-                  invalid(fmt::format("invalid value '{}' for --intervals: expected 1 to {}",
-                                      options.intervals, kMaxIntervals)));
+}  // namespace
+
+Result<void> print_top_time(Context& context, const reader::Repository& repository,
+                            const Selection& selection, std::uint64_t interval_count) {
+  if (interval_count == 0 || interval_count > kMaxIntervals) {
+    return invalid(fmt::format("invalid value '{}' for --intervals: expected 1 to {}",
+                               interval_count, kMaxIntervals));
   }
-  const auto repository = open_history(context);
-  if (!repository) return report(context, repository.error());
-  reader::LogFilter filter;
-  const auto intervals = set_range(*repository, options.since, options.until, filter).and_then([&] {
-    return count_activity(*repository, options, filter);
-  });
-  if (!intervals) return report(context, intervals.error());
+  const auto source = VXS_TRY(reader::history_source(repository));
+  if (!source.has_times()) return not_found("cannot show activity: a dump has no times");
+  const reader::LogFilter& filter = selection.filter();
+  const auto intervals =
+      VXS_TRY(selection.is_range_only() ? count_range(repository, filter, interval_count)
+                                        : count_selected(repository, selection, interval_count));
+  if (intervals.empty())
+    return no_results(repository, filter.range(), selection.describe_empty("changes"));
   if (context.json()) {
-    for (const ActivityInterval& interval : *intervals) {
+    for (const ActivityInterval& interval : intervals) {
       context.out.write(json_line("activity", interval_json(interval)));
     }
   } else {
-    write_histogram(context.out, *intervals);
+    write_histogram(context.out, intervals);
   }
-  const auto noted = note_expired(context, *repository, filter.range());
-  return noted ? kExitOk : report(context, noted.error());
-}
-
-}  // namespace
-
-Command activity_command() {
-  Command command("activity", "Show a histogram of commits over time");
-  ActivityOptions& options = command.runs<ActivityOptions>(run);
-  command.add("--since", &options.since, "Count commits after this revision").takes("REV");
-  command.add("--until", &options.until, "Count commits up to this revision").takes("REV");
-  command
-      .add("-n,--intervals", &options.intervals,
-           "Divide the time range into COUNT intervals (default: 20)")
-      .takes("COUNT");
-  command.examples = {"vxs activity", "vxs activity --since 1h -n 60"};
-  return command;
+  return note_expired(context, repository, filter.range());
 }
 
 }  // namespace vxs::tools

@@ -1,29 +1,31 @@
-// `vxs at`: reads a node or lists a subtree at a given revision.
+// `vxs ls` and `vxs read`: list a subtree or print a value, as recorded at any revision.
 #include <cstdint>
 #include <string>
 #include <vector>
 
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
+#include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
+#include "tools/vxs/context/past_node.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {
 
-struct AtOptions {
-  std::string revision, path;
-  std::string action;  ///< "ls" or "read"
-  bool raw = false;
+struct NodeOptions {
+  std::string path = "/", revision;
+  bool raw = false;          ///< read: do not escape the value
+  bool full_paths = false;   ///< ls: print paths instead of indented names
   bool permissions = false;  ///< ls: also print the permissions
   std::uint64_t depth = 0;   ///< ls: maximum number of levels below the path; 0: no limit
 };
 
 class NodePrinter {
  public:
-  NodePrinter(Context& context, const AtOptions& options, const reader::TreeView& tree,
+  NodePrinter(Context& context, const NodeOptions& options, const reader::TreeView& tree,
               const store::StalePaths& stale)
       : context_(context), options_(options), tree_(tree), stale_(stale) {}
 
@@ -74,8 +76,8 @@ class NodePrinter {
 
   Result<void> print_line(const Item& item) {
     const auto value = VXS_TRY(tree_.value(item.child.node));
-    context_.out.write(std::string(item.depth, ' '));
-    context_.out.write(Colour::kCyan, item.child.name);
+    if (!options_.full_paths) context_.out.write(std::string(item.depth, ' '));
+    context_.out.write(Colour::kCyan, options_.full_paths ? item.path : item.child.name);
     context_.out.write(" = \"" + protocol::escaped(value) + "\"");
     if (options_.permissions) {
       const auto meta = VXS_TRY(tree_.meta(item.child.node));
@@ -100,54 +102,50 @@ class NodePrinter {
   }
 
   Context& context_;
-  const AtOptions& options_;
+  const NodeOptions& options_;
   const reader::TreeView& tree_;
   const store::StalePaths& stale_;
   std::vector<Item> stack_;
 };
 
-int run(Context& context, const AtOptions& options) {
+template <auto Print>
+int run_node_printer(Context& context, const NodeOptions& options) {
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
-  const auto commit = find_revision(*repository, options.revision);
-  if (!commit) return report(context, commit.error());
-  if (const auto result = warn_if_squashed(*repository, *commit, options.revision); !result) {
-    return report(context, result.error());
-  }
-  const auto resolved = resolve_path(*repository, *commit, options.path);
-  if (!resolved) return report(context, resolved.error());
-  const auto tree = tree_at(*repository, *commit, *resolved);
-  if (!tree) return report(context, tree.error());
-  const std::string& path = resolved->path;
-  const auto stale = warn_if_stale(*tree, path);
-  if (!stale) return report(context, stale.error());
-  const auto node = tree->find(path);
-  if (!node) return report(context, node.error());
-  if (!*node) {
-    return report(context,
-                  not_found(options.path + " does not exist at revision " + options.revision));
-  }
-  NodePrinter printer(context, options, *tree, *stale);
-  const auto result = options.action == "ls" ? printer.print_subtree(path, **node)
-                                             : printer.print_value(path, **node);
+  const auto found = find_past_node(*repository, options.path, options.revision);
+  if (!found) return report(context, found.error());
+  NodePrinter printer(context, options, found->tree, found->stale);
+  const auto result = (printer.*Print)(found->path, found->node);
   return result ? kExitOk : report(context, result.error());
 }
 
 }  // namespace
 
-Command at_command() {
-  Command command("at", "Read or list nodes at a past revision");
-  AtOptions& options = command.runs<AtOptions>(run);
-  command.add("REV", &options.revision, "Sequence number, commit, pin or time").required();
-  command.add("ACTION", &options.action, "ls or read").required().one_of({"ls", "read"});
-  command.add("PATH", &options.path, "Xenstore path").required();
-  command.add("--raw", &options.raw, "Print the value without escaping or a newline (read)");
-  command.add("-p,--permissions", &options.permissions, "Show permissions (ls)");
-  command.add("--depth", &options.depth, "Descend at most COUNT levels (ls; 0: all)")
-      .takes("COUNT");
-  command.uses_pager = [&options] { return options.action == "ls"; };
-  command.examples = {"vxs at '10 minutes ago' ls web1:device",
-                      "vxs at 83^ read /local/domain/1/name"};
+Command ls_command() {
+  Command command("ls",
+                  "List a subtree, now or at a past revision\n\n"
+                  "Reads the history, in which secrets are masked. The output and the options -f "
+                  "and -p are those of xenstore-ls.");
+  NodeOptions& options = command.runs<NodeOptions>(run_node_printer<&NodePrinter::print_subtree>);
+  command.add("PATH", &options.path, "Subtree to list (default: /)");
+  add_at_option(command, options.revision);
+  command.add("-f,--full-paths", &options.full_paths, "Show full paths instead of indented names");
+  command.add("-p,--permissions", &options.permissions, "Show permissions");
+  command.add("--depth", &options.depth, "Descend at most COUNT levels (0: all)").takes("COUNT");
+  command.use_pager();
+  command.examples = {"vxs ls /tool", "vxs ls -f web1:device --at '10 minutes ago'"};
+  return command;
+}
+
+Command read_command() {
+  Command command("read",
+                  "Print a node's value, now or at a past revision\n\n"
+                  "Reads the history, in which secrets are masked.");
+  NodeOptions& options = command.runs<NodeOptions>(run_node_printer<&NodePrinter::print_value>);
+  command.add("PATH", &options.path, "Node to read").required();
+  add_at_option(command, options.revision);
+  command.add("--raw", &options.raw, "Print the value without escaping or a newline");
+  command.examples = {"vxs read web1:memory/target", "vxs read /local/domain/1/name --at 83^"};
   return command;
 }
 

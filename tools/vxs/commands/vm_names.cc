@@ -1,5 +1,5 @@
-// `vxs names`: lists the names of current and past VMs. Unlike `vxs vms`, it does not read the
-// history of each VM, so it is fast enough for completion.
+#include "tools/vxs/commands/vm_names.hh"
+
 #include <cstdint>
 #include <optional>
 #include <set>
@@ -11,18 +11,12 @@
 #include "store/history/format/message_parts.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/reader/commit_chain.hh"
-#include "tools/vxs/commands/commands.hh"
-#include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/expired.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
 
 namespace vxs::tools {
 namespace {
-
-struct NamesOptions {
-  std::uint64_t limit = 0;  ///< 0: no limit
-};
 
 /// Whether `key` records a change to the name node of a guest.
 bool is_guest_name_key(const store::CommitKey& key) {
@@ -34,16 +28,15 @@ bool is_guest_name_key(const store::CommitKey& key) {
 
 class NameLister {
  public:
-  NameLister(Context& context, const NamesOptions& options, const reader::Repository& repository)
-      : context_(context), options_(options), repository_(repository) {}
+  NameLister(Context& context, std::uint64_t limit, const reader::Repository& repository)
+      : context_(context), limit_(limit), repository_(repository) {}
 
-  Result<void> run() {
-    const auto head = VXS_TRY(repository_.main_head());
+  Result<void> run(const store::ObjectId& head) {
     VXS_TRY(add_existing(head));
     Result<void> status;
-    const auto visit_part = [&](const store::IndexPart& part, std::size_t,
+    const auto visit_part = [&](const store::IndexPart& part, std::size_t first,
                                 const reader::CommitIdLookup& id_of) {
-      status = add_indexed(part, id_of);
+      status = add_indexed(part, first, id_of);
       return status && !is_done();
     };
     VXS_TRY(reader::walk_index_parts(repository_, head, visit_part));
@@ -56,7 +49,7 @@ class NameLister {
 
  private:
   [[nodiscard]] bool is_done() const {
-    return !context_.out.is_open() || (options_.limit != 0 && seen_.size() >= options_.limit);
+    return !context_.out.is_open() || (limit_ != 0 && seen_.size() >= limit_);
   }
 
   /// Adds the VMs that exist in `head`. The index lacks those that are older than the history.
@@ -73,7 +66,8 @@ class NameLister {
 
   /// Takes each name from the index if the commit set only that name and the index has all of it.
   /// Otherwise reads the commit's tree.
-  Result<void> add_indexed(const store::IndexPart& part, const reader::CommitIdLookup& id_of) {
+  Result<void> add_indexed(const store::IndexPart& part, std::size_t first,
+                           const reader::CommitIdLookup& id_of) {
     const auto found = part.find([](const store::CommitKey& key) {
       return key.kind == store::CommitKey::Kind::kVmName || is_guest_name_key(key);
     });
@@ -84,6 +78,7 @@ class NameLister {
         const store::CommitKey key = found.key(*it);
         (key.is_node() ? paths : names).insert(key.text);
       }
+      if (commit < first) continue;
       if (paths.size() == 1 && names.size() == 1 && !names.begin()->ends_with(store::kEllipsis)) {
         const std::string_view name = *names.begin();
         add(name.starts_with('"') ? protocol::unescape(name.substr(1, name.size() - 2)).value_or("")
@@ -119,28 +114,16 @@ class NameLister {
   }
 
   Context& context_;
-  const NamesOptions& options_;
+  std::uint64_t limit_;
   const reader::Repository& repository_;
   std::set<std::string> seen_;
 };
 
-int run(Context& context, const NamesOptions& options) {
-  const auto repository = open_history(context);
-  if (!repository) return report(context, repository.error());
-  const auto result = NameLister(context, options, *repository).run();
-  return result ? kExitOk : report(context, result.error());
-}
-
 }  // namespace
 
-Command names_command() {
-  Command command("names",
-                  "List the names of current and past VMs\n\n"
-                  "Prints each name once: first the existing VMs, then the others, newest first.");
-  NamesOptions& options = command.runs<NamesOptions>(run);
-  command.add("-n,--limit", &options.limit, "List at most COUNT names (0: all)").takes("COUNT");
-  command.examples = {"vxs names | grep -i web"};
-  return command;
+Result<void> print_vm_names(Context& context, const reader::Repository& repository,
+                            const store::ObjectId& newest, std::uint64_t limit) {
+  return NameLister(context, limit, repository).run(newest);
 }
 
 }  // namespace vxs::tools

@@ -1,12 +1,11 @@
-// `vxs retention`: shows how far back the history reaches and estimates its retention period.
+#include "tools/vxs/commands/status_history.hh"
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include "store/base/byte_size.hh"
 #include "store/base/duration.hh"
 #include "store/base/plural.hh"
-#include "tools/vxs/commands/commands.hh"
-#include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/health/history_reach.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -81,31 +80,18 @@ void write_retention_text(Output& out, const HistoryReach& reach, const Location
   write_notable_epochs(out, usage);
 }
 
-int show_retention(Context& context) {
-  const auto location = resolve_location(context.common);
-  if (!location) return report(context, location.error());
-  const auto repository = open_history(context);
-  if (!repository) return report(context, repository.error());
-  const auto reach = HistoryReach::measure(*location);
-  if (!reach) return report(context, reach.error());
-  if (context.json()) {
-    context.out.write(json_line("retention", retention_json(*reach, *location)));
-  } else {
-    write_retention_text(context.out, *reach, *location);
-  }
-  return kExitOk;
-}
-
 }  // namespace
 
-Command retention_command() {
-  Command command("retention",
-                  "Show how far back the history reaches\n\n"
-                  "Shows the age, size and growth of the history, and estimates how far back it "
-                  "will reach within the configured limits. Also lists holes and pinned periods.");
-  command.action = show_retention;
-  command.examples = {"vxs retention"};
-  return command;
+Result<void> print_history_status(Context& context) {
+  const auto location = VXS_TRY(resolve_location(context.common));
+  VXS_TRY(open_history(context));  // Waits for recent changes.
+  const auto reach = VXS_TRY(HistoryReach::measure(location));
+  if (context.json()) {
+    context.out.write(json_line("retention", retention_json(reach, location)));
+  } else {
+    write_retention_text(context.out, reach, location);
+  }
+  return {};
 }
 
 }  // namespace vxs::tools

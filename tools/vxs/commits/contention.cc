@@ -1,0 +1,174 @@
+#include "tools/vxs/commits/contention.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "store/base/plural.hh"
+#include "tools/vxs/commits/coverage.hh"
+#include "tools/vxs/commits/entry_summary.hh"
+#include "tools/vxs/commits/transaction.hh"
+#include "tools/vxs/output/json.hh"
+
+namespace vxs::tools {
+namespace {
+
+/// The collisions of one kind between two authors. Process IDs are ignored, because each run of a
+/// command or script has a new one.
+struct CollidingPair {
+  bool is_overwrite = false;
+  std::string author, other_author;
+  std::uint64_t count = 0;
+  Seq last_seq = 0;
+};
+
+struct ContendedPath {
+  std::string path, label;
+  std::uint64_t conflicts = 0, overwrites = 0;
+  Seq last_seq = 0;
+  std::int64_t start_us = 0, end_us = 0;
+  std::vector<CollidingPair> pairs;
+};
+
+class ContentionCounter {
+ public:
+  ContentionCounter(const reader::Repository& repository, const LogQuery& query)
+      : query_(query), labels_(repository) {}
+
+  Result<void> count(const reader::LogFilter& filter) {
+    const auto head = VXS_TRY(labels_.repository().main_head());
+    Result<void> status;
+    VXS_TRY(reader::walk_log(labels_.repository(), head, filter, [&](const auto& commit) {
+      status = add_transaction(commit);
+      return status.has_value();
+    }));
+    return status;
+  }
+
+  /// Returns the paths and their pairs, the most frequent first.
+  std::vector<ContendedPath> take_ranking() {
+    std::vector<ContendedPath> rows;
+    for (auto& [key, row] : paths_) {
+      std::ranges::stable_sort(row.pairs, std::greater<>(), &CollidingPair::count);
+      rows.push_back(std::move(row));
+    }
+    std::ranges::stable_sort(rows, std::greater<>(), [](const ContendedPath& row) {
+      return row.conflicts + row.overwrites;
+    });
+    return rows;
+  }
+
+ private:
+  Result<void> add_transaction(const reader::HistoryCommit& commit) {
+    if (query_.matches && !VXS_TRY(query_.matches(commit))) return {};
+    const auto cause = VXS_TRY(find_cause(commit, labels_));
+    if (cause) add(commit, *cause, /*is_overwrite=*/false);
+    const auto overwritten = VXS_TRY(find_overwritten(commit, labels_));
+    for (const Collision& collision : overwritten) add(commit, collision, /*is_overwrite=*/true);
+    return {};
+  }
+
+  void add(const reader::HistoryCommit& commit, const Collision& collision, bool is_overwrite) {
+    const std::string label = labels_.path(commit, collision.path);
+    ContendedPath& row = paths_[{collision.path, label}];
+    if (row.pairs.empty()) {
+      row.path = collision.path;
+      row.label = label;
+      row.start_us = commit.time_us;
+    }
+    ++(is_overwrite ? row.overwrites : row.conflicts);
+    row.last_seq = std::max(row.last_seq, commit.seq());
+    row.start_us = std::min(row.start_us, commit.time_us);
+    row.end_us = std::max(row.end_us, commit.time_us);
+    const std::string author = commit_author(commit, labels_);
+    const auto pair = std::ranges::find_if(row.pairs, [&](const CollidingPair& known) {
+      return std::tie(known.is_overwrite, known.author, known.other_author) ==
+             std::tie(is_overwrite, author, collision.author);
+    });
+    if (pair == row.pairs.end()) {
+      row.pairs.push_back({is_overwrite, author, collision.author, 1, commit.seq()});
+    } else {
+      ++pair->count;
+    }
+  }
+
+  const LogQuery& query_;
+  reader::VmLabels labels_;
+  /// By path and label. The label separates VMs that had the same domid.
+  std::map<std::pair<std::string, std::string>, ContendedPath> paths_;
+};
+
+Json contention_json(const ContendedPath& row) {
+  Json collisions = Json::array();
+  for (const CollidingPair& pair : row.pairs) {
+    collisions.push_back({{"kind", pair.is_overwrite ? "overwrite" : "conflict"},
+                          {"author", pair.author},
+                          {"other_author", or_null(pair.other_author)},
+                          {"count", pair.count},
+                          {"last_seq", pair.last_seq}});
+  }
+  return {{"path", row.path},
+          {"conflict_count", row.conflicts},
+          {"overwrite_count", row.overwrites},
+          {"last_seq", row.last_seq},
+          {"start_time", reader::format_utc_time(row.start_us)},
+          {"end_time", reader::format_utc_time(row.end_us)},
+          {"collisions", std::move(collisions)}};
+}
+
+void write_contention(Output& out, const ContendedPath& row) {
+  constexpr std::size_t kMaxPairs = 5;
+  constexpr std::size_t kPathColumn = 23;
+  out.write(fmt::format("{:>9}  {:>10}  ", row.conflicts, row.overwrites));
+  write_hanging(out, {Colour::kCyan, row.label}, kPathColumn);
+  const auto write_detail = [&](std::string text) {
+    out.write(std::string(kPathColumn + 2, ' '));
+    write_hanging(out, {Colour::kNone, std::move(text)}, kPathColumn + 2);
+  };
+  for (std::size_t i = 0; i < std::min(row.pairs.size(), kMaxPairs); ++i) {
+    const CollidingPair& pair = row.pairs[i];
+    write_detail(fmt::format(
+        "{} {} {} {}in #{}", pair.author, pair.is_overwrite ? "overwrote" : "lost to",
+        pair.other_author.empty() ? "an unknown client" : pair.other_author,
+        pair.count == 1 ? "" : fmt::format("{} times, last ", pair.count), pair.last_seq));
+  }
+  if (row.pairs.size() > kMaxPairs) {
+    write_detail("… and " + plural(row.pairs.size() - kMaxPairs, "more pair"));
+  }
+}
+
+}  // namespace
+
+Result<void> print_contention(Context& context, const reader::Repository& repository,
+                              const LogQuery& query, std::uint64_t limit) {
+  ContentionCounter counter(repository, query);
+  reader::LogFilter filter = query.filter;
+  filter.source = reader::LogSource::kFailed;
+  VXS_TRY(counter.count(filter));
+  filter.source = reader::LogSource::kApplied;
+  filter.only_overwrites = true;
+  VXS_TRY(counter.count(filter));
+  filter.source = reader::LogSource::kAll;
+
+  std::vector<ContendedPath> rows = counter.take_ranking();
+  if (rows.empty()) return no_entries(repository, filter, query.no_matches);
+  if (limit != 0 && rows.size() > limit) rows.resize(limit);
+  if (!context.json()) {
+    write_line(context.out, {Colour::kBold, "CONFLICTS  OVERWRITES  PATH AND CLIENTS"});
+  }
+  for (const ContendedPath& row : rows) {
+    if (context.json()) {
+      context.out.write(json_line("contention", contention_json(row)));
+    } else {
+      write_contention(context.out, row);
+    }
+  }
+  return note_coverage(context, repository, filter);
+}
+
+}  // namespace vxs::tools

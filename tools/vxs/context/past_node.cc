@@ -1,0 +1,72 @@
+#include "tools/vxs/context/past_node.hh"
+
+#include <fmt/format.h>
+
+#include <optional>
+#include <utility>
+
+#include "store/history/reader/commit_chain.hh"
+
+namespace vxs::tools {
+namespace {
+
+/// Returns the commit that last removed `target`, which does not exist at `newest`.
+Result<std::optional<reader::CommitHead>> find_removal(const reader::Repository& repository,
+                                                       const store::ObjectId& newest,
+                                                       const ResolvedPath& target) {
+  reader::ChainQuery query{.after_seq = target.vm.from_seq,
+                           .prune = reader::prune_other_kinds(store::CommitKey::Kind::kSubtree)};
+  query.key_filters.emplace_back([&](const store::CommitKey& key) {
+    return key.kind == store::CommitKey::Kind::kSubtree && store::may_touch(key, target.path);
+  });
+  std::optional<reader::CommitHead> removal;
+  Result<std::optional<reader::HistoryNode>> before;
+  const auto visit = [&](const reader::CommitHead& commit, const std::string&) {
+    if (commit.first_parent.is_null() || commit.is_boundary) return false;
+    before = tree_at(repository, commit.first_parent, target)
+                 .and_then([&](const reader::TreeView& tree) { return tree.find(target.path); });
+    if (before && *before) removal = commit;
+    return before && !removal;
+  };
+  VXS_TRY(reader::walk_chain(repository, newest, query, visit));
+  VXS_TRY(before);
+  return removal;
+}
+
+Result<std::optional<PastNode>> read_past_node(const reader::Repository& repository,
+                                               const store::ObjectId& commit,
+                                               const ResolvedPath& target) {
+  const auto tree = VXS_TRY(tree_at(repository, commit, target));
+  auto stale = VXS_TRY(warn_if_stale(tree, target.path));
+  const auto node = VXS_TRY(tree.find(target.path));
+  if (!node) return std::nullopt;
+  return PastNode{commit, tree, target.path, *node, std::move(stale)};
+}
+
+}  // namespace
+
+Result<PastNode> find_past_node(const reader::Repository& repository, const std::string& path,
+                                const std::string& revision, IfDestroyed if_destroyed) {
+  const auto commit = VXS_TRY(find_revision(repository, revision.empty() ? "HEAD" : revision));
+  VXS_TRY(warn_if_squashed(repository, commit, revision));
+  const auto target = VXS_TRY(resolve_path(repository, commit, path));
+  auto node = VXS_TRY(read_past_node(repository, commit, target));
+  if (node) return *std::move(node);
+  const std::string message =
+      path + " does not exist" + (revision.empty() ? "" : " at revision " + revision);
+  const auto removal = VXS_TRY(find_removal(repository, commit, target));
+  if (!removal) return not_found(message + vm_path_hint(repository, path));
+  const Seq last_seq = VXS_TRY(reader::read_commit_head(repository, removal->first_parent)).seq;
+  const bool is_destroyed = target.vm.to_seq != ~Seq{0};
+  if (is_destroyed && revision.empty() && if_destroyed == IfDestroyed::kUseLastState) {
+    print_error(fmt::format(
+        "note: the VM has been destroyed; showing {} at #{}, before its removal", path, last_seq));
+    auto last = VXS_TRY(read_past_node(repository, removal->first_parent, target));
+    if (last) return *std::move(last);
+  }
+  return not_found(
+      fmt::format("{}: it has been removed; use '--at {}' for its last state, or run 'vxs log {}'",
+                  message, last_seq, path));
+}
+
+}  // namespace vxs::tools

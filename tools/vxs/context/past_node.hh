@@ -1,0 +1,31 @@
+// Resolves the arguments "PATH [--at REV]" of the commands that read one tree.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "store/base/result.hh"
+#include "tools/vxs/context/context.hh"
+
+namespace vxs::tools {
+
+/// A node that exists in `tree`, the tree of `commit`.
+struct PastNode {
+  store::ObjectId commit;
+  reader::TreeView tree;
+  std::string path;  ///< Canonical.
+  reader::HistoryNode node;
+  store::StalePaths stale;
+};
+
+/// The treatment of a path that names a destroyed VM, if no revision was given.
+enum class IfDestroyed : std::uint8_t { kFail, kUseLastState };
+
+/// Finds the PATH argument `path` at `revision`, or at HEAD if that is empty. Prints a note on
+/// stderr if the tree is stale or belongs to another revision. Errors: kNotFound, which names the
+/// last revision of a removed node; those of find_revision() and resolve_path().
+[[nodiscard]] Result<PastNode> find_past_node(const reader::Repository& repository,
+                                              const std::string& path, const std::string& revision,
+                                              IfDestroyed if_destroyed = IfDestroyed::kFail);
+
+}  // namespace vxs::tools

@@ -1,0 +1,308 @@
+#include "tools/vxs/selection/selection.hh"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <array>
+#include <functional>
+#include <utility>
+
+#include "protocol/escape.hh"
+#include "store/base/numbers.hh"
+#include "store/history/format/message_parts.hh"
+#include "store/history/format/refusal.hh"
+#include "store/history/reader/attempts.hh"
+#include "store/history/reader/requests.hh"
+#include "tools/vxs/commits/entry.hh"
+#include "tools/vxs/context/since.hh"
+#include "tools/vxs/selection/author_filter.hh"
+#include "tools/vxs/selection/grep_pattern.hh"
+#include "tools/vxs/selection/node_filter.hh"
+#include "tools/vxs/selection/operands.hh"
+
+namespace vxs::tools {
+namespace {
+
+Result<void> check_op(std::string_view op) {
+  // Each valid value, and the words that users are likely to try instead.
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 13> kOps{{
+      {"create", " add new mkdir created "},
+      {"write", " set put update modify change "},
+      {"rm", " delete deleted del remove removed unlink "},
+      {"perms", " perm permissions chmod setperms set_perms "},
+      {"introduced", " introduce start started "},
+      {"shutdown", " crash crashed stop stopped reboot "},
+      {"resumed", " resume "},
+      {"uuid-changed", " uuid "},
+      {"released", " release destroy destroyed "},
+      {"refused", " refuse refusal denied rejected error quota "},
+      {"snapshot", ""},
+      {"gap", ""},
+      {"split", ""},
+  }};
+  if (op.empty()) return {};
+  std::vector<std::string_view> names;
+  std::string hint;
+  for (const auto& [name, synonyms] : kOps) {
+    if (name == op) return {};
+    names.push_back(name);
+    if (synonyms.find(fmt::format(" {} ", op)) != std::string_view::npos) {
+      hint = fmt::format("; did you mean '{}'?", name);
+    }
+  }
+  return invalid(fmt::format("invalid operation '{}': expected one of {}{}", op,
+                             fmt::join(names, ", "), hint));
+}
+
+bool key_may_match_op(const store::CommitKey& key, std::string_view op) {
+  using Kind = store::CommitKey::Kind;
+  if (op == "write") return key.kind == Kind::kNodeWritten || key.kind == Kind::kSubtree;
+  if (op == "create" || op == "perms")
+    return key.kind == Kind::kNodeCreated || key.kind == Kind::kSubtree;
+  if (op == "rm") return key.kind == Kind::kSubtree;
+  const bool is_domain_event = op == "introduced" || op == "shutdown" || op == "resumed" ||
+                               op == "uuid-changed" || op == "released" || op == "refused";
+  return !is_domain_event || key.kind == Kind::kDomainEvent || key.kind == Kind::kRefusedPath;
+}
+
+/// One difference between two trees can be the result of several operations.
+bool is_result_of(const reader::NodeChange& change, std::string_view op) {
+  if (op == "create") return change.created;
+  if (op == "rm") return change.removed;
+  if (change.created || change.removed) return false;
+  return (op == "write" && change.value_changed()) || (op == "perms" && change.perms_changed());
+}
+
+/// Whether the commit changes nodes that its message does not list.
+bool has_unlisted_changes(const reader::CommitRequests& listed) {
+  return !listed.complete || listed.category.empty() || listed.category == "snapshot" ||
+         listed.category == "gap";
+}
+
+/// A record of a squashed commit shares its tree with other records. If its list is truncated, any
+/// of the commit's changes may be its own, and it is shown rather than hidden.
+bool may_have_changed(const reader::CommitRequests& listed, const std::string& path) {
+  return has_unlisted_changes(listed) ||
+         std::ranges::count(listed.requests, path, &reader::CommitRequest::path) != 0;
+}
+
+}  // namespace
+
+class Selection::Matcher {
+ public:
+  explicit Matcher(const reader::Repository& repository) : repository_(repository) {}
+
+  /// The predicates of `filter` refer to this object, so it must not move afterwards.
+  Result<void> resolve(const SelectionOptions& options) {
+    VXS_TRY(check_op(options.op));
+    op_ = options.op;
+    value_ = protocol::escaped(options.value);
+    if (!options.grep.empty())
+      grep_ = VXS_TRY(GrepPattern::compile(options.grep, options.ignore_case));
+    operands = VXS_TRY(classify_operands(repository_, options));
+    VXS_TRY(set_range(repository_, operands.since, operands.until, filter));
+    is_reversed = (filter.up_to_seq && *filter.up_to_seq < filter.after_seq) ||
+                  (filter.since_us && filter.until_us && *filter.until_us < *filter.since_us);
+    author_ = VXS_TRY(AuthorFilter::resolve(repository_, options.by));
+    nodes = VXS_TRY(NodeFilter::resolve(repository_, operands));
+    nodes.restrict_to_lifetime(filter);
+    add_key_filters();
+    return {};
+  }
+
+  [[nodiscard]] bool is_range_only() const noexcept {
+    return !filters_changes() && author_.selects_all() && !grep_;
+  }
+
+  [[nodiscard]] Result<bool> matches(const reader::HistoryCommit& commit) const {
+    if (!author_.matches(commit)) return false;
+    if (!filters_changes() && !grep_) return true;
+    const reader::CommitRequests listed = reader::parse_requests(commit);
+    if (filters_changes()) {
+      const bool is_match = VXS_TRY(matches_content(commit, listed));
+      if (!is_match) return false;
+    }
+    return grep_ ? matches_grep(commit, listed) : true;
+  }
+
+  Operands operands;
+  NodeFilter nodes;
+  reader::LogFilter filter;
+  bool is_reversed = false;  ///< The range that the user gave ends before it starts.
+
+ private:
+  using ChangePredicate = std::function<bool(const reader::NodeChange&)>;
+
+  [[nodiscard]] bool filters_changes() const noexcept {
+    return !nodes.selects_all() || !op_.empty() || !value_.empty();
+  }
+
+  void add_key_filters() {
+    if (!nodes.selects_all() || !op_.empty()) {
+      filter.key_filters.emplace_back([this](const store::CommitKey& key) {
+        return (op_.empty() || key_may_match_op(key, op_)) &&
+               (nodes.selects_all() || nodes.may_match(key));
+      });
+    }
+    if (store::is_indexed_value(value_)) {
+      filter.key_filters.emplace_back([this](const store::CommitKey& key) {
+        if (key.kind == store::CommitKey::Kind::kSubtree) return key.text == "/";  // A snapshot.
+        return key.kind == store::CommitKey::Kind::kValue &&
+               (key.text == store::kEllipsis || key.text.find(value_) != std::string_view::npos);
+      });
+    }
+    if (auto predicate = author_.index_predicate())
+      filter.key_filters.push_back(std::move(predicate));
+  }
+
+  /// Compares the commit's tree with its parent's, at and below `path`.
+  [[nodiscard]] Result<bool> any_change(const reader::HistoryCommit& commit, std::string_view path,
+                                        const ChangePredicate& accepts) const {
+    bool found = false;
+    VXS_TRY(for_each_change(repository_, commit, path, [&](const reader::NodeChange& change) {
+      found = accepts(change);
+      return !found;
+    }));
+    return found;
+  }
+
+  [[nodiscard]] Result<bool> matches_content(const reader::HistoryCommit& commit,
+                                             const reader::CommitRequests& listed) const {
+    if (listed.requests.empty() && listed.complete && nodes.selects_all() && value_.empty())
+      return listed.category == op_;
+    if (const std::string_view event = commit.domain_event(); !event.empty()) {
+      if (!value_.empty() || (!op_.empty() && op_ != listed.category)) return false;
+      const auto refusal = store::parse_refusal(event);
+      return nodes.selects_domain(commit.message.domid()) ||
+             (refusal && nodes.contains(refusal->path, commit.message.newest_seq()));
+    }
+    if (commit.is_failed_transaction() && op_.empty() && value_.empty() && matches_attempt(commit))
+      return true;
+    return matches_changes(commit, listed);
+  }
+
+  /// Whether a failed transaction accessed a selected node, or the selected VM ran it.
+  [[nodiscard]] bool matches_attempt(const reader::HistoryCommit& commit) const {
+    const auto is_selected = [&](std::string_view path) {
+      return nodes.contains(path, commit.seq());
+    };
+    return nodes.selects_domain(commit.message.domid()) ||
+           std::ranges::any_of(reader::accessed_paths(commit), is_selected);
+  }
+
+  [[nodiscard]] Result<bool> matches_changes(const reader::HistoryCommit& commit,
+                                             const reader::CommitRequests& listed) const {
+    const Seq seq = commit.message.newest_seq();
+    bool is_conclusive = !has_unlisted_changes(listed);
+    for (const reader::CommitRequest& request : listed.requests) {
+      if (!op_.empty() && request.op != op_) continue;
+      if (nodes.contains(request.path, seq)) {
+        if (request.new_value.find(value_) != std::string::npos) return true;
+        is_conclusive = is_conclusive && !request.new_value.ends_with(store::kEllipsis);
+      } else if (request.op == "rm" && value_.empty()) {
+        const bool is_match = VXS_TRY(removes_descendant(commit, request.path));
+        if (is_match) return true;
+      }
+    }
+    if (is_conclusive) return false;
+    const bool accepts_any_op = op_.empty() || (listed.requests.empty() && op_ == listed.category);
+    return any_change(commit, nodes.root(), [&](const reader::NodeChange& change) {
+      return (accepts_any_op || is_result_of(change, op_)) && nodes.contains(change.path, seq) &&
+             may_have_changed(listed, change.path) &&
+             protocol::escaped(change.new_value.value_or("")).find(value_) != std::string::npos;
+    });
+  }
+
+  /// Whether the removal of `path` also removed a selected node.
+  [[nodiscard]] Result<bool> removes_descendant(const reader::HistoryCommit& commit,
+                                                const std::string& path) const {
+    const Seq seq = commit.message.newest_seq();
+    if (!nodes.may_contain_below(path)) return false;
+    // No tree shows a node that was created and removed within one squashed commit.
+    if (commit.enclosing_range && nodes.is_in_vm(path, seq)) return true;
+    const std::string& deeper = path.size() > nodes.root().size() ? path : nodes.root();
+    return any_change(commit, deeper, [&](const reader::NodeChange& change) {
+      return change.removed && nodes.contains(change.path, seq);
+    });
+  }
+
+  /// Searches the subject, and the path and new value of each changed node.
+  [[nodiscard]] Result<bool> matches_grep(const reader::HistoryCommit& commit,
+                                          const reader::CommitRequests& listed) const {
+    const auto search = [this](const std::string& text) { return grep_->is_found_in(text); };
+    if (search(commit.subject)) return true;
+    bool is_conclusive = !has_unlisted_changes(listed);
+    for (const reader::CommitRequest& request : listed.requests) {
+      const std::string& value = request.new_value;
+      const bool is_quoted = value.size() >= 2 && value.starts_with('"') && value.ends_with('"');
+      if (search(request.path) || search(is_quoted ? value.substr(1, value.size() - 2) : value))
+        return true;
+      is_conclusive = is_conclusive && !value.ends_with(store::kEllipsis);
+    }
+    if (is_conclusive) return false;
+    return any_change(commit, "/", [&](const reader::NodeChange& change) {
+      return may_have_changed(listed, change.path) &&
+             (search(change.path) || search(protocol::escaped(change.new_value.value_or(""))));
+    });
+  }
+
+  const reader::Repository& repository_;
+  AuthorFilter author_;
+  std::string op_, value_;
+  std::optional<GrepPattern> grep_;
+};
+
+Selection::Selection(std::shared_ptr<const Matcher> matcher) : matcher_(std::move(matcher)) {}
+
+Result<Selection> Selection::create(const reader::Repository& repository,
+                                    const SelectionOptions& options) {
+  auto matcher = std::make_shared<Matcher>(repository);
+  VXS_TRY(matcher->resolve(options));
+  return Selection(std::move(matcher));
+}
+
+const reader::LogFilter& Selection::filter() const noexcept { return matcher_->filter; }
+
+Result<bool> Selection::matches(const reader::HistoryCommit& commit) const {
+  return matcher_->matches(commit);
+}
+
+bool Selection::contains(std::string_view path, Seq seq) const {
+  return matcher_->nodes.contains(path, seq);
+}
+
+bool Selection::is_range_only() const noexcept { return matcher_->is_range_only(); }
+
+bool Selection::has_start() const noexcept { return !matcher_->operands.since.empty(); }
+
+std::string_view Selection::root() const noexcept { return matcher_->nodes.root(); }
+
+std::string Selection::describe_empty(std::string_view noun) const {
+  const Operands& operands = matcher_->operands;
+  std::string text = fmt::format("no matching {}", noun);
+  if (parse_integer<DomId>(operands.vm)) text += " of dom" + operands.vm;
+  if (!operands.device.empty()) text += " for device '" + operands.device + "'";
+  if (root() != "/") text += fmt::format(" under {}", root());
+  if (const auto time = filter().since_us) text += " since " + reader::format_local_time(*time);
+  if (const auto time = filter().until_us) text += " until " + reader::format_local_time(*time);
+  if (matcher_->is_reversed) return text + "; the range ends before it starts";
+  for (const std::string& path : operands.paths) {
+    if (path.find_first_of("/:@") == std::string::npos)
+      text += ", and no VM or pin is named '" + path + "'";
+  }
+  const std::string& number = operands.device.empty() ? operands.vm : operands.device;
+  if (parse_integer<Seq>(number)) text += fmt::format("; for those up to #{0}, use ..{0}", number);
+  return text;
+}
+
+LogQuery Selection::query(std::string_view noun) const {
+  LogQuery query{.filter = filter(), .no_matches = describe_empty(noun)};
+  query.matches = std::bind_front(&Selection::matches, *this);
+  query.contains = std::bind_front(&Selection::contains, *this);
+  query.root = root();
+  query.has_start = has_start();
+  return query;
+}
+
+}  // namespace vxs::tools
