@@ -38,17 +38,25 @@ bool same(std::span<const Change> a, std::span<const Change> b) {
                     [](const Change& x, const Change& y) { return same(x, y); });
 }
 
+bool same(const TransactionDetails& a, const TransactionDetails& b) {
+  return a.started_us == b.started_us && a.rebased_to == b.rebased_to && a.retry == b.retry &&
+         std::ranges::equal(a.steps, b.steps) && a.step_count == b.step_count &&
+         std::ranges::equal(a.overwrites, b.overwrites) &&
+         a.overwrites_incomplete == b.overwrites_incomplete;
+}
+
 bool same(const CommitRecord& a, const CommitRecord& b) {
   return a.seq == b.seq && a.time_us == b.time_us && same(a.origin, b.origin) && a.kind == b.kind &&
          a.tx_id == b.tx_id && a.base_seq == b.base_seq && same(a.changes, b.changes) &&
-         a.note == b.note;
+         a.note == b.note && same(a.details, b.details);
 }
 
-bool same(const ConflictRecord& a, const ConflictRecord& b) {
+bool same(const AttemptRecord& a, const AttemptRecord& b) {
   return a.seq == b.seq && a.time_us == b.time_us && same(a.origin, b.origin) &&
          a.tx_id == b.tx_id && a.base_seq == b.base_seq && same(a.changes, b.changes) &&
          a.path == b.path && a.blocking_seq == b.blocking_seq &&
-         a.blocking_domid == b.blocking_domid && a.request == b.request;
+         a.blocking_domid == b.blocking_domid && a.request == b.request && a.outcome == b.outcome &&
+         a.error == b.error && same(a.details, b.details);
 }
 
 bool same(const StartRecord& a, const StartRecord& b) {

@@ -165,24 +165,26 @@ TEST_F(HistoryLimits, QuotaFollowsFromMaxSizeAndStaleValuesAreMarked) {
   boot(5, "evil");
   ASSERT_EQ(abuse::write(*guest, "data/ip", "10.0.0.1"), kOk);
   for (int i = 0; i < 600; ++i) {
-    ASSERT_EQ(abuse::write(*guest, "junk", std::string(2000, 'v') + std::to_string(i)), kOk);
+    // A squashed commit stores only the last value of each node.
+    const std::string path = "junk/" + std::to_string(i % 64);
+    ASSERT_EQ(abuse::write(*guest, path, std::string(2000, 'v') + std::to_string(i)), kOk);
   }
   ASSERT_EQ(abuse::write(*guest, "data/ip", "10.0.0.2"), kOk);
   catch_up();
   EXPECT_TRUE(is_logged("dom5 exceeded its history quota (burst 1 MiB, then 1 MiB per day)"));
   const std::string seq = std::to_string(status(*dom0, "history-seq"));
   for (const char* revision : {"now", "HEAD", seq.c_str()}) {
-    EXPECT_THAT(vxs({"at", revision, "read", "evil:data/ip"}).err, HasSubstr("may be stale: dom5"))
+    EXPECT_THAT(vxs({"read", "--at", revision, "evil:data/ip"}).err,
+                HasSubstr("may be stale: dom5"))
         << revision;
   }
-  EXPECT_THAT(vxs({"at", "now", "ls", "evil:data"}).out, HasSubstr("(may be stale)"));
-  EXPECT_THAT(vxs({"--json", "at", "now", "read", "evil:data/ip"}).out,
-              HasSubstr(R"("may_be_stale":true)"));
+  EXPECT_THAT(vxs({"ls", "evil:data"}).out, HasSubstr("(may be stale)"));
+  EXPECT_THAT(vxs({"--json", "read", "evil:data/ip"}).out, HasSubstr(R"("may_be_stale":true)"));
   EXPECT_THAT(vxs({"blame", "evil:data/ip"}).out, HasSubstr("(may be stale)"));
   EXPECT_THAT(vxs({"diff", "HEAD~1"}).err, HasSubstr("may be stale"));
-  EXPECT_EQ(vxs({"at", "now", "read", "evil:name"}).err, "");
+  EXPECT_EQ(vxs({"read", "evil:name"}).err, "");
   start("max-size = '64M'");  // Writes the aggregate commit.
-  const auto current = vxs({"at", "now", "read", home(5) + "/data/ip"});
+  const auto current = vxs({"read", home(5) + "/data/ip"});
   EXPECT_EQ(current.out + current.err, "<omitted>\n");
 }
 
@@ -229,7 +231,7 @@ TEST_F(HistoryLimits, IdleDaemonDeletesExpiredChanges) {
   EXPECT_TRUE(eventually([&] { return !has_trace(); }));
   ASSERT_EQ(abuse::write(*dom0, "/tool/new", "1"), kOk);
   EXPECT_THAT(log(), HasSubstr("/tool/new"));
-  EXPECT_THAT(vxs({"retention"}).out, HasSubstr("max-age 30d"));
+  EXPECT_THAT(vxs({"status", "--history"}).out, HasSubstr("max-age 30d"));
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 

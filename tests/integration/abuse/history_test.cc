@@ -135,7 +135,7 @@ TEST_F(History, RewriteOfTheSameValueFiresWatchesButMakesNoCommit) {
   EXPECT_EQ(watcher.receive(seconds(30)).value().payload, zstrings({path, "t"}));
   ASSERT_TRUE(wait_for_history());
   EXPECT_EQ(git("rev-list --count --author='<dom2@' --grep=" + path + " main"), "1\n");
-  EXPECT_EQ(vxs("at " + std::to_string(status(dom0(), "history-seq")) + " read " + path), "v\n");
+  EXPECT_EQ(vxs("read --at " + std::to_string(status(dom0(), "history-seq")) + " " + path), "v\n");
 }
 
 TEST_F(SmallJournal, PacksAndJournalStayWithinLimits) {
@@ -244,9 +244,9 @@ TEST_F(History, GuestDataCannotInjectIntoMessagesRefsOrTerminals) {
   const std::string log = git("log --all --format=raw");
   EXPECT_THAT(log, HasSubstr("value"));
   for (const std::string& text :
-       {log, git("for-each-ref"), vxs("log -p"), vxs("log -p /local/domain/2"), vxs("conflicts"),
-        vxs("blame /local/domain/2"), vxs("at now read /local/domain/2/value"),
-        vxs("at now ls /local/domain/2"), daemon().output()}) {
+       {log, git("for-each-ref"), vxs("log -p"), vxs("log -p /local/domain/2"), vxs("log --failed"),
+        vxs("blame /local/domain/2"), vxs("read /local/domain/2/value"), vxs("ls /local/domain/2"),
+        daemon().output()}) {
     EXPECT_FALSE(has_control_byte(text)) << text;
     EXPECT_THAT(text, Not(HasSubstr("\xc2\x9b")));
     EXPECT_THAT(text, Not(HasSubstr("\xe2\x80\xae"))) << "found a right-to-left override";
@@ -354,11 +354,10 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
   EXPECT_EQ(write(dom0(), domain_path(kBadDomid, "/control"), std::to_string(++dom0_writes)), kOk);
   EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag-records") == 0; }));
 
-  const std::string dom0_log = vxs("log --domain 0 " + domain_path(kBadDomid, "/control"));
+  const std::string dom0_log = vxs("log --by dom0 " + domain_path(kBadDomid, "/control"));
   EXPECT_EQ(std::count(dom0_log.begin(), dom0_log.end(), '\n'), dom0_writes) << dom0_log;
   EXPECT_TRUE(eventually([&] {
-    return vxs("at now read " + domain_path(kBadDomid, '/' + last_created_path))
-        .ends_with("<omitted>\n");
+    return vxs("read " + domain_path(kBadDomid, '/' + last_created_path)).ends_with("<omitted>\n");
   })) << "a write from before the crash is missing from the history: "
       << last_created_path;
   EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<omitted>\n");
@@ -450,7 +449,7 @@ TEST_F(KnownSecrets, RedactsVncPasswordsAndClipboards) {
   EXPECT_FALSE(in_git("hunter2"));
   EXPECT_TRUE(in_git("no-secret-at-all")) << "the search should find unredacted values";
   for (const std::string& path : secret_paths) {
-    EXPECT_THAT(vxs("at now read " + path), HasSubstr("<redacted>"));
+    EXPECT_THAT(vxs("read " + path), HasSubstr("<redacted>"));
     EXPECT_EQ(read(dom0(), path), "hunter2 again at " + path);
     ASSERT_EQ(rm(dom0(), path), kOk);
   }

@@ -50,7 +50,8 @@ class BoundaryTest(unittest.TestCase):
         result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         self.assertIn(result.returncode, (0, 1, 4, 5), result.stderr)
         if result.returncode != 0 and not result.stdout:
-            self.assertIn("expired", result.stderr, arguments)
+            reason = "no branch 'failed'" if "--failed" in arguments else "expired"
+            self.assertIn(reason, result.stderr, arguments)
         return [json.loads(line) for line in result.stdout.splitlines()]
 
     def test_commands_on_shallow_clones(self):
@@ -72,11 +73,11 @@ class BoundaryTest(unittest.TestCase):
                           for node in full_blame])
         self.assertEqual([(entry["commit"], entry["changes"]) for entry in self.vxs("log", "-p")[:-1]],
                          [(entry["commit"], entry["changes"]) for entry in full_log if entry["seq"] > seq])
-        for command in ("log", "top", "activity", "names", "vms", "why"):
-            self.assertIn(self.vxs(command)[-1:], ([], [expired]), command)
-        self.assertTrue(self.vxs("at", seq, "ls", "/local"))
-        self.assertEqual(self.vxs("show", seq) + self.vxs("at", seq - 1, "ls", "/"), [])
-        for query in (["diff", seq], ["show"], ["conflicts"], ["log", "--vm", "vm02"],
+        for command in ("log", "top", "top time", "vms --names", "vms", "why"):
+            self.assertIn(self.vxs(*command.split())[-1:], ([], [expired]), command)
+        self.assertTrue(self.vxs("ls", "--at", seq, "/local"))
+        self.assertEqual(self.vxs("show", seq) + self.vxs("ls", "--at", seq - 1, "/"), [])
+        for query in (["diff", seq], ["show"], ["log", "--failed"], ["log", "--vm", "vm02"],
                       ["diff", "--starts", "vm01", "vm02"]):
             self.vxs(*query)
         for vm in self.vxs("vms")[-2:-1]:

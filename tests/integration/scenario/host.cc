@@ -79,7 +79,7 @@ void Host::wait_for_history() {
     throw std::runtime_error("cannot write the end marker: " + error);
   }
   const bool caught_up = support::eventually([&] {
-    return vxs({"at", "now", "read", "/scenario/end"}).out == marker + '\n';
+    return vxs({"read", "/scenario/end"}).out == marker + '\n';
   });
   if (!caught_up) throw std::runtime_error("timed out waiting for the history");
 }

@@ -51,10 +51,12 @@ TEST(Investigation, WhyShowsDeviceStepDurations) {
 }
 
 TEST(Investigation, ConflictsShowsCauseOfFailedTransaction) {
-  const std::string out = vxs_output({"conflicts"});
+  const std::string out = vxs_output({"log", "--failed"});
   EXPECT_THAT(out, HasSubstr("xenopsd"));
   EXPECT_THAT(out, HasSubstr("READ /tool/pool/master conflicts with #"));
-  EXPECT_THAT(out, HasSubstr("xl: write /tool/pool/master host1→host2"));
+  EXPECT_THAT(out, HasSubstr(" by xl["));
+  EXPECT_THAT(vxs_output({"show", std::to_string(std::stoull(out))}),
+              HasSubstr("  write /tool/pool/master host1→host2"));
 }
 
 TEST(Investigation, DiffComparesSuccessfulAndFailedStart) {
@@ -73,9 +75,9 @@ TEST(Investigation, DiffComparesSuccessfulAndFailedStart) {
 TEST(Investigation, AtShowsTreeAtGivenTime) {
   const auto removal = newest_commit({"--by", "cleanup"});
   const std::string time = removal["time"];
-  EXPECT_THAT(vxs_output({"at", time, "ls", "/tool"}), Not(HasSubstr("backup")));
+  EXPECT_THAT(vxs_output({"ls", "--at", time, "/tool"}), Not(HasSubstr("backup")));
   const std::int64_t seq = removal["seq"];
-  EXPECT_THAT(vxs_output({"at", std::to_string(seq - 1), "ls", "/tool"}),
+  EXPECT_THAT(vxs_output({"ls", "--at", std::to_string(seq - 1), "/tool"}),
               HasSubstr(" last = \"monday\""));
 }
 
@@ -97,13 +99,14 @@ TEST(Investigation, RestoreRecreatesSubtreeWithPermissions) {
 }
 
 TEST(Investigation, TopReportsBusiestWriter) {
-  const auto lines = split_lines(vxs_output({"top", "--changes"}));
+  const auto lines = split_lines(vxs_output({"top", "clients"}));
   ASSERT_GT(lines.size(), 2U);
   EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2 \\(dom3\\) +web2:data/load$"));
-  const auto by_path = split_lines(vxs_output({"top", "--changes", "--by", "path"}));
+  const auto by_path = split_lines(vxs_output({"top", "paths"}));
   EXPECT_THAT(by_path.at(2), HasSubstr("web2:data/load"));
   const std::size_t column = by_path.at(1).find("TOP CLIENT");
-  for (std::size_t i = 2; i < by_path.size(); ++i) {
+  EXPECT_THAT(by_path.back(), HasSubstr("(domain events and internal commits)"));
+  for (std::size_t i = 2; i + 1 < by_path.size(); ++i) {
     EXPECT_EQ(by_path[i].find_first_not_of(' ', column - 2), column) << by_path[i];
   }
 }

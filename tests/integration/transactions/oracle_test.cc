@@ -31,6 +31,7 @@ struct Slot {
   OracleTree view;  ///< the base with `log` applied
   std::vector<OracleRequest> log;
   std::vector<OracleReply> replies;
+  Seq start_seq = 0;
   Seq base_seq = 0;
   bool wrote = false;
   bool doomed = false;
@@ -95,6 +96,7 @@ class Harness {
                       .view = oracle_,
                       .log = {},
                       .replies = {},
+                      .start_seq = seq_,
                       .base_seq = seq_});
   }
 
@@ -159,8 +161,8 @@ class Harness {
                   (wrote ? Decision::Kind::kCommit : Decision::Kind::kAlreadyApplied));
         oracle_ = std::move(after);
         if (wrote) {
-          const bool base_is_head = slot->base_seq == seq_;
-          RC_ASSERT((decision.commit == store::CommitKind::kTransaction) == base_is_head);
+          const bool start_is_head = slot->start_seq == seq_;
+          RC_ASSERT((decision.commit == store::CommitKind::kTransaction) == start_is_head);
           slot->branch->release_trees();
           RC_ASSERT(head_.commit(decision.changes, ++seq_, slot->caller.domid));
         }

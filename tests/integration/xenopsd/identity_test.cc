@@ -132,7 +132,7 @@ TEST_P(XenopsdMigration, ToSameHostDistinguishesBothDomains) {
   EXPECT_THAT(why(host, "web1"), HasSubstr(", migrated in "));
   EXPECT_THAT(why(host, "web1/9"), AllOf(HasSubstr(", migrated out "), Not(HasSubstr("destroy"))));
 
-  for (const std::string option : {"--domain", "--vm"}) {
+  for (const std::string option : {"--by", "--vm"}) {
     const auto log = [&](const std::string& vm) { return run_on(host, {"log", option, vm}).out; };
     for (const std::string& vm : {kWeb.name, kWeb.uuid, kIncomingUuid})
       EXPECT_THAT(log(vm), AllOf(HasSubstr("web1 (dom10)"), Not(HasSubstr("(dom9)")))) << vm;

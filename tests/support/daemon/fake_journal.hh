@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cerrno>
+#include <functional>
 #include <optional>
 #include <string>
 #include <variant>
@@ -35,6 +36,7 @@ class FakeJournal final : public store::Journal {
     std::uint64_t count = 0;
   };
   std::vector<Refusal> refusals;
+  std::function<void(const store::Record&)> on_append;
 
   // For kDeferred: marks all records up to `seq` as durable.
   void mark_durable(Seq seq) { durable_ = seq; }
@@ -60,6 +62,7 @@ class FakeJournal final : public store::Journal {
       frame_sizes.push_back(store::frame_bytes(size));
     }
     ++last_;
+    if (on_append) on_append(record);
     record_kinds.push_back(record.index());
     requests.push_back(completed_request(record));
     if (const auto* state = std::get_if<store::StateRecord>(&record)) note_refusal(state->change);
@@ -96,8 +99,8 @@ class FakeJournal final : public store::Journal {
     if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
       return {commit->origin.connection, commit->origin.ordinal};
     }
-    if (const auto* conflict = std::get_if<store::ConflictRecord>(&record)) {
-      return {conflict->origin.connection, conflict->origin.ordinal};
+    if (const auto* attempt = std::get_if<store::AttemptRecord>(&record)) {
+      return {attempt->origin.connection, attempt->origin.ordinal};
     }
     const auto* state = std::get_if<store::StateRecord>(&record);
     return state != nullptr ? state->request : store::RequestId{};

@@ -37,7 +37,7 @@ store::Record OwnedRecord::view(std::vector<store::Change>& out) const {
     return record;
   }
   if (kind == Kind::kConflict) {
-    store::ConflictRecord record = conflict;
+    store::AttemptRecord record = conflict;
     record.changes = out;
     record.path = text;
     return record;

@@ -26,7 +26,7 @@ struct OwnedChange {
 /// A record that owns all the data it refers to.
 struct OwnedRecord {
   store::CommitRecord commit;
-  store::ConflictRecord conflict;
+  store::AttemptRecord conflict;
   store::StartRecord start;
   store::StateRecord state;
   enum class Kind : std::uint8_t { kCommit, kConflict, kStart, kState } kind = Kind::kCommit;

@@ -104,7 +104,7 @@ TreeImage image_of_commit(const std::string& repository, const std::string& comm
   Decoder decoder;
   TreeImage image;
   for (auto& [path, escaped, text] : files_of_commit(repository, commit)) {
-    if (path == ".special/stale") continue;
+    if (path == ".special/stale" || path.starts_with(".special/watch")) continue;
     if (path.starts_with(".special/domains/")) continue;  // Domain records, not nodes.
     if (!text.ends_with('\n')) decoder.fail(path + " does not end with a newline");
     if (Decoder::base(path) != ".meta") text.pop_back();

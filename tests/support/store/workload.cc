@@ -148,16 +148,16 @@ bool Workload::commit(std::size_t changes, std::size_t value_bytes) {
                         .command = "xl",
                         .ordinal = request.ordinal};
     if (roll == 1) {
-      record = ConflictRecord{.seq = seq,
-                              .time_us = -5,
-                              .origin = origin,
-                              .tx_id = 8,
-                              .base_seq = seq / 2,
-                              .changes = steps,
-                              .path = "/a",
-                              .blocking_seq = seq - 1,
-                              .blocking_domid = 4,
-                              .request = "READ"};
+      record = AttemptRecord{.seq = seq,
+                             .time_us = -5,
+                             .origin = origin,
+                             .tx_id = 8,
+                             .base_seq = seq / 2,
+                             .changes = steps,
+                             .path = "/a",
+                             .blocking_seq = seq - 1,
+                             .blocking_domid = 4,
+                             .request = "READ"};
     } else {
       record = CommitRecord{.seq = seq,
                             .time_us = 1234567,

@@ -363,8 +363,8 @@ TEST_F(BranchTest, Conflict_MissingSpecialNodeNeverConflicts) {
   EXPECT_EQ(end_transaction(branch), Decision::Kind::kCommit);
 }
 
-TEST_F(BranchTest, Conflict_ForgottenChangeIsFoundByGenerationAndBlamesNoDomain) {
-  constexpr std::size_t kRememberedChanges = 16384;
+// A node's generation is no substitute, because a write of the same value advances it too.
+TEST_F(BranchTest, Conflict_EvictedCauseIsReportedAsUnknown) {
   const std::vector<std::pair<std::string, OperationKind>> changes{
       {"/written/leaf", OperationKind::kWrite},
       {"/removed/leaf", OperationKind::kRm},
@@ -378,13 +378,13 @@ TEST_F(BranchTest, Conflict_ForgottenChangeIsFoundByGenerationAndBlamesNoDomain)
     (void)run_in(branch, OperationKind::kRead, path);
     (void)run_in(branch, OperationKind::kWrite, "/result");
   }
-  Seq expected = seq_;
   for (const auto& [path, kind] : changes) run_outside(kind, path, "new", 7);
   run_outside(OperationKind::kWrite, "/parent/sibling");
-  for (std::size_t i = 0; i < kRememberedChanges; ++i) run_outside(OperationKind::kWrite, "/noise");
+  for (std::size_t i = 0; i < RecentChanges::kCapacity; ++i)
+    run_outside(OperationKind::kWrite, "/noise", std::to_string(i));
   for (const auto& branch : branches) {
     ASSERT_EQ(end_transaction(*branch), Decision::Kind::kConflict);
-    EXPECT_EQ(last_decision_.conflict->blocking_seq, ++expected) << last_decision_.conflict->path;
+    EXPECT_EQ(last_decision_.conflict->blocking_seq, 0U) << last_decision_.conflict->path;
     EXPECT_EQ(last_decision_.conflict->blocking_domid, kDomIdInvalid);
   }
 }

@@ -25,8 +25,8 @@ inline std::string encoded(const BranchLogEntry& entry) {
 }
 
 /// Returns the encoded start entry for transaction kTxId, with which every log begins.
-inline std::string start_entry() {
-  return encoded({.tx_id = kTxId, .kind = BranchLogEntry::Kind::kStarted});
+inline std::string start_entry(const BranchStart& start = {}) {
+  return encoded({.tx_id = kTxId, .kind = BranchLogEntry::Kind::kStarted, .start = start});
 }
 
 /// Loads and replays transaction kTxId in the smallest possible batches. Throws if it is not open.

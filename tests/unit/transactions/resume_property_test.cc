@@ -38,7 +38,7 @@ class BranchPair {
     }
     original_ = std::make_unique<Branch>(kTxId, head_, caller_,
                                          BranchOptions{limits(original_limits_), kHashKey});
-    log_ = start_entry();
+    log_ = start_entry({.wall_us = 1, .seq = head_.seq()});
   }
   ~BranchPair() {
     original_.reset();

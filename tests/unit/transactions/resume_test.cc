@@ -16,6 +16,7 @@
 #include "transactions/branch.hh"
 #include "transactions/branch_log.hh"
 #include "transactions/head.hh"
+#include "transactions/overwrites.hh"
 
 namespace vxs::transactions::test {
 namespace {
@@ -103,6 +104,33 @@ constexpr auto kMkdir = OperationKind::kMkdir;
 constexpr auto kRm = OperationKind::kRm;
 constexpr auto kDirectory = OperationKind::kDirectory;
 constexpr auto kDirectoryPart = OperationKind::kDirectoryPart;
+
+TEST_F(ResumeTest, RestoresStartAndStepsButNotTheAuthorsOfEarlierChanges) {
+  for (const char* path : {"/input", "/before", "/after"}) run_outside(kWrite, path, "old");
+  start_transaction({});
+  log_ = start_entry({.wall_us = 77, .seq = 3});
+  run_in(kRead, "/input");
+  run_in(kRm, "/no/such");
+  run_in(kWrite, "/before", "mine");
+  run_outside(kWrite, "/before", "theirs");
+  restart();
+  run_in(kWrite, "/after", "mine");
+  run_outside(kWrite, "/after", "theirs");
+
+  EXPECT_EQ(branch_->start().wall_us, 77);
+  EXPECT_EQ(branch_->start().seq, 3U);
+  EXPECT_EQ(branch_->write_count(), 2U);
+  std::vector<store::TransactionStep> steps;
+  branch_->list_steps(steps);
+  ASSERT_EQ(steps.size(), 4U);
+  EXPECT_EQ(steps[0].data, "old");
+  EXPECT_EQ(steps[1].error, ErrorCode::kNoent);
+  Overwrites overwrites;
+  overwrites.find(*head_, *branch_, 1, branch_->decide(*head_).changes);
+  ASSERT_EQ(overwrites.list().size(), 1U);
+  EXPECT_EQ(overwrites.list()[0].path, "/after");
+  EXPECT_TRUE(overwrites.is_incomplete());
+}
 
 TEST_F(ResumeTest, RestoresReadsAndWritesAndCommits) {
   run_outside(kWrite, "/a", "old");

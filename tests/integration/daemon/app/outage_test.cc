@@ -295,7 +295,7 @@ TEST_F(Outage, ReloadDisablesAndEnablesHistory) {
   write_large_values(3);
   reload("");
   ASSERT_TRUE(history_catches_up());
-  EXPECT_THAT(vxs({"at", "HEAD", "read", "/last"}).out, HasSubstr(last_value_));
+  EXPECT_THAT(vxs({"read", "/last"}).out, HasSubstr(last_value_));
   EXPECT_THAT(vxs({"status"}).out, Not(HasSubstr("crashed")));
 }
 

@@ -135,7 +135,7 @@ class Host:
         self.work()
         value = str(uuid.uuid4())
         self.write("/mark", value)
-        wait_until(lambda: self.vxs("at", "HEAD", "read", "/mark", status=None) == value)
+        wait_until(lambda: self.vxs("read", "/mark", status=None) == value)
 
     def vxs(self, *arguments, **options):
         return run(BUILD / "tools/vxs", *self.options, *arguments, XENSTORED_RUNDIR=self.dir,

@@ -20,6 +20,7 @@ vxs_test(history_integration_test
     history_size_test.cc
     history_snapshot_test.cc
     history_squash_test.cc
+    history_transactions_test.cc
     history_writer_test.cc
     layout_version_test.cc
     pack_compactor_test.cc

@@ -85,7 +85,7 @@ class HistoryIndexTest : public HistoryFixture {
     const auto log = [&](const std::string& label, const reader::LogFilter& filter) {
       text += "\nlog " + label;
       const auto result = reader::walk_log(*opened, head, filter, [&](const auto& entry) {
-        text += ' ' + std::to_string(entry.commit.seq()) + '=' + entry.commit.id.hex().substr(0, 7);
+        text += ' ' + std::to_string(entry.seq()) + '=' + entry.id.hex().substr(0, 7);
         return true;
       });
       EXPECT_TRUE(result) << result.error().message;
@@ -128,8 +128,8 @@ class HistoryIndexTest : public HistoryFixture {
     const auto blamed = reader::blame(*opened, head, "/");
     EXPECT_TRUE(blamed) << blamed.error().message;
     for (const reader::BlamedNode& node : *blamed) {
-      text += '\n' + node.path + ' ' + std::to_string(node.value_change.commit.seq()) + ' ' +
-              std::to_string(node.perms_change.commit.seq());
+      text += '\n' + node.path + ' ' + std::to_string(node.value_change.seq()) + ' ' +
+              std::to_string(node.perms_change.seq());
     }
     return text;
   }
@@ -212,7 +212,7 @@ TEST_F(HistoryIndexTest, FindsChangesNotListedInCommitMessage) {
   std::vector<Seq> seqs;
   const auto result =
       reader::walk_log(*opened, *opened->main_head(), path_filter(path), [&](const auto& entry) {
-        seqs.push_back(entry.commit.seq());
+        seqs.push_back(entry.seq());
         return true;
       });
   ASSERT_TRUE(result) << result.error().message;

@@ -101,7 +101,7 @@ TEST_F(HistoryOverQuotaTest, ReadersFindChangesInAggregateCommit) {
     reader::LogFilter filter;
     filter.path = path;
     const auto result = reader::walk_log(opened, head, filter, [&](const auto& entry) {
-      subjects.push_back(entry.commit.subject);
+      subjects.push_back(entry.subject);
       return true;
     });
     EXPECT_TRUE(result);
@@ -130,7 +130,7 @@ TEST_F(HistoryOverQuotaTest, ReadersFindChangesInAggregateCommit) {
   ASSERT_TRUE(blamed);
   ASSERT_EQ(blamed->size(), 1U);
   EXPECT_EQ(blamed->front().value, "<omitted>");
-  EXPECT_EQ(reader::domain_of(blamed->front().value_change.commit), DomId{5});
+  EXPECT_EQ(reader::domain_of(blamed->front().value_change), DomId{5});
 }
 
 TEST_F(HistoryOverQuotaTest, LoadingTreeReportsOmittedValues) {

@@ -48,6 +48,9 @@ TEST_F(HistoryOverQuotaTest, LimitsValueFloodWithoutAffectingOtherDomains) {
 
 TEST_F(HistoryOverQuotaTest, WritesToOmittedNodesCreateNoCommitOrPack) {
   exhaust_quota();
+  scenario.conflict({}, 5, scenario.last_seq(), "/", 0);  // Adds the marker for this hour.
+  flush();
+  const std::string marker = log("failed");
   flush_aggregate();
   const auto before = commit_count();
   const auto packs = writer->stats().packs;
@@ -60,7 +63,9 @@ TEST_F(HistoryOverQuotaTest, WritesToOmittedNodesCreateNoCommitOrPack) {
   flush_aggregate();
   EXPECT_EQ(commit_count(), before);
   EXPECT_EQ(writer->stats().packs, packs);
-  EXPECT_EQ(git_ok(repository, "for-each-ref refs/heads/failed"), "");
+  EXPECT_EQ(log("failed"), marker);
+  EXPECT_NE(marker.find("Reason: over history quota"), std::string::npos);
+  EXPECT_EQ(log("--merges failed"), "");
   EXPECT_EQ(git_ok(repository, "cat-file blob main:local/domain/~0xx/5/data/full"), "<omitted>\n");
   EXPECT_EQ(writer->durable_seq(), scenario.last_seq());
 }

@@ -52,7 +52,7 @@ class HistorySquashTest : public HistoryFixture {
     std::vector<reader::HistoryCommit> found;
     const auto result =
         reader::walk_log(opened, *opened.main_head(), filter, [&](const auto& entry) {
-          found.push_back(entry.commit);
+          found.push_back(entry);
           return true;
         });
     EXPECT_TRUE(result);
@@ -198,7 +198,7 @@ TEST_F(HistorySquashTest, LogAndBlameFindRecordInSquashedCommit) {
   ASSERT_TRUE(blamed);
   for (const reader::BlamedNode& node : *blamed) {
     if (node.path == "/local/domain/5/data") continue;
-    EXPECT_EQ(node.value_change.commit.seq(), *expected_seqs(node.path).rbegin()) << node.path;
+    EXPECT_EQ(node.value_change.seq(), *expected_seqs(node.path).rbegin()) << node.path;
   }
 }
 

@@ -127,7 +127,7 @@ TEST_F(HistoryWriterTest, MergeHasBranchAsSecondParent) {
   scenario.commit({{store::ChangeKind::kWrite, "/a", "2", {}, false}}, CommitKind::kMerge, 3, 1);
   flush();
   const std::string one = log("-1 --format=%H --grep='^Seq: 1$' main");
-  EXPECT_EQ(log("-1 --format=%s main"), "merge transaction 7: dom3: write /a\n");
+  EXPECT_EQ(log("-1 --format=%s main"), "merge transaction 7: dom3: write /a 1→2\n");
   EXPECT_EQ(log("-1 --format=%s main^1"), "dom0: create /other 1\n");
   EXPECT_EQ(log("-1 --format=%s main^2"), "dom3: write /a 1→2\n");
   EXPECT_EQ(log("-1 --format=%H main^2^"), one);

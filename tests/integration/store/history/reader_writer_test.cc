@@ -71,9 +71,8 @@ class WriterRoundTripTest : public HistoryFixture {
 
   /// Returns the commit IDs that stock Git lists for `git_path`, excluding split commits.
   std::vector<std::string> git_log(const std::string& git_path) {
-    return lines(
-        log("--full-history --no-merges --format=%H --invert-grep --grep='^Split: ' main -- '" +
-            git_path + "'"));
+    return lines(log("--first-parent --format=%H --invert-grep --grep='^Split: ' main -- '" +
+                     git_path + "'"));
   }
 };
 
@@ -109,7 +108,7 @@ TEST_F(WriterRoundTripTest, Bug_ResolvesTimesAfterClockStepsBack) {
   reader::LogFilter filter;
   filter.since_us = (kStart + 3 * kMinute) * 1'000'000;
   const auto status = reader::walk_log(repo, *repo.main_head(), filter, [&](const auto& entry) {
-    since.push_back(entry.commit.seq());
+    since.push_back(entry.seq());
     return true;
   });
   ASSERT_TRUE(status);
@@ -142,7 +141,7 @@ TEST_F(WriterRoundTripTest, DistinguishesTimesWithinOneSecond) {
   filter.since_us = (second + 1) * 1'000'000 + 250'000;
   filter.until_us = (second + 1) * 1'000'000 + 750'000;
   const auto status = reader::walk_log(repo, *repo.main_head(), filter, [&](const auto& entry) {
-    found.push_back(entry.commit.time_us % 1'000'000);
+    found.push_back(entry.time_us % 1'000'000);
     return true;
   });
   ASSERT_TRUE(status);
@@ -216,16 +215,18 @@ TEST_F(WriterRoundTripTest, PathLogMatchesGitPlusPermissionChanges) {
     std::vector<std::string> common_commits;
     const auto git_commits = git_log(git_path);
     const auto status = reader::walk_log(*repo, *head, {path, {}, 0, {}}, [&](const auto& entry) {
-      const std::string id = entry.commit.id.hex();
+      const std::string id = entry.id.hex();
       reader_commits.push_back(id);
       if (std::find(git_commits.begin(), git_commits.end(), id) != git_commits.end()) {
         common_commits.push_back(id);
         return true;
       }
-      const auto requests = reader::parse_requests(entry.commit).requests;
+      const auto requests = reader::parse_requests(entry).requests;
       EXPECT_TRUE(std::any_of(requests.begin(), requests.end(),
-                              [&](const auto& request) { return request.path == path; }))
-          << path << ' ' << entry.commit.subject;
+                              [&](const auto& request) {
+                                return request.path == path || request.path.starts_with(path + '/');
+                              }))
+          << path << ' ' << entry.subject;
       return true;
     });
     ASSERT_TRUE(status) << status.error().message;
@@ -260,7 +261,7 @@ TEST_F(WriterRoundTripTest, LogFollowsChildrenAcrossBucketSplit) {
   std::vector<Seq> seqs;
   const auto status =
       reader::walk_log(*repo, *repo->main_head(), {"/many/n3", {}, 0, {}}, [&](const auto& entry) {
-        seqs.push_back(entry.commit.seq());
+        seqs.push_back(entry.seq());
         return true;
       });
   ASSERT_TRUE(status);

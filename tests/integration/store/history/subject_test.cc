@@ -87,6 +87,65 @@ TEST_F(SubjectTest, DescribesVmLifecycle) {
   EXPECT_EQ(repository_errors(repository), "");
 }
 
+// tests/integration/races/recording_test.py checks the patterns against the real libxl.
+TEST_F(SubjectTest, NamesToolstackOperationsUnlessAGuestImitatesThem) {
+  const auto write = [](const std::string& path, const std::string& value) {
+    return OwnedChange{ChangeKind::kWrite, path, value, {}, false};
+  };
+  const auto rm = [](const std::string& path) {
+    return OwnedChange{ChangeKind::kRemove, path, "", {}, false};
+  };
+  const std::string& home = kDomainPath;
+  const std::vector<std::pair<std::string, std::vector<OwnedChange>>> operations = {
+      {"build",
+       {create(home + "/store", "", true), create(home + "/store/ring-ref", "7"),
+        create(home + "/domid", "3")}},
+      {"set memory 1→2 on", {write(home + "/memory/target", "2"), create("/vm/1a2b/memory")}},
+      {"set online vCPUs on",
+       {write(home + "/cpu/0/availability", "online"),
+        write(home + "/cpu/1/availability", "offline")}},
+      {"rename from web to", {write(home + "/name", "web2"), create("/vm/1a2b/name", "web2")}},
+      {"unplug vif0 from", {create(kBackend + "/online", "0"), write(kBackend + "/state", "5")}},
+      {"force-unplug vif0 from",
+       {rm(kFrontend), rm(home + "/device/vif"), write(kBackend + "/online", "0")}},
+      {"remove vif0 from",
+       {rm(kBackend), rm("/local/domain/0/backend/vif/3"), rm("/local/domain/0/backend/vif")}},
+  };
+  for (const DomId author : {DomId{0}, DomId{3}}) {
+    create_vm("web");
+    add_vif();
+    for (const char* key : {"/memory/target", "/cpu/0/availability", "/cpu/1/availability"}) {
+      scenario.write(home + key, "1");
+    }
+    for (const auto& [name, changes] : operations) {
+      scenario.commit(changes, CommitKind::kTransaction, author, scenario.last_seq());
+      const std::string expected = author == 0 ? "dom0: " + name + " web" : "(dom3): update ";
+      const std::string actual = subject();
+      EXPECT_NE(actual.find(expected), std::string::npos) << name << ": " << actual;
+    }
+    for (const char* path : {"/local/domain/3", "/libxl/3", "/vm/1a2b"}) scenario.remove(path);
+  }
+}
+
+TEST_F(SubjectTest, NameOfAnOperationConcealsNoOtherChange) {
+  create_vm("web2");
+  add_vif();
+  const auto subject_of = [&](const std::vector<OwnedChange>& changes, DomId author) {
+    scenario.commit(changes, CommitKind::kTransaction, author, scenario.last_seq());
+    return subject();
+  };
+  EXPECT_EQ(subject_of({create(kFrontend + "/feature-a"), create(kFrontend + "/ring-ref")}, 3),
+            "web2 (dom3): publish vif0 frontend features\n");
+  EXPECT_EQ(subject_of({create(kFrontend + "/feature-b"),
+                        {ChangeKind::kWrite, kFrontend + "/state", "6", {}, false}},
+                       3),
+            "web2 (dom3): update 2 nodes of vif0 frontend\n");
+  EXPECT_EQ(subject_of({{ChangeKind::kRemove, kFrontend, "", {}, false},
+                        {ChangeKind::kRemove, "/local/domain/0/backend", "", {}, false}},
+                       0),
+            "dom0: update 2 nodes: backend, /local/domain/3/device/vif/0\n");
+}
+
 TEST_F(SubjectTest, SummarisesUnrelatedChangesByLargestGroups) {
   create_vm("web2");
   scenario.commit({create(kDomainPath + "/a"), create(kDomainPath + "/b"), create("/libxl/3/c"),

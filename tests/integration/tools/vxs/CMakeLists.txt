@@ -27,8 +27,10 @@ vxs_test(vxs_integration_test
     status_test.cc
     stream_test.cc
     terminal_test.cc
+    transaction_output_test.cc
     untrusted_config_test.cc
     vm_test.cc
+    watches_test.cc
   LINK vxs_migration vxs_tool vxs_test_history
   RUNS fakexen vxenstored vxs
   LABELS sanitize_long

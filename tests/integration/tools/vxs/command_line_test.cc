@@ -1,7 +1,9 @@
 // Tests of command-line parsing: help, usage errors, global options and exit codes.
 
 #include <gmock/gmock.h>
+
 #include <sys/wait.h>
+#include <fstream>
 
 #include <cstdlib>
 
@@ -31,14 +33,14 @@ TEST_F(CommandLineTest, UsageErrorsExitWithCode2) {
                                                                      {"nonsense"},
                                                                      {"log", "--nonsense"},
                                                                      {"show", "1", "2"},
-                                                                     {"at", "now", "rm", "/"},
-                                                                     {"at", "now", "ls"},
+                                                                     {"ls", "--raw", "/"},
+                                                                     {"read"},
                                                                      {"diff"},
                                                                      {"diff", "--starts", "1"},
                                                                      {"blame"},
                                                                      {"path"},
                                                                      {"log", "--since", "soon"},
-                                                                     {"log", "--domain", "x@"},
+                                                                     {"log", "--vm", "x@"},
                                                                      {"log", "/a//b"},
                                                                      {"--color", "blue", "log"}}) {
     const VxsResult run = vxs(arguments);
@@ -77,8 +79,8 @@ TEST_F(CommandLineTest, UsageErrorsShowCauseAndUsageLine) {
       {{"--all", "status"}, "option '--all' must follow 'status'", "status"},
       {{"top", "--since"}, "option --since requires a value", "top"},
       {{"top", "-n", "x"}, "invalid value 'x' for --limit: expected a non-negative integer", "top"},
-      {{"top", "--by", "x"},
-       "invalid value 'x' for --by: expected one of client, command, path",
+      {{"top", "--color", "x"},
+       "invalid value 'x' for --color: expected one of auto, always, never",
        "top"},
       {{"export", "--version", "1", "file"}, "unexpected argument 'file'", "export"},
       {{"path", "/a", "/b"}, "unexpected argument '/b'", "path"},
@@ -95,6 +97,14 @@ TEST_F(CommandLineTest, UsageErrorsShowCauseAndUsageLine) {
     EXPECT_EQ(run.exit_code, 2) << message;
     EXPECT_THAT(run.err, testing::StartsWith("vxs: " + message + "\nUsage: vxs " + usage));
   }
+}
+
+TEST_F(CommandLineTest, SuggestsTheTableOfAMisplacedConfigurationKey) {
+  const std::string file = dir_.path() + "/misplaced.toml";
+  std::ofstream(file) << "max-size = '1G'\n";
+  EXPECT_THAT(vxs({"--config", file, "log"}).err, HasSubstr("did you mean 'history.max-size'?"));
+  std::ofstream(file) << "[history]\nlog-level = 'debug'\n";
+  EXPECT_THAT(vxs({"--config", file, "log"}).err, HasSubstr("'log-level', before the first table"));
 }
 
 TEST_F(CommandLineTest, WebListensOnLoopbackByDefault) {
@@ -120,10 +130,10 @@ TEST_F(CommandLineTest, GlobalOptionsWorkAfterTheCommand) {
 TEST_F(CommandLineTest, MissingRepositoryExitsWithCode3) {
   for (const auto& arguments : std::vector<std::vector<std::string>>{{"log"},
                                                                      {"show", "1"},
-                                                                     {"at", "now", "ls", "/"},
+                                                                     {"ls", "/"},
                                                                      {"diff", "1", "2"},
                                                                      {"blame", "/"},
-                                                                     {"conflicts"},
+                                                                     {"log", "--failed"},
                                                                      {"vms"},
                                                                      {"top"},
                                                                      {"wait", "/"},
@@ -163,7 +173,8 @@ TEST_F(CommandLineTest, ReadsCloneWithoutStateDirectory) {
                             .c_str()),
             0);
   EXPECT_EQ(run_vxs({"--repository", clone, "log"}, {}).out, vxs({"log"}).out);
-  EXPECT_EQ(run_vxs({"--repository", clone, "conflicts"}, {}).out, vxs({"conflicts"}).out);
+  EXPECT_EQ(run_vxs({"--repository", clone, "log", "--failed"}, {}).out,
+            vxs({"log", "--failed"}).out);
 }
 
 TEST_F(CommandLineTest, RejectsValuesThatWouldBeIgnored) {
@@ -202,7 +213,7 @@ TEST_F(CommandLineTest, ErrorsNameTheCauseAndARemedy) {
   EXPECT_THAT(vxs({"--repository", dir_.path(), "log"}).err,
               HasSubstr("not a bare Git repository"));
   EXPECT_THAT(vxs({"show", "9999"}).err, HasSubstr("the history ends at #11"));
-  EXPECT_THAT(vxs({"at", "2001-01-01", "ls", "/"}).err, HasSubstr("use 1 or a later revision"));
+  EXPECT_THAT(vxs({"ls", "--at", "2001-01-01", "/"}).err, HasSubstr("use 1 or a later revision"));
   EXPECT_THAT(vxs({"web", "--listen", "99999"}).err, HasSubstr("address '99999'"));
   EXPECT_THAT(vxs({"redact"}).err, HasSubstr("or --yes to delete history"));
 }

@@ -1,4 +1,5 @@
-// Tests of `vxs show`, `at`, `diff`, `blame`, `conflicts` and `path` on the sample history.
+// Tests of `vxs show`, `ls`, `read`, `diff`, `blame`, `log --failed` and `path` on the sample
+// history.
 
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
@@ -32,8 +33,7 @@ TEST_F(ShowTest, PrintsHeaderAndChangesBySeqOrCommit) {
 
 TEST_F(ShowTest, ShowsMergeAsMergedTransaction) {
   const VxsResult run = vxs({"show", "9"});
-  EXPECT_THAT(run.out, HasSubstr("commit " + history_.branch.hex()));
-  EXPECT_THAT(run.out, HasSubstr("Merged-By:      " + history_.merge.hex()));
+  EXPECT_THAT(run.out, HasSubstr("commit " + history_.merge.hex()));
   EXPECT_THAT(run.out, HasSubstr("→ merged\n"));
   EXPECT_THAT(run.out, Not(HasSubstr("/tool/other")));
 }
@@ -41,7 +41,8 @@ TEST_F(ShowTest, ShowsMergeAsMergedTransaction) {
 TEST_F(ShowTest, ShowsFailedTransactionWithCause) {
   const VxsResult run = vxs({"show", "10"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
-  EXPECT_THAT(run.out, HasSubstr("failed: DIRECTORY /tool conflicts with #8 by dom0"));
+  EXPECT_THAT(run.out,
+              HasSubstr("failed: DIRECTORY /tool conflicts with #8 by xenstore-write[812]"));
   EXPECT_THAT(run.out, HasSubstr("+ /tool/third = never"));
   const auto json = parse_json_lines(vxs({"show", "10", "--json"}).out).at(0);
   EXPECT_EQ(json["conflicts_with"]["seq"], 8);
@@ -56,19 +57,19 @@ TEST_F(ShowTest, ExitCodesForMissingAndInvalidRevisions) {
 }
 
 TEST_F(AtTest, ReadEscapesLikeXenstoreRead) {
-  const VxsResult run = vxs({"at", "5", "read", "/local/domain/5/data"});
+  const VxsResult run = vxs({"read", "--at", "5", "/local/domain/5/data"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "a\\x1b[31mred\\0\\n\"\\\\\\xff\n");
 }
 
 TEST_F(AtTest, ReadRawPrintsUnmodifiedBytes) {
-  EXPECT_EQ(vxs({"at", "5", "read", "--raw", "/local/domain/5/data"}).out, kBinaryValue);
-  EXPECT_EQ(vxs({"at", "5", "read", "--raw", "/tool"}).out, "");
+  EXPECT_EQ(vxs({"read", "--at", "5", "--raw", "/local/domain/5/data"}).out, kBinaryValue);
+  EXPECT_EQ(vxs({"read", "--at", "5", "--raw", "/tool"}).out, "");
 }
 
 TEST_F(AtTest, AcceptsEveryKindOfRevision) {
   const auto value = [&](const std::string& revision) {
-    return vxs({"at", revision, "read", "/local/domain/5/data"}).out;
+    return vxs({"read", "--at", revision, "/local/domain/5/data"}).out;
   };
   EXPECT_EQ(value("4"), "\n");
   EXPECT_EQ(value("10"), "merged\n");
@@ -81,40 +82,40 @@ TEST_F(AtTest, AcceptsEveryKindOfRevision) {
 }
 
 TEST_F(AtTest, SeqWithoutCommitResolvesToPrecedingState) {
-  EXPECT_EQ(vxs({"at", "2", "read", "/tool/example"}).exit_code, 1);
-  EXPECT_EQ(vxs({"at", "3", "read", "/tool/example"}).out, "hello\n");
+  EXPECT_EQ(vxs({"read", "--at", "2", "/tool/example"}).exit_code, 1);
+  EXPECT_EQ(vxs({"read", "--at", "3", "/tool/example"}).out, "hello\n");
 }
 
 TEST_F(AtTest, ListPrintsTreeInCreationOrder) {
-  const VxsResult run = vxs({"at", "8", "ls", "/tool"});
+  const VxsResult run = vxs({"ls", "--at", "8", "/tool"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "xenstored = \"\"\nexample = \"hello\"\n child = \"1\"\nother = \"x\"\n");
-  EXPECT_THAT(vxs({"at", "8", "ls", "-p", "/tool/example"}).out,
+  EXPECT_THAT(vxs({"ls", "--at", "8", "-p", "/tool/example"}).out,
               HasSubstr("child = \"1\"   (n0,r5#1)\n"));
 }
 
 TEST_F(AtTest, RelativePathsResolveUnderDom0) {
-  EXPECT_EQ(vxs({"at", "now", "read", "../5/data"}).exit_code, 2);
-  EXPECT_EQ(vxs({"at", "now", "read", "name"}).exit_code, 1);
+  EXPECT_EQ(vxs({"read", "../5/data"}).exit_code, 2);
+  EXPECT_EQ(vxs({"read", "name"}).exit_code, 1);
 }
 
 TEST_F(AtTest, JsonHasPathValueAndPermissions) {
-  const auto entries = parse_json_lines(vxs({"at", "8", "ls", "/tool", "--json"}).out);
+  const auto entries = parse_json_lines(vxs({"ls", "--at", "8", "/tool", "--json"}).out);
   ASSERT_EQ(entries.size(), 4u);
   EXPECT_EQ(entries[2]["path"], "/tool/example/child");
   EXPECT_EQ(entries[2]["value"], "1");
   EXPECT_EQ(entries[2]["permissions"], "n0,r5#1");
   const auto single_node =
-      parse_json_lines(vxs({"--json", "at", "5", "read", "/local/domain/5/data"}).out);
+      parse_json_lines(vxs({"--json", "read", "--at", "5", "/local/domain/5/data"}).out);
   EXPECT_EQ(single_node.at(0)["value_base64"], "YRtbMzFtcmVkAAoiXP8=");
   EXPECT_THAT(single_node.at(0)["value"].get<std::string>(), testing::EndsWith("\\\uFFFD"));
 }
 
 TEST_F(AtTest, RevisionsOutsideHistoryAreNotFound) {
-  const VxsResult early = vxs({"at", "2001-01-01", "ls", "/"});
+  const VxsResult early = vxs({"ls", "--at", "2001-01-01", "/"});
   EXPECT_EQ(early.exit_code, 1);
   EXPECT_THAT(early.err, HasSubstr("the history, which starts with #1 at 2023-11-14 22:13:30"));
-  const VxsResult late = vxs({"at", "99", "ls", "/"});
+  const VxsResult late = vxs({"ls", "--at", "99", "/"});
   EXPECT_EQ(late.exit_code, 1);
   EXPECT_THAT(late.err, HasSubstr("cannot find #99: the history ends at #11"));
 }
@@ -155,7 +156,7 @@ TEST_F(BlameCommandTest, PrintsAuthorsOfValueAndPermissions) {
   const auto entries = parse_json_lines(vxs({"blame", "/local/domain/5/data", "--json"}).out);
   ASSERT_EQ(entries.size(), 1u);
   EXPECT_EQ(entries[0]["seq"], 9);
-  EXPECT_EQ(entries[0]["commit"], history_.branch.hex());
+  EXPECT_EQ(entries[0]["commit"], history_.merge.hex());
   EXPECT_EQ(entries[0]["permissions_seq"], 4);
 }
 
@@ -166,28 +167,34 @@ TEST_F(BlameCommandTest, RemovedNodeIsNotFoundAndSuggestsLog) {
 }
 
 TEST_F(ConflictsTest, ReportsConflictingChangeAndPath) {
-  const VxsResult run = vxs({"conflicts"});
+  const VxsResult run = vxs({"log", "--failed"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_THAT(run.out, HasSubstr("conflict dom5 transaction 8"));
-  EXPECT_THAT(run.out, HasSubstr("DIRECTORY /tool conflicts with #8 by dom0: dom0 create "
-                                 "/tool/other x\n"));
-  EXPECT_THAT(run.out, HasSubstr("transaction started at #7, connection 21\n"));
+  EXPECT_THAT(run.out, HasSubstr("DIRECTORY /tool conflicts with #8 by xenstore-write[812]\n"));
+  const std::string details = vxs({"show", "10"}).out;
+  EXPECT_THAT(details, HasSubstr("  create /tool/other x\n"));
+  EXPECT_THAT(details, HasSubstr("Transaction 8 started at #7"));
+  EXPECT_THAT(details, HasSubstr("dom5, connection 21\n"));
 }
 
 TEST_F(ConflictsTest, SupportsFiltersAndJson) {
-  EXPECT_EQ(vxs({"conflicts", "--domain", "7"}).out, "");
-  EXPECT_NE(vxs({"conflicts", "--domain", "0"}).out, "");
-  EXPECT_NE(vxs({"conflicts", "--domain", "5"}).out, "");
-  EXPECT_EQ(vxs({"conflicts", "--since", "10"}).out, "");
-  EXPECT_EQ(vxs({"conflicts", "--since", "2023-11-14T22:15:01"}).out, "");
-  const auto entries = parse_json_lines(vxs({"conflicts", "--json"}).out);
+  EXPECT_EQ(vxs({"log", "--failed", "--by", "7"}).out, "");
+  EXPECT_EQ(vxs({"log", "--failed", "--by", "0"}).out, "") << "dom0 only caused the conflict";
+  EXPECT_NE(vxs({"log", "--failed", "/too*"}).out, "") << "the transaction read /tool";
+  EXPECT_NE(vxs({"log", "--failed", "dom5", "-1"}).out, "");
+  EXPECT_NE(vxs({"log", "--failed", "--by", "5"}).out, "");
+  EXPECT_EQ(vxs({"log", "--failed", "--since", "10"}).out, "");
+  EXPECT_EQ(vxs({"log", "--failed", "--since", "2023-11-14T22:15:01"}).out, "");
+  const auto entries = parse_json_lines(vxs({"log", "--failed", "--json"}).out);
   ASSERT_EQ(entries.size(), 1u);
   EXPECT_EQ(entries[0]["seq"], 10);
   EXPECT_EQ(entries[0]["domid"], 5);
-  EXPECT_EQ(entries[0]["transaction"], 8);
+  EXPECT_EQ(entries[0]["transaction"]["id"], 8);
   EXPECT_EQ(entries[0]["paths"], nlohmann::json({"/tool/third"}));
   EXPECT_EQ(entries[0]["conflicts_with"], nlohmann::json({{"seq", 8},
                                                           {"domid", 0},
+                                                          {"client", "xenstore-write[812]"},
+                                                          {"time", "2023-11-14T22:14:40Z"},
                                                           {"request", "DIRECTORY"},
                                                           {"path", "/tool"},
                                                           {"has_expired", false}}));
@@ -223,7 +230,7 @@ TEST_F(ShowTest, AcceptsGitRevisionSyntax) {
       {"HEAD^^2~1", history_.perms},
       {"before", history_.perms},
       {"before~2", history_.binary},
-      {history_.merge.hex().substr(0, 10) + "^2", history_.branch}};
+      {history_.merge.hex().substr(0, 10) + "^2", history_.merge}};
   for (const auto& [revision, commit] : cases) {
     EXPECT_THAT(vxs({"show", revision}).out, testing::StartsWith("commit " + commit.hex()))
         << revision;

@@ -78,17 +78,18 @@ TEST_F(DaemonTest, ShowsWritesAndConflicts) {
   ASSERT_EQ(first_client.call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "EAGAIN");
 
   await_history();
-  const VxsResult conflicts = vxs({"conflicts"});
+  const VxsResult conflicts = vxs({"log", "--failed"});
   EXPECT_THAT(conflicts.out,
-              testing::ContainsRegex("READ /tool/example conflicts with #[0-9]+ by dom0"));
-  EXPECT_THAT(conflicts.out, HasSubstr(" write /tool/example"));
-  EXPECT_THAT(conflicts.out, HasSubstr("pid=" + std::to_string(getpid())));
+              testing::ContainsRegex("READ /tool/example conflicts with #[0-9]+ by vxs_"));
+  EXPECT_THAT(vxs({"show", SampleTest::seqs(conflicts.out).at(0)}).out,
+              HasSubstr(" write /tool/example"));
+  EXPECT_THAT(conflicts.out, HasSubstr("[" + std::to_string(getpid()) + "]"));
 
   const VxsResult log = vxs({"log", "/tool/example"});
   EXPECT_EQ(SampleTest::lines(log.out).size(), 2u) << log.out << log.err;
-  EXPECT_EQ(vxs({"at", "now", "read", "/tool/example"}).out, "b\n");
+  EXPECT_EQ(vxs({"read", "/tool/example"}).out, "b\n");
   const std::string create = SampleTest::seqs(log.out).back();
-  EXPECT_EQ(vxs({"at", create, "read", "/tool/example"}).out, "a\\x1b[31m\n");
+  EXPECT_EQ(vxs({"read", "--at", create, "/tool/example"}).out, "a\\x1b[31m\n");
   const VxsResult json = vxs({"log", "--json", "-n", "1", "/tool/example"});
   EXPECT_EQ(nlohmann::json::parse(json.out)["paths"], nlohmann::json({"/tool/example"}));
   const VxsResult fsck = vxs({"fsck"});
@@ -105,7 +106,7 @@ TEST_F(DaemonTest, LogIncludesMostRecentChanges) {
     // --state-dir does not locate the socket, so vxs must read the socket's path from the history
     // repository.
     const VxsResult read =
-        run_vxs({"--state-dir", daemon_->state_dir(), "at", "now", "read", "/tool/example"},
+        run_vxs({"--state-dir", daemon_->state_dir(), "read", "/tool/example"},
                 {{"XENSTORED_RUNDIR", daemon_->dir() + "/none"}, {"XENSTORED_PATH", ""}});
     // On a loaded machine, vxs may time out waiting for the history. It then prints a warning.
     if (read.err.empty()) {
@@ -178,7 +179,7 @@ TEST_F(DaemonTest, PinsRevisionAndResolvesItByName) {
                               "Pinned #[0-9]+ as before-upgrade\n"
                               "It keeps the changes from .* to the end of the current epoch.\n"));
   ASSERT_FALSE(dom0.call(support::kWrite, std::string("/tool/x\0after", 13)).is_error());
-  EXPECT_EQ(vxs({"at", "before-upgrade", "read", "/tool/x"}).out, "before\n");
+  EXPECT_EQ(vxs({"read", "--at", "before-upgrade", "/tool/x"}).out, "before\n");
   EXPECT_THAT(vxs({"log", "before-upgrade", "/tool/x"}).out, HasSubstr("/tool/x before"));
   const VxsResult pins = vxs({"--json", "pin", "list"});
   EXPECT_EQ(nlohmann::json::parse(pins.out)["name"], "before-upgrade") << pins.out << pins.err;

@@ -27,7 +27,7 @@ class DamagedHistory : public testing::Test {
     support::WireClient client(daemon_.socket_path());
     EXPECT_EQ(support::write(client, path, value), "");
     EXPECT_TRUE(support::eventually([&] {
-      return vxs({"at", "now", "read", path}).out == value + "\n";
+      return vxs({"read", path}).out == value + "\n";
     })) << daemon_.output();
     return SampleTest::parse_json_lines(vxs({"--json", "status"}).out)
         .at(0)
@@ -107,9 +107,9 @@ TEST_F(DamagedHistory, FsckRepairSetsOnlyDamagedEpochAside) {
   record("/tool/a", "fourth");
   const VxsResult again = vxs({"fsck"});
   EXPECT_EQ(again.exit_code, 0) << again.out;
-  EXPECT_EQ(vxs({"at", seqs[0], "read", "/tool/a"}).out, "first\n");
-  EXPECT_EQ(vxs({"at", seqs[2], "read", "/tool/a"}).out, "third\n");
-  EXPECT_THAT(vxs({"retention"}).out, testing::HasSubstr("\ndamaged "));
+  EXPECT_EQ(vxs({"read", "--at", seqs[0], "/tool/a"}).out, "first\n");
+  EXPECT_EQ(vxs({"read", "--at", seqs[2], "/tool/a"}).out, "third\n");
+  EXPECT_THAT(vxs({"status", "--history"}).out, testing::HasSubstr("\ndamaged "));
   EXPECT_THAT(vxs({"status"}).out, testing::Not(testing::HasSubstr("after a gap")));
 }
 

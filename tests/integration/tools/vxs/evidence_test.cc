@@ -80,7 +80,7 @@ TEST_F(LiveEvidence, TopFindsGuestThatReadsInLoop) {
   EXPECT_THAT(output, HasSubstr("CHANGES"));
   EXPECT_EQ(first_object({"top"})["requests"], 2000);
   EXPECT_EQ(first_object({"quota", "busy"})["requests"], 2000);
-  EXPECT_EQ(first_object({"top", "--changes"})["schema"], "top/v1");
+  EXPECT_EQ(first_object({"top", "clients"})["schema"], "top/v1");
   EXPECT_THAT(vxs({"--repository", daemon_.history_dir(), "top"}), Not(HasSubstr("REQUESTS")));
 }
 

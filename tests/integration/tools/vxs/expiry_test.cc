@@ -80,7 +80,8 @@ class VxsExpiryTest : public HistoryFixture {
 TEST_F(VxsExpiryTest, MarkersAreInvisible) {
   start_epoch();
   EXPECT_THAT(logged_seqs(), ElementsAre("13", "11", "10", "8", "7", "5", "4", "2", "1"));
-  EXPECT_THAT(vxs({"--json", "activity", "-n", "1"}), HasSubstr(R"("commit_count":9,)"));
+  EXPECT_THAT(vxs({"--json", "top", "time", "--intervals", "1"}),
+              HasSubstr(R"("commit_count":9,)"));
   EXPECT_EQ(vxs({"show"}), vxs({"show", "13"}));
   EXPECT_EQ(vxs({"show", "HEAD~3"}), vxs({"show", "8"}));
   EXPECT_THAT(vxs({"log"}), Not(HasSubstr("expired")));
@@ -99,10 +100,10 @@ TEST_F(VxsExpiryTest, ReportsExpiryOnlyIfItLimitsTheAnswer) {
                                    {"log", "web"},
                                    {"blame", "/old"},
                                    {"top"},
-                                   {"activity"},
-                                   {"names"},
+                                   {"top", "time"},
+                                   {"vms", "--names"},
                                    {"vms"},
-                                   {"conflicts"},
+                                   {"log", "--failed"},
                                    {"show", "11"},
                                    {"diff", "@1700000001"}}) {
     EXPECT_THAT(vxs(query), AllOf(StartsWith("0 "), HasSubstr("older history has expired")))
@@ -114,10 +115,10 @@ TEST_F(VxsExpiryTest, ReportsExpiryOnlyIfItLimitsTheAnswer) {
                                    {"show", "3"},
                                    {"show", "4^"},
                                    {"show", "4^^"},
-                                   {"at", "2", "ls", "/"},
-                                   {"at", "@1700000002", "ls", "/"},
+                                   {"ls", "--at", "2", "/"},
+                                   {"ls", "--at", "@1700000002", "/"},
                                    {"top", "--until", "2"},
-                                   {"activity", "--until", "3"},
+                                   {"top", "time", "--until", "3"},
                                    {"vms", "db"}}) {
     EXPECT_THAT(vxs(query), AllOf(StartsWith("1 vxs: "), HasSubstr("has expired"))) << query[0];
   }
@@ -125,8 +126,8 @@ TEST_F(VxsExpiryTest, ReportsExpiryOnlyIfItLimitsTheAnswer) {
                                    {"log", "3.."},
                                    {"blame", "/a"},
                                    {"show", "4"},
-                                   {"at", "3", "read", "/old"},
-                                   {"conflicts", "-n", "1"},
+                                   {"read", "--at", "3", "/old"},
+                                   {"log", "--failed", "-n", "1"},
                                    {"top", "--since", "@1700000004"}}) {
     EXPECT_THAT(vxs(query), AllOf(StartsWith("0 "), Not(HasSubstr("expired")))) << query[0];
   }
@@ -138,13 +139,14 @@ TEST_F(VxsExpiryTest, ContinuesAcrossAHole) {
   EXPECT_THAT(vxs({"log", "-p", "/a"}),
               AllOf(HasSubstr("gap: history from #8 to #10 has expired"), HasSubstr("/a: 2 → 3")));
   EXPECT_THAT(vxs({"--json", "log"}), HasSubstr(R"("expired/v1","first_seq":8,"last_seq":10,)"));
-  EXPECT_THAT(vxs({"--json", "activity", "-n", "1"}), HasSubstr(R"("commit_count":5,)"));
+  EXPECT_THAT(vxs({"--json", "top", "time", "--intervals", "1"}),
+              HasSubstr(R"("commit_count":5,)"));
   EXPECT_THAT(vxs({"blame", "/"}),
               AllOf(ContainsRegex(R"(\(expired\) +/a = 3)"),
                     ContainsRegex(R"(\(expired\) +/old = 1)"), ContainsRegex("dom4 +/kept = 1")));
-  EXPECT_EQ(vxs({"at", "7", "read", "/a"}), "0 2\n");
-  EXPECT_EQ(vxs({"at", "@1700000007", "read", "/a"}), "0 2\n");
-  EXPECT_EQ(vxs({"at", "10", "read", "/a"}), "0 3\n");
+  EXPECT_EQ(vxs({"read", "--at", "7", "/a"}), "0 2\n");
+  EXPECT_EQ(vxs({"read", "--at", "@1700000007", "/a"}), "0 2\n");
+  EXPECT_EQ(vxs({"read", "--at", "10", "/a"}), "0 3\n");
   for (const char* const revision : {"8", "9", "@1700000009"}) {
     for (const char* const command : {"show", "diff"}) {
       EXPECT_THAT(vxs({command, revision}),
@@ -167,21 +169,21 @@ TEST_F(VxsExpiryTest, RestoreRefusesANodeThatChangedInAHole) {
 
 TEST_F(VxsExpiryTest, FailedTransactionsExpireWithTheirEpoch) {
   drop({1, 3});
-  EXPECT_THAT(vxs({"conflicts"}), AllOf(HasSubstr("with #11 by"), Not(HasSubstr("with #8")),
-                                        HasSubstr("with #2 (expired) by")));
+  EXPECT_THAT(vxs({"log", "--failed"}), AllOf(HasSubstr("with #11 by"), Not(HasSubstr("with #8")),
+                                              HasSubstr("with #2 (expired) by")));
   EXPECT_THAT(vxs({"--json", "show", "6"}), HasSubstr(R"("has_expired":true)"));
-  for (const char* const loser_or_cause : {"8", "7"}) {
-    EXPECT_THAT(vxs({"conflicts", "--domain", loser_or_cause}),
+  for (const char* const loser : {"--by=8", "dom8"}) {
+    EXPECT_THAT(vxs({"log", "--failed", loser}),
                 AllOf(HasSubstr("with #11"), Not(HasSubstr("with #2"))));
   }
-  EXPECT_THAT(vxs({"conflicts", "--until", "11"}),
+  EXPECT_THAT(vxs({"log", "--failed", "--until", "11"}),
               AllOf(Not(HasSubstr("with #11")), HasSubstr("with #2")));
 }
 
 TEST_F(VxsExpiryTest, ReadsPlainAndShallowClones) {
   drop({1});
   const std::string original = repository;
-  const std::string expected = vxs({"log"}) + vxs({"conflicts"});
+  const std::string expected = vxs({"log"}) + vxs({"log", "--failed"});
   int clones = 0;
   const auto clone = [&](const std::string& options) {
     const std::string path = fmt::format("{}/clone{}", scratch.path(), ++clones);
@@ -190,13 +192,13 @@ TEST_F(VxsExpiryTest, ReadsPlainAndShallowClones) {
     repository = path + "/.git";
   };
   clone("");
-  EXPECT_EQ(vxs({"log"}) + vxs({"conflicts"}), expected);
+  EXPECT_EQ(vxs({"log"}) + vxs({"log", "--failed"}), expected);
   clone("--depth 2");
   EXPECT_THAT(logged_seqs(), ElementsAre("13"));
   EXPECT_THAT(vxs({"blame", "/"}), Not(HasSubstr("xl")));
-  EXPECT_THAT(vxs({"conflicts"}), HasSubstr("no branch 'failed'"));
+  EXPECT_THAT(vxs({"log", "--failed"}), HasSubstr("no branch 'failed'"));
   clone("--depth 3 --no-single-branch");
-  EXPECT_THAT(vxs({"conflicts"}),
+  EXPECT_THAT(vxs({"log", "--failed"}),
               AllOf(StartsWith("0 "), HasSubstr("with #11"), HasSubstr("has expired")));
 }
 
@@ -208,7 +210,7 @@ TEST_F(VxsExpiryTest, ExpiryDuringAQueryIsNotReportedAsDamage) {
   Seq oldest = 0;
   const auto walk = [&](const store::reader::Repository& opened) {
     return store::reader::walk_log(opened, *opened.main_head(), {}, [&](const auto& entry) {
-      oldest = entry.commit.seq();
+      oldest = entry.seq();
       return true;
     });
   };

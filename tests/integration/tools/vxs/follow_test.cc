@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include <chrono>
+#include <filesystem>
 
 #include "tests/integration/tools/vxs/fixture.hh"
 #include "tests/support/child_process.hh"
@@ -59,6 +60,17 @@ TEST_F(FollowTest, PrintsNewCommitsPromptlyOldestFirst) {
   wait_for("dom0 create /n13 v");
   EXPECT_EQ(seqs(output()).back(), "13");
   EXPECT_EQ(lines(output()).size(), 12u);
+  child.kill9();
+}
+
+TEST_F(FollowTest, PrintsAFailedTransactionThatIsPublishedAfterANewerChange) {
+  const std::string ref = dir_.path() + "/history.git/refs/heads/failed";
+  std::filesystem::rename(ref, dir_.path() + "/failed");
+  support::ChildProcess child = follow({"--transactions"});
+  wait_for("dom5");
+  std::filesystem::rename(dir_.path() + "/failed", ref);
+  wait_for("conflicts with #8");
+  EXPECT_EQ(seqs(output()), (std::vector<std::string>{"4", "9", "10"}));
   child.kill9();
 }
 

@@ -62,8 +62,8 @@ class IngestTest : public testing::Test {
   /// Returns the path, value and permissions of each node below /local. Ignores incarnations, and
   /// the entries for the released dom6, which oxenstored deletes and an ingested log keeps.
   static std::set<std::string> nodes(const std::string& repository) {
-    const std::string json = std::regex_replace(
-        query(repository, {"--json", "at", "HEAD", "ls", "/local"}), std::regex("#[0-9]+|,r6"), "");
+    const std::string json = std::regex_replace(query(repository, {"--json", "ls", "/local"}),
+                                                std::regex("#[0-9]+|,r6"), "");
     const auto lines = split_lines(json);
     return {lines.begin(), lines.end()};
   }
@@ -189,7 +189,7 @@ TEST_F(IngestTest, LongLogIsIndexedAndEndsAtItsLastLine) {
       "[20200301T10:30:00.000Z]  A7 w event /a token\n";
   const std::string history = ingest(write_file("log", text));
   EXPECT_FALSE(std::filesystem::is_empty(history + "/vxenstored/index"));
-  EXPECT_EQ(query(history, {"at", "4000", "read", "dom5:data/a"}), "3998\n");
+  EXPECT_EQ(query(history, {"read", "--at", "4000", "dom5:data/a"}), "3998\n");
   const std::string recent = query(history, {"log", "--since", "1h"});
   EXPECT_EQ(split_lines(recent).size(), 2U) << recent;
   EXPECT_THAT(recent, HasSubstr("2020-03-01 10:30:00"));
@@ -203,7 +203,7 @@ TEST_F(IngestTest, ReadsPipesAndGzipAndNeverOverwrites) {
   const VxsResult again = run_vxs({"ingest", path("dump.txt"), "-o", path("dump.git")});
   EXPECT_EQ(again.exit_code, 1);
   EXPECT_THAT(again.err, HasSubstr("already exists"));
-  EXPECT_EQ(query(path("dump.git"), {"at", "HEAD", "read", "/a"}), "1\n");
+  EXPECT_EQ(query(path("dump.git"), {"read", "/a"}), "1\n");
 }
 
 TEST_F(IngestTest, WarnsWithLineNumbersAndTotal) {
@@ -225,6 +225,11 @@ TEST_F(IngestTest, ImportAndIngestReferToEachOther) {
   const VxsResult imported = run_vxs({"--state-dir", path("state"), "import", "--journal-dir",
                                       path("journal"), write_file("dump", "/a = \"1\"\n")});
   EXPECT_THAT(imported.err, HasSubstr("it is a xenstore-ls dump; hint: use 'vxs ingest'"));
+}
+
+TEST_F(IngestTest, NamesTheProgramThatDecompressesAFile) {
+  EXPECT_THAT(run_vxs({"ingest", write_file("log.xz", "\3757zXZ"), "-o", path("out")}).err,
+              HasSubstr("the file is compressed; decompress it with 'xz -dk'"));
 }
 
 }  // namespace

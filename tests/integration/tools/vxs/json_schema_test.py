@@ -32,7 +32,7 @@ SCHEMA = json.loads((BUILD / "docs/vxs.schema.json").read_text())
 KINDS = {kind["$ref"].split("/")[-1] for kind in SCHEMA["oneOf"]}
 REPLICATE = BUILD / "replication/vxenstored-replicate"
 TIMEOUT = 60  # seconds
-XS_WATCH, XS_WRITE, XS_WATCH_EVENT = 4, 11, 15
+XS_WATCH, XS_TRANSACTION_START, XS_WRITE, XS_WATCH_EVENT = 4, 6, 11, 15
 
 # Maps names to command-line arguments. A name that is not listed is used as the command.
 COMMANDS = {
@@ -183,23 +183,26 @@ class OutputTest(unittest.TestCase):
         self.assertTrue(any(commit["process"] for commit in commits))
         self.assertTrue(any(commit["started_by"] for commit in commits))
         vxs("log", "-n", 20)
-        conflict = vxs("conflicts")[0]
+        conflict = vxs("log", "--failed")[0]
         self.assertTrue(vxs("show", conflict["commit"])[0]["conflicts_with"])
         vxs("diff", commits[len(commits) // 2]["commit"], "now")
-        vxs("at", "now", "ls", "/local")
+        vxs("ls", "/local")
         vxs("blame", "/local")
         vxs("top")
-        vxs("top", "--by", "path")
-        vxs("activity")
-        vxs("names")
+        vxs("top", "paths")
+        vxs("top", "conflicts")
+        vxs("top", "time")
+        vxs("vms", "--names")
         vxs("path", "/local")
         vxs("path", "/missing")
-        vxs("retention")
+        vxs("status", "--history")
         vxs("status")
         (repository / "shallow").write_text(vxs("show", "HEAD~20")[0]["commit"] + "\n")
         for query in (["log"], ["blame", "/local"], ["vms"]):
             self.assertEqual(vxs(*query)[-1]["schema"], "expired/v1")
         self.assertEqual(vxs("fsck")[-1]["problem_count"], 0)
+        (repository / "vxenstored/pending-watches").write_text("corrupt")
+        self.assertEqual(vxs("watches", "--trust-index")[-1]["schema"], "watch_note/v1")
         # fsck reports a repository without refs as damaged.
         subprocess.run(["git", "--git-dir", repository, "update-ref", "-d", "refs/heads/main"], check=True)
         self.assertNotEqual(vxs("fsck")[-1]["problem_count"], 0)
@@ -209,7 +212,7 @@ class OutputTest(unittest.TestCase):
             request(client, XS_WRITE, b"/tool/x\0" + value)
 
         def history_has(value):
-            nodes = self.vxs("at", "now", "read", "/tool/x", may_be_empty=True)
+            nodes = self.vxs("read", "/tool/x", may_be_empty=True)
             return nodes and nodes[0]["value"] == value and nodes[0]
 
         write(b"a\xff")
@@ -228,12 +231,17 @@ class OutputTest(unittest.TestCase):
             read()
         request(client, XS_WATCH, b"/tool\0token\xff\0")
         self.vxs("watches", "/tool/x")
+        write(b"c")
+        self.vxs("watches", "--all")
+        self.assertTrue(self.vxs("show")[0]["watches"]["matches"])
         request(client, XS_WRITE, b"/libxl/77/type\0pv")
         orphans = eventually(lambda: self.vxs("vms", "--orphans", may_be_empty=True))
         self.assertIn("/libxl/77", orphans[0]["orphaned_paths"])
         self.vxs("quota")
         self.assertEqual(self.vxs("top")[0]["schema"], "client/v1")
-        self.vxs("retention")
+        request(client, XS_TRANSACTION_START, b"\0")
+        self.assertEqual(self.vxs("top", "transactions")[0]["request_count"], 0)
+        self.vxs("status", "--history")
         self.vxs("status", "--all")
         self.vxs("fsck")
         journalctl = self.dir / "bin/journalctl"
@@ -247,7 +255,7 @@ class OutputTest(unittest.TestCase):
         for name, text in (("dump", '/a = "1"\n'), ("log", "[20261227T10:00:00.250Z] A7 write /a 1\n")):
             (self.dir / name).write_text(text)
             ingested = self.vxs("ingest", self.dir / name, "-o", self.dir / f"{name}.git")[0]
-            for query in (["log", "-p"], ["blame", "/a"]):
+            for query in (["log", "-p"], ["log", "--graph"], ["blame", "/a"]):
                 self.vxs(*query, options=["--repository", ingested["repository"]])
 
     def check_fleet(self):

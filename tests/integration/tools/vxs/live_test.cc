@@ -36,9 +36,7 @@ class LiveTest : public testing::Test {
   }
   /// Waits until `path` has `value` in the history.
   void await_history(const std::string& path, const std::string& value) const {
-    EXPECT_TRUE(support::eventually([&] {
-      return vxs({"at", "now", "read", path}).out == value + "\n";
-    }));
+    EXPECT_TRUE(support::eventually([&] { return vxs({"read", path}).out == value + "\n"; }));
   }
   [[nodiscard]] std::string head_seq() const {
     return std::to_string(SampleTest::parse_json_lines(vxs({"--json", "log", "-n", "1"}).out)
@@ -162,9 +160,7 @@ TEST_F(LiveTest, Bug_RestoreRefusesNodesRemovedByOtherClients) {
   const std::string remove_command =
       "XENSTORED_PATH=" + daemon_.socket_path() + " xenstore-rm /tool/a";
   ASSERT_EQ(std::system(remove_command.c_str()), 0);
-  EXPECT_TRUE(support::eventually([&] {
-    return vxs({"at", "now", "ls", "/tool/a"}).exit_code != 0;
-  }));
+  EXPECT_TRUE(support::eventually([&] { return vxs({"ls", "/tool/a"}).exit_code != 0; }));
   const VxsResult outcome = vxs({"restore", "/tool/a", "--at", revision, "--apply"});
   EXPECT_EQ(outcome.exit_code, 1) << outcome.out;
   EXPECT_THAT(outcome.out, HasSubstr("removed the node later, in #"));

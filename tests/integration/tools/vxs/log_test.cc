@@ -22,9 +22,9 @@ TEST_F(LogTest, PrintsOneLinePerCommitNewestFirst) {
                                    history_.remove.hex().substr(0, 10) + "  dom0 rm /tool/example");
 }
 
-TEST_F(LogTest, ShowsTransactionCommitInsteadOfMerge) {
+TEST_F(LogTest, ShowsMergeWithTheSubjectOfItsChange) {
   const VxsResult run = vxs({"log"});
-  EXPECT_THAT(run.out, HasSubstr(history_.branch.hex().substr(0, 10)));
+  EXPECT_THAT(run.out, HasSubstr(history_.merge.hex().substr(0, 10)));
   EXPECT_THAT(run.out, Not(HasSubstr("merge dom5")));
 }
 
@@ -52,14 +52,13 @@ TEST_F(LogTest, PatchShowsPermissionOnlyChange) {
 }
 
 TEST_F(LogTest, FiltersByDomainTimeSeqAndCount) {
-  EXPECT_THAT(seqs(vxs({"log", "--domain", "5"}).out), ElementsAre("9", "5"));
+  EXPECT_THAT(seqs(vxs({"log", "--by", "5"}).out), ElementsAre("9", "5"));
   EXPECT_THAT(seqs(vxs({"log", "--since", "8"}).out), ElementsAre("11", "9"));
   EXPECT_THAT(seqs(vxs({"log", "--since", "2023-11-14T22:14:50"}).out), ElementsAre("11", "9"));
   EXPECT_THAT(seqs(vxs({"log", "--since", history_.concurrent.hex().substr(0, 12)}).out),
               ElementsAre("11", "9"));
   EXPECT_THAT(seqs(vxs({"log", "-n", "1"}).out), ElementsAre("11"));
-  EXPECT_THAT(seqs(vxs({"log", "/tool", "--domain", "0", "--limit", "2"}).out),
-              ElementsAre("11", "8"));
+  EXPECT_THAT(seqs(vxs({"log", "/tool", "--by", "0", "--limit", "2"}).out), ElementsAre("11", "8"));
 }
 
 TEST_F(LogTest, NoMatchExitsWithCode1) {
@@ -67,7 +66,7 @@ TEST_F(LogTest, NoMatchExitsWithCode1) {
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_EQ(run.out, "");
   EXPECT_THAT(run.err, HasSubstr("no matching changes under /no/such/path"));
-  EXPECT_EQ(vxs({"log", "--domain", "99"}).exit_code, 1);
+  EXPECT_EQ(vxs({"log", "--by", "99"}).exit_code, 1);
 }
 
 TEST_F(LogTest, JsonHasAllDocumentedFields) {
@@ -81,14 +80,15 @@ TEST_F(LogTest, JsonHasAllDocumentedFields) {
   }
   const auto& merged = entries[1];
   EXPECT_EQ(merged["seq"], 9);
-  EXPECT_EQ(merged["commit"], history_.branch.hex());
-  EXPECT_EQ(merged["merge_commit"], history_.merge.hex());
+  EXPECT_EQ(merged["commit"], history_.merge.hex());
+  EXPECT_EQ(merged["transaction"]["is_merge"], true);
+  EXPECT_EQ(merged["transaction"]["overwrites"], nullptr) << "not recorded";
   EXPECT_EQ(merged["time"], "2023-11-14T22:14:50Z");
   EXPECT_EQ(merged["domid"], 5);
   EXPECT_EQ(merged["connection"], 21);
   EXPECT_EQ(merged["op"], "write");
   EXPECT_EQ(merged["paths"], nlohmann::json({"/local/domain/5/data"}));
-  EXPECT_EQ(merged["transaction"], 7);
+  EXPECT_EQ(merged["transaction"]["id"], 7);
   EXPECT_EQ(merged["conflicts_with"], nullptr);
   EXPECT_EQ(entries[3]["op"], "split");
   EXPECT_EQ(entries[3]["seq"], nullptr);
@@ -121,11 +121,11 @@ TEST_F(LogTest, EscapesGuestControlledBytes) {
        std::vector<std::vector<std::string>>{{"log", "-p"},
                                              {"log", "-p", "--json"},
                                              {"show", "5"},
-                                             {"at", "5", "ls", "/"},
-                                             {"at", "5", "read", "/local/domain/5/data"},
+                                             {"ls", "--at", "5", "/"},
+                                             {"read", "--at", "5", "/local/domain/5/data"},
                                              {"diff", "3", "9"},
                                              {"blame", "/"},
-                                             {"conflicts"}}) {
+                                             {"log", "--failed"}}) {
     const VxsResult run = vxs(arguments);
     EXPECT_EQ(run.exit_code, 0) << arguments[0] << run.err;
     EXPECT_EQ(run.out.find('\x1b'), std::string::npos) << arguments[0];

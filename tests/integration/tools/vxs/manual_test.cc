@@ -21,10 +21,9 @@ namespace vxs::test {
 namespace {
 
 const std::vector<std::string> kCommands{
-    "why",   "vms",     "log",      "show",   "at",        "diff",      "top",    "restore",
-    "wait",  "watches", "report",   "blame",  "conflicts", "path",      "status", "metrics",
-    "quota", "fsck",    "export",   "import", "fleet",     "retention", "pin",    "redact",
-    "web",   "ingest",  "activity", "names",  "lock",      "git"};
+    "why",    "vms",     "log",    "show",  "ls",     "read",   "diff",    "top",   "restore",
+    "wait",   "watches", "report", "blame", "path",   "status", "metrics", "quota", "fsck",
+    "export", "import",  "fleet",  "pin",   "redact", "web",    "ingest",  "lock",  "git"};
 
 /// Extracts the option names, such as "--follow" and "-p", from the option column of `help`.
 std::set<std::string> parse_help_options(const std::string& help) {
@@ -136,6 +135,7 @@ TEST(ManualTest, BashCompletesCommandsAndOptions) {
     EXPECT_EQ(bash_complete(command, 1), command + "\n");
   }
   EXPECT_EQ(bash_complete("pin a", 2), "add\n");
+  EXPECT_EQ(bash_complete("top conf", 2), "conflicts\n");
   EXPECT_EQ(bash_complete("help bl", 2), "blame\n");
   EXPECT_EQ(bash_complete("--config /etc/x log --lim", 4), "--limit\n");
   EXPECT_EQ(bash_complete("log --si", 2), "--since\n");

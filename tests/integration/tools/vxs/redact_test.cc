@@ -38,9 +38,7 @@ class RedactCommandTest : public testing::Test {
     support::WireClient client(daemon_.socket_path());
     ASSERT_EQ(support::write(client, path, value), "");
     // vxs waits for the history, once the daemon has created it.
-    ASSERT_TRUE(support::eventually([&] {
-      return vxs({"at", "now", "read", path}).exit_code == 0;
-    }));
+    ASSERT_TRUE(support::eventually([&] { return vxs({"read", path}).exit_code == 0; }));
   }
   void pin_and_end_epoch(const std::string& name) const {
     ASSERT_EQ(vxs({"pin", "add", name}).exit_code, 0);
@@ -97,7 +95,7 @@ TEST_F(RedactCommandTest, DeletesOnlyAffectedEpochsAndTheirCopies) {
   EXPECT_EQ(result.exit_code, 0) << result.err;
   EXPECT_FALSE(has_secret());
   for (const std::string pin : {"early", "late"})
-    EXPECT_EQ(vxs({"at", pin, "read", "/tool/other"}).out, pin + '\n');
+    EXPECT_EQ(vxs({"read", "--at", pin, "/tool/other"}).out, pin + '\n');
   EXPECT_EQ(fsck_errors(daemon_.history_dir()), "");
   EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("no problems found"));
   EXPECT_THAT(vxs({"redact", "--yes", "/tool/x"}).out, HasSubstr("Deleted 0 epochs."));
@@ -193,7 +191,8 @@ TEST_F(SecretScanTest, FindsUnlistedRequests) {
   commit_unlisted({set("/tool/params", "harmless")});
   EXPECT_EQ(scan_current_epoch(), Exposure::kNone);
   commit_unlisted({set("/tool/x", "hunter2"), set("/tool/x", "")});
-  EXPECT_EQ(scan_current_epoch(), Exposure::kPossible);
+  EXPECT_EQ(scan_current_epoch(), Exposure::kNone);
+  EXPECT_FALSE(repository_has_secret(repository));
   commit_unlisted({set("/tool/x", "hunter2")});
   EXPECT_EQ(scan_current_epoch(), Exposure::kCertain);
 }
@@ -203,6 +202,11 @@ TEST_F(SecretScanTest, FindsCredentialsBeyondTruncation) {
   scenario.write("/tool/params", target);
   EXPECT_EQ(scan_current_epoch("credentials"), Exposure::kNone);
   scenario.commit({set("/tool/params", target + ":key=hunter2"), set("/tool/params", "")},
+                  store::CommitKind::kTransaction);
+  flush();
+  EXPECT_FALSE(repository_has_secret(repository));
+  scenario.commit({set("/tool/params", "iscsi://u%hunter2" + std::string(60, 'p') + "@h"),
+                   set("/tool/params", "")},
                   store::CommitKind::kTransaction);
   EXPECT_EQ(scan_current_epoch("credentials"), Exposure::kPossible);
   scenario.write("/tool/params", target + ":key=hunter2");

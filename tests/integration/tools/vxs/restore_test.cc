@@ -154,5 +154,15 @@ TEST_F(RestoreTest, RefusesRequestsToVm) {
   expect_restored(home + "control/feature-poweroff", revision, "1");
 }
 
+TEST_F(RestoreTest, ListsTheNodesThatItKeeps) {
+  put("/tool/kept/old", "1");
+  const std::string before = sync();
+  put("/tool/kept/new/child", "1");
+  sync();
+  EXPECT_THAT(vxs({"restore", "/tool/kept", "--at", before, "--apply"}).err,
+              testing::EndsWith(":\n    xenstore-rm /tool/kept/new\nnothing else to restore\n"));
+  EXPECT_EQ(support::read(client_, "/tool/kept/new/child"), "1");
+}
+
 }  // namespace
 }  // namespace vxs::test

@@ -1,4 +1,4 @@
-// Tests of `vxs retention` on a history that has reached its size limit.
+// Tests of `vxs status --history` on a history that has reached its size limit.
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
@@ -34,11 +34,11 @@ class VxsRetentionTest : public HistoryFixture {
     }
   }
   test::VxsResult vxs(std::vector<std::string> arguments) {
-    arguments.insert(arguments.begin(), {"--repository", repository, "--config", config});
+    arguments.insert(arguments.begin(), {"--state-dir", scratch.path(), "--config", config});
     return test::run_vxs(arguments);
   }
   json retention_json() {
-    const test::VxsResult run = vxs({"--json", "retention"});
+    const test::VxsResult run = vxs({"--json", "status", "--history"});
     EXPECT_EQ(run.exit_code, 0) << run.err;
     return json::parse(run.out);
   }
@@ -60,7 +60,7 @@ TEST_F(VxsRetentionTest, ReportsReachHolesAndPins) {
   EXPECT_THAT(std::string(report["epochs"][0]["since"]), testing::StartsWith(kStartTimePrefix));
   EXPECT_EQ(report["epochs"][0]["pins"], json::array({"early"}));
   EXPECT_EQ(report["epochs"][1]["follows_hole"], true);
-  EXPECT_THAT(vxs({"retention"}).out,
+  EXPECT_THAT(vxs({"status", "--history"}).out,
               testing::ContainsRegex("max-size 64 MiB.*\npinned .*: early\nhole "));
   EXPECT_THAT(vxs({"status"}).out,
               testing::ContainsRegex("retention +[0-9]+ years now; .* at the current rate"));
@@ -104,10 +104,11 @@ TEST(RetentionProjection, UsesTightestLimitAndExcludesPinnedEpochs) {
 TEST_F(VxsRetentionTest, CommandsRefuseLayoutVersion1) {
   repository = scratch.path() + "/old.git";
   ASSERT_NO_FATAL_FAILURE(make_layout1_repository(repository));
-  for (const char* command : {"log", "retention", "fsck"}) {
-    const test::VxsResult run = vxs({command});
-    EXPECT_NE(run.exit_code, 0) << command;
-    EXPECT_THAT(run.err, HasSubstr("unsupported history layout version 1")) << command;
+  for (const std::vector<std::string>& command :
+       {std::vector<std::string>{"log"}, {"status", "--history"}, {"fsck"}}) {
+    const test::VxsResult run = vxs(command);
+    EXPECT_NE(run.exit_code, 0) << command[0];
+    EXPECT_THAT(run.err, HasSubstr("unsupported history layout version 1")) << command[0];
   }
 }
 
@@ -116,7 +117,7 @@ TEST_F(VxsRetentionTest, FailsOnClone) {
   const std::string copy = scratch.path() + "/copy.git";
   git_ok(repository, "clone -q --mirror . " + copy);
   repository = copy;
-  const test::VxsResult run = vxs({"retention"});
+  const test::VxsResult run = vxs({"status", "--history"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_THAT(run.err, HasSubstr("it is a clone"));
 }

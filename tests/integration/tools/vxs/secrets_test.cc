@@ -40,9 +40,7 @@ class SecretsTest : public testing::Test {
   std::string sync() {
     const std::string value = std::to_string(++syncs_);
     put("/sync", value);
-    EXPECT_TRUE(support::eventually([&] {
-      return vxs({"at", "now", "read", "/sync"}).out == value + "\n";
-    }));
+    EXPECT_TRUE(support::eventually([&] { return vxs({"read", "/sync"}).out == value + "\n"; }));
     return SampleTest::parse_json_lines(vxs({"--json", "log", "-n", "1"}).out).at(0)["seq"].dump();
   }
   void disable_redaction() {
@@ -111,7 +109,7 @@ TEST_F(SecretsTest, HistoryIsMaskedByDefault) {
   add_vm();
   EXPECT_FALSE(history_has_secret());
   EXPECT_THAT(vxs({"redact", "--dry-run"}).out, testing::HasSubstr("No epoch holds"));
-  EXPECT_EQ(vxs({"at", "now", "read", kParams}).out, std::string(kMasked) + '\n');
+  EXPECT_EQ(vxs({"read", kParams}).out, std::string(kMasked) + '\n');
   EXPECT_EQ(get(kParams), kTarget);
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
@@ -175,9 +173,9 @@ TEST_F(SecretsTest, NamedCredentialsReachNoObjectOrIndex) {
               conflicts ? "EAGAIN" : "");
   }
   sync();
-  EXPECT_THAT(vxs({"conflicts"}).out, testing::HasSubstr("vnc-pass"));
+  EXPECT_THAT(vxs({"log", "--failed"}).out, testing::HasSubstr("vnc-pass"));
   EXPECT_FALSE(history_has_secret());
-  EXPECT_EQ(vxs({"at", "now", "read", "/local/domain/5/vm-data/keymap"}).out, "en-gb\n");
+  EXPECT_EQ(vxs({"read", "/local/domain/5/vm-data/keymap"}).out, "en-gb\n");
   EXPECT_EQ(get(node), "hunter2-concurrent");
 }
 
@@ -189,7 +187,7 @@ TEST_F(SecretsTest, RedactWithoutPathCleansExistingHistory) {
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
   EXPECT_THAT(outcome.out, testing::HasSubstr("Deleted 1 epoch."));
   EXPECT_FALSE(history_has_secret());
-  EXPECT_EQ(vxs({"at", "now", "read", kParams}).out, std::string(kMasked) + '\n');
+  EXPECT_EQ(vxs({"read", kParams}).out, std::string(kMasked) + '\n');
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 

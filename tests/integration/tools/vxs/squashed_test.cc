@@ -85,7 +85,7 @@ TEST_F(VxsSquashedTest, LogPrintsOneObjectPerRecord) {
   EXPECT_EQ(entries[0].at("squashed"), nullptr);
   EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "/a"}).out)),
             (std::vector<Seq>{6, 4, 2, 1}));
-  EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "--domain", "3"}).out)),
+  EXPECT_EQ(seqs(parse_json_lines(vxs({"--json", "log", "--by", "3"}).out)),
             (std::vector<Seq>{5, 4, 2}));
   EXPECT_THAT(vxs({"log"}).out, HasSubstr("dom4: write /b 0→1\n"));
   EXPECT_THAT(vxs({"log", "-p", "/b"}).out, HasSubstr("dom4: write /b 0→1\n    write /b 0→1\n"));
@@ -104,12 +104,12 @@ TEST_F(VxsSquashedTest, ShowFindsRecordInSquashedCommit) {
 }
 
 TEST_F(VxsSquashedTest, AtUsesTreeOfSquashedCommitAndWarns) {
-  const test::VxsResult run = vxs({"at", "3", "read", "/a"});
+  const test::VxsResult run = vxs({"read", "--at", "3", "/a"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "2\n");
   EXPECT_THAT(run.err, HasSubstr("#2 to #5 are squashed into one commit"));
-  EXPECT_EQ(vxs({"at", "5", "read", "/a"}).err, "");
-  EXPECT_EQ(vxs({"at", "1", "read", "/a"}).out, "0\n");
+  EXPECT_EQ(vxs({"read", "--at", "5", "/a"}).err, "");
+  EXPECT_EQ(vxs({"read", "--at", "1", "/a"}).out, "0\n");
 }
 
 TEST_F(VxsSquashedTest, BlameAndConflictsIdentifyRecordInSquashedCommit) {
@@ -119,7 +119,8 @@ TEST_F(VxsSquashedTest, BlameAndConflictsIdentifyRecordInSquashedCommit) {
   EXPECT_EQ(blame[0]["domid"], 4);
   EXPECT_EQ(blame[0]["permissions_seq"], 1);
   EXPECT_EQ(parse_json_lines(vxs({"--json", "blame", "/c/d"}).out)[0]["seq"], 5);
-  EXPECT_THAT(vxs({"conflicts"}).out, HasSubstr("conflicts with #3 by dom0: dom4: write /b 0→1"));
+  EXPECT_THAT(vxs({"log", "--failed"}).out, HasSubstr("conflicts with #3 by dom4"));
+  EXPECT_THAT(vxs({"show", "7"}).out, HasSubstr("  write /b 0→1"));
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
@@ -144,10 +145,10 @@ TEST_F(VxsSquashedTest, Bug_DiffWarnsAboutRevisionInSquashedCommit) {
 
 // The newest record, #7, is a failed transaction, so it has no commit on `main`.
 TEST_F(VxsSquashedTest, Bug_ResolvesTrailingSeqWithoutCommit) {
-  const test::VxsResult run = vxs({"at", "7", "read", "/a"});
+  const test::VxsResult run = vxs({"read", "--at", "7", "/a"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "3\n");
-  EXPECT_THAT(vxs({"at", "8", "read", "/a"}).err, HasSubstr("the history ends at #7"));
+  EXPECT_THAT(vxs({"read", "--at", "8", "/a"}).err, HasSubstr("the history ends at #7"));
 }
 
 // Regression test: a guest could get its value attributed to the previous writer of the node in the
@@ -207,18 +208,15 @@ TEST_F(VxsSquashedTest, Bug_UnknownConflictCauseIsNotReportedAsDom0) {
             "Conflicts-With: seq=unknown domain=unknown request=READ path=/b\n\n");
   EXPECT_EQ(log("-1 --format='%(trailers:key=Conflicts-With)' failed^2"),
             "Conflicts-With: seq=2 domain=unknown request=READ path=/b\n\n");
-  const std::string text = vxs({"conflicts"}).out;
+  const std::string text = vxs({"log", "--failed"}).out;
   EXPECT_THAT(text, HasSubstr("READ /b conflicts with an unknown change"));
-  EXPECT_THAT(text, HasSubstr("#2 by an unknown domain: dom3: write /a"));
+  EXPECT_THAT(text, HasSubstr("#2 by dom3"));
   EXPECT_THAT(vxs({"show", "8"}).out, HasSubstr("conflicts with an unknown change"));
-  EXPECT_EQ(vxs({"conflicts", "--domain", "0"}).out, vxs({"conflicts", "--domain", "6"}).out)
-      << "dom0 is the known cause of only the conflict of dom6";
-  const auto entries = parse_json_lines(vxs({"--json", "conflicts", "--domain", "9"}).out);
+  EXPECT_EQ(vxs({"log", "--failed", "--by", "0"}).out, "") << "an unknown domain is not dom0";
+  const auto entries = parse_json_lines(vxs({"--json", "log", "--failed", "--by", "9"}).out);
   ASSERT_EQ(entries.size(), 2U);
-  const json expected{{"seq", nullptr},
-                      {"domid", nullptr},
-                      {"request", "READ"},
-                      {"path", "/b"},
+  const json expected{{"seq", nullptr},      {"domid", nullptr},  {"client", nullptr},
+                      {"time", nullptr},     {"request", "READ"}, {"path", "/b"},
                       {"has_expired", false}};
   EXPECT_TRUE(entries[0]["conflicts_with"] == expected || entries[1]["conflicts_with"] == expected)
       << text;
@@ -261,8 +259,8 @@ TEST_F(VxsAggregateTest, ShowAtBlameAndDiffFindAggregatedChanges) {
   EXPECT_THAT(show_output, HasSubstr("last change to this node by dom7 from #9 to #10"));
   EXPECT_THAT(show_output, HasSubstr("dom7: write /g <omitted> 6 bytes "));
   EXPECT_THAT(vxs({"show", "11"}).out, HasSubstr("dom0: write /a 3→4"));
-  EXPECT_EQ(vxs({"at", "11", "read", "/h"}).out, "<omitted>\n");
-  EXPECT_EQ(vxs({"at", "8", "read", "/g"}).out, "old value\n");
+  EXPECT_EQ(vxs({"read", "--at", "11", "/h"}).out, "<omitted>\n");
+  EXPECT_EQ(vxs({"read", "--at", "8", "/g"}).out, "old value\n");
   const auto blame = parse_json_lines(vxs({"--json", "blame", "/g"}).out);
   ASSERT_EQ(blame.size(), 1U);
   EXPECT_EQ(blame[0]["value"], "<omitted>");
@@ -271,7 +269,7 @@ TEST_F(VxsAggregateTest, ShowAtBlameAndDiffFindAggregatedChanges) {
   const std::string diff = vxs({"diff", "8", "11"}).out;
   EXPECT_THAT(diff, HasSubstr("/h"));
   EXPECT_THAT(diff, HasSubstr("<omitted>"));
-  EXPECT_EQ(vxs({"conflicts"}).exit_code, 0);
+  EXPECT_EQ(vxs({"log", "--failed"}).exit_code, 0);
   const test::VxsResult fsck = vxs({"fsck"});
   EXPECT_EQ(fsck.exit_code, 0) << fsck.out;
 }

@@ -390,10 +390,10 @@ TEST_F(StreamTest, ExportAndImportRoundTrip) {
   // The history starts with the imported state.
   VxsResult after;
   EXPECT_TRUE(support::eventually([&] {
-    after = vxs(vxenstored.dir(), {"at", "now", "read", "/tool/after"});
+    after = vxs(vxenstored.dir(), {"read", "/tool/after"});
     return after.out == "x\n";
   })) << after.err;
-  EXPECT_EQ(vxs(vxenstored.dir(), {"at", "now", "read", "/tool/binary"}).out, "a\\0b\\xff\n");
+  EXPECT_EQ(vxs(vxenstored.dir(), {"read", "/tool/binary"}).out, "a\\0b\\xff\n");
   EXPECT_EQ(vxs(vxenstored.dir(), {"fsck"}).exit_code, 0);
 }
 

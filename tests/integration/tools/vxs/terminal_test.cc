@@ -25,7 +25,7 @@ class TerminalTest : public SampleTest {
 TEST_F(TerminalTest, UsesColoursOnTerminal) {
   const VxsResult run = on_terminal({"log"});
   EXPECT_EQ(run.exit_code, 0);
-  EXPECT_THAT(run.out, HasSubstr("\x1b[33m#11      \x1b[0m"));
+  EXPECT_THAT(run.out, HasSubstr("\x1b[33m#11\x1b[0m"));
 }
 
 constexpr const char* kPrefixingPager = "sed 's/^/paged: /'";
@@ -89,7 +89,7 @@ TEST_F(TerminalTest, GuestEscapeSequencesNeverReachTerminal) {
   for (const auto& arguments : std::vector<std::vector<std::string>>{{"log", "-p"},
                                                                      {"show", "5"},
                                                                      {"diff", "4", "5"},
-                                                                     {"at", "5", "ls", "/"},
+                                                                     {"ls", "--at", "5", "/"},
                                                                      {"blame", "/local"}}) {
     const VxsResult run = on_terminal(arguments, {{"NO_COLOR", "1"}});
     EXPECT_EQ(run.exit_code, 0) << arguments[0];

@@ -73,10 +73,10 @@ TEST_F(UntrustedConfigTest, NoCommandExecutesConfiguredPrograms) {
   ASSERT_THAT(take_execution_log(), HasSubstr("fsmonitor")) << "stock git must execute the script";
   const std::vector<std::vector<std::string>> commands{{"log", "-p"},
                                                        {"show", "5"},
-                                                       {"at", "5", "ls", "/"},
+                                                       {"ls", "--at", "5", "/"},
                                                        {"diff", "3", "8"},
                                                        {"blame", "/tool"},
-                                                       {"conflicts"},
+                                                       {"log", "--failed"},
                                                        {"path", "/tool"},
                                                        {"status"},
                                                        {"quota"},

@@ -1,6 +1,8 @@
 // Tests of VM name resolution and `vxs log` filters, on a history produced by the real writer.
 #include <gmock/gmock.h>
 
+#include <nlohmann/json.hpp>
+
 #include "tests/support/history/history_fixture.hh"
 #include "tests/support/run_vxs.hh"
 
@@ -18,15 +20,15 @@ using testing::Not;
 class VxsVmTest : public HistoryFixture {
  protected:
   VxsVmTest() {
-    scenario.write("/local/domain/0/name", "Domain-0");                                // 1
-    create_vm(1, "web1");                                                              // 2
-    scenario.write("/local/domain/1/data/x", "old", 1);                                // 3
-    set_origin(scenario.write("/local/domain/1/device/vif/0/state", "1"), "xl", 812);  // 4
-    set_origin(scenario.remove("/local/domain/1"), "xl", 812);                         // 5
-    create_vm(1, "db");                                                                // 6
-    create_vm(2, "web1");                                                              // 7
-    scenario.write("/local/domain/1/data/x", "other", 1);                              // 8
-    scenario.write("/local/domain/2/data/x", "new", 2);                                // 9
+    scenario.write("/local/domain/0/name", "Domain-0");                                  // 1
+    create_vm(1, "web1");                                                                // 2
+    scenario.write("/local/domain/1/data/x", "old", 1);                                  // 3
+    set_origin(scenario.write("/local/domain/1/device/vif/0/state", "1"), "xl", 812);    // 4
+    set_origin(scenario.remove("/local/domain/1"), "xl", 812);                           // 5
+    create_vm(1, "db");                                                                  // 6
+    create_vm(2, "web1");                                                                // 7
+    scenario.write("/local/domain/1/data/x", "other", 1).commit.origin.incarnation = 2;  // 8
+    scenario.write("/local/domain/2/data/x", "new", 2);                                  // 9
     set_origin(scenario.write("/local/domain/2/device/vif/0/bridge", "xenbr7"), "xenstore-write",
                900,
                "pid=790 command=vif-bridge");                      // 10
@@ -61,7 +63,7 @@ class VxsVmTest : public HistoryFixture {
     return result;
   }
   std::string value(const std::string& path, const std::string& revision = "now") {
-    const test::VxsResult run = vxs({"at", revision, "read", path});
+    const test::VxsResult run = vxs({"read", "--at", revision, path});
     return run.exit_code == 0 ? run.out : run.err;
   }
 };
@@ -73,18 +75,19 @@ TEST_F(VxsVmTest, NamesListsExistingAndPastVmsOnce) {
     scenario.remove("/local/domain/3");
   }
   flush();
-  EXPECT_THAT(lines(vxs({"names"}).out),
+  EXPECT_THAT(lines(vxs({"vms", "--names"}).out),
               ElementsAre("db", "web1", "gone", long_name, "with \"quotes\""));
-  EXPECT_THAT(lines(vxs({"names", "-n", "3"}).out), ElementsAre("db", "web1", "gone"));
+  EXPECT_THAT(lines(vxs({"vms", "--names", "-n", "3"}).out), ElementsAre("db", "web1", "gone"));
 }
 
 TEST_F(VxsVmTest, ActivityCountsCommitsInRange) {
-  const auto intervals = lines(vxs({"--json", "activity", "--since=3", "--until=9", "-n2"}).out);
+  const auto intervals =
+      lines(vxs({"--json", "top", "time", "--since=3", "--until=9", "--intervals=2"}).out);
   EXPECT_THAT(intervals, ElementsAre(HasSubstr(R"("commit_count":3,"first_seq":4,"last_seq":6)"),
                                      HasSubstr(R"("commit_count":3,"first_seq":7,"last_seq":9)")));
-  EXPECT_THAT(vxs({"activity", "-n1"}).out, HasSubstr(" 11  ####"));
-  EXPECT_EQ(vxs({"activity", "--since=11"}).exit_code, 1);
-  EXPECT_EQ(vxs({"activity", "-n0"}).exit_code, 2);
+  EXPECT_THAT(vxs({"top", "time", "--intervals=1"}).out, HasSubstr(" 11  ####"));
+  EXPECT_EQ(vxs({"top", "time", "--since=11"}).exit_code, 1);
+  EXPECT_EQ(vxs({"top", "time", "--intervals=0"}).exit_code, 2);
 }
 
 TEST_F(VxsVmTest, VmPathResolvesToInstanceAtRevision) {
@@ -103,12 +106,11 @@ TEST_F(VxsVmTest, SeparatesInstancesWithSameNameOrDomid) {
   EXPECT_THAT(seqs({"web1:data"}), ElementsAre(9));
   EXPECT_THAT(seqs({"web1@3:"}), ElementsAre(5, 4, 3, 2));
   EXPECT_THAT(seqs({"web1@3:data/x"}), ElementsAre(5, 3));
-  EXPECT_THAT(seqs({"--domain", "web1"}), ElementsAre(11, 9));
-  EXPECT_THAT(seqs({"--domain", "web1/1"}), ElementsAre(3));
-  EXPECT_THAT(seqs({"--domain", "web1 (dom1)"}), ElementsAre(3));
+  EXPECT_THAT(seqs({"--by", "web1"}), ElementsAre(11, 9));
+  EXPECT_THAT(seqs({"--by", "web1/1"}), ElementsAre(3));
   EXPECT_THAT(seqs({"--by", "web1 (dom1)"}), ElementsAre(3));
-  EXPECT_THAT(seqs({"--domain", "dom1"}), ElementsAre(8, 3));
-  EXPECT_THAT(seqs({"--domain", "dom1@6"}), ElementsAre(8));
+  EXPECT_THAT(seqs({"--by", "dom1"}), ElementsAre(8, 3));
+  EXPECT_THAT(seqs({"--by", "dom1@6"}), ElementsAre(8));
 }
 
 TEST_F(VxsVmTest, DestroyedVmDoesNotResolveToReusedDomid) {
@@ -118,7 +120,10 @@ TEST_F(VxsVmTest, DestroyedVmDoesNotResolveToReusedDomid) {
   EXPECT_EQ(value("web1:name", "11"), "web1\n");
   EXPECT_THAT(value("web1:name"), HasSubstr("web1:name does not exist at revision now"));
   EXPECT_EQ(value("dom2:name"), "other\n");
-  EXPECT_THAT(vxs({"blame", "web1:name"}).err, HasSubstr("web1:name: path does not exist"));
+  const test::VxsResult blame = vxs({"blame", "web1:name"});
+  EXPECT_THAT(blame.err, HasSubstr("the VM has been destroyed; showing web1:name at #11"));
+  EXPECT_THAT(blame.out, HasSubstr("name = web1"));
+  EXPECT_THAT(vxs({"read", "web1:name"}).err, HasSubstr("use '--at 11' for its last state"));
   EXPECT_THAT(vxs({"path", "web1:name"}).err, HasSubstr("web1:name: the VM does not exist"));
   const test::VxsResult diff = vxs({"diff", "11", "now", "web1:name"});
   EXPECT_THAT(diff.out, HasSubstr("web1"));
@@ -192,7 +197,7 @@ TEST_F(VxsVmTest, DistinguishesNamesWithLongCommonPrefix) {
   scenario.remove("/local/domain/3");  // 14
   flush();
   EXPECT_THAT(value(prefix + "-one:name"), HasSubstr("does not exist at revision"));
-  EXPECT_THAT(seqs({"--domain", prefix + "-two"}), ElementsAre());
+  EXPECT_THAT(seqs({"--by", prefix + "-two"}), ElementsAre());
   EXPECT_THAT(seqs({prefix + "-one:"}), ElementsAre(14, 12));
 }
 
@@ -233,8 +238,8 @@ TEST_F(VxsVmTest, LogFiltersByAuthorOperationValueAndPath) {
   EXPECT_THAT(seqs({"--op", "rm"}), ElementsAre(5));
   EXPECT_THAT(seqs({"--value", "xenbr7"}), ElementsAre(10));
   EXPECT_THAT(seqs({"--value", "xenbr7", "/local/domain/1"}), ElementsAre());
-  EXPECT_THAT(seqs({"/local/domain/*/data/x"}), ElementsAre(9, 8, 3));
-  EXPECT_THAT(seqs({"/local/domain/*/device/**", "web1:data"}), ElementsAre(11, 10, 9, 4));
+  EXPECT_THAT(seqs({"/local/domain/*/data/x"}), ElementsAre(9, 8, 5, 3));
+  EXPECT_THAT(seqs({"/local/domain/*/device/**", "web1:data"}), ElementsAre(11, 10, 9, 5, 4));
   EXPECT_THAT(seqs({"web1:device/*/0/state"}), ElementsAre(11));
   EXPECT_THAT(seqs({"--since", "2", "--until", "4"}), ElementsAre(4, 3));
   EXPECT_EQ(vxs({"log", "a*"}).exit_code, 2);
@@ -265,7 +270,7 @@ TEST_F(VxsVmTest, LogFindsValueTruncatedInCommitMessage) {
   EXPECT_THAT(seqs({"--value", "needle"}), ElementsAre(13, 12));
 }
 
-TEST_F(VxsVmTest, TerminalLogOmitsRepeatedFields) {
+TEST_F(VxsVmTest, TerminalLogIsCompactAndFoldsLongLines) {
   const auto terminal = [&](std::vector<std::string> arguments, const std::string& columns = "") {
     arguments.insert(arguments.begin(), {"--repository", repository, "log"});
     return test::run_vxs_on_terminal(arguments,
@@ -274,15 +279,15 @@ TEST_F(VxsVmTest, TerminalLogOmitsRepeatedFields) {
   };
   EXPECT_EQ(terminal({"--since", "7"}),
             "2023-11-14\r\n"
-            "22:13:22.750  #11      web1 (dom2)                       vif0 frontend 4 Connected\r\n"
-            "        .500  #10      vif-bridge       web1 (dom2)      add vif0\r\n"
-            "        .250  #9       web1 (dom2)                       create web1:data/x new\r\n"
-            "              #8       db (dom1)                         create db:data/x other\r\n");
+            "22:13:22.750 #11 web1 (dom2)  vif0 frontend 4 Connected\r\n"
+            "22:13:22.500 #10 vif-bridge   web1 (dom2) add vif0\r\n"
+            "22:13:22.250 #9  web1 (dom2)  create web1:data/x new\r\n"
+            "22:13:22.000 #8  db (dom1)    create db:data/x other\r\n");
   EXPECT_THAT(terminal({"-n", "1", "--commits"}),
               HasSubstr(log("-1 --format=%h --abbrev=10").substr(0, 10)));
-  EXPECT_THAT(terminal({"/local/domain/1"}),
-              HasSubstr("xl               web1 (dom1)      remove\r\n"));
-  EXPECT_THAT(terminal({"--since", "10"}, "66"), HasSubstr("  vif0 fro…\r\n"));
+  EXPECT_THAT(terminal({"/local/domain/1"}), HasSubstr("xl           web1 (dom1) remove\r\n"));
+  EXPECT_THAT(terminal({"--since", "10"}, "50"),
+              HasSubstr("frontend 4\r\n               Connected\r\n"));
   EXPECT_THAT(vxs({"log"}).out, Not(HasSubstr("#11"))) << "pipes get the full format";
 }
 
@@ -292,6 +297,100 @@ TEST_F(VxsVmTest, LogAcceptsVmOperand) {
   EXPECT_THAT(seqs({"web1@5^"}), ElementsAre(5, 4, 3, 2));
   EXPECT_THAT(seqs({"web1", "9..", "-1"}), ElementsAre(11));
   EXPECT_EQ(vxs({"log", "web1", "db"}).exit_code, 2);
+}
+
+TEST_F(VxsVmTest, LogFindsNodesThatWereRemovedWithAnAncestor) {
+  EXPECT_THAT(seqs({"--op", "rm", "web1/1:data/x"}), ElementsAre(5));
+  EXPECT_THAT(seqs({"--op", "rm", "/local/domain/*/data/x"}), ElementsAre(5));
+  EXPECT_THAT(seqs({"--op", "rm", "dom1:data/x", "/tool"}), ElementsAre(5));
+  EXPECT_THAT(seqs({"--op", "rm", "dom1:data/never-existed"}), ElementsAre());
+  scenario.remove("/local/domain");  // 12
+  flush();
+  EXPECT_THAT(seqs({"--op", "rm", "dom2"}), ElementsAre(12));
+  EXPECT_THAT(seqs({"--op", "rm", "dom9"}), ElementsAre());
+}
+
+TEST_F(VxsVmTest, LogOfAPathListsAWriteOfTheSameValue) {
+  scenario.write("/local/domain/2/data/x", "new");  // 12
+  flush();
+  EXPECT_THAT(seqs({"web1:data/x"}), ElementsAre(12, 9));
+}
+
+TEST_F(VxsVmTest, LogSelectsBothEndsOfADeviceAndItsErrors) {
+  scenario.write("/local/domain/0/backend/vif/2/0/state", "4");         // 12
+  scenario.write("/local/domain/0/backend/qdisk/2/51712/state", "4");   // 13
+  scenario.write("/local/domain/2/error/device/vif/0/error", "22", 2);  // 14
+  flush();
+  for (const char* const device : {"vif0", "vif/0", "vif2.0", "eth0", "vif"})
+    EXPECT_THAT(seqs({"web1", device}), ElementsAre(14, 12, 11, 10)) << device;
+  EXPECT_THAT(seqs({"2", "xvda"}), ElementsAre(13));
+  EXPECT_THAT(seqs({"web1/1", "vif", "0"}), ElementsAre(5, 4));
+  EXPECT_THAT(vxs({"log", "web1", "vif1"}).err, HasSubstr("for device 'vif1'"));
+  EXPECT_THAT(vxs({"log", "9"}).err, HasSubstr("of dom9; for those up to #9, use ..9"));
+}
+
+TEST_F(VxsVmTest, ByAcceptsEveryPrintedAuthorAndTopAgreesWithLog) {
+  set_origin(scenario.write("/a", "1"), "a@b [\tc]", 5);
+  OwnedRecord& remote = scenario.write("/a", "2");
+  set_origin(remote, "xapi", 6);
+  remote.commit.origin.host = "xen2";
+  set_origin(scenario.write("/a", "3"), "", 0);
+  flush();
+  for (const char* const view : {"clients", "commands"}) {
+    const auto rows = lines(vxs({"--json", "top", view}).out);
+    EXPECT_GE(rows.size(), 7U);
+    for (const std::string& line : rows) {
+      const auto row = nlohmann::json::parse(line);
+      EXPECT_EQ(seqs({"--by", row["author"].get<std::string>()}).size(), row["change_count"])
+          << line;
+    }
+  }
+  EXPECT_THAT(seqs({"--by", "vif-bridge[7…"}), ElementsAre(10));
+  EXPECT_THAT(seqs({"--by", "web1 (d…"}), ElementsAre(11, 9, 3));
+  EXPECT_THAT(seqs({"--by", "xl[813]"}), ElementsAre());
+  EXPECT_THAT(seqs({"--by", "xapi@xen3"}), ElementsAre());
+  EXPECT_THAT(vxs({"top"}).out, testing::StartsWith(std::to_string(seqs({}).size()) + " changes"));
+  scenario.remove("/local/domain/1");
+  flush();
+  EXPECT_THAT(seqs({"--by", "db"}), ElementsAre(8)) << "a destroyed VM";
+}
+
+TEST_F(VxsVmTest, TopTakesTheFiltersOfLog) {
+  EXPECT_THAT(vxs({"top", "paths", "web1", "vif0"}).out, testing::StartsWith("2 changes"));
+  EXPECT_THAT(vxs({"top", "time", "--by", "xl", "--intervals=1"}).out, HasSubstr(" 5  ####"));
+  EXPECT_EQ(lines(vxs({"--json", "top", "web1", "-1"}).out).size(), 1U);
+  EXPECT_EQ(vxs({"top", "time", "-n", "5"}).exit_code, 2);
+  EXPECT_THAT(vxs({"top", "requests", "web1"}).err, HasSubstr("cannot filter 'top requests'"));
+}
+
+TEST_F(VxsVmTest, AtSelectsThePastInEveryCommand) {
+  EXPECT_EQ(vxs({"ls", "-f", "web1:data", "--at", "3"}).out, "/local/domain/1/data/x = \"old\"\n");
+  EXPECT_THAT(vxs({"blame", "web1:data/x", "--at", "4"}).out, HasSubstr("x = old"));
+  EXPECT_EQ(vxs({"vms", "--names", "--at", "5"}).out, "web1\n");
+  for (const char* const argument : {"--at=4", "web1@4"}) {
+    EXPECT_THAT(
+        vxs({"vms", argument}).out,
+        testing::AllOf(HasSubstr("web1 (dom1)"), Not(HasSubstr("db")), Not(HasSubstr("dom2"))));
+  }
+}
+
+TEST_F(VxsVmTest, TimeOfDayRefersToTheLastDayOfACopy) {
+  EXPECT_EQ(value("web1:data/x", "22:13:20.750Z"), "old\n");
+  EXPECT_THAT(seqs({"--since", "22:13:22.500Z"}), ElementsAre(11, 10));
+  EXPECT_THAT(seqs({"web1@22:13:20.750Z"}), ElementsAre(5, 4, 3, 2));
+}
+
+TEST_F(VxsVmTest, StatusDescribesACopy) {
+  const test::VxsResult run = vxs({"status"});
+  EXPECT_EQ(run.exit_code, 0) << run.err;
+  EXPECT_THAT(run.out, HasSubstr("last change  #11 at 2023-11-14"));
+  EXPECT_THAT(run.out, Not(HasSubstr("systemctl")));
+}
+
+TEST_F(VxsVmTest, RemovedCommandsNameTheirSuccessors) {
+  EXPECT_THAT(vxs({"at", "3", "ls", "/"}).err,
+              HasSubstr("unknown command 'at'; did you mean 'ls --at REV'"));
+  EXPECT_THAT(vxs({"conflicts"}).err, HasSubstr("did you mean 'log --failed'"));
 }
 
 TEST_F(VxsVmTest, BlameAndLogShowTheSameAuthor) {
@@ -315,9 +414,9 @@ TEST_F(VxsVmTest, LogListsTheKeysOfSmallCommitsAndMarksErrors) {
             "#13 vif-bridge: web1 (dom2) vif0 backend " + error + ", hotplug-status=error\n");
   EXPECT_THAT(vxs({"--color=always", "log", "-1"}).out, HasSubstr("\x1b[31mvif0 backend"));
   const std::string terminal = test::run_vxs_on_terminal({"--repository", repository, "log", "-1"},
-                                                         {{"NO_COLOR", "1"}, {"COLUMNS", "80"}})
+                                                         {{"NO_COLOR", "1"}, {"COLUMNS", "100"}})
                                    .out;
-  EXPECT_THAT(terminal, HasSubstr("vif-bridge       web1 (dom2)      ERROR vif0 backend\r\n"));
+  EXPECT_THAT(terminal, HasSubstr("vif-bridge   ERROR web1 (dom2) vif0 backend\r\n"));
   EXPECT_THAT(terminal, HasSubstr("  " + error + "\r\n"));
   EXPECT_THAT(seqs({"--grep", "vmnet[0-9]$"}), ElementsAre(13)) << "truncated in the message";
 }

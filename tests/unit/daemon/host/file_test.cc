@@ -236,7 +236,8 @@ TEST_F(File, UnknownKeysAreErrorsWithFileAndLine) {
   EXPECT_EQ(file_error("[quota]\nnodes = 1\n\nsheep = 2\n"), ":4: unknown key 'quota.sheep'");
   EXPECT_EQ(file_error("[quota]\nsoft-memory = 2\n"),
             ":2: unknown key 'quota.soft-memory'; did you mean 'quota.memory'?");
-  EXPECT_EQ(file_error("[quota-soft]\nnodes = 2\n"), ":2: unknown key 'quota-soft.nodes'");
+  EXPECT_EQ(file_error("[quota-soft]\nnodes = 2\n"),
+            ":2: unknown key 'quota-soft.nodes'; did you mean 'quota.nodes'?");
   EXPECT_EQ(file_error("[trace]\nlevel = 2\n"), ":2: unknown key 'trace.level'");
   EXPECT_EQ(file_error("[timeout]\nfoo = 2\n"), ":2: unknown key 'timeout.foo'");
   EXPECT_THAT(file_error("\n[sheep]\nfoo = 2\n"), HasSubstr(":2: unknown key 'sheep'"));

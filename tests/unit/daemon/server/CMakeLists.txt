@@ -15,6 +15,7 @@ vxs_test(server_test
     execution/rebase_test.cc
     execution/record_size_test.cc
     execution/session_test.cc
+    execution/transaction_recorder_test.cc
     handlers/guest_test.cc
     handlers/invalid_requests_test.cc
     lifecycle/adoption_test.cc

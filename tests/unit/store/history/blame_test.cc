@@ -19,9 +19,8 @@ TEST(BlameTest, AttributesMergedValueToTransactionCommit) {
   ASSERT_TRUE(nodes) << nodes.error().message;
   ASSERT_EQ(nodes->size(), 1u);
   EXPECT_EQ(nodes->front().value, "merged");
-  EXPECT_EQ(nodes->front().value_change.commit.id, history.branch);
-  EXPECT_EQ(nodes->front().value_change.merge, history.merge);
-  EXPECT_EQ(nodes->front().perms_change.commit.id, history.domain);
+  EXPECT_EQ(nodes->front().value_change.id, history.merge);
+  EXPECT_EQ(nodes->front().perms_change.id, history.domain);
 }
 
 TEST(BlameTest, FollowsLeafIntoDirectoryAndBucket) {
@@ -33,11 +32,11 @@ TEST(BlameTest, FollowsLeafIntoDirectoryAndBucket) {
   ASSERT_TRUE(nodes) << nodes.error().message;
   ASSERT_EQ(nodes->size(), 5u);
   EXPECT_EQ((*nodes)[2].path, "/tool/example");
-  EXPECT_EQ((*nodes)[2].value_change.commit.id, history.create);
+  EXPECT_EQ((*nodes)[2].value_change.id, history.create);
   EXPECT_EQ((*nodes)[3].path, "/tool/example/child");
-  EXPECT_EQ((*nodes)[3].value_change.commit.id, history.becomes_dir);
-  EXPECT_EQ((*nodes)[3].perms_change.commit.id, history.perms);
-  EXPECT_EQ((*nodes)[4].value_change.commit.id, history.concurrent);
+  EXPECT_EQ((*nodes)[3].value_change.id, history.becomes_dir);
+  EXPECT_EQ((*nodes)[3].perms_change.id, history.perms);
+  EXPECT_EQ((*nodes)[4].value_change.id, history.concurrent);
 }
 
 TEST(BlameTest, ReturnsNothingForMissingNode) {

@@ -19,30 +19,33 @@ class MessageGenerator {
  public:
   CommitMessage message() {
     texts_.clear();
-    CommitMessage message{.subject = text(),
-                          .seq = maybe(number()),
-                          .after_seq = maybe(number()),
-                          .time_us = maybe(time()),
-                          .domain = maybe(domain()),
-                          .incarnation = maybe(number()),
-                          .connection = connection(),
-                          .started_by = text(),
-                          .transaction = maybe(number()),
-                          .base_seq = maybe(number()),
-                          .base_used = maybe(number()),
-                          .range = maybe(RecordRange{number(), number(), flip(), number()}),
-                          .conflict = maybe(conflict()),
-                          .split = text(),
-                          .marker = text(),
-                          .gap = maybe(RecordRange{number(), number()}),
-                          .missing_changes = maybe(number()),
-                          .reason = text(),
-                          .boot_id = text()};
+    CommitMessage message{
+        .subject = text(),
+        .seq = maybe(number()),
+        .after_seq = maybe(number()),
+        .time_us = maybe(time()),
+        .domain = maybe(domain()),
+        .incarnation = maybe(number()),
+        .connection = connection(),
+        .started_by = text(),
+        .transaction = maybe(number()),
+        .base_seq = maybe(number()),
+        .base_used = maybe(number()),
+        .details = details(),
+        .outcome = maybe(OutcomeTrailer{static_cast<AttemptOutcome>(random_() % 5), text()}),
+        .range = maybe(RecordRange{number(), number(), flip(), number()}),
+        .conflict = maybe(conflict()),
+        .split = text(),
+        .marker = text(),
+        .gap = maybe(RecordRange{number(), number()}),
+        .missing_changes = maybe(number()),
+        .reason = text(),
+        .boot_id = text()};
     add_requests(message);
     while (flip()) {
       message.records.push_back({number(), maybe(time()), maybe(domain()), maybe(number()),
                                  maybe(time()), maybe(number()), maybe(number()), connection(),
-                                 text(), message.requests.size()});
+                                 text(), message.requests.size(), details()});
       add_requests(message);
     }
     message.domain_event = text();
@@ -108,6 +111,19 @@ class MessageGenerator {
     ConflictTrailer conflict{.seq = maybe(number()), .request = "READ", .path = path()};
     if (conflict.seq) conflict.domid = maybe(static_cast<DomId>(random_()));
     return conflict;
+  }
+  DetailTrailers details() {
+    DetailTrailers details{
+        .started_us = maybe(time()),
+        .rebased_to = maybe(number()),
+        .retry = maybe(RetryLink{number(), number(), static_cast<std::uint32_t>(number())}),
+        .overwrites_incomplete = flip()};
+    while (flip()) details.step_lines.push_back(text());
+    while (flip()) {
+      const ConflictTrailer change = conflict();
+      details.overwrites.push_back({change.seq, change.domid, change.path});
+    }
+    return details;
   }
   void add_requests(CommitMessage& message) {
     while (flip()) {

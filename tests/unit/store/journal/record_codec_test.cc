@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <random>
 
 #include "record.pb.h"
@@ -130,6 +131,35 @@ Origin random_origin(std::mt19937_64& random) {
           .first_seq = random() % 2 == 0 ? random() : 0};
 }
 
+TEST(RecordCodec, TransactionDetailsRoundTripAndAreValidated) {
+  const std::vector<TransactionStep> steps{
+      {.path = "/dir/a", .data = "1"},
+      {.path = "/dir/a", .error = protocol::ErrorCode::kInval},
+      {.request = protocol::MessageType::kWrite, .path = "/dir/b", .omitted_bytes = 300}};
+  const std::vector<Overwrite> overwrites{{.seq = 3, .domid = 5, .path = "/dir/b"}};
+  const std::string bytes =
+      encode(CommitRecord{.details = {7, 4, {2, 1, 3}, steps, 9, overwrites, true}});
+  PermTable table;
+  RecordDecoder decoder(table);
+  const auto& details = std::get<CommitRecord>(*decoder.decode(5, 1, bytes).value()).details;
+  EXPECT_EQ(details.started_us, 7);
+  EXPECT_EQ(details.rebased_to, 4U);
+  EXPECT_EQ(details.retry, (RetryLink{2, 1, 3}));
+  EXPECT_TRUE(std::ranges::equal(details.steps, steps));
+  EXPECT_EQ(details.step_count, 9U);
+  EXPECT_TRUE(std::ranges::equal(details.overwrites, overwrites));
+  EXPECT_TRUE(details.overwrites_incomplete);
+  const Record* plain = decoder.decode(6, 1, encode(CommitRecord{})).value();
+  EXPECT_EQ(std::get<CommitRecord>(*plain).details.started_us, 0);
+
+  for (const auto set : {&pb::Step::set_request, &pb::Step::set_shared, &pb::Step::set_error}) {
+    pb::Commit message;
+    ASSERT_TRUE(message.ParseFromString(bytes));
+    (message.mutable_details()->mutable_steps(1)->*set)(17);
+    EXPECT_FALSE(decoder.decode(5, 1, message.SerializeAsString()));
+  }
+}
+
 TEST(RecordCodec, CommitsRoundTripThroughProtobufAndDecoder) {
   std::mt19937_64 random(1);
   PermTable table;
@@ -178,18 +208,18 @@ TEST(RecordCodec, ConflictsAndStartsRoundTripThroughProtobufAndDecoder) {
   PermTable table;
   for (int round = 0; round < 100; ++round) {
     const RandomChanges generated(table, random);
-    const ConflictRecord conflict{.seq = 6,
-                                  .time_us = static_cast<std::int64_t>(random()),
-                                  .origin = random_origin(random),
-                                  .tx_id = 3,
-                                  .base_seq = 4,
-                                  .changes = generated.changes,
-                                  .path = "/blocked",
-                                  .blocking_seq = random(),
-                                  .blocking_domid = 12,
-                                  .request = "DIRECTORY"};
+    const AttemptRecord conflict{.seq = 6,
+                                 .time_us = static_cast<std::int64_t>(random()),
+                                 .origin = random_origin(random),
+                                 .tx_id = 3,
+                                 .base_seq = 4,
+                                 .changes = generated.changes,
+                                 .path = "/blocked",
+                                 .blocking_seq = random(),
+                                 .blocking_domid = 12,
+                                 .request = "DIRECTORY"};
     const std::string bytes = encode(conflict);
-    pb::Conflict parsed;
+    pb::Attempt parsed;
     ASSERT_TRUE(parsed.ParseFromString(bytes));
     EXPECT_EQ(parsed.SerializeAsString(), bytes);
     expect_same(parsed.origin(), conflict.origin);
@@ -200,7 +230,7 @@ TEST(RecordCodec, ConflictsAndStartsRoundTripThroughProtobufAndDecoder) {
     RecordDecoder decoder(table);
     const auto decoded = decoder.decode(6, 2, bytes);
     ASSERT_TRUE(decoded.has_value());
-    const auto& restored = std::get<ConflictRecord>(**decoded);
+    const auto& restored = std::get<AttemptRecord>(**decoded);
     EXPECT_EQ(restored.blocking_domid, 12);
     EXPECT_EQ(restored.path, "/blocked");
     EXPECT_EQ(restored.tx_id, 3U);

@@ -131,14 +131,14 @@ TEST_F(RecordGolden, SharedPrefixIsAtMost127Bytes) {
 
 TEST_F(RecordGolden, Conflict) {
   const std::vector<Change> changes = every_kind_of_change();
-  expect_payload(ConflictRecord{1, 5, kOrigin, 3, 4, changes, "/p", 9, kDomIdInvalid, "READ"}, 2,
+  expect_payload(AttemptRecord{1, 5, kOrigin, 3, 4, changes, "/p", 9, kDomIdInvalid, "READ"}, 2,
                  "080a123208ffff0310ffffffffffffffffff0118ac0220ffffffffffffffffff0128ffff"
                  "ffff0f3202ff1b380742057069643d31480820032804320b1a090000010505030b060a32"
                  "061a04060d05003a1c08011a0f2f6c6f63616c2f646f6d61696e2f352203ff0080280130"
                  "023a0f080110011a052f646174612802380f3a07080222017638143a0708031a032f6c78"
                  "3a1408041a0e4072656c65617365446f6d61696e280142022f70480950f4ff015a045245"
                  "4144");
-  expect_payload(ConflictRecord{.seq = 1}, 2, "1200");
+  expect_payload(AttemptRecord{.seq = 1}, 2, "1200");
 }
 
 TEST_F(RecordGolden, Start) {

@@ -65,7 +65,9 @@ class ReplayHookTest : public RecoveryTest {
       for (const auto& [connection, executed] : w.report.executed_requests) {
         requests[connection] = executed.seq;
         EXPECT_EQ(executed.ordinal, w.requests.at(executed.seq).ordinal);
-        EXPECT_EQ(executed.conflict, kinds.at(executed.seq) == 1);
+        EXPECT_EQ(executed.error, kinds.at(executed.seq) == 1
+                                      ? std::optional(protocol::ErrorCode::kAgain)
+                                      : std::nullopt);
         EXPECT_EQ(executed.tx_id, kinds.at(executed.seq) == 0   ? 1U
                                   : kinds.at(executed.seq) == 1 ? 8U
                                                                 : 0U);
@@ -81,6 +83,30 @@ TEST_F(ReplayHookTest, ReportsRecordsWithTreesAndExecutedRequests) {
   Workload w(env, small_options(), 13);
   fill(w, 300);
   expect_hook_calls(w, 300);
+}
+
+TEST_F(ReplayHookTest, ReportsTheReplyToEachOutcomeOfATransaction) {
+  using enum AttemptOutcome;
+  Workload w(env, small_options(), 19);
+  ASSERT_TRUE(w.open());
+  for (Seq seq = 0; const AttemptOutcome outcome : {kConflict, kAborted, kRefused, kUnchanged}) {
+    ++seq;
+    ASSERT_TRUE(w.journal->append(AttemptRecord{.seq = seq,
+                                                .origin = {.connection = seq, .ordinal = 3},
+                                                .tx_id = 8,
+                                                .outcome = outcome,
+                                                .error = protocol::ErrorCode::kNomem}));
+  }
+  kill(w);
+  w.replay.from = 0;
+  w.replay.on_record = [](const ReplayedRecord&) {};
+  ASSERT_TRUE(w.open()) << w.error.message;
+  const auto& executed = w.report.executed_requests;
+  EXPECT_EQ(executed.at(1).error, protocol::ErrorCode::kAgain);
+  EXPECT_EQ(executed.at(2).error, std::nullopt);
+  EXPECT_EQ(executed.at(2).tx_id, 8U);
+  EXPECT_EQ(executed.at(3).error, protocol::ErrorCode::kNomem);
+  EXPECT_EQ(executed.at(4).error, std::nullopt);
 }
 
 TEST_F(ReplayHookTest, ReportsNothingUnlessRequested) {

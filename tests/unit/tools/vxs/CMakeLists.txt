@@ -5,6 +5,7 @@ vxs_test(vxs_test
     diagnosis/node_role_test.cc
     diagnosis/scenario.cc
     diagnosis/vm_rules_test.cc
+    graph_layout_test.cc
     web/server_test.cc
   LINK vxs_tool vxs_test_support
   LABELS sanitize)

@@ -16,7 +16,7 @@ id=$(domid alpha)
 uuid=$(xs read "$(domain_path "$id")/vm")
 check status domain_prints 'vxs status --json' '"problems": *\[\]'
 check no-retries log_is_clean
-check log domain_prints "vxs log --domain $id -p alpha:data/reply" 'ping 20: pong'
+check log domain_prints "vxs log --by dom$id -p alpha:data/reply" 'ping 20: pong'
 check why domain_prints 'vxs why alpha' 'all devices connected'
 check uuid domain_prints "vxs vms ${uuid#/vm/}" "alpha (dom$id)"
 check watches domain_prints 'vxs watches alpha:data/request' "dom$id"

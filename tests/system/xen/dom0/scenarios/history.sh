@@ -9,7 +9,7 @@ log_contains() { grep -q "^$1\$" /tmp/history; }
 log_has_removal() {
   : >/tmp/errors
   for author in 0 "$id"; do
-    vxs log --domain "$author" -p "$path" 2>>/tmp/errors |
+    vxs log --by "dom$author" -p "$path" 2>>/tmp/errors |
       sed -n "s/^    \([-+~]\) \([^ :]*\).*/dom$author \1 \2/p"
   done >/tmp/history
   log_contains "dom0 - $path"

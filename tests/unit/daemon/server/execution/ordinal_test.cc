@@ -107,6 +107,17 @@ TEST_F(Ordinals, DaemonInitiatedRecordsHaveNoRequest) {
   EXPECT_THAT(executed_requests(), testing::Each(kNoRequest));
 }
 
+TEST_F(Ordinals, TransactionOfReleasedDomainIsRecordedBeforeTheRelease) {
+  auto& guest5 = guest(5);
+  EXPECT_EQ(put("/own", {"n5"}), "OK");
+  const auto tx = static_cast<TxId>(std::stoul(call(guest5, wire::kTransactionStart, {""})));
+  EXPECT_EQ(call(guest5, wire::kMkdir, {"/own/a"}, tx), "OK");
+  const RequestId disconnected{guest5.id(), 0};
+  (void)executed_requests();
+  EXPECT_EQ(release(5), "OK");
+  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, disconnected, last_request_id(*dom0)));
+}
+
 TEST_F(Ordinals, DeferredResetIsRecordedBeforeNextWatch) {
   auto& guest5 = guest(5);
   (void)executed_requests();

@@ -1,5 +1,6 @@
 // Tests the bound on journal write amplification: a record takes at most twice the size of the
-// requests that produced it, plus 200 bytes, for any kind of request.
+// requests that produced it, plus 200 bytes, for any kind of request. The replies and overwrites in
+// a transaction's record are additional; transaction_recorder_test.cc tests their limits.
 #include <map>
 #include <random>
 
@@ -98,7 +99,7 @@ TEST_F(RecordSize, TransactionWithShortRequests) {
   EXPECT_EQ(end(*guest_, id), "OK");
 }
 
-TEST_F(RecordSize, ConflictRecord) {
+TEST_F(RecordSize, AttemptRecord) {
   EXPECT_EQ(checked_write(*guest_, "x", "1"), "OK");
   const std::uint32_t id = start(*guest_);
   EXPECT_EQ(checked_call(*guest_, wire::kRead, zstrings({"x"}), id), "1");

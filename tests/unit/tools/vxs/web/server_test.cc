@@ -73,8 +73,10 @@ TEST(WebQuery, TranslatesToCommandLine) {
   EXPECT_THAT(
       query_to_args("log", {{"path", "/a"}, {"limit", "20"}, {"patch", "1"}, {"path", "/b"}}),
       Optional(ElementsAre("log", "--limit=20", "--patch", "--", "/a", "/b")));
-  EXPECT_THAT(query_to_args("at", {{"path", "/"}, {"action", "ls"}, {"rev", "-5m"}}),
-              Optional(ElementsAre("at", "--", "-5m", "ls", "/")));
+  EXPECT_THAT(query_to_args("ls", {{"path", "/"}, {"at", "-5m"}}),
+              Optional(ElementsAre("ls", "--at=-5m", "--", "/")));
+  EXPECT_THAT(query_to_args("top", {{"path", "/a"}, {"grouping", "conflicts"}}),
+              Optional(ElementsAre("top", "--", "conflicts", "/a")));
   EXPECT_THAT(query_to_args("vms", {{"orphans", "1"}}),
               Optional(ElementsAre("vms", "--orphans", "--")));
   EXPECT_THAT(query_to_args("pins", {}), Optional(ElementsAre("pin", "list")));

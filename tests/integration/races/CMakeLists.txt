@@ -1,0 +1,9 @@
+vxs_add_test(races_random
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/random_test.py
+  RUNS vxenstored vxs
+  LABELS sanitize_long)
+
+vxs_add_test(races_recording
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/recording_test.py
+  RUNS vxs
+  LABELS sanitize_long)

@@ -1,0 +1,117 @@
+#!/usr/bin/python3
+"""Checks vxs and its documentation against the recording `races`. See README.md."""
+
+import lzma
+import os
+import re
+import shlex
+import unittest
+
+from history import COLUMNS, ROOT, HistoryTest, seqs
+
+RECORDINGS = ROOT / "tests/recordings/vxenstored"
+# A command in a console block, and its output.
+SAMPLE = re.compile(r"^\$ vxs (.*)\n((?:(?!\$ |```).*\n)*)", re.MULTILINE)
+
+
+class RecordingTest(HistoryTest):
+    def setUp(self):
+        super().setUp()
+        self.load("races")
+
+    def load(self, group):
+        self.repository = self.directory / f"{group}.git"
+        if not self.repository.exists():
+            self.git("init", "--quiet", "--bare", "--object-format=sha1", "--initial-branch=main")
+            stream = lzma.decompress((RECORDINGS / f"{group}.fast-export.xz").read_bytes())
+            self.git("fast-import", "--quiet", input=stream)
+
+    def test_the_lost_update_is_the_only_overwrite(self):
+        [lost] = self.vxs("log", "--by", "cpu-limit")
+        [merge] = self.vxs("log", "--overwrites", "-p")
+        [overwrite] = merge["transaction"]["overwrites"]
+        self.assertEqual((merge["author"], merge["vm_label"]), ("xl", "db1 (dom3)"))
+        self.assertEqual([overwrite[key] for key in ("seq", "client", "path")],
+                         [lost["seq"], lost["client"], *lost["paths"]])
+        self.assertIn((overwrite["path"], "offline", "online"),
+                      [(each["path"], each["old_value"], each["new_value"]) for each in merge["changes"]])
+        self.assertEqual(seqs(self.vxs("blame", "db1:cpu/1/availability")), [merge["seq"]])
+
+    def test_the_retry_storm_is_the_most_contended_path(self):
+        worst = self.vxs("top", "conflicts")[0]
+        self.assertRegex(worst["path"], "/memory/target$")
+        self.assertEqual([(each["author"], each["other_author"]) for each in worst["collisions"]], [("xl", "balloond")])
+        [shown] = self.vxs("show", worst["last_seq"])
+        self.assertEqual([each["outcome"] for each in shown["details"]["attempts"]],
+                         ["conflict"] * worst["conflict_count"] + ["committed"])
+
+    def test_the_misplaced_watch_is_registered_but_does_not_match(self):
+        [change] = self.vxs("log", "web1", "vif1", "--value", "connected")
+        [watch] = self.vxs("watches", "--by", "vif-monitor", "--at", change["seq"])
+        self.assertRegex(watch["path"], "/device/vif/1/hotplug-status$")
+        [shown] = self.vxs("show", change["seq"])
+        self.assertEqual(shown["watches"]["coverage"], "complete")
+        self.assertEqual({each["client"] for each in shown["watches"]["matches"]}, {"dom0 kernel"})
+
+    def test_every_conflict_has_a_concurrent_cause_and_a_retry(self):
+        log = self.vxs("log", "--transactions")
+        conflicts = [entry for entry in log if entry["conflicts_with"]]
+        self.assertLessEqual({"READ", "DIRECTORY"}, {entry["conflicts_with"]["request"] for entry in conflicts})
+        self.assertEqual({entry["transaction"]["retry_of_seq"] for entry in log}, {None, *seqs(conflicts)})
+        for entry in conflicts:
+            self.assertIn(entry["conflicts_with"]["seq"], range(entry["transaction"]["start_seq"] + 1, entry["seq"]))
+            self.assertNotEqual(entry["conflicts_with"]["client"], entry["client"])
+
+    def test_printed_names_are_accepted_as_input(self):
+        log = self.vxs("log", "--graph")
+        self.check_authors_are_accepted(log)
+        for option in ("--overwrites", "--failed", "--by=vif-bridge", "--by=web1", "--by=dom0 kernel"):
+            self.check_revisions_are_accepted(log, *self.vxs("log", option, "-n", 1))
+        printed = {}
+        for entry in log:
+            if device := re.search(r"\b(vif\d|xvd.|console\d)\b", entry["description"]):
+                printed.setdefault((entry["vm_label"] or entry["author"], device[0]), set()).add(entry["seq"])
+        self.assertEqual(len(printed), 3 * 4)
+        for operands, expected in printed.items():
+            self.assertLessEqual(expected, set(seqs(self.vxs("log", "--graph", *operands))), operands)
+
+    def test_an_empty_result_explains_a_misunderstood_argument(self):
+        for command, hint in (("watches web1", "did you mean 'web1:'?"),
+                              ("show #138?", "vxs watches --at 138"),
+                              ("log 214..201", "ends before it starts"),
+                              ("log --since 1h --until 2h", "ends before it starts"),
+                              ("log --overwrites --by cpu-limit", "--by selects only"),
+                              ("top conflicts --by balloond", "--by selects only")):
+            self.assertIn(hint, self.screen(*command.split()), command)
+        self.assertNotIn("ends before", self.screen("log", "db1", "--until", 2))
+
+    def test_output_fits_the_terminal(self):
+        for command in ("log", "log --graph", "log --failed", "top conflicts"):
+            lines = self.screen(*command.split()).splitlines()
+            self.assertGreater(len(lines), 10)
+            self.assertEqual([line for line in lines if len(line) > COLUMNS], [])
+
+    def test_every_transaction_of_xl_has_a_name(self):
+        self.assertNotRegex(self.git("log", "--all", "--author=^xl <", "--format=%s"), r"\d nodes")
+        verbs = set()
+        for path in RECORDINGS.glob("*.marks"):
+            self.load(path.stem)
+            verbs |= {entry["description"].split()[0] for entry in self.vxs("log", "--transactions", "--by", "xl")
+                      if len(entry["paths"]) > 1}
+        self.assertEqual(verbs, set("create build add set change rename unplug force-unplug remove".split()))
+
+    def test_documents_show_real_output(self):
+        def rerun(sample):
+            self.load("basic" if "vm02" in sample[1] else "races")
+            return f"$ vxs {sample[1]}\n{self.screen(*shlex.split(sample[1]))}"
+
+        for path in (ROOT / "README.md", ROOT / "docs/how-to/debug-a-race.md"):
+            actual, count = SAMPLE.subn(rerun, path.read_text("utf-8"))
+            self.assertGreater(count, 1)
+            if os.environ.get("VXS_UPDATE"):
+                path.write_text(actual, "utf-8")
+            self.assertEqual(path.read_text("utf-8"), actual, "if the new output is correct, set VXS_UPDATE=1")
+
+
+if __name__ == "__main__":
+    unittest.main()
