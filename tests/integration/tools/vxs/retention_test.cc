@@ -34,7 +34,8 @@ class VxsRetentionTest : public HistoryFixture {
     }
   }
   test::VxsResult vxs(std::vector<std::string> arguments) {
-    arguments.insert(arguments.begin(), {"--state-dir", scratch.path(), "--config", config});
+    arguments.insert(arguments.begin(), {"--state-dir", scratch.path(), "--repository", repository,
+                                         "--config", config});
     return test::run_vxs(arguments);
   }
   json retention_json() {
