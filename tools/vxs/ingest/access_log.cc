@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -129,17 +130,59 @@ std::string unescape_ocaml(std::string_view text) {
   return out.append(text);
 }
 
-/// Returns true if the log has any of the lines that the daemon writes at level debug.
-bool shows_commits(LineReader lines) {
-  constexpr std::array<std::string_view, 5> kDebugOperations{"commit", "coalesce", "conflict",
-                                                             "newconn", "endconn"};
-  while (const auto line = lines.next()) {
-    const auto message = parse_message(line->text);
-    const auto record = message ? parse_access_record(*message) : std::nullopt;
-    if (record && std::ranges::count(kDebugOperations, record->operation) != 0) return true;
+constexpr std::size_t kMaxClients = 8192;
+
+/// The kinds of line that a log contains. A syslog may lack those of level debug, which show
+/// connections and commits, and a filter may have removed any.
+class AccessLogCensus {
+ public:
+  explicit AccessLogCensus(LineReader lines) {
+    while (const auto line = lines.next()) {
+      const auto message = parse_message(line->text);
+      if (const auto record = message ? parse_access_record(*message) : std::nullopt) add(*record);
+      if (has_consecutive_sockets_ && has_socket_commit_ && is_unfiltered()) break;
+    }
   }
-  return false;
-}
+
+  /// Requires lines that no search for a domain, path, client or operation would match together.
+  [[nodiscard]] bool is_unfiltered() const {
+    if (!has_socket_write_ || !has_ring_write_) return false;
+    if (!has_connection_ && committers_.empty()) return has_watch_ && has_line_without_domid_;
+    return has_consecutive_sockets_ && (has_socket_commit_ || !has_socket_transaction_);
+  }
+  [[nodiscard]] bool shows_commits(Client client) const {
+    return is_unfiltered() ? has_connection_ : committers_.contains(client);
+  }
+  [[nodiscard]] bool shows_sockets() const { return last_socket_ != 0; }
+
+ private:
+  void add(const AccessRecord& record) {
+    const std::string_view operation = record.operation;
+    const std::uint32_t socket = record.client.socket;
+    if (operation == "write") {
+      (socket != 0 ? has_socket_write_ : has_ring_write_) = true;
+      has_socket_transaction_ |= socket != 0 && record.transaction != 0;
+    } else if (operation == "commit" || operation == "coalesce") {
+      has_socket_commit_ |= socket != 0;
+      if (committers_.size() < kMaxClients) committers_.insert(record.client);
+    } else if (operation == "newconn") {
+      has_connection_ = true;
+      has_consecutive_sockets_ |= last_socket_ != 0 && socket == last_socket_ + 1;
+      if (socket != 0) last_socket_ = socket;
+    } else {
+      has_watch_ |= operation == "watch";
+      has_line_without_domid_ |= record.data.starts_with('@') ||
+                                 (operation == "setperms" && record.data.starts_with("/vm/"));
+    }
+  }
+
+  std::set<Client> committers_;
+  std::uint32_t last_socket_ = 0;
+  bool has_socket_write_ = false, has_ring_write_ = false;
+  bool has_socket_transaction_ = false, has_socket_commit_ = false;
+  bool has_connection_ = false, has_consecutive_sockets_ = false;
+  bool has_watch_ = false, has_line_without_domid_ = false;
+};
 
 /// Matches the messages with which rsyslog and journald report their rate limits.
 bool reports_lost_messages(std::string_view body) {
@@ -150,9 +193,10 @@ bool reports_lost_messages(std::string_view body) {
 class AccessLogParser {
  public:
   explicit AccessLogParser(LogContext& context)
-      : context_(context), queue_(context), shows_commits_(shows_commits(context.lines)) {}
+      : context_(context), queue_(context), census_(context.lines) {}
 
   void run() {
+    if (!census_.is_unfiltered()) context_.warnings.note(store::kFiltered);
     Unwrapper unwrapper(context_.lines, is_message);
     while (const auto line = queue_.next_line()) {
       line_ = *line;
@@ -184,7 +228,6 @@ class AccessLogParser {
     std::optional<LastRequest> request;
     TxId replayed = 0, replay = 0;  // The latest replay of a transaction.
   };
-  static constexpr std::size_t kMaxClients = 8192;
 
   void handle_other(const Message& message) {
     if (message.is_from_daemon && message.body.ends_with("Live update begin")) {
@@ -214,7 +257,7 @@ class AccessLogParser {
     } else if (operation == "commit" || operation == "coalesce") {
       push(Kind::kCommit, record.client, record.transaction);
     } else if (operation == "conflict") {
-      push(Kind::kAbort, record.client, record.transaction);
+      abort(record.client, record.transaction);
     } else if (operation == "newconn") {
       handle_connect(record.client);
     } else if (operation == "endconn") {
@@ -317,13 +360,13 @@ class AccessLogParser {
       }
       return std::nullopt;
     }
-    if (shows_commits_) return queue_.push(std::move(event));
     // Without connection lines, only xen-init-dom0 reveals a boot.
-    if (event.client.domid == 0 && event.kind == Kind::kWrite &&
+    if (!census_.shows_sockets() && event.client.domid == 0 && event.kind == Kind::kWrite &&
         event.path == "/local/domain/0/domid") {
       push(Kind::kStart, {});
     }
-    if (event.transaction != 0) {
+    if (event.transaction != 0 && !census_.shows_commits(event.client)) {
+      context_.warnings.note(store::kAssumedCommits);
       if (LogEvent* previous = queue_.find_last_request(event.client, event.transaction)) {
         previous->commits = false;
       }
@@ -341,7 +384,9 @@ class AccessLogParser {
   }
 
   void abort(Client client, TxId transaction) {
-    if (LogEvent* last = shows_commits_ ? nullptr : queue_.find_last_request(client, transaction)) {
+    if (LogEvent* last = census_.shows_commits(client)
+                             ? nullptr
+                             : queue_.find_last_request(client, transaction)) {
       last->commits = false;
     }
     push(Kind::kAbort, client, transaction);
@@ -405,7 +450,7 @@ class AccessLogParser {
 
   LogContext& context_;
   EventQueue queue_;
-  const bool shows_commits_;
+  const AccessLogCensus census_;
   bool logs_reads_ = false;
   bool is_live_update_ = false;
   std::uint32_t last_socket_ = 0;

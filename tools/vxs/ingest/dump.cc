@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 #include <optional>
+#include <unordered_map>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
@@ -22,7 +24,11 @@ struct DumpEntry {
   Line line;
   std::size_t last_number = 0;  // Of the last line onto which it was wrapped.
   std::size_t indent = 0;
-  std::string name, value;                 // With -f, the name is a path.
+  std::size_t index = 0;  // Among all entries.
+  bool starts_listing = false;
+  bool is_masked = false;   // The value has been replaced by a remark without quotes.
+  bool is_joined = false;   // The line seems to hold several entries.
+  std::string name, value;  // With -f, the name is a path.
   std::vector<protocol::PermEntry> perms;  // Empty if unknown.
   std::string tail;  // The text after the value, if that is not a complete list of permissions.
 
@@ -85,7 +91,20 @@ std::optional<DumpEntry> parse_dump_entry(std::string_view line) {
   text.remove_prefix(entry.indent);
   entry.name = text.substr(0, text.find_first_not_of(kPathCharacters));
   text.remove_prefix(entry.name.size());
-  if (entry.name.empty() || !consume_prefix(text, " = \"")) return std::nullopt;
+  // "-/" starts a line that a diff removes.
+  if (entry.name.empty() || entry.name.starts_with("-/") || !consume_prefix(text, " = "))
+    return std::nullopt;
+  if (text.starts_with('<') || text.starts_with("**") || is_elision(text)) {
+    entry.is_masked = true;
+    entry.value = "<masked>";
+    return entry;
+  }
+  if (!consume_prefix(text, "\"")) return std::nullopt;
+  // A mail program has joined several indented lines. A guest's value can look the same, so the
+  // entry keeps its place: after a break, the guest could choose where the next nodes belong.
+  entry.is_joined =
+      !entry.is_path() && text.find(" =", text.find("\"  ")) != std::string_view::npos;
+  if (entry.is_joined) return entry;
   // Quotes inside the value are not escaped.
   const std::size_t end = text.rfind('"');
   if (end == std::string_view::npos) return std::nullopt;
@@ -112,13 +131,14 @@ std::optional<std::string> listed_path(std::string_view line) {
   auto parts = split_once(line, "xenstore-ls");
   if (!parts) parts = split_once(line, "xenstore ls");
   if (!parts || line.size() > kMaxRecordBytes) return std::nullopt;
-  if (parts->second.find("grep") != std::string_view::npos) return "";
+  if (is_filter_command(parts->second) || parts->second.find("tail") != std::string_view::npos)
+    return "";
   const bool is_command = is_decoration(line);
   const std::string_view arguments = parts->second.substr(0, parts->second.find_first_of("|>;`"));
   for (std::string_view word : split_words(arguments)) {
     if (word.starts_with('-')) continue;
     if (word.size() > 1 && word.ends_with('/')) word.remove_suffix(1);
-    return is_command || word.starts_with('/') ? absolute_path(word, 0).value_or("") : "";
+    return (is_command || word.starts_with('/')) && absolute_path(word, 0) ? std::string(word) : "";
   }
   return "";
 }
@@ -155,7 +175,9 @@ std::optional<std::string> directory_named_by(std::string_view name, const std::
   }
   if (name != "backend" || other.side != store::XenPath::Side::kBackend) return std::nullopt;
   if (device_class == "console" && device == "0") return "/local/domain/" + domid + "/console";
-  return "/local/domain/" + domid + "/device/" + device_class + '/' + device;
+  const bool is_disk =
+      device_class == "qdisk" || device_class == "vbd3" || device_class.starts_with("tap");
+  return "/local/domain/" + domid + "/device/" + (is_disk ? "vbd" : device_class) + '/' + device;
 }
 
 /// Infers the path that was listed. Returns "" for the root.
@@ -190,11 +212,93 @@ std::optional<std::string> infer_listed_path(const std::vector<DumpEntry>& entri
   return found;
 }
 
+/// Returns true if a path occurs twice, because the lines that named its parents were removed.
+bool has_repeated_path(const std::vector<DumpEntry>& entries) {
+  std::unordered_set<std::size_t> hashes;
+  for_each_relative_path(entries, [&](const DumpEntry& /*entry*/, std::string_view path) {
+    return hashes.insert(std::hash<std::string_view>()(path)).second;
+  });
+  return hashes.size() != entries.size();
+}
+
+/// Returns true for the nodes that people mask and whose values decide no diagnosis.
+bool is_private_detail(std::string_view path) {
+  constexpr std::array<std::string_view, 8> kParts{"data/", "/attr/", "/vm/", "/mac",
+                                                   "/ip",   "uuid",   "pass", "/bios-strings/"};
+  return std::ranges::any_of(
+      kParts, [&](std::string_view part) { return path.find(part) != std::string_view::npos; });
+}
+
+/// Returns true if a domain serves a disk or network card of which its VM has no trace. A toolstack
+/// creates both ends together, so lines were probably removed.
+bool has_backend_without_frontend(const store::Tree& tree) {
+  bool found = false;
+  tree.walk_from("/local/domain", [&](std::string_view path, const store::Node& node) {
+    const store::XenPath backend = store::parse_xen_path(path);
+    if (backend.side != store::XenPath::Side::kBackend || !backend.domid ||
+        backend.subpath != "online" || node.value() != "1" ||
+        (backend.device_class != "vif" && backend.device_class != "vbd")) {
+      return true;
+    }
+    const std::string domid = std::to_string(*backend.domid);
+    std::string device = domid + "/device/";
+    device.append(backend.device_class).append("/").append(backend.device);
+    found = tree.find("/local/domain/" + domid + "/name") != nullptr &&
+            tree.find("/local/domain/" + device) == nullptr &&
+            tree.find("/libxl/" + device) == nullptr;
+    return !found;
+  });
+  return found;
+}
+
+/// Finds the first entry from which on all listings can show the same moment.
+class MomentFinder {
+ public:
+  void add(const DumpEntry& entry, const std::string& path) {
+    if (entry.starts_listing || path == first_path_) {
+      listing_ = entry.index;
+      first_path_ = path;
+      observe("listing " + path, std::to_string(listing_), entry.index);
+    }
+    if (entry.is_masked || entry.value.ends_with("...")) return;
+    observe(path, path == "/local" ? std::to_string(entry.index) : entry.value, entry.index);
+    // A reboot changes a VM's domid. Within one listing, two domains can have the same name.
+    if (path.starts_with("/local/domain/") && path.ends_with("/name") &&
+        std::ranges::count(path, '/') == 4) {
+      observe("name " + entry.value, path, listing_);
+    }
+  }
+  [[nodiscard]] std::size_t start() const { return start_; }
+
+ private:
+  struct Fact {
+    std::size_t value_hash, index;
+  };
+
+  void observe(const std::string& key, const std::string& value, std::size_t index) {
+    constexpr std::size_t kMaxFacts = 4'000'000;
+    if (facts_.size() == kMaxFacts) facts_.clear();
+    const std::hash<std::string> hash;
+    const Fact fact{hash(value), index};
+    const Fact old = std::exchange(facts_.try_emplace(hash(key), fact).first->second, fact);
+    if (old.value_hash == fact.value_hash || old.index < start_ || old.index == index) return;
+    start_ = old.index < listing_ ? listing_ : index;
+  }
+
+  std::unordered_map<std::size_t, Fact> facts_;  // by the hash of the key
+  std::string first_path_;  // Of the current listing, which starts at the entry `listing_`.
+  std::size_t listing_ = 0, start_ = 0;
+};
+
 class DumpParser {
  public:
-  DumpParser(std::span<const Input> inputs, const std::string& root, WorkingTree& state,
-             Warnings& warnings)
-      : lines_(inputs), default_root_(root), state_(state), warnings_(warnings) {}
+  /// Skips the entries before the one with the index `first`.
+  DumpParser(std::span<const Input> inputs, const std::string& root, std::size_t first,
+             WorkingTree& state, Warnings& warnings)
+      : lines_(inputs), default_root_(root), first_(first), state_(state), warnings_(warnings) {}
+
+  /// After run(), returns the index of the entry that starts the last moment.
+  [[nodiscard]] std::size_t last_moment() const { return moments_.start(); }
 
   store::HistorySource run() {
     while (!is_full_) {
@@ -208,14 +312,17 @@ class DumpParser {
       }
     }
     end_group();
-    const bool is_whole_tree = has_local_ && has_dom0_;
-    // Both daemons list /vm after /local, so this detects a dump that was cut between two lines.
-    if (is_whole_tree && !is_damaged_ && !last_reference_.empty() &&
-        state_.tree.find("/vm") == nullptr && state_.tree.find(last_reference_) == nullptr) {
-      warn_of_damage(last_line_, "the dump seems to be truncated, because it lacks /vm");
+    const bool is_whole_tree = starts_at_top_ && has_local_ && has_dom0_;
+    // A dump has no end mark, but the daemons list /vm after the domains.
+    if (is_whole_tree && damage_end_ <= first_ && !has_passed_domains_) {
+      warn_of_damage(last_line_, "the dump may be truncated, because /vm does not follow /local");
     }
+    if (is_whole_tree && damage_end_ <= first_ && has_backend_without_frontend(state_.tree)) {
+      warn_of_damage(last_line_, "the dump may be filtered, because a backend has no frontend");
+    }
+    if (damage_end_ > first_) warnings_.note(store::kSkipped);
     return {.kind = store::HistorySource::Kind::kDump,
-            .is_partial = is_damaged_ || !is_whole_tree,
+            .is_partial = damage_end_ > first_ || !is_whole_tree,
             .has_permissions = has_permissions_};
   }
 
@@ -270,17 +377,21 @@ class DumpParser {
   void start_listing(std::string path) {
     end_group();
     command_root_ = std::move(path);
+    is_filtered_ = is_space_stuffed_ = false;
     break_ = Break::kListing;
     unrecognised_count_ = 0;
   }
 
   void skip(const Line& line) {
-    if (auto path = listed_path(line.text)) return start_listing(*std::move(path));
-    if (trim(line.text).empty()) {
+    if (auto path = listed_path(line.text)) {
+      start_listing(*std::move(path));
+      is_filtered_ = is_filter_command(line.text);
+    } else if (trim(line.text).empty()) {
       // A single empty line may separate two excerpts, unless every line is followed by one.
       if (is_single_spaced_) break_ = std::max(break_, Break::kDamage);
     } else if (is_decoration(line.text)) {
       if (break_ != Break::kListing) start_listing("");
+      is_filtered_ = is_filtered_ || is_filter_command(line.text);
     } else if (break_ == Break::kListing) {
       // Text before a listing is part of the report.
     } else if (unrecognised_count_ == 0 &&
@@ -299,7 +410,7 @@ class DumpParser {
 
   void warn_of_damage(const Line& line, std::string_view message) {
     warnings_.add(line, message);
-    is_damaged_ = true;
+    damage_end_ = entry_count_;
   }
 
   void add(DumpEntry entry) {
@@ -311,14 +422,22 @@ class DumpParser {
                             : is_single_spaced_ || entry.line.number == last_number_ + 1;
     last_number_ = entry.last_number;
     Break separator = std::exchange(break_, Break::kNone);
+    entry.index = entry_count_++;
+    entry.starts_listing = separator != Break::kNone;
+    if (is_filtered_) damage_end_ = entry_count_;
     if (entry.name.starts_with('/')) {
       end_group();
       previous_path_.reset();
       return insert(entry, entry.name);
     }
+    // Mail in format=flowed adds a space to each line that starts with one.
+    is_space_stuffed_ |= !is_filtered_ && separator == Break::kNone && group_.size() == 1 &&
+                         group_.back().indent == 0 && entry.indent == 2;
+    if (is_space_stuffed_ && entry.indent > 1) --entry.indent;
     if (!group_.empty() && separator == Break::kNone) {
       const DumpEntry& last = group_.back();
       if (entry.is_path() != last.is_path() ||
+          (entry.name == group_.front().name && entry.indent == group_.front().indent) ||
           (!entry.is_path() && entry.indent > last.indent + 1) ||
           entry.line.quote_size() != last.line.quote_size()) {
         separator = Break::kOmission;
@@ -358,19 +477,30 @@ class DumpParser {
   }
 
   /// Returns the path below which the group belongs, with "" for the root.
-  [[nodiscard]] std::optional<std::string> group_root() const {
+  [[nodiscard]] std::optional<std::string> group_root() {
     const auto as_prefix = [](const std::string& path) { return path == "/" ? "" : path; };
+    const auto assume = [&](const std::string& path) {
+      if (path.starts_with("/local/domain/0")) warnings_.note(store::kAssumedDom0);
+      return path;
+    };
+    const auto inferred = infer_listed_path(group_);
     if (group_.front().is_path()) {  // `xenstore-ls -f` with a relative path
-      const auto inferred = infer_listed_path(group_);
-      return default_root_.empty() ? inferred.value_or("/local/domain/0")
+      return default_root_.empty() ? assume(inferred.value_or("/local/domain/0"))
                                    : as_prefix(default_root_);
     }
-    if (group_break_ == Break::kListing && !command_root_.empty()) return as_prefix(command_root_);
-    if (group_break_ == Break::kListing && !default_root_.empty()) return as_prefix(default_root_);
+    if (has_repeated_path(group_)) return std::nullopt;
+    if (group_break_ == Break::kListing) {
+      if (command_root_.starts_with('/')) return as_prefix(command_root_);
+      if (!default_root_.empty()) return as_prefix(default_root_);
+      // The command may have run in a guest.
+      if (!command_root_.empty() && !(inferred && inferred->ends_with(command_root_))) {
+        return assume("/local/domain/0/" + command_root_);
+      }
+    }
     auto continued = group_break_ <= Break::kDamage ? continued_path() : std::nullopt;
-    if (continued && group_break_ == Break::kNone) return continued;
-    const auto inferred = infer_listed_path(group_);
-    return inferred ? inferred : continued;
+    if (!inferred || (continued && (group_break_ == Break::kNone || continued == inferred)))
+      return continued;
+    return assume(*inferred);
   }
 
   void end_group() {
@@ -390,30 +520,52 @@ class DumpParser {
                         " whose location is unknown" +
                         (group_break_ == Break::kListing ? "; hint: use --root" : ""));
       // Text that is not near a listing, such as a VM's configuration, may just look like one.
-      is_damaged_ = is_damaged_ || group_break_ != Break::kListing;
+      if (group_break_ != Break::kListing)
+        damage_end_ = std::max(damage_end_, group_.back().index + 1);
+      warnings_.note(store::kSkipped);
     }
     group_.clear();
     group_bytes_ = 0;
   }
 
-  void insert(const DumpEntry& entry, const std::string& path) {
-    if (path.starts_with("/@")) return;  // oxenstored lists the special nodes.
-    if (!absolute_path(path, 0)) return warn_of_damage(entry.line, "skipped an invalid path");
+  /// Collects the evidence that the dump is complete, and its caveats.
+  void note_coverage(const DumpEntry& entry, const std::string& path) {
+    if (last_line_.input == nullptr) {
+      starts_at_top_ = path.rfind('/') == 0;
+      if (first_ != 0) {
+        warnings_.add(entry.line,
+                      "the input has several dumps from different moments; skipped everything "
+                      "before this line; hint: ingest each dump separately");
+        warnings_.note(store::kSuperseded);
+      }
+    } else if (entry.starts_listing) {
+      warnings_.note(store::kMerged);
+    }
+    last_line_ = entry.line;
     has_local_ = has_local_ || path == "/local";
     has_dom0_ = has_dom0_ || path == "/local/domain/0";
-    last_line_ = entry.line;
-    if (path.starts_with("/local/") && (path.ends_with("/vm") || path.ends_with("/frontend")) &&
-        entry.value.starts_with('/') && absolute_path(entry.value, 0)) {
-      last_reference_ = entry.value;
-    }
+    // Other nodes outside /local have paths as their values, so `grep local` would keep them.
+    const bool is_landmark =
+        path.rfind('/') == 0 || (path.starts_with("/vm/") && path.ends_with("/name"));
+    has_passed_domains_ |= has_dom0_ && is_landmark;
     has_permissions_ = has_permissions_ || !entry.perms.empty();
+    if (entry.is_masked) warnings_.note(store::kMasked);
+  }
+
+  void insert(const DumpEntry& entry, const std::string& path) {
+    if (entry.index < first_) return;
+    if (entry.is_joined) return warn_of_damage(entry.line, "skipped a line with several nodes");
+    moments_.add(entry, path);
+    note_coverage(entry, path);
+    if (path.starts_with("/@")) return;  // oxenstored lists the special nodes.
+    if (!absolute_path(path, 0)) return warn_of_damage(entry.line, "skipped an invalid path");
+    if (entry.is_masked && !is_private_detail(path)) {
+      return warn_of_damage(entry.line, "skipped a node whose value is masked");
+    }
     const store::Tree::Lookup found = state_.tree.lookup(path);
     std::vector<store::Change> run;
     store::PermRef perms = state_.unknown;
     if (found.node != nullptr) {
-      if (!found.node->value().empty() && found.node->value() != entry.value) {
-        warnings_.add(entry.line, "this value replaces an earlier one for the same node");
-      }
       perms = found.node->perms();
     } else {
       for (std::size_t end = found.ancestor_length; end < path.size() || run.empty();) {
@@ -438,13 +590,14 @@ class DumpParser {
 
   LineReader lines_;
   const std::string& default_root_;
+  const std::size_t first_;
   WorkingTree& state_;
   Warnings& warnings_;
 
   std::string command_root_;
   Break break_ = Break::kListing;
   std::size_t last_number_ = 0;
-  bool is_single_spaced_ = false;
+  bool is_single_spaced_ = false, is_space_stuffed_ = false, is_filtered_ = false;
   Line unrecognised_;
   std::uint64_t unrecognised_count_ = 0;
 
@@ -456,18 +609,30 @@ class DumpParser {
   std::size_t previous_indent_ = 0;
 
   Line last_line_;
-  std::string last_reference_;  // The latest path of a VM or frontend that a node has named.
+  MomentFinder moments_;
+  std::size_t entry_count_ = 0;
+  std::size_t damage_end_ = 0;  // The number of entries up to the last damage.
   bool has_local_ = false, has_dom0_ = false, has_permissions_ = false;
-  bool is_damaged_ = false, is_full_ = false;
+  bool starts_at_top_ = false, has_passed_domains_ = false, is_full_ = false;
 };
 
 }  // namespace
 
-bool is_dump_line(std::string_view line) { return parse_dump_entry(line).has_value(); }
+bool is_dump_line(std::string_view line) {
+  const auto entry = parse_dump_entry(line);
+  return entry && !entry->is_masked && !entry->is_joined;
+}
 
 store::HistorySource parse_dump(std::span<const Input> inputs, const std::string& root,
                                 WorkingTree& state, Warnings& warnings) {
-  return DumpParser(inputs, root, state, warnings).run();
+  const std::size_t first = [&] {
+    WorkingTree scratch;
+    Warnings repeated;
+    DumpParser first_pass(inputs, root, 0, scratch, repeated);
+    (void)first_pass.run();
+    return first_pass.last_moment();
+  }();
+  return DumpParser(inputs, root, first, state, warnings).run();
 }
 
 }  // namespace vxs::ingest

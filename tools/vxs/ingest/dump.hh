@@ -20,6 +20,9 @@ namespace vxs::ingest {
 
 /// Adds the nodes in `inputs` to `state`, and describes the result. `root` is the canonical path
 /// that was listed, or empty if it is unknown. A truncated value ends with "...".
+///
+/// Listings are merged, unless one repeats or contradicts another. It then shows a different
+/// moment, and everything before it is skipped with a warning.
 [[nodiscard]] store::HistorySource parse_dump(std::span<const Input> inputs,
                                               const std::string& root, WorkingTree& state,
                                               Warnings& warnings);

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "store/base/text.hh"
 #include "tools/vxs/ingest/access_log.hh"
 #include "tools/vxs/ingest/dump.hh"
 #include "tools/vxs/ingest/trace_log.hh"
@@ -44,9 +45,17 @@ Result<IngestReport> ingest_log(const std::vector<Input>& unsorted, Format forma
 
   Survey survey;
   Warnings repeated;
-  LogContext first_pass{LineReader(inputs), clock, repeated,
-                        [&](LogEvent&& event) { return survey.add(event); }};
+  LogContext first_pass{LineReader(inputs), clock, repeated, [&](LogEvent&& event) {
+                          survey.add(event);
+                          return true;
+                        }};
   parse(first_pass);
+  // The first commit already carries the caveats of the whole log.
+  if (repeated.count() != 0) warnings.note(store::kSkipped);
+  for (const store::Caveat& caveat : store::kCaveats) {
+    if (caveat.applies_to(repeated.caveats())) warnings.note(caveat);
+  }
+  const bool is_partial = !survey.is_complete() || store::kFiltered.applies_to(warnings.caveats());
 
   Replay replay(format, survey, sink, warnings);
   Result<bool> is_running = true;
@@ -62,7 +71,7 @@ Result<IngestReport> ingest_log(const std::vector<Input>& unsorted, Format forma
   const bool has_reached_end = VXS_TRY(is_running);
   const std::int64_t end_us = has_reached_end ? second_pass.clock.last_us() : stop_us;
   VXS_TRY(replay.finish(end_us));
-  return IngestReport{.source = {.kind = format, .is_partial = !survey.is_complete()},
+  return IngestReport{.source = {.kind = format, .is_partial = is_partial},
                       .nodes = replay.node_count() - 1,
                       .counts = replay.counts(),
                       .end_us = end_us};
@@ -78,17 +87,60 @@ Result<IngestReport> ingest_dump(const std::vector<Input>& inputs, const IngestO
                     ": the location of its nodes is unknown; hint: name the path that xenstore-ls "
                     "listed with --root, or use the output of 'xenstore-ls -f'");
   }
-  VXS_TRY(sink.open({.boot_id = store::ingested_boot_id(source, 1),
+  VXS_TRY(sink.open({.boot_id = store::ingested_boot_id(source, 1) + warnings.caveats(),
                      .tree = state.tree,
                      .reason = "xenstore-ls dump"}));
   return IngestReport{.source = source, .nodes = nodes, .counts = {}, .end_us = {}};
 }
 
-/// Returns the program that decompresses `bytes`, or "". The caller has already handled gzip.
-std::string_view find_decompressor(std::string_view bytes) {
-  if (bytes.starts_with("\3757zXZ")) return "xz";
-  if (bytes.starts_with("\x28\xb5\x2f\xfd")) return "zstd";
-  return bytes.starts_with("BZh") && bytes.substr(0, 10).ends_with("1AY&SY") ? "bzip2" : "";
+/// Returns instructions if `bytes` is not plain text, or "". The caller has already handled gzip.
+std::string_view unpacking_advice(std::string_view bytes) {
+  if (bytes.starts_with("\3757zXZ")) return "compressed; decompress it with 'xz -dk'";
+  if (bytes.starts_with("\x28\xb5\x2f\xfd")) return "compressed; decompress it with 'zstd -dk'";
+  if (bytes.starts_with("BZh") && bytes.substr(0, 10).ends_with("1AY&SY")) {
+    return "compressed; decompress it with 'bzip2 -dk'";
+  }
+  if (bytes.starts_with("PK\3\4")) {
+    return "a zip archive; unpack it with 'unzip FILE \"*xenstore*\"' and ingest a dump or log";
+  }
+  if (bytes.substr(0, 262).ends_with(std::string_view("\0ustar", 6))) {
+    return "a tar archive; unpack it with 'tar -xvf FILE --wildcards \"*xenstore*\"' and ingest a "
+           "dump or log";
+  }
+  if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF")) {
+    return "in UTF-16; convert it with 'iconv -f UTF-16 -t UTF-8 FILE | vxs ingest -'";
+  }
+  return "";
+}
+
+/// Returns instructions if `input` is an encoded e-mail or web page, or "".
+std::string_view decoding_advice(const Input& input) {
+  constexpr std::size_t kMinSoftBreakColumn = 74;
+  bool is_quoted_printable = false, is_base64 = false, has_record = false;
+  LineReader lines({&input, 1});
+  while (const auto line = lines.next()) {
+    std::string_view text = line->text;
+    has_record =
+        has_record || is_dump_line(text) || access_log_timestamp(text) || trace_log_timestamp(text);
+    // From the first record on, a guest may have chosen the text.
+    if (has_record && !is_quoted_printable) return "";
+    const bool has_soft_break = is_quoted_printable && line->raw.size() >= kMinSoftBreakColumn &&
+                                line->raw.size() <= kMinSoftBreakColumn + 2 && text.ends_with('=');
+    if (has_soft_break || text.find(" =3D \"") != std::string_view::npos) {
+      return "in quoted-printable encoding; decode it with 'python3 -m quopri -d FILE | grep -v "
+             "^Content- | vxs ingest -'";
+    }
+    if (text.find(" = &quot;") != std::string_view::npos) {
+      return "in HTML; open it in a browser and paste the text into 'vxs ingest -'";
+    }
+    if (consume_prefix(text, "Content-Transfer-Encoding: ")) {
+      is_quoted_printable = text == "quoted-printable";
+      is_base64 = is_base64 || text == "base64";
+    }
+  }
+  return is_base64 && !has_record
+             ? "an e-mail in base64 encoding; extract its parts with 'munpack -t FILE'"
+             : "";
 }
 
 }  // namespace
@@ -132,10 +184,10 @@ Result<IngestReport> ingest(const std::vector<Input>& inputs, const IngestOption
   std::vector<Input> readable;
   std::vector<std::string_view> unreadable;
   for (const Input& input : inputs) {
-    if (const std::string_view program = find_decompressor(input.text); !program.empty()) {
-      return rejected("cannot ingest " + input.name +
-                      ": the file is compressed; decompress it with '" + std::string(program) +
-                      " -dk'");
+    std::string_view advice = unpacking_advice(input.text);
+    if (advice.empty()) advice = decoding_advice(input);
+    if (!advice.empty()) {
+      return rejected("cannot ingest " + input.name + ": the file is " + std::string(advice));
     }
     const auto detected = detect_format(input.text);
     if (!detected) {
@@ -158,6 +210,7 @@ Result<IngestReport> ingest(const std::vector<Input>& inputs, const IngestOption
   }
   for (const std::string_view name : unreadable) {
     warnings.add(name, "skipped this file, which has no recognisable lines");
+    warnings.note(store::kSkipped);
   }
   return *format == Format::kDump ? ingest_dump(readable, options, sink, warnings)
                                   : ingest_log(readable, *format, options, sink, warnings);

@@ -40,7 +40,7 @@ struct IngestReport {
 };
 
 /// Converts `inputs`, which must have the same format. Logs may be in any order; they are sorted by
-/// their first timestamps. Several dumps are merged.
+/// their first timestamps. For several dumps, see parse_dump().
 ///
 /// Damage only adds to `warnings`. Errors: kRejected if nothing can be read or the formats differ,
 /// in which case `sink` has not been called; the errors of `sink`.

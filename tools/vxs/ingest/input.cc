@@ -71,10 +71,19 @@ bool is_elision(std::string_view line) {
   const std::size_t begin = line.find_first_not_of("[<({-*. ");
   if (begin == std::string_view::npos) return std::ranges::count(line, '.') >= 2;
   line.remove_prefix(begin);
-  constexpr std::array<std::string_view, 5> kWords{"…", "snip", "SNIP", "cut", "trimmed"};
+  constexpr std::array<std::string_view, 9> kWords{
+      "…", "snip", "SNIP", "cut", "trimmed", "masked", "redacted", "REDACTED", "removed"};
   return std::ranges::any_of(kWords, [&](std::string_view word) {
     return line.starts_with(word) &&
            line.find_first_not_of("]>)}-*. ", word.size()) == std::string_view::npos;
+  });
+}
+
+bool is_filter_command(std::string_view line) {
+  if (line.size() > kMaxRecordBytes) return false;
+  return std::ranges::any_of(split_words(line), [](std::string_view word) {
+    word.remove_prefix(word.rfind('|') + 1);
+    return word.ends_with("grep") || word == "rg" || word == "awk" || word == "sed";
   });
 }
 

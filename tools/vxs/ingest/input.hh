@@ -10,6 +10,8 @@
 #include <string_view>
 #include <vector>
 
+#include "store/history/format/caveats.hh"
+
 namespace vxs::ingest {
 
 /// One file. The caller owns the text.
@@ -58,9 +60,11 @@ class LineReader {
 [[nodiscard]] bool is_decoration(std::string_view line);
 /// Returns true for a line that stands for omitted lines, such as "...", "[snip]" or grep's "--".
 [[nodiscard]] bool is_elision(std::string_view line);
+/// Returns true for a command line that selects lines by their contents, as grep(1) does.
+[[nodiscard]] bool is_filter_command(std::string_view line);
 [[nodiscard]] bool has_control_characters(std::string_view line) noexcept;
 
-/// Keeps the first warnings and counts all of them.
+/// Keeps the first warnings and counts all of them. Also collects the caveats.
 class Warnings {
  public:
   static constexpr std::size_t kMaxMessages = 20;
@@ -69,6 +73,12 @@ class Warnings {
   void add(std::string_view position, std::string_view message);
   void add(const Line& line, std::string_view message);
 
+  void note(const store::Caveat& caveat) {
+    if (!caveat.applies_to(caveats_)) caveats_ += caveat.suffix;
+  }
+  /// Returns the suffixes for the `Boot:` trailer.
+  [[nodiscard]] const std::string& caveats() const noexcept { return caveats_; }
+
   /// Each has the form "FILE:LINE: MESSAGE". Messages do not quote values, which may be secret.
   [[nodiscard]] const std::vector<std::string>& messages() const noexcept { return messages_; }
   [[nodiscard]] std::uint64_t count() const noexcept { return count_; }
@@ -76,6 +86,7 @@ class Warnings {
  private:
   std::vector<std::string> messages_;
   std::uint64_t count_ = 0;
+  std::string caveats_;
 };
 
 /// Returns the canonical form of a node's path, or nullopt if it is invalid. A relative path starts

@@ -102,7 +102,8 @@ void apply_operation(WorkingTree& state, const transactions::Operation& operatio
 
 }  // namespace
 
-bool Survey::add(const LogEvent& event) {
+void Survey::add(const LogEvent& event) {
+  if (has_started_) return;
   const DomId client = event.client.domid;
   // dom0 may write a few nodes just before the line that reveals the start.
   if (!start_us_) start_us_ = event.time_us;
@@ -112,7 +113,8 @@ bool Survey::add(const LogEvent& event) {
   if (event.kind == EventKind::kStart) {
     is_complete_ = may_be_booting_;
     if (is_complete_) existing_.clear();
-    return false;
+    has_started_ = true;
+    return;
   }
   if (event.kind == EventKind::kIntroduce) {
     introduced_in_log_.insert(client);
@@ -122,18 +124,19 @@ bool Survey::add(const LogEvent& event) {
     existing_.insert(client);
     introduced_.insert(client);
   }
-  if (!event.modifies() || event.kind == EventKind::kRm || client != 0) return true;
+  if (!event.modifies() || event.kind == EventKind::kRm || client != 0) return;
   if (const auto created = created_domain(event)) {
     created_in_log_.insert(*created);
   } else if (const auto host = host_domain(event.path); host && !created_in_log_.contains(*host)) {
     existing_.insert(*host);
   }
-  return true;
 }
 
 Replay::Replay(store::HistorySource::Kind kind, const Survey& survey, HistorySink& sink,
                Warnings& warnings)
-    : source_{.kind = kind, .is_partial = !survey.is_complete()},
+    : source_{.kind = kind,
+              .is_partial =
+                  !survey.is_complete() || store::kFiltered.applies_to(warnings.caveats())},
       survey_(survey),
       sink_(sink),
       warnings_(warnings) {}
@@ -154,11 +157,12 @@ Result<void> Replay::begin(std::int64_t time_us) {
     introduced.push_back({.domid = domid, .incarnation = domain_of(domid).incarnation});
   }
   seq_ = 1;
-  return sink_.open({.boot_id = store::ingested_boot_id(source_, 1),
+  return sink_.open({.boot_id = store::ingested_boot_id(source_, 1) + warnings_.caveats(),
                      .tree = state_.tree,
                      .time_us = time_us_,
-                     .reason = source_.is_partial ? "the log begins after the start of the daemon"
-                                                  : "the log begins at the start of the daemon",
+                     .reason = !survey_.is_complete()
+                                   ? "the log begins after the start of the daemon"
+                                   : "the log begins at the start of the daemon",
                      .domains = introduced});
 }
 
@@ -201,7 +205,7 @@ Result<void> Replay::dispatch(LogEvent&& event) {
       return add_refusal(event);
     case EventKind::kDisconnect:
       sockets_.erase(client.socket);
-      [[fallthrough]];
+      return abandon_transactions(client);
     case EventKind::kReset:
       discard_transactions(client);
       return {};
@@ -242,6 +246,7 @@ Result<void> Replay::add_request(LogEvent&& event) {
   const Client client = event.client;
   const TxId id = event.transaction;
   const bool commits = event.commits;
+  last_request_ = {client, id};
   LogEvent unlogged{.client = client};
   if (!has_failed && !event.error.empty()) {
     unlogged.request = event.error == "EQUOTA" ? "TRANSACTION_START" : "READ";
@@ -280,6 +285,22 @@ void Replay::discard_transactions(Client client, std::optional<TxId> id) {
       transactions_.upper_bound({client, id.value_or(std::numeric_limits<TxId>::max())});
   for (auto it = begin; it != end; ++it) transaction_bytes_ -= it->second.bytes;
   transactions_.erase(begin, end);
+}
+
+// A hotplug script has failed even if the commit of its report was cut off.
+Result<void> Replay::abandon_transactions(Client client) {
+  const auto is_report = [](const LogEvent& request) {
+    return request.kind == EventKind::kWrite && request.path.ends_with("/hotplug-error");
+  };
+  const auto first = transactions_.lower_bound({client, 0});
+  if (first != transactions_.end() && first->first.first == client &&
+      std::ranges::any_of(first->second.requests, is_report)) {
+    warnings_.add(first->second.requests.front().line,
+                  "assumed that this transaction was committed");
+    VXS_TRY(commit_transaction(client, first->first.second));
+  }
+  discard_transactions(client);
+  return {};
 }
 
 // An access log does not show an abort, so aborted transactions accumulate.
@@ -503,8 +524,9 @@ Result<void> Replay::restart() {
   transactions_.clear();
   owned_bytes_ = transaction_bytes_ = 0;
   clear_tree();
-  source_.is_partial = false;
-  const std::string boot_id = store::ingested_boot_id(source_, ++counts_.restarts + 1);
+  source_.is_partial = store::kFiltered.applies_to(warnings_.caveats());
+  const std::string boot_id =
+      store::ingested_boot_id(source_, ++counts_.restarts + 1) + warnings_.caveats();
   return sink_.add_reset({.seq = ++seq_, .time_us = time_us_, .boot_id = boot_id});
 }
 
@@ -519,6 +541,11 @@ Result<void> Replay::add_gap(const Line& line) {
 Result<void> Replay::finish(std::int64_t time_us) {
   VXS_TRY(remove_orphans());
   VXS_TRY(begin(time_us));
+  // Older open transactions were probably aborted, which an access log does not show.
+  if (const auto open = transactions_.find(last_request_); open != transactions_.end()) {
+    warnings_.add(open->second.requests.front().line, "the log ends before this transaction does");
+  }
+  while (!transactions_.empty()) VXS_TRY(abandon_transactions(transactions_.begin()->first.first));
   for (const auto& [domid, domain] : domains_) VXS_TRY(flush_refusals(domid));
   return sink_.add(store::CommitRecord{.seq = ++seq_,
                                        .time_us = time_us_,

@@ -18,8 +18,8 @@ namespace vxs::ingest {
 /// Finds what a log reveals about the time before its first line. Pass it all events in order.
 class Survey {
  public:
-  /// Returns false once later events cannot matter.
-  bool add(const LogEvent& event);
+  /// Ignores the events after the first start of the daemon.
+  void add(const LogEvent& event);
 
   /// True if the log begins with the start of the daemon, so that nothing predates it.
   [[nodiscard]] bool is_complete() const noexcept { return is_complete_; }
@@ -31,6 +31,7 @@ class Survey {
  private:
   std::optional<std::int64_t> start_us_;
   bool may_be_booting_ = true;
+  bool has_started_ = false;
   bool is_complete_ = false;
   std::set<DomId> existing_, introduced_;
   std::set<DomId> created_in_log_, introduced_in_log_;
@@ -48,7 +49,8 @@ struct ReplayCounts {
 /// Memory use is bounded. Not thread-safe.
 class Replay {
  public:
-  /// `kind` is that of a log. The references must outlive this object.
+  /// `kind` is that of a log. `warnings` must already have the log's caveats. The references must
+  /// outlive this object.
   Replay(store::HistorySource::Kind kind, const Survey& survey, HistorySink& sink,
          Warnings& warnings);
 
@@ -95,6 +97,8 @@ class Replay {
   Result<void> commit(std::span<const LogEvent> requests, TxId id);
   void execute(const LogEvent& request, std::vector<store::Change>& changes);
   void discard_transactions(Client client, std::optional<TxId> id = std::nullopt);
+  /// Handles the transactions of `client` whose end is not in the log.
+  Result<void> abandon_transactions(Client client);
   void discard_oldest_transactions(const Line& line);
 
   void note_notification(Client client);
@@ -139,6 +143,7 @@ class Replay {
   std::map<std::uint32_t, ConnectionId> sockets_;
   Transactions transactions_;
   std::size_t transaction_bytes_ = 0;
+  std::pair<Client, TxId> last_request_;
   DomId last_released_ = 0;
   std::int64_t last_release_us_ = 0;
   /// The sockets that have just received a @releaseDomain event which no release explains.

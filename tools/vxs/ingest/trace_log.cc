@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
@@ -86,22 +87,29 @@ class TraceLogParser {
   explicit TraceLogParser(LogContext& context) : context_(context), queue_(context) {}
 
   void run() {
+    std::optional<Line> other_line;
     Unwrapper unwrapper(context_.lines, is_trace_line);
     while (const auto line = queue_.next_line()) {
       line_ = *line;
       const std::string_view text = unwrapper.unwrap(line_, context_.lines);
       if (const auto record = parse_trace_header(text)) {
+        // The daemon also logs errors here. If a request was lost, its reply reveals that.
+        if (other_line) context_.warnings.add(*other_line, "skipped unrecognised text");
+        other_line.reset();
         queue_.begin_record(line_);
         handle_record(*record);
       } else if (is_trace_message(text)) {
         handle_message(trim(text));
-      } else if (is_elision(text) || has_control_characters(text) || line_.is_unterminated ||
-                 text.find("IN 0x") != std::string_view::npos) {
+      } else if (is_elision(text) || is_decoration(text) || has_control_characters(text) ||
+                 line_.is_unterminated || text.find("IN 0x") != std::string_view::npos) {
         queue_.skip_unrecognised(line_);
-      } else if (context_.clock.last_us() != 0 && !is_decoration(text)) {
-        // The daemon also logs errors here. If a request was lost, its reply reveals that.
-        context_.warnings.add(line_, "skipped an unrecognised line");
+      } else if (context_.clock.last_us() != 0 && !other_line) {
+        other_line = line_;
       }
+    }
+    // No search for a domain, path, connection or operation would match all of these.
+    if (!has_created_second_connection_ || !has_write_reply_ || !has_other_reply_) {
+      context_.warnings.note(store::kFiltered);
     }
     queue_.finish();
   }
@@ -112,7 +120,7 @@ class TraceLogParser {
   /// A request whose reply has not been seen yet.
   struct Pending {
     std::string type;
-    std::string path;  // As sent, and only for a request that has no event.
+    std::string path;  // As sent.
     std::optional<EventQueue::Id> event;
   };
   /// The requests that arrived while a transaction was open. Some may not belong to it, because the
@@ -187,6 +195,7 @@ class TraceLogParser {
     connections_.erase(address);
     Connection& connection = connection_at(address);
     connection.is_synchronised = true;
+    has_created_second_connection_ |= connections_.size() > 1;
     // While it starts, the daemon may restore or introduce further domains.
     connection.is_identified = next_ring_ || !is_starting_;
     if (next_ring_) connection.client = {.domid = *next_ring_};
@@ -266,7 +275,10 @@ class TraceLogParser {
   }
 
   void handle_request(Connection& connection, std::string_view type, std::string_view payload) {
-    Pending pending{.type = std::string(type), .path = {}, .event = {}};
+    Pending pending{
+        .type = std::string(type),
+        .path = std::string(payload.substr(0, std::min(payload.find(' '), kMaxPendingPath))),
+        .event = {}};
     LogEvent event{.line = line_, .client = connection.client, .request = pending.type};
     if (!connection.transactions.empty()) event.transaction = connection.transactions.back().id;
     if (type == "WRITE") event.kind = Kind::kWrite;
@@ -296,8 +308,6 @@ class TraceLogParser {
       queue_.push({.kind = Kind::kReset, .line = line_, .client = connection.client});
     } else if (type == "CONTROL") {
       is_live_update_ = is_live_update_ || payload.starts_with("live-update -s");
-    } else {
-      pending.path = consume_until(payload, ' ').substr(0, kMaxPendingPath);
     }
     connection.is_synchronised = true;
     if (connection.pending.size() == kMaxPending) {
@@ -308,7 +318,10 @@ class TraceLogParser {
 
   std::optional<EventQueue::Id> push_modification(Connection& connection, std::string_view payload,
                                                   LogEvent event) {
-    if (!connection.is_identified && !has_domids_ && !payload.starts_with('/')) {
+    const bool is_anonymous = !connection.is_identified && !has_domids_;
+    if (is_anonymous && payload.starts_with("backend/")) {
+      context_.warnings.note(store::kAssumedDom0);
+    } else if (is_anonymous && !payload.starts_with('/')) {
       if (!std::exchange(connection.has_warned, true)) {
         context_.warnings.add(line_,
                               "skipped the changes to relative paths by a connection that predates "
@@ -380,6 +393,7 @@ class TraceLogParser {
     }
     const Pending request = std::move(*match);
     pending.erase(pending.begin(), match + 1);
+    (request.type == "WRITE" ? has_write_reply_ : has_other_reply_) = true;
     if (request.type == "READ" && !connection.transactions.empty() &&
         (type == "ERROR" || payload.empty())) {
       connection.transactions.back().has_empty_read = true;
@@ -398,6 +412,11 @@ class TraceLogParser {
   }
 
   void handle_error(const Connection& connection, const Pending& request, std::string_view error) {
+    if (!connection.is_identified && (error == "EACCES" || error == "ENOSPC")) {
+      context_.warnings.add(line_, "skipped a refused request of an unknown domain: " +
+                                       protocol::escaped(request.type + ' ' + request.path) + ' ' +
+                                       std::string(error));
+    }
     if (LogEvent* event = request.event ? queue_.find(*request.event) : nullptr) {
       if (event->kind == Kind::kCommit) event->kind = Kind::kAbort;
       event->error = error;
@@ -455,6 +474,7 @@ class TraceLogParser {
   std::optional<DomId> next_ring_;  // The domain for which the daemon is creating a connection.
   std::deque<RecentPath> recent_paths_;
   bool has_domids_ = false;
+  bool has_created_second_connection_ = false, has_write_reply_ = false, has_other_reply_ = false;
   bool is_starting_ = false;
   bool is_live_update_ = false;
 };

@@ -104,7 +104,7 @@ TEST(AccessLogTest, DomainsThatPredateTheLogAreInTheSnapshot) {
   EXPECT_EQ(log.records(), (Lines{"dom3: /local/domain/3/data/a=1", "socket-70: /local/domain/9=",
                                   "dom9: /local/domain/9/data/a=1", "released 4"}));
   EXPECT_EQ(log.perms("/local/domain/3/data/a"), "?");
-  EXPECT_EQ(log.history.boot_id, "ingested-access-log-partial-1");
+  EXPECT_EQ(log.history.boot_id, "ingested-access-log-partial-1.filtered");
 }
 
 TEST(AccessLogTest, RestartResetsTheTreeButLiveUpdateDoesNot) {
@@ -191,6 +191,30 @@ TEST(AccessLogTest, BoundsTransactionsThatNeverEnd) {
   EXPECT_EQ(log.records(), Lines{"socket-7: /a=1"});
   EXPECT_THAT(log.warnings.messages(),
               testing::ElementsAre(testing::HasSubstr("discarded the oldest open transactions")));
+}
+
+TEST(AccessLogTest, IsUnfilteredOnlyWithEveryKindOfLine) {
+  const Lines all{"A7 newconn", "A8 newconn", "A8.1 write /a 1", "A8.1 commit", "D0 write /b 1"};
+  EXPECT_EQ(Ingested({access_log(all)}).history.boot_id, "ingested-access-log-partial-1");
+  EXPECT_TRUE(Ingested({"# grep -v vif log\n" + access_log(all)}).has(store::kFiltered));
+  for (const std::string& removed : all) {
+    Lines rest = all;
+    std::erase(rest, removed);
+    EXPECT_TRUE(Ingested({access_log(rest)}).has(store::kFiltered)) << removed;
+  }
+}
+
+TEST(AccessLogTest, KeepsTransactionsWhoseCommitsWereFilteredOut) {
+  const Ingested log({access_log({"D8 newconn", "A20.1 write /a 1", "D8.1 write /aborted 1",
+                                  "D8.2 write /b 1", "D8.2 commit"})});
+  EXPECT_EQ(log.values(), (Lines{"/a=1", "/b=1"}));
+  EXPECT_TRUE(log.has(store::kAssumedCommits));
+}
+
+TEST(AccessLogTest, KeepsScriptErrorWhoseCommitWasCutOff) {
+  const Ingested log({access_log({"A7.1 commit", "A7.2 write /hotplug-error x"})});
+  EXPECT_EQ(log.values(), Lines{"/hotplug-error=x"});
+  EXPECT_THAT(log.warnings.messages(), testing::Contains(testing::HasSubstr("assumed")));
 }
 
 }  // namespace

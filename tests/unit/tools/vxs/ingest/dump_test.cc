@@ -75,7 +75,8 @@ Output of xenstore-ls for the guest:
             (Lines{"/local/domain/0/backend/vif/1/0/frontend=/local/domain/1/device/vif/0",
                    "/local/domain/1/device/vif/0/backend=/local/domain/0/backend/vif/1/0",
                    "/local/domain/1/name=web1", "/local/domain/2/domid=2"}));
-  EXPECT_EQ(dump.history.boot_id, "ingested-dump-partial-no-permissions-1");
+  EXPECT_EQ(dump.history.boot_id,
+            "ingested-dump-partial-no-permissions-1.skipped.assumed-dom0.merged");
 }
 
 TEST(DumpTest, DoesNotGuessLocationAfterOmission) {
@@ -105,6 +106,82 @@ TEST(DumpTest, RejectsUnknownAndMixedFormats) {
   const Ingested mixed({"/a = \"1\"\n", "[20261227T10:00:00.250Z]  A1 write /a 1\n"});
   EXPECT_THAT(mixed.report.error().message, testing::HasSubstr("different formats"));
   EXPECT_EQ(prose.history.boot_id + mixed.history.boot_id, "");
+}
+
+std::string whole_dump(const std::string& line) {
+  return "/local = \"\"\n/local/domain/0 = \"\"\n" + line + "\n/vm = \"\"\n";
+}
+
+TEST(DumpTest, ExcerptsArePartial) {
+  const std::string whole = whole_dump("/local/a = \"1\"");
+  const std::string head = whole.substr(0, whole.find("/vm"));
+  EXPECT_FALSE(Ingested({whole}).report->source.is_partial);
+  for (const std::string& text :
+       {head, head + "/vm/u/domains/1 = \"/local/domain/1\"\n", "/libxl/1/type = \"pv\"\n" + whole,
+        "# xenstore-ls -f |grep -v vif\n" + whole}) {
+    EXPECT_TRUE(Ingested({text}).report->source.is_partial) << text;
+  }
+}
+
+TEST(DumpTest, MaskedValueMakesDumpPartialOnlyIfItMayMatter) {
+  const Ingested detail({whole_dump("/local/domain/8/data/a = <filtered for security>")});
+  EXPECT_FALSE(detail.report->source.is_partial);
+  EXPECT_TRUE(detail.has(store::kMasked));
+  const Ingested state({whole_dump("/local/domain/8/device/vif/0/state = ***")});
+  EXPECT_TRUE(state.report->source.is_partial);
+  EXPECT_EQ(state.values(), Lines{});
+}
+
+TEST(DumpTest, KeepsOnlyTheLastMoment) {
+  for (const char* separator : {"", "\nAfter:\n\n"}) {
+    const Ingested dump(
+        {whole_dump("/local/a = \"1\"") + separator + whole_dump("/local/b = \"2\"")});
+    EXPECT_EQ(dump.values(), Lines{"/local/b=2"});
+    EXPECT_FALSE(dump.report->source.is_partial);
+    EXPECT_TRUE(dump.has(store::kSuperseded));
+  }
+  EXPECT_EQ(Ingested({"/a = \"1\"\n/c = \"1\"\n", "/b = \"2\"\n/c = \"2\"\n"}).values(),
+            (Lines{"/b=2", "/c=2"}));
+  EXPECT_EQ(Ingested({"/local/domain/8/name = \"a\"\n", "/local/domain/9/name = \"a\"\n"}).values(),
+            Lines{"/local/domain/9/name=a"});
+  EXPECT_TRUE(Ingested({"/a = \"1\"\n", "/b = \"2\"\n"}).has(store::kMerged));
+}
+
+TEST(DumpTest, LocatesListingMadeInsideGuest) {
+  for (const std::string start : {"device/vbd/768/", "# xenstore-ls device/vbd\n768 = \"\"\n "}) {
+    EXPECT_THAT(
+        Ingested({start + "backend = \"/local/domain/0/backend/qdisk/8/768\"\n"}).values(),
+        testing::ElementsAre(testing::StartsWith("/local/domain/8/device/vbd/768/backend=")));
+  }
+}
+
+TEST(DumpTest, DoesNotMisreadRearrangedLines) {
+  const auto values = [](const std::string& text) {
+    return Ingested({text}, {.root = "/"}).values();
+  };
+  EXPECT_EQ(values("a = \"\"\n  b = \"1\"\nc = \"2\"\n"), (Lines{"/a/b=1", "/c=2"}));
+  EXPECT_EQ(values("a = \"1\"\nb = \"2\"    c = \"3\"\n"), Lines{"/a=1"});
+  EXPECT_THAT(values("a = \"1\"\nstate = \"2\"\nstate = \"4\"\n").at(0),
+              testing::HasSubstr("is unknown"));
+}
+
+TEST(DumpTest, AValueCannotMoveTheNodesAfterIt) {
+  EXPECT_EQ(
+      Ingested({"data = \"\"\n a = \"\"  b = xenstore-ls /victim \"\n c = \"1\"\n"}, {.root = "/"})
+          .values(),
+      Lines{"/data/c=1"});
+}
+
+TEST(DumpTest, NamesTheProgramThatDecodesTheInput) {
+  for (const auto& [text, program] : std::map<std::string, std::string>{
+           {"/a =3D \"1\"\n", "quopri"},
+           {"Content-Transfer-Encoding: base64\n\nL2Eg\n", "munpack"},
+           {"/a = &quot;1&quot;\n", "browser"},
+           {"PK\3\4", "unzip"},
+           {"\xFF\xFE/", "iconv"},
+           {std::string(257, '\0') + "ustar\n/a = \"1\"\n", "tar -x"}}) {
+    EXPECT_THAT(Ingested({text}).values().at(0), testing::HasSubstr(program));
+  }
 }
 
 }  // namespace

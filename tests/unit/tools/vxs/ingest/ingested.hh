@@ -45,6 +45,9 @@ struct Ingested {
   [[nodiscard]] std::string perms(const std::string& path) const {
     return history.nodes().at(path).perms;
   }
+  [[nodiscard]] bool has(const store::Caveat& caveat) const {
+    return caveat.applies_to(history.boot_id);
+  }
 
   ReplayedHistory history;
   ingest::Warnings warnings;

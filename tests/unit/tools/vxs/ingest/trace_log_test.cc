@@ -125,5 +125,20 @@ TEST(TraceLogTest, LostRequestGivesGap) {
             (Lines{"socket-2: /a=1", "gap", "socket-2: /b=1", "gap", "socket-2: /d=1"}));
 }
 
+TEST(TraceLogTest, FilteredLogKeepsChangesToBackends) {
+  const Ingested log({trace_log({"IN 0xb WRITE (backend/vif/2/0/hotplug-error x)"})});
+  EXPECT_EQ(log.values(), Lines{"/local/domain/0/backend/vif/2/0/hotplug-error=x"});
+  EXPECT_TRUE(log.has(store::kFiltered));
+  EXPECT_TRUE(log.has(store::kAssumedDom0));
+}
+
+TEST(TraceLogTest, ReportsRefusalOfUnknownDomainButNotTrailingProse) {
+  const Ingested log(
+      {trace_log({"IN 0xb WRITE (control/x 1)", "OUT 0xb ERROR (EACCES )", "", "Any ideas?"})});
+  EXPECT_THAT(log.warnings.messages(),
+              testing::ElementsAre(testing::HasSubstr("relative paths"),
+                                   testing::EndsWith("WRITE control/x EACCES")));
+}
+
 }  // namespace
 }  // namespace vxs::test
