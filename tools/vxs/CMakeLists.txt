@@ -51,6 +51,7 @@ vxs_library(vxs_tool
     diagnosis/model/device_record.cc
     diagnosis/model/device_rules.cc
     diagnosis/model/diagnosis.cc
+    diagnosis/model/evidence.cc
     diagnosis/model/findings.cc
     diagnosis/model/lifecycle.cc
     diagnosis/model/node_role.cc
@@ -61,6 +62,7 @@ vxs_library(vxs_tool
     diagnosis/explanation.cc
     diagnosis/instance_finder.cc
     diagnosis/instance_format.cc
+    diagnosis/instance_linker.cc
     diagnosis/instance_reader.cc
     diagnosis/investigator.cc
     diagnosis/orphans.cc

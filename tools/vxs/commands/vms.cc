@@ -12,6 +12,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/history/format/message_parts.hh"
+#include "store/history/reader/commit.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/cli/shared_options.hh"
@@ -108,6 +109,12 @@ class VmLister {
         .up_to_seq = investigator_.head().seq,
         .since_us = since.time_us};
     if (count_ != 0) return note_expired(context_, repository_, searched);
+    const auto source = VXS_TRY(reader::history_source(repository_));
+    if (options_.orphans && source.is_partial) {
+      return not_found(
+          "cannot identify orphaned nodes: partial input does not show which domains exist\nhint: "
+          "ingest the complete output of 'xenstore-ls -fp'");
+    }
     if (options_.orphans && options_.vm.empty()) return not_found("no orphaned nodes");
     return no_results(repository_, searched,
                       options_.vm.empty() ? "no matching VMs in the history"
@@ -235,6 +242,8 @@ class VmLister {
 
   void print_line(const diagnosis::Diagnosis& diagnosis, std::size_t orphan_count) {
     const diagnosis::Lifecycle& vm = diagnosis.vm;
+    if (!date_ && !vm.has_expired_start && !vm.scope.empty())
+      print_error("note: the input is " + vm.scope);
     print_headings(vm);
     const diagnosis::Stamp& start = vm.created_at;
     std::string duration =

@@ -22,6 +22,7 @@
 #include "tools/vxs/diagnosis/explanation.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
 #include "tools/vxs/diagnosis/investigator.hh"
+#include "tools/vxs/diagnosis/model/evidence.hh"
 #include "tools/vxs/diagnosis/orphans.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -113,8 +114,9 @@ class HostOverview {
     const auto since = VXS_TRY(parse_since(repository_, since_text));
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     // Someone who ingests a log wants to know about all of it.
-    const auto source = VXS_TRY(reader::history_source(repository_));
-    if (since_text.empty() && !source.is_ingested()) {
+    const auto head = VXS_TRY(reader::read_commit(repository_, investigator_.head().id));
+    const std::string scope = describe_scope(head.message.boot_id);
+    if (since_text.empty() && scope.empty()) {
       query.since_us = investigator_.now_us() - kDefaultPeriodUs;
       query.max_recent = kDefaultRecentVms;
     }
@@ -125,6 +127,15 @@ class HostOverview {
         since_us = std::max(*since_us, instance.diagnosis.vm.created_at.time_us);
       return problems_.size() < kMaxListedProblems;
     }));
+    const auto dom0 = VXS_TRY(investigator_.find_dom0_with_devices());
+    const auto has_device = [](const diagnosis::Finding& found) { return !found.device.empty(); };
+    if (dom0 && std::ranges::any_of(dom0->diagnosis.findings, has_device)) add(*dom0);
+    if (problems_.empty() && is_excerpt(head.message.boot_id)) {
+      return not_found(
+          fmt::format("cannot diagnose the host: the input shows {} and no failure, but it is "
+                      "partial\nhint: {}",
+                      plural(vm_count_, "VM"), diagnosis::kCompleteInputHint));
+    }
     std::ranges::stable_sort(problems_, std::greater<>(), [](const Instance& instance) {
       return std::pair(instance.diagnosis.verdict(), instance.diagnosis.findings.front().at.seq);
     });
@@ -133,6 +144,7 @@ class HostOverview {
     } else {
       write_summary(since_us);
       VXS_TRY(write_text());
+      if (!scope.empty()) write_wrapped(context_.out, Colour::kNone, "Scope: " + scope);
     }
     VXS_TRY(note_expired(
         context_, repository_,
@@ -144,15 +156,14 @@ class HostOverview {
   void add(const Instance& instance) {
     const diagnosis::Lifecycle& vm = instance.diagnosis.vm;
     ++vm_count_;
-    if (instance.diagnosis.findings.empty() ||
-        (vm.has_crashed() && loop_members_.contains(vm.shut_down_at->seq)))
-      return;
-    // One line stands for all instances of a crash loop.
-    if (instance.diagnosis.findings.front().cause == diagnosis::Cause::kCrashLoop) {
-      for (const diagnosis::EarlierRun& run : vm.earlier_crashes)
-        loop_members_.insert(run.crashed_at.seq);
+    // One line stands for all instances of a loop.
+    const bool is_listed = vm.shut_down_at && loop_members_.contains(vm.shut_down_at->seq);
+    const diagnosis::Finding* const cause = instance.diagnosis.cause();
+    if (is_listed || (cause != nullptr && cause->cause == diagnosis::Cause::kCrashLoop)) {
+      for (const diagnosis::EarlierRun& run : vm.short_runs)
+        loop_members_.insert(run.stopped_at.seq);
     }
-    problems_.push_back(instance);
+    if (!is_listed && !instance.diagnosis.findings.empty()) problems_.push_back(instance);
   }
 
   Result<void> write_json() const {
@@ -175,7 +186,7 @@ class HostOverview {
       if (count != 0) counts.push_back(fmt::format("{} {}", count, text));
     }
     constexpr std::size_t kMinutesLength = 16;
-    const bool is_cut_short = problems_.size() == kMaxListedProblems;
+    const bool is_cut_short = problems_.size() >= kMaxListedProblems;
     write_wrapped(
         context_.out, problems_.empty() ? Colour::kGreen : Colour::kBold,
         fmt::format(
@@ -219,7 +230,7 @@ class HostOverview {
   const reader::Repository& repository_;
   const Investigator& investigator_;
   std::vector<Instance> problems_;
-  std::set<Seq> loop_members_;  ///< The crashes that belong to a listed crash loop.
+  std::set<Seq> loop_members_;  ///< The shutdowns that belong to a listed loop.
   std::size_t vm_count_ = 0;
 };
 

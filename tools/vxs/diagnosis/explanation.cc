@@ -93,6 +93,7 @@ class Explanation {
     }
     for (const std::string& note : diagnosis_.notes)
       write_wrapped(out_, Colour::kYellow, "Note: " + note);
+    if (!vm_.scope.empty()) write_wrapped(out_, Colour::kNone, "Scope: " + vm_.scope);
   }
 
   void write_slow_spans(const SpanMedians& medians) const {

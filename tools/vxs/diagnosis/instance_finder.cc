@@ -1,5 +1,7 @@
 #include "tools/vxs/diagnosis/instance_finder.hh"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <set>
 #include <span>
@@ -211,6 +213,7 @@ class InstanceScanner {
       VXS_TRY(scan_commit({age_ + commit, id_of(commit)}, keys));
     }
     age_ += part.size();
+    if (age_ > query_.max_commits) is_stopped_ = true;
     return {};
   }
 
@@ -282,6 +285,10 @@ class InstanceScanner {
     }
     const auto before = VXS_TRY(selected_domain_paths(parent_tree));
     const auto after = VXS_TRY(selected_domain_paths(parsed.tree));
+    if (parsed.parents.empty() && store::parse_history_source(parsed.message.boot_id).is_partial) {
+      for (const auto& [domid, seq] : after) pending(domid);
+      return scan_start_of_excerpt(commit, parsed);
+    }
     for (auto path = after.rbegin(); path != after.rend(); ++path) {
       const auto old = before.find(path->first);
       if (old != before.end() && old->second == path->second) continue;
@@ -291,30 +298,31 @@ class InstanceScanner {
     for (const auto& [domid, seq] : before) {
       if (selects(domid)) pending(domid).is_vm = true;
     }
-    const store::HistorySource source = store::parse_history_source(parsed.message.boot_id);
-    return source.is_partial && !source.has_times() ? scan_partial_dump(commit, parsed, after)
-                                                    : Result<void>();
+    return {};
   }
 
-  /// Emits the VMs of which a dump shows only the backends.
-  Result<void> scan_partial_dump(const CommitRef& commit, const reader::HistoryCommit& dump,
-                                 const std::map<DomId, Seq>& emitted) {
+  /// Emits all remaining VMs, including those of which an excerpt shows only the backends.
+  Result<void> scan_start_of_excerpt(const CommitRef& commit, const reader::HistoryCommit& start) {
     const auto add = [&](const reader::NodeChange& node) {
       const NodeRole role = diagnosis::classify_node(node.path);
-      if (role.kind == NodeRole::Kind::kBackend && selects(*role.domid) &&
-          !emitted.contains(*role.domid)) {
-        pending(*role.domid).is_vm = true;
-        pending(*role.domid).location.unlinked_backends.push_back(node.path);
+      const bool is_backend =
+          role.kind == NodeRole::Kind::kBackend || role.kind == NodeRole::Kind::kBackendError;
+      if (is_backend && selects(*role.domid)) {
+        pending(*role.domid)
+            .location.unlinked_backends.push_back(fmt::format("/local/domain/{}/backend/{}/{}/{}",
+                                                              role.host_domid, role.device_class,
+                                                              *role.domid, role.device_id));
       }
       return true;
     };
-    VXS_TRY(reader::diff_trees({repository_, {}}, {repository_, dump.tree}, "/local/domain", add,
+    VXS_TRY(reader::diff_trees({repository_, {}}, {repository_, start.tree}, "/local/domain", add,
                                [](std::string_view path) {
                                  const NodeRole role = diagnosis::classify_node(path);
                                  return role.kind != NodeRole::Kind::kNone && role.key.empty();
                                }));
+    for (auto& [domid, instance] : pending_) instance.is_vm = true;
     while (!pending_.empty())
-      VXS_TRY(emit(pending_.begin()->first, dump.message.newest_seq(), commit));
+      VXS_TRY(emit(pending_.begin()->first, start.message.newest_seq(), commit));
     return {};
   }
 

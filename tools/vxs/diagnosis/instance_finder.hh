@@ -60,6 +60,8 @@ struct InstanceQuery {
   std::optional<std::int64_t> since_us{};
   /// Once this many instances have been found, those that ended before them are skipped too.
   std::optional<std::size_t> max_recent{};
+  /// Ends the scan after about this many commits, and skips the instances that started earlier.
+  std::uint64_t max_commits = ~std::uint64_t{0};
 };
 
 /// Calls `visit` for each instance up to the commit `newest`, most recently created first, until it

@@ -110,6 +110,7 @@ Json instance_json(const diagnosis::Diagnosis& diagnosis) {
   json["migration_out_time"] = stamp_time(vm.migrated_out_at);
   json["end_time"] = stamp_time(vm.ended_at);
   json["as_of_time"] = vm.has_times ? Json(format_utc_time(vm.until_us)) : Json();
+  json["scope"] = vm.scope.empty() ? Json() : Json(vm.scope);
   json["exists"] = !vm.ended_at;
   add_bytes(json, "state_description", diagnosis.state());
   json["verdict"] = name_of(diagnosis.verdict());

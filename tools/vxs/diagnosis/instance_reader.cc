@@ -1,6 +1,7 @@
 #include "tools/vxs/diagnosis/instance_reader.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>
@@ -12,6 +13,7 @@
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/history/format/caveats.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/meta_file.hh"
@@ -115,6 +117,11 @@ class InstanceReader {
     }
   }
 
+  /// An excerpt may lack the toolstack's links to the backends.
+  void follow_unlinked_domains() {
+    for (const auto& [host, commits] : location_.commits) follow_domain(host);
+  }
+
   /// Whether commits around the current one were dropped because there were too many.
   [[nodiscard]] bool is_in_gap() const {
     return std::ranges::any_of(
@@ -142,6 +149,7 @@ class InstanceReader {
     if (instance_.commits.empty()) note_source(commit);
     VXS_TRY(close_gap(current));
     instance_.commits.push_back(current);
+    if (history_.is_partial && instance_.commits.size() == 1) follow_unlinked_domains();
     const store::CommitMessage& message = commit.message;
     const bool is_aggregate = message.range && message.range->is_aggregate;
     if (is_aggregate || (message.requests.empty() && commit.domain_event().empty()))
@@ -162,7 +170,10 @@ class InstanceReader {
       return request.path == domain_path_ + "/name" ||
              (request.path == domain_path_ && !request.implicit);
     });
-    history_.is_partial = source.is_partial && !is_created;
+    const std::string_view boot_id = first.message.boot_id;
+    history_.is_filtered = store::kFiltered.applies_to(boot_id);
+    history_.is_partial = history_.is_filtered || (is_excerpt(boot_id) && !is_created);
+    history_.scope = describe_scope(boot_id);
   }
 
   /// Ends the instance because the next one has started.
@@ -207,7 +218,7 @@ class InstanceReader {
     if (is_in_gap()) return {};
     for (const std::string& backend : location_.unlinked_backends) {
       follow_domain(diagnosis::classify_node(backend).host_domid);
-      backends_.insert(backend);
+      if (backends_.size() < kMaxBackends) backends_.insert(backend);
     }
     Record record{.stamp = stamp};
     const InstanceCommit& current = instance_.commits.back();
@@ -220,10 +231,16 @@ class InstanceReader {
     // An instance that starts in a gap may also have failed in it.
     if (is_first && commit.is_boundary()) {
       history_.has_expired_start = true;
+      history_.scope = fmt::format(
+          "the state at #{} and later changes, but no earlier request, refusal or crash",
+          stamp.seq);
     } else if (is_first && commit.message.gap) {
       record.gap_since_us = commit.time_us;
     }
     record.has_expired = commit.is_boundary();
+    record.is_lossy =
+        commit.message.gap && store::parse_history_source(commit.message.boot_id).is_ingested();
+    if (record.is_lossy) follow_unlinked_domains();
     VXS_TRY(compare_trees(record, before, current.tree));
     add(std::move(record));
     infer_events(stamp, before);
@@ -453,6 +470,24 @@ class InstanceReader {
 };
 
 }  // namespace
+
+bool is_excerpt(std::string_view boot_id) {
+  const store::HistorySource source = store::parse_history_source(boot_id);
+  return source.is_partial || (source.has_times() && store::kSkipped.applies_to(boot_id));
+}
+
+std::string describe_scope(std::string_view boot_id) {
+  const store::HistorySource source = store::parse_history_source(boot_id);
+  if (!source.is_ingested()) return "";
+  std::vector<std::string> clauses = store::describe_caveats(boot_id);
+  if (!source.has_permissions) clauses.emplace_back("it has no permissions");
+  if (!store::kFiltered.applies_to(boot_id))
+    clauses.emplace_back("removed lines cannot always be detected");
+  return fmt::format("{}{}; {}", source.is_partial ? "part of " : "",
+                     source.has_times() ? "a log, up to its last line"
+                                        : "a dump, which shows no crashes or past events",
+                     fmt::join(clauses, "; "));
+}
 
 Result<RecordedInstance> read_instance(const reader::Repository& repository,
                                        const InstanceLocation& location, std::int64_t now_us) {

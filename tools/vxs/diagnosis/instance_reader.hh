@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "store/base/result.hh"
@@ -29,5 +31,10 @@ struct RecordedInstance {
 [[nodiscard]] Result<RecordedInstance> read_instance(const store::reader::Repository& repository,
                                                      const InstanceLocation& location,
                                                      std::int64_t now_us);
+
+/// Whether a commit with this `Boot:` trailer was ingested from input that may omit nodes or VMs.
+[[nodiscard]] bool is_excerpt(std::string_view boot_id);
+/// Describes the input of such a commit and its limits. Returns "" if it was not ingested.
+[[nodiscard]] std::string describe_scope(std::string_view boot_id);
 
 }  // namespace vxs::tools

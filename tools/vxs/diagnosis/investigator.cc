@@ -9,17 +9,11 @@
 #include "store/base/numbers.hh"
 #include "store/base/time_text.hh"
 #include "store/history/format/device_name.hh"
-#include "store/history/format/domain_file.hh"
-#include "store/history/format/message_parts.hh"
-#include "store/history/reader/boundary.hh"
-#include "store/history/reader/commit_chain.hh"
-#include "store/history/reader/commit_records.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
-#include "tools/vxs/diagnosis/model/timeouts.hh"
 
 namespace vxs::tools {
 namespace {
@@ -30,22 +24,12 @@ using diagnosis::Lifecycle;
 constexpr std::size_t kMinMedianSamples = 3;
 /// The numbers of healthy VMs and of all VMs after which the sample is large enough.
 constexpr int kMedianVms = 7, kMaxMedianCandidates = 20;
-
-/// A crash is part of a loop if the VM had run for less than this.
-constexpr std::int64_t kMaxLoopUptime = 10 * diagnosis::kMinute;
-constexpr std::size_t kMaxEarlierCrashes = 50;
+/// Limits the search on a host that rarely starts a VM.
+constexpr std::uint64_t kMaxMedianCommits = 100'000;
 
 /// Distinguishes a VM from stray nodes that were written manually, or by a late script.
 bool is_real_vm(const Lifecycle& vm) {
   return vm.built_at || !vm.name.empty() || !vm.devices.empty();
-}
-
-bool may_be_in_crash_loop(const Lifecycle& vm) {
-  if (vm.name.empty() || !vm.has_times || (vm.shut_down_at && !vm.has_crashed())) return false;
-  // An administrator who stops a loop destroys its last instance early.
-  const bool is_destroyed = vm.ended_at && !vm.has_crashed();
-  return vm.cutoff.at.time_us - vm.created_at.time_us <
-         (is_destroyed ? diagnosis::kDriverLoadTime : 2 * kMaxLoopUptime);
 }
 
 }  // namespace
@@ -105,84 +89,12 @@ Result<Investigator> Investigator::open(const CommonOptions& common,
   return Investigator(repository, head, std::max(head.time_us, is_time ? parsed.from_us : 0));
 }
 
-Result<std::optional<Instance>> Investigator::diagnose(const InstanceLocation& location,
-                                                       bool detects_crash_loops) const {
-  RecordedInstance recorded = VXS_TRY(read_instance(*repository_, location, now_us_));
-  if (recorded.history.records.empty()) return std::nullopt;
-  Diagnosis diagnosis = diagnosis::diagnose(recorded.history);
-  if (detects_crash_loops && may_be_in_crash_loop(diagnosis.vm)) {
-    recorded.history.earlier_crashes =
-        VXS_TRY(find_earlier_crashes(diagnosis.vm.name, recorded.commits.front()));
-    if (!recorded.history.earlier_crashes.empty())
-      diagnosis = diagnosis::diagnose(recorded.history);
-    const auto& runs = recorded.history.earlier_crashes;
-    const std::int64_t first_us =
-        runs.empty() ? diagnosis.vm.created_at.time_us : runs.back().start_us;
-    const auto expired = VXS_TRY(reader::find_expired(
-        *repository_, head_.id,
-        {.since_us = first_us - diagnosis::kTeardownTime, .until_us = first_us}));
-    if (!expired.empty() && !diagnosis.vm.has_expired_start)
-      diagnosis.notes.emplace_back(
-          "older history has expired, so any crashes just before this start are not counted");
-  }
-  return Instance{std::move(diagnosis), location.first_seq, location.end_seq,
-                  std::move(recorded.commits)};
-}
-
-Result<std::vector<diagnosis::EarlierRun>> Investigator::find_earlier_crashes(
-    const std::string& name, const InstanceCommit& start) const {
-  std::vector<diagnosis::EarlierRun> runs;
-  if (start.parent.is_null()) return runs;
-  const std::string formatted_name = store::format_vm_name(name);
-  std::int64_t restart_us = start.time_us;
-  // Returns false at the end of the series.
-  const auto add_run = [&](const reader::HistoryCommit& record) {
-    if (record.time_us < restart_us - diagnosis::kTeardownTime) return false;
-    const std::string_view event = record.domain_event();
-    const DomId domid = record.message.domid().value_or(0);
-    if (!event.starts_with("shutdown ") ||
-        reader::vm_name_in({*repository_, record.tree}, domid) != formatted_name)
-      return true;
-    const std::string file = reader::domain_file(*repository_, record.tree, domid);
-    const auto start_us = parse_utc_time(store::domain_file_value(file, "introduced"));
-    if (!start_us || record.time_us - *start_us > kMaxLoopUptime || !is_crash(record)) return false;
-    runs.push_back({domid, *start_us, {record.time_us, record.seq(), {}}});
-    restart_us = *start_us;
-    return runs.size() < kMaxEarlierCrashes;
-  };
-  const reader::ChainQuery query{
-      .key_filters = {[](const store::CommitKey& key) {
-        return key.kind == store::CommitKey::Kind::kDomainEvent;
-      }},
-      .since_us = restart_us - static_cast<std::int64_t>(kMaxEarlierCrashes) * kMaxLoopUptime};
-  VXS_TRY(reader::walk_chain(*repository_, start.parent, query,
-                             [&](const reader::CommitHead& head, const std::string& bytes) {
-                               const auto commit = reader::parse_commit(head.id, bytes);
-                               return commit &&
-                                      std::ranges::all_of(reader::expand_records(*commit), add_run);
-                             }));
-  return runs;
-}
-
-bool Investigator::is_crash(const reader::HistoryCommit& shutdown) const {
-  const std::string_view event = shutdown.domain_event();
-  if (event != "shutdown unknown") return event == "shutdown crash" || event == "shutdown watchdog";
-  const auto head = reader::read_commit_head(*repository_, shutdown.id);
-  bool has_crashed = false;
-  const auto judge = [&](const Instance& instance) -> Result<bool> {
-    has_crashed = instance.diagnosis.vm.has_crashed();
-    return false;
-  };
-  const InstanceQuery query{.domids = {shutdown.message.domid().value_or(0)}};
-  return head && Investigator(*repository_, *head, head->time_us).for_each(query, false, judge) &&
-         has_crashed;
-}
-
 Result<Instance> Investigator::find(const std::string& vm) const {
   const auto found = VXS_TRY(reader::find_vm(*repository_, head_.id, vm));
   // In a snapshot, a domain path may have been created before the instance's first record.
   const Seq seq = found.from_seq == 0 ? found.to_seq : found.from_seq;
   std::optional<Instance> result;
+  InstanceLinker linker(*repository_, head_.id, now_us_, InstanceLinker::Depth::kContext);
   VXS_TRY(find_instances(
       *repository_, head_, {.domids = {found.domid}},
       [&](const InstanceLocation& location) -> Result<bool> {
@@ -192,7 +104,7 @@ Result<Instance> Investigator::find(const std::string& vm) const {
         const bool is_later =
             location.first_seq > seq && !(starts_in_snapshot && location.first_seq <= found.to_seq);
         if (is_later) return true;
-        result = VXS_TRY(diagnose(location, true));
+        result = VXS_TRY(linker.diagnose(location));
         return !result;
       }));
   if (result) return *std::move(result);
@@ -201,19 +113,34 @@ Result<Instance> Investigator::find(const std::string& vm) const {
 }
 
 Result<void> Investigator::for_each(
-    const InstanceQuery& query, bool detects_crash_loops,
+    const InstanceQuery& query, bool detects_loops,
     const std::function<Result<bool>(const Instance&)>& visit) const {
+  using enum InstanceLinker::Depth;
+  InstanceLinker linker(*repository_, head_.id, now_us_, detects_loops ? kLoop : kStubDomain);
   return find_instances(
       *repository_, head_, query, [&](const InstanceLocation& location) -> Result<bool> {
-        const auto instance = VXS_TRY(diagnose(location, detects_crash_loops));
+        const auto instance = VXS_TRY(linker.diagnose(location));
         return instance && is_real_vm(instance->diagnosis.vm) ? visit(*instance) : true;
       });
+}
+
+Result<std::optional<Instance>> Investigator::find_dom0_with_devices() const {
+  std::optional<Instance> dom0;
+  const auto devices =
+      VXS_TRY(reader::TreeView(*repository_, head_.tree).find("/local/domain/0/device"));
+  if (!devices) return dom0;
+  VXS_TRY(for_each({.domids = {0}}, false, [&](const Instance& instance) -> Result<bool> {
+    dom0 = instance;
+    return false;
+  }));
+  return dom0;
 }
 
 Result<SpanMedians> Investigator::span_medians(const Instance* excluded) const {
   SpanMedians medians;
   int sampled = 0, examined = 0;
-  VXS_TRY(for_each({}, false, [&](const Instance& instance) -> Result<bool> {
+  const InstanceQuery query{.max_commits = kMaxMedianCommits};
+  VXS_TRY(for_each(query, false, [&](const Instance& instance) -> Result<bool> {
     const bool is_excluded = excluded != nullptr && excluded->first_seq == instance.first_seq &&
                              excluded->diagnosis.vm.domid == instance.diagnosis.vm.domid;
     if (is_excluded) return true;

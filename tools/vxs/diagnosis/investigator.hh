@@ -14,16 +14,10 @@
 #include "store/history/reader/repository.hh"
 #include "tools/vxs/context/location.hh"
 #include "tools/vxs/diagnosis/instance_finder.hh"
-#include "tools/vxs/diagnosis/instance_reader.hh"
+#include "tools/vxs/diagnosis/instance_linker.hh"
 #include "tools/vxs/diagnosis/model/diagnosis.hh"
 
 namespace vxs::tools {
-
-struct Instance {
-  diagnosis::Diagnosis diagnosis;
-  Seq first_seq = 0, end_seq = ~Seq{0};  ///< As in InstanceLocation.
-  std::vector<InstanceCommit> commits;   ///< As in RecordedInstance.
-};
 
 /// A VM that has backends in another domain.
 struct Dependent {
@@ -64,10 +58,12 @@ class Investigator {
   /// Diagnoses the instance that a VM argument names. Also returns the errors of find_vm().
   [[nodiscard]] Result<Instance> find(const std::string& vm) const;
   /// Calls `visit` for each VM, most recently created first, until it returns false or an error.
-  /// Detecting crash loops takes another search for each VM that may be in one.
+  /// Detecting loops takes another search for each VM that may be in one.
   [[nodiscard]] Result<void> for_each(
-      const InstanceQuery& query, bool detects_crash_loops,
+      const InstanceQuery& query, bool detects_loops,
       const std::function<Result<bool>(const Instance&)>& visit) const;
+  /// Diagnoses dom0 if it has frontends. Finding its start takes a scan of the whole boot.
+  [[nodiscard]] Result<std::optional<Instance>> find_dom0_with_devices() const;
 
   /// Returns the medians over the most recent VMs other than `excluded`.
   [[nodiscard]] Result<SpanMedians> span_medians(const Instance* excluded) const;
@@ -78,15 +74,6 @@ class Investigator {
   Investigator(const store::reader::Repository& repository, const store::reader::CommitHead& head,
                std::int64_t now_us)
       : repository_(&repository), head_(head), now_us_(now_us) {}
-
-  /// Returns nullopt if the commits say nothing about the instance.
-  [[nodiscard]] Result<std::optional<Instance>> diagnose(const InstanceLocation& location,
-                                                         bool detects_crash_loops) const;
-  [[nodiscard]] Result<std::vector<diagnosis::EarlierRun>> find_earlier_crashes(
-      const std::string& name, const InstanceCommit& start) const;
-
-  /// Whether a shutdown event is a crash or, if it has no reason, looks like one.
-  [[nodiscard]] bool is_crash(const store::reader::HistoryCommit& shutdown) const;
 
   const store::reader::Repository* repository_;
   store::reader::CommitHead head_;

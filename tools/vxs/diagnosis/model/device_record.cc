@@ -6,6 +6,7 @@
 #include "store/history/format/device_name.hh"
 #include "store/history/format/placeholders.hh"
 #include "store/history/format/xen_path.hh"
+#include "tools/vxs/diagnosis/model/timeouts.hh"
 
 namespace vxs::diagnosis {
 namespace {
@@ -55,11 +56,25 @@ void request_detach(DeviceRecord& device, const Stamp& stamp) {
   add_step(device, Component::kToolstack, stamp, "detach");
 }
 
+void cancel_detach(DeviceRecord& device, const Stamp& stamp) {
+  if (!device.state.is_detaching || !device.state.is_connected()) return;
+  device.state.is_detaching = false;
+  device.detach_requested_at.reset();
+  add_step(device, Component::kToolstack, stamp, "online");
+}
+
+void set_disabled(DeviceRecord& device, bool is_disabled, const Stamp& stamp) {
+  if (device.state.is_disabled == is_disabled) return;
+  device.state.is_disabled = is_disabled;
+  add_step(device, Component::kToolstack, stamp, is_disabled ? "disabled" : "enabled");
+}
+
 void set_state(DeviceRecord& device, Component side, const std::string& value, const Stamp& stamp) {
   Xenbus& current = side == Component::kFrontend ? device.state.frontend : device.state.backend;
   const Xenbus state = parse_xenbus(value);
   if (state == current) return;
   current = state;
+  if (side == Component::kBackend) device.state.is_withdrawn = false;
   if (device.state.is_connected() && !device.connected_at) {
     device.state.was_connected = true;
     device.connected_at = stamp;
@@ -87,7 +102,8 @@ void apply_script_report(DeviceRecord& device, std::string_view key, std::string
   std::ranges::replace(value, '\n', ' ');  // The block script wraps its messages.
   DeviceStep* const error = current_script_error(device);
   if (key == "hotplug-status" && value == "connected") {
-    if (device.state.script_succeeded && error == nullptr) return;
+    if (device.state.script_succeeded && !device.state.is_withdrawn && error == nullptr) return;
+    device.state.is_withdrawn = false;
     device.state.script_succeeded = true;
     add_step(device, Component::kHotplugScript, stamp, value);
   } else if (error == nullptr) {
@@ -107,6 +123,7 @@ void apply_backend_value(DeviceRecord& device, std::string_view key, const std::
     device.backend_type = value;
   } else if (key == "online") {
     if (value == "0") request_detach(device, stamp);
+    if (value == "1") cancel_detach(device, stamp);
   } else if (key == "error") {
     if (!value.empty()) add_step(device, Component::kBackend, stamp, value, true);
   } else if (key.starts_with("hotplug-")) {
@@ -133,10 +150,11 @@ void apply_permissions(DeviceRecord& device, const NodeRole& role, const NodeCha
 }
 
 /// Whether the backend waits for a script. blkback only needs the `physical-device` node, which
-/// some toolstacks write themselves.
+/// some toolstacks write themselves. tapback stays in Initialising until the script has reported.
 bool waits_for_script(const DeviceRecord& device, const DeviceState& state) {
-  if (device.script.empty() || state.script_succeeded || state.was_connected) return false;
-  if (state.backend == Xenbus::kConnected) return false;
+  if (state.script_succeeded || state.was_connected) return false;
+  if (state.backend == Xenbus::kInitialising) return device.backend_class == "vbd3";
+  if (device.script.empty() || state.backend == Xenbus::kConnected) return false;
   return device.backend_class == "vif" || (device.backend_class == "vbd" && !state.has_disk);
 }
 
@@ -148,6 +166,9 @@ Wait frontend_must(Phase phase, std::string_view action) {
 }
 
 Wait unplug_wait(const DeviceState& state) {
+  // No driver reacts to `online` alone.
+  if (state.is_connected())
+    return {Phase::kUnplug, Component::kToolstack, "close the offline device"};
   const bool frontend_is_open = is_active(state.frontend) || state.frontend == Xenbus::kClosing;
   if (state.backend == Xenbus::kClosed || state.backend == Xenbus::kAbsent)
     return {Phase::kUnplug, Component::kToolstack, "remove the device"};
@@ -167,7 +188,8 @@ Wait closing_wait(const DeviceState& state, Phase phase) {
                        is_closing(state.frontend) ? "reopen the device" : "close the device");
 }
 
-/// Only PCI devices use these states.
+/// To add or remove a PCI device, the toolstack sets the bus's backend to Reconfiguring. pcifront
+/// follows, pciback goes to Reconfigured, and then pcifront and pciback return to Connected.
 Wait reconfigure_wait(const DeviceState& state) {
   const bool is_frontends_turn =
       (state.backend == Xenbus::kReconfiguring && state.frontend == Xenbus::kConnected) ||
@@ -183,18 +205,18 @@ std::optional<Wait> next_wait(const DeviceRecord& device, const DeviceState& sta
   if (state.frontend == Xenbus::kAbsent || state.backend == Xenbus::kAbsent)
     return Wait{Phase::kCreation, Component::kToolstack, "create the device"};
   const auto phase = [&](Phase first) { return state.was_connected ? Phase::kReconnect : first; };
-  if (state.backend == Xenbus::kInitialising)
+  if (state.backend == Xenbus::kInitialising && !waits_for_script(device, state))
     return backend_must(phase(Phase::kBackend), "claim the device");
   if (is_closing(state.frontend) || is_closing(state.backend))
     return closing_wait(state, phase(Phase::kFrontend));
   if (waits_for_script(device, state))
     return Wait{Phase::kHotplugScript, Component::kHotplugScript, "set up the device"};
+  if (state.frontend == Xenbus::kInitialising)
+    return frontend_must(phase(Phase::kFrontend), "claim the device");
   if (state.frontend == Xenbus::kReconfiguring || state.backend == Xenbus::kReconfiguring ||
       state.backend == Xenbus::kReconfigured) {
     return reconfigure_wait(state);
   }
-  if (state.frontend == Xenbus::kInitialising)
-    return frontend_must(phase(Phase::kFrontend), "claim the device");
   const bool frontend_is_ready =
       state.frontend == Xenbus::kInitialised || state.frontend == Xenbus::kConnected;
   return frontend_is_ready && state.backend != Xenbus::kConnected
@@ -214,6 +236,10 @@ void DeviceRecord::apply(const NodeRole& role, const NodeChange& change, const S
     if (!change.value.empty()) add_step(*this, side, stamp, change.value, true);
   } else if (role.key == "state") {
     set_state(*this, side, change.value, stamp);
+  } else if (role.key == "disconnect") {
+    // The guest can write this node too.
+    if (stamp.is_inferred || stamp.actor.domid != role.domid)
+      set_disabled(*this, change.value == "1", stamp);
   } else if (role.key == "device-type") {
     is_cdrom = change.value == "cdrom";
   } else if (!is_frontend) {
@@ -236,6 +262,14 @@ void DeviceRecord::invalidate_frontend(const Stamp& stamp) {
   if (state.frontend == Xenbus::kAbsent || state.frontend == Xenbus::kInvalid) return;
   state.frontend = Xenbus::kInvalid;
   add_step(*this, Component::kFrontend, stamp, "removed");
+}
+
+void DeviceRecord::remove_hotplug_status(const Stamp& stamp) {
+  if (!state.is_connected() || state.is_detaching || is_cdrom || stamp.is_inferred) return;
+  // Some versions of netback remove the node as soon as they have connected.
+  if (stamp.time_us - steps.back().stamp.time_us < kReactionTime) return;
+  state.is_withdrawn = true;
+  add_step(*this, Component::kBackend, stamp, "withdrawn");
 }
 
 bool DeviceRecord::lacks_frontend_steps(const DeviceState& at) const {

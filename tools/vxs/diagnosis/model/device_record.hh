@@ -44,6 +44,8 @@ struct DeviceState {
   bool has_disk = false;       ///< The backend has a `physical-device` node.
   bool was_connected = false;  ///< Both sides have been Connected, now or earlier.
   bool is_detaching = false;   ///< The toolstack has requested the removal of the device.
+  bool is_disabled = false;    ///< The toolstack has set the frontend's `disconnect` node.
+  bool is_withdrawn = false;   ///< The backend removed `hotplug-status` while it was in use.
 
   [[nodiscard]] bool is_connected() const noexcept {
     return frontend == Xenbus::kConnected && backend == Xenbus::kConnected;
@@ -93,6 +95,8 @@ struct DeviceRecord {
 
   /// Applies the guest's removal of its own `state` node, which the backend treats as closing.
   void invalidate_frontend(const Stamp& stamp);
+  /// Applies the removal of the backend's `hotplug-status` node.
+  void remove_hotplug_status(const Stamp& stamp);
 
   /// Whether the backend has responded to a frontend that, according to the history, has not acted.
   [[nodiscard]] bool lacks_frontend_steps(const DeviceState& at) const;

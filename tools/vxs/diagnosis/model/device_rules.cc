@@ -81,7 +81,7 @@ class DeviceRules {
   [[nodiscard]] DeviceAssessment assess_connection() const {
     if (stopped_with_backend_domain()) return {Outcome::kConnected};
     if (auto finding = first_match({&DeviceRules::omitted_state, &DeviceRules::backend_domain_lost,
-                                    &DeviceRules::script_error})) {
+                                    &DeviceRules::script_error, &DeviceRules::out_of_service})) {
       return with(std::move(finding));
     }
     if (!wait_ || closed_for_shutdown()) return {Outcome::kConnected};
@@ -89,7 +89,7 @@ class DeviceRules {
     if (auto finding = first_match({&DeviceRules::permission_denied, &DeviceRules::refused_request,
                                     &DeviceRules::driver_error}))
       return with(std::move(finding));
-    if (lacks_nodes()) return assess_partial_device();
+    if (lacks_nodes()) return {Outcome::kUnknown};
     return with(first_match({&DeviceRules::image_missing, &DeviceRules::orphaned_nodes,
                              &DeviceRules::backend_closed, &DeviceRules::silence}));
   }
@@ -152,6 +152,8 @@ class DeviceRules {
       return fmt::format("{}{}{}", verdict == Verdict::kUnknown ? "may have " : "", failed, object);
     };
     if (state_.is_detaching) return pick("detaching", "failed to detach", true);
+    if (wait_ && wait_->phase == Phase::kReconfigure)
+      return pick("reconfiguring", "failed to reconfigure", true);
     if (state_.was_connected) return pick("reconnecting", "lost", true);
     if (vm_.is_partial) return pick("connecting", "failed to connect", true);
     if (device_.is_hotplugged) return pick("attaching", "failed to attach", true);
@@ -194,9 +196,14 @@ class DeviceRules {
   }
   [[nodiscard]] std::string backend_log() const {
     if (device_.is_served_by_qemu() && device_.backend_domid == 0) return device_model_log(vm_);
+    if (device_.backend_class == "vbd3")
+      return "the messages of tapback and tapdisk in the system log" + in_backend_domain();
     return "the kernel log (dmesg) of " + vm_.label_of(device_.backend_domid);
   }
+  /// Only for a script that reported an error. Otherwise, its caller has the reason.
   [[nodiscard]] std::string script_log() const {
+    if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd)
+      return toolstack_log(vm_) + " and the system log";
     return "/var/log/xen/xen-hotplug.log and the system log" + in_backend_domain();
   }
 
@@ -245,13 +252,15 @@ class DeviceRules {
     if (!last->stamp.is_inferred &&
         (is_closing(last->state.frontend) || is_closing(last->state.backend)))
       return std::nullopt;
-    // A snapshot does not show whether the error is older than the connection.
-    if (last->stamp.is_inferred && state_.is_connected()) return std::nullopt;
+    // A gap or boundary does not show whether the error is older than the connection.
+    if (vm_.has_times && last->stamp.is_inferred && state_.is_connected()) return std::nullopt;
     const bool has_message = last->text != "error";
+    const char* const no_message =
+        vm_.is_partial ? "; the input does not show its message" : " without an error message";
     return error_finding(
         Cause::kHotplugError, last->stamp,
         fmt::format("{} failed on {}{}", script_name(), name_,
-                    has_message ? ": " + last->text : " without an error message"),
+                    has_message ? ": " + last->text : no_message),
         fmt::format("Check the configuration of {} against this error, and read {}", name_,
                     script_log()));
   }
@@ -269,10 +278,10 @@ class DeviceRules {
     return steps_.subspan(first);
   }
 
-  /// A guest that leaves a device to the emulation reports ENODEV.
+  /// A guest that leaves a device to the emulation reports ENODEV. An excerpt may hide its type.
   [[nodiscard]] bool is_declined(const DeviceStep& step) const {
     return step.component == Component::kFrontend && error_number(step.text) == ENODEV &&
-           (vm_.is_hvm || !is_essential());
+           (vm_.is_hvm || vm_.is_partial || !is_essential());
   }
 
   [[nodiscard]] const DeviceStep* first_driver_error() const {
@@ -349,6 +358,32 @@ class DeviceRules {
   }
 
   // States that prove a failure.
+
+  /// Finds a device that does not work although both sides are Connected.
+  [[nodiscard]] std::optional<Finding> out_of_service() const {
+    if (!state_.is_connected() || (!state_.is_disabled && !state_.is_withdrawn))
+      return std::nullopt;
+    const auto flag = state_.is_disabled ? &DeviceState::is_disabled : &DeviceState::is_withdrawn;
+    std::size_t first = steps_.size() - 1;
+    while (first > 0 && steps_[first - 1].state.*flag) --first;
+    const Stamp& at = steps_[first].stamp;
+    // Either change can be the first step of a teardown.
+    if (!is_open() && cutoff_.at.time_us - at.time_us < kReactionTime) return std::nullopt;
+    if (!state_.is_disabled) {
+      return error_finding(
+          Cause::kDisconnected, at,
+          fmt::format("the backend of {} was withdrawn: {} removed its hotplug-status", name_,
+                      author_or(at, "a client")),
+          "Read " + backend_log());
+    }
+    Finding finding = error_finding(Cause::kDisconnected, at,
+                                    fmt::format("{} disabled it by setting its 'disconnect' node",
+                                                author_or(at, "the toolstack")),
+                                    "Check the locking mode of the VIF and its network, and the "
+                                    "carrier of the host's interface");
+    finding.headline = "has no link on " + name_;
+    return finding;
+  }
 
   [[nodiscard]] std::optional<Finding> image_missing() const {
     const bool lacks_disk = device_.backend_class == "vbd" && state_.script_succeeded &&
@@ -463,6 +498,24 @@ class DeviceRules {
     return kind == "vbd" || kind == "vif" || kind == "vscsi" || (kind == "pci" && !vm_.is_hvm);
   }
 
+  /// Whether the guest has shown that it needs a device that is not essential.
+  [[nodiscard]] bool was_in_use() const {
+    const DeviceStep* const closer = first_closing_step();
+    // Firmware connects a CD drive that the operating system then leaves to the emulation.
+    if (device_.is_cdrom && (closer == nullptr || closer->component != Component::kBackend))
+      return false;
+    if (was_declined()) return false;
+    // A dump does not show whether a closed device was connected before.
+    return state_.was_connected || state_.frontend == Xenbus::kConnected ||
+           (closer != nullptr && closer->stamp.is_inferred && !vm_.is_hvm);
+  }
+
+  [[nodiscard]] bool was_declined() const {
+    return std::ranges::any_of(steps_of_current_attempt(), [&](const DeviceStep& step) {
+      return step.is_error && is_declined(step);
+    });
+  }
+
   /// QEMU emulates the disks and network cards that an HVM guest has when it starts.
   [[nodiscard]] bool is_emulated() const {
     if (!vm_.is_hvm || device_.is_hotplugged) return false;
@@ -483,15 +536,13 @@ class DeviceRules {
   [[nodiscard]] bool is_unused() const {
     if (first_driver_error() != nullptr) return false;
     if (device_.is_cdrom && device_.params.empty()) return true;
-    if (!is_essential()) {
+    if (!is_essential() && !was_in_use()) {
       // libxl waits for every kernel backend, whether the guest needs it or not.
       return cutoff_.kind != Cutoff::Kind::kAborted || device_.is_served_by_qemu() ||
              wait_->component == Component::kFrontend;
     }
     if (!is_emulated() || wait_->component != Component::kFrontend) return false;
-    if (std::ranges::any_of(
-            steps_, [&](const DeviceStep& step) { return step.is_error && is_declined(step); }))
-      return true;
+    if (was_declined()) return true;
     if (state_.frontend != Xenbus::kInitialising && state_.frontend != Xenbus::kClosed)
       return false;
     const DeviceStep* const closer = first_closing_step();
@@ -510,24 +561,8 @@ class DeviceRules {
   /// Whether the input shows only part of the device.
   [[nodiscard]] bool lacks_nodes() const {
     if (!vm_.is_partial) return false;
-    return !device_.is_linked ||
+    return !device_.is_linked || (wait_ && wait_->phase == Phase::kCreation) ||
            (device_.created_at.is_inferred && state_.backend == Xenbus::kAbsent);
-  }
-
-  [[nodiscard]] DeviceAssessment assess_partial_device() const {
-    const auto is_connected = [](Xenbus side) {
-      return side == Xenbus::kConnected || side == Xenbus::kAbsent;
-    };
-    const bool is_stopping = !is_open() && is_closing(state_.frontend);
-    if (is_stopping || (is_connected(state_.frontend) && is_connected(state_.backend)))
-      return {Outcome::kConnected};
-    Finding finding = incomplete_finding(
-        steps_.back().stamp,
-        fmt::format("{} is not connected, but the input shows only some of its nodes", name_));
-    finding.hint =
-        "Ask for the complete output of 'xenstore-ls -fp', or for a log that includes the start of "
-        "the VM";
-    return with(std::move(finding));
   }
 
   // Silences.
@@ -586,26 +621,30 @@ class DeviceRules {
   [[nodiscard]] std::optional<Finding> script_silence() const {
     const std::string script = script_name();
     const std::string waited = format_elapsed(waited_us());
-    const std::string hint = fmt::format("Check that {} exists and is executable, and read {}",
-                                         device_.script, script_log());
+    const std::string hint =
+        fmt::format("Check that {} exists and is executable, and read {}",
+                    device_.script.empty() ? "the script" : device_.script, toolstack_log(vm_));
     if (device_.backend_domid != 0) {
       // libxl does not wait for this script, so the guest runs without the device.
       return judge(
           script,
           {Cause::kHotplugSilent, kHotplugScriptTimeout,
            fmt::format("{} has not reported on {} for {}", script, name_, waited),
-           fmt::format("Check that 'xl devd' (xendriverdomain.service) is running{}, and read {}",
-                       in_backend_domain(), script_log()),
+           fmt::format("Check that 'xl devd' (xendriverdomain.service) is running{}, and read "
+                       "/var/log/xen/xldevd.log there",
+                       in_backend_domain()),
            // Some backends, such as unikernels, run no script.
            state_.frontend == Xenbus::kInitialising ? Verdict::kUnknown : Verdict::kFailed});
     }
     const bool is_late = waited_us() >= kHotplugScriptTimeout - kTimeoutTolerance;
     if (cutoff_.kind == Cutoff::Kind::kAborted) {
       if (is_late) {
-        return judge(script, {Cause::kHotplugTimeout, kHotplugScriptTimeout,
-                              fmt::format("{} hung on {}, and {} gave up after {}", script, name_,
-                                          toolstack_name(vm_), waited),
-                              "Read " + script_log() + " to see where the script stopped"});
+        return judge(script,
+                     {Cause::kHotplugTimeout, kHotplugScriptTimeout,
+                      fmt::format("{} hung on {}, and {} gave up after {}", script, name_,
+                                  toolstack_name(vm_), waited),
+                      "Read " + toolstack_log(vm_) +
+                          ". To see where the script stops, run 'ps axf' during another attempt"});
       }
       return judge(script,
                    {Cause::kHotplugSilent, 0,
@@ -631,7 +670,45 @@ class DeviceRules {
          hint});
   }
 
+  /// GRUB reads its disks while their frontends are only Initialised, and ignores other devices.
+  [[nodiscard]] bool is_in_boot_loader() const {
+    if (vm_.is_hvm || vm_.has_guest_kernel) return false;
+    bool has_open_disk = false;
+    for (const DeviceRecord& device : vm_.devices) {
+      const auto steps = device.steps_before(cutoff_.at.seq);
+      if (steps.empty()) continue;
+      const DeviceState& state = steps.back().state;
+      if (state.was_connected) return false;
+      if (device.device_class == "vbd" && state.frontend == Xenbus::kInitialised &&
+          state.backend == Xenbus::kConnected)
+        has_open_disk = true;
+    }
+    return has_open_disk;
+  }
+
+  [[nodiscard]] std::optional<Finding> boot_loader_silence() const {
+    if (state_.frontend != Xenbus::kInitialised) return std::nullopt;
+    auto finding = judge(
+        "the guest's kernel",
+        {Cause::kGuestSilent, kBootTime,
+         fmt::format(
+             "the frontend of {} stayed in Initialised for {}, as it does while GRUB uses the disk",
+             name_, format_elapsed(waited_us())),
+         "Check the guest's console for a boot menu or prompt", Verdict::kUnknown});
+    if (finding)
+      finding->headline = fmt::format("{} probably in its boot loader", is_open() ? "is" : "was");
+    return finding;
+  }
+
   [[nodiscard]] std::optional<Finding> frontend_silence() const {
+    if (is_in_boot_loader()) return boot_loader_silence();
+    if (wait_->phase == Phase::kReconfigure) {
+      return judge(kFrontendDriver,
+                   {Cause::kFrontendTimeout, kReconnectTime,
+                    fmt::format("{} did not respond when a device was added to or removed from {}",
+                                kFrontendDriver, name_),
+                    fmt::format("Check that the guest is not paused, and read {}", kGuestLog)});
+    }
     const DeviceStep* const closer = first_closing_step();
     if (closer != nullptr || state_.was_connected)
       return closed_frontend(state_.was_connected || closer->stamp.is_inferred);
@@ -699,6 +776,12 @@ class DeviceRules {
   [[nodiscard]] std::optional<Finding> unplug_finding() const {
     const Stamp& request = *device_.detach_requested_at;
     const std::string requester = author_or(request, "the toolstack");
+    if (state_.is_connected()) {
+      return judge(requester, {Cause::kToolstackExited, kReactionTime,
+                               fmt::format("{} set the backend of {} offline, but did not close it",
+                                           requester, name_),
+                               fmt::format("Detach {}, or set its 'online' node to 1", name_)});
+    }
     if (wait_->component == Component::kToolstack) {
       const bool was_late =
           wait_->since.time_us - request.time_us > kCloseTimeout + kTimeoutTolerance;
@@ -782,6 +865,28 @@ DeviceAssessment assess_device(const Lifecycle& vm, const DeviceRecord& device) 
   DeviceAssessment result = DeviceRules(vm, device, vm.cutoff).assess_connection();
   result.connection_finding = result.finding;
   return result;
+}
+
+std::optional<Finding> find_resolved_failure(const Lifecycle& vm, const DeviceRecord& device) {
+  const auto is_broken = [](const DeviceStep& step) {
+    return is_closing(step.state.frontend) || is_closing(step.state.backend) ||
+           step.state.is_disabled || step.state.is_withdrawn ||
+           (step.is_error && step.component == Component::kHotplugScript);
+  };
+  bool has_recovered = false;
+  const auto steps = device.steps_before(vm.cutoff.at.seq);
+  for (const DeviceStep& step : steps | std::views::reverse) {
+    if (step.stamp.is_inferred) break;
+    if (!is_broken(step)) {
+      has_recovered = has_recovered || step.state.is_connected();
+    } else if (has_recovered) {
+      const Cutoff cutoff{Cutoff::Kind::kOpen, {step.stamp.time_us, step.stamp.seq + 1, {}}};
+      auto finding = DeviceRules(vm, device, cutoff).assess_connection().finding;
+      if (finding && !finding->is_silence) return finding;
+      break;
+    }
+  }
+  return std::nullopt;
 }
 
 }  // namespace vxs::diagnosis

@@ -34,4 +34,8 @@ struct DeviceAssessment {
 /// `device` must be an element of `vm.devices`.
 [[nodiscard]] DeviceAssessment assess_device(const Lifecycle& vm, const DeviceRecord& device);
 
+/// Returns the error behind the device's last interruption, if it has connected since.
+[[nodiscard]] std::optional<Finding> find_resolved_failure(const Lifecycle& vm,
+                                                           const DeviceRecord& device);
+
 }  // namespace vxs::diagnosis

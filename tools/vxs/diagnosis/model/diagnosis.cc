@@ -8,9 +8,12 @@
 #include <tuple>
 
 #include "store/base/plural.hh"
+#include "tools/vxs/diagnosis/model/evidence.hh"
+#include "tools/vxs/diagnosis/model/permission.hh"
 #include "tools/vxs/diagnosis/model/silence.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/diagnosis/model/vm_rules.hh"
+#include "tools/vxs/output/display.hh"
 
 namespace vxs::diagnosis {
 namespace {
@@ -68,6 +71,49 @@ void drop_consequences(const Lifecycle& vm, std::vector<DeviceAssessment>& devic
   }
 }
 
+/// Removing a device that failed during the start repairs the VM only if the guest runs afterwards.
+void keep_failed_start(const Lifecycle& vm, const DeviceRecord& device,
+                       DeviceAssessment& assessment) {
+  const std::optional<Finding>& finding = assessment.connection_finding;
+  if (!finding || finding->verdict != Verdict::kFailed || finding->cause == Cause::kDisconnected ||
+      !device.detach_requested_at || device.is_hotplugged || device.connected_at)
+    return;
+  const bool is_open = vm.cutoff.kind == Cutoff::Kind::kOpen;
+  const bool has_lasted =
+      vm.cutoff.at.time_us - device.detach_requested_at->time_us > kTeardownTime;
+  // An HVM guest without PV drivers never shows that it has started.
+  if (vm.guest_started_at ? is_open || has_lasted : vm.is_hvm && has_lasted) return;
+  assessment.outcome = Outcome::kFailed;
+  assessment.finding = finding;
+}
+
+/// Adds a finding of the stub domain to those of its guest.
+void inherit(Diagnosis& diagnosis, Finding finding) {
+  const Lifecycle& vm = diagnosis.vm;
+  // The guest's own rules cover the creation of its stub domain, and the loss of a running one.
+  if (finding.device.empty() && (!is_crash(finding) || vm.device_model.running_at)) return;
+  // A stub domain closes its devices when the guest unplugs the emulated ones.
+  const bool is_unplugged = finding.cause == Cause::kDisconnected && finding.is_silence;
+  if (is_unplugged || finding.cause == Cause::kWaiting || finding.at.seq >= vm.cutoff.at.seq)
+    return;
+  finding.headline = fmt::format("depends on stub domain {}, which {}",
+                                 vm.label_of(vm.device_model.domid), finding.headline);
+  if (finding.cause != Cause::kHistoryIncomplete) finding.cause = Cause::kDeviceModelFailed;
+  finding.device.clear();
+  diagnosis.findings.push_back(std::move(finding));
+}
+
+void note_previous_run(Diagnosis& diagnosis) {
+  const Lifecycle& vm = diagnosis.vm;
+  if (!vm.previous_run) return;
+  const EarlierRun& run = *vm.previous_run;
+  diagnosis.notes.push_back(
+      fmt::format("the previous instance, dom{}, ended {}{} before this start: {}{}", run.domid,
+                  run.stopped_at.is_inferred ? "at least " : "",
+                  tools::format_elapsed(vm.created_at.time_us - run.stopped_at.time_us), run.ending,
+                  vm.seems_restored ? ". This start is probably a restore" : ""));
+}
+
 Device describe_device(const Lifecycle& vm, const DeviceRecord& record,
                        const DeviceAssessment& assessment) {
   Device device{.record = record,
@@ -94,6 +140,27 @@ Device describe_device(const Lifecycle& vm, const DeviceRecord& record,
       device.connect_duration_us = record.connected_at->time_us - start.time_us;
   }
   return device;
+}
+
+/// `assessments` has an element for each attachment.
+void add_earlier_failures(Diagnosis& diagnosis, std::span<const DeviceAssessment> assessments) {
+  const Lifecycle& vm = diagnosis.vm;
+  std::map<std::string, Finding> failures;
+  for (std::size_t i = 0; i < assessments.size(); ++i) {
+    const DeviceAssessment& assessment = assessments[i];
+    auto failure = assessment.outcome == Outcome::kRemoved && assessment.connection_finding
+                       ? assessment.connection_finding
+                       : find_resolved_failure(vm, vm.devices[i]);
+    if (failure && failure->verdict == Verdict::kFailed)
+      failures[vm.devices[i].name()] = *std::move(failure);
+  }
+  for (Device& device : diagnosis.devices) {
+    const auto found = failures.find(device.record.name());
+    if (found == failures.end()) continue;
+    const Finding& failure = device.earlier_failure.emplace(found->second);
+    diagnosis.notes.push_back(fmt::format("{} failed earlier (#{}): {}", failure.device,
+                                          failure.at.seq, failure.message));
+  }
 }
 
 void find_phase(Diagnosis& diagnosis) {
@@ -148,6 +215,12 @@ void add_notes(Diagnosis& diagnosis) {
   if (vm.is_hvm && !vm.guest_started_at && !vm.ended_at && diagnosis.findings.empty())
     diagnosis.notes.emplace_back(
         "an HVM guest that is paused or has not booted looks the same as one without PV drivers");
+  if (vm.domid != 0 && vm.built_at && !vm.ended_at &&
+      !may_access(vm.domid, vm.incarnation, vm.shutdown_permissions.entries,
+                  protocol::Access::kBoth))
+    diagnosis.notes.emplace_back(
+        "the guest cannot write control/shutdown, so it cannot acknowledge a request to shut down "
+        "or suspend");
   if (vm.has_expired_start)
     diagnosis.notes.push_back(
         fmt::format("older history has expired, so the changes of this VM up to #{} are missing",
@@ -177,11 +250,13 @@ std::string describe_devices(const Diagnosis& diagnosis) {
   if (diagnosis.is_restricted && count(Outcome::kNotReached) == 0) {
     const std::string subject =
         diagnosis.devices.size() == 1 ? diagnosis.devices.front().record.name() : "these devices";
+    if (std::ranges::any_of(diagnosis.devices, [](const Device& device) {
+          return device.earlier_failure.has_value();
+        }))
+      return subject + " recovered from an earlier failure";
     return subject + (count(Outcome::kConnected) == diagnosis.devices.size() ? " connected"
                                                                              : " did not fail");
   }
-  if (vm.is_partial && count(Outcome::kConnected) == 0)
-    return "the input does not show its devices";
   if (count(Outcome::kNotReached) != 0)
     return vm.guest_started_at ? "its devices had not all connected" : "the guest had not started";
   if (count(Outcome::kConnected) != 0) {
@@ -207,6 +282,13 @@ void Diagnosis::restrict_to(const std::set<std::string>& device_names) {
   if (!is_held_up)
     std::erase_if(findings,
                   [&](const Finding& finding) { return !device_names.contains(finding.device); });
+  // Detaching a failed device repairs the VM, but not the device.
+  for (const Device& device : devices) {
+    const std::optional<Finding>& failure = device.earlier_failure;
+    if (failure && device.outcome == Outcome::kRemoved && !device.record.connected_at)
+      findings.push_back(*failure);
+  }
+  std::ranges::stable_sort(findings, std::greater(), &Finding::verdict);
   std::erase_if(operations, [&](const Operation& operation) {
     return !operation.device.empty() && !device_names.contains(operation.device);
   });
@@ -235,11 +317,13 @@ std::string Diagnosis::state() const {
     if (!vm.has_shutdown_events) return "stopped";
     return remover.empty() ? "destroyed" : "destroyed by " + remover.substr(0, remover.rfind('['));
   }
+  if (vm.is_filtered || (vm.is_partial && !vm.guest_started_at)) return "unknown";
   if (phase <= Phase::kFrontend) {
     if (verdict() == Verdict::kInProgress) return "starting";
     if (!vm.guest_started_at) return "not started";
   }
   if (phase == Phase::kShutdown && verdict() == Verdict::kInProgress) return "shutting down";
+  if (vm.seems_restored) return "running (probably restored)";
   return vm.migrated_in_at ? "running (migrated in)" : "running";
 }
 
@@ -253,7 +337,27 @@ std::string Diagnosis::summary() const {
   return fmt::format("{}{}; {}", verb, text, describe_devices(*this));
 }
 
-Diagnosis diagnose(const InstanceHistory& history) {
+EarlierRun Diagnosis::as_earlier_run() const {
+  // A log does not record the reason for a shutdown.
+  const bool is_suspended =
+      vm.shutdown_reason == "suspend" ||
+      (!vm.has_shutdown_events && !vm.requests.empty() && vm.requests.back().command == "suspend" &&
+       vm.requests.back().acknowledged_at);
+  EarlierRun run{.domid = vm.domid,
+                 .start_us = vm.created_at.time_us,
+                 .stopped_at = vm.cutoff.at,
+                 .shutdown_reason = vm.has_crashed() ? "crash" : vm.shutdown_reason,
+                 .ending = state(),
+                 .is_short = vm.is_short_run(),
+                 .is_saved = is_suspended && !vm.migrated_out_at};
+  if (vm.has_crashed()) return run;
+  if (vm.shut_down_at && !is_suspended && !vm.is_partial)
+    run.ending += vm.has_stopped_on_request() ? " on request" : " without a request in Xenstore";
+  if (verdict() == Verdict::kFailed) run.ending += "; it " + findings.front().headline;
+  return run;
+}
+
+Diagnosis diagnose(const InstanceHistory& history, std::span<const Finding> stub_findings) {
   Diagnosis diagnosis;
   diagnosis.vm = replay(history);
   const Lifecycle& vm = diagnosis.vm;
@@ -261,12 +365,14 @@ Diagnosis diagnose(const InstanceHistory& history) {
   devices.reserve(vm.devices.size());
   for (const DeviceRecord& device : vm.devices) {
     DeviceAssessment& assessment = devices.emplace_back(assess_device(vm, device));
+    keep_failed_start(vm, device, assessment);
     if (!vm.is_current(device))
       assessment = {.outcome = Outcome::kRemoved,
                     .connection_finding = assessment.connection_finding};
   }
   drop_consequences(vm, devices);
   VmAssessment assessment = assess_vm(vm, devices);
+  limit_to_evidence(vm, assessment, devices);
   diagnosis.operations = find_operations(vm, assessment, devices);
   diagnosis.wait = assessment.wait;
   diagnosis.findings = std::move(assessment.findings);
@@ -275,8 +381,11 @@ Diagnosis diagnose(const InstanceHistory& history) {
       diagnosis.devices.push_back(describe_device(vm, vm.devices[i], devices[i]));
     if (devices[i].finding) diagnosis.findings.push_back(*std::move(devices[i].finding));
   }
+  for (const Finding& finding : stub_findings) inherit(diagnosis, finding);
   rank_findings(vm, diagnosis.findings);
   find_phase(diagnosis);
+  add_earlier_failures(diagnosis, devices);
+  note_previous_run(diagnosis);
   add_notes(diagnosis);
   return diagnosis;
 }

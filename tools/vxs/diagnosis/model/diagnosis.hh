@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,8 @@ struct Device {
   std::optional<Wait> wait;
   /// The time from its creation until both sides were Connected, in microseconds, if recorded.
   std::optional<std::int64_t> connect_duration_us;
+  /// The last failure of any of its attachments that a detach or a reconnection has ended.
+  std::optional<Finding> earlier_failure{};
 };
 
 struct Diagnosis {
@@ -48,8 +51,12 @@ struct Diagnosis {
   [[nodiscard]] std::string summary() const;
   /// Returns a short description such as "running", "crashed" or "destroyed by xl".
   [[nodiscard]] std::string state() const;
+  /// Summarises the instance for its successor. REQUIRES: it has stopped.
+  [[nodiscard]] EarlierRun as_earlier_run() const;
 };
 
-[[nodiscard]] Diagnosis diagnose(const InstanceHistory& history);
+/// `stub_findings` are the findings of the instance's stub domain, if it has one.
+[[nodiscard]] Diagnosis diagnose(const InstanceHistory& history,
+                                 std::span<const Finding> stub_findings = {});
 
 }  // namespace vxs::diagnosis

@@ -68,14 +68,14 @@ enum class Cause : std::uint8_t {
   kHotplugSilent,      ///< The hotplug script exited without a report, or was never run.
   kHotplugTimeout,     ///< The hotplug script hung.
   kImageMissing,       ///< The hotplug script found no disk.
-  kGuestSilent,        ///< The guest is paused, or hangs before it writes to Xenstore.
+  kGuestSilent,        ///< The guest is paused, is in its boot loader, or hangs early.
   kGuestCrashed,
   kCrashLoop,
   kGuestShutdown,    ///< The guest shut down by itself before its devices connected.
   kFrontendError,    ///< The frontend driver reported an error.
   kFrontendStuck,    ///< The frontend driver closed the device without ever connecting it.
   kFrontendTimeout,  ///< The frontend driver never responded, or stalled.
-  kDisconnected,     ///< The device connected, then closed while the VM was running.
+  kDisconnected,     ///< A connected device was closed, withdrawn or disabled.
   kUnplugRefused,    ///< The guest refused to release the device.
   kUnplugTimeout,    ///< A driver did not close the device in time.
   kShutdownIgnored,  ///< The guest did not acknowledge a request in `control/shutdown`.

@@ -64,14 +64,21 @@ struct Record {
   std::optional<std::int64_t> gap_since_us{};
   bool is_host_reboot = false;
   bool has_expired = false;  ///< It is the net result of expired history.
+  bool is_lossy = false;     ///< Even the net result of its gap is unknown, as in a damaged log.
 };
 
 /// A previous instance of the same VM.
 struct EarlierRun {
   DomId domid = 0;
   std::int64_t start_us = 0;
-  Stamp crashed_at;
+  Stamp stopped_at;
+  std::string shutdown_reason{};  ///< "crash" for any crash; empty if the guest did not stop.
+  std::string ending{};           ///< For example "rebooted on request". Not escaped.
+  bool is_short = false;          ///< See Lifecycle::is_short_run().
+  bool is_saved = false;
 };
+/// Limits the work for a loop, whose length the guest controls.
+inline constexpr std::size_t kMaxShortRuns = 10;
 
 struct InstanceHistory {
   DomId domid = 0;
@@ -80,8 +87,9 @@ struct InstanceHistory {
   std::vector<Record> records;  ///< Oldest first. Never empty.
   /// The names of the domains that serve this instance, such as "netvm (dom1)".
   std::map<DomId, std::string> domain_labels;
-  /// The unbroken series of crashed instances that ended just before this one, newest first.
-  std::vector<EarlierRun> earlier_crashes;
+  std::optional<EarlierRun> previous_run;
+  /// The unbroken series of short runs that ended just before this instance, newest first.
+  std::vector<EarlierRun> short_runs;
   /// End of the observed period: the current time, or that of the revision being examined.
   std::int64_t until_us = 0;
 
@@ -89,7 +97,9 @@ struct InstanceHistory {
   bool has_times = true;            ///< False for a dump.
   bool has_shutdown_events = true;  ///< False if shutdowns may be missing, as in a log.
   bool is_partial = false;          ///< The absence of a node proves nothing.
+  bool is_filtered = false;         ///< Any change may be missing. Implies `is_partial`.
   bool has_expired_start = false;   ///< The first record is the state at a boundary.
+  std::string scope;                ///< These limits in words. Empty for a complete history.
 };
 
 }  // namespace vxs::diagnosis

@@ -36,11 +36,15 @@ class Replayer {
     vm_.domid = history.domid;
     vm_.incarnation = history.incarnation;
     vm_.domain_labels = history.domain_labels;
-    vm_.earlier_crashes = history.earlier_crashes;
+    vm_.previous_run = history.previous_run;
+    vm_.short_runs = history.short_runs;
+    vm_.seems_restored = vm_.previous_run && vm_.previous_run->is_saved && !history.is_partial;
     vm_.until_us = history.until_us;
     vm_.has_times = history.has_times;
     vm_.has_shutdown_events = history.has_shutdown_events;
     vm_.is_partial = history.is_partial;
+    vm_.is_filtered = history.is_filtered;
+    vm_.scope = history.scope;
     vm_.has_expired_start = history.has_expired_start;
     vm_.created_at = history.records.front().stamp;
     const std::string& creator = vm_.created_at.actor.name;
@@ -59,6 +63,7 @@ class Replayer {
     }
     if (record.gap_since_us && !vm_.ended_at)
       vm_.gaps.push_back({*record.gap_since_us, stamp, record.has_expired});
+    if (record.is_lossy && !vm_.ended_at) vm_.is_partial = vm_.is_filtered = true;
     if (!record.domain_event.empty()) {
       apply_event(record.domain_event, stamp);
       return;
@@ -72,6 +77,7 @@ class Replayer {
   Lifecycle finish() && {
     if (!has_type_) vm_.is_hvm = has_hvmloader_;
     std::erase_if(vm_.devices, [](const DeviceRecord& device) { return device.steps.empty(); });
+    if (vm_.boot_loader_at) vm_.seems_restored = false;
     find_teardown();
     infer_running_device_model();
     find_cutoff();
@@ -171,7 +177,7 @@ class Replayer {
     if (!role.device_id.empty()) {
       apply_device_change(role, change, stamp);
     } else if (change.kind == store::ChangeKind::kSetPerms) {
-      return;
+      if (role.key == "control/shutdown") vm_.shutdown_permissions = {change.permissions, stamp};
     } else if (role.kind == Kind::kDomain) {
       apply_domain_node(role.key, change.value, stamp);
     } else if (role.kind == Kind::kDomainType) {
@@ -193,6 +199,8 @@ class Replayer {
     if (key == "control/shutdown") {
       apply_control(value, stamp);
     } else if (key == "control/feature-poweroff") {
+      if (value == "1") vm_.seems_restored = false;  // Linux writes this only when it boots.
+      vm_.has_guest_kernel = value == "1";
       if (stamp.is_inferred && value == "1") mark_guest_started(stamp);
     } else if (key == "name") {
       apply_name(value, stamp);
@@ -204,6 +212,8 @@ class Replayer {
       vm_.awaits_console = value.empty();
       if (!vm_.built_at && !value.empty() && !stamp.is_inferred)
         reach(vm_.boot_loader_at, stamp, "domain", "boot loader");
+    } else if (key == "action-request") {
+      vm_.toolstack = Lifecycle::Toolstack::kXenopsd;
     } else if (key == "domain-type") {
       vm_.toolstack = Lifecycle::Toolstack::kXenopsd;
       set_type(value);
@@ -222,6 +232,7 @@ class Replayer {
       return text.ends_with("--migratedaway") ? Migration::kOutgoing : Migration::kNone;
     };
     if (side(name) != side(vm_.name)) set_migration(side(name), stamp);
+    if (vm_.first_name.empty()) vm_.first_name = name;
     vm_.name = name;
   }
 
@@ -265,7 +276,11 @@ class Replayer {
     if (role.kind == Kind::kDomain && role.domid != vm_.domid && role.key.empty())
       vm_.lost_domains.try_emplace(role.host_domid, DomainLoss{stamp, ""});
     if (role.kind == Kind::kDomain && role.domid == vm_.domid) {
-      if (role.key == "control/shutdown") apply_control("", stamp);
+      if (role.key == "control/shutdown") {
+        apply_control("", stamp);
+        vm_.shutdown_permissions = {};
+      }
+      if (role.key == "action-request") is_start_complete_ = true;
       if (role.key == "console" && vm_.console_added_at && !is_guest(stamp))
         keep_first(vm_.teardown_at, stamp);
     }
@@ -290,6 +305,8 @@ class Replayer {
     }
     if (contains_path(path, backend_path(device)))
       device.remove_endpoint(Component::kBackend, stamp);
+    if (path.ends_with("/hotplug-status") && contains_path(backend_path(device), path))
+      device.remove_hotplug_status(stamp);
   }
 
   [[nodiscard]] std::string backend_path(const DeviceRecord& device) const {
@@ -307,10 +324,11 @@ class Replayer {
     DeviceRecord* const device = device_for(role, change, stamp);
     if (device == nullptr) return;
     if (role.kind == Kind::kFrontend && role.key == "backend") link(*device, change.value, stamp);
-    // A dump may show only the backend.
-    if (role.kind == Kind::kBackend && vm_.is_partial && stamp.is_inferred && !device->is_linked)
-      device->backend_domid = role.host_domid;
     const bool is_backend = role.kind == Kind::kBackend || role.kind == Kind::kBackendError;
+    // An excerpt may show only the backend.
+    if (is_backend && vm_.is_partial && !device->is_linked &&
+        device->state.backend == Xenbus::kAbsent)
+      device->backend_domid = role.host_domid;
     // Any guest can write such nodes below its own domain path.
     if (is_backend && role.host_domid != device->backend_domid) return;
     if (role.kind == Kind::kBackend) {
@@ -331,15 +349,18 @@ class Replayer {
         });
     // Only the toolstack creates devices. A late script may recreate a backend directory.
     const bool is_frontend = role.kind == Kind::kFrontend && !is_guest(stamp);
-    const bool is_first_backend = role.kind == Kind::kBackend &&
-                                  (role.host_domid == 0 || (vm_.is_partial && stamp.is_inferred));
+    const bool is_first_backend = role.kind == Kind::kBackend && role.host_domid == 0;
     // A boundary can fall between the removal of a frontend and that of its backend.
     const bool is_remnant =
         vm_.has_expired_start && !(change.kind == store::ChangeKind::kCreate && role.key.empty());
     if (found == vm_.devices.rend())
-      return is_frontend || (is_first_backend && !is_remnant)
+      return vm_.is_partial || is_frontend || (is_first_backend && !is_remnant)
                  ? add_device(device_class, role.device_id, stamp)
                  : nullptr;
+    // An excerpt may lack the removal of the previous attachment.
+    if (vm_.is_partial && found->state.is_detaching && !stamp.is_inferred && !is_guest(stamp) &&
+        role.key == "state" && change.value == "1")
+      return add_device(device_class, role.device_id, stamp);
     if (!found->state.is_detaching || found->state.frontend != Xenbus::kAbsent) return &*found;
     if (is_frontend && change.kind == store::ChangeKind::kCreate)
       return add_device(device_class, role.device_id, stamp);
@@ -364,6 +385,7 @@ class Replayer {
 
   /// Whether a device that is created now is not part of the start.
   [[nodiscard]] bool is_hotplug(const Stamp& stamp) const {
+    if (vm_.domid == 0) return true;
     if (stamp.is_inferred || !vm_.built_at || vm_.awaits_migration) return false;
     // A boundary can be in the middle of a start.
     if (vm_.guest_started_at || (vm_.created_at.is_inferred && !vm_.has_expired_start)) return true;
@@ -391,6 +413,8 @@ class Replayer {
   void infer_running_device_model() {
     DeviceModel& model = vm_.device_model;
     if (!model.started_at || model.running_at || model.domid != 0) return;
+    // Under xenopsd, QEMU reports only through QMP.
+    if (vm_.toolstack == Lifecycle::Toolstack::kXenopsd) model.running_at = model.started_at;
     for (const DeviceRecord& device : vm_.devices) {
       if (device.device_class == "vif" && device.created_at.seq >= model.started_at->seq &&
           !device.is_hotplugged)
@@ -415,6 +439,9 @@ class Replayer {
       if (removal && device.backend_domid == 0 && (!detach || removal->seq < detach->seq))
         detach = removal;
       if (!detach || detach->is_inferred || !vm_.is_current(device)) continue;
+      // A daemon such as libvirtd also detaches devices from a guest that continues to run.
+      if (vm_.has_shutdown_events && vm_.shut_down_at && detach->seq < vm_.shut_down_at->seq)
+        continue;
       const bool undoes_start =
           !vm_.guest_started_at && !device.is_hotplugged && detach->actor == vm_.created_at.actor;
       const bool precedes_end = last && detach->actor == vm_.removed_at.value_or(*last).actor &&
@@ -427,6 +454,7 @@ class Replayer {
 
   /// A toolstack that runs as a daemon also destroys VMs on request, long after their start.
   [[nodiscard]] bool may_have_given_up(const Stamp& teardown) const {
+    if (is_start_complete_) return false;
     return !vm_.built_at || vm_.is_created_by_command() ||
            teardown.time_us - vm_.last_setup_step().time_us < kDeviceModelTimeout + kReactionTime;
   }
@@ -454,6 +482,7 @@ class Replayer {
   std::string domain_path_;
   std::vector<std::string> removed_backends_;  ///< By the current record.
   Migration identity_migration_ = Migration::kNone;
+  bool is_start_complete_ = false;  ///< xenopsd has removed `action-request`.
   bool has_type_ = false, has_hvmloader_ = false;
 };
 
@@ -462,6 +491,15 @@ class Replayer {
 bool Lifecycle::has_crashed() const {
   return shut_down_at &&
          (shutdown_reason == "crash" || shutdown_reason == "watchdog" || is_crash_inferred);
+}
+
+bool Lifecycle::is_short_run() const {
+  if (!shut_down_at || created_at.is_inferred) return false;
+  const std::int64_t uptime_us = shut_down_at->time_us - created_at.time_us;
+  if (has_crashed()) return uptime_us < kCrashLoopUptime;
+  // The toolstack can suspend a guest without using Xenstore.
+  return uptime_us < kBootTime && !has_stopped_on_request() && shutdown_reason != "suspend" &&
+         !is_partial;
 }
 
 std::string Lifecycle::label_of(DomId domain) const {
@@ -498,6 +536,13 @@ std::optional<Stamp> Lifecycle::last_guest_step() const {
     if (last && device.connected_at && !device.is_hotplugged &&
         device.connected_at->seq > last->seq)
       last = device.connected_at;
+    if (!last || device.device_class != "vbd" || device.is_hotplugged) continue;
+    // A boot loader closes its disks when it starts the kernel.
+    for (const DeviceStep& step : device.steps) {
+      if (!step.state.was_connected && !step.state.is_detaching &&
+          step.stamp.actor.domid == domid && step.stamp.seq > last->seq)
+        last = step.stamp;
+    }
   }
   return last;
 }

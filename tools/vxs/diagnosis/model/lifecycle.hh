@@ -72,6 +72,7 @@ struct Lifecycle {
   DomId domid = 0;
   Incarnation incarnation = 0;
   std::string name;  ///< The last name; empty if the domain had none.
+  std::string first_name;
   std::string uuid;  ///< Empty if unknown.
   bool is_hvm = false;
   Toolstack toolstack = Toolstack::kXl;
@@ -85,12 +86,16 @@ struct Lifecycle {
   DeviceModel device_model;
   std::optional<Stamp> guest_started_at;  ///< The first recorded sign that the guest ran.
   std::optional<Stamp> guest_agent_at;    ///< A sign that its user space ran.
+  bool has_guest_kernel = false;  ///< The guest has announced a feature that boot loaders lack.
+  /// The previous instance was saved, and this one shows no sign of a new boot.
+  bool seems_restored = false;
 
   // Migration.
   bool awaits_migration = false;  ///< Paused until it takes over from the source.
   std::optional<Stamp> migrated_in_at, migrated_out_at;
 
   // The end.
+  NodePermissions shutdown_permissions;  ///< Of `control/shutdown`.
   std::vector<ControlRequest> requests;  ///< The newest ones, oldest first.
   std::optional<Stamp> shut_down_at;     ///< Reset when the domain is resumed.
   std::string shutdown_reason;           ///< For example "crash" or "poweroff".
@@ -111,11 +116,20 @@ struct Lifecycle {
 
   // Copied from InstanceHistory.
   std::map<DomId, std::string> domain_labels;
-  std::vector<EarlierRun> earlier_crashes;
+  std::optional<EarlierRun> previous_run;
+  std::vector<EarlierRun> short_runs;
   std::int64_t until_us = 0;
   bool has_times = true, has_shutdown_events = true, is_partial = false, has_expired_start = false;
+  bool is_filtered = false;
+  std::string scope;
 
   [[nodiscard]] bool has_crashed() const;
+  /// Whether the guest stopped while a request in `control/shutdown` was open.
+  [[nodiscard]] bool has_stopped_on_request() const {
+    return !requests.empty() && requests.back().shut_down_at && !requests.back().resumed_at;
+  }
+  /// Whether the guest crashed, or stopped without a request, soon after its start.
+  [[nodiscard]] bool is_short_run() const;
   /// Whether the toolstack is known to be a command that only creates this VM.
   [[nodiscard]] bool is_created_by_command() const {
     return created_at.actor.name.starts_with("xl[");

@@ -40,8 +40,9 @@ NodeRole parse_endpoint(NodeRole role, Kind side, std::string_view rest) noexcep
 NodeRole classify_frontend(const NodeRole& parent, std::string_view rest) noexcept {
   const NodeRole role = parse_endpoint(parent, Kind::kFrontend, rest);
   // `device/suspend` holds an event channel and is not a device.
-  const bool is_relevant = role.device_class != "suspend" &&
-                           is_one_of(role.key, {"", "state", "backend", "device-type"});
+  const bool is_relevant =
+      role.device_class != "suspend" &&
+      is_one_of(role.key, {"", "state", "backend", "device-type", "disconnect"});
   return is_relevant ? role : NodeRole{};
 }
 
@@ -86,8 +87,8 @@ NodeRole classify_below_domain(const NodeRole& role, std::string_view key) noexc
   if (first == "device-model") return classify_device_model(role, rest);
   if (key == "control" || key == "image") return with_kind(role, Kind::kAncestor);
   const bool is_relevant =
-      is_one_of(key, {"", "name", "vm", "domid", "domain-type", "hvmloader", "console",
-                      "console/tty", "console/ring-ref", "control/shutdown",
+      is_one_of(key, {"", "name", "vm", "domid", "domain-type", "action-request", "hvmloader",
+                      "console", "console/tty", "console/ring-ref", "control/shutdown",
                       "control/feature-poweroff", "image/device-model-domid"});
   return is_relevant ? with_kind(role, Kind::kDomain, key) : NodeRole{};
 }

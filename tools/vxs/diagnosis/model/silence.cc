@@ -10,6 +10,16 @@
 #include "tools/vxs/output/display.hh"
 
 namespace vxs::diagnosis {
+namespace {
+
+constexpr const char* kLibvirtLog = "/var/log/libvirt/libxl/libxl-driver.log";
+
+/// xl and libvirt write the same nodes, so only the creator's name distinguishes them.
+std::string or_libvirt_log(const Lifecycle& vm, const std::string& xl_log) {
+  return vm.is_created_by_command() ? xl_log : xl_log + " or, with libvirt, " + kLibvirtLog;
+}
+
+}  // namespace
 
 const Gap* gap_between(const Lifecycle& vm, const Stamp& since, const Cutoff& cutoff) {
   for (const Gap& gap : vm.gaps | std::views::reverse) {
@@ -122,21 +132,34 @@ std::string toolstack_name(const Lifecycle& vm) {
   return author_or(vm.created_at, "the toolstack");
 }
 
-std::string toolstack_log(const Lifecycle& vm) {
+std::string monitor_log(const Lifecycle& vm) {
+  const std::string name = vm.name.empty() ? "NAME" : vm.name;
   switch (vm.toolstack) {
     case Lifecycle::Toolstack::kLibvirt:
-      return "/var/log/libvirt/libxl/libxl-driver.log";
+      // libvirt opens the VM's own log only after a successful start.
+      return kLibvirtLog + (vm.guest_started_at ? " and " + name + ".log next to it" : "");
     case Lifecycle::Toolstack::kXenopsd:
       return "/var/log/xensource.log";
     case Lifecycle::Toolstack::kXl:
       break;
   }
-  return fmt::format("xl's output (repeat the command with 'xl -vvv') or /var/log/xen/xl-{}.log",
-                     vm.name.empty() ? "NAME" : vm.name);
+  return or_libvirt_log(vm, fmt::format("/var/log/xen/xl-{}.log", name));
+}
+
+std::string toolstack_log(const Lifecycle& vm) {
+  // Only xl's background process writes a log, and a failed `xl create` does not start one.
+  if (vm.toolstack != Lifecycle::Toolstack::kXl) return monitor_log(vm);
+  const std::string output = "xl's output (repeat the command with 'xl -vvv')";
+  const bool may_be_restart =
+      vm.previous_run && !vm.previous_run->shutdown_reason.empty() && !vm.guest_started_at &&
+      vm.created_at.time_us - vm.previous_run->stopped_at.time_us < kTeardownTime;
+  if (may_be_restart) return output + " or, after an automatic restart, " + monitor_log(vm);
+  return or_libvirt_log(vm, output);
 }
 
 std::string device_model_log(const Lifecycle& vm) {
   if (vm.toolstack == Lifecycle::Toolstack::kXenopsd) return "/var/log/daemon.log";
+  if (vm.domid == 0) return "the system log of xen-qemu-dom0-disk-backend.service";
   if (vm.device_model.domid != 0)
     return "the console log of stub domain " + vm.label_of(vm.device_model.domid);
   return fmt::format("/var/log/xen/qemu-dm-{}.log", vm.name.empty() ? "NAME" : vm.name);

@@ -46,6 +46,8 @@ struct Silence {
 [[nodiscard]] std::string toolstack_name(const Lifecycle& vm);
 /// Returns the place in which the toolstack explains its failures, to follow "Read".
 [[nodiscard]] std::string toolstack_log(const Lifecycle& vm);
+/// Like toolstack_log(), for the process that waits for the domain to stop.
+[[nodiscard]] std::string monitor_log(const Lifecycle& vm);
 /// Returns the place in which QEMU reports its errors, to follow "Read".
 [[nodiscard]] std::string device_model_log(const Lifecycle& vm);
 /// Returns "crashed", "shut down" or "was destroyed".

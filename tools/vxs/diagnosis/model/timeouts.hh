@@ -43,6 +43,8 @@ inline constexpr std::int64_t kAcknowledgeTime = 30 * kSecond;
 inline constexpr std::int64_t kShutdownTime = 5 * kMinute;
 /// For the toolstack to remove all devices and nodes of a domain.
 inline constexpr std::int64_t kTeardownTime = 90 * kSecond;
+/// A crash is part of a loop if the VM had run for less than this.
+inline constexpr std::int64_t kCrashLoopUptime = 10 * kMinute;
 /// How long an operation that failed and was undone still determines the verdict.
 inline constexpr std::int64_t kRecentTime = 60 * kMinute;
 

@@ -14,8 +14,8 @@ namespace {
 
 using tools::format_elapsed;
 
-/// The number of earlier crashes after which a VM is in a crash loop.
-constexpr std::size_t kCrashLoopLength = 2;
+/// The number of short runs that make a loop.
+constexpr std::size_t kLoopLength = 3;
 
 constexpr const char* kConsoleLog =
     "the guest's console log (xenconsoled --log=guest writes it to /var/log/xen/console) and 'xl "
@@ -51,7 +51,7 @@ class VmRules {
     const std::optional<Wait> start = start_wait();
     result.wait = is_open() && start ? start : stop_wait();
     result.start_finding = with_headline(start_finding(start), "starting", "failed to start");
-    if (!result.start_finding) result.start_finding = early_shutdown();
+    if (!result.start_finding && !is_in_loop()) result.start_finding = early_shutdown();
     if (result.start_finding) result.start_finding->evidence = evidence();
     for (auto finding :
          {result.start_finding, crash(), stub_domain_lost(), request_finding(), not_destroyed(),
@@ -102,7 +102,7 @@ class VmRules {
 
   /// libxl adds the console directly after the disks. A dom0less guest has neither.
   [[nodiscard]] bool lacks_console() const {
-    return !vm_.console_added_at && !vm_.is_partial && !vm_.devices.empty() &&
+    return !vm_.console_added_at && !vm_.devices.empty() &&
            std::ranges::all_of(vm_.devices, [](const DeviceRecord& device) {
              return device.device_class == "vbd" && !device.is_hotplugged;
            });
@@ -110,7 +110,7 @@ class VmRules {
 
   /// Returns the stage in which the start was at the cutoff, unless it was waiting for a device.
   [[nodiscard]] std::optional<Wait> start_wait() const {
-    const bool is_unobserved = vm_.is_partial && vm_.name.empty();
+    const bool is_unobserved = vm_.is_partial && !vm_.awaits_migration;
     if (vm_.guest_started_at || cutoff_.kind == Cutoff::Kind::kGuestStopped || is_unobserved)
       return std::nullopt;
     const Stamp last = vm_.last_setup_step();
@@ -139,7 +139,7 @@ class VmRules {
     if (wait && wait->phase == Phase::kMigration) return incoming_migration(*wait);
     if (auto finding = expired_start()) return finding;
     if (is_aborted()) {
-      if (gap_between(vm_, vm_.created_at, cutoff_) != nullptr)
+      if (vm_.is_partial || gap_between(vm_, vm_.created_at, cutoff_) != nullptr)
         return incomplete_finding(
             cutoff_.at, toolstack_ + " destroyed it, but the history of its start has a gap");
       if (auto finding = abort_finding(wait)) return finding;
@@ -215,6 +215,11 @@ class VmRules {
           "memory",
           fmt::format("/var/log/xen/bootloader.{}.log and {}", vm_.domid, toolstack_log(vm_)));
     }
+    if (!vm_.built_at && vm_.seems_restored) {
+      return aborted(Cause::kToolstackAborted, "before it had restored or built the domain",
+                     "a damaged saved image, a missing disk or kernel, and too little memory",
+                     toolstack_log(vm_));
+    }
     if (!vm_.built_at) {
       return aborted(
           Cause::kToolstackAborted,
@@ -231,7 +236,10 @@ class VmRules {
                       format_elapsed(delay_us)),
           "Check that xenconsoled is running");
     }
-    if (delay_us > kTimeoutTolerance && !vm_.is_created_by_command()) {
+    // A daemon can be told to destroy a VM at any time, so a short delay alone proves nothing.
+    const bool lacks_device_model = needs_device_model() && !vm_.device_model.started_at;
+    const bool is_complete = vm_.console_added_at && !lacks_device_model;
+    if ((is_complete || delay_us > kTimeoutTolerance) && !vm_.is_created_by_command()) {
       Finding finding = incomplete_finding(
           cutoff_.at, fmt::format("{} destroyed it {} after the last step of its start, either on "
                                   "request or because a step failed that Xenstore does not show",
@@ -248,7 +256,7 @@ class VmRules {
                      "IRQ or memory range that cannot be assigned",
                      toolstack_log(vm_));
     }
-    if (needs_device_model() && !vm_.device_model.started_at) {
+    if (lacks_device_model) {
       return aborted(Cause::kDeviceModelFailed, "before it had started the device model",
                      "that QEMU is not installed or not executable, and an invalid option for it",
                      toolstack_log(vm_));
@@ -312,8 +320,7 @@ class VmRules {
   }
 
   [[nodiscard]] std::optional<Finding> crash() const {
-    const std::size_t earlier = vm_.earlier_crashes.size();
-    if (earlier >= kCrashLoopLength && (vm_.has_crashed() || is_too_young())) return crash_loop();
+    if (is_in_loop()) return loop();
     if (!vm_.has_crashed()) return std::nullopt;
     const std::optional<Stamp> last = vm_.last_guest_step();
     const bool is_early = !last || cutoff_.at.time_us - last->time_us < kDriverLoadTime;
@@ -321,7 +328,9 @@ class VmRules {
       return device.device_class == "vbd" && device.connected_at;
     });
     std::string hint = fmt::format("Read {}", kConsoleLog);
-    if (is_early) {
+    if (is_early && (vm_.seems_restored || vm_.migrated_in_at)) {
+      hint += ". A crash at this stage often means that the guest could not resume";
+    } else if (is_early) {
       hint += has_disk
                   ? ". A crash at this stage often means that the root file system was not found"
                   : ". A crash at this stage often means too little memory, or a kernel or "
@@ -338,31 +347,48 @@ class VmRules {
     return finding;
   }
 
-  /// Whether the instance has not yet outlived those that crashed before it.
-  [[nodiscard]] bool is_too_young() const {
-    std::int64_t longest_us = 0;
-    for (const EarlierRun& run : vm_.earlier_crashes)
-      longest_us = std::max(longest_us, run.crashed_at.time_us - run.start_us);
-    return cutoff_.at.time_us - vm_.created_at.time_us < longest_us + kReactionTime;
+  [[nodiscard]] bool is_in_loop() const {
+    const std::vector<EarlierRun>& runs = vm_.short_runs;
+    if (runs.size() + 1 < kLoopLength) return false;
+    // An installer may reboot twice, and then power off or keep running.
+    if (vm_.shut_down_at)
+      return vm_.has_crashed() || (vm_.is_short_run() && count_runs(vm_.shutdown_reason) != 0);
+    if (runs.size() < kLoopLength && count_runs("crash") != runs.size()) return false;
+    // The loop is over once an instance has outlived the earlier ones.
+    return std::ranges::any_of(runs, [&](const EarlierRun& run) {
+      return cutoff_.at.time_us - vm_.created_at.time_us <
+             run.stopped_at.time_us - run.start_us + kReactionTime;
+    });
   }
 
-  [[nodiscard]] Finding crash_loop() const {
-    const EarlierRun& first = vm_.earlier_crashes.back();
-    const Stamp& last =
-        vm_.has_crashed() ? *vm_.shut_down_at : vm_.earlier_crashes.front().crashed_at;
+  [[nodiscard]] std::size_t count_runs(std::string_view reason) const {
+    return static_cast<std::size_t>(
+        std::ranges::count(vm_.short_runs, reason, &EarlierRun::shutdown_reason));
+  }
+
+  [[nodiscard]] Finding loop() const {
+    const std::vector<EarlierRun>& runs = vm_.short_runs;
+    const Stamp last = vm_.shut_down_at.value_or(runs.front().stopped_at);
+    const bool is_crash = count_runs("crash") == runs.size();
+    const bool is_reboot = count_runs("reboot") == runs.size() && !vm_.has_crashed();
+    const std::string_view verb = is_reboot ? "rebooted by itself" : "stopped by itself";
+    const std::string& reason = runs.front().shutdown_reason;
     Finding finding = error_finding(
         Cause::kCrashLoop, last,
-        fmt::format("the guest crashed {} times in a row within {}, starting as dom{}, and was "
-                    "restarted each time",
-                    vm_.earlier_crashes.size() + (vm_.has_crashed() ? 1 : 0),
-                    format_elapsed(last.time_us - first.start_us), first.domid),
-        fmt::format("Set on_crash=\"preserve\" to stop the loop, and read {}", kConsoleLog));
-    finding.headline =
-        vm_.ended_at && !vm_.has_crashed() ? "was in a crash loop" : "is in a crash loop";
+        fmt::format(
+            "the guest {} {} times in a row within {}, {} dom{}, and was restarted each time",
+            is_crash ? "crashed" : verb, runs.size() + (vm_.shut_down_at ? 1 : 0),
+            format_elapsed(last.time_us - runs.back().start_us),
+            runs.size() == kMaxShortRuns ? "counting only from" : "starting as", runs.back().domid),
+        fmt::format("Disable the restarts (with xl, on_{}=\"preserve\"), and read {}{}",
+                    reason == "crash" || reason == "poweroff" ? reason : "reboot", kConsoleLog,
+                    is_reboot && vm_.is_hvm ? ". Xen reports a triple fault as a reboot" : ""));
+    std::string_view prefix = vm_.ended_at && !vm_.shut_down_at ? "was" : "is";
     if (is_open() && has_device(Outcome::kConnected)) {
       finding.verdict = Verdict::kUnknown;
-      finding.headline = "is running, but may still be in a crash loop";
+      prefix = "is running, but may still be";
     }
+    finding.headline = fmt::format("{} in a {} loop", prefix, is_crash ? "crash" : "restart");
     return finding;
   }
 
@@ -433,7 +459,7 @@ class VmRules {
         {Cause::kToolstackExited, is_suspended ? kRecentTime : kTeardownTime,
          "the domain still exists. The toolstack exited or hung, unless it was told to preserve "
          "the domain",
-         "Read " + toolstack_log(vm_) + ", and run 'xl destroy' if the domain is not needed",
+         "Read " + monitor_log(vm_) + ", and destroy the domain if it is not needed",
          Verdict::kUnknown});
     if (!finding) return std::nullopt;
     const bool is_waiting = finding->verdict == Verdict::kInProgress;
@@ -461,7 +487,7 @@ class VmRules {
     Finding finding = incomplete_finding(
         cutoff_.at, is_expired(vm_, cutoff_.at) ? "the history of its end has expired"
                                                 : "it disappeared during a gap in the history");
-    finding.hint = "Read " + toolstack_log(vm_);
+    finding.hint = "Read " + monitor_log(vm_);
     return finding;
   }
 
@@ -474,7 +500,7 @@ class VmRules {
       return std::nullopt;
     Finding finding =
         incomplete_finding(cutoff_.at, "all of its history except its end has expired");
-    finding.hint = "Read " + toolstack_log(vm_);
+    finding.hint = "Read " + monitor_log(vm_);
     return finding;
   }
 
@@ -518,7 +544,7 @@ std::optional<Finding> judge_request(const Lifecycle& vm, const ControlRequest& 
                        fmt::format("the guest did not acknowledge the {} request from {} for {}",
                                    request.command, requester, waited),
                        "Check that the guest is not paused or hung, and that it has PV drivers. "
-                       "For an HVM guest without them, use 'xl shutdown -F'"});
+                       "An HVM guest without them needs an ACPI event (with xl, 'shutdown -F')"});
   }
   if (is_suspend) return with_headline(std::move(finding), "suspending", "failed to suspend");
   if (request.command == "reboot")

@@ -109,6 +109,7 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
         title=${finding.message} />`)}
     </details>`}
     ${instance.notes.map(({ message }) => html`<p class="note">Note: ${message}</p>`)}
+    ${instance.scope && html`<p class="muted">Scope: ${instance.scope}</p>`}
     ${operations.map((operation, i) => html`<${Waterfall} key=${i} operation=${operation} findings=${findings} isOpen=${isRelevant(operation, i)} />`)}
     ${dependents.length > 0 && html`<h3>VMs with a backend in this domain</h3>
       <p class="links dependents">${dependents.map((item) => html`<span>
