@@ -6,3 +6,7 @@ vxs_add_test(recordings
 vxs_add_test(recordings_boundary
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/boundary_test.py
   RUNS vxs)
+
+vxs_add_test(recordings_excerpts
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/excerpt_test.py
+  RUNS vxs)

@@ -13,7 +13,8 @@ from why_test import RECORDINGS, VXS, read_marks, revision
 
 STRIDE = int(os.environ.get("VXS_STRIDE", "10"))
 # The evidence for these marks leaves no trace in the tree: earlier crashes, a request that was
-# cleared again, and a refusal. Once it has expired, vxs reports the remaining state, with a note.
+# cleared again, and a refusal. Once it has expired, the tree is that of a VM that works, so vxs
+# reports the remaining state and its scope. Until then, these marks are not exempt.
 TRACELESS = {
     "crash-loop.looping": "in_progress",
     "shutdown-ignored.waiting": "healthy",
@@ -93,24 +94,26 @@ class BoundaryTest(unittest.TestCase):
                 shallow.unlink(missing_ok=True)
                 query = ("why", vm, "--at", revision(time))
                 [truth] = self.vxs(*query)
-                own = {entry["seq"] for entry in self.vxs(
+                own = {entry["seq"]: entry["time"] for entry in self.vxs(
                     "log", "--vm", f"dom{truth['domid']}", "--since", truth["start_time"], "--until", revision(time))}
                 for commit, seq in [each for each in commits if each[1] in own][number % STRIDE::STRIDE]:
                     shallow.write_text(commit + "\n")
                     with self.subTest(label, boundary=seq):
-                        self.check_diagnosis(label, truth, self.vxs(*query))
+                        is_traceless = label in TRACELESS and own[seq] >= truth["findings"][0]["start_time"]
+                        self.check_diagnosis(is_traceless and TRACELESS[label], truth, self.vxs(*query))
 
-    def check_diagnosis(self, label, truth, objects):
+    def check_diagnosis(self, traceless_verdict, truth, objects):
         if not objects:
             self.assertFalse(truth["exists"])
             return
         [found] = objects
         self.assertTrue(any("expired" in note["message"] for note in found["notes"]))
         self.assertIsNone(found["start_time"])
+        self.assertIn("no earlier request, refusal or crash", found["scope"])
         if found["verdict"] == "unknown":
             # A VM that works must not become a problem merely by outliving the history.
             self.assertFalse(truth["verdict"] == "healthy" and truth["exists"], found["summary"])
-        elif found["verdict"] != TRACELESS.get(label):
+        elif found["verdict"] != traceless_verdict:
             self.assertEqual(found["verdict"], truth["verdict"], found["summary"])
             if cause := found["cause"]:
                 real = [(finding["kind"], finding["device"]) for finding in truth["findings"]]

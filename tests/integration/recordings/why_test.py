@@ -33,6 +33,7 @@ def read_marks(path):
 
 
 TRUTH = read_table(RECORDINGS / "expected.tsv")
+REASONS = read_table(RECORDINGS / "reasons.tsv")
 CAUSES = read_table(HERE / "causes.tsv")
 DEFINITIONS = json.loads((ROOT / "tools/schema/vxs.schema.json").read_text())["$defs"]
 VALIDATOR = jsonschema.Draft202012Validator({"$defs": DEFINITIONS, "$ref": "#/$defs/diagnosis"})
@@ -53,6 +54,11 @@ def mismatches(label, diagnosis):
     }
     if cause:
         checks[f"mentions '{cause['phrase']}'"] = cause["phrase"] in f"{diagnosis['summary']} {found.get('hint')}"
+    if label in REASONS:
+        place, hint = REASONS[label]["place"], found.get("hint") or ""
+        checks[f"the advice names {place}"] = place in hint
+        if place == "xl's output":
+            checks["the advice names none of Xen's logs"] = "/var/log/xen/" not in hint
     if truth["in_xenstore"] == "yes" and truth["device"] != "-":
         devices = truth["device"].split(",")
         blamed = [finding["device"] for finding in diagnosis["findings"]]
@@ -111,6 +117,7 @@ class RecordingsTest(unittest.TestCase):
         self.assertEqual(recorded, set(TRUTH))
         self.assertLessEqual({label for label, row in TRUTH.items() if row["verdict"] == "failed"}, set(CAUSES))
         self.assertLessEqual(set(CAUSES), set(TRUTH))
+        self.assertLessEqual(set(REASONS), set(CAUSES))
 
     def test_histories(self):
         for name, label, vm, time in self.marks_of("vxenstored/*.fast-export.xz"):
@@ -120,6 +127,10 @@ class RecordingsTest(unittest.TestCase):
                 overview = self.vxs("--json", "why", "--at", revision(time)).stdout.splitlines()
                 listed = [json.loads(line)["domid"] for line in overview]
                 self.assertEqual(diagnosis["domid"] in listed, diagnosis["verdict"] != "healthy")
+
+    def test_detach_by_a_daemon_is_not_part_of_a_later_shutdown(self):
+        self.load(RECORDINGS / "vxenstored/libvirt.fast-export.xz")
+        self.assertIn("vif1: connected, then detached", self.why("vm100")["text"])
 
     def test_logs_give_the_same_causes(self):
         for name, label, vm, time in self.marks_of("*/*.log.xz"):

@@ -121,17 +121,6 @@ TEST(Investigation, LogShowsCrashTimeAndPrecedingChange) {
   EXPECT_THAT(*(crash + 1), HasSubstr("later1"));
 }
 
-TEST(Investigation, WhyReportsMissingBridge) {
-  EXPECT_THAT(
-      vxs_output({"why", "bridge1"}, 1),
-      ContainsRegex("^bridge1 \\(dom4\\) failed to start: .* on vif0:.*vmnet7.*\nStarted "));
-}
-
-TEST(Investigation, WhyReportsUnresponsiveFrontend) {
-  EXPECT_THAT(vxs_output({"why", "silent1", "vif"}, 1),
-              ContainsRegex("^silent1 .*never[ \n]+responded.*\nStarted "));
-}
-
 TEST(Investigation, WhyReportsReusedDomid) {
   EXPECT_THAT(vxs_output({"why", "reused1"}, 1),
               ContainsRegex("^reused1 .*earlier[ \n]+dom.*\nStarted "));

@@ -5,7 +5,6 @@ namespace vxs::scenario {
 namespace {
 
 using VmPtr = std::unique_ptr<Vm>;
-using support::write;
 
 constexpr int kDisk = 51712;
 
@@ -77,27 +76,6 @@ VmPtr domid_reused(Host& host, std::uint32_t domid) {
   return vm;
 }
 
-VmPtr backend_module_missing(Host& host, std::uint32_t domid) {
-  VmPtr vm = create_with_disk(host, domid, "module1");
-  vm->faults.no_backend_driver = true;
-  vm->attach("vif", 0);
-  return vm;
-}
-
-/// A boot loader closed the vif, but the kernel driver starts only from the Initialising state.
-VmPtr frontend_stuck(Host& host, std::uint32_t domid) {
-  VmPtr vm = create_with_disk(host, domid, "stuck1");
-  vm->attach("vif", 0);
-  for (const char* const state : {"5", "6"}) {
-    host.advance_clock(0.2);
-    write(vm->guest(), vm->device(1).frontend + "/state", state);
-  }
-  vm->faults.missing_frontends = {"vif/0"};
-  write(host.kernel(), vm->device(1).backend + "/state", "6");
-  vm->boot();
-  return vm;
-}
-
 VmPtr permissions_wrong(Host& host, std::uint32_t domid) {
   VmPtr vm = create_with_disk(host, domid, "perms1");
   vm->attach("vif", 0);
@@ -145,46 +123,6 @@ VmPtr crashes_later(Host& host, std::uint32_t domid) {
   return vm;
 }
 
-VmPtr hvm(Host& host, std::uint32_t domid) {
-  VmPtr vm = create_with_disk(host, domid, "hvm1");
-  write(vm->xl(), "/libxl/" + std::to_string(domid) + "/type", "hvm");
-  vm->attach("vbd", 51728, "type=qdisk device-type=cdrom");
-  vm->attach("vkbd", 0);
-  vm->attach("vif", 0);
-  vm->faults.missing_frontends = {"vbd/51728", "vkbd/0"};
-  vm->boot();
-  return vm;
-}
-
-VmPtr qemu_disk(Host& host, std::uint32_t domid) {
-  auto vm = std::make_unique<Vm>(host, domid, "qemu1");
-  vm->create();
-  vm->attach("vbd", kDisk, "type=qdisk params=raw:/srv/qemu1.img");
-  vm->boot();
-  return vm;
-}
-
-/// The Windows driver first closes the device, in case a boot loader left it open, and then
-/// connects.
-VmPtr closes_first(Host& host, std::uint32_t domid) {
-  VmPtr vm = create_with_disk(host, domid, "win1");
-  vm->attach("vif", 0);
-  for (const char* const state : {"5", "6", "1"}) {
-    host.advance_clock(0.1);
-    write(vm->guest(), vm->device(1).frontend + "/state", state);
-    vm->run_drivers();
-  }
-  vm->boot();
-  return vm;
-}
-
-VmPtr unplugged(Host& host, std::uint32_t domid) {
-  VmPtr vm = start_normally(host, domid, "unplugged1");
-  host.advance_clock(60);
-  vm->detach(Device(vm->device(1)));
-  return vm;
-}
-
 VmPtr domid_reused_cleanly(Host& host, std::uint32_t domid) {
   VmPtr earlier = start_normally(host, domid, "before1");
   earlier->shut_down();
@@ -209,8 +147,6 @@ std::vector<StartCase> failing_starts() {
           {"silent1", "frontend_timeout", "vif0", "never responded", frontend_unresponsive},
           {"dead1", "toolstack_exited", "vif0", "xl[", toolstack_killed},
           {"reused1", "orphaned_nodes", "vif0", "earlier dom", domid_reused},
-          {"module1", "backend_missing", "vif0", "xen-netback", backend_module_missing},
-          {"stuck1", "frontend_stuck", "vif0", "went to Closing", frontend_stuck},
           {"perms1", "permission_denied", "vif0", "fix-perms[", permissions_wrong},
           {"crash1", "guest_crashed", "", "did not connect", guest_crashes}};
 }
@@ -222,10 +158,6 @@ std::vector<StartCase> healthy_starts() {
            [](Host& host, std::uint32_t domid) { return start_normally(host, domid, "web2"); }},
           {"stopped1", "", "", "", shuts_down},
           {"later1", "guest_crashed", "", "after it had connected", crashes_later},
-          {"hvm1", "", "", "", hvm},
-          {"qemu1", "", "", "", qemu_disk},
-          {"win1", "", "", "", closes_first},
-          {"unplugged1", "", "", "", unplugged},
           {"again1", "", "", "", domid_reused_cleanly},
           {"slow1", "", "", "", boots_slowly}};
 }

@@ -1,4 +1,4 @@
-// The VM starts in the scenario: ten that fail, each for a different reason, and ten that succeed.
+// The VM starts in the scenario: some fail, each for a different reason, and the others succeed.
 #pragma once
 
 #include <functional>

@@ -88,15 +88,9 @@ void Vm::introduce() {
 
 Device& Vm::write_device_nodes(const std::string& kind, int id, const std::string& extra_keys) {
   const std::string device_id = std::to_string(id);
-  const bool has_qemu_backend = extra_keys.find("type=qdisk") != std::string::npos;
-  Device device{kind,
-                device_id,
-                domain_path() + "/device/" + kind + '/' + device_id,
-                "/local/domain/0/backend/" + (has_qemu_backend ? "qdisk" : kind) + '/' +
-                    domid_string_ + '/' + device_id,
-                kind == "vif" ? "vif-bridge" : "block",
-                has_qemu_backend};
-  if (kind != "vif" && (kind != "vbd" || has_qemu_backend)) device.script.clear();
+  Device device{kind, device_id, domain_path() + "/device/" + kind + '/' + device_id,
+                "/local/domain/0/backend/" + kind + '/' + domid_string_ + '/' + device_id,
+                kind == "vif" ? "vif-bridge" : "block"};
   const std::uint32_t tx = support::begin(xl());
   const std::string libxl_path = "/libxl/" + domid_string_ + "/device/" + kind + '/' + device_id;
   write_keys(xl(), tx, libxl_path, {{"frontend", device.frontend}, {"backend", device.backend}});
@@ -110,9 +104,7 @@ Device& Vm::write_device_nodes(const std::string& kind, int id, const std::strin
               {"frontend-id", domid_string_},
               {"online", "1"},
               {"state", "1"}});
-  if (!device.script.empty()) {
-    write_keys(xl(), tx, device.backend, {{"script", "/etc/xen/scripts/" + device.script}});
-  }
+  write_keys(xl(), tx, device.backend, {{"script", "/etc/xen/scripts/" + device.script}});
   // With "!" in the mode, the block script skips its check for other users of the disk.
   if (kind == "vbd")
     write_keys(xl(), tx, device.backend, {{"params", "/dev/loop0"}, {"mode", "w!"}});
@@ -133,7 +125,6 @@ bool Vm::attach(const std::string& kind, int id, const std::string& extra_keys) 
     destroy();
     return false;
   }
-  if (device.script.empty()) return true;
   if (faults.script_hangs) host_.advance_clock(kHotplugTimeout);
   if (faults.script_hangs || !run_script(host_, device, use_real_scripts)) {
     host_.advance_clock(0.02);

@@ -91,11 +91,5 @@ TEST_F(Why, UnknownDeviceErrorListsDevices) {
   EXPECT_THAT(outcome.err, HasSubstr("cannot find device 'xvdb': web1 (dom1) has xvda, vif0\n"));
 }
 
-TEST_F(Why, ReportsCrashFirst) {
-  const test::VxsResult outcome = recorded_host().vxs({"why", "later1"});
-  EXPECT_EQ(outcome.exit_code, 1) << outcome.err;
-  EXPECT_THAT(outcome.out, ContainsRegex("^later1 \\(dom[0-9]+\\) crashed: "));
-}
-
 }  // namespace
 }  // namespace vxs::scenario

@@ -20,8 +20,7 @@ bool step_backend(FrameClient& kernel, const Device& device) {
     const bool has_disk =
         read(kernel, device.backend + "/physical-device").find(':') != std::string::npos;
     const bool hotplug_done = read(kernel, device.backend + "/hotplug-status") == "connected";
-    const bool is_ready =
-        device.has_qemu_backend || (device.kind == "vbd" ? has_disk : hotplug_done);
+    const bool is_ready = device.kind == "vbd" ? has_disk : hotplug_done;
     return is_ready && switch_state("4");
   }
   if (peer_state == "5" && current_state != "5" && current_state != "6") return switch_state("5");

@@ -13,7 +13,6 @@ struct Device {
   std::string kind, id;           ///< For example "vif" and "0".
   std::string frontend, backend;  ///< For example "/local/domain/5/device/vif/0".
   std::string script;             ///< Hotplug script, such as "vif-bridge". Empty if there is none.
-  bool has_qemu_backend = false;  ///< QEMU provides the backend, which does not wait for a script.
 };
 
 /// Runs one step of xen-netback, xen-blkback or QEMU. Returns true if the state changed.

@@ -245,6 +245,7 @@ testTask('the change panel has a commit ID, neighbours and a command', '#/log?by
   const { seq, commit } = await newestChange('--by=netadmin');
   await input.open(page.locator('.change').first());
   await waitForText('aside .commit', commit.slice(0, 12));
+  await page.locator('aside .command code[title*="--repository"]').waitFor(); // Arrives with the status.
   await input.open(page.locator('aside').getByLabel('Copy as vxs command'));
   await waitForText('aside .command', 'Copied');
   assert.equal(await page.evaluate(() => navigator.clipboard.readText()), `vxs --repository=${process.env.VXS_WEB_REPOSITORY} show ${seq}`);
@@ -446,8 +447,8 @@ test('the tree scrolls to a linked node even if responses are slow', async () =>
       return new Response(response.body.pipeThrough(new TransformStream({ start: pause, flush: pause })), response);
     };
   });
-  await shortPage.goto(`${server.origin}/#/tree?path=/local/domain/19/name`);
-  await shortPage.locator('.node a[href$="19%2Fdomid"]').waitFor(); // Arrives after `name` but is shown above it.
+  await shortPage.goto(`${server.origin}/#/tree?path=/local/domain/11/name`);
+  await shortPage.locator('.node a[href$="11%2Fdomid"]').waitFor(); // Arrives after `name` but is shown above it.
   await shortPage.waitForFunction(() => document.querySelector('.node.open')?.getBoundingClientRect().top < innerHeight);
   await shortPage.context().close();
 });

@@ -18,7 +18,7 @@ using testing::HasSubstr;
 using testing::Not;
 using testing::StartsWith;
 
-constexpr std::uint8_t kCrash = 3;  // SHUTDOWN_crash
+constexpr std::uint8_t kPoweroff = 0, kReboot = 1, kSuspend = 2, kCrash = 3;  // SHUTDOWN_*
 
 class VxsDiagnosisTest : public HistoryFixture {
  protected:
@@ -55,6 +55,10 @@ class VxsDiagnosisTest : public HistoryFixture {
     scenario.remove("/vm/" + uuid(domid));
     scenario.remove(home(domid));
     scenario.state(store::DomainRemoved{domid});
+  }
+  void stop(DomId domid, std::uint8_t reason) {
+    scenario.state(store::DomainShutdown{domid, true, reason});
+    destroy(domid);
   }
   void wait(std::int64_t seconds) {
     const std::int64_t step_us = std::exchange(scenario.time_step_us, seconds * 1'000'000);
@@ -171,6 +175,102 @@ TEST_F(VxsDiagnosisTest, OverviewListsRecentFailuresAndCurrentWaits) {
   EXPECT_THAT(vxs({"why", "booting"}), StartsWith("4 "));
 }
 
+TEST_F(VxsDiagnosisTest, ShortRunsAreALoopWhateverTheShutdownReason) {
+  for (DomId domid = 1; domid <= 3; ++domid) {
+    start(domid, "web");
+    EXPECT_THAT(vxs({"why", "web"}), StartsWith("0 "));
+    stop(domid, kReboot);
+  }
+  EXPECT_THAT(
+      vxs({"why", "web"}),
+      StartsWith("1 web (dom3) is in a restart loop: the guest rebooted by itself 3 times"));
+  for (DomId domid = 4; domid < 16; ++domid) {
+    start(domid, "web");
+    stop(domid, kPoweroff);
+  }
+  EXPECT_THAT(vxs({"why"}),
+              AllOf(StartsWith("1 1 failed among 15 VMs"), HasSubstr("counting only from dom5")));
+  start(16, "web");
+  EXPECT_THAT(vxs({"why", "web"}), StartsWith("5 "));
+  wait(60);
+  EXPECT_THAT(vxs({"why", "web"}), StartsWith("0 "));
+}
+
+TEST_F(VxsDiagnosisTest, RequestedRebootsAreNotALoop) {
+  for (DomId domid = 1; domid <= 4; ++domid) {
+    start(domid, "web");
+    scenario.write(home(domid) + "/control/shutdown", "reboot");
+    scenario.write(home(domid) + "/control/shutdown", "", domid);
+    stop(domid, kReboot);
+  }
+  EXPECT_THAT(vxs({"why"}), StartsWith("0 "));
+  EXPECT_THAT(vxs({"why", "web"}),
+              AllOf(HasSubstr("previous instance, dom3,"), HasSubstr("rebooted on request")));
+}
+
+TEST_F(VxsDiagnosisTest, StartAfterSaveIsARestoreUnlessTheGuestBoots) {
+  for (DomId domid = 1; domid <= 4; ++domid) {
+    start(domid, "web");
+    stop(domid, kSuspend);
+  }
+  EXPECT_THAT(vxs({"why"}), StartsWith("0 "));
+  wait(86'400);
+  start(5, "web");
+  EXPECT_THAT(vxs({"why", "web"}), StartsWith("0 web (dom5) is running (probably restored)"));
+  scenario.write(home(5) + "/control/feature-poweroff", "1", 5);
+  EXPECT_THAT(vxs({"why", "web"}), AllOf(HasSubstr("suspended"), Not(HasSubstr("restore"))));
+}
+
+TEST_F(VxsDiagnosisTest, GuestInheritsTheFindingsOfItsStubDomain) {
+  start(2, "web");
+  start(3, "web-dm");
+  scenario.write(home(2) + "/image/device-model-domid", "3");
+  scenario.write(home(3) + "/device-model/2/state", "running", 3);
+  scenario.write(home(3) + "/device/vif/0/state", "5", 3);
+  wait(900);
+  const std::string headline = "web (dom2) depends on stub domain web-dm (dom3), which lost vif0";
+  EXPECT_THAT(vxs({"why", "web"}), StartsWith("1 " + headline));
+  EXPECT_THAT(vxs({"why"}), HasSubstr(headline));
+  // The guest has unplugged its emulated network card.
+  scenario.write(backend(3) + "/state", "6");
+  scenario.write(home(3) + "/device/vif/0/state", "6", 3);
+  wait(900);
+  EXPECT_THAT(vxs({"why", "web"}), StartsWith("0 "));
+}
+
+TEST_F(VxsDiagnosisTest, OverviewIncludesTheDevicesOfDom0) {
+  const std::string disk = home(0) + "/backend/qdisk/0/51712";
+  scenario.write(home(0) + "/device/vbd/51712/backend", disk);
+  scenario.write(home(0) + "/device/vbd/51712/state", "3");
+  scenario.write(disk + "/state", "2");
+  wait(600);
+  EXPECT_THAT(vxs({"why"}), AllOf(StartsWith("1 "), HasSubstr("(dom0) failed to attach xvda")));
+  scenario.write(disk + "/state", "4");
+  scenario.write(home(0) + "/device/vbd/51712/state", "4");
+  EXPECT_THAT(vxs({"why"}), StartsWith("0 "));
+}
+
+TEST_F(VxsDiagnosisTest, LastChangeBeforeCrashIsOnlyContext) {
+  create(1, "web");
+  scenario.write(home(1) + "/memory/target", "1048576");
+  scenario.write(home(1) + "/device/vif/0/state", "4", 1);
+  scenario.write(backend(1) + "/state", "4");
+  wait(600);
+  store::Origin& origin = scenario.write(home(1) + "/memory/target", "4096").commit.origin;
+  origin.pid = 812;
+  origin.command = "xl";
+  scenario.write(home(1) + "/data/updated", "1", 1);
+  stop(1, kCrash);
+  EXPECT_THAT(vxs({"why", "web"}),
+              AllOf(StartsWith("1 web (dom1) crashed: the guest had been running"),
+                    HasSubstr("may be unrelated, was 500 ms before the crash"),
+                    HasSubstr("set memory/target to 4096")));
+  start(2, "web");
+  stop(2, kCrash);
+  EXPECT_THAT(vxs({"why", "web"}),
+              AllOf(HasSubstr("before this start: crashed"), Not(HasSubstr("last change"))));
+}
+
 TEST_F(VxsDiagnosisTest, GapMakesTheFateOfVanishedVmUnknown) {
   create(1, "lost");
   create(2, "survivor");
@@ -270,9 +370,9 @@ TEST_F(VxsDiagnosisTest, DumpOfBackendsAloneShowsTheirErrors) {
                          "/local/domain/0/backend/vif/5/0/state = \"4\"\n";
   ASSERT_EQ(test::run_vxs({"ingest", "--output", output, dump}).exit_code, 0);
   repository = output;
-  EXPECT_THAT(vxs({"why"}), AllOf(StartsWith("1 1 failed among 2 VMs dom4 "),
+  EXPECT_THAT(vxs({"why"}), AllOf(StartsWith("1 1 failed, 1 unknown among 2 VMs dom4 "),
                                   HasSubstr("no bridge"), Not(HasSubstr("behind"))));
-  EXPECT_THAT(vxs({"why", "5"}), StartsWith("0 "));
+  EXPECT_THAT(vxs({"why", "5"}), AllOf(StartsWith("5 "), HasSubstr("frontend is not shown")));
 }
 
 }  // namespace

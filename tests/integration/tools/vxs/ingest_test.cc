@@ -95,6 +95,7 @@ class IngestStockTest : public IngestTest, public testing::WithParamInterface<bo
     toolstack.call(support::kSetPerms, zstrings({home, "n0", "r" + id}), transaction);
     write(toolstack, home + "/name", "web" + id, transaction);
     write(toolstack, home + "/domid", id, transaction);
+    write(toolstack, "/vm/" + id + "/name", "web" + id, transaction);
     write(toolstack, home + "/data", "", transaction);
     toolstack.call(support::kSetPerms, zstrings({home + "/data", "n" + id}), transaction);
     EXPECT_EQ(end(toolstack, transaction, true), "");
@@ -105,6 +106,23 @@ class IngestStockTest : public IngestTest, public testing::WithParamInterface<bo
 
   support::FakeMachine machine_;
 };
+
+TEST_F(IngestTest, PartialDumpDoesNotRuleOutOrphans) {
+  write_file("dump", "/local/domain/3/backend/vif/10 = \"\"\n");
+  shell("$0 ingest dump --output dump.git");
+  EXPECT_THAT(run_vxs({"--repository", path("dump.git"), "vms", "--orphans"}).err,
+              HasSubstr("partial input"));
+}
+
+TEST_F(IngestTest, ExcerptProvesNoMoreThanItShows) {
+  write_file("dump",
+             "/local/domain/0/backend/vif/7/0/hotplug-status = \"error\"\n"
+             "/local/domain/1/error/backend/vif/8/0/error = \"2 forged\"\n");
+  shell("$0 ingest dump --output dump.git");
+  EXPECT_THAT(run_vxs({"--repository", path("dump.git"), "why", "7", "--json"}).out,
+              HasSubstr("does not show its message"));
+  EXPECT_EQ(run_vxs({"--repository", path("dump.git"), "why", "8"}).exit_code, 5);
+}
 
 TEST_P(IngestStockTest, LogAndDumpsGiveTheSameTree) {
   const bool is_c = GetParam();
@@ -157,7 +175,9 @@ TEST_P(IngestStockTest, LogAndDumpsGiveTheSameTree) {
   }
   EXPECT_THAT(query(history, {"log", "--op", "refused"}), HasSubstr("exceeded (" + error + ')'));
   EXPECT_THAT(query(history, {"blame", "web5:type"}), HasSubstr(" socket-"));
-  EXPECT_THAT(query(history, {"vms"}), HasSubstr("web6 (dom6)"));
+  const VxsResult vms = run_vxs({"--repository", history, "vms"});
+  EXPECT_THAT(vms.out, HasSubstr("web6 (dom6)"));
+  EXPECT_THAT(vms.err, testing::MatchesRegex("vxs: note: the input is a log[^\n]*\n"));
   shell("git --git-dir " + history + " fsck --strict --no-dangling");
 }
 

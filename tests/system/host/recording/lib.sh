@@ -20,6 +20,7 @@ cases() {
   local name
   for name; do
     echo "---- $name"
+    : >/run/last-failure
     (
       trap '[ $? = 0 ] || { echo "$name" >>$out/failed; describe_host; }' EXIT
       "$name"
@@ -41,6 +42,21 @@ mark() {
   [ ! -s "/srv/$2.domid" ] || id=$(<"/srv/$2.domid")
   printf '%s\t%s\t%s\t%s\n' "$1" "$2" "$id" "${EPOCHREALTIME/./}" >>$out/marks
   echo "mark: $1 $2 $id"
+  check_reason "$1" "$2"
+}
+# check_reason LABEL VM: the place that `vxs why` names contains the reason; see reasons.tsv.
+check_reason() {
+  local label place reason file
+  while IFS=$'\t' read -r label place reason; do
+    [ "$label" = "$1" ] || continue
+    case $place in
+      "xl's output") file=/run/last-failure ;;
+      'the system log') file=/run/system-log && journalctl --boot --output cat >$file ;;
+      /var/log/xen/console) file=$place/guest-$2.log ;;
+      *) file=$place ;;
+    esac
+    check "$place contains '$reason'" file_matches "$file" "$reason"
+  done </test/reasons.tsv
 }
 remember_domid() {
   local id
@@ -65,7 +81,8 @@ finish_recording() {
     printf '%s\n' /var/log/xen/xenstored-access.log* | sort -rV | xargs cat >$out/log
   fi
   mkdir $out/xen-logs
-  cp -r /var/log/xen/{console,x[l]-*,q[e]mu-*,xen-hotplu[g].log} $out/xen-logs 2>/dev/null || true
+  cp -r /var/log/xen/{console,x[l]-*,q[e]mu-*,xen-hotplu[g].log} /var/log/libvirt/libxl \
+    $out/xen-logs 2>/dev/null || true
   xl dmesg >$out/xen-logs/hypervisor.log
 }
 
@@ -95,6 +112,7 @@ fails() {
   "${@:2}" >/run/output.$BASHPID 2>&1 || status=$?
   output=$(</run/output.$BASHPID)
   echo "$output"
+  echo "$output" >/run/last-failure
   check 'the command fails' test $status != 0
   check "it reports '$1'" matches "$output" "$1"
 }

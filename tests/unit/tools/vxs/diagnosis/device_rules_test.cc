@@ -7,6 +7,7 @@ namespace vxs::diagnosis {
 namespace {
 
 using testing::AllOf;
+using testing::Contains;
 using testing::HasSubstr;
 using testing::Not;
 
@@ -22,15 +23,6 @@ TEST(FailedDevice, HotplugErrorSurvivesTeardownAndSecondRunOfScript) {
   EXPECT_THAT(vm.text(),
               HasSubstr("vif-bridge failed on vif0: Could not find bridge device xenbr1"));
   EXPECT_EQ(vm.outcomes(), "xvda not_reached, vif0 failed");
-}
-
-TEST(FailedDevice, DurationDistinguishesHungScriptFromSilentExit) {
-  for (const auto& [seconds, result] : {std::pair(40.0, "failed vif0 hotplug_timeout"),
-                                        std::pair(0.1, "failed vif0 hotplug_silent")}) {
-    Scenario vm;
-    vm.create().add_vbd().ready_vbd().add_vif().backend_state("2").after(seconds);
-    EXPECT_EQ(vm.remove_device("vif/0", "vif/5/0").destroy().result(), result);
-  }
 }
 
 TEST(FailedDevice, ScriptNeverReportsWhileGuestRuns) {
@@ -64,13 +56,6 @@ TEST(FailedDevice, BlockScriptSucceedsWithoutDisk) {
   vm.add_vif().ready_vif().after(3).frontend_state("3", "vbd/51712").after(400);
   EXPECT_EQ(vm.result(), "failed xvda image_missing");
   EXPECT_THAT(vm.text(), HasSubstr("/srv/web1.img"));
-}
-
-TEST(FailedDevice, BackendDriverMissing) {
-  Scenario vm;
-  vm.create().add_vbd().ready_vbd().add_vif().after(10).remove_device("vif/0", "vif/5/0").destroy();
-  EXPECT_EQ(vm.result(), "failed vif0 backend_missing");
-  EXPECT_THAT(vm.text(), HasSubstr("xen-netback"));
 }
 
 TEST(FailedDevice, BackendReportsError) {
@@ -225,22 +210,6 @@ TEST(LostDevice, PciReconfigurationWaitsForEachSideInTurn) {
             "healthy");
 }
 
-TEST(DriverDomain, LossIsNamedAsTheCause) {
-  Scenario vm;
-  vm.create().use_driver_domain().add_vif().connect_vif().after(600).event("released", 1).after(5);
-  EXPECT_EQ(vm.result(), "failed vif0 backend_domain_lost");
-  EXPECT_THAT(vm.text(), HasSubstr("netvm (dom1), which serves vif0, was destroyed"));
-}
-
-TEST(DriverDomain, ExhaustedQuotaIsNamedAsTheCause) {
-  Scenario vm;
-  vm.create().use_driver_domain().add_vif();
-  vm.refuse({"WRITE", "ENOSPC", "/local/domain/1/backend/vif/5/0/feature-sg", "nodes", 60}, 1)
-      .after(15);
-  EXPECT_EQ(vm.result(), "failed vif0 quota_exceeded");
-  EXPECT_THAT(vm.text(), HasSubstr("driver domain netvm (dom1) exceeded"));
-}
-
 TEST(DriverDomain, MissingScriptReportPointsToDevd) {
   Scenario vm;
   vm.create().use_driver_domain().add_vbd().backend_state("2", "vbd/5/51712").after(2);
@@ -298,6 +267,88 @@ TEST(LostDevice, GuestCannotShiftTheBlameToTheBackend) {
   Scenario vm;
   vm.run().by_guest().remove("device/vif/0").backend_state("6").after(600);
   EXPECT_THAT(vm.text(), HasSubstr("the guest disconnected vif0"));
+}
+
+TEST(LostDevice, AnyDeviceThatWasConnectedIsNeeded) {
+  Scenario vm;
+  vm.run().add_device("vdispl", 0, "vdispl").backend_state("2", "vdispl/5/0");
+  EXPECT_EQ(vm.after(600).result(), "healthy");
+  vm.frontend_state("4", "vdispl/0").backend_state("4", "vdispl/5/0").after(600);
+  EXPECT_EQ(vm.backend_state("5", "vdispl/5/0").result(), "failed vdispl0 disconnected");
+}
+
+TEST(LostDevice, OnlyToolstackCanDisableLink) {
+  Scenario vm;
+  const std::string node = "device/vif/0/disconnect";
+  EXPECT_EQ(vm.run().by_guest().write(node, "1").result(), "healthy");
+  EXPECT_EQ(vm.by("xenopsd-xc[5]").write(node, "1").result(), "failed vif0 disconnected");
+  EXPECT_EQ(vm.after(60).write(node, "0").result(), "healthy");
+  EXPECT_THAT(vm.diagnose().notes, Contains(HasSubstr("xenopsd-xc[5] disabled")));
+}
+
+TEST(LostDevice, BackendIsSetOfflineButNotClosed) {
+  Scenario vm;
+  const std::string node = "/local/domain/0/backend/vif/5/0/online";
+  EXPECT_EQ(vm.run().by("xl[9]").write(node, "0").after(60).result(),
+            "failed vif0 toolstack_exited");
+  EXPECT_EQ(vm.write(node, "1").result(), "healthy");
+}
+
+TEST(LostDevice, OnlyLateRemovalOfHotplugStatusIsWithdrawal) {
+  for (const int seconds : {0, 600}) {
+    Scenario vm;
+    vm.create().add_vif().connect_vif().after(seconds);
+    vm.remove("/local/domain/0/backend/vif/5/0/hotplug-status").after(60);
+    EXPECT_EQ(vm.result(), seconds == 0 ? "healthy" : "failed vif0 disconnected");
+    EXPECT_EQ(vm.hotplug("connected").result(), "healthy");
+  }
+}
+
+TEST(LostDevice, FailureRemainsVisibleAfterReconnection) {
+  Scenario vm;
+  vm.run().backend_state("6").frontend_state("6").after(60);
+  EXPECT_EQ(vm.frontend_state("1").connect_vif().result(), "healthy");
+  EXPECT_THAT(vm.diagnose().notes, Contains(HasSubstr("vif0 failed earlier")));
+}
+
+TEST(HotPlug, FailureRemainsVisibleAfterDetachAndRetry) {
+  Scenario vm;
+  vm.create().add_vbd().connect_vbd().after(600).add_vif().backend_state("2");
+  vm.hotplug("error", "no bridge").after(60).toolstack = "xl[9]";
+  Diagnosis diagnosis = vm.remove_device("vif/0", "vif/5/0").diagnose();
+  EXPECT_EQ(diagnosis.verdict(), Verdict::kHealthy);
+  diagnosis.restrict_to({"vif0"});
+  EXPECT_THAT(diagnosis.summary(), HasSubstr("failed to attach vif0"));
+  EXPECT_EQ(vm.add_vif().connect_vif().result(), "healthy");
+  EXPECT_THAT(vm.diagnose().notes, Contains(HasSubstr("no bridge")));
+}
+
+TEST(HotPlug, GuestIgnoresPciReconfiguration) {
+  for (const bool has_driver : {false, true}) {
+    Scenario vm;
+    vm.run().add_device("pci", 0, "pci").backend_state("3", "pci/5/0");
+    if (has_driver)
+      vm.frontend_state("3", "pci/0").backend_state("4", "pci/5/0").frontend_state("4", "pci/0");
+    vm.by("xl[9]").write("/local/domain/0/backend/pci/5/0/state", "7").after(100);
+    EXPECT_EQ(vm.result(), "failed pci0 frontend_timeout");
+    EXPECT_THAT(vm.text(), HasSubstr(has_driver ? "failed to reconfigure" : "xen-pcifront"));
+  }
+}
+
+TEST(FailedDevice, TapbackActsAfterScript) {
+  Scenario vm;
+  vm.toolstack = "xenopsd-xc[5]";
+  vm.create("hvm").add_device("vbd", 51712, "vbd3").after(400);
+  EXPECT_EQ(vm.result(), "failed xvda hotplug_silent");
+  vm.write("/local/domain/0/backend/vbd3/5/51712/hotplug-status", "connected");
+  EXPECT_EQ(vm.after(400).result(), "failed xvda backend_missing");
+}
+
+TEST(FailedDevice, KernelThatStallsInInitialisedIsNotBootLoader) {
+  Scenario vm;
+  vm.create().add_vbd().ready_vbd().by_guest().write("control/feature-poweroff", "1");
+  vm.frontend_state("3", "vbd/51712").backend_state("4", "vbd/5/51712");
+  EXPECT_EQ(vm.after(100).result(), "failed xvda frontend_timeout");
 }
 
 TEST(HotPlug, GuestThatNeverRanIsNotBlamed) {

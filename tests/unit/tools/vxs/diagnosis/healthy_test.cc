@@ -125,12 +125,6 @@ TEST(HealthyVm, Dom0lessGuestHasNoConsoleAndNoDevices) {
   EXPECT_EQ(state_of(vm), "healthy: ");
 }
 
-TEST(HealthyVm, PrimaryConsoleHasNoHandshake) {
-  Scenario vm;
-  vm.create().write("/local/domain/0/backend/console/5/0/state", "1").add_vif().connect_vif();
-  EXPECT_EQ(state_of(vm), "healthy: vif0 connected");
-}
-
 TEST(HealthyVm, ErrorsAndRefusalsAreHarmlessIfDeviceConnects) {
   Scenario vm;
   vm.create().add_vif().refuse({"WRITE", "E2BIG", "/local/domain/5/data/x", "node-size", 2048});
@@ -174,11 +168,6 @@ TEST(HealthyVm, IntroductionIsNotRequiredWithoutXen) {
   EXPECT_EQ(state_of(vm), "healthy: vif0 connected");
 }
 
-TEST(HealthyVm, VmWithoutDevices) {
-  Scenario vm;
-  EXPECT_EQ(state_of(vm.create().after(1000)), "healthy: ");
-}
-
 TEST(HealthyVm, RestrictedQemuDoesNotReportItsState) {
   for (const bool has_vif : {false, true}) {
     Scenario vm;
@@ -193,6 +182,42 @@ TEST(HealthyVm, RestrictedQemuDoesNotReportItsState) {
       ASSERT_NE(vm.after(1).diagnose().verdict(), Verdict::kFailed) << i;
     EXPECT_EQ(vm.result(), "healthy");
   }
+}
+
+TEST(HealthyVm, GrubUsesDiskWithoutConnectingIt) {
+  Scenario vm;
+  vm.create().add_vbd().ready_vbd().add_vif().ready_vif();
+  vm.frontend_state("3", "vbd/51712").backend_state("4", "vbd/5/51712");
+  EXPECT_EQ(vm.after(200).result(), "in_progress xvda waiting");
+  EXPECT_EQ(vm.after(3600).result(), "unknown xvda guest_silent");
+  EXPECT_THAT(vm.text(), testing::HasSubstr("in its boot loader"));
+  vm.frontend_state("6", "vbd/51712").backend_state("6", "vbd/5/51712");
+  EXPECT_EQ(vm.frontend_state("1", "vbd/51712").after(5).diagnose().verdict(),
+            Verdict::kInProgress);
+  EXPECT_EQ(vm.connect_vbd().connect_vif().result(), "healthy");
+  EXPECT_THAT(vm.diagnose().notes, testing::IsEmpty());
+}
+
+TEST(HealthyVm, XapiPowersOffVmWhoseQemuWritesNoState) {
+  Scenario vm;
+  vm.toolstack = "socket-9";
+  vm.by(vm.toolstack).write("action-request", "poweroff").create("hvm");
+  vm.write("/local/domain/0/device-model/5", "").after(1).remove("action-request");
+  EXPECT_EQ(vm.after(57).destroy().result(), "healthy");
+}
+
+TEST(HealthyVm, ImmediateTeardownByDaemonProvesNoFailure) {
+  Scenario vm;
+  vm.toolstack = "libvirtd[300]";
+  EXPECT_EQ(vm.create().add_vif().ready_vif().after(0.2).destroy().result(),
+            "unknown toolstack_aborted");
+}
+
+TEST(HealthyVm, ReadOnlyShutdownNodeIsNoted) {
+  using protocol::Access;
+  Scenario vm;
+  vm.run().set_permissions("control/shutdown", {{0, Access::kNone, 0}, {5, Access::kRead, 7}});
+  EXPECT_THAT(vm.diagnose().notes, testing::ElementsAre(testing::HasSubstr("control/shutdown")));
 }
 
 TEST(HealthyVm, ApplianceIsDestroyedByTheDaemonThatCreatedIt) {

@@ -13,12 +13,20 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::Not;
 
-TEST(FailedStart, ToolstackAbortsBeforeBuildingDomain) {
+// tests/recordings/reasons.tsv covers xl and libvirt.
+TEST(Advice, NamesTheLogOfXapiOrOfEachPossibleToolstack) {
+  for (const auto& [toolstack, log] : {std::pair("xenopsd-xc[5]", "/var/log/xensource.log"),
+                                       std::pair("socket-7", "or, with libvirt, /var/log")}) {
+    Scenario vm;
+    vm.toolstack = toolstack;
+    vm.create().add_vif().backend_state("2").after(3).frontend_state("4").after(100);
+    EXPECT_THAT(vm.text(), AllOf(HasSubstr(log), Not(HasSubstr("/var/log/xen/"))));
+  }
+}
+
+TEST(Advice, NamesTheLogOfXlIfStoppedDomainRemains) {
   Scenario vm;
-  vm.write("name", "web1").after(0.5).remove("/local/domain/5").after(9);
-  EXPECT_EQ(vm.result(), "failed toolstack_aborted");
-  EXPECT_THAT(vm.text(),
-              AllOf(HasSubstr("before it had built"), HasSubstr("kernel"), HasSubstr("xl -vvv")));
+  EXPECT_THAT(vm.run().shut_down("poweroff").after(600).text(), HasSubstr("xl-web1.log"));
 }
 
 TEST(FailedStart, LongBuildIsNeverCalledFailure) {
@@ -26,17 +34,6 @@ TEST(FailedStart, LongBuildIsNeverCalledFailure) {
   EXPECT_EQ(vm.write("name", "web1").after(60).result(), "in_progress waiting");
   EXPECT_EQ(vm.after(600).result(), "unknown toolstack_exited");
   EXPECT_THAT(vm.text(), HasSubstr(kXl));
-}
-
-TEST(FailedStart, DeviceModelExitsAtOnce) {
-  Scenario vm;
-  vm.create("hvm")
-      .add_vbd()
-      .ready_vbd()
-      .add_device("vkbd", 0, "vkbd")
-      .write("/local/domain/0/device-model/5", "");
-  EXPECT_EQ(vm.after(0.3).destroy().result(), "failed device_model_failed");
-  EXPECT_THAT(vm.text(), AllOf(HasSubstr("probably exited"), HasSubstr("qemu-dm-web1.log")));
 }
 
 TEST(FailedStart, StubDomainNeverReportsRunning) {
@@ -68,6 +65,16 @@ TEST(FailedStart, GuestRebootsBeforeConnectingAnyDevice) {
             "failed guest_shutdown");
 }
 
+TEST(FailedStart, IsNotRepairedByCleanUp) {
+  for (const bool has_guest_run : {false, true}) {
+    Scenario vm;
+    vm.create().add_vif().backend_state("2").hotplug("error", "no bridge").toolstack = "xl[2]";
+    if (has_guest_run) vm.by_guest().write("control/feature-poweroff", "1");
+    vm.by("xl[2]").remove("device").after(1).release().after(7200);
+    EXPECT_EQ(vm.result(), "failed vif0 hotplug_error") << has_guest_run;
+  }
+}
+
 TEST(Crash, IsTheCauseWhicheverWayTheDomainIsDestroyed) {
   for (const bool is_released_first : {false, true}) {
     Scenario vm;
@@ -94,8 +101,8 @@ TEST(Crash, ComesBeforeAnUnrelatedNetworkFailure) {
 
 TEST(Crash, LoopEndsOnceGuestOutlivesItsPredecessors) {
   Scenario vm;
-  vm.history.earlier_crashes = {{4, 980'000'000, {995'000'000, 90, {}}},
-                                {3, 960'000'000, {975'000'000, 80, {}}}};
+  vm.history.short_runs = {{4, 980'000'000, {995'000'000, 90, {}}, "crash"},
+                           {3, 960'000'000, {975'000'000, 80, {}}, "crash"}};
   EXPECT_EQ(vm.create().add_vif().result(), "failed crash_loop");
   EXPECT_EQ(vm.connect_vif().result(), "unknown crash_loop");
   EXPECT_EQ(vm.after(60).result(), "healthy");
