@@ -92,6 +92,7 @@ std::vector<DomId> quota_exceeded_domains(const Accounts& accounts) {
     }
   }
   std::vector<DomId> domids;
+  domids.reserve(last_us.size());
   for (const auto& [domid, when] : last_us) domids.push_back(domid);
   std::ranges::stable_sort(domids, std::greater(), [&](DomId domid) { return last_us[domid]; });
   return domids;

@@ -58,7 +58,7 @@ Result<bool> EpochSet::search(const std::function<bool(EpochNumber)>& is_selecte
   const auto names = VXS_TRY(files_.pack_names());
   for (const std::string& name : names) {
     if (!name.ends_with(".idx") || !is_selected(parse_epoch_file(name).epoch)) continue;
-    const auto found =
+    auto found =
         pack_contains(files_.env(), directory + "pack/" + name.substr(0, name.rfind('.')), object);
     if (found ? *found : found.error().code != EIO) return found;  // Repair handles a bad sector.
   }

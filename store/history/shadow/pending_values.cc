@@ -6,8 +6,10 @@ namespace vxs::store {
 
 void PendingValues::set(std::string_view path, const ObjectId& id, std::string text) {
   nodes_.insert_or_assign(std::string(path), id);
-  const auto [blob, is_new] = blobs_.try_emplace(id, std::move(text));
-  if (is_new) bytes_ += blob->second.size();
+  const auto [blob, is_new] = blobs_.try_emplace(id);
+  if (!is_new) return;
+  bytes_ += text.size();
+  blob->second = std::move(text);
 }
 
 void PendingValues::erase(std::string_view path) {

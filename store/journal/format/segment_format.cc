@@ -62,8 +62,7 @@ std::string encode_identity(const SegmentIdentity& identity) {
   store_integer(p + kIncarnationOffset, identity.incarnation, std::endian::little);
   store_integer(p + kBytesOffset, identity.bytes, std::endian::little);
   store_integer(p + kFlagsOffset, identity.needs_quorum ? kNeedsQuorum : 0U, std::endian::little);
-  std::memcpy(p + kBootIdOffset, identity.boot_id.data(),
-              std::min(identity.boot_id.size(), kBootIdBytes));
+  identity.boot_id.copy(p + kBootIdOffset, kBootIdBytes);
   store_integer(p + kIdentityCrcOffset, crc32c(0, p, kIdentityCrcOffset), std::endian::little);
   return out;
 }

@@ -76,10 +76,11 @@ Result<JournalScan> scan_journal_directory(Env& env, const std::string& director
     if (names.error().code == ENOENT) return scan;
     return tl::unexpected(names.error());
   }
+  const std::string prefix = directory + '/';
   for (const std::string& name : *names) {
     if (const auto number = parse_segment_name(name)) {
       FoundSegment segment;
-      segment.path = directory + "/" + name;
+      segment.path = prefix + name;
       segment.number = *number;
       if (auto read = read_header(env, segment); !read) {
         if (read.error().code == ENOENT) continue;  // A running daemon has just removed it.
@@ -89,7 +90,7 @@ Result<JournalScan> scan_journal_directory(Env& env, const std::string& director
     } else if (const auto seq = parse_checkpoint_name(name)) {
       scan.checkpoints.push_back(*seq);
     } else if (name.starts_with("checkpoint-") && name.ends_with(".tmp")) {
-      scan.temporary_files.push_back(directory + "/" + name);
+      scan.temporary_files.push_back(prefix + name);
     }
   }
   std::sort(scan.checkpoints.begin(), scan.checkpoints.end());
