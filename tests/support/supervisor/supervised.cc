@@ -206,9 +206,17 @@ std::optional<int> Supervised::wait(milliseconds timeout) {
 }
 
 std::size_t count_open_fds(pid_t pid) {
+  namespace fs = std::filesystem;
   std::error_code error;
-  return static_cast<std::size_t>(std::distance(
-      std::filesystem::directory_iterator("/proc/" + std::to_string(pid) + "/fd", error), {}));
+  // The logging thread briefly opens this file for its first line, which can be at any time.
+  const fs::path time_zone = fs::weakly_canonical("/etc/localtime", error);
+  std::size_t count = 0;
+  for (const auto& entry : fs::directory_iterator("/proc/" + std::to_string(pid) + "/fd", error)) {
+    if (fs::read_symlink(entry, error) != time_zone &&
+        error != std::errc::no_such_file_or_directory)
+      ++count;
+  }
+  return count;
 }
 
 // --- Client ------------------------------------------------------------------

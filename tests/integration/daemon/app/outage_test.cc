@@ -57,11 +57,18 @@ class Outage : public testing::Test {
   client::Status status() {
     return client::parse_status(client_->call(kControl, zstrings({"vxs-status"})).payload);
   }
+  /// Waits for as long as the history advances. A large backlog is slow with the sanitizers.
   [[nodiscard]] bool history_catches_up() {
-    return eventually([&] {
-      const client::Status now = status();
-      return now.history_seq > 0U && now.history_lag_records == 0U;
-    });
+    client::Status now = status();
+    const auto is_current = [&] { return now.history_seq > 0U && now.history_lag_records == 0U; };
+    while (!is_current()) {
+      const auto has_advanced = [&, before = now.history_seq] {
+        now = status();
+        return now.history_seq > before || is_current();
+      };
+      if (!eventually(has_advanced)) return false;
+    }
+    return true;
   }
   [[nodiscard]] bool logs(const std::string& text) const {
     return eventually([&] { return daemon_->output().find(text) != std::string::npos; });
