@@ -223,7 +223,7 @@ std::optional<std::string> describe_extra_argument(const CLI::App& root) {
 /// CLI11 exposes the details of an error only as text. Unrecognised messages pass unchanged.
 std::string reword_parser_message(const CLI::ParseError& error) {
   const std::string kind = error.get_name();
-  const std::string text = error.what();
+  std::string text = error.what();
   if (const auto names = split_once(text, " excludes "); names && kind == "ExcludesError") {
     return fmt::format("{} cannot be combined with {}", names->first, names->second);
   }

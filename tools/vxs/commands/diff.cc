@@ -26,7 +26,7 @@ struct DiffOptions {
 
 Result<store::ObjectId> commit_at(const reader::Repository& repository,
                                   const std::string& revision) {
-  const auto commit = find_revision(repository, revision);
+  auto commit = find_revision(repository, revision);
   if (!commit) return commit;
   return warn_if_squashed(repository, *commit, revision).map([&] { return *commit; });
 }
@@ -34,7 +34,7 @@ Result<store::ObjectId> commit_at(const reader::Repository& repository,
 /// Like commit_at(), but a time before the start of the history selects the oldest commit.
 Result<store::ObjectId> commit_at_or_oldest(const reader::Repository& repository,
                                             const std::string& revision) {
-  const auto commit = commit_at(repository, revision);
+  auto commit = commit_at(repository, revision);
   if (commit || commit.error().kind != Error::Kind::kNotFound) return commit;
   const auto parsed = reader::parse_revision(repository, revision);
   if (!parsed || parsed->kind != reader::Revision::Kind::kTime) return commit;

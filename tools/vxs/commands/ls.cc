@@ -46,8 +46,7 @@ class NodePrinter {
     while (!stack_.empty() && context_.out.is_open()) {
       const Item item = std::move(stack_.back());
       stack_.pop_back();
-      const auto printed =
-          context_.json() ? print_json(item.path, item.child.node) : print_line(item);
+      auto printed = context_.json() ? print_json(item.path, item.child.node) : print_line(item);
       if (!printed) return printed;
       context_.out.end_of_item();
       if (item.depth + 1 == options_.depth) continue;

@@ -40,7 +40,7 @@ std::string find_domain_path(xs_handle* store, const std::string& vm) {
   const client::MallocPtr<char*> domids(xs_directory(store, XBT_NULL, domains_dir.c_str(), &count));
   for (unsigned int i = 0; domids && i < count; ++i) {
     const std::string domid = domids.get()[i];
-    std::string domain_path = domains_dir + '/' + domid;
+    std::string domain_path = (domains_dir + '/').append(domid);
     if (vm == domid || vm == "dom" + domid) return domain_path;
     if (reader::looks_like_uuid(vm)) {
       const auto link = client::read_node(store, domain_path + "/vm");
