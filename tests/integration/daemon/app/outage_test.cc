@@ -179,7 +179,11 @@ TEST_P(FullRun, WritesContinueAndSurviveCrashesAndUpdates) {
     ASSERT_EQ(read(new_client, "/before"), "1");
     ASSERT_TRUE(history_catches_up());
   }
-  EXPECT_LT(status().journal_overflow_bytes, 14U << 20U) << "18 MB have been written";
+  // Old segments are freed in the background.
+  EXPECT_TRUE(eventually([&] {
+    write_large_values(1);
+    return status().journal_overflow_bytes < 14U << 20U;
+  })) << "18 MB have been written";
   EXPECT_THAT(vxs({"status"}).out, HasSubstr("of the journal in memory"));
   EXPECT_THAT(vxs({"export", path("export")}).err, HasSubstr("free some space"));
 
