@@ -426,6 +426,10 @@ Result<Holders> HostLocks::sync_disk(const std::string& disk, const LockView& vi
   }));
   VXS_TRY(update_local_locks(machine_, [&](LocalLocks& local) {
     std::erase_if(local.locks, [&](const LocalLock& lock) {
+      // The commit of a failed restore may still replace the saved holder with this one.
+      if (lock.state == LocalLock::State::kPending &&
+          std::ranges::any_of(result, &Holder::is_saved))
+        return false;
       const LocalLock* const earlier = before.find(lock.holder.id);
       return lock.disk == disk && earlier != nullptr && earlier->is_saved() &&
              !has_holder(result, lock.holder.id);

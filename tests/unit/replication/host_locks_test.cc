@@ -477,6 +477,17 @@ TEST_F(PoolLock, RecoveryReinstatesSavedLocksAndEndsWithoutADeadHost) {
   EXPECT_EQ(a.attach(kRestore), "");
 }
 
+TEST_F(PoolLock, LateCommitOfAFailedRestoreKeepsTheDiskReserved) {
+  ASSERT_EQ(a.attach(), "");
+  ASSERT_TRUE(a.save());
+  a.link.delay_next_commit();
+  ASSERT_EQ(a.attach(kRestore), "unavailable");
+  a.sync();
+  ASSERT_EQ(etcd.commit(a.link.delayed).outcome, CommitResult::Outcome::kCommitted);
+  EXPECT_THAT(a.attach(), HasSubstr("which is saved on a"));
+  EXPECT_EQ(a.attach(kRestore), "");
+}
+
 // Such a heartbeat cannot be told from that of a second machine with a copy of this one's disk.
 TEST_F(PoolLock, LateHeartbeatOfAnEarlierBootKeepsItsLocksUntilTheyAreReleased) {
   ASSERT_EQ(a.attach(), "");
