@@ -4,11 +4,10 @@
 // - the Header;
 // - one state word per slot;
 // - one 2 KiB block per slot: the Control structure, followed by small inline buffers for the
-// input,
-//   the output and the log;
+//   input, the output and the log;
 // - three sparse regions per slot, for output, log and input that exceed the inline buffers.
 //
-// The regions are mapped only while in use, so an idle ring costs no more than its block.
+// The regions are mapped only while in use, so most idle connections cost only their block.
 //
 // The next process may be a newer binary, so any change to this format requires a new kVersion.
 #pragma once

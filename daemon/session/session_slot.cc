@@ -34,6 +34,11 @@ constexpr std::uint64_t kPeekOffsetResetThreshold = 0x40000000;
 /// Bytes of each region that a closed slot retains for the next connection.
 constexpr std::uint64_t kWarmBytes = kReceiveSize;
 
+/// Returns the free space at the end of the inline buffer. REQUIRES: the input is inline.
+std::uint64_t inline_input_space(const session_layout::Control& control) noexcept {
+  return kInlineInputSize - (control.in_end - control.in_origin - kInlineOffset);
+}
+
 /// Like recv(). Sets `sender` if the data carries the pid of its sender.
 ssize_t receive_with_sender(int fd, iovec buffer, std::int32_t& sender) {
   alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(ucred))> control{};
@@ -160,7 +165,7 @@ void SessionSlot::publish(const Progress& progress) noexcept {
   output_.on_published();
   log_.on_published();
   if (log_.uses_region()) log_.reclaim_if_drained();
-  // A socket keeps its input region, because every receive() needs it.
+  // A socket keeps its input region, because the size of its next input is unknown.
   if (kind() == SessionKind::kRing && progress.in_begin == in_end()) reset_input();
 }
 
@@ -181,7 +186,7 @@ Result<std::span<char>, int> SessionSlot::make_input_space(std::size_t max_size)
   const std::uint64_t pending = control.in_end - begin;
   const std::uint64_t offset = begin - control.in_origin;
   const bool is_inline = is_input_inline();
-  if (is_inline && max_size <= kInlineInputSize - (offset - kInlineOffset + pending)) {
+  if (is_inline && max_size <= inline_input_space(control)) {
     return std::span(input_at(control.in_end), max_size);
   }
   const bool move = is_inline || pending == 0 ||
@@ -210,8 +215,7 @@ Result<void, int> SessionSlot::attach(int fd) {
     return tl::make_unexpected(errno);
   }
   const std::uint64_t position = control.peek_base - static_cast<std::uint64_t>(peek_offset);
-  // receive() writes only to the region.
-  const std::uint64_t capacity = is_input_inline() ? 0
+  const std::uint64_t capacity = is_input_inline() ? inline_input_space(control)
                                                    : std::min(input_region_.size(), kInputSize) -
                                                          (control.in_end - control.in_origin);
   if (peek_offset >= 0 && position - control.in_end <= capacity) {
@@ -246,7 +250,12 @@ Result<std::size_t, int> SessionSlot::receive(int fd, std::int32_t* sender) {
   if (!attached_) {
     VXS_TRY(attach(fd));
   }
-  const std::span<char> space = VXS_TRY(make_input_space(kReceiveSize));
+  // A socket gets a region only once it has filled its inline buffer. Most never do, including the
+  // two that xl keeps open for each VM.
+  const bool stays_inline = is_input_inline() && inline_input_space(control) != 0;
+  if (stays_inline && session_layout::published(control).in_begin == control.in_end) reset_input();
+  const std::span<char> space =
+      VXS_TRY(make_input_space(stays_inline ? inline_input_space(control) : kReceiveSize));
   const ssize_t count = sender != nullptr
                             ? receive_with_sender(fd, {space.data(), space.size()}, *sender)
                             : ::recv(fd, space.data(), space.size(), MSG_DONTWAIT);

@@ -4,7 +4,7 @@
 // Three rules keep this state exact even if the process is killed between any two instructions:
 // 1. The kernel counts the bytes that it transfers, within the same system call. It writes the
 //    count of sent bytes into the slot (msg_len of sendmmsg()) and keeps the count of received
-//    bytes in the socket. A private area needs no counts and uses the cheaper send().
+//    bytes in the socket.
 // 2. Related values change together, with a single store in publish().
 // 3. Published bytes are never overwritten.
 #pragma once

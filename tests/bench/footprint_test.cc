@@ -30,7 +30,7 @@ namespace {
 using namespace std::chrono_literals;
 
 // The limits. Give the reason for an increase in the commit message.
-constexpr double kMaxKibPerVm = 45;
+constexpr double kMaxKibPerVm = 40;
 constexpr double kMaxIdleWakeUpsPerSecond = 0.5;
 constexpr double kMaxGrowthUnderChurn = 1.1;
 

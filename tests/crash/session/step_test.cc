@@ -280,11 +280,22 @@ TEST_F(SessionSingleStep, InputCompactionIsCrashSafe) {
       [](const Fixture& fixture) {
         open(fixture);
         write_all(fixture.pair.peer.get(), pattern(1, 8000));
-        receive(fixture);
+        while (fixture.slot().in_end() < 8000) receive(fixture);
         mark_handled(7900)(fixture);
         write_all(fixture.pair.peer.get(), pattern(2, 9000));
       },
       {receive, mark_handled(50), receive, mark_handled(9050)});
+}
+
+TEST_F(SessionSingleStep, OutgrowingSocketsInlineBufferIsCrashSafe) {
+  run(
+      [](const Fixture& fixture) {
+        open(fixture);
+        write_all(fixture.pair.peer.get(), pattern(1, 200));
+        receive(fixture);
+        write_all(fixture.pair.peer.get(), pattern(2, 1000));
+      },
+      {mark_handled(200), receive, mark_handled(100), receive, mark_handled(900)});
 }
 
 TEST_F(SessionSingleStep, PeekOffsetResetIsCrashSafe) {

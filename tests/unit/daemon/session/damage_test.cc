@@ -22,7 +22,7 @@ class SessionCorruption : public testing::Test {
       const bool ring = id == 3;
       SessionSlot& slot = open_slot(*area_, id, ring ? SessionKind::kRing : SessionKind::kSocket);
       write_all(pair_.peer.get(), pattern(id, 3000));
-      ASSERT_TRUE(slot.receive(pair_.local.get()).has_value());
+      while (slot.in_end() < 3000) ASSERT_TRUE(slot.receive(pair_.local.get()).has_value());
       ASSERT_TRUE(slot.output().append(pattern(id, 5000)));
       ASSERT_TRUE(slot.log().append(pattern(id, 700)));
       slot.publish({.in_begin = 1000,

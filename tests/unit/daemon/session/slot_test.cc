@@ -4,6 +4,7 @@
 // IDs such as A12 in test names refer to docs/internals/conformance.md.
 #include <gtest/gtest.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -63,6 +64,22 @@ TEST_F(SessionSlotTest, KeepsInputUntilPublishedAsHandled) {
   restart();
   EXPECT_EQ(unhandled(), "two,");
   EXPECT_EQ(slot_->progress().handled, 1U);
+}
+
+TEST_F(SessionSlotTest, SmallRequestsAllocateNoMemory) {
+  const auto allocated_blocks = [&] {
+    struct stat file {};
+    EXPECT_EQ(::fstat(area_->fd(), &file), 0);
+    return file.st_blocks;
+  };
+  const auto before = allocated_blocks();
+  for (std::uint64_t request = 1; request <= 10; ++request) {
+    write_all(pair_.peer.get(), pattern(request, 200));
+    ASSERT_EQ(slot_->receive(pair_.local.get()), 200U);
+    EXPECT_EQ(unhandled(), pattern(request, 200));
+    publish(slot_->in_end(), request);
+  }
+  EXPECT_EQ(allocated_blocks(), before);
 }
 
 TEST_F(SessionSlotTest, ReceiveWithoutDataReturnsEagain) {
