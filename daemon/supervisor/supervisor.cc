@@ -48,7 +48,6 @@ constexpr auto kMaxLimitCheckInterval = 60s;
 constexpr auto kManagerRetryDelay = 1s;
 /// See Supervisor::accept().
 constexpr auto kMaxReceiveDelay = 10ms;
-constexpr int kMaxUnreadAccepts = 32;
 constexpr int kPollErrorDelayMs = 100;
 constexpr int kMessagesPerIteration = 64;
 /// Descriptors reserved for files that the daemon and the supervisor open themselves. The daemon
@@ -228,7 +227,6 @@ void Supervisor::send_hello() {
 
 void Supervisor::receive() {
   receive_at_.reset();
-  unread_accepts_ = 0;
   Message message;
   for (int i = 0; i < kMessagesPerIteration; ++i) {
     switch (channel_.receive(message)) {
@@ -555,9 +553,7 @@ void Supervisor::run_once() {
     return;
   }
   // Handle messages first, because signals are forwarded only after READY.
-  const bool is_receive_due =
-      receive_at_ && (watched[0].revents != 0 || Clock::now() >= *receive_at_);
-  if (watched[2].revents != 0 || is_receive_due) receive();
+  if (watched[2].revents != 0 || receive_at_) receive();
   if (watched[0].revents != 0) handle_signal();
   if (const pid_t pid = child_.pid(); watched[1].revents != 0) handle_exit(pid, child_.reap());
   if (watched[4].revents != 0 && can_transfer()) begin_transfer();
@@ -577,16 +573,13 @@ void Supervisor::run_once() {
 }
 
 /// Most clients disconnect at once, and a wake-up for each RELEASE would cost as much as accepting
-/// the client. The daemon's messages are therefore left in the channel briefly and read together.
-/// Clients do not notice the delay, because the daemon shuts their sockets down itself.
+/// the client. The daemon's messages are therefore left in the channel briefly, in the hope that
+/// another client wakes the supervisor. Clients do not notice the delay, because the daemon shuts
+/// their sockets down itself.
 void Supervisor::accept(int listener) {
   (void)save_crashes();  // The client may be `vxs status`.
   acceptor_.accept(listener, channel_);
-  if (!is_ready() || acceptor_.is_full() || ++unread_accepts_ >= kMaxUnreadAccepts) {
-    receive_at_.reset();
-  } else if (!receive_at_) {
-    receive_at_ = Clock::now() + kMaxReceiveDelay;
-  }
+  if (is_ready() && !acceptor_.is_full()) receive_at_ = Clock::now() + kMaxReceiveDelay;
 }
 
 // --- Shutdown, hot swap and re-exec -----------------------------------------

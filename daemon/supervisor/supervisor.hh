@@ -185,8 +185,7 @@ class Supervisor {
   std::unique_ptr<TransferListener> transfer_listener_;
   Channel successor_;  ///< Receives the descriptors when the daemon exits.
   std::optional<int> exit_code_;
-  Deadline receive_at_;     ///< While set, messages from the daemon do not end a poll().
-  int unread_accepts_ = 0;  ///< Clients accepted since receive_at_ was set.
+  Deadline receive_at_;  ///< While set, messages from the daemon do not end a poll().
   std::chrono::seconds limit_check_interval_;
   Clock::time_point limit_check_at_;
 };
