@@ -3,11 +3,11 @@
 # shellcheck shell=bash
 is_replaced() { [ "$(domid "$1")" != "$2" ] && is_booted "$1"; }
 is_gone() { ! store exists "/local/domain/$1" && ! store exists "/libxl/$1"; }
-# The kernel's backend drivers write only below their own directories.
+# The kernel's backend drivers write only below their own directories. vxs log calls them dom0.
 check_kernel_changes() {
   local changes
   changes=$(vxs log --oneline -n 0 /libxl; vxs log --oneline -n 0 /vm)
-  check 'the kernel is not the author of any toolstack node' lacks "$changes" 'kernel|unknown'
+  check 'the kernel is not the author of any toolstack node' lacks "$changes" '^#[0-9]+ dom0:|kernel|unknown'
 }
 
 # The background process of keep connected to oxenstored, and that of web to vxenstored.
