@@ -19,6 +19,7 @@
 #include "store/history/git/tree_object.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
+#include "store/history/reader/name_search.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 
@@ -174,7 +175,7 @@ class InstanceFinder {
     const TreeView tree(repository_, head.tree);
     auto domid = spec_.domid;
     if (!spec_.name.empty()) {
-      const auto named = VXS_TRY(find_named(head.tree));
+      const auto named = VXS_TRY(find_named(head.tree, commit));
       domid = named;
     }
     if (!domid) return std::nullopt;
@@ -292,7 +293,8 @@ class InstanceFinder {
     return key.kind == CommitKey::Kind::kDomainEvent && key.text == std::to_string(*spec_.domid);
   }
 
-  Result<std::optional<DomId>> find_named(const ObjectId& root) {
+  /// If `commit` is given, `root` is its tree, and its history may be used to skip domains.
+  Result<std::optional<DomId>> find_named(const ObjectId& root, const ObjectId& commit = {}) {
     const TreeView tree(repository_, root);
     if (spec_.domid) {
       return spec_.matches_name_in(tree, *spec_.domid) ? spec_.domid : std::nullopt;
@@ -300,11 +302,16 @@ class InstanceFinder {
     const auto domains = VXS_TRY(tree.find("/local/domain"));
     if (!domains) return std::nullopt;
     const auto children = VXS_TRY(tree.children(*domains));
+    const auto possible =
+        commit.is_null() || !spec_.uuid.empty()
+            ? std::nullopt
+            : find_name_candidates(repository_, commit, spec_.name, children.size());
     std::vector<Candidate> candidates;
     for (const HistoryChild& child : children) {
       const auto domid = parse_integer<DomId>(child.name);
+      if (!domid || (possible && !possible->contains(*domid))) continue;
       const TreeView domain_path(repository_, child.node.id);  // Avoids a lookup from the root.
-      if (domid && child.node.kind == HistoryNode::Kind::kDirectory &&
+      if (child.node.kind == HistoryNode::Kind::kDirectory &&
           (spec_.matches_name(value_at(domain_path, "/name")) || has_uuid(root, *domid))) {
         const Seq created = VXS_TRY(creation_seq(tree, *domid));
         candidates.push_back({vm_identity_in(tree, *domid).migration, created, *domid});

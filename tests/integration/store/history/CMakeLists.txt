@@ -23,6 +23,7 @@ vxs_test(history_integration_test
     history_transactions_test.cc
     history_writer_test.cc
     layout_version_test.cc
+    name_search_test.cc
     pack_compactor_test.cc
     reader_writer_test.cc
     redaction_test.cc
