@@ -146,8 +146,9 @@ std::vector<IndexPart::Stamp> IndexPart::stamps() const {
   return stamps;
 }
 
-IndexPart::SearchResult IndexPart::find(const KeyPredicate& predicate,
-                                        const KeyPruner& prune) const {
+// Flattened, because calls to VarintReader would cost more than the decoding.
+[[gnu::flatten]] IndexPart::SearchResult IndexPart::find(const KeyPredicate& predicate,
+                                                         const KeyPruner& prune) const {
   SearchResult found;
   std::string key;
   // Keys that share more bytes than this with `key` are skipped.

@@ -123,10 +123,21 @@ std::optional<OwnerPrefix> owner_prefix(std::string_view path) noexcept {
   if (consume_prefix(rest, "/vm/")) return prefix("");
   if (!consume_prefix(rest, "/local/domain/")) return std::nullopt;
   const auto host = next();
-  const auto directory = host ? next() : std::nullopt;
-  if (!directory || directory == "error") return std::nullopt;
+  if (!host) return std::nullopt;
+  // Only these directories have nodes about other domains. The first byte that rules out all of
+  // them ends the prefix.
+  std::size_t shared = 0;
+  for (const std::string_view name : {"backend/", "device-model/", "error/"}) {
+    const auto size = std::ranges::mismatch(rest, name).in1 - rest.begin();
+    shared = std::max(shared, static_cast<std::size_t>(size));
+  }
+  if (shared < rest.size() && !rest.substr(0, shared).ends_with('/')) {
+    rest.remove_prefix(shared + 1);
+    return prefix(host);
+  }
+  const auto directory = next();
   if (directory == "backend") return next() ? prefix(next()) : std::nullopt;
-  return directory == "device-model" ? prefix(next()) : prefix(host);
+  return directory == "device-model" ? prefix(next()) : std::nullopt;
 }
 
 bool contains_path(std::string_view ancestor, std::string_view path) noexcept {
