@@ -93,7 +93,8 @@ Result<Verdict> explain_vm(Context& context, const Investigator& investigator,
     diagnosis.restrict_to(devices);
   }
   SpanMedians medians;
-  if (!diagnosis.operations.empty()) medians = VXS_TRY(investigator.span_medians(&instance));
+  if (context.json() ? !diagnosis.operations.empty() : may_have_slow_span(diagnosis))
+    medians = VXS_TRY(investigator.span_medians(&instance));
   const auto dependents = VXS_TRY(investigator.dependents(instance));
   if (context.json()) {
     context.out.write(json_line("diagnosis", diagnosis_json(diagnosis, medians, dependents)));

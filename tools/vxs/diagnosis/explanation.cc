@@ -24,6 +24,8 @@ constexpr std::size_t kLineWidth = 80;
 constexpr std::size_t kStepIndent = 25;
 constexpr std::size_t kSubjectWidth = 8;  // "frontend"
 constexpr std::size_t kStateWidth = 13;   // "Reconfiguring"
+/// A slow span exceeds the median by more than this.
+constexpr std::int64_t kMinSlowExcessUs = 2 * kSecondUs;
 
 /// Returns the length of the first line when `text` is wrapped at `width`. Breaks after a clause
 /// if that fills half of the line, otherwise at a space, and never inside a word.
@@ -100,8 +102,8 @@ class Explanation {
     for (const diagnosis::Operation& operation : diagnosis_.operations) {
       for (const diagnosis::Span& span : operation.spans) {
         const auto median = medians.median_us(operation, span);
-        const bool is_slow =
-            median && span.duration_us > 3 * *median && span.duration_us > *median + 2 * kSecondUs;
+        const bool is_slow = median && span.duration_us > 3 * *median &&
+                             span.duration_us > *median + kMinSlowExcessUs;
         if (!is_slow || span.state != diagnosis::Span::State::kDone) continue;
         std::string component(name_of(span.component));
         std::ranges::replace(component, '_', ' ');
@@ -249,6 +251,14 @@ void write_wrapped(Output& out, Colour colour, std::string_view paragraph, std::
     out.write("\n");
     rest.remove_prefix(std::min(length + 1, rest.size()));
   }
+}
+
+bool may_have_slow_span(const diagnosis::Diagnosis& diagnosis) {
+  return std::ranges::any_of(diagnosis.operations, [](const diagnosis::Operation& operation) {
+    return std::ranges::any_of(operation.spans, [](const diagnosis::Span& span) {
+      return span.duration_us > kMinSlowExcessUs;
+    });
+  });
 }
 
 void write_explanation(Output& out, const diagnosis::Diagnosis& diagnosis,

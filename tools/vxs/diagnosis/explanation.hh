@@ -18,6 +18,9 @@ namespace vxs::tools {
 /// `indent` columns and the following lines by two more.
 void write_wrapped(Output& out, Colour colour, std::string_view paragraph, std::size_t indent = 0);
 
+/// Returns false if the output of write_explanation() does not depend on the medians.
+[[nodiscard]] bool may_have_slow_span(const diagnosis::Diagnosis& diagnosis);
+
 /// If `shows_all_steps` is set, lists the steps of every device, and not only those of the
 /// findings.
 void write_explanation(Output& out, const diagnosis::Diagnosis& diagnosis,
