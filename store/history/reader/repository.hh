@@ -11,6 +11,7 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "store/base/env.hh"
@@ -41,6 +42,13 @@ class Repository {
   /// No daemon writes to a copy, so a time of day refers to its last day; see parse_revision().
   void mark_as_copy() noexcept { is_copy_ = true; }
   [[nodiscard]] bool is_copy() const noexcept { return is_copy_; }
+  /// Sets the function that report_end() calls, for a history that may lack later changes.
+  using EndReporter = void (*)(std::int64_t end_us);
+  void set_end_reporter(EndReporter reporter) noexcept { end_reporter_ = reporter; }
+  /// Reports, at most once, that a query extends beyond `end_us`, the end of the history.
+  void report_end(std::int64_t end_us) const {
+    if (const auto reporter = std::exchange(end_reporter_, nullptr)) reporter(end_us);
+  }
   /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
   /// kIo.
   [[nodiscard]] Result<ObjectId> main_head() const;
@@ -84,6 +92,7 @@ class Repository {
   std::string path_;
   Index index_ = Index::kIgnored;
   bool is_copy_ = false;
+  mutable EndReporter end_reporter_ = nullptr;
   std::unique_ptr<Env> env_ = make_posix_env();
   mutable GitOdb odb_;
   mutable std::set<ObjectId> shallow_;

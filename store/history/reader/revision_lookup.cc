@@ -118,6 +118,14 @@ Revision revision_of_commit(const ObjectId& id) {
   return revision;
 }
 
+/// Returns the time of the head of `failed`, or 0 if it is missing or unreadable.
+std::int64_t last_failure_us(const Repository& repository) {
+  const auto id = repository.failed_head();
+  if (!id || id->is_null()) return 0;
+  const auto commit = read_commit_head(repository, *id);
+  return commit ? commit->time_us : 0;
+}
+
 /// Parses a revision without ancestry suffixes.
 Result<Revision> parse_base_revision(const Repository& repository, std::string_view text) {
   // vxs abbreviates commit IDs to this length. About one in 110 abbreviated IDs consists only of
@@ -132,7 +140,11 @@ Result<Revision> parse_base_revision(const Repository& repository, std::string_v
         [&](const ObjectId& id) { return read_commit(repository, id); });
     if (head && head->source().has_times() &&
         (head->source().is_ingested() || (repository.is_copy() && lacks_date))) {
-      return parse_simple_revision(text, head->time_us / kSecondUs);
+      revision = parse_simple_revision(text, head->time_us / kSecondUs);
+    }
+    if (head && revision && revision->from_us > head->time_us) {
+      const std::int64_t end_us = std::max(head->time_us, last_failure_us(repository));
+      if (revision->from_us > end_us) repository.report_end(end_us);
     }
   }
   if (!revision && is_pin_name(text)) {

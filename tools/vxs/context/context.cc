@@ -15,12 +15,21 @@
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
+namespace {
+
+void note_history_end(std::int64_t end_us) {
+  print_error(fmt::format(
+      "note: the history ends at {}, the last recorded moment; later changes are unknown",
+      reader::format_local_time(end_us)));
+}
+
+}  // namespace
 
 Result<reader::Repository> open_history(const Context& context, bool* is_current) {
   const auto location = VXS_TRY(resolve_location(context.common));
   const auto member =
       context.common.repository.empty() ? read_ha_member(location.socket) : std::nullopt;
-  bool is_copy = false;
+  bool is_copy = false, is_synced = false;
   if (member && !member->is_serving()) {
     print_error(fmt::format(
         "warning: the local history may be stale, because this host does not serve the HA store "
@@ -30,7 +39,7 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   } else if (const auto result = sync_history(location.history_dir); !result) {
     print_error("warning: recent changes may be missing: " + result.error().message);
   } else {
-    if (is_current != nullptr) *is_current = *result;
+    is_synced = *result;
     is_copy = !*result && (!location.is_own_history || !context.common.state_dir.empty());
   }
   // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the
@@ -48,6 +57,8 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   auto repository = reader::Repository::open(location.history_dir,
                                              is_trusted ? Index::kTrusted : Index::kIgnored);
   if (repository && is_copy) repository->mark_as_copy();
+  if (repository && !is_synced) repository->set_end_reporter(note_history_end);
+  if (is_current != nullptr) *is_current = is_synced;
   return repository;
 }
 

@@ -29,7 +29,8 @@ struct Context {
 
 /// Opens the history repository after waiting for the daemon to publish all acknowledged changes
 /// (see history_sync.hh). Prints a warning on stderr if recent changes may be missing.
-/// Sets `*is_current` if a running daemon confirmed that none are.
+/// Sets `*is_current` if a running daemon confirmed that none are. Otherwise, parsing a time after
+/// the end of the history prints a note on stderr.
 [[nodiscard]] Result<reader::Repository> open_history(const Context& context,
                                                       bool* is_current = nullptr);
 

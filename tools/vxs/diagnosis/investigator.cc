@@ -68,10 +68,7 @@ Result<Investigator> Investigator::open(const CommonOptions& common,
   const auto at_end = [&] {
     if (is_copy) return Investigator(repository, newest, newest.time_us);
     if (is_current) return Investigator(repository, newest, std::max(newest.time_us, now_us));
-    print_error(
-        fmt::format("note: this is the state as of {} (#{}), the last recorded moment; it may have "
-                    "changed since",
-                    reader::format_local_time(newest.time_us), newest.seq));
+    repository.report_end(newest.time_us);
     return Investigator(repository, newest, newest.time_us);
   };
   if (revision.empty()) return at_end();
@@ -81,11 +78,6 @@ Result<Investigator> Investigator::open(const CommonOptions& common,
   const bool is_time = parsed.kind == reader::Revision::Kind::kTime;
   const bool is_unrecorded = is_time && parsed.from_us > newest.time_us && !is_current;
   if (parsed.kind == reader::Revision::Kind::kHead || (is_unrecorded && !is_copy)) return at_end();
-  if (is_unrecorded) {
-    print_error(fmt::format("note: {} is after the last recorded change, at {}",
-                            reader::format_local_time(parsed.from_us),
-                            reader::format_local_time(newest.time_us)));
-  }
   return Investigator(repository, head, std::max(head.time_us, is_time ? parsed.from_us : 0));
 }
 
