@@ -149,7 +149,7 @@ int run(Context& context, const FsckOptions& options) {
     reporter.print_note("history: no repository at " + location->history_dir);
     return reporter.finish(counts);
   }
-  const auto repository = reader::Repository::open(location->history_dir);
+  const auto repository = open_repository(location->history_dir);
   if (!repository) return report(context, repository.error());
   counts = reader::check_history(
       *repository, [&](const reader::Finding& finding) { reporter.add("history", finding); });

@@ -23,7 +23,48 @@ void note_history_end(std::int64_t end_us) {
       reader::format_local_time(end_us)));
 }
 
+/// Whether the repository is evidently not a history. An empty or unreadable one may be a history.
+bool is_foreign_repository(const reader::Repository& repository) {
+  std::error_code ignored;
+  if (std::filesystem::exists(repository.path() + "/vxenstored/last-seq", ignored)) return false;
+  auto head = repository.main_head();
+  if (!head) {
+    const auto branches = repository.refs("refs/heads/");
+    if (!branches || branches->empty()) return false;
+    head = branches->front().target;
+  }
+  const auto commit = reader::read_commit(repository, *head);
+  if (!commit || commit->seq() != 0 || !commit->message.boot_id.empty()) return false;
+  const auto meta = reader::TreeView(repository, commit->tree).read_file(".meta");
+  return meta && meta->empty();
+}
+
 }  // namespace
+
+Result<reader::Repository> open_repository(const std::string& path,
+                                           reader::Repository::Index index) {
+  constexpr std::string_view kHint =
+      "\nhint: select a history with 'vxs --repository DIR COMMAND', or create one from a log or "
+      "dump with 'vxs ingest FILE'";
+  auto repository = reader::Repository::open(path, index);
+  if (repository) {
+    if (!is_foreign_repository(*repository)) return repository;
+    return io_error(
+        fmt::format("cannot open the history repository {}: it is a Git repository, but not a "
+                    "Xenstore history{}",
+                    path, kHint));
+  }
+  std::error_code ignored;
+  const auto type = std::filesystem::status(path, ignored).type();
+  if (type == std::filesystem::file_type::not_found) {
+    repository.error().message += kHint;
+  } else if (type == std::filesystem::file_type::regular) {
+    repository.error().message +=
+        "\nhint: create a history from a log or dump with 'vxs ingest FILE', or from a bundle with "
+        "'git clone --mirror FILE'";
+  }
+  return repository;
+}
 
 Result<reader::Repository> open_history(const Context& context, bool* is_current) {
   const auto location = VXS_TRY(resolve_location(context.common));
@@ -54,8 +95,8 @@ Result<reader::Repository> open_history(const Context& context, bool* is_current
   git_libgit2_opts(GIT_OPT_SET_CACHE_MAX_SIZE, kCacheBytes);
   using Index = reader::Repository::Index;
   const bool is_trusted = location.is_own_history || context.common.trust_index;
-  auto repository = reader::Repository::open(location.history_dir,
-                                             is_trusted ? Index::kTrusted : Index::kIgnored);
+  auto repository =
+      open_repository(location.history_dir, is_trusted ? Index::kTrusted : Index::kIgnored);
   if (repository && is_copy) repository->mark_as_copy();
   if (repository && !is_synced) repository->set_end_reporter(note_history_end);
   if (is_current != nullptr) *is_current = is_synced;

@@ -27,6 +27,10 @@ struct Context {
   [[nodiscard]] bool json() const noexcept { return common.json; }
 };
 
+/// Like Repository::open(), but rejects a Git repository that is not a history, and adds hints.
+[[nodiscard]] Result<reader::Repository> open_repository(
+    const std::string& path, reader::Repository::Index index = reader::Repository::Index::kIgnored);
+
 /// Opens the history repository after waiting for the daemon to publish all acknowledged changes
 /// (see history_sync.hh). Prints a warning on stderr if recent changes may be missing.
 /// Sets `*is_current` if a running daemon confirmed that none are. Otherwise, parsing a time after
