@@ -4,10 +4,12 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "protocol/path.hh"
 #include "store/base/plural.hh"
 #include "store/history/format/transaction_steps.hh"
 #include "store/history/reader/attempts.hh"
@@ -170,12 +172,49 @@ class DetailsText {
     if (!is_listed) item(label, {Colour::kNone, summarise_entry(record, labels_).with_vm()});
   }
 
+  /// Explains a conflict with a change that affected the contended node through an ancestor.
+  Result<void> write_ancestor_change(const Collision& cause) {
+    // A record in a squashed commit has no tree of its own to compare.
+    if (!cause.record || cause.record->enclosing_range) return {};
+    const reader::HistoryCommit& record = *cause.record;
+    std::optional<reader::NodeChange> nearest;
+    VXS_TRY(
+        for_each_change(labels_.repository(), record, "/", [&](const reader::NodeChange& change) {
+          const std::string_view shared = protocol::common_ancestor(change.path, cause.path);
+          if (shared == cause.path) {  // The node itself or a descendant changed.
+            nearest.reset();
+            return false;
+          }
+          if (shared == change.path && (change.created || change.removed || change.perms_changed()))
+            nearest = change;
+          return true;
+        }));
+    if (!nearest) return {};
+    const bool is_parent = nearest->path == protocol::parent_path(cause.path);
+    const char* const action = nearest->created   ? "created"
+                               : nearest->removed ? "removed"
+                                                  : "set the permissions of";
+    item({Colour::kNone,
+          fmt::format("#{} did not change this node, but {} its {} {}.", record.seq(), action,
+                      is_parent ? "parent" : "ancestor", labels_.path(record, nearest->path))});
+    const auto& conflict = commit_.message.conflict;
+    if (is_parent && nearest->created != nearest->removed && conflict &&
+        conflict->request == "RM") {
+      item({Colour::kNone,
+            "RM of a missing node returns ENOENT only if the parent is missing too."});
+    }
+    return {};
+  }
+
   Result<void> write_collisions() {
     if (commit_.is_failed_transaction() && !is_unchanged_retry(commit_)) {
       const StyledText outcome = VXS_TRY(describe_outcome(commit_, labels_));
       const auto cause = VXS_TRY(find_cause(commit_, labels_));
       paragraph({outcome.colour, "It failed: " + outcome.text + '.'});
-      if (cause) write_other_change(*cause);
+      if (cause) {
+        write_other_change(*cause);
+        VXS_TRY(write_ancestor_change(*cause));
+      }
     }
     const auto overwritten = VXS_TRY(find_overwritten(commit_, labels_));
     std::string previous;
