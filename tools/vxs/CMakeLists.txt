@@ -85,6 +85,7 @@ vxs_executable(vxs
     cli/command_line.cc
     cli/help.cc
     cli/shared_options.cc
+    cli/suggestion.cc
     commands/blame.cc
     commands/diff.cc
     commands/diff_starts.cc

@@ -111,10 +111,17 @@ int run(Context& context, const DiffOptions& raw_options) {
   const auto expanded = expand_operands(*repository, raw_options);
   if (!expanded) return report(context, expanded.error());
   const DiffOptions& options = *expanded;
+  const auto report_revision = [&](Error error) {
+    if (error.kind == Error::Kind::kInvalid && find_vm(*repository, options.from) &&
+        find_vm(*repository, options.to)) {
+      error.message += "\nhint: to compare the starts of two VMs, add --starts";
+    }
+    return report(context, error);
+  };
   const auto newer = commit_at(*repository, options.to);
-  if (!newer) return report(context, newer.error());
+  if (!newer) return report_revision(newer.error());
   const auto older = commit_at_or_oldest(*repository, options.from);
-  if (!older) return report(context, older.error());
+  if (!older) return report_revision(older.error());
   const auto resolved =
       resolve_path(*repository, *newer, options.path.empty() ? "/" : options.path);
   if (!resolved) return report(context, resolved.error());

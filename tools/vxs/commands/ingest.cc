@@ -250,13 +250,18 @@ int run(Context& context, const IngestArguments& arguments) {
   options.on_progress = IngestProgress(total_bytes);
 
   const bool has_output = !arguments.output.empty();
-  NewHistory history(has_output ? arguments.output : default_output(arguments.files.front()),
-                     !has_output);
+  const std::string output =
+      has_output ? arguments.output : default_output(arguments.files.front());
+  NewHistory history(output, !has_output);
   ingest::Warnings warnings;
   const auto result = ingest::ingest(inputs, options, history, warnings);
   print_warnings(warnings);
   if (!result) return report(context, result.error());
   if (const auto finished = history.finish(); !finished) return report(context, finished.error());
+  if (history.path() != output) {
+    print_error(
+        fmt::format("note: {} already exists, so the new history is {}", output, history.path()));
+  }
   if (context.json()) {
     context.out.write(json_line("ingest", ingest_json(history.path(), *result, warnings)));
   } else {

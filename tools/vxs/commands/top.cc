@@ -11,6 +11,7 @@
 
 #include "daemon/client/query/queries.hh"
 #include "tools/vxs/cli/shared_options.hh"
+#include "tools/vxs/cli/suggestion.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/top_changes.hh"
 #include "tools/vxs/commands/top_requests.hh"
@@ -104,7 +105,13 @@ Result<void> print_top_view(Context& context, const TopOptions& options) {
 
 int run(Context& context, const TopOptions& raw_options) {
   const auto result = normalise_top_options(raw_options).and_then([&](const TopOptions& options) {
-    return print_top_view(context, options);
+    auto printed = print_top_view(context, options);
+    // A mistyped view is parsed as a filter, which then matches nothing.
+    if (!printed && printed.error().kind == Error::Kind::kNotFound && options.view.empty()) {
+      printed.error().message +=
+          did_you_mean(raw_options.view, {kTopViews.begin(), kTopViews.end()}, "vxs top ");
+    }
+    return printed;
   });
   return result ? kExitOk : report(context, result.error());
 }
