@@ -1,0 +1,102 @@
+"""Tests the notes, errors and hints that a user of saved histories sees."""
+
+import lzma
+import os
+import pathlib
+import subprocess
+import tempfile
+import time
+import unittest
+
+BUILD = pathlib.Path(os.environ["VXS_BUILD_DIR"]).resolve()
+RECORDINGS = pathlib.Path(os.environ["VXS_SOURCE_DIR"], "tests/recordings/vxenstored")
+LATER = "2099-01-01"
+END_NOTE = "note: the history ends at "
+
+
+class SavedHistoryTest(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.options = {"cwd": self.directory, "env": os.environ | {
+            "XENSTORED_RUNDIR": str(self.directory), "XENSTORED_PATH": f"{self.directory}/socket",
+            "GIT_CONFIG_GLOBAL": "/dev/null", "GIT_DEFAULT_REF_FORMAT": "files", "GIT_DEFAULT_HASH": "sha1"}}
+        self.git("init --bare --initial-branch=main races.git")
+        self.git("--git-dir races.git fast-import",
+                 lzma.decompress((RECORDINGS / "races.fast-export.xz").read_bytes()))
+
+    def git(self, command, stdin=b""):
+        subprocess.run(["git", *command.split()], input=stdin, check=True, capture_output=True, **self.options)
+
+    def vxs(self, command, repository="races.git"):
+        selection = ["--repository", repository] if repository else []
+        return subprocess.run([BUILD / "tools/vxs", *selection, *command.split()],
+                              capture_output=True, text=True, check=False, **self.options)
+
+    def test_only_a_time_after_the_end_gets_one_note(self):
+        for command in ("why --since T", "why --at T --since T", "why dom0@T", "vms --since T", "diff T now",
+                        "diff T T", "log web1 --since T", "log T..T", "--json log --until T", "show T",
+                        "top paths --since T", "ls --at T", "blame --at T /vm", "watches --at T"):
+            for revision, count in (LATER, 1), ("2000-01-01", 0), ("HEAD", 0):
+                with self.subTest(command=command, revision=revision):
+                    errors = self.vxs(command.replace("T", revision)).stderr
+                    self.assertEqual(errors.count(END_NOTE), count, errors)
+
+    def test_a_quiet_host_gets_the_note_only_after_its_daemon_stops(self):
+        daemon = self.enterContext(subprocess.Popen(
+            [BUILD / "daemon/vxenstored", "--no-fork", "--pid-file", self.directory / "pid", "--xen", "off"],
+            stderr=subprocess.DEVNULL, **self.options))
+        self.addCleanup(daemon.terminate)
+        deadline = time.monotonic() + 60
+        while errors := self.vxs("why", None).stderr:
+            self.assertLess(time.monotonic(), deadline, errors)
+            time.sleep(0.1)
+        for repository in None, "state/history.git":
+            self.assertEqual(self.vxs(f"why --since {LATER}", repository).stderr, "")
+        daemon.terminate()
+        daemon.wait()
+        self.assertEqual(self.vxs(f"why --since {LATER}", None).stderr.count(END_NOTE), 1)
+
+    def test_other_git_repositories_are_rejected(self):
+        for branch in "main", "master":
+            self.git(f"init --initial-branch={branch} {branch}")
+            self.git(f"-C {branch} -c user.name=a -c user.email=a@b commit --allow-empty -m first")
+            for command in "why", "log", "fsck":
+                result = self.vxs(command, f"{branch}/.git")
+                self.assertEqual((result.returncode, result.stdout), (3, ""))
+                self.assertIn("not a Xenstore history", result.stderr)
+
+    def test_copies_and_damaged_histories_open(self):
+        self.git("--git-dir races.git bundle create races.bundle --all")
+        self.git("clone --mirror races.bundle unbundled.git")
+        self.git(f"clone --bare --depth 1 file://{self.directory}/races.git shallow.git")
+        for repository in "unbundled.git", "shallow.git":
+            self.assertEqual(self.vxs("ls /", repository).returncode, 0)
+        main = self.directory / "races.git/refs/heads/main"
+        main.write_text("1" * 40 + "\n")
+        self.assertEqual(self.vxs("fsck").returncode, 1)
+        main.unlink()
+        self.assertEqual(self.vxs("fsck").returncode, 1)
+
+    def test_show_explains_a_conflict_through_the_parent(self):
+        self.assertRegex(self.vxs("show 9").stdout,
+                         r"#7 did not change this node, but created its parent /vm\.\n.*ENOENT")
+        self.assertNotIn("did not change this node", self.vxs("show 184").stdout)
+
+    def test_errors_give_a_next_step(self):
+        self.assertRegex(self.vxs("why dom5", None).stderr, "hint: .*--repository.*vxs ingest")
+        (self.directory / "some.log").touch()
+        self.assertRegex(self.vxs("why", "some.log").stderr, "hint: .*vxs ingest")
+        self.assertIn("--starts", self.vxs("diff web1 web2").stderr)
+        self.assertNotIn("--starts", self.vxs("diff 5 typo").stderr)
+        self.assertIn("did you mean 'vxs top conflicts'?", self.vxs("top conflict").stderr)
+        self.assertNotIn("did you mean", self.vxs("top /absent").stderr)
+
+    def test_ingest_reports_that_its_default_name_is_taken(self):
+        (self.directory / "dump.txt").write_text('/a = "1"\n')
+        self.assertNotIn("already exists", self.vxs("ingest dump.txt", None).stderr)
+        self.assertIn("dump.git already exists, so the new history is dump-2.git",
+                      self.vxs("ingest dump.txt", None).stderr)
+
+
+if __name__ == "__main__":
+    unittest.main()
