@@ -49,6 +49,7 @@ class SavedHistoryTest(unittest.TestCase):
         deadline = time.monotonic() + 60
         while errors := self.vxs("why", None).stderr:
             self.assertLess(time.monotonic(), deadline, errors)
+            # Delay: the polling interval.
             time.sleep(0.1)
         for repository in None, "state/history.git":
             self.assertEqual(self.vxs(f"why --since {LATER}", repository).stderr, "")
