@@ -39,7 +39,7 @@ Result<void> Branches::open(const Epoch& current) {
   if (head_.commit.is_null() || current.awaits_snapshot()) return {};
   VXS_TRY(load_head());
   VXS_TRY(load_failed(failed_));
-  last_added_seq_ = head_.seq;
+  last_added_seq_ = published_head_seq_ = head_.seq;
   const auto recorded = VXS_TRY(read_recorded_heads(files_));
   for (const RecordedHead& line : recorded) {
     if (line.heads[kMainBranch] != head_.commit) continue;
@@ -156,9 +156,11 @@ Result<void> Branches::publish(Seq durable_seq) {
     return files_.write_state("last-seq", line + last_seq_line_, durable);
   };
   if (head_.commit != published_[kMainBranch] && failed_ == published_[kFailedBranch]) {
-    // Unless the file covers records after the head, it merely speeds up the next start.
+    // Unless the file covers records after one of its two heads, it merely speeds up the next
+    // start, and a power failure may tear it.
+    const bool is_ahead = last_added_seq_ > head_.seq || durable_seq > published_head_seq_;
     VXS_TRY(files_.write_ref(RepositoryFiles::kMain, head_.commit,
-                             [&] { return save_position(last_added_seq_ > head_.seq); }));
+                             [&] { return save_position(is_ahead); }));
   } else {
     // Two refs cannot be updated at once. After a crash between them, open() finds `failed` here.
     VXS_TRY(save_position(true));
@@ -168,6 +170,7 @@ Result<void> Branches::publish(Seq durable_seq) {
     }
   }
   published_ = heads();
+  published_head_seq_ = head_.seq;
   last_seq_line_ = std::move(line);
   return {};
 }

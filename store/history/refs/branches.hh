@@ -103,6 +103,7 @@ class Branches {
   Seq failed_seq_ = 0;
   std::map<DomId, std::int64_t> omission_times_;  // The time of the last marker for each guest.
   BranchHeads published_{};
+  Seq published_head_seq_ = 0;
   std::string scratch_;
 };
 

@@ -98,7 +98,9 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
       return false;
     }
     durable_ = writer.durable_seq();
-    if (!heads_.empty()) durable_head_ = heads_.back();
+    // heads_.back() may have been undone by the last cut, if this run has not updated `main` yet.
+    const std::string main = repository_ + "/refs/heads/main";
+    if (env_.exists(main)) durable_head_ = env_.contents(main).substr(0, 40);
     for (;;) {
       const auto more = writer.maintain();
       if (!more) expect_cut(more.error());
@@ -277,6 +279,25 @@ TEST_F(HistoryEpochCrashTest, PublicationOfBothBranches) {
     generate_round();
     write("/d/last", "1");
     for_each_fault([&] { return publish_records(); }, [&] { expect_records_after(0, repository); });
+  }
+}
+
+// A failed transaction is the newest record, so only last-seq has the durable position.
+TEST_F(HistoryEpochCrashTest, PublicationKeepsAPositionAheadOfMain) {
+  run_round();
+  write("/d/last", "1");
+  const Files before = disk_image();
+  // Each power cut keeps a random part of the unsynced data.
+  for (int attempt = 0; attempt < 20 && !HasFailure(); ++attempt) {
+    bool was_triggered = true;
+    for (std::uint64_t nth = 1; was_triggered; ++nth) {
+      restore(before);
+      durable_ = 0;
+      was_triggered = run_with_fault(Fault::kPowerCut, nth, [&] { return publish_records(); });
+      reopen();
+      ASSERT_TRUE(writer);
+      EXPECT_GE(writer->durable_seq(), durable_) << "power cut at " << nth;
+    }
   }
 }
 
