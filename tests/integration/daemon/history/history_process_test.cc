@@ -408,6 +408,13 @@ class HistoryOnSmallDisk : public HistoryProcessTest {
     history->publish_soon();
     ASSERT_TRUE(history.run_until_durable(journal_->last_seq()));
   }
+  // Filling the disk takes time, and a compaction would react to the intermediate free space.
+  void set_free_when_idle(HistoryDriver& history, std::uint64_t bytes) {
+    support::wait_until_asleep(history->pid());
+    support::stop_process(history->pid());
+    set_free(bytes);
+    EXPECT_EQ(::kill(history->pid(), SIGCONT), 0);
+  }
   [[nodiscard]] bool has_expired_epochs() const {
     return env_->exists(config_.history_dir() + "/shallow");
   }
@@ -439,7 +446,7 @@ TEST_F(HistoryOnSmallDisk, DropsOldestEpochsInsteadOfSuspending) {
   ASSERT_NO_FATAL_FAILURE(fill_epochs(history));
   ASSERT_FALSE(has_expired_epochs());
   for (const std::uint64_t free : {kMib, std::uint64_t{0}}) {
-    set_free(free);
+    set_free_when_idle(history, free);
     commit(5);
     history->publish_soon();
     ASSERT_TRUE(history.run_until_durable(journal_->last_seq()))
@@ -457,7 +464,7 @@ TEST_F(HistoryOnSmallDisk, KeepsEpochsIfDroppingThemWouldNotHelpAndStillExecutes
   config_.keep_free = {.percent = 20, .mib = 1024};
   auto history = start();
   ASSERT_NO_FATAL_FAILURE(fill_epochs(history));
-  set_free(kMib);
+  set_free_when_idle(history, kMib);
   commit(5);
   history->publish_soon();
   ASSERT_TRUE(history.run_until_state(State::kSuspended));
