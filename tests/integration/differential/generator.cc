@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "tests/fakexen/machine.hh"
+#include "tests/integration/differential/servers.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::differential {
@@ -83,6 +84,12 @@ bool crashes_stock_daemon(const Step& step) {
   const std::string_view path = first_argument(step.payload);
   return (step.type == support::kGetPerms || step.type == support::kSetPerms) &&
          path.starts_with('@') && path != "@releaseDomain" && path != "@introduceDomain";
+}
+
+// The outcome of this request in 4.17 depends on earlier requests, so it cannot be compared.
+bool has_unpredictable_outcome(const Step& step) {
+  return is_reference_4_17() && step.type == support::kSetPerms && is_guest(step.client) &&
+         first_argument(step.payload).starts_with('@');
 }
 
 // When the domain that owns the root node is destroyed, 4.17 removes the whole tree. vxenstored
@@ -475,8 +482,8 @@ Step Generator::next(const StepFilter& filter) {
     Step step = candidate_step(filter);
     if (step.kind == Kind::kStart && filter.open_count() >= max_open_transactions_) continue;
     if (step.payload.size() > kMaxPayload || crashes_stock_daemon(step) ||
-        gives_root_to_guest(step) || creates_on_one_side_only(step) ||
-        may_poison_transaction(step)) {
+        has_unpredictable_outcome(step) || gives_root_to_guest(step) ||
+        creates_on_one_side_only(step) || may_poison_transaction(step)) {
       continue;
     }
     if (filter.admits(step)) return step;

@@ -133,12 +133,6 @@ bool special_permissions_read(const Difference& d) {
          no_events_on_either_side(d);
 }
 
-bool special_permissions_denied(const Difference& d) {
-  return is_request(d, support::kSetPerms) && is_guest(d.step.client) &&
-         first_argument(d.step.payload).starts_with('@') && denied_with_different_error(d) &&
-         no_events_on_either_side(d);
-}
-
 bool watch_quota(const Difference& d) {
   return is_request(d, support::kWatch) && is_guest(d.step.client) &&
          outcomes_are(d, "E2BIG", "ENOSPC") && no_events_on_either_side(d);
@@ -460,8 +454,6 @@ constexpr auto kIntendedDifferences = std::to_array<IntendedDifference>({
      special_permissions_read, nullptr},
     {"L20", "WATCH over quota: 4.17 returns E2BIG; vxenstored returns ENOSPC", watch_quota,
      nullptr},
-    {"B8", "guest SET_PERMS on a special node: 4.17 returns EINVAL or ENOENT; vxenstored EACCES",
-     special_permissions_denied, nullptr},
     {"B8", "signed, padded, octal or out-of-range domid in permissions: only 4.17 accepts it",
      nonstandard_permission_number, set_same_permissions},
     {"B10", "UNWATCH of an invalid path: 4.17 returns ENOENT; vxenstored returns EINVAL",
