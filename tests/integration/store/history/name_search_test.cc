@@ -80,6 +80,23 @@ TEST_F(NameSearchTest, FindsNameSetInSquashedCommit) {
   expect_found_by_index("new500", 7);
 }
 
+TEST_F(NameSearchTest, FindsNameSetInAggregateCommit) {
+  adjust_options = [](store::HistoryOptions& options) { options.guest_burst_bytes = 50'000; };
+  flush_and_index();
+  for (int i = 0; writer->stats().over_quota_domains.empty(); ++i) {
+    ASSERT_LT(i, 1000);
+    scenario.write("/local/domain/7/data/flood", std::to_string(i), 7);
+    flush();
+  }
+  scenario.write(name_node(7), "new", 7);
+  flush();
+  ASSERT_TRUE(writer->flush_aggregate(store::HistoryWriter::kShutdownTime));
+  flush_and_index();
+  ASSERT_THAT(log("-1 main"), testing::HasSubstr("Aggregated:"));
+  expect_found_by_index("new", 7);
+  expect_found_by_index("vm8", 8);
+}
+
 TEST_F(NameSearchTest, FindsNamesSetBeforeAndDuringGap) {
   flush_and_index();
   const auto lost = scenario.write(name_node(7), "new").commit;

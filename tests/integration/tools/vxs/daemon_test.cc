@@ -96,6 +96,28 @@ TEST_F(DaemonTest, ShowsWritesAndConflicts) {
   EXPECT_EQ(fsck.exit_code, 0) << fsck.out << fsck.err;
 }
 
+TEST_F(DaemonTest, ShowExplainsConflictThroughAncestor) {
+  support::WireClient client(daemon_->socket_path());
+  // Sends `type` for /tool/a/b in a transaction, and `other_type` before the commit.
+  const auto show_conflict = [&](std::uint32_t type, std::uint32_t other_type,
+                                 const std::string& other_payload) {
+    EXPECT_FALSE(client.call(support::kMkdir, zstrings({"/tool/a"})).is_error());
+    const auto started = client.call(support::kTransactionStart, zstrings({""}));
+    const auto tx = static_cast<std::uint32_t>(std::stoul(started.payload));
+    EXPECT_FALSE(client.call(type, zstrings({"/tool/a/b"}), tx).is_error());
+    EXPECT_FALSE(client.call(support::kGetPerms, zstrings({"/tool/a/b"}), tx).payload.empty());
+    EXPECT_FALSE(client.call(support::kWrite, zstrings({"/out"}), tx).is_error());
+    EXPECT_FALSE(client.call(other_type, other_payload).is_error());
+    EXPECT_EQ(client.call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "EAGAIN");
+    await_history();
+    return vxs({"show", SampleTest::seqs(vxs({"log", "--failed"}).out).at(0)}).out;
+  };
+  EXPECT_THAT(show_conflict(support::kRm, support::kRm, zstrings({"/tool/a"})),
+              HasSubstr("did not change this node, but removed its parent /tool/a."));
+  EXPECT_THAT(show_conflict(support::kMkdir, support::kSetPerms, zstrings({"/tool/a", "r0"})),
+              HasSubstr("did not change this node, but set the permissions of its parent"));
+}
+
 // The daemon normally updates the refs only every ten seconds, but vxs requests an immediate
 // update.
 TEST_F(DaemonTest, LogIncludesMostRecentChanges) {
