@@ -285,6 +285,12 @@ TEST_F(Guest, Watch_D19_SetPermsOnSpecialNodeFiresNothingAndUnknownNameIsEnoent)
   EXPECT_EQ(call(guest, wire::kGetPerms, zstrings({"@introduceDomain"})), "EACCES");
 }
 
+TEST_F(Guest, SetPerms_B8_RequiresOwnershipOfSpecialNode) {
+  set_perms("@releaseDomain", {"n0", "b5"});
+  for (const char* path : {"@releaseDomain", "@introduceDomain"})
+    EXPECT_EQ(call(guest, wire::kSetPerms, zstrings({path, "b0"})), "EACCES") << path;
+}
+
 TEST_F(Guest, ResetWatches_J25_InsideTransactionEndsItWithoutCrashing) {
   put("/a", {"n5"});
   const auto id = start(guest);
