@@ -114,6 +114,11 @@ struct Simulator {
                     random() % static_cast<std::uint64_t>((to_ms - from_ms) * 1000 + 1)));
   }
   bool chance(unsigned percent) { return random() % 100 < percent; }
+  // Decides whether a message is lost or delayed. A leader must observe the reports without a long
+  // interruption before it resigns, so that has a deadline only once the network is reliable.
+  bool is_disturbed(unsigned percent) {
+    return chance(percent) && (scenario != Scenario::kFirewall || now < kFaultsEnd);
+  }
   Time local_time(const SimulatedHost& host) const {
     return host.clock_offset +
            Time(static_cast<std::int64_t>(static_cast<double>(now.count()) * host.clock_rate));
@@ -417,9 +422,9 @@ void Simulator::call_etcd(SimulatedHost& host, std::function<Reply()> execute,
     schedule_on_host(host, std::max(now, deadline),
                      [deliver, timeout_reply] { deliver(timeout_reply); });
   };
-  if (now < host.partitioned_until || chance(1)) return time_out();
+  if (now < host.partitioned_until || is_disturbed(1)) return time_out();
   const Time arrival =
-      std::max(now + (chance(3) ? random_duration(100, 2000) : Time(200 + random() % 5000)),
+      std::max(now + (is_disturbed(3) ? random_duration(100, 2000) : Time(200 + random() % 5000)),
                etcd_unavailable_until);
   if (arrival >= deadline) time_out();
   const bool is_duplicated = chance(1);
@@ -428,7 +433,7 @@ void Simulator::call_etcd(SimulatedHost& host, std::function<Reply()> execute,
     const Reply reply = execute();
     if (is_duplicated) (void)execute();
     if (generation != host.generation || timed_out) return;
-    if (now < host.partitioned_until || chance(1)) return time_out();
+    if (now < host.partitioned_until || is_disturbed(1)) return time_out();
     schedule_on_host(host, now + Time(200 + random() % 3000), [deliver, reply] { deliver(reply); });
   });
 }
