@@ -72,7 +72,7 @@ jobs:
           . tools/dev/packages.sh
           install_missing "${build_packages[@]}" "${check_packages[@]}" "${analysis_packages[@]}" \
             "${replication_packages[@]}" "${package_packages[@]}" "${web_packages[@]}" \
-            "${static_packages[@]}" systemd-container
+            "${static_packages[@]}"
           cmake --preset release
           cmake --build --preset release --parallel "$(nproc)"
       - name: Test
