@@ -101,7 +101,9 @@ void fired_by_transaction(const store::Tree& before, std::span<const store::Chan
   });
   store::NodeCache nodes(before);
   for (const auto& change : changes) {
-    if (change.implicit || protocol::is_special(change.path)) continue;
+    if (protocol::is_special(change.path)) continue;
+    // A parent is reported only if an earlier request named it, and it was removed since.
+    if (change.implicit && !(has_removals && index.contains(change.path))) continue;
     const auto [match, inserted] = index.try_emplace(change.path, changed.size());
     if (inserted) changed.push_back({.path = change.path, .before = nodes.find(change.path)});
     ChangedPath& entry = changed[match->second];

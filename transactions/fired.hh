@@ -34,8 +34,8 @@ void fired_by_request(const store::Tree& before, std::span<const store::Change> 
                       std::vector<FiredPath>& out);
 
 /// Handles a transaction. Reports each explicitly named path once, in the order in which the
-/// transaction first accessed them (D11). Nodes that it created and removed again are not reported
-/// (D13). `before` is the head before the changes.
+/// transaction first accessed them (D11). Nodes that exist neither before nor after it are not
+/// reported (D13). `before` is the head before the changes.
 void fired_by_transaction(const store::Tree& before, std::span<const store::Change> changes,
                           std::span<const LoggedOperation> log, std::vector<FiredPath>& out);
 

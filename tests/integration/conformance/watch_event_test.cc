@@ -186,6 +186,18 @@ TEST_P(WatchEvent, D13_RemoveAndRecreateFiresBothEvents) {
   EXPECT_THAT(client_.take_event_paths(), UnorderedElementsAre(test_path("/a"), test_path("/a/b")));
 }
 
+TEST_P(WatchEvent, D13_NewNodeThatIsRemovedAndRecreatedAsParentFires) {
+  ASSERT_EQ(client_.mkdir(test_path()), kOk);
+  add_watch(test_path());
+  const std::uint32_t tx = client_.start();
+  for (const char* path : {"/a", "/a/b"}) {
+    ASSERT_EQ(client_.write(test_path(path), "v", tx), kOk);
+    ASSERT_EQ(client_.rm(test_path(path), tx), kOk);
+  }
+  ASSERT_EQ(client_.commit(tx), kOk);
+  EXPECT_THAT(client_.take_event_paths(), ElementsAre(test_path("/a")));
+}
+
 TEST_P(WatchEvent, D13_AbortAndConflictFireNoEvents) {
   ASSERT_EQ(client_.write(test_path("/a"), "0"), kOk);
   add_watch(test_path());

@@ -127,9 +127,6 @@ ExpectedEvents expected_events(const ModelTransaction& transaction, const ModelT
     const bool below_removed =
         std::any_of(transaction.removed_paths().begin(), transaction.removed_paths().end(),
                     [&](const std::string& root) { return path.starts_with(root + "/"); });
-    // A node that was removed and exists again may have been recreated only as an implicit parent,
-    // which fires no event (D4).
-    if (transaction.removed_paths().contains(path) && after.contains(path)) continue;
     if (!below_removed && before.differs_at(path, after)) expected.required.insert(path);
   }
   return expected;

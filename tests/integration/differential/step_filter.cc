@@ -12,6 +12,8 @@ bool is_write(uint32_t type) {
          type == support::kSetPerms;
 }
 
+bool is_creation(uint32_t type) { return type == support::kWrite || type == support::kMkdir; }
+
 bool is_read(uint32_t type) {
   return type == support::kRead || type == support::kDirectory || type == support::kDirectoryPart ||
          type == support::kGetPerms;
@@ -62,7 +64,11 @@ bool StepFilter::admits_write(const Step& step, const std::string& path) const {
   const bool outside_regions = !region || (step.type == support::kRm && path == *region);
   if (outside_regions) return step.slot == kNoTransaction && open_count() == 0;
   if (step.slot == kNoTransaction) return !is_locked(*region);
-  return this->region(step.client, step.slot) == *region;
+  const auto is_recreated = [&](const auto& parent) {
+    return parent.second && is_creation(step.type) && path.starts_with(parent.first);
+  };
+  return this->region(step.client, step.slot) == *region &&
+         std::ranges::none_of(parents_, is_recreated);
 }
 
 bool StepFilter::admits_read(const Step& step, const std::string& path) const {
@@ -144,10 +150,22 @@ void StepFilter::set_guest_state(const GuestState& state) {
   }
 }
 
+void StepFilter::record_parents(const Step& step, const std::string& path) {
+  if (step.type == support::kRm) {
+    for (auto& [parent, is_removed] : parents_)
+      is_removed |= parent.size() > path.size() + 1 && parent.starts_with(path + '/');
+  } else if (is_creation(step.type)) {
+    for (size_t end = path.find('/', 1); end != std::string::npos; end = path.find('/', end + 1))
+      parents_.emplace(path.substr(0, end + 1), false);
+  }
+}
+
 void StepFilter::record_step(const Step& step, bool succeeded) {
   switch (step.kind) {
     case Kind::kStart:
       if (succeeded) transaction_regions_[step.client][index(step.slot)] = step.payload;
+      std::erase_if(parents_,
+                    [&](const auto& parent) { return region_of(parent.first) == step.payload; });
       return;
     case Kind::kEnd:
       transaction_regions_[step.client][index(step.slot)].reset();
@@ -179,6 +197,7 @@ void StepFilter::record_step(const Step& step, bool succeeded) {
   if (!path || !is_write(step.type)) return;
   const auto region = region_of(*path);
   if (!region) return;
+  if (step.slot >= 0 && succeeded) record_parents(step, *path);
   if (step.type == support::kRm && *path == *region) missing_roots_.emplace(*region);
   // Only a well-formed MKDIR of the region root guarantees that the root exists again.
   if (step.type == support::kMkdir && step.payload == std::string(*region) + '\0' && succeeded) {

@@ -14,9 +14,13 @@
 // - 4.17 retains a dead domain, with its ring page and watches, while another domain targets it. A
 //   target is therefore destroyed only after, or together with, the domains that target it, and
 //   targets never form a cycle.
+// - A transaction does not recreate an implicit parent that it has removed with an ancestor,
+// because
+//   only C xenstored would fire the watches on that parent (D12).
 #pragma once
 
 #include <array>
+#include <map>
 #include <optional>
 #include <set>
 #include <span>
@@ -72,6 +76,7 @@ class StepFilter {
   [[nodiscard]] bool admits_write(const Step& step, const std::string& path) const;
   [[nodiscard]] bool admits_read(const Step& step, const std::string& path) const;
   void close_all(unsigned client);
+  void record_parents(const Step& step, const std::string& path);
 
   GuestState guest_state_;
   // Every target that each guest has had. 4.17 retains previous targets as well.
@@ -81,6 +86,9 @@ class StepFilter {
   // after that.
   std::array<bool, kClients> suspended_{};
   std::array<std::array<std::optional<std::string>, kSlots>, kClients> transaction_regions_;
+  // The ancestors of the nodes that each region's last transaction wrote, with a trailing slash.
+  // True if it then removed them with an ancestor of their own.
+  std::map<std::string, bool> parents_;
   std::set<std::string, std::less<>> missing_roots_{kRegions.begin(), kRegions.end()};
 };
 
