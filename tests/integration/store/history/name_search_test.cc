@@ -80,7 +80,7 @@ TEST_F(NameSearchTest, FindsNameSetInSquashedCommit) {
   expect_found_by_index("new500", 7);
 }
 
-TEST_F(NameSearchTest, FindsNameSetInAggregateCommit) {
+TEST_F(NameSearchTest, FindsNameOfGuestThatIsOverQuota) {
   adjust_options = [](store::HistoryOptions& options) { options.guest_burst_bytes = 50'000; };
   flush_and_index();
   for (int i = 0; writer->stats().over_quota_domains.empty(); ++i) {
@@ -88,11 +88,13 @@ TEST_F(NameSearchTest, FindsNameSetInAggregateCommit) {
     scenario.write("/local/domain/7/data/flood", std::to_string(i), 7);
     flush();
   }
-  scenario.write(name_node(7), "new", 7);
+  scenario.remove(name_node(7), 7);
+  scenario.write(name_node(7), "omitted", 7);
+  scenario.write(name_node(7), "new");
   flush();
   ASSERT_TRUE(writer->flush_aggregate(store::HistoryWriter::kShutdownTime));
   flush_and_index();
-  ASSERT_THAT(log("-1 main"), testing::HasSubstr("Aggregated:"));
+  ASSERT_THAT(log("-3 main"), testing::HasSubstr("Aggregated:"));
   expect_found_by_index("new", 7);
   expect_found_by_index("vm8", 8);
 }
