@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <string>
 #include <utility>
 
 #include "protocol/path.hh"
@@ -24,7 +23,6 @@ struct ChangedPath {
   std::string_view path;
   const store::Node* before = nullptr;  ///< the node before the transaction, if it existed
   bool removed = false;                 ///< the existing node was removed
-  bool created = false;                 ///< the node did not exist before, but does afterwards
   std::size_t access_order = kNotAccessed;
 };
 
@@ -94,43 +92,25 @@ void fired_by_transaction(const store::Tree& before, std::span<const store::Chan
                           std::span<const LoggedOperation> log, std::vector<FiredPath>& out) {
   std::vector<ChangedPath> changed;
   std::map<std::string_view, std::size_t> index;  // path -> index in `changed`
-  // The created paths, tracked only if there are removals. Ordered, so that a subtree is a range.
-  std::map<std::string_view, std::size_t> created;
-  const bool has_removals = std::any_of(changes.begin(), changes.end(), [](const auto& change) {
-    return change.kind == store::ChangeKind::kRemove;
-  });
+  bool has_removals = false;
   store::NodeCache nodes(before);
   for (const auto& change : changes) {
-    if (protocol::is_special(change.path)) continue;
-    // A parent is reported only if an earlier request named it, and it was removed since.
-    if (change.implicit && !(has_removals && index.contains(change.path))) continue;
+    if (change.implicit || protocol::is_special(change.path)) continue;
     const auto [match, inserted] = index.try_emplace(change.path, changed.size());
     if (inserted) changed.push_back({.path = change.path, .before = nodes.find(change.path)});
+    if (change.kind != store::ChangeKind::kRemove) continue;
+    has_removals = true;
     ChangedPath& entry = changed[match->second];
-    if (change.kind != store::ChangeKind::kRemove) {
-      entry.created = entry.before == nullptr;
-      if (entry.created && has_removals) created.insert(*match);
-      continue;
-    }
     entry.removed = entry.before != nullptr;
-    entry.created = false;
-    created.erase(change.path);
-    const std::string prefix = std::string(change.path) + '/';
-    auto descendant = created.lower_bound(prefix);
-    while (descendant != created.end() && descendant->first.starts_with(prefix)) {
-      changed[descendant->second].created = false;
-      descendant = created.erase(descendant);
-    }
   }
   sort_by_first_access(changed, log);
   for (const ChangedPath& entry : changed) {
-    // A node that was created and removed again does not fire (D13). A node that was changed and
-    // then removed with an ancestor fires like any other change (D4).
-    if (entry.before == nullptr && !entry.created) continue;
+    // A node that was changed and then removed with an ancestor fires like any other change (D4).
     out.push_back(
         FiredPath{.path = entry.path,
                   .removed = entry.removed,
                   .children_first = false,
+                  .may_be_transient = has_removals && entry.before == nullptr,
                   .old_perms = entry.before != nullptr ? entry.before->perms() : store::PermRef{}});
   }
 }

@@ -23,6 +23,9 @@ struct FiredPath {
   /// The event order for a removal: descendants first, as outside a transaction (D5), or the root
   /// of the subtree first (D11).
   bool children_first = false;
+  /// True if a transaction created the node and may have removed it again. Watches fire only if it
+  /// exists after the commit (D13).
+  bool may_be_transient = false;
   /// The node's permissions before the change (D7, D8). Empty if the node did not exist, and
   /// for a single WRITE, which cannot change them.
   store::PermRef old_perms;
@@ -34,8 +37,7 @@ void fired_by_request(const store::Tree& before, std::span<const store::Change> 
                       std::vector<FiredPath>& out);
 
 /// Handles a transaction. Reports each explicitly named path once, in the order in which the
-/// transaction first accessed them (D11). Nodes that exist neither before nor after it are not
-/// reported (D13). `before` is the head before the changes.
+/// transaction first accessed them (D11). `before` is the head before the changes.
 void fired_by_transaction(const store::Tree& before, std::span<const store::Change> changes,
                           std::span<const LoggedOperation> log, std::vector<FiredPath>& out);
 

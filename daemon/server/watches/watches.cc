@@ -77,6 +77,7 @@ std::size_t Watches::fire(std::span<const transactions::FiredPath> fired, const 
     const auto& entry = fired[processed];
     if (protocol::is_special(entry.path)) continue;
     work_done_ += 1 + entry.path.size() / kPathBytesPerEvent;
+    if (entry.may_be_transient && commit.after.find(entry.path) == nullptr) continue;
     if (entry.removed && entry.children_first) fire_below(entry, commit, emit);
     fire_node(entry, commit, emit);
     if (entry.removed && !entry.children_first) fire_below(entry, commit, emit);

@@ -176,6 +176,17 @@ TEST_P(WatchEvent, D13_NoEventsForCreateAndRemoveInOneTransaction) {
   EXPECT_THAT(client_.take_event_paths(), IsEmpty());
 }
 
+TEST_P(WatchEvent, D13_RemovalCancelsOnlyTheCreationsBelowIt) {
+  ASSERT_EQ(client_.mkdir(test_path()), kOk);
+  add_watch(test_path());
+  const std::uint32_t tx = client_.start();
+  for (const char* path : {"/a/child", "/ab", "/b"})
+    ASSERT_EQ(client_.write(test_path(path), "v", tx), kOk);
+  ASSERT_EQ(client_.rm(test_path("/a"), tx), kOk);
+  ASSERT_EQ(client_.commit(tx), kOk);
+  EXPECT_THAT(client_.take_event_paths(), ElementsAre(test_path("/ab"), test_path("/b")));
+}
+
 TEST_P(WatchEvent, D13_RemoveAndRecreateFiresBothEvents) {
   ASSERT_EQ(client_.write(test_path("/a/b"), "v"), kOk);
   add_watch(test_path());

@@ -228,17 +228,18 @@ TEST_F(DifferentialTest, D13_EveryShortTransactionOnNestedNodes) {
   using support::zstrings;
   constexpr std::array kPaths{"/r0/a", "/r0/a/b", "/r0/a/b/c"};
   constexpr size_t kChoices = 2 * kPaths.size();  // a WRITE or an RM
+  constexpr size_t kSequences = kChoices * kChoices * kChoices * kChoices;
   std::vector<Step> steps;
   for (const std::string_view region : kRegions)
     steps.push_back({Kind::kRequest, 0, support::kMkdir, zstrings({region})});
   for (const char* path : kPaths)
     steps.push_back({Kind::kRequest, 1, support::kWatch, zstrings({path, path})});
   for (const char* existing : {"/r0", kPaths[0], kPaths[1], kPaths[2]}) {
-    for (size_t sequence = 0; sequence < kChoices * kChoices * kChoices; ++sequence) {
+    for (size_t sequence = 0; sequence < kSequences; ++sequence) {
       steps.push_back({Kind::kRequest, 0, support::kRm, zstrings({kPaths[0]})});
       steps.push_back({Kind::kRequest, 0, support::kMkdir, zstrings({existing})});
       steps.push_back({Kind::kStart, 0, 0, "/r0", 0});
-      for (const size_t divisor : {size_t{1}, kChoices, kChoices * kChoices}) {
+      for (size_t divisor = 1; divisor < kSequences; divisor *= kChoices) {
         const size_t choice = sequence / divisor % kChoices;
         const uint32_t type = choice % 2 == 0 ? support::kWrite : support::kRm;
         steps.push_back({Kind::kRequest, 0, type, zstrings({kPaths.at(choice / 2)}), 0});
@@ -249,7 +250,7 @@ TEST_F(DifferentialTest, D13_EveryShortTransactionOnNestedNodes) {
   const DaemonPair daemons{stock_c(), vxenstored(), true};
   RunResult result = run_steps(daemons, steps);
   ASSERT_FALSE(result.difference) << transcript(daemons, shrink(daemons, result, kShrinkTime));
-  EXPECT_EQ(result.outcomes["TRANSACTION_END OK"], 4 * kChoices * kChoices * kChoices);
+  EXPECT_EQ(result.outcomes["TRANSACTION_END OK"], 4 * kSequences);
 }
 
 // Checks that the harness detects differences in domain destruction.

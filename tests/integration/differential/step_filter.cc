@@ -65,7 +65,8 @@ bool StepFilter::admits_write(const Step& step, const std::string& path) const {
   if (outside_regions) return step.slot == kNoTransaction && open_count() == 0;
   if (step.slot == kNoTransaction) return !is_locked(*region);
   const auto is_recreated = [&](const auto& parent) {
-    return parent.second && is_creation(step.type) && path.starts_with(parent.first);
+    return parent.second == Parent::kRemovedWithAncestor && is_creation(step.type) &&
+           path.starts_with(parent.first);
   };
   return this->region(step.client, step.slot) == *region &&
          std::ranges::none_of(parents_, is_recreated);
@@ -151,12 +152,15 @@ void StepFilter::set_guest_state(const GuestState& state) {
 }
 
 void StepFilter::record_parents(const Step& step, const std::string& path) {
+  if (step.type == support::kWrite) parents_[path + '/'] = Parent::kNamed;
   if (step.type == support::kRm) {
-    for (auto& [parent, is_removed] : parents_)
-      is_removed |= parent.size() > path.size() + 1 && parent.starts_with(path + '/');
+    for (auto& [parent, state] : parents_) {
+      const bool is_below = parent.size() > path.size() + 1 && parent.starts_with(path + '/');
+      if (is_below && state == Parent::kImplicit) state = Parent::kRemovedWithAncestor;
+    }
   } else if (is_creation(step.type)) {
     for (size_t end = path.find('/', 1); end != std::string::npos; end = path.find('/', end + 1))
-      parents_.emplace(path.substr(0, end + 1), false);
+      parents_.emplace(path.substr(0, end + 1), Parent::kImplicit);
   }
 }
 

@@ -14,12 +14,12 @@
 // - 4.17 retains a dead domain, with its ring page and watches, while another domain targets it. A
 //   target is therefore destroyed only after, or together with, the domains that target it, and
 //   targets never form a cycle.
-// - A transaction does not recreate an implicit parent that it has removed with an ancestor,
-// because
-//   only C xenstored would fire the watches on that parent (D12).
+// - A transaction does not recreate an implicit parent that it has removed with an ancestor. Only
+//   C xenstored would fire the watches on that parent (D12).
 #pragma once
 
 #include <array>
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <set>
@@ -86,9 +86,10 @@ class StepFilter {
   // after that.
   std::array<bool, kClients> suspended_{};
   std::array<std::array<std::optional<std::string>, kSlots>, kClients> transaction_regions_;
-  // The ancestors of the nodes that each region's last transaction wrote, with a trailing slash.
-  // True if it then removed them with an ancestor of their own.
-  std::map<std::string, bool> parents_;
+  // The nodes that each region's last transaction wrote, and their ancestors, with a trailing
+  // slash.
+  enum class Parent : std::uint8_t { kImplicit, kRemovedWithAncestor, kNamed };
+  std::map<std::string, Parent> parents_;
   std::set<std::string, std::less<>> missing_roots_{kRegions.begin(), kRegions.end()};
 };
 

@@ -33,14 +33,16 @@ class FiredTest : public ::testing::Test {
     if (kind == OperationKind::kSetPerms) operation.perms = perms();
     (void)branch.execute(operation, scratch_);
   }
-  /// Returns the paths that fire watches, in order. A removal has the suffix "-".
+  /// Returns the paths that fire watches, in order. A removal has the suffix "-", and a node that
+  /// may be transient has "?".
   std::vector<std::string> fired_paths(Branch& branch) {
     const Decision decision = branch.decide(head_);
     std::vector<FiredPath> out;
     fired_by_transaction(head_.tree(), decision.changes, branch.log(), out);
     std::vector<std::string> names;
     for (const auto& event : out)
-      names.push_back(std::string(event.path) + (event.removed ? "-" : ""));
+      names.push_back(std::string(event.path) + (event.removed ? "-" : "") +
+                      (event.may_be_transient ? "?" : ""));
     return names;
   }
 
@@ -72,14 +74,14 @@ TEST_F(FiredTest, Watch_D12_ImplicitParentsAndRedundantMkdirDoNotFire) {
   EXPECT_EQ(fired_paths(branch), (Names{"/x/y/z"}));
 }
 
-TEST_F(FiredTest, Watch_D13_NodeCreatedAndRemovedInTransactionDoesNotFire) {
+TEST_F(FiredTest, Watch_D13_NewNodesMayBeTransientAfterAnyRemoval) {
   Branch branch(1, head_, Caller{});
   run_in(branch, OperationKind::kWrite, "/t/x");
   run_in(branch, OperationKind::kRm, "/t/x");
   run_in(branch, OperationKind::kWrite, "/t/y/z");
   run_in(branch, OperationKind::kRm, "/t/y");
   run_in(branch, OperationKind::kWrite, "/u");
-  EXPECT_EQ(fired_paths(branch), (Names{"/u"}));
+  EXPECT_EQ(fired_paths(branch), (Names{"/t/x?", "/t/y/z?", "/t/y?", "/u?"}));
 }
 
 TEST_F(FiredTest, Watch_D4_WriteThenAncestorRemovalFiresBoth) {
@@ -96,7 +98,7 @@ TEST_F(FiredTest, Watch_D13_RemovalThenRecreationFiresBoth) {
   Branch branch(1, head_, Caller{});
   run_in(branch, OperationKind::kRm, "/a");
   run_in(branch, OperationKind::kWrite, "/a/n");
-  EXPECT_EQ(fired_paths(branch), (Names{"/a-", "/a/n"}));
+  EXPECT_EQ(fired_paths(branch), (Names{"/a-", "/a/n?"}));
 }
 
 TEST_F(FiredTest, Watch_D11_ReadOfMissingNodeAccessesNearestExistingAncestor) {
@@ -136,13 +138,6 @@ TEST_F(FiredTest, SpecialNodesFireNothingInATransaction) {
   EXPECT_EQ(fired_paths(branch), (std::vector<std::string>{"/a", "/b"}));
 }
 
-TEST_F(FiredTest, RemovalCancelsOnlyTheCreationsBelowIt) {
-  Branch branch(1, head_, Caller{});
-  for (const char* path : {"/a/child", "/ab", "/b"}) run_in(branch, OperationKind::kWrite, path);
-  run_in(branch, OperationKind::kRm, "/a");
-  EXPECT_EQ(fired_paths(branch), (std::vector<std::string>{"/ab", "/b"}));
-}
-
 TEST_F(FiredTest, LongPathAccessesMoreAncestorsOnceTheyAreRemoved) {
   create_node("/a/b");
   const std::string path = "/a/b/" + std::string(40, 'c');
@@ -152,7 +147,7 @@ TEST_F(FiredTest, LongPathAccessesMoreAncestorsOnceTheyAreRemoved) {
   run_in(branch, OperationKind::kRead, path);
   run_in(branch, OperationKind::kWrite, "/z");
   run_in(branch, OperationKind::kWrite, "/");
-  EXPECT_EQ(fired_paths(branch), (std::vector<std::string>{"/a-", "/", "/z"}));
+  EXPECT_EQ(fired_paths(branch), (std::vector<std::string>{"/a-", "/", "/z?"}));
 }
 
 TEST_F(FiredTest, ReplayedRemovalFiresChildrenFirstOnlyOutsideATransaction) {
