@@ -249,7 +249,8 @@ class Followers(unittest.TestCase):
             self.assertEqual(self.push(), "")
             self.assertEqual(heads(self.archive), heads(self.host.history))
         self.fsck(self.archive)
-        self.assertEqual(run(BUILD / "tools/vxs", "--repository", self.archive, "read", "/mark"),
+        run("git", "clone", "--bare", self.archive, self.clone, GIT_DEFAULT_REF_FORMAT="files")
+        self.assertEqual(run(BUILD / "tools/vxs", "--repository", self.clone, "read", "/mark"),
                          self.host.vxs("read", "/mark"))
 
     def test_archive_starts_one_branch_after_each_gap(self):
