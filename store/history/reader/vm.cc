@@ -184,14 +184,15 @@ class InstanceFinder {
     return DomainInstance{.domid = *domid, .from_seq = from};
   }
 
-  /// Searches backwards from `as_of_` for the most recent matching instance.
+  /// Searches backwards from `as_of_` for the most recent matching instance, and for its end.
   Result<std::optional<DomainInstance>> find_in_history() {
     std::optional<DomainInstance> found;
     VXS_TRY(walk_matches([&](const DomainInstance& instance) {
       found = instance;
       return false;
     }));
-    return found;
+    if (found) return with_end_seq(*found);
+    return without_path_;
   }
 
   /// Calls `visit` for each record that shows a matching instance, newest first and until it
@@ -228,6 +229,10 @@ class InstanceFinder {
           }
           if (!domid) return true;
           from = creation_seq(tree, *domid);
+          if (from == Seq{0} && commit.is_boundary()) {
+            const Seq seq = commit.message.newest_seq();
+            without_path_ = {.domid = *domid, .from_seq = seq, .to_seq = seq};
+          }
           return from && (*from == 0 || visit({.domid = *domid, .from_seq = *from}));
         });
     if (!done) return tl::make_unexpected(done.error());
@@ -357,6 +362,8 @@ class InstanceFinder {
   const Repository& repository_;
   ObjectId as_of_;
   const VmSpec& spec_;
+  /// A match at a boundary between the removal of its domain path and its release.
+  std::optional<DomainInstance> without_path_;
 };
 
 }  // namespace
@@ -441,7 +448,7 @@ Result<DomainInstance> find_by_spec(const Repository& repository, const ObjectId
       VXS_TRY(search_history || spec->incarnation ? finder.find_in_history()
                                                   : Result<std::optional<DomainInstance>>());
   if (!instance) return vm_not_found(repository, text);
-  return finder.with_end_seq(*instance);
+  return *instance;
 }
 
 }  // namespace

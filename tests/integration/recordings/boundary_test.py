@@ -83,8 +83,22 @@ class BoundaryTest(unittest.TestCase):
             self.vxs(*query)
         for vm in self.vxs("vms")[-2:-1]:
             if vm["incarnation"]:
-                found = self.vxs("why", f"dom{vm['domid']}#{vm['incarnation']}")
-                self.assertEqual(found[0]["summary"], vm["summary"])
+                instance = f"dom{vm['domid']}#{vm['incarnation']}"
+                for command in ("why", "vms"):
+                    self.assertEqual(self.vxs(command, instance)[0]["summary"], vm["summary"])
+
+    def test_domain_that_has_lost_its_nodes_at_the_boundary(self):
+        """xl removes the domain path, and then /libxl/DOMID, before the domain is released."""
+        commits = self.load("basic")
+        [truth] = self.vxs("why", "vm01")
+        self.assertEqual(self.git("log", "-1", "--format=%s"), f"dom{truth['domid']}: released\n")
+        for commit, seq in commits[-3:-1]:
+            (self.repository / "shallow").write_text(commit + "\n")
+            for command in ("why", "vms"):
+                with self.subTest(command, boundary=seq):
+                    found = self.vxs(command, f"dom{truth['domid']}#{truth['incarnation']}")[0]
+                    self.assertEqual(found["incarnation"], truth["incarnation"])
+                    self.assertIsNone(found["start_time"])
 
     def test_no_verdict_is_wrong(self):
         for path in sorted(RECORDINGS.glob("vxenstored/*.marks")):

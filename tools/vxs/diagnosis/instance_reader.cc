@@ -402,7 +402,11 @@ class InstanceReader {
 
   void add(Record record) {
     const bool is_by_guest = record.stamp.actor.domid == domid_ && domid_ != 0;
-    if (!record.changes.empty() || record.gap_since_us || is_by_guest)
+    // A domain outlives its nodes until it is released.
+    const bool exists_at_boundary =
+        record.has_expired && history_.records.empty() &&
+        !reader::domain_file(repository_, tree().root(), domid_).empty();
+    if (!record.changes.empty() || record.gap_since_us || is_by_guest || exists_at_boundary)
       history_.records.push_back(std::move(record));
   }
 
