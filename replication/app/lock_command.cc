@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 
 #include "replication/app/commands.hh"
@@ -66,12 +67,22 @@ Result<LockSyncResult> sync_until_settled(HostLocks& locks, const LockOptions& o
   });
 }
 
+/// Repeats `attempt` while it loses a race, typically with a heartbeat of this host's service.
+template <typename Attempt>
+auto retry_races(const Attempt& attempt) {
+  constexpr int kMaxAttempts = 10;
+  for (int count = 1;; ++count) {
+    auto result = attempt();
+    if (result || result.error().code != EAGAIN || count == kMaxAttempts) return result;
+  }
+}
+
 Result<void> check_autostart(HostLocks& locks, const LockOptions& options) {
   // The heartbeat proves that etcd accepts writes.
-  const LockSyncResult synced = VXS_TRY(locks.sync({}));
+  const LockSyncResult synced = VXS_TRY(retry_races([&locks] { return locks.sync({}); }));
   // After a crash, the previous boot still holds the disks of the VMs that are about to start.
   if (synced.is_watching) VXS_TRY(sync_until_settled(locks, options));
-  VXS_TRY(locks.check_ready());
+  VXS_TRY(retry_races([&locks] { return locks.check_ready(); }));
   return {};
 }
 

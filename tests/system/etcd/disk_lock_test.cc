@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <csignal>
 #include <deque>
@@ -89,6 +90,22 @@ TEST(DiskLock, CommandsRefuseASecondHostWhileAVmIsRunningOrSaved) {
   EXPECT_THAT(b.run({"pool", "release", "a", "--disk", "name-web1"}).err, HasSubstr("now invalid"));
   EXPECT_THAT(a.attach({"--restore"}).err, HasSubstr("may have changed"));
   EXPECT_EQ(b.attach().exit_code, 0);
+}
+
+// Regression test: the command failed if another process on the host sent a heartbeat meanwhile.
+TEST(DiskLock, ConcurrentReadinessChecksSucceed) {
+  EtcdCluster etcd(1, kFastElections);
+  const LockHost a(etcd, "a");
+  ASSERT_EQ(a.run({"lock", "sync"}).exit_code, 0);
+  for (int round = 0; round < 15; ++round) {
+    std::array<std::future<CompletedProcess>, 4> checks;
+    for (auto& check : checks)
+      check = std::async(std::launch::async, [&a] { return a.run({"lock", "ready"}); });
+    for (auto& check : checks) {
+      const CompletedProcess result = check.get();
+      ASSERT_EQ(result.exit_code, 0) << result.err;
+    }
+  }
 }
 
 TEST(DiskLock, ServiceUpdatesTheLocksAndItsHeartbeatsPreventARelease) {
