@@ -7,7 +7,7 @@ import subprocess
 import zlib
 
 from .errors import SetupError
-from .packages import XEN
+from .packages import XEN, locked
 
 # Offsets in a bzImage; see Documentation/arch/x86/boot.rst in Linux.
 SETUP_SECTORS = 0x1F1
@@ -51,8 +51,9 @@ def boot_files(tree, cache):
     files = {}
     for name, (source, unpack) in sources.items():
         files[name] = cache / f"{name}.elf"
-        if not files[name].exists():
-            partial = cache / f"{name}.partial"
-            partial.write_bytes(unpack(source.read_bytes()))
-            partial.rename(files[name])
+        with locked(cache):
+            if not files[name].exists():
+                partial = cache / f"{name}.partial"
+                partial.write_bytes(unpack(source.read_bytes()))
+                partial.rename(files[name])
     return files
