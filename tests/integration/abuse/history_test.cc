@@ -337,6 +337,11 @@ TEST_F(HistoryQuota, FloodStaysWithinQuotaAndHidesNoChanges) {
   // Delay: the duration of the flood before the kill.
   std::this_thread::sleep_for(milliseconds(500));
   EXPECT_TRUE(eventually([&] { return created_any_node.load(); }));
+  // The kill must lose a pending aggregate commit. If the history only sees the creations after the
+  // restart, it defers them for as long as the quota requires, which can be several minutes.
+  EXPECT_TRUE(eventually([&] {
+    return vxs("read " + domain_path(kBadDomid, "/n")).find("may be stale") != std::string::npos;
+  }));
   killed = true;
   daemon().kill9();
   const auto own_wait = read_schedstat(::gettid()).wait_time;
