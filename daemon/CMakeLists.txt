@@ -100,6 +100,7 @@ vxs_library(vxs_server
     server/quotas/refusal_limiter.cc
     server/connection/outbox.cc
     server/connection/transaction_log.cc
+    server/watches/event_plan.cc
     server/watches/replayed_events.cc
     server/watches/watch_trie.cc
     server/watches/watches.cc

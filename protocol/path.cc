@@ -74,6 +74,17 @@ bool is_within_limit(std::string_view canonical, const PathContext& context) noe
          guest_path_length(canonical) <= context.guest_limit;
 }
 
+/// Like std::mismatch(), but fast for the long common prefixes that a guest can choose.
+auto first_difference(std::string_view a, std::string_view b) noexcept {
+  for (const std::size_t step : {256U, 16U}) {
+    while (a.size() >= step && b.starts_with(a.substr(0, step))) {
+      a.remove_prefix(step);
+      b.remove_prefix(step);
+    }
+  }
+  return std::mismatch(a.begin(), a.end(), b.begin(), b.end());
+}
+
 }  // namespace
 
 std::size_t guest_path_length(std::string_view canonical) noexcept {
@@ -126,8 +137,14 @@ std::string_view parent_path(std::string_view canonical) noexcept {
   return canonical.size() == 1 ? std::string_view{} : canonical.substr(0, 1);
 }
 
+bool precedes_in_tree(std::string_view a, std::string_view b) noexcept {
+  const auto [in_a, in_b] = first_difference(a, b);
+  if (in_a == a.end() || in_b == b.end()) return in_b != b.end();
+  return *in_a == '/' || (*in_b != '/' && *in_a < *in_b);
+}
+
 std::string_view common_ancestor(std::string_view a, std::string_view b) noexcept {
-  const auto [in_a, in_b] = std::mismatch(a.begin(), a.end(), b.begin(), b.end());
+  const auto [in_a, in_b] = first_difference(a, b);
   const std::string_view prefix = a.substr(0, static_cast<std::size_t>(in_a - a.begin()));
   if ((in_a == a.end() || *in_a == '/') && (in_b == b.end() || *in_b == '/')) return prefix;
   const std::size_t slash = prefix.rfind('/');

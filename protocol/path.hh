@@ -73,6 +73,9 @@ void append_domain_path(DomId domid, std::string& out);
 /// into `a`.
 [[nodiscard]] std::string_view common_ancestor(std::string_view a, std::string_view b) noexcept;
 
+/// Compares paths bytewise, but with '/' first, so that every subtree is a contiguous range.
+[[nodiscard]] bool precedes_in_tree(std::string_view a, std::string_view b) noexcept;
+
 /// Returns the last component: "/a/b" -> "b", "@name" -> "@name", "/" -> "".
 [[nodiscard]] std::string_view base_name(std::string_view canonical) noexcept;
 

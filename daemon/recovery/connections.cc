@@ -62,6 +62,8 @@ void resume_connections(RecoveredState& recovered, Sessions& sessions, Server& s
   if (recovered.events) server.refire_events(*recovered.events);
   VXS_CRASH_POINT("start-events-fired");
   recovered.events.reset();
+  // From here on, the clients of a new session area depend on the events of every record.
+  if (sessions.published_seq() == 0) sessions.set_published_seq(server.log().released_seq());
   // Clients are restored now, so their watches fire for domains destroyed during the restart.
   server.clean_up_dead_domains();
   if (rings != nullptr) {

@@ -118,11 +118,13 @@ Result<void> Recovery::open_journal() {
     state_.ring_resets = {};
     replay.from = published;
     replay.on_record = [this, published](const store::ReplayedRecord& record) {
-      state_.events->add(record);
+      // If nothing was ever published to the session area, the area is new, and has no clients for
+      // these records to affect. Otherwise the records are those of one loop iteration.
+      if (published != 0) {
+        state_.events->add(record);
+        state_.ring_resets.add(record);
+      }
       deps_.sessions.end_replay();
-      // If no output was ever published to the session area, the area is new and has no rings for
-      // these records to affect.
-      if (published != 0) state_.ring_resets.add(record);
     };
     // In an HA store, the record may already be in etcd.
     if (!deps_.config.ha_store) {

@@ -154,17 +154,14 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
 
 Seq Server::end_iteration() {
   if (admission_.has_held_requests()) execute_held();
-  if (delivery_.has_deferred_events()) delivery_.queue_deferred_batch();
   if (lifecycle_.cleanup_pending()) lifecycle_.clean_up_batch();
   delivery_.backpressure().resume_writers();
   // Except in an HA store, records are durable when appended and no output waits for this.
   if (log_.advance()) delivery_.release();
-  return delivery_.delivered_seq();
+  return log_.released_seq();
 }
 
-bool Server::has_more_work() const noexcept {
-  return lifecycle_.cleanup_pending() || delivery_.has_deferred_events();
-}
+bool Server::has_more_work() const noexcept { return lifecycle_.cleanup_pending(); }
 
 // --- request path helpers ------------------------------------------------------
 

@@ -137,8 +137,8 @@ class Server {
   /// the highest sequence number up to which all records are durable and all their events are
   /// queued.
   Seq end_iteration();
-  /// Returns true if end_iteration() left work unfinished, such as the events of a large
-  /// transaction or the clean-up after many domains. The loop must not sleep in that case.
+  /// Returns true if end_iteration() can continue the clean-up after dead domains. The loop must
+  /// not sleep in that case.
   [[nodiscard]] bool has_more_work() const noexcept;
   /// Does periodic maintenance: rebases old transactions, retries a failing journal, records
   /// delayed refusals and checks for unread events. Call this every 250 ms while needs_tick(),

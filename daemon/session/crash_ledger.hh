@@ -19,7 +19,7 @@ enum class Work : std::uint8_t {
   kServing = 1,       ///< ring I/O, resets, held requests and the events that dom0 fires for it
   kSession = 2,       ///< restoring its watches and its session at start-up
   kTransactions = 4,  ///< restoring and rebasing its transactions
-  kEvents = 8,        ///< firing the deferred and replayed events of its commits
+  kEvents = 8,        ///< firing the replayed events of its commits
   kCleanUp = 16,      ///< removing its nodes after its destruction
   kRequest = 32,      ///< the request that SessionArea::begin_request() names
 };

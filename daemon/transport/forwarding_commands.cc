@@ -55,7 +55,7 @@ ControlResult replay_events(Server& server, Env& env, Connection& watcher, Contr
 
 void add_forwarding_commands(Server& server, Env& env) {
   const auto position = [&server](ControlArgs /*args*/) -> ControlResult {
-    return std::to_string(server.delivery().delivered_seq());
+    return std::to_string(server.log().released_seq());
   };
   Control& control = server.control();
   control.add(client::kPositionCommand, {.parameters = "", .run = position});

@@ -44,7 +44,6 @@ void Transports::flush() {
 
 bool Transports::sync_and_flush() {
   store::Journal& journal = deps_.journal;
-  deps_.server.delivery().finish_events();
   flush();
   const auto deadline = deps_.clock.monotonic_us() + kSyncTimeoutUs;
   while (journal.durable_seq() < journal.last_seq() && !journal.failing() &&

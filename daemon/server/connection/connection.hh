@@ -69,7 +69,7 @@ class Connection {
   enum class Wait : std::uint8_t {
     kNone,
     kAdmission,   ///< held by Admission and not yet executed
-    kCompletion,  ///< spans loop iterations: a live update, or a large transaction's events
+    kCompletion,  ///< spans loop iterations: a live update
   };
 
   explicit Connection(Peer peer) : peer_(std::move(peer)) {}
@@ -168,7 +168,7 @@ class Connection {
   /// Returns whether the next request may be executed: the previous reply has been released and the
   /// client is not throttled (G5, G6, E13).
   [[nodiscard]] bool ready() const noexcept {
-    return !pending_seq && is_open() && wait_ == Wait::kNone && !has_deferred_events &&
+    return !pending_seq && is_open() && wait_ == Wait::kNone &&
            (account == nullptr || account->throttle_reasons() == 0);
   }
   /// Whether the transport should stop reading requests until output has drained. Events caused by
@@ -209,9 +209,6 @@ class Connection {
   /// The ring could not be attached since the restart. Its events are queued, but the domain cannot
   /// read them yet, and no mapped page proves the domain's identity.
   bool unattached = false;
-  /// The last transaction's events have not all been queued yet, so the next request must wait.
-  /// Unlike a Wait, this persists across a ring reset.
-  bool has_deferred_events = false;
   /// Whether the connection is listed for the transport to service at the end of this loop
   /// iteration.
   bool dirty = false;

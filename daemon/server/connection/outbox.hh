@@ -193,6 +193,8 @@ class Outbox {
   [[nodiscard]] const EventCounts& event_counts() const noexcept { return counts_; }
   /// Counts an event that was dropped instead of being appended.
   void count_dropped() noexcept { ++counts_.dropped; }
+  /// Counts events that were coalesced before they were appended.
+  void count_coalesced(std::size_t events) noexcept { counts_.coalesced += events; }
 
  private:
   /// Bytes from `begin` to the next mark wait for record `required`, and for all earlier marks.

@@ -22,6 +22,9 @@ constexpr std::size_t kFloodBytes = 64 * 1024;
 /// its watchers. Their queues in this daemon may stay short, but the backlog then builds up inside
 /// Linux and xenopsd.
 constexpr std::uint64_t kFloodPaths = 4096;
+constexpr std::size_t kLargeCommitPaths = 100;
+/// EventBudget::bytes. It allows about 2,000 typical events, which take 2 ms to queue.
+constexpr std::size_t kCommitEventBytes = 256 * 1024;
 /// If each of a guest's watches has fewer events than this, a large backlog must be due to long
 /// tokens. The watching guest chose those tokens, so the writing domain is not blamed for a flood.
 constexpr std::size_t kFloodEventsPerWatch = 32;
@@ -135,16 +138,15 @@ bool Backpressure::reserve_space(Connection& watcher, EventSource source, std::s
   return free_after() + as_signed(reclaimable + outbox.coalescible_bytes(kHostSource)) >= 0;
 }
 
-bool Backpressure::is_sustained_flood(Connection& guest, std::size_t paths) {
-  const std::int64_t now = clock_.monotonic_us();
-  guest.bulk_changes.add(paths, now);
-  return guest.bulk_changes.at(now) > kFloodPaths;
-}
-
-void Backpressure::coalesce_sustained_flood(Connection& watcher, EventSource guest) {
-  if (worth_coalescing(watcher.outbox, watcher.outbox.coalescible_bytes(guest))) {
-    coalesce_flood(watcher, {&guest, 1});
+EventBudget Backpressure::budget_for(EventSource guest, std::size_t paths) {
+  EventBudget budget{.bytes = kCommitEventBytes, .author = guest};
+  if (paths <= kLargeCommitPaths) return budget;
+  if (Connection* const author = find_connection(connections_, guest)) {
+    const std::int64_t now = clock_.monotonic_us();
+    author->bulk_changes.add(paths, now);
+    if (author->bulk_changes.at(now) > kFloodPaths) budget.bytes = 0;
   }
+  return budget;
 }
 
 void Backpressure::coalesce_largest(Connection& watcher) {
@@ -158,12 +160,17 @@ void Backpressure::coalesce_largest(Connection& watcher) {
 }
 
 void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSource> guests) {
-  const auto [count, max_per_watch] = watcher.outbox.coalesce(guests);
+  record_flood(watcher, guests.front(), watcher.outbox.coalesce(guests));
+}
+
+void Backpressure::record_flood(Connection& watcher, EventSource guest,
+                                Outbox::CoalesceResult coalesced) {
+  const auto [count, max_per_watch] = coalesced;
   if (count == 0) return;
   losses_.coalesced += count;
-  const auto guest = connections_.find(guests.front());
-  const bool guest_destroyed = guest == connections_.end();
-  const DomId domid = guest_destroyed ? kDomIdInvalid : guest->second->caller().domid;
+  const Connection* const author = find_connection(connections_, guest);
+  const bool guest_destroyed = author == nullptr || !author->receives_events;
+  const DomId domid = guest_destroyed ? kDomIdInvalid : author->caller().domid;
   warn(Warning::kFlood,
        fmt::format("coalesced {} that {} caused for {}; other domains' events are unaffected",
                    plural(count, "watch event"),
@@ -172,7 +179,7 @@ void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSour
   // Do not blame the writing domain for a backlog that a guest caused through its own watches or by
   // not reading its ring.
   const bool caused_by_watcher =
-      watcher.account && (guests.front() == watcher.id() || backlog_for(watcher).stalled ||
+      watcher.account && (guest == watcher.id() || backlog_for(watcher).stalled ||
                           max_per_watch < kFloodEventsPerWatch);
   if (!guest_destroyed && !caused_by_watcher) record(losses_.floods, 1, domid, watcher);
 }

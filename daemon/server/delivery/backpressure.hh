@@ -21,6 +21,7 @@
 #include "daemon/server/common/clock.hh"
 #include "daemon/server/common/observer.hh"
 #include "daemon/server/connection/connection.hh"
+#include "daemon/server/watches/event_plan.hh"
 
 namespace vxs::daemon {
 
@@ -73,12 +74,11 @@ class Backpressure {
   /// Call this after queueing an event. Throttles the client whose request fired the event, if
   /// necessary. `writer` is that client, or nullptr. `request` is set if the writer is a guest.
   void on_event_queued(Connection& watcher, Connection* writer, const RequestRef& request);
-  /// Records that `guest` committed a large transaction with `paths` changed paths. Returns whether
-  /// it does so at a rate that amounts to a flood.
-  [[nodiscard]] bool is_sustained_flood(Connection& guest, std::size_t paths);
-  /// Coalesces the events that `guest`, for which is_sustained_flood() returned true, has queued
-  /// for `watcher`, however few they are.
-  void coalesce_sustained_flood(Connection& watcher, EventSource guest);
+  /// Records that `guest` made a commit with `paths` changed paths, and returns the budget for its
+  /// events. The budget is empty while the guest makes large commits at the rate of a flood.
+  [[nodiscard]] EventBudget budget_for(EventSource guest, std::size_t paths);
+  /// Counts and logs that the events which `guest` caused for `watcher` were coalesced.
+  void record_flood(Connection& watcher, EventSource guest, Outbox::CoalesceResult coalesced);
 
   /// Resumes the dom0 clients whose watchers have caught up. Call it once per loop iteration.
   void resume_writers();

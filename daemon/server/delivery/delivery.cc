@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cassert>
 #include <map>
+#include <memory>
 #include <utility>
 
 #include "protocol/path.hh"
@@ -22,8 +22,6 @@ namespace {
 /// Replies up to this size, which covers OK and all errors, are exempt from the memory quota (G6).
 constexpr std::size_t kMaxExemptReplyBytes = 16;
 constexpr std::string_view kNoMemory{"ENOMEM\0", 7};
-/// The number of events that a guest's transaction may queue per loop iteration (about 0.1 ms).
-constexpr std::size_t kEventBatchSize = 100;
 
 }  // namespace
 
@@ -188,16 +186,16 @@ void Delivery::refire(const ReplayedEvents& replayed) {
 }
 
 void Delivery::refire(const ReplayedEvents::Event& event) {
-  const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
-    send_event(watcher, watch, path, 0, source_of(event.origin));
-  };
   std::vector<transactions::FiredPath> fired;
   for (const auto& entry : event.paths) {
     fired.push_back(entry.fired);
     fired.back().path = entry.path;
   }
-  watches_.fire(fired, event.before, event.after, emit);
+  queue_events(fired, event.before, event.after, 0, source_of(event.origin));
   if (event.special.empty()) return;
+  const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
+    send_event(watcher, watch, path, 0);
+  };
   watches_.fire_special(event.special, {}, event.after, emit);
   if (event.domid) watches_.fire_special(event.special, event.domid, event.after, emit);
 }
@@ -220,77 +218,24 @@ std::optional<store::Tree> Delivery::collect_events(std::span<const store::Chang
   return head_.tree();
 }
 
-void Delivery::fire(const store::CommitRecord& commit, const std::optional<store::Tree>& before,
-                    bool is_transaction) {
-  if (fired_.empty()) return;
-  const EventSource source = source_of(commit.origin);
-  const store::Tree& old = before ? *before : head_.tree();
+void Delivery::fire(const store::CommitRecord& commit, const std::optional<store::Tree>& before) {
+  queue_events(fired_, before ? *before : head_.tree(), head_.tree(), commit.seq,
+               source_of(commit.origin));
+}
+
+void Delivery::queue_events(std::span<const transactions::FiredPath> fired,
+                            const store::Tree& before, const store::Tree& after, Seq required,
+                            EventSource source) {
+  if (fired.empty()) return;
   const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
-    send_event(watcher, watch, path, commit.seq, source);
+    send_event(watcher, watch, path, required, source);
   };
-  // If a transaction changed more paths than one batch, committing it has already used up the time
-  // for this loop iteration, so all its events are deferred.
-  const std::size_t first_batch = fired_.size() > kEventBatchSize ? 0 : kEventBatchSize;
-  const std::size_t max_events = is_transaction && request_ref_ ? first_batch : ~std::size_t{0};
-  const std::size_t processed = watches_.fire(fired_, old, head_.tree(), emit, max_events);
-  if (processed == fired_.size()) return;
-  deferred_.push_back(DeferredEvents{.seq = commit.seq,
-                                     .source = source,
-                                     .domid = commit.origin.domid,
-                                     .fired = std::exchange(fired_, {}),
-                                     .before = old,
-                                     .after = head_.tree(),
-                                     .processed = processed});
-}
-
-void Delivery::defer_events(Connection& connection, const Header& end_header,
-                            std::unique_ptr<transactions::Branch> branch) {
-  DeferredEvents& deferred = deferred_.back();
-  deferred.branch = std::move(branch);
-  deferred.connection = connection.id();
-  deferred.end_header = end_header;
-  deferred.request_ref = request_ref_;
-  deferred.is_flood = backpressure_.is_sustained_flood(connection, deferred.fired.size());
-  connection.set_wait_reason(Connection::Wait::kCompletion);
-  connection.has_deferred_events = true;
-}
-
-void Delivery::queue_deferred_batch() {
-  assert(has_deferred_events());
-  crashes_.run(deferred_.front().domid, Work::kEvents, [this] { queue_next_batch(); });
-}
-
-void Delivery::queue_next_batch() {
-  DeferredEvents& deferred = deferred_.front();
-  Connection* const connection = find_connection(connections_, deferred.connection);
-  requester_ = connection;
-  request_ref_ = deferred.request_ref;
-  std::map<ConnectionId, Connection*> flooded_watchers;
-  const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
-    send_event(watcher, watch, path, deferred.seq, deferred.source);
-    if (deferred.is_flood) flooded_watchers.try_emplace(watcher.id(), &watcher);
-  };
-  const auto remaining = std::span(deferred.fired).subspan(deferred.processed);
-  deferred.processed +=
-      watches_.fire(remaining, deferred.before, deferred.after, emit, kEventBatchSize);
-  for (const auto& [id, watcher] : flooded_watchers)
-    backpressure_.coalesce_sustained_flood(*watcher, deferred.source);
-  if (deferred.processed == deferred.fired.size()) {
-    if (log_.pending_seq() != 0)
-      blocked_events_.push_back({.seq = deferred.seq, .blocking_seq = log_.pending_seq()});
-    if (connection != nullptr) connection->has_deferred_events = false;
-    // The ring may have been reset in the meantime.
-    if (connection != nullptr && connection->wait_reason() == Connection::Wait::kCompletion) {
-      Reply reply = reply_data();
-      reply.from_head = true;
-      complete(*connection, deferred.end_header, reply);
-    }
-    if (connection != nullptr) mark_dirty(*connection);
-  } else {
-    deferred_.push_back(std::move(deferred));  // round-robin among transactions
+  if (source == kHostSource || fired.size() == 1) return watches_.fire(fired, before, after, emit);
+  const EventBudget budget = backpressure_.budget_for(source, fired.size());
+  for (const auto& [watcher, result] : watches_.fire_within(budget, fired, before, after, emit)) {
+    watcher->outbox.count_coalesced(result.events);
+    backpressure_.record_flood(*watcher, source, result);
   }
-  deferred_.pop_front();
-  end_request();
 }
 
 // --- held and released output --------------------------------------------------
@@ -303,8 +248,6 @@ void Delivery::mark_waiting(Connection& connection, Seq required) {
 
 void Delivery::release() {
   const Seq released = log_.released_seq();
-  while (!blocked_events_.empty() && blocked_events_.front().blocking_seq <= released)
-    blocked_events_.pop_front();
   std::erase_if(waiting_, [&](Connection* connection) {
     connection->outbox.release(released);
     if (connection->pending_seq <= released) connection->pending_seq = 0;
@@ -313,13 +256,6 @@ void Delivery::release() {
         connection->outbox.waits_for_journal() || connection->pending_seq != 0;
     return !connection->waiting_for_journal;
   });
-}
-
-Seq Delivery::delivered_seq() const noexcept {
-  Seq released = log_.released_seq();
-  for (const auto& deferred : deferred_) released = std::min(released, deferred.seq - 1);
-  for (const auto& blocked : blocked_events_) released = std::min(released, blocked.seq - 1);
-  return released;
 }
 
 std::vector<Connection*>& Delivery::dirty_list(const Connection& connection) noexcept {

@@ -6,8 +6,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
-#include <memory>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -72,28 +70,8 @@ class Delivery {
   /// need it.
   [[nodiscard]] std::optional<store::Tree> collect_events(std::span<const store::Change> changes,
                                                           const transactions::Branch* branch);
-  /// Queues the events from collect_events() after `commit` has been applied. For a guest's
-  /// transaction, the number of events per loop iteration is limited, so the caller must then check
-  /// needs_deferral().
-  void fire(const store::CommitRecord& commit, const std::optional<store::Tree>& before,
-            bool is_transaction);
-  /// Returns whether the last fire() left events unqueued. If so, the caller must call
-  /// defer_events().
-  [[nodiscard]] bool needs_deferral() const noexcept {
-    return !deferred_.empty() && !deferred_.back().branch;
-  }
-  /// Defers the remaining events to later loop iterations. Takes ownership of `branch`, which owns
-  /// the events' paths. The reply to TRANSACTION_END is queued after the last event.
-  void defer_events(Connection& connection, const protocol::Header& end_header,
-                    std::unique_ptr<transactions::Branch> branch);
-  [[nodiscard]] bool has_deferred_events() const noexcept { return !deferred_.empty(); }
-  /// Queues the next batch of deferred events. REQUIRES: has_deferred_events().
-  void queue_deferred_batch();
-  /// Queues all deferred events. Call it before writing a checkpoint of the current state, because
-  /// the next process does not fire events for records that a checkpoint covers.
-  void finish_events() {
-    while (has_deferred_events()) queue_deferred_batch();
-  }
+  /// Queues the events from collect_events() after `commit` has been applied.
+  void fire(const store::CommitRecord& commit, const std::optional<store::Tree>& before);
   /// The number of events queued since the process started.
   [[nodiscard]] std::uint64_t event_count() const noexcept { return event_count_; }
   [[nodiscard]] Backpressure& backpressure() noexcept { return backpressure_; }
@@ -101,9 +79,6 @@ class Delivery {
   // --- end of a loop iteration -----------------------------------------------
   /// Releases the output that was held for records up to RecordLog::released_seq().
   void release();
-  /// The highest sequence number up to which all records are durable and all their events are
-  /// queued.
-  [[nodiscard]] Seq delivered_seq() const noexcept;
   /// Replaces the contents of `out` with the socket connections that have new or newly released
   /// output, or have started closing, since the last call. Each pointer is valid until its
   /// connection is removed.
@@ -117,34 +92,12 @@ class Delivery {
   void remove_connection(Connection& connection);
 
  private:
-  /// The remaining watch events of a guest's transaction that fired more events than one loop
-  /// iteration may queue.
-  struct DeferredEvents {
-    Seq seq;
-    EventSource source;
-    DomId domid;  ///< the guest that committed the transaction
-    std::vector<transactions::FiredPath> fired;
-    store::Tree before;
-    store::Tree after;
-    std::size_t processed = 0;                       ///< entries of `fired` already processed
-    std::unique_ptr<transactions::Branch> branch{};  ///< owns the paths in `fired`
-    ConnectionId connection = 0;                     ///< awaits the TRANSACTION_END reply
-    protocol::Header end_header{};                   ///< header of the TRANSACTION_END request
-    RequestRef request_ref{};
-    bool is_flood = false;  ///< Backpressure::is_sustained_flood()
-  };
-  /// All events of record `seq` are queued, but some may follow output that is held for record
-  /// `blocking_seq`. They would not survive a crash until that record is durable.
-  struct BlockedEvents {
-    Seq seq;
-    Seq blocking_seq;
-  };
-
   /// Implements send_event() for a watcher that receives events.
   void queue_event(Connection& watcher, const store::Watch& watch, std::string_view path,
                    Seq required, EventSource source);
-  /// Implement queue_deferred_batch() and refire().
-  void queue_next_batch();
+  /// Queues the events of one commit. Those of a guest's commit are limited by an EventBudget.
+  void queue_events(std::span<const transactions::FiredPath> fired, const store::Tree& before,
+                    const store::Tree& after, Seq required, EventSource source);
   void refire(const ReplayedEvents::Event& event);
   /// The source of the events that a commit with this origin fires.
   [[nodiscard]] EventSource source_of(const store::Origin& origin) const noexcept;
@@ -170,10 +123,8 @@ class Delivery {
   std::vector<Connection*> dirty_rings_;        ///< rings with output to send
   std::vector<Connection*> waiting_;            ///< those with Connection::waiting_for_journal
   std::vector<transactions::FiredPath> fired_;  ///< passed from collect_events() to fire()
-  std::deque<DeferredEvents> deferred_;
-  std::deque<BlockedEvents> blocked_events_;
-  Connection* requester_ = nullptr;  ///< the client whose request is being executed
-  RequestRef request_ref_;           ///< that request, if the client is a guest
+  Connection* requester_ = nullptr;             ///< the client whose request is being executed
+  RequestRef request_ref_;                      ///< that request, if the client is a guest
   std::uint64_t event_count_ = 0;
   logging::RateLimiter limiter_;
 };

@@ -84,7 +84,7 @@ void Committer::apply(const store::CommitRecord& record, transactions::Branch* b
     payer->add_superseded(head_.old_version_bytes() - old_bytes, record.seq);
   if (node_index_ != nullptr) node_index_->apply(record.changes);
   ++commit_count_;
-  if (has_watches) delivery_.fire(record, before, branch != nullptr);
+  if (has_watches) delivery_.fire(record, before);
 }
 
 Result<void, ErrorCode> Committer::commit_daemon(std::span<const store::Change> changes,

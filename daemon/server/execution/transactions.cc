@@ -118,12 +118,8 @@ void Transactions::drop(Connection& connection, TxId id) {
     // The loader discards the transaction when it reaches this entry.
     connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kEnded});
   }
-  (void)take(connection, id);
-}
-
-std::unique_ptr<transactions::Branch> Transactions::take(Connection& connection, TxId id) {
   const auto found = connection.branches.find(id);
-  if (found == connection.branches.end()) return nullptr;
+  if (found == connection.branches.end()) return;
   if (connection.log != nullptr) {
     connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kEnded});
   }
@@ -134,7 +130,7 @@ std::unique_ptr<transactions::Branch> Transactions::take(Connection& connection,
         -1, -static_cast<std::int64_t>(found->second->charged_bytes()));
   }
   observer_.object_event(false, "transaction", found->second.get());
-  return std::move(connection.branches.extract(found).mapped());
+  connection.branches.erase(found);
 }
 
 void Transactions::drop_all(Connection& connection) {
@@ -254,11 +250,7 @@ Reply Transactions::end(const Request& request, bool commit) {
   // The reply for kAlreadyApplied is held too, even though it commits nothing: the earlier
   // records that wrote the same values may not be durable yet.
   reply.from_head = decision.kind != Decision::Kind::kNoChanges;
-  auto ended_branch = take(connection, id);
-  if (delivery_.needs_deferral()) {
-    delivery_.defer_events(connection, request.header, std::move(ended_branch));
-    reply.sent = true;
-  }
+  drop(connection, id);
   return reply;
 }
 

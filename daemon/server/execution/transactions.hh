@@ -101,8 +101,6 @@ class Transactions {
   bool free_superseded(Account& account);
   bool prepare_commit(Connection& connection, transactions::Branch& branch);
   void add(Connection& connection, std::unique_ptr<transactions::Branch> branch);
-  /// Like drop(), but returns the branch, or nullptr if there is none.
-  std::unique_ptr<transactions::Branch> take(Connection& connection, TxId id);
   /// Called when a transaction fails with EAGAIN. Deducts a credit from the guest that caused the
   /// conflict (E13).
   void charge_for_conflict(Connection& connection, const transactions::Branch& branch,

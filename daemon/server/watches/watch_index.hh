@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <type_traits>
 #include <utility>
@@ -40,6 +41,11 @@ class BasicWatchIndex {
   template <typename Visitor>
   void match_exact(std::string_view path, Visitor&& visitor) const {
     match(path, WatchTrie::Scope::kExact, visitor);
+  }
+  /// Calls visitor(WatchId) for each watch that WatchTrie::match_above() finds.
+  template <typename Visitor>
+  void match_above(std::span<const std::string_view> paths, Visitor visitor) const {
+    trie_.match_above(paths, visit_id<Visitor>, address(visitor));
   }
   /// Calls visitor(WatchId) or visitor(WatchId, watched path) for each watch strictly below `path`
   /// (D5), skipping the subtrees in `visited`. The caller must check which of those paths existed
@@ -81,13 +87,12 @@ class BasicWatchIndex {
     }
   }
   template <typename Visitor>
+  static bool visit_id(void* context, WatchTrie::Id id) {
+    return invoke_visitor(*static_cast<Visitor*>(context), std::bit_cast<WatchId>(id));
+  }
+  template <typename Visitor>
   void match(std::string_view path, WatchTrie::Scope scope, Visitor& visitor) const {
-    trie_.match(
-        path, scope,
-        [](void* context, WatchTrie::Id id) {
-          return invoke_visitor(*static_cast<Visitor*>(context), std::bit_cast<WatchId>(id));
-        },
-        address(visitor));
+    trie_.match(path, scope, visit_id<Visitor>, address(visitor));
   }
 
   WatchTrie trie_;

@@ -380,6 +380,27 @@ void WatchTrie::match(std::string_view path, Scope scope, Visit visit, void* con
   }
 }
 
+void WatchTrie::match_above(std::span<const std::string_view> paths, Visit visit,
+                            void* context) const {
+  if (paths.empty()) return;
+  const auto visit_entry = [&](const Entry& entry) { return visit(context, entry.id); };
+  const Node* node = absolute_;
+  std::string_view node_path;  // empty for the root
+  node->for_each(visit_entry);
+  for (const std::string_view path : paths) {
+    // Continue from the previous path, whose watches have been visited.
+    for (; !has_path_prefix(path, node_path); node = node->parent)
+      node_path.remove_suffix(node->label.size() + 1);
+    for (std::string_view rest; !(rest = strip_label(path, node_path.size())).empty();) {
+      const Node* next = child(*node, rest);
+      if (next == nullptr || !has_path_prefix(rest, next->label)) break;
+      node = next;
+      node_path = path.substr(0, node_path.size() + 1 + node->label.size());
+      node->for_each(visit_entry);
+    }
+  }
+}
+
 void WatchTrie::match_below(std::string_view path, Order order, VisitBelow visit, void* context,
                             VisitedSet* visited) const {
   if (path.empty()) return;

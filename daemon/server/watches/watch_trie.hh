@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_set>
@@ -51,6 +52,11 @@ class WatchTrie {
   /// triggers the watches on that exact path, and those on "@name" with a depth of at least 1.
   using Visit = bool (*)(void* context, Id id);
   void match(std::string_view path, Scope scope, Visit visit, void* context) const;
+
+  /// Calls visit(context, id) once for each watch on one of `paths` or on an ancestor, regardless
+  /// of its depth. The result of `visit` has the same meaning as for match().
+  /// REQUIRES: the paths are absolute, and sorted by protocol::precedes_in_tree().
+  void match_above(std::span<const std::string_view> paths, Visit visit, void* context) const;
 
   /// The subtrees that match_below() has already visited. Invalidated by any change to the trie.
   using VisitedSet = std::unordered_set<const void*>;

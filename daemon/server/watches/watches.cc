@@ -8,9 +8,6 @@
 namespace vxs::daemon {
 namespace {
 
-/// Looking up this many bytes of a path, component by component, costs about as much as one event.
-constexpr std::size_t kPathBytesPerEvent = 32;
-
 /// Returns the bytes that a watch counts towards its domain's memory quota (G6).
 std::int64_t charged_bytes(const store::Watch& watch) noexcept {
   return static_cast<std::int64_t>(watch.path().size() + watch.token().size());
@@ -27,6 +24,21 @@ struct Watches::CommitContext {
   store::NodeCache after;
   /// The watches already notified of their node's removal. Only used if several paths are fired.
   std::optional<WatchTrie::VisitedSet> visited;
+
+  [[nodiscard]] bool has_event(const transactions::FiredPath& fired) {
+    return !protocol::is_special(fired.path) &&
+           (!fired.may_be_transient || after.find(fired.path) != nullptr);
+  }
+  /// For a removed node, uses the permissions that it had before (D7). Within a transaction, the
+  /// parent's permissions are not considered for a removal (D13).
+  [[nodiscard]] WatchAcl acl_of(const transactions::FiredPath& fired) {
+    const bool in_transaction = !fired.children_first;
+    store::NodeCache& tree = fired.removed && !in_transaction ? before : after;
+    WatchAcl acl{.current = perms_of(tree.find(fired.path)), .before = fired.old_perms.get()};
+    if (!fired.removed || !in_transaction)
+      acl.parent = perms_of(tree.find(protocol::parent_path(fired.path)));
+    return acl;
+  }
 };
 
 bool Watches::WatchAcl::allows_read(const transactions::Caller& caller) const noexcept {
@@ -65,24 +77,53 @@ std::string_view Watches::visible_path(const store::Watch& watch, std::string_vi
   return path.substr(std::min(domain_path_end + 1, path.size()));
 }
 
-std::size_t Watches::fire(std::span<const transactions::FiredPath> fired, const store::Tree& before,
-                          const store::Tree& after, const Emit& emit, std::size_t max_events) {
-  if (size() == 0) return fired.size();
+void Watches::fire(std::span<const transactions::FiredPath> fired, const store::Tree& before,
+                   const store::Tree& after, const Emit& emit) {
+  if (size() == 0) return;
   CommitContext commit{
       .before = store::NodeCache(before), .after = store::NodeCache(after), .visited = {}};
   if (fired.size() > 1) commit.visited.emplace();
-  work_done_ = 0;
-  std::size_t processed = 0;
-  for (; processed < fired.size() && work_done_ < max_events; ++processed) {
-    const auto& entry = fired[processed];
-    if (protocol::is_special(entry.path)) continue;
-    work_done_ += 1 + entry.path.size() / kPathBytesPerEvent;
-    if (entry.may_be_transient && commit.after.find(entry.path) == nullptr) continue;
+  for (const auto& entry : fired) {
+    if (!commit.has_event(entry)) continue;
     if (entry.removed && entry.children_first) fire_below(entry, commit, emit);
     fire_node(entry, commit, emit);
     if (entry.removed && !entry.children_first) fire_below(entry, commit, emit);
   }
-  return processed;
+}
+
+std::vector<EventPlan::Coalesced> Watches::fire_within(
+    EventBudget budget, std::span<const transactions::FiredPath> fired, const store::Tree& before,
+    const store::Tree& after, const Emit& emit) {
+  CommitContext commit{.before = store::NodeCache(before),
+                       .after = store::NodeCache(after),
+                       .visited = WatchTrie::VisitedSet()};
+  std::vector<std::pair<const transactions::FiredPath*, std::optional<WatchAcl>>> entries;
+  std::vector<std::string_view> paths;
+  entries.reserve(fired.size());
+  paths.reserve(fired.size());
+  for (const auto& entry : fired) {
+    if (!commit.has_event(entry)) continue;
+    entries.emplace_back(&entry, std::nullopt);
+    paths.push_back(entry.path);
+  }
+  const auto may_read = [&](const Connection& watcher, std::size_t position) {
+    auto& [entry, acl] = entries[position];
+    if (!acl) acl = commit.acl_of(*entry);
+    ++permission_checks_;
+    return acl->allows_read(watcher.caller());
+  };
+  EventPlan plan = plan_events(paths, index_, connections_, may_read, budget);
+
+  // A watch below a removed node fires at most once, so it needs no budget.
+  auto event = plan.events.begin();
+  for (std::size_t position = 0; position < entries.size(); ++position) {
+    const transactions::FiredPath& entry = *entries[position].first;
+    if (entry.removed && entry.children_first) fire_below(entry, commit, emit);
+    for (; event != plan.events.end() && event->position == position; ++event)
+      emit(*event->watcher, *event->watch, visible_path(*event->watch, event->path));
+    if (entry.removed && !entry.children_first) fire_below(entry, commit, emit);
+  }
+  return std::move(plan.coalesced);
 }
 
 template <class GetAcl>
@@ -100,7 +141,6 @@ bool Watches::collect(const store::Watch* watch, const GetAcl& get_acl) {
 
 void Watches::emit_matches(std::string_view path, const Emit& emit) {
   last_checked_ = 0;
-  work_done_ += matches_.size();
   // D10: order by connection creation, then by watch registration.
   if (matches_.size() > 1) {
     std::sort(matches_.begin(), matches_.end(), [](const Match& a, const Match& b) {
@@ -131,15 +171,7 @@ void Watches::fire_node(const transactions::FiredPath& fired, CommitContext& com
                         const Emit& emit) {
   std::optional<WatchAcl> cached_acl;
   const auto get_acl = [&] {
-    if (cached_acl) return *cached_acl;
-    // For a removed node, use the permissions that it had before (D7). Within a transaction, the
-    // parent's permissions are not considered for a removal (D13).
-    const bool in_transaction = !fired.children_first;
-    store::NodeCache& tree = fired.removed && !in_transaction ? commit.before : commit.after;
-    cached_acl = {.current = perms_of(tree.find(fired.path)), .before = fired.old_perms.get()};
-    if (!fired.removed || !in_transaction) {
-      cached_acl->parent = perms_of(tree.find(protocol::parent_path(fired.path)));
-    }
+    if (!cached_acl) cached_acl = commit.acl_of(fired);
     return *cached_acl;
   };
   index_.match(fired.path, [&](const store::Watch* watch) { return collect(watch, get_acl); });

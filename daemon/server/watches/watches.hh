@@ -12,6 +12,7 @@
 
 #include "daemon/server/common/observer.hh"
 #include "daemon/server/connection/connection.hh"
+#include "daemon/server/watches/event_plan.hh"
 #include "daemon/server/watches/watch_index.hh"
 #include "store/tree/tree.hh"
 #include "transactions/fired.hh"
@@ -46,13 +47,15 @@ class Watches {
       std::function<void(Connection& watcher, const store::Watch& watch, std::string_view path)>;
 
   /// Emits the events for the paths that one commit fired, in order. `before` and `after` are the
-  /// trees before and after the commit. Stops at the next path once about `max_events` events have
-  /// been emitted, and returns the number of elements of `fired` that were processed. This allows
-  /// the events of a large transaction to be emitted in batches. An event can then be emitted twice
-  /// if removed subtrees are nested (D14).
-  std::size_t fire(std::span<const transactions::FiredPath> fired, const store::Tree& before,
-                   const store::Tree& after, const Emit& emit,
-                   std::size_t max_events = ~std::size_t{0});
+  /// trees before and after the commit.
+  void fire(std::span<const transactions::FiredPath> fired, const store::Tree& before,
+            const store::Tree& after, const Emit& emit);
+  /// Like fire(), but coalesces the events of the watchers that do not fit into `budget`, and
+  /// returns those watchers. See event_plan.hh.
+  std::vector<EventPlan::Coalesced> fire_within(EventBudget budget,
+                                                std::span<const transactions::FiredPath> fired,
+                                                const store::Tree& before, const store::Tree& after,
+                                                const Emit& emit);
 
   /// Emits "@name", or "@name/<domid>" if `domid` is given (D18), to the watchers that may read the
   /// special node (D19).
@@ -99,8 +102,7 @@ class Watches {
   WatchIndex index_;
   std::uint64_t permission_checks_ = 0;
   std::vector<Match> matches_;
-  std::size_t work_done_ = 0;      ///< events emitted by this fire(), plus the cost of path lookups
-  ConnectionId last_checked_ = 0;  ///< the connection that collect() checked last, or 0
+  ConnectionId last_checked_ = 0;          ///< the connection that collect() checked last, or 0
   Connection* allowed_watcher_ = nullptr;  ///< that connection, or nullptr if it failed the check
 };
 

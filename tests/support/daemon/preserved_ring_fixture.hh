@@ -286,7 +286,7 @@ class PreservedRingTest : public testing::Test {
   }
 
   void flush() {
-    const Seq released = run->server.delivery().delivered_seq();
+    const Seq released = run->server.log().released_seq();
     run->sockets->flush();
     run->rings.flush();
     run->sessions->set_published_seq(released);
