@@ -16,7 +16,7 @@ namespace vxs::daemon {
 /// and kServing. The others are repeated after a restart, so each is skipped once it has been
 /// abandoned.
 enum class Work : std::uint8_t {
-  kServing = 1,       ///< ring I/O, resets, held requests and the events that dom0 fires for it
+  kServing = 1,       ///< ring I/O, resets, held requests and the events of its watches
   kSession = 2,       ///< restoring its watches and its session at start-up
   kTransactions = 4,  ///< restoring and rebasing its transactions
   kEvents = 8,        ///< firing the replayed events of its commits
@@ -55,8 +55,9 @@ class CrashLedger {
                                static_cast<std::uint32_t>(work) << kWorkShift | domid);
   }
   void end_work() noexcept { session_layout::store_word(table_->current, 0); }
-  [[nodiscard]] bool is_working_for_guest() const noexcept {
-    return static_cast<DomId>(table_->current) != kHost;
+  /// The domain to which a crash would be attributed now.
+  [[nodiscard]] DomId current_domain() const noexcept {
+    return static_cast<DomId>(table_->current);
   }
 
   /// The flag that the handler of fatal signals sets if the daemon itself caused the signal.

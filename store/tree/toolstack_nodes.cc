@@ -30,6 +30,16 @@ std::optional<std::array<std::uint8_t, 16>> parse_handle(std::string_view text) 
 
 }  // namespace
 
+std::optional<DomId> consume_domain_path(std::string_view& path) noexcept {
+  if (!consume_prefix(path, "/local/domain/")) return std::nullopt;
+  return parse_integer<DomId>(consume_until(path, '/'));
+}
+
+std::optional<DomId> frontend_owner(std::string_view path) noexcept {
+  const auto domid = consume_domain_path(path);
+  return consume_until(path, '/') == "device" ? domid : std::nullopt;
+}
+
 std::string format_uuid(const std::array<std::uint8_t, 16>& handle) {
   constexpr std::string_view kHex = "0123456789abcdef";
   std::string text;

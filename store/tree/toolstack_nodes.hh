@@ -6,11 +6,17 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "protocol/ids.hh"
 #include "store/tree/tree.hh"
 
 namespace vxs::store {
+
+/// Removes "/local/domain/N/" from `path` and returns N.
+std::optional<DomId> consume_domain_path(std::string_view& path) noexcept;
+/// Returns N if `path` is /local/domain/N/device or a descendant.
+[[nodiscard]] std::optional<DomId> frontend_owner(std::string_view path) noexcept;
 
 struct ToolstackNodes {
   /// The domain's UUID, parsed from the value "/vm/<uuid>" of /local/domain/<n>/vm.

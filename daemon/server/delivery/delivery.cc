@@ -10,6 +10,7 @@
 #include "protocol/path.hh"
 #include "protocol/wire.hh"
 #include "store/base/plural.hh"
+#include "store/tree/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 
@@ -22,6 +23,16 @@ namespace {
 /// Replies up to this size, which covers OK and all errors, are exempt from the memory quota (G6).
 constexpr std::size_t kMaxExemptReplyBytes = 16;
 constexpr std::string_view kNoMemory{"ENOMEM\0", 7};
+
+/// Returns the domain to which a crash in an event for `path` is attributed. The watcher chooses
+/// the token and `writer` the path, so either may be the cause. It is the watcher that requested
+/// the event, but neither dom0 nor a backend can avoid watching the nodes of hostile frontends.
+DomId responsible_for_event(const Connection& watcher, DomId writer, std::string_view path) {
+  const DomId owner = watcher.responsible_domain();
+  if (owner == CrashLedger::kHost || owner == writer) return writer;
+  if (writer == CrashLedger::kHost) return owner;
+  return store::frontend_owner(path).value_or(owner) == owner ? owner : writer;
+}
 
 }  // namespace
 
@@ -120,11 +131,10 @@ void Delivery::close_on_overflow(Connection& connection) {
 void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::string_view path,
                           Seq required, EventSource source) {
   if (!watcher.is_open() || !watcher.receives_events) return;
-  // An event is the work of the guest that fired it. If dom0 fired it, a guest requested it with
-  // its watch.
-  if (!watcher.account || crashes_.is_working_for_guest())
-    return queue_event(watcher, watch, path, required, source);
-  crashes_.run(watcher.responsible_domain(), Work::kServing,
+  const DomId writer = crashes_.current_domain();
+  const DomId responsible = responsible_for_event(watcher, writer, path);
+  if (responsible == writer) return queue_event(watcher, watch, path, required, source);
+  crashes_.run(responsible, Work::kServing,
                [&] { queue_event(watcher, watch, path, required, source); });
 }
 

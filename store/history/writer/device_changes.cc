@@ -4,6 +4,7 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/tree/toolstack_nodes.hh"
 
 namespace vxs::store {
 namespace {
@@ -13,12 +14,6 @@ constexpr std::size_t kMaxShortPath = 160;
 constexpr std::size_t kMaxShortValue = 512;
 /// Large enough for a frontend that publishes the rings of many queues in one transaction.
 constexpr std::size_t kMaxShortRecord = 16U << 10U;
-
-/// Removes "/local/domain/N/" from `path` and returns N.
-std::optional<DomId> consume_domain_path(std::string_view& path) noexcept {
-  if (!consume_prefix(path, "/local/domain/")) return std::nullopt;
-  return parse_integer<DomId>(consume_until(path, '/'));
-}
 
 /// Parses "/local/domain/N/[error/]backend/TYPE/GUEST[/DEVICE[/KEY]]".
 std::optional<BackendChanges> parse_backend_path(std::string_view path) noexcept {
@@ -33,11 +28,6 @@ std::optional<BackendChanges> parse_backend_path(std::string_view path) noexcept
 }
 
 }  // namespace
-
-std::optional<DomId> frontend_owner(std::string_view path) noexcept {
-  const auto domid = consume_domain_path(path);
-  return consume_until(path, '/') == "device" ? domid : std::nullopt;
-}
 
 std::optional<BackendChanges> backend_changes(std::span<const Change> changes) noexcept {
   std::optional<BackendChanges> all;

@@ -11,9 +11,6 @@
 
 namespace vxs::store {
 
-/// Returns N if `path` is /local/domain/N/device or a descendant.
-[[nodiscard]] std::optional<DomId> frontend_owner(std::string_view path) noexcept;
-
 struct BackendChanges {
   DomId guest = 0;  ///< The domain of the frontend.
   /// True if a change affects the directory of a device itself, or of all the guest's devices of

@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "store/history/writer/device_changes.hh"
+#include "store/tree/toolstack_nodes.hh"
 
 namespace vxs::store {
 namespace {
