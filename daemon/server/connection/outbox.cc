@@ -45,6 +45,15 @@ std::uint32_t message_size(std::string_view payload) {
   return static_cast<std::uint32_t>(protocol::kHeaderSize + payload.size());
 }
 
+/// An event needs about 200 bytes of metadata, which is ten times the size of the smallest one. In
+/// a long queue, this surcharge keeps the heap within four times the charge.
+constexpr std::size_t kEventSurcharge = 48;
+constexpr std::size_t kEventsWithoutSurcharge = 1024;
+
+std::size_t surcharge(std::size_t events) {
+  return (events - std::min(events, kEventsWithoutSurcharge)) * kEventSurcharge;
+}
+
 }  // namespace
 
 Outbox::~Outbox() {
@@ -86,10 +95,12 @@ void Outbox::detach() noexcept {
 
 void Outbox::track(Message message) {
   const Message& added = messages_.emplace_back(std::move(message));
-  if (added.event) ++events_;
+  if (added.event && ++events_ > kEventsWithoutSurcharge && account_)
+    account_->add_queued(kEventSurcharge);
   if (added.coalescible && added.source == kHostSource) {
     host_bytes_ += added.size;
   } else if (added.coalescible) {
+    ++guest_events_;
     guest_bytes_ += added.size;
     bytes_by_guest_[added.source] += added.size;
   }
@@ -97,7 +108,8 @@ void Outbox::track(Message message) {
 }
 
 void Outbox::untrack(Message& message) {
-  if (message.event) --events_;
+  if (message.event && events_-- > kEventsWithoutSurcharge && account_)
+    account_->add_queued(-std::int64_t{kEventSurcharge});
   clear_coalescible(message);
   remove_from_index(message);
   count_bytes(message, -std::int64_t{message.size});
@@ -117,6 +129,7 @@ void Outbox::clear_coalescible(Message& message) {
     host_bytes_ -= message.size;
     return;
   }
+  --guest_events_;
   guest_bytes_ -= message.size;
   const auto guest = bytes_by_guest_.find(message.source);
   guest->second -= message.size;
@@ -143,6 +156,10 @@ std::size_t Outbox::coalescible_bytes(EventSource source) const noexcept {
   return guest == bytes_by_guest_.end() ? 0 : guest->second;
 }
 
+std::size_t Outbox::coalescible_guest_charge() const noexcept {
+  return guest_bytes_ + (account_ ? surcharge(events_) - surcharge(events_ - guest_events_) : 0);
+}
+
 std::vector<EventSource> Outbox::guest_sources() const {
   std::vector<EventSource> sources;
   sources.reserve(bytes_by_guest_.size());
@@ -153,7 +170,7 @@ std::vector<EventSource> Outbox::guest_sources() const {
 }
 
 std::size_t Outbox::charged_bytes() const noexcept {
-  std::size_t bytes = 0;
+  std::size_t bytes = surcharge(events_);
   for (const auto& message : messages_) bytes += message.size;
   return bytes;
 }

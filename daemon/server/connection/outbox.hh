@@ -47,7 +47,8 @@ class Outbox {
     client_ = &client;
   }
 
-  /// Charges each message to `account` until it is sent or dropped (G6).
+  /// Charges each message to `account` until it is sent or dropped (G6). The events in a long
+  /// queue have a surcharge for their metadata.
   /// REQUIRES: nothing is queued.
   void charge_to(std::shared_ptr<Account> account) {
     assert(messages_.empty());
@@ -131,6 +132,8 @@ class Outbox {
   [[nodiscard]] std::size_t coalescible_bytes(EventSource source) const noexcept;
   /// The sum of coalescible_bytes() over all guests.
   [[nodiscard]] std::size_t coalescible_guest_bytes() const noexcept { return guest_bytes_; }
+  /// Like coalescible_guest_bytes(), but includes the surcharge for those events; see charge_to().
+  [[nodiscard]] std::size_t coalescible_guest_charge() const noexcept;
   /// The guests with coalescible events, largest first.
   [[nodiscard]] std::vector<EventSource> guest_sources() const;
 
@@ -299,6 +302,7 @@ class Outbox {
   // See coalescible_bytes().
   std::size_t host_bytes_ = 0;
   std::size_t guest_bytes_ = 0;
+  std::size_t guest_events_ = 0;
   std::map<EventSource, std::size_t> bytes_by_guest_;  ///< guests with 0 bytes have no entry
   Observer* observer_ = nullptr;
   const Peer* client_ = nullptr;

@@ -122,14 +122,14 @@ bool Backpressure::reserve_space(Connection& watcher, EventSource source, std::s
   // Events caused by guests may together use only half of the watcher's remaining memory, so that
   // many small floods cannot make the watcher's own requests fail with ENOMEM.
   const auto free_after = [&] { return free_bytes(watcher) - as_signed(bytes); };
-  while (as_signed(outbox.coalescible_guest_bytes()) > free_after() &&
+  while (as_signed(outbox.coalescible_guest_charge()) > free_after() &&
          worth_coalescing_at_limit(outbox, outbox.coalescible_guest_bytes())) {
     coalesce_largest(watcher);
   }
 
   // Memory that coalescing guests' events could reclaim counts as free.
+  if (free_after() + as_signed(outbox.coalescible_guest_charge()) >= 0) return true;
   const std::size_t reclaimable = outbox.coalescible_guest_bytes();
-  if (free_after() + as_signed(reclaimable) >= 0) return true;
   if (outbox.unsent_event_bytes() - reclaimable + bytes <= max_event_bytes_) return false;  // D16
 
   if (worth_coalescing_at_limit(outbox, outbox.coalescible_bytes(kHostSource))) {
