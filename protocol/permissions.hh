@@ -27,6 +27,13 @@ struct PermEntry {
   /// The instance of `domid` that the entry applies to. kIncarnationStale never matches.
   Incarnation incarnation = 0;
 
+  /// Whether the entry refers to one instance of a guest, and is therefore dead once that instance
+  /// has been destroyed. A dead entry grants nothing. It stays in the tree, but is hidden from
+  /// clients unless it is the owner's (C16).
+  [[nodiscard]] bool can_die() const noexcept {
+    return incarnation != 0 && incarnation != kIncarnationStale;
+  }
+
   friend auto operator<=>(const PermEntry&, const PermEntry&) = default;
 };
 

@@ -381,6 +381,10 @@ Decision Branch::decide(const Head& head) {
   if (!doomed()) outcome_.reset();
   if (!outcome_) catch_up();
   if (!doomed() && !has_changes()) return {.kind = Kind::kNoChanges, .base_seq = base_seq_};
+  if (const auto position = doomed() ? std::nullopt : work_->outdated_permission_read()) {
+    conflict_ = {.path = std::string(log_[*position].operation.path),
+                 .request = OperationKind::kGetPerms};
+  }
 
   if (!doomed() && !reads_unchanged_in(head)) {
     rebased_.reset();

@@ -21,7 +21,7 @@ std::size_t largest_node_size(const store::Tree::Lookup& found, std::span<const 
     case ChangeKind::kRemove:
       return 0;
     case ChangeKind::kWrite:
-      return node_size(found.node->perms()->entries().size(), first.value.size());
+      return node_size(found.node->perms()->visible_count(), first.value.size());
     case ChangeKind::kSetPerms:
       return node_size(first.perms->entries().size(), found.node->value().size());
     case ChangeKind::kCreate:
@@ -29,7 +29,7 @@ std::size_t largest_node_size(const store::Tree::Lookup& found, std::span<const 
   }
   std::size_t largest = 0;
   for (const Change& change : changes)
-    largest = std::max(largest, node_size(change.perms->entries().size(), change.value.size()));
+    largest = std::max(largest, node_size(change.perms->visible_count(), change.value.size()));
   return largest;
 }
 

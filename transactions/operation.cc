@@ -62,7 +62,7 @@ OperationReply directory_part(const store::Node& node, const Operation& operatio
 
 OperationReply get_perms(const store::Node& node, std::string& scratch) {
   scratch.clear();
-  protocol::append_perm_entries(node.perms()->entries(), scratch);
+  protocol::append_perm_entries(node.perms()->visible_entries(), scratch);
   if (scratch.size() > kMaxReply) return failure(ErrorCode::k2big);
   return success(scratch);
 }

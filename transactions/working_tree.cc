@@ -2,6 +2,19 @@
 
 namespace vxs::transactions {
 
+void WorkingTree::note_permission_read(const store::Node* node, const Caller& caller) {
+  if (node == nullptr || (rights_of(caller, *node->perms()) & kRightRead) == 0) return;
+  if (const std::size_t count = node->perms()->visible_count(); count > 1)
+    permission_reads_.push_back({position_, node->perms(), count});
+}
+
+std::optional<std::size_t> WorkingTree::outdated_permission_read() const {
+  for (const PermissionRead& read : permission_reads_) {
+    if (read.perms->visible_count() != read.visible_count) return read.position;
+  }
+  return std::nullopt;
+}
+
 std::size_t WorkingTree::staged_change_bytes() const noexcept {
   constexpr std::size_t kIndexEntryBytes = 64;  // in the deduplicator or the usage delta
   std::size_t total = 0;

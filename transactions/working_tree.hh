@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -49,8 +50,12 @@ class WorkingTree {
   /// Evaluates a request (see evaluate()). `found` is the result of looking up its path in tree().
   [[nodiscard]] OperationReply stage(const store::Tree::Lookup& found, const Caller& caller,
                                      const Operation& operation, std::string& scratch) {
+    if (operation.kind == OperationKind::kGetPerms) note_permission_read(found.node, caller);
     return evaluate(found, base_.perm_table(), caller, operation, changes_, scratch);
   }
+  /// Returns the position of a GET_PERMS whose reply named a domain that has since been destroyed.
+  /// That changes the reply, although it changes no node (store::PermTable::hide_entries()).
+  [[nodiscard]] std::optional<std::size_t> outdated_permission_read() const;
   [[nodiscard]] std::span<const store::Change> staged() const noexcept {
     return std::span(changes_).subspan(applied_);
   }
@@ -64,6 +69,13 @@ class WorkingTree {
   void skip();
 
  private:
+  struct PermissionRead {
+    std::size_t position;
+    store::PermRef perms;
+    std::size_t visible_count;
+  };
+
+  void note_permission_read(const store::Node* node, const Caller& caller);
   [[nodiscard]] std::size_t staged_change_bytes() const noexcept;
 
   const Head base_;
@@ -79,6 +91,7 @@ class WorkingTree {
   Seq generations_used_ = 0;
   NodeUsage usage_delta_;
   WriteDeduplicator deduplicator_;
+  std::vector<PermissionRead> permission_reads_;
 };
 
 }  // namespace vxs::transactions

@@ -89,7 +89,7 @@ void CheckpointScheduler::start_if_idle() {
 bool CheckpointScheduler::should_reclaim_space() const {
   const store::Journal& journal = deps_.journal;
   const std::uint64_t max_bytes = deps_.config.journal_max_bytes;
-  const bool is_blocked = journal.failing() || deps_.server.admission().has_space_waiters();
+  const bool is_blocked = journal.failing() || deps_.server.has_space_waiters();
   if (!is_blocked && journal.bytes() <= max_bytes / 2) return false;
   // A blocked journal cannot grow to the byte threshold, so in that case a single record after the
   // last checkpoint is enough.
@@ -123,7 +123,7 @@ void CheckpointScheduler::on_finished(Seq seq, const Result<void>& result) {
     return;
   }
   // The open segment cannot be removed even if it is almost full, so start a new one.
-  if (deps_.server.admission().has_space_waiters() && deps_.journal.append_is_durable() &&
+  if (deps_.server.has_space_waiters() && deps_.journal.append_is_durable() &&
       deps_.journal.last_seq() == seq) {
     (void)deps_.journal.rotate();
   }

@@ -67,8 +67,6 @@ void resume_connections(RecoveredState& recovered, Sessions& sessions, Server& s
   // Clients are restored now, so their watches fire for domains destroyed during the restart.
   server.clean_up_dead_domains();
   if (rings != nullptr) {
-    // Do not drop the channels earlier: until a domain's destruction is recorded, its closed event
-    // channel may be the only evidence that the domain was destroyed.
     server.lifecycle().drop_unclaimed_channels();
     server.lifecycle().rescan();
   }

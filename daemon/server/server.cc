@@ -52,9 +52,9 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
                           options.first_connection, options.start_count),
       node_cleaner_(head, domains, node_index_, committer_, options.lifecycle.keep_orphans),
       identity_checker_(domains, connections_, recorder_, xen.hypervisor, rings_, observer),
-      lifecycle_(head, domains, journal, accounts_, connection_manager_, recorder_, delivery_,
-                 node_cleaner_, identity_checker_, xen.hypervisor, rings_, clock, observer,
-                 crashes_, options.lifecycle.control_port),
+      lifecycle_(head, domains, journal, accounts_, admission_, connection_manager_, recorder_,
+                 delivery_, node_cleaner_, identity_checker_, xen.hypervisor, rings_, clock,
+                 observer, crashes_, options.lifecycle.control_port),
       control_({.head = head,
                 .domains = domains,
                 .connections = connections_,
@@ -76,9 +76,15 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
                .control = control_} {
   accounts_.add_tree(head_.tree());
   head_.set_ledger(&accounts_);
+  if (xen.hypervisor == nullptr) return;  // no domain can die
+  head_.perm_table().hide_entries(
+      [&domains](const protocol::PermEntry& entry) { return domains.state().is_dead(entry); });
 }
 
-Server::~Server() { head_.set_ledger(nullptr); }
+Server::~Server() {
+  head_.perm_table().hide_entries({});
+  head_.set_ledger(nullptr);
+}
 
 // --- request path --------------------------------------------------------------
 
@@ -104,7 +110,9 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
   // Every return path calls this to queue the reply.
   const auto finish = [&](const Reply& reply) {
     recorder_.set_current_request({});
-    if (!reply.sent) {
+    if (const auto domid = reply.ok ? std::nullopt : lifecycle_.take_blocking_domain()) {
+      admission_.hold_for_cleanup(connection, header, payload, *domid);
+    } else if (!reply.sent) {
       if (const auto error = delivery_.respond(request, reply)) [[unlikely]] {
         refusals_.on_error(request, *error);
       }
@@ -154,7 +162,8 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
 
 Seq Server::end_iteration() {
   if (admission_.has_held_requests()) execute_held();
-  if (lifecycle_.cleanup_pending()) lifecycle_.clean_up_batch();
+  if (lifecycle_.cleanup_pending() && transactions_.free_old_versions())
+    lifecycle_.clean_up_batch();
   delivery_.backpressure().resume_writers();
   // Except in an HA store, records are durable when appended and no output waits for this.
   if (log_.advance()) delivery_.release();

@@ -140,6 +140,10 @@ class Server {
   /// Returns true if end_iteration() can continue the clean-up after dead domains. The loop must
   /// not sleep in that case.
   [[nodiscard]] bool has_more_work() const noexcept;
+  /// Returns whether a request or a clean-up is waiting for a checkpoint to free journal space.
+  [[nodiscard]] bool has_space_waiters() const noexcept {
+    return admission_.has_space_waiters() || lifecycle_.cleanup_needs_space();
+  }
   /// Does periodic maintenance: rebases old transactions, retries a failing journal, records
   /// delayed refusals and checks for unread events. Call this every 250 ms while needs_tick(),
   /// and every ten seconds otherwise. If it returns true, call rebase_old_transactions() soon.

@@ -59,7 +59,8 @@ bool Transports::sync_and_flush() {
 void Transports::finish_backlog() {
   const auto deadline = deps_.clock.monotonic_us() + kBacklogTimeoutUs;
   deps_.sockets.drain();
-  while ((has_backlog() || deps_.server.admission().has_space_waiters()) &&
+  while ((has_backlog() || deps_.server.has_more_work() ||
+          deps_.server.admission().has_space_waiters()) &&
          deps_.clock.monotonic_us() < deadline) {
     deps_.supervisor.heartbeat();
     deps_.sockets.serve_backlog();

@@ -146,6 +146,7 @@ class Exporter {
   void put_node(std::string_view path, const Node& node) {
     perms_.clear();
     for (const protocol::PermEntry& entry : node.perms()->entries()) {
+      if (!perms_.empty() && system_.is_dead(entry)) continue;
       perms_.push_back({.domid = entry.domid, .access = entry.access, .stale = is_stale(entry)});
     }
     if (!perms_.front().stale) declared_domains_.insert(perms_.front().domid);

@@ -160,7 +160,6 @@ class Importer {
     if (ring.target != kDomIdInvalid && ring.target >= kDomIdFirstReserved) {
       return invalid("invalid target domid " + std::to_string(ring.target));
     }
-    const bool already_known = out_.system.domains.contains(ring.domid);
     SystemState::DomainState& state = domain(ring.domid);
     if (state.introduced) {
       return invalid("duplicate ring for dom" + std::to_string(ring.domid));
@@ -170,14 +169,8 @@ class Importer {
     state.target = ring.target;
     state.remote_port = ring.remote_port;
     state.gfn = ring.gfn;
-    if (unique_id && *unique_id != 0) {
-      state.unique_id = *unique_id;
-      // Use the unique ID as the incarnation, unless earlier permissions already use options_.seq,
-      // which works equally well. kIncarnationStale is reserved and cannot be used.
-      const bool usable_as_incarnation =
-          *unique_id != kIncarnationStale && !is_permanent(ring.domid);
-      if (usable_as_incarnation && !already_known) state.incarnation = *unique_id;
-    }
+    // The unique ID cannot be the incarnation, because a later sequence number could equal it.
+    if (unique_id) state.unique_id = *unique_id;
     live.ring = ring.domid;
     live.local_port = ring.local_port;
     return {};

@@ -126,6 +126,12 @@ struct CommitRecord {
   /// commit whose changes are not self-explanatory. Usually empty.
   std::string_view note{};
   TransactionDetails details{};  ///< kTransaction and kMerge only
+
+  /// Whether the daemon removed a dead guest's nodes. `origin` is then that guest, which pays for
+  /// the commit but is not its author.
+  [[nodiscard]] bool is_cleanup() const noexcept {
+    return kind == CommitKind::kDaemon && origin.connection != 0;
+  }
 };
 
 /// The reason why a transaction ended without a commit.

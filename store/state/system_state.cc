@@ -158,6 +158,12 @@ bool SystemState::apply(const StateChange& change) {
   return std::visit(ChangeApplier(*this), change);
 }
 
+bool SystemState::is_dead(const protocol::PermEntry& entry) const noexcept {
+  if (!entry.can_die()) return false;
+  const auto domain = domains.find(entry.domid);
+  return domain == domains.end() || domain->second.incarnation != entry.incarnation;
+}
+
 // Each map is hashed in key order and prefixed with its size, so that two states produce the same
 // hash input if and only if they are equal.
 // Like Tree::state_hash(), the result must remain stable across releases.

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "protocol/ids.hh"
+#include "protocol/permissions.hh"
 #include "store/state/state_change.hh"
 #include "store/state/watch_set.hh"
 
@@ -49,6 +50,8 @@ struct SystemState {
   /// with the state (for example an unknown domain or a duplicate watch). That indicates a corrupt
   /// record.
   [[nodiscard]] bool apply(const StateChange& change);
+  /// Returns whether the domain instance that `entry` refers to has been removed.
+  [[nodiscard]] bool is_dead(const protocol::PermEntry& entry) const noexcept;
 
   friend bool operator==(const SystemState&, const SystemState&) = default;
 };

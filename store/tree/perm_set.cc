@@ -16,6 +16,7 @@ struct PermTable::Impl {
   std::vector<PermSet*> buckets = std::vector<PermSet*>(kInitialBuckets);
   std::size_t size = 0;
   std::size_t bytes = 0;
+  std::function<bool(const protocol::PermEntry&)> is_dead;
   // Guests choose the contents of the lists. With a predictable seed, they could choose lists whose
   // hashes collide and make the hash chains long. No observable behaviour depends on the seed.
   std::uint64_t seed = reinterpret_cast<std::uintptr_t>(this);
@@ -53,10 +54,36 @@ struct PermTable::Impl {
   }
 };
 
+bool PermSet::is_visible(const protocol::PermEntry& entry) const {
+  if (&entry == &entries_.front() || !entry.can_die()) return true;
+  const auto& is_dead = table_->impl_->is_dead;
+  return !is_dead || !is_dead(entry);
+}
+
+std::vector<protocol::PermEntry> PermSet::visible_entries() const {
+  std::vector<protocol::PermEntry> visible;
+  visible.reserve(entries_.size());
+  for (const protocol::PermEntry& entry : entries_) {
+    if (is_visible(entry)) visible.push_back(entry);
+  }
+  return visible;
+}
+
+std::size_t PermSet::visible_count() const {
+  std::size_t count = 1;
+  for (const protocol::PermEntry& entry : entries().subspan(1))
+    count += is_visible(entry) ? 1U : 0U;
+  return count;
+}
+
 PermTable::PermTable() : impl_(std::make_unique<Impl>()) {}
 
 // There are no lists left to free, because the table outlives every PermRef (see the header).
 PermTable::~PermTable() = default;
+
+void PermTable::hide_entries(std::function<bool(const protocol::PermEntry&)> is_dead) {
+  impl_->is_dead = std::move(is_dead);
+}
 
 PermRef PermTable::intern(std::span<const protocol::PermEntry> entries) {
   assert(!entries.empty());

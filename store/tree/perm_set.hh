@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <utility>
@@ -21,10 +22,15 @@ class PermSet {
  public:
   [[nodiscard]] std::span<const protocol::PermEntry> entries() const noexcept { return entries_; }
   [[nodiscard]] DomId owner() const noexcept { return entries_.front().domid; }
+  /// The entries that clients see, and their number; see PermTable::hide_entries(). Owner thread
+  /// only.
+  [[nodiscard]] std::vector<protocol::PermEntry> visible_entries() const;
+  [[nodiscard]] std::size_t visible_count() const;
 
  private:
   friend class PermTable;
   friend class PermRef;
+  [[nodiscard]] bool is_visible(const protocol::PermEntry& entry) const;
   std::vector<protocol::PermEntry> entries_;
   std::size_t hash_ = 0;
   std::uint32_t references_ = 0;
@@ -74,12 +80,17 @@ class PermTable {
 
   /// Returns the interned list with these entries. REQUIRES: !entries.empty().
   [[nodiscard]] PermRef intern(std::span<const protocol::PermEntry> entries);
+  /// Hides the entries of destroyed domains in all lists, apart from the owner's entry. Removing
+  /// them instead would let any guest make the destruction of another VM rewrite thousands of
+  /// nodes. An empty function, the default, hides nothing.
+  void hide_entries(std::function<bool(const protocol::PermEntry&)> is_dead);
   /// The number of distinct live lists, and their memory usage in bytes.
   [[nodiscard]] std::size_t size() const noexcept;
   [[nodiscard]] std::size_t bytes() const noexcept;
 
  private:
   friend class PermRef;
+  friend class PermSet;
   struct Impl;
   std::unique_ptr<Impl> impl_;
 };

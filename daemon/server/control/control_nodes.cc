@@ -76,15 +76,15 @@ ControlResult control_vxs_nodes(const ControlContext& context, ControlArgs args)
   const Account* const account = context.accounts.find_open(domid);
   if (account == nullptr) return std::string();
   context.node_index.finish();
-  const auto nodes = context.node_index.nodes_referring_to(domid);
-  std::vector<std::string_view> paths;
-  for (const NodeIndex::Entry& node : nodes) {
-    if (node.path.starts_with('/') && transactions::owner_of(*node.perms) == account->owner()) {
-      paths.push_back(node.path);
-    }
-  }
+  std::vector<std::string> paths;
+  context.node_index.visit_owned(domid, [&](std::string_view path, const store::Node& node) {
+    if (path.starts_with('/') && transactions::owner_of(*node.perms()) == account->owner())
+      paths.emplace_back(path);
+    return NodeIndex::Next::kChildren;
+  });
   std::string reply;
-  for (const auto& subtree : largest_subtrees(std::move(paths))) reply += client::to_text(subtree);
+  for (const auto& subtree : largest_subtrees({paths.begin(), paths.end()}))
+    reply += client::to_text(subtree);
   return reply;
 }
 

@@ -140,6 +140,7 @@ void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::s
 
 void Delivery::queue_event(Connection& watcher, const store::Watch& watch, std::string_view path,
                            Seq required, EventSource source) {
+  ++fired_count_;
   const std::size_t payload_size = path.size() + watch.token().size() + 2;
   if (payload_size > protocol::kMaxPayload)
     return backpressure_.record_too_long(watcher);  // XSA-324

@@ -74,6 +74,8 @@ class Delivery {
   void fire(const store::CommitRecord& commit, const std::optional<store::Tree>& before);
   /// The number of events queued since the process started.
   [[nodiscard]] std::uint64_t event_count() const noexcept { return event_count_; }
+  /// Like event_count(), but includes the events that were merged or dropped.
+  [[nodiscard]] std::uint64_t fired_count() const noexcept { return fired_count_; }
   [[nodiscard]] Backpressure& backpressure() noexcept { return backpressure_; }
 
   // --- end of a loop iteration -----------------------------------------------
@@ -126,6 +128,7 @@ class Delivery {
   Connection* requester_ = nullptr;             ///< the client whose request is being executed
   RequestRef request_ref_;                      ///< that request, if the client is a guest
   std::uint64_t event_count_ = 0;
+  std::uint64_t fired_count_ = 0;
   logging::RateLimiter limiter_;
 };
 

@@ -1,6 +1,5 @@
 #include "daemon/server/domains/node_index.hh"
 
-#include <algorithm>
 #include <cassert>
 #include <unordered_set>
 
@@ -11,13 +10,6 @@ namespace {
 
 /// A directory with more children is scanned only once; see NodeIndex::large_directories_.
 constexpr std::size_t kMaxRescannedChildren = 32;
-/// A parent's list with more entries is not searched, because that would take quadratic time.
-constexpr std::size_t kMaxSearchedEntries = 8;
-
-bool refers_to(const store::PermSet& perms, DomId domid) noexcept {
-  return std::ranges::any_of(perms.entries(),
-                             [domid](const auto& entry) { return entry.domid == domid; });
-}
 
 /// Returns `path` with a trailing slash.
 std::string child_prefix(std::string_view path) {
@@ -88,15 +80,6 @@ void NodeIndex::apply(std::span<const store::Change> changes) {
   }
 }
 
-bool NodeIndex::adds_guest(const store::PermSet& perms,
-                           const store::PermSet* parent) const noexcept {
-  if (&perms == parent) return false;
-  const bool can_search = parent != nullptr && parent->entries().size() <= kMaxSearchedEntries;
-  return std::ranges::any_of(perms.entries(), [&](const auto& entry) {
-    return is_guest(entry.domid) && !(can_search && refers_to(*parent, entry.domid));
-  });
-}
-
 const store::Node* NodeIndex::update(store::NodeCache& head, std::string_view path) {
   const store::Node* node = nullptr;
   const store::PermSet* parent_perms = nullptr;
@@ -111,7 +94,7 @@ const store::Node* NodeIndex::update(store::NodeCache& head, std::string_view pa
   }
   if (node == nullptr) return nullptr;
   if (adds_guest(*node->perms(), parent_perms)) {
-    insert(path, node->perms());
+    insert(path, node->perms()->owner());
   } else if (const auto found = nodes_.find(path); found != nodes_.end()) {
     erase(found);
   }
@@ -123,28 +106,24 @@ void NodeIndex::update_children(std::string_view path, const store::Node& parent
   const bool is_large = parent.child_count() > kMaxRescannedChildren;
   for (store::NodeCursor child(parent); child; child.next()) {
     if (adds_guest(*child->perms(), is_large ? nullptr : parent.perms().get())) {
-      insert(child_prefix(path).append(child->name()), child->perms());
+      insert(child_prefix(path).append(child->name()), child->perms()->owner());
     }
   }
   if (is_large) large_directories_.emplace(path);
 }
 
-void NodeIndex::insert(std::string_view path, const store::PermRef& perms) {
+void NodeIndex::insert(std::string_view path, DomId owner) {
   auto node = nodes_.lower_bound(path);
   if (node != nodes_.end() && node->first == path) {
-    if (node->second == perms) return;
+    if (node->second == owner) return;
     node = erase(node);
   }
-  node = nodes_.emplace_hint(node, path, perms);
-  for (const auto& entry : perms->entries()) {
-    if (is_guest(entry.domid)) by_domain_.emplace(entry.domid, node->first);
-  }
+  node = nodes_.emplace_hint(node, path, owner);
+  by_domain_.emplace(owner, node->first);
 }
 
 NodeIndex::Nodes::iterator NodeIndex::erase(Nodes::iterator node) {
-  for (const auto& entry : node->second->entries()) {
-    if (is_guest(entry.domid)) by_domain_.erase({entry.domid, node->first});
-  }
+  by_domain_.erase({node->second, node->first});
   return nodes_.erase(node);
 }
 
@@ -162,9 +141,7 @@ void NodeIndex::erase_subtree(std::string_view path) {
   }
 }
 
-void NodeIndex::visit_referring(
-    DomId domid,
-    const std::function<void(std::string_view path, const store::Node&)>& visit) const {
+void NodeIndex::visit_owned(DomId domid, const Visit& visit) const {
   assert(complete());
   store::NodeCache head(head_);
   // An ancestor sorts before its descendants, so a stored node may have been visited already.
@@ -181,13 +158,15 @@ void NodeIndex::visit_referring(
     if (node == nullptr) continue;
     std::string path;
     const auto enter = [&](const store::Node& entered, std::string_view entered_path) {
-      visit(entered_path, entered);
-      if (entered.child_count() == 0) return;
-      visited_directories.insert(&entered);
-      path = child_prefix(entered_path);
-      levels.push_back({store::NodeCursor(entered), entered.perms().get(), path.size()});
+      const Next next = visit(entered_path, entered);
+      if (entered.child_count() != 0) visited_directories.insert(&entered);
+      if (entered.child_count() != 0 && next == Next::kChildren) {
+        path = child_prefix(entered_path);
+        levels.push_back({store::NodeCursor(entered), entered.perms().get(), path.size()});
+      }
+      return next != Next::kStop;
     };
-    enter(*node, top_path);
+    if (!enter(*node, top_path)) return;
     while (!levels.empty()) {
       Level& level = levels.back();
       if (!level.child) {
@@ -196,30 +175,11 @@ void NodeIndex::visit_referring(
       }
       const store::Node& child = *level.child;
       level.child.next();
-      if (child.perms().get() != level.parent_perms && !refers_to(*child.perms(), domid)) continue;
+      if (child.perms()->owner() != domid) continue;
       path.resize(level.prefix_size);
-      enter(child, path.append(child.name()));
+      if (!enter(child, path.append(child.name()))) return;
     }
   }
-}
-
-std::vector<NodeIndex::Entry> NodeIndex::nodes_referring_to(DomId domid,
-                                                            std::size_t max_unowned) const {
-  std::vector<Entry> nodes;
-  visit_referring(domid, [&](std::string_view path, const store::Node& node) {
-    if (node.perms()->owner() != domid) {
-      if (max_unowned == 0) return;
-      --max_unowned;
-    }
-    nodes.push_back({std::string(path), node.perms()});
-  });
-  return nodes;
-}
-
-std::size_t NodeIndex::count_referring_to(DomId domid) const {
-  std::size_t count = 0;
-  visit_referring(domid, [&count](std::string_view, const store::Node&) { ++count; });
-  return count;
 }
 
 }  // namespace vxs::daemon

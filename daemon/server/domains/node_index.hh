@@ -1,9 +1,9 @@
-// Finds the nodes whose permission lists refer to a guest, as owner or otherwise. It allows
-// cleaning up after a dead guest without walking the whole tree (conformance F9, C16).
+// Finds the nodes that a guest owns. It allows cleaning up after a dead guest without walking the
+// whole tree (conformance F9).
 //
-// Most nodes inherit their permissions. A node is therefore stored only if it refers to a guest
-// that its parent does not refer to, and the others are found by descending from the stored nodes.
-// Storing further nodes is harmless.
+// Most nodes have the same owner as their parent. A guest's node is therefore stored only if its
+// parent has another owner, and the others are found by descending from the stored nodes. Storing
+// further nodes is harmless.
 //
 // After a restart the index is built incrementally, so that it does not delay requests. The build
 // walks a snapshot, but indexes each node with its current permissions from the head. Nodes that
@@ -11,6 +11,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
@@ -47,23 +48,17 @@ class NodeIndex {
   /// change.
   void apply(std::span<const store::Change> changes);
 
-  /// A node whose permission list refers to a domain. It may be a special ("@") node.
-  struct Entry {
-    std::string path;
-    store::PermRef perms;
-  };
-  /// Returns the nodes that the guest `domid` owns, and up to `max_unowned` other nodes that refer
-  /// to it, in unspecified order. REQUIRES: complete().
-  [[nodiscard]] std::vector<Entry> nodes_referring_to(DomId domid,
-                                                      std::size_t max_unowned = ~std::size_t{
-                                                          0}) const;
-  /// Returns the number of nodes that refer to the guest `domid`. REQUIRES: complete().
-  [[nodiscard]] std::size_t count_referring_to(DomId domid) const;
+  enum class Next : std::uint8_t { kChildren, kSkipChildren, kStop };
+  using Visit = std::function<Next(std::string_view path, const store::Node& node)>;
+  /// Visits the nodes that the guest `domid` owns, including special ("@") nodes. A node is visited
+  /// before its descendants. After kSkipChildren, deeper descendants may still be visited.
+  /// REQUIRES: complete().
+  void visit_owned(DomId domid, const Visit& visit) const;
   /// Returns the number of stored nodes.
   [[nodiscard]] std::size_t size() const noexcept { return nodes_.size(); }
 
  private:
-  using Nodes = std::map<std::string, store::PermRef, std::less<>>;
+  using Nodes = std::map<std::string, DomId, std::less<>>;  ///< the owners, by path
   /// The state of a depth-first walk below one node.
   struct Level {
     store::NodeCursor child;
@@ -80,26 +75,25 @@ class NodeIndex {
   [[nodiscard]] bool is_guest(DomId domid) const noexcept {
     return domid < kDomIdFirstReserved && !domains_.is_permanent(domid);
   }
-  /// Returns false only if `parent` refers to every guest in `perms`. `parent` may be nullptr.
+  /// Whether the owner in `perms` is a guest that does not own `parent`, which may be nullptr.
   [[nodiscard]] bool adds_guest(const store::PermSet& perms,
-                                const store::PermSet* parent) const noexcept;
+                                const store::PermSet* parent) const noexcept {
+    return is_guest(perms.owner()) && (parent == nullptr || parent->owner() != perms.owner());
+  }
   /// Stores or erases `path` according to its state in the head. Returns its node, or nullptr.
   const store::Node* update(store::NodeCache& head, std::string_view path);
   /// Stores the children that can no longer be found through `parent`.
   void update_children(std::string_view path, const store::Node& parent);
-  void insert(std::string_view path, const store::PermRef& perms);
+  void insert(std::string_view path, DomId owner);
   Nodes::iterator erase(Nodes::iterator node);
   void erase_subtree(std::string_view path);
-  void visit_referring(
-      DomId domid,
-      const std::function<void(std::string_view path, const store::Node&)>& visit) const;
 
   const Domains& domains_;
   const store::Tree& head_;
   Nodes nodes_;
-  /// The keys of `nodes_`, under each guest that the node refers to.
+  /// The keys of `nodes_`, by owner.
   std::set<std::pair<DomId, std::string_view>> by_domain_;
-  /// Large directories whose permissions have changed. All their children that refer to a guest are
+  /// Large directories whose permissions have changed. All their children that a guest owns are
   /// stored, so that a guest cannot make the daemon scan them repeatedly.
   std::set<std::string, std::less<>> large_directories_;
   std::optional<Walk> walk_;

@@ -152,7 +152,22 @@ Admission::Verdict Admission::check_journal_space(Connection& connection, const 
   return Verdict::kWait;
 }
 
+void Admission::hold_for_cleanup(Connection& connection, const Header& header,
+                                 std::string_view payload, DomId domid) {
+  hold(connection, {.header = header, .payload = std::string(payload), .cleanup = domid});
+}
+
 // --- held requests ---------------------------------------------------------------
+
+bool Admission::end_cleanup(DomId domid) noexcept {
+  bool was_awaited = false;
+  for (Connection* connection : held_) {
+    if (connection->held.cleanup != domid) continue;
+    connection->held.cleanup = kDomIdInvalid;
+    was_awaited = true;
+  }
+  return was_awaited;
+}
 
 bool Admission::has_journal_space(const Connection& connection) {
   return accounts_.check_space(*connection.account, connection.held.record_bytes,
@@ -171,6 +186,7 @@ std::vector<ConnectionId> Admission::due_connections(std::int64_t now_us) {
   for (const Connection* connection : held_) {
     const Connection::HeldRequest& held = connection->held;
     const bool is_due = held.is_transaction_start ? !transaction_starts_held_
+                        : held.cleanup            ? held.cleanup == kDomIdInvalid
                         : held.until_us <= now_us ? true
                         : held.record_bytes != 0  ? has_journal_space(*connection)
                                                   : guards_.empty();
@@ -183,7 +199,7 @@ Admission::Verdict Admission::admit_held(Connection& connection, std::int64_t no
   // An earlier request in this loop iteration may have reset the ring, which drops the held
   // request.
   if (connection.wait_reason() != Connection::Wait::kAdmission) return Verdict::kWait;
-  if (connection.held.is_transaction_start) return Verdict::kExecute;
+  if (connection.held.is_transaction_start || connection.held.cleanup) return Verdict::kExecute;
   if (connection.held.record_bytes == 0) {
     // Do not check the guards again: the request has already waited for its full delay.
     return check_journal_space(connection, connection.held.header, connection.held.payload);
@@ -207,7 +223,8 @@ std::optional<std::int64_t> Admission::next_deadline_us() const noexcept {
   if (admitted_space_waiter_ && has_held_requests()) return 0;  // immediately
   std::optional<std::int64_t> next;
   for (const Connection* connection : held_) {
-    if (connection->held.is_transaction_start) continue;  // has no deadline
+    const bool awaits_cleanup = connection->held.cleanup.value_or(kDomIdInvalid) != kDomIdInvalid;
+    if (connection->held.is_transaction_start || awaits_cleanup) continue;  // has no deadline
     next = std::min(next.value_or(connection->held.until_us), connection->held.until_us);
   }
   return next;

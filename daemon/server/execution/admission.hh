@@ -1,9 +1,10 @@
 // Admission control: decides whether a request can be executed now, and holds it otherwise
-// (docs/explanation/architecture.md, "Quotas and fairness"). Three kinds of request are held:
+// (docs/explanation/architecture.md, "Quotas and fairness"). Four kinds of request are held:
 //
 // - TRANSACTION_START, while a live update is waiting for open transactions to end (H6);
 // - a guest's write to a path that a guarded transaction has read (fairness.hh);
-// - a guest's request whose record does not yet fit in the journal.
+// - a guest's request whose record does not yet fit in the journal;
+// - a RELEASE, or a request for a reused domid, until the old domain's nodes have been removed.
 //
 // The caller executes the requests. Main thread only.
 #pragma once
@@ -60,6 +61,12 @@ class Admission {
   /// Returns the monotonic time at which the next held request is due, or nullopt if no held
   /// request has a deadline.
   [[nodiscard]] std::optional<std::int64_t> next_deadline_us() const noexcept;
+
+  /// Holds a request that had no effect, so that it is executed again after end_cleanup(domid).
+  void hold_for_cleanup(Connection& connection, const protocol::Header& header,
+                        std::string_view payload, DomId domid);
+  /// Makes the requests that wait for `domid` due, and returns whether there were any.
+  bool end_cleanup(DomId domid) noexcept;
 
   /// While `held` is true, holds TRANSACTION_START on connections that have no open transaction.
   void hold_transaction_starts(bool held) noexcept { transaction_starts_held_ = held; }

@@ -45,11 +45,12 @@ Result<void, ErrorCode> Committer::append(const store::Record& record, const Con
     return tl::unexpected(ErrorCode::kNospc);
   }
   const auto bytes = VXS_TRY(log_.append(record));
-  if (payer != nullptr && payer->account) charge(*payer->account, record, bytes);
+  if (payer != nullptr && payer->account)
+    payer->account->record_write(add_to_backlog(record, bytes), log_.journal().bytes());
   return {};
 }
 
-void Committer::charge(Account& payer, const store::Record& record, std::uint64_t bytes) {
+std::uint64_t Committer::add_to_backlog(const store::Record& record, std::uint64_t bytes) {
   std::span<const store::Change> changes;
   if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
     changes = commit->changes;
@@ -63,7 +64,7 @@ void Committer::charge(Account& payer, const store::Record& record, std::uint64_
     bytes += kHistoryBytesPerDirectory * static_cast<std::uint64_t>(depth);
   }
   accounts_.add_history_backlog(store::record_seq(record), bytes);
-  payer.record_write(bytes, log_.journal().bytes());
+  return bytes;
 }
 
 void Committer::apply(const store::CommitRecord& record, transactions::Branch* branch) {
@@ -78,7 +79,9 @@ void Committer::apply(const store::CommitRecord& record, transactions::Branch* b
   Account* const payer = guest != nullptr ? guest->account.get() : nullptr;
   const std::size_t old_bytes = payer != nullptr ? head_.old_version_bytes() : 0;
   [[maybe_unused]] const bool applied =
-      head_.commit(record.changes, record.seq, record.origin.domid, record.origin.connection);
+      record.is_cleanup()
+          ? head_.commit(record.changes, record.seq, domains_.store_domid())
+          : head_.commit(record.changes, record.seq, record.origin.domid, record.origin.connection);
   assert(applied);  // the changes were evaluated on this version of the tree
   if (payer != nullptr && head_.old_version_bytes() > old_bytes)
     payer->add_superseded(head_.old_version_bytes() - old_bytes, record.seq);
@@ -88,14 +91,18 @@ void Committer::apply(const store::CommitRecord& record, transactions::Branch* b
 }
 
 Result<void, ErrorCode> Committer::commit_daemon(std::span<const store::Change> changes,
-                                                 std::string_view note) {
-  store::Origin origin{};
-  origin.domid = domains_.store_domid();
+                                                 std::string_view note, DomId dead_guest) {
+  store::Origin origin{.domid = domains_.store_domid()};
+  if (const Domain* const guest = domains_.find(dead_guest);
+      guest != nullptr && guest->introduced) {
+    origin = {
+        .domid = dead_guest, .incarnation = guest->incarnation, .connection = guest->connection};
+  }
   store::CommitRecord record = new_commit(origin, changes);
   record.kind = store::CommitKind::kDaemon;
   record.note = note;
-  // No guest is charged for this record, even if a guest caused it.
-  VXS_TRY(append(record, nullptr));
+  const auto bytes = VXS_TRY(log_.append(record));
+  if (record.is_cleanup()) add_to_backlog(record, bytes);
   apply(record);
   return {};
 }

@@ -42,9 +42,15 @@ class Committer {
   /// transaction being committed, if any. Its trees are released.
   void apply(const store::CommitRecord& record, transactions::Branch* branch = nullptr);
 
-  /// Commits changes made by the daemon itself, and fires their events. Fails like append().
+  /// Commits changes made by the daemon itself, and fires their events. They count as the work of
+  /// `dead_guest` if that domain was introduced. Fails like append().
   [[nodiscard]] Result<void, protocol::ErrorCode> commit_daemon(
-      std::span<const store::Change> changes, std::string_view note);
+      std::span<const store::Change> changes, std::string_view note,
+      DomId dead_guest = kDomIdInvalid);
+  /// See Accounts::has_cleanup_space().
+  [[nodiscard]] bool has_cleanup_space() const noexcept {
+    return accounts_.has_cleanup_space(log_.journal().bytes());
+  }
   /// Appends the StartRecord for this run. Fails like append().
   [[nodiscard]] Result<void, protocol::ErrorCode> record_start(std::string_view boot_id,
                                                                std::uint64_t incarnation,
@@ -58,8 +64,9 @@ class Committer {
   [[nodiscard]] std::uint64_t commit_count() const noexcept { return commit_count_; }
 
  private:
-  /// Charges a guest for a record that occupies `bytes` in the journal.
-  void charge(Account& payer, const store::Record& record, std::uint64_t bytes);
+  /// Adds a guest's record, which occupies `bytes` in the journal, to the history backlog. Returns
+  /// its estimated cost in bytes.
+  std::uint64_t add_to_backlog(const store::Record& record, std::uint64_t bytes);
 
   transactions::Head& head_;
   const Domains& domains_;

@@ -173,7 +173,7 @@ bool Transactions::free_superseded(Account& account) {
     account.clear_superseded();
     return true;
   }
-  return !branches_.exceeds_memory_limit(head_) || !rebase_old();
+  return free_old_versions();
 }
 
 bool Transactions::prepare_commit(Connection& connection, transactions::Branch& branch) {

@@ -76,6 +76,11 @@ class Transactions {
   /// BranchSet). Runs for about 0.25 ms. If it returns true, there is more to do: serve clients,
   /// then call it again.
   bool rebase_old();
+  /// Returns true if old versions of the tree are within their limit. Otherwise calls rebase_old(),
+  /// and returns whether it has finished.
+  [[nodiscard]] bool free_old_versions() {
+    return !branches_.exceeds_memory_limit(head_) || !rebase_old();
+  }
 
   /// A guest whose transactions are still being loaded counts as having one.
   [[nodiscard]] std::size_t open_count() const noexcept {

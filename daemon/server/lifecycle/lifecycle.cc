@@ -16,11 +16,13 @@
 namespace vxs::daemon {
 
 using protocol::ErrorCode;
+using Progress = NodeCleaner::Progress;
 
 namespace {
 
-/// Nodes per clean-up batch, so that clients are still served when many guests die at once.
-constexpr std::uint64_t kNodesPerBatch = 500;
+/// The domains, nodes and events after which a clean-up pauses, so that clients are still served
+/// when many guests die at once.
+constexpr std::uint64_t kWorkPerBatch = 500;
 constexpr std::string_view kReasonDestroyed = "destroyed";
 
 /// Returns the error reply for an INTRODUCE whose ring cannot be attached.
@@ -54,7 +56,7 @@ bool matches_record(const Domains::Summary& known, const DomainInfo& info) {
 }  // namespace
 
 Lifecycle::Lifecycle(const transactions::Head& head, Domains& domains,
-                     const store::Journal& journal, Accounts& accounts,
+                     const store::Journal& journal, Accounts& accounts, Admission& admission,
                      ConnectionManager& connections, StateRecorder& recorder, Delivery& delivery,
                      NodeCleaner& cleaner, IdentityChecker& identity, Hypervisor* hypervisor,
                      Rings& rings, Clock& clock, Observer& observer, CrashLedger& crashes,
@@ -63,6 +65,7 @@ Lifecycle::Lifecycle(const transactions::Head& head, Domains& domains,
       domains_(domains),
       journal_(journal),
       accounts_(accounts),
+      admission_(admission),
       connections_(connections),
       recorder_(recorder),
       delivery_(delivery),
@@ -112,11 +115,8 @@ Result<const Domain*, ErrorCode> Lifecycle::ensure_known(DomId domid, VerifyIden
   if (domain != nullptr) {
     if (!dead_domains_.contains(domid) && identity_.confirm(info)) return domain;
     // F8: the domid was reused. Remove the old instance first, so the new one inherits nothing.
-    rings_.detach(domid);
-    if (const auto destroyed = destroy(domid, "destroyed"); !destroyed) {
-      dead_domains_.insert(domid);
-      return tl::unexpected(destroyed.error());
-    }
+    mark_dead(domid, kReasonDestroyed);
+    VXS_TRY(destroy(domid, dead_domains_.at(domid), Completes::kStep));
   }
   return add_domain(info);
 }
@@ -292,7 +292,7 @@ void Lifecycle::connect(DomId domid, Rings::StartMode mode) {
 Result<void, ErrorCode> Lifecycle::release(DomId domid) {
   assert(!domains_.is_permanent(domid));
   if (!domains_.is_introduced(domid)) return tl::unexpected(ErrorCode::kNoent);
-  return destroy(domid, "released", true);
+  return destroy(domid, "released", Completes::kRequest);
 }
 
 Result<void, ErrorCode> Lifecycle::resume(DomId domid) {
@@ -453,7 +453,7 @@ void Lifecycle::scan(std::span<const DomainInfo> domain_list) {
       changed.push_back(*current);
     }
   }
-  for (const DomId domid : dead) mark_dead(domid);
+  for (const DomId domid : dead) mark_dead(domid, kReasonDestroyed);
   identity_.set_scan_up_to_date(true);
   if (!dead.empty()) clean_up_batch();
   bool any_shutdown = false;
@@ -519,39 +519,38 @@ void Lifecycle::retry() {
 
 // --- dead domains ------------------------------------------------------------
 
-Result<bool, ErrorCode> Lifecycle::clean_nodes(DomId domid, std::string_view reason,
-                                               std::size_t max_unowned) {
-  if (!has_xen() || crashes_.is_abandoned(domid, Work::kCleanUp)) return true;
-  return crashes_.run(domid, Work::kCleanUp,
-                      [&] { return cleaner_.clean(domid, reason, max_unowned); });
+Result<Progress, ErrorCode> Lifecycle::clean_nodes(DomId domid, std::string_view reason) {
+  if (!has_xen() || crashes_.is_abandoned(domid, Work::kCleanUp)) return Progress::kFinished;
+  return crashes_.run(domid, Work::kCleanUp, [&] { return cleaner_.clean(domid, reason); });
 }
 
 Result<void, ErrorCode> Lifecycle::destroy(DomId domid, std::string_view reason,
-                                           bool completes_request) {
+                                           Completes completes) {
+  // F6: the domain must not receive the events of its own clean-up.
+  Connection* const connection = connection_of(*domains_.find(domid));
+  const bool had_events =
+      connection != nullptr && std::exchange(connection->receives_events, false);
+  const auto progress = clean_nodes(domid, reason);
+  if (had_events) connection->receives_events = true;
+  if (!progress) return tl::unexpected(progress.error());
+  if (*progress == Progress::kFinished) return remove_domain(domid, completes);
+  mark_dead(domid, reason);
+  cleanup_pending_ = true;
+  blocking_domain_ = domid;
+  return tl::unexpected(ErrorCode::kBusy);
+}
+
+Result<void, ErrorCode> Lifecycle::remove_domain(DomId domid, Completes completes) {
   const Domain& domain = *domains_.find(domid);
   Connection* const connection = connection_of(domain);
-  // F6: the domain must not receive the events of its own clean-up.
-  const bool events_were_enabled = connection != nullptr && connection->receives_events;
-  if (connection != nullptr) connection->receives_events = false;
-  Result<void, ErrorCode> result;
-  if (const auto cleaned = clean_nodes(domid, reason); !cleaned) {
-    result = tl::unexpected(cleaned.error());
-  }
   for (const DomId id : domains_.stub_domains_for(domid)) {
-    if (result) result = record_step(store::DomainTarget{.domid = id, .target = kDomIdInvalid});
-    if (!result) break;
+    VXS_TRY(record_step(store::DomainTarget{.domid = id, .target = kDomIdInvalid}));
     apply_target(id);
   }
   // The history can attribute records to the domain only until its removal.
-  if (result && connection != nullptr && !journal_.failing())
-    connections_.abandon_transactions(*connection);
+  if (connection != nullptr && !journal_.failing()) connections_.abandon_transactions(*connection);
   const bool was_introduced = domain.introduced;
-  const store::DomainRemoved removal{.domid = domid};
-  if (result) result = completes_request ? record(removal) : record_step(removal);
-  if (!result) {
-    if (connection != nullptr) connection->receives_events = events_were_enabled;
-    return result;
-  }
+  VXS_TRY(recorder_.record(store::DomainRemoved{.domid = domid}, completes));
   crashes_.run(domid, Work::kServing, [&] {
     rings_.detach(domid);
     if (connection != nullptr) connections_.remove(*connection);
@@ -562,8 +561,11 @@ Result<void, ErrorCode> Lifecycle::destroy(DomId domid, std::string_view reason,
   } else {
     crashes_.forget(domid);
   }
-  if (unattached_domains_.erase(domid) != 0) drop_unclaimed_channels();
   dead_domains_.erase(domid);
+  // Only a domain that was never attached in this process can have an inherited channel.
+  if (unattached_domains_.erase(domid) != 0 || (was_introduced && connection == nullptr))
+    drop_unclaimed_channels();
+  admission_.end_cleanup(domid);
   shutdown_reasons_.erase(domid);
   if (was_introduced) {
     delivery_.fire_special("@releaseDomain");
@@ -572,45 +574,58 @@ Result<void, ErrorCode> Lifecycle::destroy(DomId domid, std::string_view reason,
   return {};
 }
 
-void Lifecycle::mark_dead(DomId domid) {
+void Lifecycle::mark_dead(DomId domid, std::string_view reason) {
   rings_.detach(domid);  // a mapped page would keep the domain around as a zombie
   if (Connection* const connection = connection_of(*domains_.find(domid))) {
+    admission_.take(*connection);
     // Discard the output now, even if the journal rejects the clean-up: it will never be read.
     connection->receives_events = false;
     connection->outbox.clear();
   }
-  dead_domains_.insert(domid);
+  if (dead_domains_.emplace(domid, reason).second) next_cleanup_ = std::min(next_cleanup_, domid);
 }
 
 void Lifecycle::clean_up_batch() {
   // The node index may still be incomplete after a restart.
-  cleanup_pending_ = !dead_domains_.empty() && !cleaner_.build_index();
-  if (cleanup_pending_) return;
-  std::uint64_t work = 0;
-  while (!dead_domains_.empty() && work < kNodesPerBatch) {
-    const DomId domid = *dead_domains_.begin();
-    if (domains_.find(domid) == nullptr) {
-      dead_domains_.erase(domid);
-      continue;
-    }
-    // Charge one unit for each node that refers to the domain, which can be very many, plus one for
-    // the record that even a domain without nodes needs.
-    work += 1 + cleaner_.index().count_referring_to(domid);
-    const auto cleaned = clean_nodes(domid, kReasonDestroyed, kNodesPerBatch);
-    cleanup_pending_ = cleaned.has_value();
-    if (cleaned && !*cleaned) return;
-    if (cleaned) cleanup_pending_ = destroy(domid, kReasonDestroyed).has_value();
-    if (!cleanup_pending_) return;  // retry() resumes the clean-up
-  }
   cleanup_pending_ = !dead_domains_.empty();
+  if (cleanup_pending_ && !cleaner_.build_index()) return;
+  if (next_cleanup_ == 0) cleanup_needs_space_ = false;
+  const std::uint64_t nodes = head_.tree().node_count();
+  const std::uint64_t events = delivery_.fired_count();
+  std::uint64_t work = 0;
+  for (auto next = dead_domains_.lower_bound(next_cleanup_); next != dead_domains_.end();) {
+    if (work + (nodes - head_.tree().node_count()) + (delivery_.fired_count() - events) >=
+        kWorkPerBatch) {
+      return;
+    }
+    const auto [domid, reason] = *next++;
+    next_cleanup_ = static_cast<DomId>(domid + 1);
+    const auto progress = clean_nodes(domid, reason);
+    work += progress == Progress::kFinished ? 1 : kWorkPerBatch;
+    if (progress == Progress::kNoSpace) cleanup_needs_space_ = true;
+    if (progress && *progress != Progress::kFinished) continue;
+    // A request that waits for the domain removes it, or reports the journal's error.
+    if (admission_.end_cleanup(domid) && progress) continue;
+    if (!progress || !remove_domain(domid, Completes::kStep)) {
+      next_cleanup_ = 0;
+      cleanup_pending_ = cleanup_needs_space_ = false;  // retry() resumes the clean-up
+      return;
+    }
+  }
+  next_cleanup_ = 0;
+  cleanup_pending_ = !dead_domains_.empty() && !cleanup_needs_space_;
+}
+
+void Lifecycle::drop_unclaimed_channels() {
+  std::set<DomId> kept = unattached_domains_;
+  for (const auto& [domid, reason] : dead_domains_) kept.insert(domid);
+  hypervisor_->drop_unclaimed(kept);
 }
 
 void Lifecycle::clean_up_dead_domains() {
   if (!has_xen()) return;
-  for (const DomId domid : dead_domains_) mark_dead(domid);
-  do {
-    clean_up_batch();
-  } while (cleanup_pending_);
+  for (const auto& [domid, reason] : dead_domains_) mark_dead(domid, reason);
+  clean_up_batch();
   clean_up_unknown_domains();
 }
 
@@ -625,7 +640,9 @@ void Lifecycle::clean_up_unknown_domains() {
   }
   unknown_cleanup_pending_ = false;
   for (const auto& [domid, count] : node_counts) {
-    if (!clean_nodes(domid, "unknown domain")) {
+    Result<Progress, ErrorCode> progress = Progress::kPartial;
+    while (progress == Progress::kPartial) progress = clean_nodes(domid, "unknown domain");
+    if (progress != Progress::kFinished) {
       unknown_cleanup_pending_ = true;
       continue;
     }
@@ -671,7 +688,7 @@ void Lifecycle::recover(std::span<const DomainInfo> domain_list,
     if (!alive) {
       observer_.info(fmt::format(
           "dom{} was destroyed or replaced while the daemon was down; cleaning up", domid));
-      dead_domains_.insert(domid);
+      dead_domains_.emplace(domid, kReasonDestroyed);
     } else if (domain.shutdown_seen) {
       // The shutdown reason is not part of the recovered state. Assume a suspend, the only reason
       // after which the ring must be preserved.
@@ -706,7 +723,7 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
                                                    .gfn = nodes.gfn,
                                                    .remote_port = nodes.port,
                                                    .handle = *info.handle});
-    if (!restore_ring(info.domid)) dead_domains_.insert(info.domid);
+    if (!restore_ring(info.domid)) dead_domains_.emplace(info.domid, kReasonDestroyed);
   }
   if (count == 0) return;
   observer_.warn(fmt::format(
@@ -783,7 +800,7 @@ bool Lifecycle::retry_attach(DomId domid) {
     return true;
   }
   const ReattachResult result = reattach(domid);
-  if (result == ReattachResult::kDomainGone) mark_dead(domid);
+  if (result == ReattachResult::kDomainGone) mark_dead(domid, kReasonDestroyed);
   return result == ReattachResult::kYes;
 }
 

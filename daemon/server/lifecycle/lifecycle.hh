@@ -14,6 +14,7 @@
 #include <set>
 #include <span>
 #include <string_view>
+#include <utility>
 
 #include "daemon/logging/rate_limiter.hh"
 #include "daemon/server/common/clock.hh"
@@ -23,6 +24,7 @@
 #include "daemon/server/delivery/delivery.hh"
 #include "daemon/server/domains/domains.hh"
 #include "daemon/server/domains/node_index.hh"
+#include "daemon/server/execution/admission.hh"
 #include "daemon/server/execution/connection_manager.hh"
 #include "daemon/server/execution/state_recorder.hh"
 #include "daemon/server/lifecycle/identity_checker.hh"
@@ -54,16 +56,22 @@ class Lifecycle {
   /// exist, with incarnation 0 (docs/explanation/architecture.md, "Domains and rings"). All
   /// arguments must outlive this object. See LifecycleOptions for `control_port`.
   Lifecycle(const transactions::Head& head, Domains& domains, const store::Journal& journal,
-            Accounts& accounts, ConnectionManager& connections, StateRecorder& recorder,
-            Delivery& delivery, NodeCleaner& cleaner, IdentityChecker& identity,
-            Hypervisor* hypervisor, Rings& rings, Clock& clock, Observer& observer,
-            CrashLedger& crashes, Port control_port);
+            Accounts& accounts, Admission& admission, ConnectionManager& connections,
+            StateRecorder& recorder, Delivery& delivery, NodeCleaner& cleaner,
+            IdentityChecker& identity, Hypervisor* hypervisor, Rings& rings, Clock& clock,
+            Observer& observer, CrashLedger& crashes, Port control_port);
 
   [[nodiscard]] bool has_xen() const noexcept { return hypervisor_ != nullptr; }
   /// Returns the node index, after finishing it if it is still being built.
   [[nodiscard]] const NodeIndex& nodes() { return cleaner_.index(); }
 
   // --- requests ----------------------------------------------------------------
+  /// Call this after a request has failed. If it returns a domain, the request must not be
+  /// answered, but held with Admission::hold_for_cleanup(): it has to remove that domain, which
+  /// owns too many nodes for one loop iteration.
+  [[nodiscard]] std::optional<DomId> take_blocking_domain() noexcept {
+    return std::exchange(blocking_domain_, std::nullopt);
+  }
   /// Whether to check with Xen that a known domain still exists and that its domid was not reused.
   enum class VerifyIdentity : std::uint8_t { kNo, kYes };
   /// Returns the domain. If it exists in Xen but is not known yet, adds it and records it in the
@@ -120,9 +128,14 @@ class Lifecycle {
   /// Calls refresh_handles() at most once every two seconds. Call this from an existing timer.
   void refresh_handles_if_due();
   /// Whether clean_up_batch() has more work to do and can make progress.
-  [[nodiscard]] bool cleanup_pending() const noexcept { return cleanup_pending_; }
-  /// Cleans up after dead domains, a few hundred nodes per call. Call this in every loop iteration
-  /// while cleanup_pending() is true.
+  [[nodiscard]] bool cleanup_pending() const noexcept {
+    return cleanup_pending_ || (cleanup_needs_space_ && cleaner_.has_journal_space());
+  }
+  [[nodiscard]] bool cleanup_needs_space() const noexcept { return cleanup_needs_space_; }
+  [[nodiscard]] bool has_dead_domains() const noexcept { return !dead_domains_.empty(); }
+  /// Cleans up after dead domains, a few hundred nodes per call. The domains take turns, so that a
+  /// large one does not delay the release of the others. Call this in every loop iteration while
+  /// cleanup_pending() is true.
   void clean_up_batch();
   /// Retries operations that failed because of a journal or Xen error. Cheap if there are none.
   void retry();
@@ -148,11 +161,12 @@ class Lifecycle {
   /// `attach_store_ring` is empty if the store domain has no ring.
   void recover(std::span<const DomainInfo> domain_list, const AttachHostRing& attach_store_ring);
   /// Unbinds the inherited event channels that are no longer needed. A ring that waits to be
-  /// attached keeps its channel, as proof of its domain's identity.
-  void drop_unclaimed_channels() { hypervisor_->drop_unclaimed(unattached_domains_); }
-  /// Cleans up after the domains that recover() found to be dead, and removes the nodes of unknown
-  /// domains, logging each domain. Call this before the first request but after all connections
-  /// have been resumed, so that they receive the watch events.
+  /// attached keeps its channel, as proof of its domain's identity. So does a dead domain, because
+  /// until its removal is recorded, the closed channel may be the only evidence of its death.
+  void drop_unclaimed_channels();
+  /// Starts the clean-up after the domains that recover() found to be dead, and removes the nodes
+  /// of unknown domains, logging each domain. Call this before the first request but after all
+  /// connections have been resumed, so that they receive the watch events.
   void clean_up_dead_domains();
   /// Returns the running domains whose rings could not be attached since the restart.
   [[nodiscard]] const std::set<DomId>& unattached() const noexcept { return unattached_domains_; }
@@ -220,18 +234,20 @@ class Lifecycle {
   /// Copies the domain's quotas from the recorded state to its account.
   void apply_quotas(DomId domid);
 
-  /// Removes a domain (F9): cleans up its nodes and permission entries, clears the stub domain
-  /// targets that refer to it, records the removal, detaches the ring and fires the release events.
-  /// `reason` goes into the commit message. If the journal rejects a record, the remaining steps
-  /// are left for another call.
+  /// Removes a domain and its nodes for the current request (F9). `reason` goes into the commit
+  /// message. If one batch is not enough, fails and sets take_blocking_domain().
   [[nodiscard]] Result<void, protocol::ErrorCode> destroy(DomId domid, std::string_view reason,
-                                                          bool completes_request = false);
+                                                          Completes completes);
+  /// Removes a domain that has no nodes: clears the stub domain targets that refer to it, records
+  /// the removal, detaches the ring and fires the release events. If the journal rejects a record,
+  /// the remaining steps are left for another call.
+  [[nodiscard]] Result<void, protocol::ErrorCode> remove_domain(DomId domid, Completes completes);
   /// Stops serving a domain immediately, even though the journal has no record of its destruction
-  /// yet. clean_up_batch() does the rest.
-  void mark_dead(DomId domid);
+  /// yet. clean_up_batch() does the rest. `reason` must be a constant.
+  void mark_dead(DomId domid, std::string_view reason);
   /// Calls NodeCleaner::clean(), except without Xen, where nodes are not indexed.
-  [[nodiscard]] Result<bool, protocol::ErrorCode> clean_nodes(
-      DomId domid, std::string_view reason, std::size_t max_unowned = ~std::size_t{0});
+  [[nodiscard]] Result<NodeCleaner::Progress, protocol::ErrorCode> clean_nodes(
+      DomId domid, std::string_view reason);
   /// Removes the nodes of owners that are not in the recovered state and were not adopted by
   /// adopt_unknown_domains(). Logs a warning for each owner.
   void clean_up_unknown_domains();
@@ -251,6 +267,7 @@ class Lifecycle {
   Domains& domains_;
   const store::Journal& journal_;
   Accounts& accounts_;
+  Admission& admission_;
   ConnectionManager& connections_;
   StateRecorder& recorder_;
   Delivery& delivery_;
@@ -262,8 +279,12 @@ class Lifecycle {
   Observer& observer_;
   CrashLedger& crashes_;
   Port control_port_;
-  std::set<DomId> dead_domains_;  ///< dead domains to clean up once the journal accepts records
+  /// The domains that are no longer served but not yet removed, with the reason for NodeCleaner.
+  std::map<DomId, std::string_view> dead_domains_;
+  DomId next_cleanup_ = 0;  ///< the lowest domid that has not had its turn in this round
   bool cleanup_pending_ = false;
+  bool cleanup_needs_space_ = false;  ///< a domain missed its turn in this round or the last one
+  std::optional<DomId> blocking_domain_;
   /// The reason of each domain's last announced shutdown, until the next RESUME or INTRODUCE.
   std::map<DomId, std::uint8_t> shutdown_reasons_;
   /// Running domains whose rings could not be attached after the restart.

@@ -8,6 +8,9 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/path.hh"
+#include "transactions/operation.hh"
+
 namespace vxs::daemon {
 
 namespace {
@@ -17,23 +20,17 @@ using protocol::PermEntry;
 using store::Change;
 using store::ChangeKind;
 
-/// The size at which a clean-up is split into several commits. One commit usually suffices, but
-/// other guests can name a domain in a very large number of permission lists, and each record must
-/// fit in the journal, whose size limit can be as low as 4 MiB.
-constexpr std::size_t kMaxCommitBytes = std::size_t{1} << 20;
-constexpr std::size_t kBytesPerChange = 64;
+/// The size of a batch's paths and permission lists, plus kBytesPerChange for each node.
+constexpr std::size_t kBatchBytes = 32 * 1024;
+constexpr std::size_t kBytesPerChange = 48;
+/// A last batch of this size is no larger than the record of one request by the toolstack. It does
+/// not wait for journal space, so that flooding guests cannot delay the release of other VMs.
+constexpr std::size_t kSmallBatchBytes = 8 * 1024;
 
-/// Compares paths bytewise with '/' sorted first, so that every subtree is a contiguous range.
-bool tree_order(std::string_view a, std::string_view b) {
-  const auto [x, y] = std::mismatch(a.begin(), a.end(), b.begin(), b.end());
-  if (x == a.end() || y == b.end()) return y != b.end();
-  const auto rank = [](char c) { return c == '/' ? 0 : static_cast<unsigned char>(c); };
-  return rank(*x) < rank(*y);
-}
-
-bool is_below(std::string_view path, std::string_view root) {
-  return path.size() > root.size() && path[root.size()] == '/' && path.starts_with(root);
-}
+struct AffectedNode {
+  std::string path;
+  store::PermRef new_perms;  ///< empty if the node is removed
+};
 
 /// Returns `perms` without the entries for `domid`. If `domid` is the owner, `new_owner` replaces
 /// it.
@@ -74,51 +71,54 @@ const NodeIndex& NodeCleaner::index() {
   return index_;
 }
 
-Result<bool, ErrorCode> NodeCleaner::clean(DomId domid, std::string_view reason,
-                                           std::size_t max_unowned) {
-  // All owned nodes are handled in one batch, because removing a node also removes its descendants.
-  auto affected = index().nodes_referring_to(domid, max_unowned);
-  const auto unowned = std::ranges::count_if(
-      affected, [domid](const auto& node) { return node.perms->owner() != domid; });
-  const bool finished =
-      std::cmp_less(unowned, max_unowned) || affected.size() == index_.count_referring_to(domid);
-  std::ranges::sort(affected, tree_order, &NodeIndex::Entry::path);
+Result<NodeCleaner::Progress, ErrorCode> NodeCleaner::clean(DomId domid, std::string_view reason) {
+  const auto new_perms = [&](const store::Node& node) {
+    return head_.perm_table().intern(perms_without(*node.perms(), domid, domains_.control_domid()));
+  };
+  std::vector<AffectedNode> affected;
+  std::size_t bytes = 0;
+  index().visit_owned(domid, [&](std::string_view path, const store::Node& node) {
+    const bool is_kept = keep_orphans_ || path == "/" || protocol::is_special(path);
+    affected.push_back({std::string(path), is_kept ? new_perms(node) : store::PermRef()});
+    bytes += path.size() + kBytesPerChange + (is_kept ? node.perms()->entries().size_bytes() : 0);
+    if (bytes >= kBatchBytes) return NodeIndex::Next::kStop;
+    return is_kept ? NodeIndex::Next::kChildren : NodeIndex::Next::kSkipChildren;
+  });
+  if (bytes > kSmallBatchBytes && !has_journal_space()) return Progress::kNoSpace;
+  const Progress progress = bytes < kBatchBytes ? Progress::kFinished : Progress::kPartial;
+
+  // Recovery and the history take the entry on the domain path as evidence that the instance is
+  // alive, so hiding that entry is not enough.
+  std::string domain_path;
+  protocol::append_domain_path(domid, domain_path);
+  if (const store::Node* const node = head_.tree().find(domain_path);
+      progress == Progress::kFinished && node != nullptr && node->perms()->owner() != domid) {
+    if (auto perms = new_perms(*node); perms != node->perms())
+      affected.push_back({std::move(domain_path), std::move(perms)});
+  }
+  if (affected.empty()) return progress;
 
   // Remove the owned subtrees first, firing an event for each. Then update the permission lists of
   // the remaining nodes without firing events (F9).
-  std::vector<Change> removed;
-  std::vector<Change> changed;
-  for (const auto& node : affected) {
-    if (!removed.empty() && is_below(node.path, removed.back().path)) continue;
-    const bool removable = node.path != "/" && node.path.front() != '@';
-    if (node.perms->owner() == domid && removable && !keep_orphans_) {
-      removed.push_back(Change{.kind = ChangeKind::kRemove,
-                               .implicit = false,
-                               .path = node.path,
-                               .value = {},
-                               .perms = {}});
+  std::ranges::sort(affected, protocol::precedes_in_tree, &AffectedNode::path);
+  std::vector<Change> changes;
+  std::vector<Change> kept;
+  for (const auto& [path, perms] : affected) {
+    if (!changes.empty() && transactions::is_in_subtree(path, changes.back().path)) continue;
+    if (perms) {
+      kept.push_back({.kind = ChangeKind::kSetPerms,
+                      .implicit = true,
+                      .path = path,
+                      .value = {},
+                      .perms = perms});
     } else {
-      changed.push_back(Change{.kind = ChangeKind::kSetPerms,
-                               .implicit = true,
-                               .path = node.path,
-                               .value = {},
-                               .perms = head_.perm_table().intern(
-                                   perms_without(*node.perms, domid, domains_.control_domid()))});
+      changes.push_back({.kind = ChangeKind::kRemove, .path = path, .value = {}, .perms = {}});
     }
   }
-  removed.insert(removed.end(), changed.begin(), changed.end());
-
-  const std::string message = fmt::format("clean up after dom{} ({})", domid, reason);
-  for (auto begin = removed.begin(); begin != removed.end();) {
-    auto end = begin;
-    for (std::size_t bytes = 0; end != removed.end() && bytes < kMaxCommitBytes; ++end) {
-      bytes += end->path.size() + kBytesPerChange;
-      if (end->perms) bytes += end->perms->entries().size() * sizeof(PermEntry);
-    }
-    VXS_TRY(committer_.commit_daemon({begin, end}, message));
-    begin = end;
-  }
-  return finished;
+  changes.insert(changes.end(), kept.begin(), kept.end());
+  VXS_TRY(committer_.commit_daemon(changes, fmt::format("clean up after dom{} ({})", domid, reason),
+                                   domid));
+  return progress;
 }
 
 }  // namespace vxs::daemon

@@ -1,8 +1,10 @@
-// Removes a dead domain from the tree: the nodes that it owns, and its entries in the permission
-// lists of other nodes (conformance F9).
+// Removes the nodes of a dead domain, in batches (conformance F9). The guest chose their number and
+// their names, so each batch counts as the guest's own commit for watch events, journal space and
+// the history quota. Its entries in other permission lists are only hidden; see
+// store::PermTable::hide_entries().
 #pragma once
 
-#include <cstddef>
+#include <cstdint>
 #include <string_view>
 
 #include "daemon/server/domains/domains.hh"
@@ -32,11 +34,16 @@ class NodeCleaner {
   /// Returns the index, after finishing it if it is still being built.
   [[nodiscard]] const NodeIndex& index();
 
-  /// Removes the nodes that `domid` owns, and removes `domid` from the permission lists of up to
-  /// `max_unowned` other nodes. `reason` goes into the commit message. Returns true if no nodes
-  /// remain to be cleaned. Fails with kNospc or kIo if the journal rejects a record.
-  [[nodiscard]] Result<bool, protocol::ErrorCode> clean(DomId domid, std::string_view reason,
-                                                        std::size_t max_unowned = ~std::size_t{0});
+  enum class Progress : std::uint8_t {
+    kFinished,  ///< the domain owns no more nodes
+    kPartial,   ///< more batches remain
+    kNoSpace,   ///< nothing was changed; call again once has_journal_space()
+  };
+  /// Commits the next batch, which takes about a millisecond. An ordinary guest needs only one, and
+  /// never waits for journal space. `reason` goes into the commit message. Fails with kNospc or kIo
+  /// if the journal rejects the record.
+  [[nodiscard]] Result<Progress, protocol::ErrorCode> clean(DomId domid, std::string_view reason);
+  [[nodiscard]] bool has_journal_space() const noexcept { return committer_.has_cleanup_space(); }
 
  private:
   transactions::Head& head_;

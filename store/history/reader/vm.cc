@@ -9,6 +9,7 @@
 #include <set>
 #include <vector>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
@@ -392,6 +393,32 @@ bool looks_like_uuid(std::string_view text) noexcept {
 
 std::string domain_file(const Repository& repository, const ObjectId& tree, DomId domid) {
   return TreeView(repository, tree).read_file(domain_file_path(domid)).value_or("");
+}
+
+Result<std::vector<protocol::PermEntry>> visible_permissions(
+    const TreeView& tree, const std::vector<protocol::PermEntry>& perms) {
+  const auto is_alive = [&tree](const protocol::PermEntry& entry) -> Result<bool> {
+    const std::string file = VXS_TRY(tree.read_file(domain_file_path(entry.domid)));
+    if (!file.empty())
+      return parse_integer<Incarnation>(domain_file_value(file, "incarnation")) ==
+             entry.incarnation;
+    // Until a domain is introduced, only its entry on its own domain path shows that it exists.
+    std::string path;
+    protocol::append_domain_path(entry.domid, path);
+    const auto node = VXS_TRY(tree.find(path));
+    if (!node) return false;
+    const NodeMeta meta = VXS_TRY(tree.meta(*node));
+    return std::ranges::any_of(meta.perms, [&entry](const protocol::PermEntry& other) {
+      return other.domid == entry.domid && other.incarnation == entry.incarnation;
+    });
+  };
+  std::vector<protocol::PermEntry> visible;
+  for (const protocol::PermEntry& entry : perms) {
+    bool is_visible = visible.empty() || !entry.can_die();
+    if (!is_visible) is_visible = VXS_TRY(is_alive(entry));
+    if (is_visible) visible.push_back(entry);
+  }
+  return visible;
 }
 
 std::string vm_name_in(const TreeView& tree, DomId domid) {

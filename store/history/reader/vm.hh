@@ -77,6 +77,11 @@ struct NameAndDomid {
 [[nodiscard]] std::string domain_file(const Repository& repository, const ObjectId& tree,
                                       DomId domid);
 
+/// Returns `perms` as GET_PERMS reported them at the time of `tree`: without dead entries
+/// (protocol::PermEntry::can_die()).
+[[nodiscard]] Result<std::vector<protocol::PermEntry>> visible_permissions(
+    const TreeView& tree, const std::vector<protocol::PermEntry>& perms);
+
 /// Returns true if `tree` contains the nodes of this instance, rather than those of another VM with
 /// the same domid. Always true if `vm` selects all instances of a domid.
 [[nodiscard]] Result<bool> instance_exists(const TreeView& tree, const DomainInstance& vm);

@@ -28,7 +28,7 @@ MessageParts message_parts_of(const CommitRecord& record) {
   MessageParts parts;
   parts.seq = record.seq;
   parts.time_us = record.time_us;
-  parts.origin = record.origin;
+  if (!record.is_cleanup()) parts.origin = record.origin;
   parts.by_daemon = record.kind == CommitKind::kDaemon;
   parts.in_transaction =
       record.kind == CommitKind::kTransaction || record.kind == CommitKind::kMerge;
@@ -154,12 +154,8 @@ void CommitWriter::set_changes(MessageParts& parts, std::span<const FormattedCha
 }
 
 Result<void> CommitWriter::add_commit(const CommitRecord& record) {
-  MessageParts parts = message_parts_of(record);
-  parts.boot_id = branches_.boot_id();
-  parts.lookup_vm_name = &lookup_vm_name_;
-  parts.redaction = &redaction_;
-
-  const bool by_guest = !parts.by_daemon && !branches_.head().commit.is_null();
+  if (record.is_cleanup()) return add_cleanup(record);
+  const bool by_guest = record.kind != CommitKind::kDaemon && !branches_.head().commit.is_null();
   if (by_guest && is_redundant(record)) {
     squash_policy_.charge_omitted(record.origin.domid, record.time_us);
     return {};
@@ -172,11 +168,43 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
     squash_policy_.charge_omitted(payer.domid, record.time_us);
     return add_to_aggregate(record, payer);
   }
+  return write_changes(record, payer);
+}
+
+// A dead driver domain takes other VMs' devices with it, which its quota must not hide. Changes to
+// shallow nodes that the history holds are therefore never deferred. The guest has paid for the
+// creation of each such node, and can have it removed only once.
+Result<void> CommitWriter::add_cleanup(const CommitRecord& record) {
+  const Payer payer = quota_.author_as_payer(record.origin, record.changes, record.time_us);
+  if (!payer.is_over_quota) return write_changes(record, payer);
+  std::vector<Change> urgent;
+  std::vector<Change> deferred;
+  for (const Change& change : record.changes) {
+    bool is_urgent = may_hold_device(change.path);
+    if (is_urgent && change.path != "/" && !protocol::is_special(change.path)) {
+      const auto found = VXS_TRY(shadow_.locate(change.path));
+      is_urgent = found.entry.has_value();
+    }
+    (is_urgent ? urgent : deferred).push_back(change);
+  }
+  CommitRecord part = record;
+  part.changes = urgent;
+  // These changes do not use the reserve, which the guest's next boot needs.
+  if (!urgent.empty()) VXS_TRY(write_changes(part, {.domid = payer.domid, .author = payer.domid}));
+  part.changes = deferred;
+  return deferred.empty() ? Result<void>{} : add_to_aggregate(part, payer);
+}
+
+Result<void> CommitWriter::write_changes(const CommitRecord& record, const Payer& payer) {
+  MessageParts parts = message_parts_of(record);
+  parts.boot_id = branches_.boot_id();
+  parts.lookup_vm_name = &lookup_vm_name_;
+  parts.redaction = &redaction_;
   if (payer.is_over_quota) parts.details.steps = {};  // The reserve is for changes.
   const bool best_effort =
       aggregate_.extract_overlapping(record.changes, partial_aggregate_) || has_lost_aggregate_;
   VXS_TRY(write_partial_aggregate(payer, record.time_us));
-  if (by_guest) {
+  if (!parts.by_daemon && !branches_.head().commit.is_null()) {
     const unsigned max_records = squash_policy_.admit(payer.domid, record.time_us, lag_us_);
     if (max_records > 1) return add_to_squash(record, parts, payer, max_records, best_effort);
   }
@@ -205,7 +233,7 @@ Result<void> CommitWriter::add_commit(const CommitRecord& record) {
   vm_names_.end_record();
   branches_.advance(commit, root, record.seq, record.time_us);
   auto result = add_splits(record.seq, record.time_us);
-  if (!parts.by_daemon) charge(payer);
+  if (!parts.by_daemon || record.is_cleanup()) charge(payer);
   return result;
 }
 

@@ -108,6 +108,9 @@ class CommitWriter {
   Result<void> add_to_watch_log(const StateRecord& record);
   Result<void> add_record(const Record& record);
   Result<void> add_commit(const CommitRecord& record);
+  Result<void> add_cleanup(const CommitRecord& record);
+  /// Records the changes in full, in a commit of their own or a squashed one.
+  Result<void> write_changes(const CommitRecord& record, const Payer& payer);
   /// Returns true if the record is a guest's write that changes nothing and needs no commit.
   [[nodiscard]] bool is_redundant(const CommitRecord& record);
   /// Returns true if the node is known to have this value in the store.

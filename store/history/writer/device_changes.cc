@@ -52,6 +52,11 @@ bool is_signal_path(std::string_view path) noexcept {
   return directory == "device" || directory == "control" || directory == "error";
 }
 
+bool may_hold_device(std::string_view path) noexcept {
+  constexpr std::ptrdiff_t kKeyLevel = 8;  // /local/domain/N/backend/TYPE/GUEST/DEVICE/KEY
+  return path.size() <= kMaxShortPath && std::ranges::count(path, '/') <= kKeyLevel;
+}
+
 bool are_short(std::span<const Change> changes) noexcept {
   std::size_t bytes = 0;
   for (const Change& change : changes) {

@@ -28,6 +28,9 @@ struct BackendChanges {
 /// node is a signal, even if it repeats the value.
 [[nodiscard]] bool is_signal_path(std::string_view path) noexcept;
 
+/// Returns true if `path` is no longer or deeper than a key of a device, so that its subtree may
+/// hold a device or a part of one.
+[[nodiscard]] bool may_hold_device(std::string_view path) noexcept;
 /// Returns true if the paths and values are no longer than those that drivers write.
 [[nodiscard]] bool are_short(std::span<const Change> changes) noexcept;
 /// Returns true if the reserve of `guest` covers `path`: it is below `device`, `control` or `error`

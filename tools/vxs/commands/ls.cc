@@ -5,6 +5,7 @@
 
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
+#include "store/history/reader/vm.hh"
 #include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -73,14 +74,20 @@ class NodePrinter {
     return {};
   }
 
+  [[nodiscard]] Result<std::string> permissions_of(const reader::HistoryNode& node) const {
+    const auto meta = VXS_TRY(tree_.meta(node));
+    const auto visible = VXS_TRY(reader::visible_permissions(tree_, meta.perms));
+    return display_permissions(visible);
+  }
+
   Result<void> print_line(const Item& item) {
     const auto value = VXS_TRY(tree_.value(item.child.node));
     if (!options_.full_paths) context_.out.write(std::string(item.depth, ' '));
     context_.out.write(Colour::kCyan, options_.full_paths ? item.path : item.child.name);
     context_.out.write(" = \"" + protocol::escaped(value) + "\"");
     if (options_.permissions) {
-      const auto meta = VXS_TRY(tree_.meta(item.child.node));
-      context_.out.write(Colour::kDim, "   (" + display_permissions(meta.perms) + ")");
+      const auto permissions = VXS_TRY(permissions_of(item.child.node));
+      context_.out.write(Colour::kDim, "   (" + permissions + ")");
     }
     if (stale_.covers(item.path)) context_.out.write(Colour::kYellow, "   (may be stale)");
     context_.out.write("\n");
@@ -89,10 +96,10 @@ class NodePrinter {
 
   Result<void> print_json(const std::string& path, const reader::HistoryNode& node) {
     const auto value = VXS_TRY(tree_.value(node));
-    const auto meta = VXS_TRY(tree_.meta(node));
+    const auto permissions = VXS_TRY(permissions_of(node));
     Json json{{"path", path}};
     add_bytes(json, "value", value);
-    json["permissions"] = display_permissions(meta.perms);
+    json["permissions"] = permissions;
     const auto children = VXS_TRY(tree_.children(node));
     json["child_count"] = children.size();
     json["may_be_stale"] = stale_.covers(path);

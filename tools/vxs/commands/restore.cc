@@ -81,7 +81,8 @@ Result<std::optional<CurrentNode>> read_recorded_node(const reader::TreeView& tr
   bool is_omitted = false;
   auto value = VXS_TRY(tree.value(*node, &is_omitted));
   const auto meta = VXS_TRY(tree.meta(*node));
-  CurrentNode recorded{.value = {}, .perms = without_incarnations(meta.perms)};
+  const Perms perms = VXS_TRY(reader::visible_permissions(tree, meta.perms));
+  CurrentNode recorded{.value = {}, .perms = without_incarnations(perms)};
   if (!is_omitted) recorded.value = std::move(value);
   return recorded;
 }
@@ -137,8 +138,9 @@ class OldTreeReader {
     const auto meta = VXS_TRY(tree_.meta(node));
     old.has_value = !is_omitted;
     if (old.has_value) old.value = value;
-    old.perms = without_destroyed_domains(meta.perms);
-    old.wire_perms = without_incarnations(meta.perms);
+    const Perms perms = VXS_TRY(reader::visible_permissions(tree_, meta.perms));
+    old.perms = without_destroyed_domains(perms);
+    old.wire_perms = without_incarnations(perms);
     old.at_head = VXS_TRY(read_recorded_node(head_tree_, path));
     nodes_.push_back(std::move(old));
     return {};
