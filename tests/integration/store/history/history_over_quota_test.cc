@@ -391,5 +391,30 @@ TEST_F(HistoryOverQuotaTest, StalePathsAreListedUntilTheTreeHasCaughtUp) {
   expect_valid_history();
 }
 
+TEST_F(HistoryOverQuotaTest, CleanUpIsDeferredButHidesNoDevice) {
+  const std::string device = "/local/domain/5/backend/vif/6/0";
+  const std::string recorded = "/local/domain/5/data/" + random_text(200);
+  const std::string pending = "/local/domain/5/data/pending";
+  scenario.write(device + "/state", "4");
+  scenario.write(recorded, "", 5);
+  exhaust_quota();
+  scenario.write(pending, "", 5);
+  std::vector<OwnedChange> changes;
+  for (const std::string& path : {device, recorded, pending})
+    changes.push_back({store::ChangeKind::kRemove, path, "", {}, false});
+  scenario.commit(changes, store::CommitKind::kDaemon, 5).text = "clean up after dom5";
+  flush();
+  publish();
+  const std::string message = log("-1 --format=%B --grep='clean up after' main");
+  EXPECT_TRUE(message.starts_with("daemon: ")) << message;
+  EXPECT_NE(message.find("rm " + device), std::string::npos) << message;
+  EXPECT_EQ(message.find("/data/"), std::string::npos) << message;
+
+  flush_aggregate();
+  EXPECT_NE(log("-1 --format=%B main").find("rm " + recorded), std::string::npos);
+  EXPECT_EQ(log("--format=%B main").find(pending), std::string::npos);
+  expect_valid_history();
+}
+
 }  // namespace
 }  // namespace vxs::history_test

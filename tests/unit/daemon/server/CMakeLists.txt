@@ -5,7 +5,6 @@ vxs_test(server_test
     control/control_check_test.cc
     control/control_evidence_test.cc
     delivery/backpressure_test.cc
-    delivery/deferred_events_test.cc
     delivery/durability_test.cc
     domains/node_index_test.cc
     execution/admission_test.cc
@@ -19,6 +18,7 @@ vxs_test(server_test
     handlers/guest_test.cc
     handlers/invalid_requests_test.cc
     lifecycle/adoption_test.cc
+    lifecycle/cleanup_test.cc
     lifecycle/destruction_test.cc
     lifecycle/introduce_test.cc
     lifecycle/restart_test.cc
@@ -27,6 +27,7 @@ vxs_test(server_test
     quotas/fairness_test.cc
     quotas/guest_limits_test.cc
     quotas/refusals_test.cc
+    watches/event_plan_test.cc
     watches/watch_index_test.cc
     watches/watch_model_test.cc
   LINK vxs_journal vxs_server vxs_test_support rapidcheck rapidcheck_gtest

@@ -48,7 +48,7 @@ class SlowWatcher : public QuotaTest {
   static std::string long_name(int number) {
     return std::to_string(number) + std::string(200, 'n');
   }
-  /// Writes `count` nodes below `directory` in one transaction, and queues all of its events.
+  /// Writes `count` nodes below `directory` in one transaction.
   void flood(Connection& writer, const std::string& directory, int count = 700) {
     const auto id = start(writer);
     for (int i = 0; i < count; ++i) {
@@ -56,7 +56,6 @@ class SlowWatcher : public QuotaTest {
       ASSERT_EQ(write(writer, path, "", id), "OK");
     }
     send_request(writer, wire::kTransactionEnd, zstrings({"T"}), id);
-    server.delivery().finish_events();
     ASSERT_THAT(take_output(writer), Contains("OK"));
   }
   void advance(std::int64_t time_us) {
@@ -340,44 +339,6 @@ TEST_F(SlowWatcher, G7_FloodCostIsIndependentOfQueueLength) {
   set_quota(7, "memory", 800'000);
   flood(dom0, "/shared/devices", 4000);
   EXPECT_LT(cost(), 10 * empty_queue_cost);
-}
-
-// In an HA store, output waits until its record is durable.
-class SlowJournal : public CoreTest {
- protected:
-  SlowJournal() : CoreTest(FakeJournal::Mode::kDeferred) {}
-
-  void call_durably(Connection& client, std::uint32_t type, std::string_view payload) {
-    send_request(client, type, payload);
-    journal.mark_durable(journal.last_seq());
-    server.end_iteration();
-    (void)take_output(client);
-  }
-};
-
-TEST_F(SlowJournal, G7_RecordIsUndeliveredWhileItsEventsWaitBehindLaterRecord) {
-  auto& dom0 = connect();
-  auto& watcher = connect();
-  domains.apply(store::DomainDiscovered{.domid = 5});
-  auto& guest = with_output(server.add_connection(
-      {.id = 99, .caller = {.domid = 5, .privileged = false}, .command = {}, .ring = true}));
-  call_durably(dom0, wire::kSetPerms, zstrings({"/", "b0"}));
-  call_durably(watcher, wire::kWatch, zstrings({"/", "t"}));
-  const auto id = start(guest);
-  for (int i = 0; i < 250; ++i) ASSERT_EQ(write(guest, fmt::format("/n/{}", i), "", id), "OK");
-  send_request(guest, wire::kTransactionEnd, zstrings({"T"}), id);
-  const Seq transaction = journal.last_seq();
-  journal.mark_durable(transaction);
-  server.end_iteration();
-  ASSERT_TRUE(server.delivery().has_deferred_events());
-
-  send_request(dom0, wire::kWrite, zstrings({"/later"}));
-  server.delivery().finish_events();
-  EXPECT_LT(server.end_iteration(), transaction)
-      << "after a crash here, the transaction's events must be fired again";
-  journal.mark_durable(journal.last_seq());
-  EXPECT_EQ(server.end_iteration(), journal.last_seq());
-  EXPECT_EQ(take_output(watcher).size(), 251U);
 }
 
 TEST_F(SlowWatcher, CoalescingKeepsPartlySentAndSpecialEvents) {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/unit/daemon/server/domains/referring_nodes.hh"
+#include "tests/unit/daemon/server/domains/owned_nodes.hh"
 
 namespace vxs::test {
 namespace {
@@ -105,9 +105,8 @@ TEST_F(Index, StoresOnlyNodesThatAddAGuest) {
   change(ChangeKind::kCreate, "/vm", 3);
   for (int i = 0; i < 100; ++i) change(ChangeKind::kCreate, "/vm/" + std::to_string(i), 3);
   EXPECT_EQ(index_.size(), 1U);
-  EXPECT_EQ(index_.count_referring_to(3), 101U);
-  EXPECT_EQ(index_.nodes_referring_to(4, 10).size(), 10U);
-  EXPECT_EQ(index_.nodes_referring_to(3, 10).size(), 101U);  // owned nodes are not limited
+  EXPECT_EQ(nodes_from_index(index_, 3).size(), 101U);
+  EXPECT_EQ(nodes_from_index(index_, 4).size(), 0U);
 }
 
 TEST_F(Index, FindsChildrenOfLargeDirectoryAfterItsPermissionsChange) {

@@ -68,6 +68,14 @@ TEST_F(Adoption, RunningDomainKeepsItsNodesAndIsServed) {
   EXPECT_EQ(device(5), "ENOENT");
 }
 
+TEST_F(Adoption, ReleasedDomainIsNotAdopted) {
+  make_guest(5, 1);
+  EXPECT_EQ(release(5), "OK");
+  restart_with_tree_only();
+  EXPECT_EQ(is_introduced(5), "F");
+  EXPECT_EQ(get_perms("/local/domain/5/vm"), "n0");
+}
+
 TEST_F(Adoption, InvalidPortDoesNotRemoveDomain) {
   make_guest(5, 1);
   rings.without_port.insert(5);

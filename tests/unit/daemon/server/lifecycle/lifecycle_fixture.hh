@@ -11,7 +11,7 @@
 
 #include "daemon/server/server.hh"
 #include "tests/support/daemon/core_fixture.hh"
-#include "tests/unit/daemon/server/domains/referring_nodes.hh"
+#include "tests/unit/daemon/server/domains/owned_nodes.hh"
 #include "tests/unit/daemon/server/lifecycle/fake_xen.hh"
 
 namespace vxs::test {

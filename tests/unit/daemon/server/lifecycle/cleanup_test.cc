@@ -1,0 +1,161 @@
+// Tests that the clean-up after a domain costs only that domain, however many nodes are involved.
+#include "tests/unit/daemon/server/lifecycle/lifecycle_fixture.hh"
+
+namespace vxs::test {
+namespace {
+
+using testing::ElementsAre;
+using testing::IsEmpty;
+
+class CleanUp : public LifecycleTest {
+ protected:
+  static constexpr std::uint64_t kJournalBytes = 16U << 20;
+
+  CleanUp()
+      : LifecycleTest(FakeJournal::Mode::kImmediate, {.journal_budget_bytes = kJournalBytes}) {
+    EXPECT_EQ(put("/shared", {"b0"}), "OK");
+    EXPECT_EQ(watch(observer, "@releaseDomain", "r", 1), "OK");
+  }
+  /// Creates dom5, whose nodes need about ten batches.
+  void large_guest() {
+    auto& owner = guest(5);
+    for (int i = 0; i < 300; ++i)
+      EXPECT_EQ(write(owner, fmt::format("/shared/{}{}", i, std::string(1000, 'x')), ""), "OK");
+  }
+  std::size_t owned_nodes() { return nodes_from_tree(core->head.tree(), 5).size(); }
+  void finish_work() {
+    for (int i = 0; server().has_more_work(); ++i) {
+      ASSERT_LT(i, 1000);
+      (void)server().end_iteration();
+    }
+  }
+  std::uint32_t begin() {
+    return static_cast<std::uint32_t>(std::stoul(call(*dom0, wire::kTransactionStart, {""})));
+  }
+
+  daemon::Connection& observer = socket();
+};
+
+TEST_F(CleanUp, C16_DeadEntriesAreHiddenWithoutACommit) {
+  auto& owner = guest(5);
+  (void)guest(6, 2);
+  EXPECT_EQ(put("/a", {"n5", "b6", "r9"}), "OK");
+  const auto commits = server().counters().commits;
+  destroy_domain(6);
+  EXPECT_EQ(server().counters().commits, commits);
+  EXPECT_EQ(get_perms("/a"), "n5 r9");
+
+  EXPECT_EQ(read(guest(6, 3), "/a"), "EACCES");
+  const std::string largest(2048 - transactions::node_size(2, 0), 'v');
+  EXPECT_EQ(write(owner, "/a", largest), "OK");
+  EXPECT_EQ(write(owner, "/a/child", largest), "OK");
+  EXPECT_EQ(get_perms("/a/child"), "n5 r9");
+}
+
+TEST_F(CleanUp, C16_TransactionCannotPassADeadEntryOnToAReusedDomid) {
+  (void)guest(6);
+  EXPECT_EQ(put("/a", {"n0", "b6"}), "OK");
+  const auto outdated = begin();
+  EXPECT_EQ(call(*dom0, wire::kGetPerms, {"/a"}, outdated), "n0 b6");
+  destroy_domain(6);
+  (void)guest(6, 2);
+  EXPECT_EQ(call(*dom0, wire::kSetPerms, {"/a", "r0", "b6"}, outdated), "OK");
+  EXPECT_EQ(call(*dom0, wire::kTransactionEnd, {"T"}, outdated), "EAGAIN");
+
+  const auto retry = begin();
+  EXPECT_EQ(call(*dom0, wire::kGetPerms, {"/a"}, retry), "n0");
+  EXPECT_EQ(call(*dom0, wire::kSetPerms, {"/a", "r0"}, retry), "OK");
+  destroy_domain(6);
+  EXPECT_EQ(call(*dom0, wire::kTransactionEnd, {"T"}, retry), "OK");
+}
+
+TEST_F(CleanUp, G7_LargeDomainDoesNotDelayTheReleaseOfOthers) {
+  large_guest();
+  (void)guest(6, 2);
+  hypervisor.domain_table.clear();
+  server().lifecycle().scan(hypervisor.list());
+  (void)server().end_iteration();
+  EXPECT_THAT(take_events(observer), ElementsAre("@releaseDomain/6 r"));
+  EXPECT_GT(owned_nodes(), 200U);
+  finish_work();
+  EXPECT_THAT(take_events(observer), ElementsAre("@releaseDomain/5 r"));
+  EXPECT_EQ(owned_nodes(), 0U);
+}
+
+TEST_F(CleanUp, OnlyLargeDomainsWaitForJournalSpace) {
+  large_guest();
+  EXPECT_EQ(write(guest(6, 2), "/shared/six", ""), "OK");
+  journal.journal_bytes = kJournalBytes / 4 * 3;
+  destroy_domain(5);
+  destroy_domain(6);
+  EXPECT_THAT(take_events(observer), ElementsAre("@releaseDomain/6 r"));
+  EXPECT_EQ(owned_nodes(), 300U);
+  EXPECT_TRUE(server().has_space_waiters());
+
+  journal.journal_bytes = kJournalBytes / 8 * 5;  // the most that flooding guests can fill
+  finish_work();
+  EXPECT_THAT(take_events(observer), ElementsAre("@releaseDomain/5 r"));
+  EXPECT_FALSE(server().has_space_waiters());
+}
+
+TEST_F(CleanUp, F9_KeptNodesPassToDom0InBatches) {
+  large_guest();
+  EXPECT_EQ(set_perms(*dom0, "/shared", {"n5"}), "OK");
+  server().lifecycle().set_keep_orphans(true);
+  const auto nodes = core->head.tree().node_count();
+  const auto commits = server().counters().commits;
+  destroy_domain(5);
+  EXPECT_GT(server().counters().commits, commits + 5);
+  EXPECT_EQ(owned_nodes(), 0U);
+  EXPECT_EQ(core->head.tree().node_count(), nodes);
+}
+
+TEST_F(CleanUp, F6_ReleaseRepliesAfterTheLastBatch) {
+  large_guest();
+  EXPECT_EQ(release(5), "no reply");
+  EXPECT_FALSE(rings.rings.contains(5));
+  EXPECT_EQ(write(observer, "/other", ""), "OK");
+  EXPECT_THAT(take_events(observer), IsEmpty());
+  finish_work();
+  EXPECT_THAT(take_output(*dom0), ElementsAre("OK"));
+  EXPECT_EQ(journal.requests.back(), (store::RequestId{dom0->id(), dom0->ordinal}));
+  EXPECT_THAT(take_events(observer), ElementsAre("@releaseDomain/5 r"));
+  EXPECT_EQ(owned_nodes(), 0U);
+}
+
+TEST_F(CleanUp, F6_ReleaseCompletesWithoutItsClient) {
+  large_guest();
+  EXPECT_EQ(release(5), "no reply");
+  server().remove_connection(*dom0);
+  finish_work();
+  EXPECT_THAT(take_events(observer), ElementsAre("@releaseDomain/5 r"));
+}
+
+TEST_F(CleanUp, F6_WaitingReleaseReportsAJournalError) {
+  large_guest();
+  EXPECT_EQ(release(5), "no reply");
+  journal.append_errno = EIO;
+  finish_work();
+  EXPECT_EQ(server().next_wake_us(), 0);
+  (void)server().end_iteration();
+  EXPECT_THAT(take_output(*dom0), ElementsAre("EIO"));
+  repair_journal();
+  finish_work();
+  EXPECT_THAT(take_events(observer), ElementsAre("@releaseDomain/5 r"));
+}
+
+TEST_F(CleanUp, F8_RequestForAReusedDomidWaitsForThePredecessor) {
+  large_guest();
+  hypervisor.domain_table.erase(5);
+  server().lifecycle().scan(hypervisor.list());
+  hypervisor.create_domain(5, 2);
+  EXPECT_EQ(put("/new", {"n5"}), "no reply");
+  finish_work();
+  EXPECT_THAT(take_output(*dom0), ElementsAre("OK"));
+  EXPECT_EQ(owned_nodes(), 1U);
+  EXPECT_EQ(introduce(5), "OK");
+  EXPECT_EQ(read(*rings.rings.at(5).connection, "/new"), "v");
+}
+
+}  // namespace
+}  // namespace vxs::test
