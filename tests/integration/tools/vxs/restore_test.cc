@@ -135,6 +135,26 @@ TEST_F(RestoreTest, RestoresRenamedVmWhoseDomainPathWasRecreated) {
   expect_restored("/local/domain/5/vm-data/owner", revision, "alice");
 }
 
+TEST_F(RestoreTest, IgnoresDeadPermissionEntries) {
+  start_vm("alice");
+  put("/tool/a/b", "old");
+  ASSERT_EQ(client_.call(support::kSetPerms, zstrings({"/tool/a/b", "n0", "b5"})).error(), "");
+  const std::string while_alive = sync();
+  destroy_vm();
+  start_vm("bob");
+  const std::string revision = sync();
+  EXPECT_THAT(vxs({"ls", "-p", "/tool/a", "--at", while_alive}).out, HasSubstr("b5"));
+  EXPECT_THAT(vxs({"ls", "-p", "/tool/a"}).out, HasSubstr("(n0)"));
+  put("/tool/a/b", "new");
+  sync();
+  expect_restored("/tool/a/b", revision, "old");
+  const std::string before_removal = sync();
+  remove("/tool/a/b");
+  sync();
+  expect_restored("/tool/a/b", before_removal, "old");
+  EXPECT_EQ(client_.call(support::kGetPerms, zstrings({"/tool/a/b"})).payload, zstrings({"n0"}));
+}
+
 TEST_F(RestoreTest, RefusesRequestsToVm) {
   const std::string home = "/local/domain/5/";
   const std::vector<std::string> paths{home + "control/shutdown", home + "control/sysrq",

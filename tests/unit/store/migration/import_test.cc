@@ -111,7 +111,7 @@ TEST(ImportTest, H11_MissingWatchDepthIsUnlimitedAndReported) {
   EXPECT_EQ(watches.find("/abc", "to")->depth, std::nullopt);
 }
 
-TEST(ImportTest, H10_IncarnationComesFromStreamOrIsAssigned) {
+TEST(ImportTest, H10_IncarnationIsTheSequenceNumberOfTheImport) {
   State state;
   const std::array perms{wire::NodePerm{.domid = 5}, wire::NodePerm{.domid = 6},
                          wire::NodePerm{.domid = 7, .stale = true},
@@ -123,7 +123,7 @@ TEST(ImportTest, H10_IncarnationComesFromStreamOrIsAssigned) {
       state, 9);
   ASSERT_TRUE(imported);
   const auto entries = state.tree.find("/a")->perms()->entries();
-  EXPECT_EQ(entries[0].incarnation, 77U);
+  EXPECT_EQ(entries[0].incarnation, 9U);
   EXPECT_EQ(entries[1].incarnation, 9U);
   EXPECT_EQ(entries[2].incarnation, kIncarnationStale);
   EXPECT_EQ(entries[3].incarnation, 0U);

@@ -42,7 +42,7 @@ class RandomState {
         live.local_port = *rc::gen::arbitrary<std::uint32_t>();
         domain.connection = connect(std::move(live), domid);
       }
-      if (domid != 0) domain.incarnation = domain.unique_id != 0 ? domain.unique_id : 1;
+      if (domid != 0) domain.incarnation = 1;
       if (random_bool()) domain.features = random_below(kOfferedFeatures);
       if (random_bool()) domain.quotas["nodes"] = random_below(5000U);
       if (random_bool()) domain.quotas["soft-memory"] = 0;

@@ -77,8 +77,9 @@ TEST_F(Ordinals, OnlyLastRecordMarksRequestAsExecuted) {
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"6", "5"}), "OK");
   EXPECT_THAT(executed_requests(), ElementsAre(last_request_id(*dom0)));
   // Three records: remove the domain's node, clear its stub domain's target, remove the domain.
+  const RequestId clean_up{core->domains.find(5)->connection, 0};
   EXPECT_EQ(release(5), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, kNoRequest, last_request_id(*dom0)));
+  EXPECT_THAT(executed_requests(), ElementsAre(clean_up, kNoRequest, last_request_id(*dom0)));
 }
 
 TEST_F(Ordinals, QueryThatAddsDomainIsNotMarkedAsExecuted) {
@@ -112,10 +113,10 @@ TEST_F(Ordinals, TransactionOfReleasedDomainIsRecordedBeforeTheRelease) {
   EXPECT_EQ(put("/own", {"n5"}), "OK");
   const auto tx = static_cast<TxId>(std::stoul(call(guest5, wire::kTransactionStart, {""})));
   EXPECT_EQ(call(guest5, wire::kMkdir, {"/own/a"}, tx), "OK");
-  const RequestId disconnected{guest5.id(), 0};
+  const RequestId for_guest{guest5.id(), 0};  // the clean-up, and then the transaction
   (void)executed_requests();
   EXPECT_EQ(release(5), "OK");
-  EXPECT_THAT(executed_requests(), ElementsAre(kNoRequest, disconnected, last_request_id(*dom0)));
+  EXPECT_THAT(executed_requests(), ElementsAre(for_guest, for_guest, last_request_id(*dom0)));
 }
 
 TEST_F(Ordinals, DeferredResetIsRecordedBeforeNextWatch) {

@@ -26,6 +26,7 @@ class Adoption : public LifecycleTest {
   // Restarts the daemon with the current tree but no other state.
   void restart_with_tree_only() {
     const store::Tree tree = core->head.tree();
+    core.reset();
     core = std::make_unique<DaemonCore>(journal, &hypervisor, rings, perms, stats, tree,
                                         journal.last_seq());
     rings.rings.clear();

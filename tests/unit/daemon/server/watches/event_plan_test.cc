@@ -71,7 +71,7 @@ TEST_F(LargeCommit, CommitOfDom0KeepsExactEvents) {
 
 // Compares Watches::fire_within() with Watches::fire(), which matches one path at a time.
 TEST_F(LargeCommit, D1_D2_D8_PlanAgreesWithExactMatching) {
-  std::mt19937_64 random(support::run_seed());
+  std::mt19937_64 random(support::run_seed(1));
   const auto random_path = [&] {
     std::string path = "/shared";
     for (auto depth = random() % 4; depth > 0; --depth)
