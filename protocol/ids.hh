@@ -9,7 +9,8 @@ namespace vxs {
 using DomId = std::uint16_t;
 
 /// Distinguishes successive domain instances that have the same domid (conformance C13, F8). This
-/// is Xen's unique ID where Xen provides one, and 0 if no hypervisor information is available.
+/// is the sequence number at which the domain became known, and 0 for a permanent domain or
+/// without Xen.
 using Incarnation = std::uint64_t;
 
 /// The sequence number of a journal record. Records are numbered from 1 without gaps. A node's

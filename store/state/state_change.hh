@@ -61,7 +61,7 @@ struct DomainIntroduced {
 /// any previous instance.
 struct DomainDiscovered {
   DomId domid = 0;
-  Incarnation incarnation = 0;            ///< assigned by the daemon or Xen; never 0 for a guest
+  Incarnation incarnation = 0;            ///< assigned by the daemon; never 0 for a guest
   std::array<std::uint8_t, 16> handle{};  ///< the domain's UUID
   std::uint64_t unique_id = 0;            ///< assigned by Xen; 0 if unknown
   friend bool operator==(const DomainDiscovered&, const DomainDiscovered&) = default;

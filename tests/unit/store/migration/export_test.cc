@@ -75,7 +75,7 @@ TEST(ExportTest, H9_ControlDomainRingIsExportedOnceAndFirst) {
                                                     "@introduceDomain", "domain"));
 }
 
-TEST(ExportTest, H10_PermissionsOfPreviousInstancesAreStale) {
+TEST(ExportTest, H10_C16_OmitsDeadEntriesAndMarksStaleOnes) {
   State state;
   state.system.domains[5].incarnation = 8;
   state.add_node("/a", "",
@@ -99,7 +99,7 @@ TEST(ExportTest, H10_PermissionsOfPreviousInstancesAreStale) {
     if (node == nullptr || node->path != "/a") continue;
     for (const auto& perm : node->perms) stale.push_back(perm.stale);
   }
-  EXPECT_THAT(stale, ElementsAre(false, true, true, true, false, false, true));
+  EXPECT_THAT(stale, ElementsAre(false, true, false, false, true));
 }
 
 // C xenstored exits if it reads a domain record for a domain that has no ring and owns no node.
