@@ -32,6 +32,10 @@ constexpr auto kKeyKinds = std::to_array<std::string_view>(
      "licence", "license", "luks",    "master", "priv", "private", "recovery",
      "session", "shared",  "signing", "ssh",    "ssl",  "tls",     "wpa"});
 
+/// cloud-init's payloads usually embed passwords and keys. They may be spelt as one word or two.
+constexpr auto kPayloads =
+    std::to_array<std::string_view>({"userdata", "vendordata", "cloudconfig"});
+
 constexpr bool is_upper(char c) noexcept { return c >= 'A' && c <= 'Z'; }
 constexpr bool is_lower(char c) noexcept { return c >= 'a' && c <= 'z'; }
 
@@ -59,6 +63,10 @@ bool is_credential_word(std::string_view previous, std::string_view word, std::s
   const auto contains = [word](auto part) { return word.find(part) != std::string_view::npos; };
   if (std::ranges::any_of(kParts, contains)) return true;
   if (std::ranges::find(kWords, word) != kWords.end()) return next != "pub" && next != "public";
+  const auto is_payload = [&](std::string_view payload) {
+    return word.ends_with(payload) || (consume_prefix(payload, word) && payload == next);
+  };
+  if (std::ranges::any_of(kPayloads, is_payload)) return true;
   if (word == "token" && next == "value") return true;
   if (ends_with_any(word, kEndings)) {
     return !ends_with_any(word, kInnocentEndings) && next != "through" && next != "thru";

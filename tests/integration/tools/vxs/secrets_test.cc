@@ -126,7 +126,9 @@ TEST(CredentialNames, AreRecognisedInEverySpelling) {
                                  "APIKey",        "ssh_private_keys", "psk",
                                  "wifiPSK",       "pre-shared-key",   "secrets/db",
                                  "spice-ticket",  "id_rsa",           "tokenValue",
-                                 "jwt",           "disk-key"}) {
+                                 "jwt",           "disk-key",         "user-data",
+                                 "userdata",      "UserData",         "user_data/0",
+                                 "vendor-data",   "cloud-config"}) {
     EXPECT_TRUE(store::is_credential_path("/local/domain/5/vm-data/" + name)) << name;
   }
   for (const std::string name : {"passthrough",
@@ -148,6 +150,9 @@ TEST(CredentialNames, AreRecognisedInEverySpelling) {
                                  "tokenizer",
                                  "password-file",
                                  "msec-retry",
+                                 "user",
+                                 "user-database",
+                                 "meta-data",
                                  "vnc-port",
                                  "0",
                                  "-"}) {
