@@ -1,10 +1,18 @@
 // `vxs git`: runs Git on the history through systemd/git-as-owner, which is compiled in.
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
 #include <csignal>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "store/base/subprocess.hh"
+#include "store/base/text.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 
@@ -19,6 +27,76 @@ struct GitOptions {
   std::vector<std::string> arguments;
 };
 
+bool requests_git_colours(std::string_view argument) {
+  return argument == "--color" || argument == "--color=always" || argument == "color.ui=always" ||
+         argument.starts_with("--color-words");
+}
+
+/// Returns the length of the colour code that starts `text`, or 0. A guest can imitate these codes,
+/// so they are only those of Git's default palette, which cannot conceal text.
+std::size_t git_colour_length(std::string_view text) {
+  std::string_view rest = text;
+  if (!consume_prefix(rest, "\x1b[")) return 0;
+  consume_prefix(rest, "1;");
+  for (const char* code : {"m", "1m", "31m", "32m", "33m", "34m", "35m", "36m"}) {
+    if (consume_prefix(rest, code)) return text.size() - rest.size();
+  }
+  return 0;
+}
+
+/// Copies one of Git's streams to an Output, which escapes it.
+struct GitStream {
+  Descriptor input;  ///< closed at the end of either side
+  Output& out;
+  bool has_colours = false;
+  std::string pending{};
+
+  void copy_available() {
+    std::array<char, 16384> bytes{};
+    const ssize_t size = ::read(input.get(), bytes.data(), bytes.size());
+    if (size < 0 && errno == EINTR) return;
+    if (size > 0) pending.append(bytes.data(), static_cast<std::size_t>(size));
+    // Wait for the end of a line, so that no character or colour code is split.
+    std::size_t ready = pending.rfind('\n') + 1;
+    if (size <= 0 || pending.size() - ready > bytes.size()) ready = pending.size();
+    for (std::string_view text(pending.data(), ready); !text.empty();) {
+      const std::string_view part = text.substr(0, text.find('\x1b', 1));
+      const std::size_t code = has_colours ? git_colour_length(part) : 0;
+      out.write_raw(part.substr(0, code));
+      out.write(part.substr(code));
+      text.remove_prefix(part.size());
+    }
+    pending.erase(0, ready);
+    out.flush();
+    if (size <= 0 || !out.is_open()) input.reset();
+  }
+};
+
+/// Returns Git's wait status. Output to a file or a pipe is not escaped, because it may be a pack.
+Result<int> run_git_escaped(Subprocess::Options options, Output& out) {
+  Pipe output = VXS_TRY(make_pipe());
+  Pipe errors = VXS_TRY(make_pipe());
+  if (out.is_terminal()) options.descriptors[STDOUT_FILENO] = output.write_end.get();
+  options.descriptors[STDERR_FILENO] = errors.write_end.get();
+  Subprocess git = VXS_TRY(Subprocess::start(options));
+  output.write_end.reset();
+  errors.write_end.reset();
+
+  Output error_out(ColourMode::kNever, STDERR_FILENO);
+  const bool has_colours = std::ranges::any_of(options.arguments, requests_git_colours);
+  std::array streams{GitStream{std::move(output.read_end), out, has_colours},
+                     GitStream{std::move(errors.read_end), error_out}};
+  while (streams[0].input || streams[1].input) {
+    std::array fds{pollfd{streams[0].input.get(), POLLIN, 0},
+                   pollfd{streams[1].input.get(), POLLIN, 0}};
+    if (::poll(fds.data(), fds.size(), -1) < 0) continue;  // EINTR or ENOMEM
+    for (std::size_t i = 0; i < fds.size(); ++i) {
+      if (fds[i].revents != 0) streams[i].copy_available();
+    }
+  }
+  return git.wait();
+}
+
 int run(Context& context, const GitOptions& options) {
   std::vector<std::string> arguments = options.arguments;
   if (arguments.empty()) return report(context, invalid("missing Git command"));
@@ -31,9 +109,9 @@ int run(Context& context, const GitOptions& options) {
   if (!repository) return report(context, repository.error());
   arguments.insert(arguments.begin(),
                    {"bash", "--norc", "-c", kGitAsOwner, "vxs", repository->path()});
-  auto git = Subprocess::start({.arguments = std::move(arguments)});
-  if (!git) return report(context, git.error());
-  const int status = shell_status(git->wait());
+  const auto wait_status = run_git_escaped({.arguments = std::move(arguments)}, context.out);
+  if (!wait_status) return report(context, wait_status.error());
+  const int status = shell_status(*wait_status);
   return status == 128 + SIGPIPE ? kExitOk : status;
 }
 

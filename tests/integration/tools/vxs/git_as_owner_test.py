@@ -1,5 +1,6 @@
 """Tests `vxs git` and the archive on a hostile repository that another user owns."""
 
+import contextlib
 import os
 import pty
 import subprocess
@@ -52,6 +53,39 @@ class SameOwner(unittest.TestCase):
         """Returns a command that makes Git run a shell script."""
         self.script("probe", text)
         return f"{self.git} -c alias.probe=!{self.dir}/probe probe"
+
+    def on_terminal(self, command):
+        terminal, inner = pty.openpty()
+        output = b""
+        with subprocess.Popen(["sh", "-c", command], stdout=inner, stderr=inner) as process:
+            os.close(inner)
+            with open(terminal, "rb", buffering=0) as screen, contextlib.suppress(OSError):
+                while data := screen.read(65536):
+                    output += data
+        self.assertEqual(process.returncode, 0, output)
+        return output.decode()
+
+    def test_escapes_control_sequences_on_a_terminal(self):
+        attack = r"printf '\033]0;title\007\033[8m\033[31m\302\233\r→'"
+        escaped = r"\x1b]0;title\x07\x1b[8m\x1b[31m\xc2\x9b\x0d→"
+        for pager in "", "tee":
+            with self.subTest(pager=pager):
+                run = f"VXS_PAGER={pager} {self.probe(attack)}"
+                self.assertEqual(self.on_terminal(run), escaped)
+                self.assertEqual(self.on_terminal(f"{run} --color"),
+                                 escaped.replace(r"\x1b[31m", "\x1b[31m"))
+                self.assertIn("\x1b]0;title", self.shell(run))
+                self.probe(f"{attack} >&2")
+                self.assertEqual(self.on_terminal(run), escaped)
+                self.assertEqual(self.on_terminal(f"{run} >/dev/null"), escaped)
+
+    def test_keeps_requested_colours(self):
+        output = self.on_terminal(f"VXS_PAGER= {self.git} log --color --graph --decorate --stat -p")
+        self.assertIn("\x1b[32m", output)
+        self.assertNotIn(r"\x1b", output)
+
+    def test_stops_when_the_pager_exits(self):
+        self.assertIn("y", self.on_terminal(f"VXS_PAGER=head {self.probe('yes || true')}"))
 
     def test_passes_arguments_input_and_status(self):
         self.assertEqual(self.shell(f"{self.git} ls-tree --name-only main -- tool/a"), "tool/a")
