@@ -119,6 +119,15 @@ std::string find_large_directory(const store::Tree& tree) {
   return found;
 }
 
+/// True if `tree` is from xapi's own oxenstored, which has DIRECTORY_PART instead of large replies.
+/// vxenstored-enable uses the same test.
+bool has_directory_part(const store::Tree& tree) {
+  const store::Node* const node = tree.find(kProgramNode);
+  if (node == nullptr) return false;
+  const Descriptor program(::open(std::string(node->value()).c_str(), O_RDONLY | O_CLOEXEC));
+  return program && elf_contains(program.get(), "DIRECTORY_PART");
+}
+
 // --- Resuming oxenstored -----------------------------------------------------
 
 std::string to_hex(std::string_view text) {
@@ -278,7 +287,7 @@ std::vector<std::string> compatibility_options(const OxenstoredInvocation& invoc
     options.insert(options.end(), {"--pid-file", std::string(pid_file)});
   }
   const std::string directory = config.large_directory_replies ? "" : find_large_directory(tree);
-  if (!directory.empty()) {
+  if (!directory.empty() && !has_directory_part(tree)) {
     options.insert(options.end(), {"--large-directory-replies", "on"});
     warnings.push_back("directory " + protocol::escaped(directory) +
                        " needs large replies, which remain enabled; to keep them after a reboot, "

@@ -155,10 +155,10 @@ class Takeover {
     if (has_rings && !initial_.xen) {
       return rejected("cannot take over guest connections: Xen is not available");
     }
-    // Remove the node that contains the path of the oxenstored executable.
-    (void)initial_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
     result_.options =
         compatibility_options(*initial_.oxenstored, config_, initial_.tree, result_.warnings);
+    // Remove the node that contains the path of the oxenstored executable.
+    (void)initial_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
     return {};
   }
 

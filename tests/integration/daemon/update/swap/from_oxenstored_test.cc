@@ -250,6 +250,17 @@ TEST_F(FromOxenstored, H13_PreservesQuotasAndLargeDirectoryReplies) {
   EXPECT_TRUE(wait_for_log("quota-maxentity = 1500"));
 }
 
+// C xenstored's binary stands in for xapi's own oxenstored, which Debian does not package.
+TEST_F(FromOxenstored, H13_NoLargeRepliesAfterADaemonWithDirectoryPart) {
+  WireClient dom0 = client();
+  for (int i = 0; i < 120; ++i) {
+    ASSERT_EQ(write(dom0, "/vm/" + std::to_string(i) + std::string(36, 'u'), ""), "");
+  }
+  ASSERT_EQ(write(dom0, "/tool/xenstored", support::xen_program("xenstored")), "");
+  swap();
+  EXPECT_EQ(dom0.call(support::kDirectory, zstrings({"/vm"})).error(), "E2BIG");
+}
+
 TEST_F(FromOxenstored, H13_PreservesDisabledQuotas) {
   WireClient dom0 = client();
   std::ofstream(dir() + "/oxenstored.conf", std::ios::app)
