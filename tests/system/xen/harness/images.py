@@ -56,13 +56,13 @@ def add_modules(archive, tree, role, names):
         archive.data(f"/vxs/modules/{number:02}-{name}.ko", tree.module(role, name))
 
 
-def add_compiled(archive, source, *libraries):
+def add_compiled(archive, source, *libraries, flags=()):
     """Compiles DIRECTORY/NAME.c and adds it as the program /vxs/NAME."""
     name = Path(source).stem
     with tempfile.TemporaryDirectory(prefix="vxs-xen-") as scratch:
         program = Path(scratch) / name
         command = [f"{archive.triplet}-gcc", f"--sysroot={archive.roots[-1]}"]
-        command += ["-O1", "-Wall", "-Wextra", "-o", str(program)]
+        command += ["-O1", "-Wall", "-Wextra", *flags, "-o", str(program)]
         command += [str(HERE / source), *(f"-l{library}" for library in libraries)]
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         if result.returncode != 0:
@@ -96,6 +96,9 @@ def dom0(tree, boot, guest_image, daemon, scenarios):
         archive.add(archive.find_file(path), path, 0o755)
     add_compiled(archive, "dom0/domain.c", "xenctrl", "xenstore")
     add_compiled(archive, "dom0/cpu-time.c")
+    if any(scenario.name == "xl-pairs" for scenario in scenarios):
+        add_compiled(archive, "dom0/hold-commit.c", flags=["-shared", "-fPIC"])
+        add_compiled(archive, "guest/empty-kernel.S", flags=["-nostdlib", "-static"])
     # glibc loads this library with dlopen() when xl cancels a thread.
     archive.library("libgcc_s.so.1")
     add_modules(archive, tree, "dom0", DOM0_MODULES)
