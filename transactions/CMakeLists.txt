@@ -12,6 +12,7 @@ vxs_library(vxs_transactions
     operation.cc
     overwrites.cc
     recent_changes.cc
+    recent_names.cc
     reply_hash.cc
     retry_tracker.cc
     rights.cc

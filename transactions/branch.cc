@@ -394,6 +394,8 @@ Decision Branch::decide(const Head& head) {
   }
   const Seq base_seq = outcome_ ? outcome_->base_seq : base_seq_;
   const std::span<const store::Change> changes = outcome_ ? outcome_->changes : work_->changes();
+  if (!conflict_ && caller_.privileged && start_.seq != head.seq())
+    conflict_ = find_name_conflict(changes, start_.seq, head);
   if (conflict_) {
     return {
         .kind = Kind::kConflict, .base_seq = base_seq, .changes = changes, .conflict = &*conflict_};

@@ -4,6 +4,7 @@
 // A branch starts from a snapshot of the head, called its base, and modifies a private version of
 // the tree. It commits on top of the current head, and conflicts if and only if replaying its
 // requests there would change a reply. A transaction that changed nothing always succeeds.
+// find_name_conflict() is the only exception to this rule.
 //
 // A replay stops at the first reply that differs, and never applies a request that failed. A
 // request can do more work in a replay and still get the same reply: a MKDIR of an existing path
@@ -220,7 +221,7 @@ class Branch {
   BranchStart start_;
   store::RetryLink retry_;
   Seq base_seq_;
-  std::shared_ptr<const RecentChanges> change_tracking_;  ///< see Head::track_changes()
+  std::shared_ptr<const void> change_tracking_;  ///< see Head::track_changes()
 
   std::array<std::byte, 512> first_arena_block_;  ///< enough for a small transaction
   std::pmr::monotonic_buffer_resource arena_{first_arena_block_.data(), first_arena_block_.size()};

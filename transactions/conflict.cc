@@ -228,4 +228,19 @@ Conflict blame(const Tree& base, Seq base_seq, const Head& head, const Caller& c
   return conflict;
 }
 
+std::optional<Conflict> find_name_conflict(std::span<const store::Change> changes, Seq start_seq,
+                                           const Head& head) {
+  for (const store::Change& change : changes) {
+    if (!RecentNames::writes_name(change)) continue;
+    if (const auto other = head.recent_names().find_duplicate(change, start_seq, head.tree())) {
+      return Conflict{.path = other->path,
+                      .request = OperationKind::kWrite,
+                      .blocking_seq = other->seq,
+                      .blocking_domid = other->author,
+                      .is_duplicate_name = true};
+    }
+  }
+  return std::nullopt;
+}
+
 }  // namespace vxs::transactions

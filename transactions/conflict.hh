@@ -2,6 +2,7 @@
 // or to find its cause.
 #pragma once
 
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -20,6 +21,8 @@ struct Conflict {
   OperationKind request = OperationKind::kRead;
   Seq blocking_seq = 0;  ///< 0 if unknown (before a restart, or too many changes ago)
   DomId blocking_domid = kDomIdInvalid;  ///< author of that commit; kDomIdInvalid if unknown
+  /// Set by find_name_conflict(). No reply would change, and `path` is the other domain's name.
+  bool is_duplicate_name = false;
 };
 
 /// A fast check, in O(path components), that avoids a replay. Returns true if all state that can
@@ -37,5 +40,11 @@ struct Conflict {
 [[nodiscard]] Conflict blame(const store::Tree& base, Seq base_seq, const Head& head,
                              const Caller& caller, std::span<const LoggedOperation> log,
                              const Operation& operation);
+
+/// Returns a conflict if `changes` write a domain's name that a privileged client has given to
+/// another domain since `start_seq`. libxl checks that a name is unused outside the transaction
+/// that writes it, and repeats the check only after EAGAIN.
+[[nodiscard]] std::optional<Conflict> find_name_conflict(std::span<const store::Change> changes,
+                                                         Seq start_seq, const Head& head);
 
 }  // namespace vxs::transactions

@@ -10,13 +10,15 @@ Head::Head(store::TreeStats& stats, store::PermTable& table, store::Tree tree, S
 }
 
 bool Head::commit(std::span<const store::Change> changes, Seq seq, DomId author,
-                  ConnectionId connection) {
+                  ConnectionId connection, bool is_by_guest) {
   const CommitSource source{.seq = seq, .connection = connection, .domid = author};
   std::optional<store::Tree> before;
   if (recent_.use_count() == 1) {
     recent_->reset(seq);
-  } else if (!changes.empty() && store::run_length(changes) == changes.size()) {
-    recent_->add_run(tree_, changes, source);  // a snapshot would prevent an update in place
+  } else if (!changes.empty() && store::run_length(changes) == changes.size() &&
+             (is_by_guest || !RecentNames::writes_name(changes.back()))) {
+    // A snapshot would prevent an update in place.
+    recent_->changes.add_run(tree_, changes, source);
   } else {
     before = tree_;
   }
@@ -31,7 +33,10 @@ bool Head::commit(std::span<const store::Change> changes, Seq seq, DomId author,
       if (!tree_.apply_run(run, seq)) return false;
     }
   }
-  if (before) recent_->add_commit(*before, tree_, changes, source);
+  if (before) {
+    recent_->changes.add_commit(*before, tree_, changes, source);
+    if (!is_by_guest) recent_->names.add_commit(*before, tree_, changes, seq, author);
+  }
   seq_ = seq;
   return true;
 }

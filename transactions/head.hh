@@ -9,6 +9,7 @@
 #include "store/tree/tree.hh"
 #include "transactions/node_usage.hh"
 #include "transactions/recent_changes.hh"
+#include "transactions/recent_names.hh"
 
 namespace vxs::transactions {
 
@@ -29,7 +30,7 @@ class Head {
   /// against the current version. Returns false if a change cannot be applied, which is a bug in
   /// the caller; the runs (store::run_length()) before that change remain applied.
   [[nodiscard]] bool commit(std::span<const store::Change> changes, Seq seq, DomId author,
-                            ConnectionId connection = 0);
+                            ConnectionId connection = 0, bool is_by_guest = false);
 
   /// Reports all future changes to `ledger`, which must outlive the Head. Existing nodes are not
   /// reported; count them with NodeLedger::add_tree(). Pass nullptr to stop reporting.
@@ -43,13 +44,14 @@ class Head {
     return version;
   }
 
-  /// Changes are recorded for changes_since() only while a copy of the result exists. Every branch
-  /// holds one.
-  [[nodiscard]] std::shared_ptr<const RecentChanges> track_changes() const noexcept {
-    return recent_;
-  }
+  /// Changes are recorded for changes_since() and recent_names() only while a copy of the result
+  /// exists. Every branch holds one.
+  [[nodiscard]] std::shared_ptr<const void> track_changes() const noexcept { return recent_; }
   /// Returns the changes that led from version `seq` to this one, and their authors.
-  [[nodiscard]] RecentChanges::Range changes_since(Seq seq) const { return {*recent_, seq, seq_}; }
+  [[nodiscard]] RecentChanges::Range changes_since(Seq seq) const {
+    return {recent_->changes, seq, seq_};
+  }
+  [[nodiscard]] const RecentNames& recent_names() const noexcept { return recent_->names; }
 
   /// Returns the size in bytes of the nodes that only snapshots keep alive: the bases and working
   /// trees of branches, and any checkpoint in progress.
@@ -63,11 +65,21 @@ class Head {
  private:
   friend class WorkingTree;
 
+  struct Recent {
+    RecentChanges changes;
+    RecentNames names;
+
+    void reset(Seq seq) noexcept {
+      changes.reset(seq);
+      names.reset(seq);
+    }
+  };
+
   store::TreeStats& stats_;
   store::PermTable& table_;
   store::Tree tree_;
   Seq seq_;
-  std::shared_ptr<RecentChanges> recent_ = std::make_shared<RecentChanges>();
+  std::shared_ptr<Recent> recent_ = std::make_shared<Recent>();
   /// The size of the private nodes of all WorkingTrees, on any version.
   std::shared_ptr<std::size_t> working_bytes_ = std::make_shared<std::size_t>(0);
   NodeLedger* ledger_ = nullptr;

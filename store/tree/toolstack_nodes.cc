@@ -2,6 +2,7 @@
 
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "protocol/path.hh"
 #include "store/base/numbers.hh"
@@ -29,6 +30,25 @@ std::optional<std::array<std::uint8_t, 16>> parse_handle(std::string_view text) 
 }
 
 }  // namespace
+
+bool is_domain_name_path(std::string_view path) noexcept {
+  if (!path.ends_with("/name") || !consume_prefix(path, "/local/domain/")) return false;
+  const std::string_view domid = consume_until(path, '/');
+  return path == "name" && parse_integer<DomId>(domid) && (domid == "0" || domid.front() != '0');
+}
+
+std::vector<std::string> find_domain_name_paths(const Tree& tree, std::string_view name) {
+  std::vector<std::string> paths;
+  const Node* const domains = tree.find("/local/domain");
+  if (domains == nullptr) return paths;
+  for (NodeCursor domain(*domains); domain; domain.next()) {
+    const Node* const node = domain->find_child("name");
+    if (node == nullptr || node->value() != name) continue;
+    std::string path = std::string("/local/domain/").append(domain->name()).append("/name");
+    if (is_domain_name_path(path)) paths.push_back(std::move(path));
+  }
+  return paths;
+}
 
 std::string format_uuid(const std::array<std::uint8_t, 16>& handle) {
   constexpr std::string_view kHex = "0123456789abcdef";

@@ -78,7 +78,8 @@ void Committer::apply(const store::CommitRecord& record, transactions::Branch* b
   Account* const payer = guest != nullptr ? guest->account.get() : nullptr;
   const std::size_t old_bytes = payer != nullptr ? head_.old_version_bytes() : 0;
   [[maybe_unused]] const bool applied =
-      head_.commit(record.changes, record.seq, record.origin.domid, record.origin.connection);
+      head_.commit(record.changes, record.seq, record.origin.domid, record.origin.connection,
+                   /*is_by_guest=*/guest != nullptr);
   assert(applied);  // the changes were evaluated on this version of the tree
   if (payer != nullptr && head_.old_version_bytes() > old_bytes)
     payer->add_superseded(head_.old_version_bytes() - old_bytes, record.seq);

@@ -2,6 +2,8 @@
 
 #include <cstddef>
 
+#include "store/tree/toolstack_nodes.hh"
+
 namespace vxs::daemon {
 namespace {
 
@@ -74,7 +76,9 @@ void TransactionRecorder::record_uncommitted(Connection& connection,
            {.path = decision.conflict->path,
             .blocking_seq = decision.conflict->blocking_seq,
             .blocking_domid = decision.conflict->blocking_domid,
-            .request = operation_name(decision.conflict->request)});
+            .request = decision.conflict->is_duplicate_name
+                           ? store::kDuplicateName
+                           : operation_name(decision.conflict->request)});
   } else if (decision.kind == Kind::kRefused) {
     append(connection, branch,
            {.outcome = store::AttemptOutcome::kRefused, .error = decision.error});

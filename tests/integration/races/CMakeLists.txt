@@ -7,3 +7,8 @@ vxs_add_test(races_recording
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/recording_test.py
   RUNS vxs
   LABELS sanitize_long)
+
+vxs_add_test(races_same_name
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/same_name_test.py
+  RUNS vxenstored vxs
+  LABELS sanitize_long)

@@ -9,7 +9,7 @@ import struct
 from model import Node, Record, Request, replay
 
 TYPES = {"directory": 1, "read": 2, "get-perms": 3, "watch": 4, "unwatch": 5, "start": 6, "end": 7,
-         "write": 11, "mkdir": 12, "rm": 13, "perms": 14}
+         "write": 11, "mkdir": 12, "rm": 13, "perms": 14, "control": 0}
 WATCH_EVENT = 15
 PR_SET_NAME = 15
 TOP = "/race"

@@ -1,13 +1,15 @@
 // Compares transactions with the oracle on random histories. Checks that every committed history
 // equals its serial execution in commit order, and that a transaction never conflicts if its replay
-// produces the same replies. VXS_SIZE sets the number of random steps; the default is a
-// short run for CI.
+// produces the same replies, except for a duplicate domain name. VXS_SIZE sets the number of random
+// steps; the default is a short run for CI.
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <memory>
 #include <optional>
+#include <set>
 
 #include "tests/support/long_run.hh"
 #include "tests/support/transactions/oracle.hh"
@@ -24,6 +26,17 @@ using protocol::PermEntry;
 constexpr std::size_t kSlots = 5;
 constexpr int kMeanSteps = 250;
 
+constexpr std::array kNamePaths{"/local/domain/1/name", "/local/domain/2/name"};
+
+/// Directs most requests at the domains' names, and the others at their directories.
+OracleRequest make_name_request(const Step& step) {
+  OracleRequest request = make_request(step);
+  request.path = kNamePaths[step[3] % kNamePaths.size()];
+  if (step[4] % 4 == 0) request.path.resize(request.path.rfind('/'));
+  if (step[4] % 4 == 1) request.kind = OperationKind::kWrite;
+  return request;
+}
+
 /// The state of one open transaction in both the real implementation and the oracle.
 struct Slot {
   std::unique_ptr<Branch> branch;
@@ -36,11 +49,15 @@ struct Slot {
   bool wrote = false;
   bool doomed = false;
   std::optional<std::pair<OracleTree, Seq>> target{};  ///< the target of a rebase in progress
+  std::set<std::pair<std::string, std::string>> taken_names{};  ///< the writes that would conflict
 };
 
 class Harness {
  public:
-  Harness() : head_(stats_, table_, initial_tree(), 0), oracle_(kRoot, kRoot, kRoot) {}
+  explicit Harness(decltype(&make_request) requests)
+      : make_request_(requests),
+        head_(stats_, table_, initial_tree(), 0),
+        oracle_(kRoot, kRoot, kRoot) {}
   ~Harness() {
     for (auto& slot : slots_) slot.reset();
   }
@@ -74,9 +91,28 @@ class Harness {
     return {stats_, perms, perms, perms};
   }
 
+  void commit(std::span<const store::Change> changes, const Caller& caller) {
+    RC_ASSERT(head_.commit(changes, ++seq_, caller.domid, 0, !caller.privileged));
+    for (std::size_t i = 0; i < kNamePaths.size(); ++i) {
+      const auto node = oracle_.nodes().find(kNamePaths[i]);
+      const std::string name = node == oracle_.nodes().end() ? "" : node->second.value;
+      if (std::exchange(names_[i], name) == name || name.empty() || !caller.privileged) continue;
+      for (auto& slot : slots_) {
+        if (slot && slot->caller.privileged) slot->taken_names.emplace(kNamePaths[1 - i], name);
+      }
+    }
+  }
+
+  static bool writes_taken_name(const Slot& slot) {
+    return std::ranges::any_of(slot.log, [&](const OracleRequest& request) {
+      return request.kind == OperationKind::kWrite &&
+             slot.taken_names.contains({request.path, request.value});
+    });
+  }
+
   void run_outside(const Step& step) {
     const Caller& caller = callers()[step[7] % callers().size()];
-    const OracleRequest request = make_request(step);
+    const OracleRequest request = make_request_(step);
     std::vector<store::Change> changes;
     std::string scratch;
     const Operation operation = make_operation(request, table_);
@@ -85,7 +121,7 @@ class Harness {
     bool wrote = false;
     RC_ASSERT(actual == oracle_.run(caller, request, wrote));
     RC_ASSERT(wrote == !changes.empty());
-    if (wrote) RC_ASSERT(head_.commit(changes, ++seq_, caller.domid));
+    if (wrote) commit(changes, caller);
   }
 
   void start_or_end(std::optional<Slot>& slot, const Step& step) {
@@ -101,7 +137,7 @@ class Harness {
   }
 
   void run_inside(Slot& slot, const Step& step) {
-    const OracleRequest request = make_request(step);
+    const OracleRequest request = make_request_(step);
     std::string scratch;
     const Operation operation = make_operation(request, table_);
     const auto actual = to_oracle_reply(request.kind, slot.branch->execute(operation, scratch));
@@ -156,6 +192,10 @@ class Harness {
         RC_ASSERT(decision.kind == Decision::Kind::kConflict);
         RC_ASSERT(!decision.conflict->path.empty());
         RC_ASSERT(decision.conflict->blocking_seq > decision.base_seq);
+      } else if (writes_taken_name(*slot)) {
+        RC_ASSERT(decision.kind == Decision::Kind::kConflict);
+        RC_ASSERT(decision.conflict->is_duplicate_name);
+        RC_ASSERT(decision.conflict->blocking_seq > slot->start_seq);
       } else {
         RC_ASSERT(decision.kind ==
                   (wrote ? Decision::Kind::kCommit : Decision::Kind::kAlreadyApplied));
@@ -164,7 +204,7 @@ class Harness {
           const bool start_is_head = slot->start_seq == seq_;
           RC_ASSERT((decision.commit == store::CommitKind::kTransaction) == start_is_head);
           slot->branch->release_trees();
-          RC_ASSERT(head_.commit(decision.changes, ++seq_, slot->caller.domid));
+          commit(decision.changes, slot->caller);
         }
       }
     }
@@ -172,11 +212,13 @@ class Harness {
     check_head();
   }
 
+  decltype(&make_request) make_request_;
   store::TreeStats stats_;
   store::PermTable table_;
   Head head_;
   OracleTree oracle_;
   Seq seq_ = 0;
+  std::array<std::string, kNamePaths.size()> names_;  ///< as of the last commit
   std::array<std::optional<Slot>, kSlots> slots_;
 };
 
@@ -186,12 +228,11 @@ constexpr std::size_t kSteps = 100'000;
 constexpr std::size_t kSteps = 1'000'000;
 #endif
 
-TEST(Oracle, Transactions_CommitsIfAndOnlyIfReplayGivesSameReplies) {
-  const std::size_t steps = support::run_size(kSteps);
+void compare_with_oracle(std::size_t steps, decltype(&make_request) requests) {
   const auto cases = static_cast<int>(steps / kMeanSteps);
   std::size_t steps_run = 0;
   const std::string report = check_histories(cases, 4 * kMeanSteps, [&](const auto& history) {
-    Harness harness;
+    Harness harness(requests);
     for (const Step& step : history) harness.run(step);
     harness.check_head();
     steps_run += history.size();
@@ -199,6 +240,14 @@ TEST(Oracle, Transactions_CommitsIfAndOnlyIfReplayGivesSameReplies) {
   EXPECT_EQ(report, "");
   std::printf("%d cases, %zu steps\n", cases, steps_run);
   EXPECT_GE(steps_run, steps / 4);
+}
+
+TEST(Oracle, Transactions_CommitsIfAndOnlyIfReplayGivesSameReplies) {
+  compare_with_oracle(support::run_size(kSteps), make_request);
+}
+
+TEST(Oracle, Transactions_DuplicateDomainNameIsTheOnlyException) {
+  compare_with_oracle(support::run_size(kSteps) / 8, make_name_request);
 }
 
 }  // namespace

@@ -4,6 +4,7 @@ vxs_test(transactions_test
     branch_test.cc
     fired_test.cc
     limits_test.cc
+    names_test.cc
     node_usage_test.cc
     operation_test.cc
     resume_property_test.cc

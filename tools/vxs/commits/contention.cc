@@ -74,7 +74,8 @@ class ContentionCounter {
   }
 
   void add(const reader::HistoryCommit& commit, const Collision& collision, bool is_overwrite) {
-    const std::string label = labels_.path(commit, collision.path);
+    std::string label = labels_.path(commit, collision.path);
+    if (collision.is_duplicate_name) label += " (same name for two domains)";
     ContendedPath& row = paths_[{collision.path, label}];
     if (row.pairs.empty()) {
       row.path = collision.path;

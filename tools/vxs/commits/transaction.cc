@@ -8,6 +8,7 @@
 #include "store/base/plural.hh"
 #include "store/history/reader/boundary.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/tree/toolstack_nodes.hh"
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -58,7 +59,11 @@ Result<std::optional<Collision>> find_cause(const reader::HistoryCommit& commit,
                                             reader::VmLabels& labels) {
   const auto& cause = commit.message.conflict;
   if (!cause) return std::nullopt;
-  return look_up_collision({cause->seq, cause->domid, std::string(cause->path)}, commit, labels);
+  return look_up_collision({.seq = cause->seq,
+                            .domid = cause->domid,
+                            .path = std::string(cause->path),
+                            .is_duplicate_name = cause->request == store::kDuplicateName},
+                           commit, labels);
 }
 
 Result<std::vector<Collision>> find_overwritten(const reader::HistoryCommit& commit,
@@ -102,6 +107,10 @@ std::optional<std::int64_t> transaction_duration_us(const reader::HistoryCommit&
 Result<StyledText> describe_outcome(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   if (!commit.is_failed_transaction()) return StyledText{Colour::kGreen, "committed"};
   const auto cause = VXS_TRY(find_cause(commit, labels));
+  if (cause && cause->is_duplicate_name) {
+    return StyledText{Colour::kRed, fmt::format("{} gave another domain the same name ({})",
+                                                cause->describe(), cause->path)};
+  }
   if (const auto& conflict = commit.message.conflict; conflict && cause) {
     return StyledText{Colour::kRed,
                       fmt::format("{} {} conflicts with {}", conflict->request,

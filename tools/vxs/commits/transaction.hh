@@ -23,6 +23,8 @@ struct Collision {
   std::string client{}, author{};
   std::optional<reader::HistoryCommit> record{};  ///< Not set if the history lacks the change.
   bool has_expired = false;
+  /// The change gave another domain the name that the transaction wrote.
+  bool is_duplicate_name = false;
 
   /// Returns "#53 by libvirtd[812]".
   [[nodiscard]] std::string describe() const;

@@ -12,6 +12,10 @@ const maxListedWatches = 500;
 const ChangeLink = ({ change }) =>
   change.seq && !change.has_expired ? html`<a href=${urlWith({ change: change.seq })}>${nameChange(change)}</a>` : nameChange(change);
 
+const Cause = ({ change }) => (change.request === 'DUPLICATE_NAME'
+  ? html`<p><${ChangeLink} change=${change} /> gave another domain the same name, in <q>${change.path}</q></p>`
+  : html`<p>The reply to <q>${change.request} ${change.path}</q> was invalidated by <${ChangeLink} change=${change} /></p>`);
+
 /// Explains why a transaction failed, or what it overwrote.
 export function Outcome({ row }) {
   const kind = kindOf(row);
@@ -20,7 +24,7 @@ export function Outcome({ row }) {
     <h3>${kinds[kind].join(' ')}${kind === 'conflict' && ' (EAGAIN)'}</h3>
     ${collisionsOf(row).map((change) => (kind === 'overwrite'
       ? html`<p>Overwrote <${ChangeLink} change=${change} /> in <q>${change.path}</q></p>`
-      : html`<p>The reply to <q>${change.request} ${change.path}</q> was invalidated by <${ChangeLink} change=${change} /></p>`))}
+      : html`<${Cause} change=${change} />`))}
   </section>`;
 }
 

@@ -1,0 +1,74 @@
+"""Gives two domains one name on a real daemon, as two concurrent `xl create` commands do."""
+
+import os
+import signal
+import subprocess
+import time
+import unittest
+
+from clients import Client
+from history import BUILD, ENVIRONMENT, HistoryTest
+
+DAEMON = BUILD / "daemon/vxenstored"
+
+
+class SameNameTest(HistoryTest):
+    def setUp(self):
+        super().setUp()
+        self.directory.chmod(0o755)  # A daemon that root starts changes its user.
+        self.repository = self.directory / "state/history.git"
+        pid_file = self.directory / "pid"
+        self.supervisor = self.enterContext(subprocess.Popen(
+            [DAEMON, "--no-fork", "--xen", "off", "--pid-file", pid_file],
+            env=ENVIRONMENT | {"XENSTORED_RUNDIR": self.directory}))
+        self.addCleanup(self.supervisor.terminate)
+        while not pid_file.exists() or not pid_file.read_text():
+            self.assertIsNone(self.supervisor.poll())
+            # Delay: the polling interval.
+            time.sleep(0.02)
+        self.client = Client(self.directory / "socket", "xl")
+        self.addCleanup(self.client.close)
+
+    def prepare(self, domid, name):
+        """Returns a function that commits the new domain."""
+        options = {"transaction_id": int(self.client.call("start"))}
+        self.client.call("write", f"/local/domain/{domid}/name", name, **options)
+        return lambda: self.client.call("end", "T", **options)
+
+    def race(self, event):
+        self.assertEqual(self.prepare(1, "old")(), "OK")
+        winner, *others = (self.prepare(*vm) for vm in enumerate(["web", "web", "db", "old"], 2))
+        self.assertEqual(winner(), "OK")
+        event()
+        self.assertEqual([commit() for commit in others], ["EAGAIN", "OK", "OK"])
+        self.assertEqual(self.prepare(3, "web")(), "OK")
+
+        self.supervisor.terminate()
+        self.supervisor.wait()
+        [failed] = [entry for entry in self.vxs("log", "--graph") if entry["conflicts_with"]]
+        self.assertEqual(failed["conflicts_with"]["request"], "DUPLICATE_NAME")
+        self.assertRegex(" ".join(self.screen("show", failed["seq"]).split()),
+                         r"#\d+ by xl\S+ gave another domain the same name \(/local/domain/2/name\)")
+        self.assertIn("same name for two domains", self.screen("top", "conflicts"))
+
+    def daemon_pid(self):
+        return int(subprocess.check_output(["pgrep", "-x", "-P", str(self.supervisor.pid), "xenstored"]))
+
+    def live_update(self):
+        before = self.daemon_pid()
+        self.assertEqual(self.client.call("control", "live-update", "-f", str(DAEMON)), "OK")
+        self.assertEqual(self.client.call("control", "live-update", "-s"), "OK")
+        self.assertNotEqual(self.daemon_pid(), before)
+
+    def test_only_the_duplicate_conflicts(self):
+        self.race(lambda: None)
+
+    def test_across_a_crash(self):
+        self.race(lambda: os.kill(self.daemon_pid(), signal.SIGKILL))
+
+    def test_across_a_live_update(self):
+        self.race(self.live_update)
+
+
+if __name__ == "__main__":
+    unittest.main()
