@@ -81,7 +81,8 @@ void Committer::apply(const store::CommitRecord& record, transactions::Branch* b
   [[maybe_unused]] const bool applied =
       record.is_cleanup()
           ? head_.commit(record.changes, record.seq, domains_.store_domid())
-          : head_.commit(record.changes, record.seq, record.origin.domid, record.origin.connection);
+          : head_.commit(record.changes, record.seq, record.origin.domid, record.origin.connection,
+                         /*is_by_guest=*/guest != nullptr);
   assert(applied);  // the changes were evaluated on this version of the tree
   if (payer != nullptr && head_.old_version_bytes() > old_bytes)
     payer->add_superseded(head_.old_version_bytes() - old_bytes, record.seq);
