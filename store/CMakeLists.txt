@@ -9,6 +9,7 @@ vxs_library(vxs_base
     base/packet.cc
     base/posix_env.cc
     base/process_exit.cc
+    base/random.cc
     base/replace_file.cc
     base/result.cc
     base/subprocess.cc

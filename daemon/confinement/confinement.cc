@@ -11,10 +11,12 @@
 #include <ctime>
 #include <optional>
 #include <system_error>
+#include <utility>
 
 #include "daemon/confinement/landlock.hh"
 #include "daemon/confinement/system_calls.hh"
 #include "store/base/numbers.hh"
+#include "store/base/random.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
 
@@ -68,7 +70,8 @@ void change_user(const User& user, Role role) {
   if (role == Role::kDaemon) (void)::prctl(PR_SET_DUMPABLE, 1UL);
 }
 
-Status confine(const User& user, const std::vector<Grant>& grants, Role role) {
+Status confine(const User& user, std::vector<Grant> grants, Role role) {
+  grants.push_back({kRandomDevice, Access::kRead});
   Status status;
   if (kAvailable) {
     ::tzset();  // loads the time zone while its file is accessible
@@ -121,7 +124,7 @@ Status confine_daemon(const User& user, const std::vector<std::string>& director
       {"/usr/lib", Access::kRead},  // to suggest a binary for a hot swap
       {{}, Access::kOwn, state_directory}};
   for (const std::string& path : directories) grants.push_back({path, Access::kOwn});
-  return confine(user, grants, Role::kDaemon);
+  return confine(user, std::move(grants), Role::kDaemon);
 }
 
 Status confine_history(const User& user, const std::string& repository, bool writable) {

@@ -5,6 +5,7 @@
 #include <seccomp.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -34,6 +35,8 @@ scmp_arg_cmp masked(unsigned index, std::uint64_t mask, std::uint64_t value) {
 scmp_arg_cmp int_equals(unsigned index, int value) {
   return masked(index, 0xffff'ffff, static_cast<std::uint32_t>(value));
 }
+
+using Filter = std::unique_ptr<void, void (*)(scmp_filter_ctx)>;
 
 class AllowList {
  public:
@@ -67,7 +70,7 @@ class AllowList {
   [[nodiscard]] bool install() { return valid_ && ::seccomp_load(filter_.get()) == 0; }
 
  private:
-  std::unique_ptr<void, void (*)(scmp_filter_ctx)> filter_;
+  Filter filter_;
   bool valid_ = false;
 };
 
@@ -163,6 +166,15 @@ bool restrict_system_calls(Role role) {
     allow_xen(list);
   }
   return list.install();
+}
+
+void reject_blocking_getrandom() {
+  const Filter filter(::seccomp_init(SCMP_ACT_ALLOW), &::seccomp_release);
+  const scmp_arg_cmp may_block = masked(2, GRND_NONBLOCK, 0);
+  if (filter && ::seccomp_rule_add_array(filter.get(), SCMP_ACT_ERRNO(ENOSYS), SCMP_SYS(getrandom),
+                                         1, &may_block) == 0) {
+    (void)::seccomp_load(filter.get());
+  }
 }
 
 }  // namespace vxs::confinement

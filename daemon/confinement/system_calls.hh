@@ -12,4 +12,8 @@ enum class Role : std::uint8_t { kDaemon, kHistoryWriter, kHistoryReader };
 /// changes nothing, if the kernel or the architecture is not supported.
 [[nodiscard]] bool restrict_system_calls(Role role);
 
+/// Makes a getrandom() that may block fail with ENOSYS, so that libraries use their fallback for
+/// old kernels. Does nothing if seccomp is unavailable.
+void reject_blocking_getrandom();
+
 }  // namespace vxs::confinement

@@ -1,7 +1,6 @@
 #include "daemon/transport/sessions.hh"
 
 #include <fmt/format.h>
-#include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 
@@ -13,6 +12,7 @@
 #include "daemon/supervisor/protocol/message.hh"
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
+#include "store/base/random.hh"
 #include "store/base/result.hh"
 
 namespace vxs::daemon {
@@ -96,11 +96,7 @@ void Sessions::attribute_exit(const supervisor::InheritedState& inherited_state)
 Result<std::unique_ptr<SessionArea>> Sessions::create_area() {
   auto area = VXS_TRY(create_largest_area());
   std::uint64_t secret = 0;
-  while (secret == 0) {
-    if (::getrandom(&secret, sizeof secret, 0) != sizeof secret) {
-      return os_error("cannot generate a random number", errno);
-    }
-  }
+  while (secret == 0) secret = random_bits();
   area->set_hash_seed(secret);
   return area;
 }

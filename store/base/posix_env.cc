@@ -3,17 +3,16 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <sys/mman.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <cerrno>
-#include <random>
 #include <utility>
 
 #include "store/base/env.hh"
+#include "store/base/random.hh"
 #include "store/base/result.hh"
 
 namespace vxs {
@@ -244,16 +243,7 @@ class PosixEnv final : public Env {
             .total = std::uint64_t{info.f_blocks} * info.f_frsize};
   }
 
-  std::uint64_t random_bits() override {
-    std::uint64_t bits = 0;
-    ssize_t n = 0;
-    do {
-      n = ::getrandom(&bits, sizeof bits, 0);
-    } while (n < 0 && errno == EINTR);
-    if (n == static_cast<ssize_t>(sizeof bits)) return bits;
-    std::random_device device;  // fallback for kernels without getrandom()
-    return (std::uint64_t{device()} << 32) | device();
-  }
+  std::uint64_t random_bits() override { return vxs::random_bits(); }
 };
 
 }  // namespace

@@ -11,10 +11,12 @@
 #include <string_view>
 #include <utility>
 
+#include "daemon/confinement/system_calls.hh"
 #include "daemon/history/follower/daemon_link.hh"
 #include "daemon/history/follower/follower.hh"
 #include "daemon/history/follower/queries.hh"
 #include "daemon/process/heap.hh"
+#include "store/base/random.hh"
 #include "store/base/version.hh"
 
 namespace {
@@ -62,6 +64,8 @@ int main(int argc, char** argv) {
   }
   detach_from_supervisor();
   process::limit_heaps();
+  // libgit2 seeds its TLS library, which is never used here, and a starting daemon may be waiting.
+  if (is_entropy_pending()) confinement::reject_blocking_getrandom();
 
   // The channel stays open until the process exits, so that the daemon never sees it closed while
   // the exit status is still undecided.
