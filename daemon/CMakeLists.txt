@@ -6,12 +6,14 @@ vxs_library(vxs_runtime
     config/file.cc
     config/options.cc
     config/quota.cc
+    config/salvage.cc
     config/settings.cc
     config/values.cc
     process/crash_record.cc
     process/daemonize.cc
     process/directories.cc
     process/file_lock.cc
+    process/file_system_probe.cc
     process/heap.cc
     process/host_info.cc
     process/instance.cc

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "daemon/client/status.hh"
+#include "daemon/config/salvage.hh"
 #include "daemon/diagnostics/log_commands.hh"
 #include "daemon/diagnostics/status_command.hh"
 #include "daemon/logging/log.hh"
@@ -162,20 +163,22 @@ void Daemon::add_control_commands() {
   add_log_commands(
       control, diagnostics_.trace, [this] { diagnostics_.observer.trace_changed(); },
       service_.tree_stats());
-  const StatusSources sources{.config = resources_.config,
-                              .overflow = journal_files().env(),
-                              .server = server(),
-                              .domains = server().domains(),
-                              .session_area = service_.sessions().area(),
-                              .trace = diagnostics_.trace,
-                              .poison_reports = diagnostics_.poison_reports,
-                              .confinement = resources_.confinement,
-                              .start_number = service_.start_number(),
-                              .supervisor = resources_.supervisor,
-                              .rings = service_.rings(),
-                              .lease = resources_.lease.get(),
-                              .history = history_->process(),
-                              .user = resources_.user.name};
+  const StatusSources sources{
+      .config = resources_.config,
+      .overflow = journal_files().env(),
+      .server = server(),
+      .domains = server().domains(),
+      .session_area = service_.sessions().area(),
+      .trace = diagnostics_.trace,
+      .poison_reports = diagnostics_.poison_reports,
+      .confinement = resources_.confinement,
+      .start_number = service_.start_number(),
+      .supervisor = resources_.supervisor,
+      .rings = service_.rings(),
+      .lease = resources_.lease.get(),
+      .history = history_->process(),
+      .user = resources_.user.name,
+      .is_state_directory_hung = resources_.files.is_state_directory_hung()};
   const auto report_status = [sources](ControlArgs args) {
     return handle_status_command(sources, args);
   };
@@ -269,7 +272,9 @@ void Daemon::handle_sighup() {
   history::HistoryProcess* const process = history_->process();
   if (reload_configuration()) {
     restart_reason_ = "to apply the new settings";
-  } else if (resources_.config.history_enabled && process == nullptr) {
+  } else if (resources_.config.history_enabled && process == nullptr &&
+             !config::fault_of(resources_.config.files) &&
+             !resources_.files.is_state_directory_hung()) {
     restart_reason_ = "to try the history again";
   }
   history_->update();
@@ -293,6 +298,8 @@ bool Daemon::check_files() {
     restart_reason_ = "to recreate the journal in " + resources_.config.journal_dir;
   } else if (files.has_new_state_directory()) {
     restart_reason_ = "to use the new directory " + resources_.config.state_dir;
+  } else if (files.has_state_directory_recovered()) {
+    restart_reason_ = "to use " + resources_.config.state_dir + ", which responds again";
   } else if (resources_.has_lost_report_directory()) {
     restart_reason_ = "to recreate the report directory";
   } else if (has_unattached_ring && resources_.has_new_ring_file()) {
@@ -300,7 +307,7 @@ bool Daemon::check_files() {
   }
   has_deferred_work_ = true;
   return !restart_reason_.empty() || has_unattached_ring || files.listener().is_unreachable() ||
-         journal_files().env().bytes() != 0;
+         files.is_state_directory_hung() || journal_files().env().bytes() != 0;
 }
 
 void Daemon::restart(const std::string& reason) {

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "daemon/app/daemon.hh"
+#include "daemon/config/salvage.hh"
 #include "daemon/logging/log.hh"
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/daemonize.hh"
@@ -38,6 +39,7 @@ Result<void> serve(Resources& resources, ConfigLoader& loader, EventLoop& loop,
   supervisor::Client& supervisor = resources.supervisor;
   const bool is_trial = inherited.update == supervisor::UpdateRole::kTrial;
   VXS_TRY(resources.acquire(inherited));
+  if (resources.hypervisor && !is_trial) loader.save_for_boot(resources.config);
   times.mark("resources");
   resources.drop_privileges();
   logging::release();
@@ -95,15 +97,22 @@ int run_daemon(int argc, char** argv, int channel) {
   ConfigLoader loader(argc, argv);
   const auto parsed = loader.read();
   const auto config = loader.effective_config(parsed, inherited);
-  if (!config) return fail(config.error().reason());
+  if (!config) return fail(config.error().message);
   set_log_level(config->log_level);
+  const auto fault = config::fault_of(config->files);
+  if (fault) {
+    spdlog::error(
+        "configuration: using only the valid settings, and not writing the history, until this is "
+        "fixed and reloaded (SIGHUP): {}",
+        *fault);
+  }
   loader.log_changes(*config, inherited);
   for (const auto& warning : config->warnings) spdlog::warn("{}", warning);
   times.mark("options");
 
   Resources resources(*config, supervisor, inherited);
   const auto served = serve(resources, loader, loop, inherited,
-                            parsed && parsed->files == config->startup_files, times);
+                            fault || (parsed && parsed->files == config->startup_files), times);
   if (served) return 0;
   if (served.error().code == EALREADY) {  // Launchers expect a redundant start to succeed.
     std::printf("vxenstored: %s\n", served.error().message.c_str());

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "daemon/config/runtime_directory.hh"
+#include "daemon/config/salvage.hh"
 #include "daemon/history/history_storage.hh"
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/directories.hh"
@@ -87,7 +88,8 @@ Result<void> Resources::acquire(supervisor::InheritedState& inherited) {
     return tl::unexpected(history_program.error());
   restore_owner_access(config.journal_dir);
   restore_owner_access(config::report_directory(config.socket_path));
-  VXS_TRY(files.acquire(inherited));
+  const auto xen = process::detect_xen(config.xen);
+  VXS_TRY(files.acquire(inherited, xen.present));
   journal_files.emplace(config, files.instance().journal_lock_fd(), supervisor, inherited);
   supervisor.set_permit(make_permit(config).seal().value_or(Descriptor()));
 
@@ -95,10 +97,10 @@ Result<void> Resources::acquire(supervisor::InheritedState& inherited) {
   may_access_state_ = !files.instance().is_state_inherited() || is_hot_swap;
   if (may_access_state_)
     (void)process::make_directory(files.shutdown_directory(), process::kPrivateDirectoryMode);
-  if (may_access_state_ || is_trial)
+  const bool may_move_history = !files.is_state_directory_hung() && !config::fault_of(config.files);
+  if (may_move_history && (may_access_state_ || is_trial))
     prepare_history_storage(config, journal_files->env(), std::time(nullptr));
 
-  const auto xen = process::detect_xen(config.xen);
   spdlog::info("{}", xen.message);
   if (xen.present) {
     config.store_domid = find_store_domid(config);

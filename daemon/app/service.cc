@@ -32,6 +32,10 @@ Result<void> Service::recover(supervisor::InheritedState& inherited, UpdateStart
   const InstanceFiles& files = resources_.files;
   store::OverflowEnv& env = resources_.journal_files->env();
   const bool has_lost_overflow = env.has_lost_files();
+  if (has_lost_overflow && files.is_state_directory_hung()) {
+    return io_error("cannot recover the store: the journal is incomplete, and the file system of " +
+                    resources_.config.state_dir + " does not respond");
+  }
   bool has_final_checkpoint = false;
   if (!files.instance().is_state_inherited() || has_lost_overflow) {
     has_final_checkpoint =

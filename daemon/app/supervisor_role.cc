@@ -86,8 +86,10 @@ int run_supervisor(std::vector<std::string> arguments, supervisor::Role role) {
     // its descriptors. Under our unit, those may also arrive in a transfer.
     auto without_files = loader.parse({});
     const bool may_inherit = has_clients || std::getenv(supervisor::kManagedVariable) != nullptr;
-    if (!is_reexec && !(may_inherit && without_files))
-      return handle_config_error(loader, config.error());
+    if (!is_reexec && !(may_inherit && without_files)) {
+      const int code = handle_config_error(loader, config.error());
+      if (code == 0 || !loader.salvage(config.error().reason())) return code;
+    }
     config = std::move(without_files).value_or(config::Config());
   }
   if (oxenstored && oxenstored->probe_only)

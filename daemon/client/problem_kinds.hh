@@ -34,6 +34,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"events-missed", Severity::kCritical},
     ProblemKind{"journal-failing", Severity::kCritical},
     ProblemKind{"history-not-written", Severity::kCritical},
+    ProblemKind{"config-invalid", Severity::kCritical},
     ProblemKind{"state-dir-unresponsive", Severity::kCritical},
     ProblemKind{"replication-no-quorum", Severity::kCritical},
     ProblemKind{"ha-no-leader", Severity::kCritical},

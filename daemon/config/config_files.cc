@@ -48,17 +48,33 @@ std::optional<std::string> consume_field(std::string_view& input) {
 
 }  // namespace
 
-Result<ConfigFiles> read_config_files(const std::string& main_file, bool is_required) {
-  std::vector<std::string> names = VXS_TRY(list_drop_ins(main_file));
+std::vector<Result<ConfigFile>> read_each_config_file(const std::string& main_file,
+                                                      bool is_required) {
+  const auto drop_ins = list_drop_ins(main_file);
+  std::vector<std::string> names = drop_ins.value_or(std::vector<std::string>());
+  // A dangling link is an error, because its target may be on a file system that is not mounted.
   std::error_code ignored;
-  if (std::filesystem::exists(main_file, ignored) || (is_required && names.empty())) {
+  if (exists(std::filesystem::symlink_status(main_file, ignored)) ||
+      (is_required && names.empty())) {
     names.insert(names.begin(), main_file);
   }
-  ConfigFiles files;
+  std::vector<Result<ConfigFile>> files;
+  if (!drop_ins) files.emplace_back(tl::unexpected(drop_ins.error()));
   for (const std::string& name : names) {
-    auto text = read_text(name);
-    if (!text) return os_error("cannot read", name, text.error());
-    files.push_back({name, *std::move(text)});
+    if (auto text = read_text(name)) {
+      files.emplace_back(ConfigFile{name, *std::move(text)});
+    } else {
+      files.emplace_back(os_error("cannot read", name, text.error()));
+    }
+  }
+  return files;
+}
+
+Result<ConfigFiles> read_config_files(const std::string& main_file, bool is_required) {
+  ConfigFiles files;
+  for (auto& file : read_each_config_file(main_file, is_required)) {
+    if (!file) return tl::unexpected(file.error());
+    files.push_back(*std::move(file));
   }
   return files;
 }

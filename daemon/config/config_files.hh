@@ -25,6 +25,9 @@ using ConfigFiles = std::vector<ConfigFile>;
 /// order of their names. Skips drop-ins that are hidden or are not regular files. Fails if an
 /// existing file cannot be read, or if `is_required` and there is no file at all.
 [[nodiscard]] Result<ConfigFiles> read_config_files(const std::string& main_file, bool is_required);
+/// Like read_config_files(), but continues after an error.
+[[nodiscard]] std::vector<Result<ConfigFile>> read_each_config_file(const std::string& main_file,
+                                                                    bool is_required);
 
 /// Returns the names of `files` for a message, or "no configuration file".
 [[nodiscard]] std::string file_names(const ConfigFiles& files);

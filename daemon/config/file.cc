@@ -15,6 +15,7 @@
 #include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
 #include "store/base/byte_size.hh"
+#include "store/base/text.hh"
 
 namespace vxs::config {
 namespace {
@@ -369,7 +370,67 @@ Result<void> append_assignments(const std::string& path, const toml::table& tabl
   return {};
 }
 
+/// Also recognises a header that has lost one of its brackets.
+bool is_table_header(std::string_view line) {
+  line = trim(line.substr(0, line.find('#')));
+  return line.starts_with('[') || (line.size() > 1 && line.ends_with(']') &&
+                                   line.find_first_of("=\"'") == std::string_view::npos);
+}
+
+/// Parses the statement that begins with `line`, and removes any further lines of it from `rest`.
+Result<toml::table> parse_statement(std::string_view header, std::string_view line,
+                                    std::string_view& rest) {
+  constexpr int kMaxLines = 300;
+  const auto has = [line](const char* text) { return line.find(text) != std::string_view::npos; };
+  const bool may_continue = has("=") && (has("[") || has("'''") || has(R"(""")"));
+  ConfigFile statement{{}, fmt::format("{}\n{}\n", header, line)};
+  std::string_view following = rest;
+  for (int lines = 1;; ++lines) {
+    auto document = parse_document(statement);
+    if (document) rest = following;
+    if (document || !may_continue || following.empty() || lines == kMaxLines) return document;
+    statement.text.append(consume_until(following, '\n')) += '\n';
+  }
+}
+
+toml::table make_table(const toml::key& key, const toml::node& value) {
+  toml::table table;
+  table.insert(key, value);
+  return table;
+}
+
 }  // namespace
+
+ConfigFiles split_settings(const ConfigFile& file) {
+  constexpr int kMaxStatements = 1000;  // Bounds the delay from a file that is not a configuration.
+  ConfigFiles settings;
+  const auto add = [&](const toml::table& document) {
+    std::ostringstream text;
+    text << document;
+    settings.push_back({file.name, text.str()});
+  };
+  std::string_view rest = file.text;
+  (void)consume_prefix(rest, "\xEF\xBB\xBF");  // byte order mark
+  std::string_view header;
+  for (int count = 0; !rest.empty() && count < kMaxStatements;) {
+    const std::string_view line = trim(consume_until(rest, '\n'));
+    if (line.empty() || line.starts_with('#')) continue;
+    ++count;
+    if (is_table_header(line)) {
+      header = line;
+      continue;
+    }
+    const toml::table document = parse_statement(header, line, rest).value_or(toml::table());
+    for (const auto& [key, node] : document) {
+      if (const toml::table* table = node.as_table()) {  // An inline table has several settings.
+        for (const auto& [name, value] : *table) add(make_table(key, make_table(name, value)));
+      } else {
+        add(document);
+      }
+    }
+  }
+  return settings;
+}
 
 Result<Config> parse_files(const ConfigFiles& files, Config defaults) {
   Result<Config> config = apply_files(files, defaults);

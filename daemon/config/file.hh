@@ -27,4 +27,8 @@ struct Assignment {
 /// invalid TOML, and on a value that is not a string, number, boolean or array of these.
 [[nodiscard]] Result<std::vector<Assignment>> list_assignments(const ConfigFiles& files);
 
+/// Returns one TOML document for each setting in `file`, without validating it. Omits statements
+/// that have a syntax error, and those below a table header that has one.
+[[nodiscard]] ConfigFiles split_settings(const ConfigFile& file);
+
 }  // namespace vxs::config

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -354,17 +355,6 @@ bool cannot_be_directory(const std::string& path) {
          (std::filesystem::exists(status) && !std::filesystem::is_directory(status));
 }
 
-/// Returns the reason why a valid `config` cannot be used on this host, or "". No side effects.
-std::string find_startup_error(const Config& config) {
-  for (const auto& [key, path] :
-       {std::pair("run-dir", config.run_dir), std::pair("state-dir", config.state_dir),
-        std::pair("journal-dir", config.journal_dir)}) {
-    if (cannot_be_directory(path))
-      return "invalid " + std::string(key) + " '" + path + "': not a directory";
-  }
-  return {};
-}
-
 /// Formats the output of --show-config, which vxenstored-enable parses.
 std::string format_assignments(const std::vector<Assignment>& assignments) {
   std::string text;
@@ -478,6 +468,30 @@ Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
   return *std::move(config);
 }
 
+Result<void> check_runtime_paths(const Config& config) {
+  for (const auto& [key, path] :
+       {std::pair("run-dir", config.run_dir), std::pair("journal-dir", config.journal_dir)}) {
+    if (cannot_be_directory(path))
+      return invalid(fmt::format("invalid {} '{}': not a directory", key, path));
+  }
+  for (const auto& [key, path] :
+       {std::pair("socket", config.socket_path), std::pair("pid-file", config.pid_file)}) {
+    std::error_code error;
+    if (path.ends_with('/') || std::filesystem::is_directory(path, error) ||
+        error == std::errc::not_a_directory)
+      return invalid(fmt::format("invalid {} '{}': expected the path of a file", key, path));
+  }
+  for (const std::string& path :
+       {config.run_dir, config.journal_dir, config.socket_path, config.pid_file}) {
+    const std::string existing = nearest_existing_path(path);
+    if (existing != path && ::access(existing.c_str(), W_OK) != 0 && errno == EROFS)
+      return os_error("cannot create", path, EROFS);
+  }
+  if (config.socket_path.size() >= sizeof(sockaddr_un::sun_path))
+    return invalid(fmt::format("invalid socket '{}': the path is too long", config.socket_path));
+  return {};
+}
+
 std::optional<EarlyExit> check_config(int argc, const char* const* argv,
                                       const Environment& environment) {
   // Search for the flag directly, because the command line may be too invalid to parse.
@@ -491,8 +505,10 @@ std::optional<EarlyExit> check_config(int argc, const char* const* argv,
   const auto assignments = list_assignments(config->files);
   if (!assignments) return config_error(assignments.error().message);
   if (has_flag(kShowOption)) return EarlyExit{format_assignments(*assignments), 0};
-  if (const std::string error = find_startup_error(*config); !error.empty())
-    return config_error(error);
+  if (cannot_be_directory(config->state_dir))
+    return config_error("invalid state-dir '" + config->state_dir + "': not a directory");
+  if (const auto usable = check_runtime_paths(*config); !usable)
+    return config_error(usable.error().message);
   const std::string prefix = std::string(kProgram) + ": ";
   std::string text;
   for (const std::string& warning : config->warnings)

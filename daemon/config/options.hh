@@ -34,6 +34,10 @@ inline constexpr const char* kWorkingDirectoryVariable = "VXENSTORED_WORKING_DIR
 [[nodiscard]] Result<Config, EarlyExit> parse_config(int argc, const char* const* argv,
                                                      const Environment& environment);
 
+/// Fails if one of the paths that the daemon needs in order to serve cannot exist on this host. Has
+/// no side effects, and does not access the state directory.
+[[nodiscard]] Result<void> check_runtime_paths(const Config& config);
+
 /// Implements --check-config and --show-config. Returns the result to print, or nullopt if both are
 /// absent. Only reads the configuration files; does not contact a running daemon.
 [[nodiscard]] std::optional<EarlyExit> check_config(int argc, const char* const* argv,

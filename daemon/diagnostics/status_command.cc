@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "daemon/client/status.hh"
+#include "daemon/config/salvage.hh"
 #include "daemon/process/host_info.hh"
 #include "daemon/server/control/control_vxs_quota.hh"
 #include "daemon/server/server_status.hh"
@@ -34,6 +35,8 @@ void add_process_status(const StatusSources& sources, client::Status& status) {
   status.user = sources.user;
   status.confinement = mechanism_names(sources.confinement);
   status.state_dir = config.state_dir;
+  if (sources.is_state_directory_hung) status.state_dir_unresponsive = true;
+  status.config_error = config::fault_of(config.files);
   status.journal_dir = config.journal_dir;
   status.journal_limit_bytes = config.journal_max_bytes;
   status.journal_overflow_bytes = sources.overflow.bytes();

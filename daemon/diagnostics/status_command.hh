@@ -36,6 +36,7 @@ struct StatusSources {
   const Lease* lease;                ///< null except in an HA store
   history::HistoryProcess* history;  ///< null if no history is written
   std::string user;                  ///< confinement::User::name
+  bool is_state_directory_hung = false;
 };
 
 /// Returns the text of a client::Status. Also asks the history to publish its commits, because the

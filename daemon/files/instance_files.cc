@@ -3,12 +3,16 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <chrono>
 #include <filesystem>
 #include <utility>
 #include <variant>
 
+#include "daemon/config/salvage.hh"
 #include "daemon/logging/spdlog.hh"
+#include "daemon/process/directories.hh"
 #include "daemon/process/second_start.hh"
+#include "store/base/env.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -36,15 +40,58 @@ process::InheritedLocks take_inherited_locks(const config::Config& config,
 /// Returns 0 if `path` exists, and otherwise an errno value.
 int lookup_error(const std::string& path) { return ::access(path.c_str(), F_OK) == 0 ? 0 : errno; }
 
+constexpr std::chrono::milliseconds kStateTimeout{5000};
+/// After a crash, the directory has usually been hung since the boot, and clients are waiting.
+constexpr std::chrono::milliseconds kStateTimeoutAfterCrash{250};
+
+/// Makes each kind of access that a start needs: a frozen file system blocks only changes, and a
+/// cache can hide a dead disk or server from everything but a sync or a query of the free space.
+void rehearse_start(const config::Config& config) {
+  (void)process::make_directory(config.state_dir, process::kStateDirectoryMode);
+  const auto env = make_posix_env();
+  std::error_code ignored;
+  std::filesystem::permissions(config.state_dir, std::filesystem::perms::none,
+                               std::filesystem::perm_options::add, ignored);
+  (void)env->sync_directory(config.state_dir);
+  (void)env->space(config.state_dir);
+  (void)env->space(config.history_dir());
+}
+
+/// Returns only after a timely rehearsal, so that a slow disk does not cause a series of restarts.
+void await_state_directory(const config::Config& config) {
+  for (;;) {
+    const auto deadline = std::chrono::steady_clock::now() + kStateTimeout;
+    rehearse_start(config);
+    if (std::chrono::steady_clock::now() < deadline) return;
+  }
+}
+
 }  // namespace
 
-Result<void> InstanceFiles::acquire(supervisor::InheritedState& inherited) {
-  auto instance = process::Instance::acquire(config_, listener_.take_inherited(inherited),
-                                             take_inherited_locks(config_, inherited));
+Result<void> InstanceFiles::acquire(supervisor::InheritedState& inherited, bool is_xen_host) {
+  const bool is_trial = inherited.update == supervisor::UpdateRole::kTrial;
+  const bool is_takeover = config_.live_update && inherited.starts == 1;
+  auto locks = take_inherited_locks(config_, inherited);
+  if (is_xen_host && !is_takeover && !locks[process::kStateLock]) {
+    const bool is_planned = inherited.descriptors.empty() || is_trial ||
+                            supervisor::is_planned_restart(inherited.previous_status);
+    probe_.emplace([this] { await_state_directory(config_); });
+    if (probe_->finishes_within(is_planned ? kStateTimeout : kStateTimeoutAfterCrash))
+      probe_.reset();
+  }
+  config::Config usable = config_;
+  if (probe_) {
+    const std::string fault = "the file system of " + config_.state_dir + " does not respond";
+    if (is_trial) return io_error(fault, ETIMEDOUT);
+    spdlog::error("{}; serving without the history until it does", fault);
+    usable.state_dir.clear();
+  }
+  auto instance =
+      process::Instance::acquire(usable, listener_.take_inherited(inherited), std::move(locks));
   // A restarted daemon has inherited clients, so it must not exit in favour of another daemon.
   if (!instance && inherited.descriptors.empty()) {
     auto second_start =
-        VXS_TRY(process::resolve_start_conflict(config_, std::move(instance).error()));
+        VXS_TRY(process::resolve_start_conflict(usable, std::move(instance).error()));
     if (const auto* message = std::get_if<std::string>(&second_start))
       return io_error(*message, EALREADY);
     instance = std::get<process::Instance>(std::move(second_start));
@@ -53,7 +100,7 @@ Result<void> InstanceFiles::acquire(supervisor::InheritedState& inherited) {
   for (const auto& error : instance_->lock_errors())
     spdlog::error("{}; continuing without it", error);
   listener_.set_socket(instance_->socket());
-  if (inherited.update != supervisor::UpdateRole::kTrial) {
+  if (!is_trial) {
     listener_.register_with_supervisor();
     share_locks();
   }
@@ -65,7 +112,10 @@ std::string InstanceFiles::shutdown_directory() const {
 }
 
 void InstanceFiles::share_locks() {
-  for (const auto& [name, fd] : instance_->locks()) {
+  auto locks = instance_->locks();
+  // The repaired files may name another state directory.
+  if (config::fault_of(config_.files)) locks[process::kStateLock] = -1;
+  for (const auto& [name, fd] : locks) {
     fd >= 0 ? void(supervisor_.keep(name, fd)) : supervisor_.release(name);
   }
 }

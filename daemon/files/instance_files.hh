@@ -1,7 +1,8 @@
 // The socket, pid file and directory locks of a daemon, which it shares with its supervisor.
 //
 // The state directory's file system may hang. After a restart, it is therefore accessed only once
-// the history process has found that the directory was replaced.
+// the history process has found that the directory was replaced. A Xen host also starts
+// without it, because its store does not outlive a boot.
 #pragma once
 
 #include <optional>
@@ -9,6 +10,7 @@
 
 #include "daemon/config/config.hh"
 #include "daemon/files/listener.hh"
+#include "daemon/process/file_system_probe.hh"
 #include "daemon/process/instance.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "store/base/result.hh"
@@ -24,7 +26,7 @@ class InstanceFiles {
 
   /// Takes the files out of `inherited`, or creates them, which needs privileges. Call this before
   /// any other method. Error::code is EALREADY if an equivalent daemon is serving the socket.
-  [[nodiscard]] Result<void> acquire(supervisor::InheritedState& inherited);
+  [[nodiscard]] Result<void> acquire(supervisor::InheritedState& inherited, bool is_xen_host);
   [[nodiscard]] const process::Instance& instance() const noexcept { return *instance_; }
   [[nodiscard]] Listener& listener() noexcept { return listener_; }
   /// Returns the daemon's own directory inside the locked state directory. The path is valid only
@@ -44,6 +46,12 @@ class InstanceFiles {
   /// has_new_state_directory(); only another daemon process can switch to it.
   [[nodiscard]] Result<void> check_state_directory();
   [[nodiscard]] bool has_new_state_directory() const noexcept { return has_new_state_directory_; }
+  /// Returns true if acquire() left out the state directory, because it did not respond.
+  [[nodiscard]] bool is_state_directory_hung() const noexcept { return probe_.has_value(); }
+  /// Returns true if that directory now responds, so that another daemon process can use it.
+  [[nodiscard]] bool has_state_directory_recovered() {
+    return probe_ && probe_->finishes_within({});
+  }
 
   /// Cleans up after a failed start.
   void abort_start() noexcept;
@@ -58,6 +66,7 @@ class InstanceFiles {
   supervisor::Client& supervisor_;
   Listener listener_;
   std::optional<process::Instance> instance_;
+  std::optional<process::FileSystemProbe> probe_;
   bool has_new_state_directory_ = false;
 };
 

@@ -129,17 +129,26 @@ Result<void> JournalFiles::enable_overflow(Descriptor area) {
 }
 
 Result<bool> JournalFiles::import_checkpoint(const std::string& directory) {
+  const auto is_segment = [](const std::string& name) {
+    return store::parse_segment_name(name).has_value();
+  };
+  const bool is_superseded =
+      !env().has_lost_files() &&
+      std::ranges::any_of(env().list_directory(path_).value_or(std::vector<std::string>()),
+                          is_segment);
   bool is_imported = false;
   for (const auto& name : env().list_directory(directory).value_or(std::vector<std::string>())) {
     if (!store::parse_checkpoint_name(name)) continue;
     const std::string source = std::filesystem::path(directory) / name;
     const std::string target = std::filesystem::path(path_) / name;
-    const std::string bytes = VXS_TRY(env().read_file(source));
-    VXS_TRY(write_file(env(), target + ".tmp", bytes));
-    VXS_TRY(env().rename_file(target + ".tmp", target));
+    if (!is_superseded) {
+      const std::string bytes = VXS_TRY(env().read_file(source));
+      VXS_TRY(write_file(env(), target + ".tmp", bytes));
+      VXS_TRY(env().rename_file(target + ".tmp", target));
+      is_imported = true;
+    }
     VXS_TRY(env().remove_file(source));
     VXS_TRY(env().sync_directory(directory));
-    is_imported = true;
   }
   return is_imported;
 }

@@ -33,7 +33,8 @@ class JournalFiles {
   [[nodiscard]] Env& env_without_overflow() noexcept { return *directory_env_; }
 
   /// Moves the checkpoint in `directory`, if there is one, to the journal. A shutdown leaves it
-  /// there if the journal has overflowed. Returns true if there was one.
+  /// there if the journal has overflowed. Returns true if there was one. Deletes it instead if a
+  /// daemon that could not access `directory` has begun a new journal.
   [[nodiscard]] Result<bool> import_checkpoint(const std::string& directory);
   /// Moves the journal back to its directory if that has enough space again, and logs the start and
   /// end of an overflow. REQUIRES: no checkpoint is being written.

@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include <cerrno>
 #include <utility>
 
 #include "daemon/process/directories.hh"
@@ -13,6 +14,7 @@ namespace {
 
 Result<FileLock> lock_directory(const std::string& directory, DirectoryKind kind,
                                 Descriptor inherited = {}) {
+  if (directory.empty()) return io_error("the state directory is unavailable", ETIMEDOUT);
   VXS_TRY(kind == DirectoryKind::kJournal ? prepare_journal_directory(directory)
                                           : make_directory(directory, kStateDirectoryMode));
   return FileLock::acquire(

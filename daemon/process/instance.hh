@@ -47,7 +47,7 @@ struct DirectoryLocks {
   /// Creates and locks both directories. Fails if another process has locked either of them, or if
   /// the journal directory cannot be created or written. After a crash, when `inherited` contains
   /// the journal lock, a state directory locked by another process is not fatal and the daemon
-  /// continues without it.
+  /// continues without it. An empty Config::state_dir stands for one that must not be accessed.
   [[nodiscard]] static Result<DirectoryLocks> acquire(const config::Config& config,
                                                       InheritedLocks& inherited);
 };

@@ -88,7 +88,7 @@ bool matches_config(pid_t pid, const config::Config& config) {
   auto locked = locked_files(pid);
   if (!contains_file(locked, journal_lock_path(config))) return false;
   if (!config.pid_file.empty() && !contains_file(locked, config.pid_file)) return false;
-  if (contains_file(locked, config.state_dir)) return true;
+  if (config.state_dir.empty() || contains_file(locked, config.state_dir)) return true;
   // A daemon whose state directory is unusable holds no lock on it. That still matches, provided
   // that it has not locked a different directory.
   return std::ranges::none_of(locked, [](const std::string& file) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "daemon/config/salvage.hh"
 #include "daemon/logging/spdlog.hh"
 #include "daemon/process/host_info.hh"
 #include "daemon/server/initial_tree.hh"
@@ -47,7 +48,8 @@ Result<RecoveredState> Recovery::run() {
   state_.writes_history = deps_.config.history_enabled;
   if (const auto& lock = deps_.instance.state_lock(); !lock && state_.writes_history) {
     state_.writes_history = false;
-    spdlog::error("{}; history is disabled until the next reload", lock.error().message);
+    if (lock.error().code != ETIMEDOUT)
+      spdlog::error("{}; history is disabled until the next reload", lock.error().message);
   }
   if (deps_.is_journal_incomplete) {
     spdlog::error(
@@ -67,6 +69,10 @@ Result<RecoveredState> Recovery::run() {
     VXS_TRY(renumber(deps_.config.min_seq));
     VXS_TRY(open_journal());
   }
+  // An invalid configuration may lack the history's limits and redaction rules. The history is then
+  // only read, if the state or its sequence numbers may have to come from there.
+  const bool is_history_read_only = config::fault_of(deps_.config.files).has_value();
+  if (is_history_read_only && is_confirmed_by_sessions()) state_.writes_history = false;
   auto continuity = compare_with_history();
   if (continuity == HistoryContinuity::kAhead && deps_.config.ha_store) {
     // This host was the leader in an earlier term, and other hosts may have changed the store
@@ -75,16 +81,19 @@ Result<RecoveredState> Recovery::run() {
     state_.history = {.resync_from = history_seq + 1, .missing_records = 0};
     continuity = history_seq == 0 ? HistoryContinuity::kContinuous : HistoryContinuity::kDiverged;
   }
-  if (continuity == HistoryContinuity::kDiverged) VXS_TRY(continue_diverged_history());
+  if (continuity == HistoryContinuity::kDiverged && !is_history_read_only)
+    VXS_TRY(continue_diverged_history());
   if (continuity == HistoryContinuity::kAhead) VXS_TRY(recover_from_history());
+  if (is_history_read_only) state_.writes_history = false;
 
   const store::RecoveryReport& report = state_.report;
   const Seq journal_seq = state_.journal->last_seq();
   state_.history_mark = state_.writes_history
                             ? mark_with_history(report.history, continuity, journal_seq)
                             : mark_without_history(report.history, journal_seq);
-  state_.can_resume_connections =
-      !report.is_fresh && !is_from_history_ && !is_renumbered_ && !state_.journal->damaged();
+  state_.can_resume_connections = !report.is_fresh && !is_from_history_ &&
+                                  (!is_renumbered_ || are_sessions_current_) &&
+                                  !state_.journal->damaged();
   if (report.is_imported && report.last_seq == report.checkpoint_seq && !is_from_history_) {
     state_.history.imported_seq = report.checkpoint_seq;
   }
@@ -262,14 +271,14 @@ Result<void> Recovery::renumber(Seq seq) {
 Result<void> Recovery::continue_diverged_history() {
   const Seq journal_seq = state_.journal->last_seq();
   const Seq history_seq = state_.history.resync_from - 1;
-  if (history_seq >= journal_seq && is_confirmed_by_sessions() &&
+  are_sessions_current_ =
+      is_confirmed_by_sessions() && deps_.sessions.published_seq() == journal_seq;
+  if (history_seq >= journal_seq && is_confirmed_by_sessions() && !are_sessions_current_ &&
       deps_.sessions.open_count() != 0) {
-    state_.writes_history = false;  // Renumbering the state would disconnect the clients.
+    // Renumbering would discard the records whose replies and events the clients still need.
+    state_.writes_history = false;
     spdlog::error(
-        "history is disabled until the next boot, because the history in {} (at #{}) is ahead of "
-        "the current state (at #{}). To start a new history now, move the repository aside and "
-        "reload vxenstored",
-        deps_.config.history_dir(), history_seq, journal_seq);
+        "history is disabled until the next reload, because a crash interrupted requests");
     return {};
   }
   spdlog::warn(

@@ -112,6 +112,8 @@ class Recovery {
   bool may_discard_journal_ = deps_.is_journal_incomplete;
   bool is_from_history_ = false;  ///< the tree was restored from the history
   bool is_renumbered_ = false;    ///< the state was renumbered to follow the history's last record
+  /// The output of every record has been published, so the connections survive a renumbering.
+  bool are_sessions_current_ = false;
 };
 
 }  // namespace vxs::daemon

@@ -1,6 +1,8 @@
 // Atomic replacement of the small status files in the run directory.
 #pragma once
 
+#include <sys/types.h>
+
 #include <string>
 #include <string_view>
 
@@ -8,8 +10,9 @@
 
 namespace vxs {
 
-/// Replaces `path` with a world-readable file that contains `text`. Does not sync, so the file
+/// Replaces `path` with a file that contains `text`. Does not sync, so the file
 /// survives a crash of the process but not of the host. Returns an errno value on failure.
-[[nodiscard]] Result<void, int> replace_file(const std::string& path, std::string_view text);
+[[nodiscard]] Result<void, int> replace_file(const std::string& path, std::string_view text,
+                                             mode_t mode = 0644);
 
 }  // namespace vxs

@@ -72,6 +72,14 @@ groups:
           description: >-
             Xenstore is unaffected, but the history will have a gap. `vxs status` shows the cause.
 
+      - alert: XenstoreConfigInvalid
+        expr: vxenstored_problem{problem="config-invalid"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The configuration of vxenstored on {{ $labels.instance }} is invalid
+          description: A host that boots with it records no history. `vxs status` shows the error.
+
       - alert: XenstoreStateDirUnresponsive
         expr: vxenstored_problem{problem="state-dir-unresponsive"} == 1
         for: 1m

@@ -69,7 +69,6 @@ vxs_library(vxs_tool
     health/health_snapshot.cc
     health/history_reach.cc
     health/metrics_text.cc
-    health/probe.cc
     health/problems.cc
     health/usage_format.cc
     web/access.cc

@@ -1,8 +1,13 @@
 #include "daemon/config/reload/config_loader.hh"
 
+#include <filesystem>
 #include <utility>
 
+#include "daemon/config/runtime_directory.hh"
+#include "daemon/config/salvage.hh"
 #include "daemon/logging/spdlog.hh"
+#include "daemon/process/listen_socket.hh"
+#include "daemon/process/xen_probe.hh"
 #include "store/base/memory_file.hh"
 
 namespace vxs::daemon {
@@ -16,6 +21,13 @@ Result<config::ConfigFiles> fetch_files(supervisor::Client& supervisor) {
   return damaged("cannot decode the supervisor's copy of the files");
 }
 
+bool is_xen_host(const config::Config& config) { return process::detect_xen(config.xen).present; }
+
+bool has_entry(const std::string& path) {
+  std::error_code ignored;
+  return exists(std::filesystem::symlink_status(path, ignored));
+}
+
 }  // namespace
 
 Result<config::Config, config::EarlyExit> ConfigLoader::read() const {
@@ -26,15 +38,81 @@ Result<config::Config> ConfigLoader::parse(const config::ConfigFiles& files) con
   return config::reparse_config(argc_, argv_, environment_, files);
 }
 
-Result<config::Config, config::EarlyExit> ConfigLoader::effective_config(
+std::optional<config::Config> ConfigLoader::salvage(const std::string& fault) const {
+  const auto is_valid = [this](const config::ConfigFiles& files) {
+    return parse(files).and_then(config::check_runtime_paths).has_value();
+  };
+  const auto defaults = parse({});
+  if (!defaults || defaults->live_update) return std::nullopt;
+  auto config = parse(config::salvage_files(defaults->config_file, fault, is_valid));
+  if (!config || !is_xen_host(*config) || !config::check_runtime_paths(*config))
+    return std::nullopt;
+  return *std::move(config);
+}
+
+Result<config::Config> ConfigLoader::effective_config(
     const Result<config::Config, config::EarlyExit>& parsed,
-    const supervisor::InheritedState& inherited) const {
+    const supervisor::InheritedState& inherited) {
+  auto current = parsed.map_error(
+      [](const config::EarlyExit& exit) { return invalid(exit.reason()).value(); });
   const auto saved = load_saved_configuration(inherited);
-  if (!saved) return parsed;
-  const auto startup_config = parse(saved->startup);
-  const auto latest_config = parsed ? Result<config::Config>(*parsed) : parse(saved->latest);
-  if (!startup_config || !latest_config) return parsed;
-  return merge_after_crash(*latest_config, *startup_config);
+  if (current && (!saved || config::fault_of(saved->latest)) && is_xen_host(*current)) {
+    if (auto usable = config::check_runtime_paths(*current); !usable)
+      current = tl::unexpected(std::move(usable).error());
+  }
+  if (saved) {
+    auto merged =
+        (current ? current : parse(saved->latest)).and_then([&](const config::Config& latest) {
+          return merge(latest, *saved);
+        });
+    if (merged) return merged;
+  }
+  return first_config(std::move(current), inherited.update == supervisor::UpdateRole::kTrial);
+}
+
+Result<config::Config> ConfigLoader::first_config(Result<config::Config> current, bool is_trial) {
+  if (current) {
+    history_files_ = current->files;
+    if (!is_xen_host(*current) || (current->live_update && !is_trial)) return current;
+    auto earlier = load_boot_configuration(boot_configuration_path());
+    if (!earlier || !config::fault_of(earlier->startup)) return current;
+    earlier->history = current->files;
+    return merge(*current, *earlier);
+  }
+  const auto salvaged = is_trial ? std::nullopt : salvage(current.error().message);
+  if (!salvaged) return current;
+  if (const auto earlier = load_boot_configuration(boot_configuration_path()))
+    return merge(*salvaged, *earlier);
+  // Version 0.3.0 saves no configuration for the boot, and a full /run prevents it too.
+  if (has_entry(process::socket_lock_path(salvaged->socket_path)) &&
+      !has_entry(salvaged->journal_dir)) {
+    return invalid(current.error().message +
+                   "; cannot find the previous daemon's journal without a valid configuration");
+  }
+  history_files_ = salvaged->files;
+  return *salvaged;
+}
+
+Result<config::Config> ConfigLoader::merge(const config::Config& latest,
+                                           const SavedConfiguration& saved) {
+  const config::Config startup = VXS_TRY(parse(saved.startup));
+  config::Config merged = merge_after_crash(latest, startup);
+  history_files_ = config::fault_of(saved.history) ? latest.files : saved.history;
+  if (history_files_ != saved.startup) {
+    const config::Config history = VXS_TRY(parse(history_files_));
+    merged.state_dir = history.state_dir;
+    merged.history_storage = history.history_storage;
+  }
+  return merged;
+}
+
+std::string ConfigLoader::boot_configuration_path() const {
+  const config::Config defaults = config::resolve({}, {}, environment_).value_or(config::Config());
+  return config::runtime_file(defaults.socket_path, ".configuration");
+}
+
+void ConfigLoader::save_for_boot(const config::Config& config) const {
+  save_boot_configuration(boot_configuration_path(), {config.startup_files, {}, history_files_});
 }
 
 void ConfigLoader::log_changes(const config::Config& effective,
@@ -53,11 +131,15 @@ void ConfigLoader::log_changes(const config::Config& effective,
 }
 
 void ConfigLoader::save(const config::Config& config, supervisor::Client& supervisor) {
-  if (auto fd = save_configuration(supervisor, config)) saved_fd_ = std::move(fd);
+  if (auto fd =
+          save_configuration(supervisor, {config.startup_files, config.files, history_files_}))
+    saved_fd_ = std::move(fd);
 }
 
 bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client& supervisor) {
+  const bool is_repair = config::fault_of(targets.config.files).has_value();
   const auto next = fetch_files(supervisor).and_then([&](const config::ConfigFiles& current) {
+    if (is_repair) return parse(current);  // Removing an invalid file also repairs it.
     return config::reparse_config(argc_, argv_, environment_, current, targets.config.files);
   });
   if (!next) {
@@ -67,6 +149,7 @@ bool ConfigLoader::reload(const ReloadTargets& targets, supervisor::Client& supe
         next.error().message);
     return false;
   }
+  if (is_repair) return true;  // Only a new daemon can open the history.
   if (next->files.empty() && targets.config.files.empty()) return false;
   targets.config.files = next->files;
   // Save before applying, so that a value that is logged as changed survives a crash.

@@ -1,6 +1,7 @@
 // Builds the daemon's configuration at start-up and on SIGHUP.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "daemon/config/config.hh"
@@ -28,13 +29,21 @@ class ConfigLoader {
   [[nodiscard]] Result<config::Config, config::EarlyExit> read() const;
   /// Builds a Config from `files` instead of the files on disk.
   [[nodiscard]] Result<config::Config> parse(const config::ConfigFiles& files) const;
+  /// Builds a Config from the usable settings in the files, which were rejected for `fault`.
+  /// Returns nullopt if this start must be strict: without Xen, in an HA store or in a takeover.
+  [[nodiscard]] std::optional<config::Config> salvage(const std::string& fault) const;
   /// Returns the configuration to use for this start. `parsed` is the result of read(). After a
   /// crash, settings that require a restart come from the previous daemon. The other settings come
   /// from the current file if it is valid, and otherwise from the last file that was loaded.
-  [[nodiscard]] Result<config::Config, config::EarlyExit> effective_config(
+  ///
+  /// Without a previous daemon, invalid files are salvaged. Neither a fault nor its repair changes
+  /// the location of a store from this boot.
+  [[nodiscard]] Result<config::Config> effective_config(
       const Result<config::Config, config::EarlyExit>& parsed,
-      const supervisor::InheritedState& inherited) const;
+      const supervisor::InheritedState& inherited);
 
+  /// Saves `config` for a start with a new supervisor during this boot. Needs privileges.
+  void save_for_boot(const config::Config& config) const;
   /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.
   void save(const config::Config& config, supervisor::Client& supervisor);
   /// Logs the settings in `effective` that differ from those of the previous daemon.
@@ -45,10 +54,19 @@ class ConfigLoader {
   bool reload(const ReloadTargets& targets, supervisor::Client& supervisor);
 
  private:
+  /// Depends only on the environment, so that invalid files cannot change it.
+  [[nodiscard]] std::string boot_configuration_path() const;
+  /// Implements effective_config() if the supervisor has no saved configuration.
+  [[nodiscard]] Result<config::Config> first_config(Result<config::Config> current, bool is_trial);
+  /// Returns `latest`, with the settings of `saved` that wait for the next boot.
+  [[nodiscard]] Result<config::Config> merge(const config::Config& latest,
+                                             const SavedConfiguration& saved);
+
   int argc_;
   char** argv_;
   config::Environment environment_;
-  Descriptor saved_fd_;  ///< the copy that save() passed to the supervisor
+  config::ConfigFiles history_files_;  ///< see SavedConfiguration::history
+  Descriptor saved_fd_;                ///< the copy that save() passed to the supervisor
 };
 
 }  // namespace vxs::daemon

@@ -21,7 +21,8 @@ struct MetricsOptions {
 int run(Context& context, const MetricsOptions& options) {
   if (!options.listen.empty()) {
     // Fail at startup rather than at every scrape.
-    const auto location = resolve_location(context.common, StateDirAccess::kAvoid);
+    const auto location =
+        resolve_location(context.common, StateDirAccess::kAvoid, InvalidFiles::kSalvage);
     if (!location) return report(context, location.error());
     if (const auto denied = client::connect_permission_error(location->socket)) {
       return report(context, {Error::Kind::kIo, 0, *denied});

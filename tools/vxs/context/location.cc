@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 #include <optional>
 #include <string_view>
@@ -10,6 +11,7 @@
 
 #include "daemon/config/file.hh"
 #include "daemon/config/options.hh"
+#include "daemon/config/salvage.hh"
 #include "daemon/config/settings.hh"
 #include "store/base/env.hh"
 #include "store/base/numbers.hh"
@@ -49,7 +51,8 @@ bool has_etcd_endpoints(const config::ConfigFiles& files) {
 
 }  // namespace
 
-Result<Location> resolve_location(const CommonOptions& common, StateDirAccess access) {
+Result<Location> resolve_location(const CommonOptions& common, StateDirAccess access,
+                                  InvalidFiles invalid_files) {
   const auto environment = config::process_environment();
   const auto apply_overrides = [&](config::Config& config) {
     // The default socket and the default state directory of the HA store imply each other.
@@ -67,10 +70,15 @@ Result<Location> resolve_location(const CommonOptions& common, StateDirAccess ac
   };
   std::optional<std::string> file;
   if (!common.config.empty()) file = common.config;
-  const auto files = config::read_selected_files(file, environment);
-  const auto config = files.and_then([&](const config::ConfigFiles& selected) {
-    return config::resolve(apply_overrides, selected, environment);
-  });
+  const auto resolve = [&](const config::ConfigFiles& files) {
+    return config::resolve(apply_overrides, files, environment);
+  };
+  auto config = config::read_selected_files(file, environment).and_then(resolve);
+  if (!config && invalid_files == InvalidFiles::kSalvage && config.error().code != EACCES) {
+    config = resolve(config::salvage_files(
+        config::selected_file(file, environment), config.error().message,
+        [&](const config::ConfigFiles& files) { return resolve(files).has_value(); }));
+  }
   if (!config) {
     const std::string& text = config.error().message;
     return is_permission_error(text) ? io_error(text) : invalid(text);
@@ -87,7 +95,8 @@ Result<Location> resolve_location(const CommonOptions& common, StateDirAccess ac
   location.socket = config->socket_path;
   location.store_domid = config->store_domid;
   location.control_domid = config->control_domid;
-  location.is_in_pool = has_etcd_endpoints(*files);
+  location.is_in_pool = has_etcd_endpoints(config->files);
+  location.config_error = config::fault_of(config->files);
   if (access == StateDirAccess::kAvoid) return location;
   std::error_code ignored;
   location.is_own_history =

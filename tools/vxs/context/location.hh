@@ -32,16 +32,22 @@ struct Location {
   std::optional<std::int64_t> history_spare_bytes{};
   bool is_own_history = true;  ///< False if `history_dir` is not the configured repository.
   DomId store_domid = 0, control_domid = 0;
-  bool is_in_pool = false;  ///< The configuration has etcd endpoints.
+  bool is_in_pool = false;                    ///< The configuration has etcd endpoints.
+  std::optional<std::string> config_error{};  ///< Set only with InvalidFiles::kSalvage.
 };
 enum class StateDirAccess : std::uint8_t {
   kAllow,
   /// For a directory that may hang. Only the paths and domids of the result are then reliable.
   kAvoid,
 };
+enum class InvalidFiles : std::uint8_t {
+  kReject,
+  kSalvage,  ///< Use their valid settings, as the daemon does at boot.
+};
 /// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kInvalid
 /// (invalid configuration file), kIo (permission denied).
 [[nodiscard]] Result<Location> resolve_location(const CommonOptions& common,
-                                                StateDirAccess access = StateDirAccess::kAllow);
+                                                StateDirAccess access = StateDirAccess::kAllow,
+                                                InvalidFiles invalid_files = InvalidFiles::kReject);
 
 }  // namespace vxs::tools

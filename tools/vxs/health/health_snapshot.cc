@@ -8,10 +8,10 @@
 
 #include "daemon/client/query/queries.hh"
 #include "daemon/config/quota.hh"
+#include "daemon/process/file_system_probe.hh"
 #include "store/base/result.hh"
 #include "tools/vxs/context/daemon_state.hh"
 #include "tools/vxs/context/ha_member.hh"
-#include "tools/vxs/health/probe.hh"
 #include "tools/vxs/output/permission.hh"
 
 namespace vxs::tools {
@@ -82,7 +82,7 @@ void inspect_state_dir(HealthSnapshot& health) {
 /// Rehearses the accesses of `vxs status` and `vxs metrics` with a timeout. The query of the free
 /// space reaches the server of a network file system even if all files are cached.
 bool state_dir_responds(const Location& location) {
-  return finishes_within(kStateDirTimeout, [&location] {
+  process::FileSystemProbe probe([&location] {
     HealthSnapshot health;
     health.location = location;
     health.journal_dir = location.journal_dir;
@@ -91,6 +91,7 @@ bool state_dir_responds(const Location& location) {
     (void)history_disk_usage(location.history_dir);
     (void)reader::Repository::open(location.history_dir);
   });
+  return probe.finishes_within(kStateDirTimeout);
 }
 
 /// Completes a snapshot whose `location`, `journal_dir` and processes are set.
@@ -161,14 +162,17 @@ std::uint64_t history_disk_usage(const std::string& repository) {
 Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   HealthSnapshot health;
   Location& location = health.location;
-  location = VXS_TRY(resolve_location(common, StateDirAccess::kAvoid));
+  location = VXS_TRY(resolve_location(common, StateDirAccess::kAvoid, InvalidFiles::kSalvage));
   health.is_state_dir_hung = !state_dir_responds(location);
-  if (!health.is_state_dir_hung) location = VXS_TRY(resolve_location(common));
+  if (!health.is_state_dir_hung)
+    location = VXS_TRY(resolve_location(common, StateDirAccess::kAllow, InvalidFiles::kSalvage));
   query_processes(health);
   if (!health.daemon && is_permission_error(health.daemon.error().message)) {
     return tl::unexpected(health.daemon.error());
   }
   const client::Status* const daemon = health.daemon ? &*health.daemon : nullptr;
+  // This also covers a frozen file system, and a directory that only the daemon's options name.
+  if (daemon != nullptr && daemon->state_dir_unresponsive == true) health.is_state_dir_hung = true;
   if (daemon != nullptr)
     health.over_quota_domains = find_over_quota_domains(location.socket, *daemon);
   if (health.is_ha_store()) {

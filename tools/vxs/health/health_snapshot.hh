@@ -68,8 +68,8 @@ struct HealthSnapshot {
   [[nodiscard]] bool is_ha_store() const { return replicator && replicator->is_ha_member(); }
 };
 /// Takes a snapshot. If the daemon or the state directory is unresponsive, blocks for a few
-/// seconds. Errors: kInvalid if the configuration file is invalid; kIo if this user may not query
-/// the daemon, so that its state is unknown.
+/// seconds. Errors: kIo if this user may not read the configuration or query the daemon, so that
+/// its state is unknown.
 [[nodiscard]] Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common);
 
 }  // namespace vxs::tools

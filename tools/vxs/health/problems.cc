@@ -35,6 +35,7 @@ class ProblemFinder {
     } else if (!health_.daemon) {
       check_daemon_down(health_.daemon.error());
     }
+    check_configuration();
     check_crashes();
     if (health_.daemon) {
       check_completeness(*health_.daemon);
@@ -129,6 +130,21 @@ class ProblemFinder {
     for (const auto& [kind, message, advice] : pool.problems) {
       problems_.push_back({.kind = kind, .message = message, .advice = advice});
     }
+  }
+
+  void check_configuration() {
+    const auto at_start = health_.daemon ? health_.daemon->config_error : std::nullopt;
+    const auto& current = health_.location.config_error;
+    if (!at_start && !current) return;
+    add("config-invalid",
+        current ? "The configuration is invalid: " + *current
+                : "The daemon started with an invalid configuration: " + at_start.value_or(""),
+        fmt::format(
+            "{} Once 'vxenstored --check-config' passes, run 'systemctl reload vxenstored' or send "
+            "SIGHUP to the daemon.",
+            at_start
+                ? "The daemon uses only the valid settings, and does not write the history."
+                : "Reloads and live updates fail, and no history is written after the next boot."));
   }
 
   void check_crashes() {
@@ -372,8 +388,11 @@ class ProblemFinder {
 
   void check_state_dir() {
     if (!health_.is_state_dir_hung) return;
+    const bool is_from_daemon = health_.daemon && health_.daemon->state_dir_unresponsive == true;
     add("state-dir-unresponsive",
-        fmt::format("The filesystem of {} does not respond.", health_.location.history_dir),
+        fmt::format(
+            "The filesystem of {} does not respond.",
+            is_from_daemon ? health_.daemon->state_dir.value_or("") : health_.location.history_dir),
         "The history can be neither read nor written. Check the disk or the network mount, and the "
         "output of 'dmesg'.");
   }

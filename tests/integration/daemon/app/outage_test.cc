@@ -321,12 +321,9 @@ TEST_F(Outage, EnablingHistoryNeverDisconnectsClients) {
   client_.emplace(daemon_->socket_path());
   write_large_values(1);
   reload("");
-  ASSERT_TRUE(logs("history is disabled until the next boot"));
-  EXPECT_EQ(read(*client_, "/last"), last_value_);
-
-  fs::remove_all(daemon_->history_dir());
-  reload("");
   EXPECT_TRUE(history_catches_up());
+  EXPECT_EQ(read(*client_, "/last"), last_value_);
+  EXPECT_THAT(vxs({"read", "/last"}).out, HasSubstr(last_value_));
 }
 
 TEST_F(Outage, ReloadOpensTraceFileOutsideConfinement) {

@@ -193,6 +193,7 @@ std::vector<Scenario> scenarios() {
       {"history lag", host_with({.history_lag_seconds = 60.1}), {"history-lagging"}},
       {"history gap", with_gap_at(kOldestRecentUs), {"history-gap"}},
       {"old history gap", with_gap_at(kTooOldUs)},
+      {"invalid configuration", host_with({.config_error = "unknown key"}), {"config-invalid"}},
       {"hung state directory",
        host_with({}, [](HealthSnapshot& health) { health.is_state_dir_hung = true; }),
        {"state-dir-unresponsive"}},
