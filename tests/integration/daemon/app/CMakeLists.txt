@@ -22,6 +22,12 @@ vxs_test(app_integration_test
   RUNS fakexen vxenstored vxs
   LABELS sanitize_long)
 
+vxs_test(boot_test
+  SOURCES boot_test.cc
+  LINK vxs_client vxs_test_support
+  RUNS fakexen vxenstored vxs
+  LABELS sanitize_long)
+
 vxs_test(outage_test
   SOURCES outage_test.cc
   LINK vxs_client vxs_test_support

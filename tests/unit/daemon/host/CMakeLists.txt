@@ -7,6 +7,7 @@ vxs_test(host_test
     options_test.cc
     peer_process_test.cc
     rate_limiter_test.cc
+    salvage_test.cc
     trace_test.cc
   LINK vxs_runtime vxs_test_support
   LABELS sanitize threads)
