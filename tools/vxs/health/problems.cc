@@ -331,6 +331,7 @@ class ProblemFinder {
   }
 
   void check_history(const client::Status& daemon) {
+    if (daemon.config_error || daemon.state_dir_unresponsive == true) return;  // reported by cause
     const std::optional<HistoryState> state = daemon.history_state;
     const std::string& directory = health_.location.history_dir;
     const DiskSpace& space = health_.history_space;
