@@ -278,10 +278,14 @@ TEST_F(Hangup, Bug_UnopenableTraceFileDoesNotPreventRestartAfterCrash) {
 }
 
 // Unlike a crash, a clean shutdown followed by a start is an intentional restart.
-TEST_F(Hangup, CleanRestartRejectsInvalidFile) {
+TEST_F(Hangup, CleanRestartRejectsInvalidFileOnlyWithoutXen) {
   start("[quota]\nnodes = 100\n");
   EXPECT_EQ(daemon_->terminate(), 0);
   write_file("bogus = 3\n");
+  daemon_->restart();
+  EXPECT_EQ(daemon_quota("nodes"), "8192");
+  EXPECT_EQ(daemon_->terminate(), 0);
+  daemon_->options().machine.clear();
   EXPECT_THROW(daemon_->restart(), std::runtime_error);
 }
 
