@@ -44,3 +44,14 @@ vxs_add_test(update_on_future_xen
 vxs_add_test(released_state
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/releases/run ${PROJECT_BINARY_DIR}
   RUNS vxenstored vxs)
+
+vxs_preload_library(hang_before_ready releases/hang_before_ready.cc)
+
+# Needs a build of 0.3.0, so only `tests/long upgrade` runs it.
+vxs_test_program(upgrade_test
+  SOURCES
+    releases/upgrade_test.cc
+    update_fixture.cc
+  LINK vxs_daemon vxs_test_history GTest::gtest_main
+  RUNS crash_at_start fakexen hang_before_ready vxenstored vxs)
+add_dependencies(system_tests upgrade_test)

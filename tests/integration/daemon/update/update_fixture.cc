@@ -45,7 +45,10 @@ std::string UpdateCommand::output() const { return support::contents(output_); }
 
 LiveUpdate::LiveUpdate(std::vector<std::string> extra_args, const std::string& parent,
                        const std::string& machine)
-    : supervisor({.args = std::move(extra_args), .parent_dir = parent, .machine = machine}) {
+    : LiveUpdate(support::VxenstoredOptions{
+          .args = std::move(extra_args), .parent_dir = parent, .machine = machine}) {}
+
+LiveUpdate::LiveUpdate(support::VxenstoredOptions options) : supervisor(std::move(options)) {
   support::require_xen_utils();
 }
 

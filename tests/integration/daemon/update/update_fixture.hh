@@ -50,6 +50,7 @@ class LiveUpdate : public testing::Test {
   explicit LiveUpdate(std::vector<std::string> extra_args = {},
                       const std::string& parent = support::scratch_parent(),
                       const std::string& machine = "");
+  explicit LiveUpdate(support::VxenstoredOptions options);
   void TearDown() override;
 
   /// Returns the daemon's pid, waiting for the daemon to start if necessary.
