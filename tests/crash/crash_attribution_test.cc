@@ -291,12 +291,16 @@ TEST_F(CrashAttribution, Dom0LosesTransactionsThatCannotBeRestored) {
 }
 
 // In the next two tests, the trigger is the path that a relative watch reports.
-TEST_F(CrashAttribution, EventIsAttributedToTheGuestThatFiredIt) {
+TEST_F(CrashAttribution, Bug_EventFromDriverDomainIsAttributedToTheWatchingGuest) {
   start("data/planted");
-  ASSERT_EQ(dom0_->call(support::kSetPerms, zstrings({"/local/domain/6", "b6"})).error(), "");
-  ASSERT_EQ(bystander().call(support::kWatch, zstrings({"data", "token"})).error(), "");
+  ASSERT_EQ(dom0_->call(support::kSetPerms, zstrings({"/local/domain/5", "b5"})).error(), "");
+  ASSERT_EQ(culprit().call(support::kWatch, zstrings({"data", "token"})).error(), "");
   arm();
-  culprit().send({.type = support::kWrite, .payload = zstrings({"/local/domain/6/data/planted"})});
+  bystander().send(
+      {.type = support::kWrite, .payload = zstrings({"/local/domain/5/data/planted"})});
+  ASSERT_TRUE(eventually([&] { return disabled_guests() != "none"; }));
+  ASSERT_EQ(disabled_guests(), "dom5");
+  EXPECT_EQ(bystander().reply().error(), "");
   expect_culprit_disabled(2);
 }
 

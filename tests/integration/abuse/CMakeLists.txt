@@ -21,11 +21,12 @@ vxs_test(abuse_test
 vxs_test(collusion_test
   SOURCES
     collusion_test.cc
+    indirect_work_test.cc
     requests.cc
   LINK vxs_test_history
   RUNS fakexen vxenstored
   LABELS sanitize
-  SANITIZERS_SKIP Collusion.Bug_*
+  SANITIZERS_SKIP *.Bug_*
   SANITIZERS_ENV VXS_SIZE=40)
 
 vxs_test(history_limits_test
