@@ -30,6 +30,7 @@ extern "C" ssize_t sendmsg(int socket, const msghdr* message, int flags) {
   struct stat status {};
   if (file != nullptr && is_ready_message(*message) && ::stat(file, &status) == 0) {
     std::fprintf(stderr, "%s\n", file);
+    // Delay: lasts until the test kills the daemon.
     for (;;) ::poll(nullptr, 0, -1);
   }
   return reinterpret_cast<decltype(&sendmsg)>(::dlsym(RTLD_NEXT, "sendmsg"))(socket, message,
