@@ -53,7 +53,7 @@ Result<void> Daemon::start(supervisor::InheritedState& inherited, StartTimes& ti
   if (const Seq seq = recovered.history.imported_seq; seq != 0) {
     imported = {recovered.head->tree(), seq, clock_.wall_us(), recovered.report.system};
   }
-  VXS_TRY(service_.resume(diagnostics_, times));
+  VXS_TRY(service_.resume(diagnostics_, inherited.update == supervisor::UpdateRole::kTrial, times));
   set_up_history(std::move(imported));
   set_up_checkpoints();
   set_up_live_update();
@@ -224,6 +224,7 @@ void Daemon::run() {
                                                  .on_tick = [this] { has_deferred_work_ = true; }});
   history_->update();
   start_supervisor_client();
+  server().lifecycle().pause_cleanup(false);
   service_.transports().start();
   check_files();
   update_.log_pause(clock_.monotonic_us());
