@@ -24,17 +24,14 @@ namespace {
 constexpr std::size_t kMaxExemptReplyBytes = 16;
 constexpr std::string_view kNoMemory{"ENOMEM\0", 7};
 
-/// Returns the domain to which a crash in an event for `path` is attributed. The watcher chooses
-/// the token and `writer` the path, so either may be the cause. It is the watcher that requested
-/// the event, but neither dom0 nor a backend can avoid watching the nodes of hostile frontends.
+}  // namespace
+
 DomId responsible_for_event(const Connection& watcher, DomId writer, std::string_view path) {
   const DomId owner = watcher.responsible_domain();
   if (owner == CrashLedger::kHost || owner == writer) return writer;
   if (writer == CrashLedger::kHost) return owner;
   return store::frontend_owner(path).value_or(owner) == owner ? owner : writer;
 }
-
-}  // namespace
 
 Delivery::Delivery(const Connections& connections, Watches& watches, const Domains& domains,
                    const transactions::Head& head, const RecordLog& log, Clock& clock,

@@ -20,6 +20,12 @@
 
 namespace vxs::daemon {
 
+/// Returns the domain to which a crash in an event for `path` is attributed. The watcher chooses
+/// the token and `writer` the path, so either may be the cause. It is the watcher that requested
+/// the event, but neither dom0 nor a backend can avoid watching the nodes of hostile frontends.
+[[nodiscard]] DomId responsible_for_event(const Connection& watcher, DomId writer,
+                                          std::string_view path);
+
 class Delivery {
  public:
   /// All references must outlive this object. See ServerOptions for the last two parameters.

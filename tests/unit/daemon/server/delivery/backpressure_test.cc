@@ -341,6 +341,17 @@ TEST_F(SlowWatcher, G7_FloodCostIsIndependentOfQueueLength) {
   EXPECT_LT(cost(), 10 * empty_queue_cost);
 }
 
+using EventBlame = QuotaTest;
+
+TEST_F(EventBlame, FrontendCannotHaveItsBackendDisabled) {
+  using daemon::responsible_for_event;
+  EXPECT_EQ(responsible_for_event(guest, 7, "/local/domain/7/backend/vif/5/0/state"), 5);
+  const std::string state = "/local/domain/5/device/vif/0/state";
+  EXPECT_EQ(responsible_for_event(guest, 7, state), 5);
+  EXPECT_EQ(responsible_for_event(make_guest(7), 5, state), 5);
+  EXPECT_EQ(responsible_for_event(dom0, 5, state), 5);
+}
+
 TEST_F(SlowWatcher, CoalescingKeepsPartlySentAndSpecialEvents) {
   auto& watcher = add_watch(add_watch(connect()), "@releaseDomain");
   ASSERT_EQ(write(guest, "/shared/front/first", ""), "OK");
