@@ -161,9 +161,9 @@ void Server::execute(Connection& connection, const Header& header, std::string_v
 }
 
 Seq Server::end_iteration() {
-  if (admission_.has_held_requests()) execute_held();
   if (lifecycle_.cleanup_pending() && transactions_.free_old_versions())
     lifecycle_.clean_up_batch();
+  if (admission_.has_held_requests()) execute_held();
   delivery_.backpressure().resume_writers();
   // Except in an HA store, records are durable when appended and no output waits for this.
   if (log_.advance()) delivery_.release();

@@ -236,8 +236,8 @@ class Connection {
     bool is_transaction_start =
         false;  ///< TRANSACTION_START, held until Admission::hold_transaction_starts(false)
     std::uint64_t record_bytes = 0;  ///< if non-zero, the journal space that the request needs
-    /// The dead domain whose nodes must be removed first, or kDomIdInvalid once they have been.
-    std::optional<DomId> cleanup{};
+    std::optional<DomId> cleanup{};  ///< the dead domain whose nodes must be removed first
+    bool is_cleanup_running = false;
   };
   HeldRequest held{};
   /// Guests only: the number of paths recently changed by large transactions (see Backpressure).

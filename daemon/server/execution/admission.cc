@@ -154,16 +154,25 @@ Admission::Verdict Admission::check_journal_space(Connection& connection, const 
 
 void Admission::hold_for_cleanup(Connection& connection, const Header& header,
                                  std::string_view payload, DomId domid) {
-  hold(connection, {.header = header, .payload = std::string(payload), .cleanup = domid});
+  hold(connection, {.header = header,
+                    .payload = std::string(payload),
+                    .cleanup = domid,
+                    .is_cleanup_running = true});
 }
 
 // --- held requests ---------------------------------------------------------------
+
+bool Admission::awaits_cleanup(std::optional<DomId> domid) const noexcept {
+  return std::ranges::any_of(held_, [domid](const Connection* connection) {
+    return connection->held.is_cleanup_running && (!domid || connection->held.cleanup == domid);
+  });
+}
 
 bool Admission::end_cleanup(DomId domid) noexcept {
   bool was_awaited = false;
   for (Connection* connection : held_) {
     if (connection->held.cleanup != domid) continue;
-    connection->held.cleanup = kDomIdInvalid;
+    connection->held.is_cleanup_running = false;
     was_awaited = true;
   }
   return was_awaited;
@@ -186,7 +195,7 @@ std::vector<ConnectionId> Admission::due_connections(std::int64_t now_us) {
   for (const Connection* connection : held_) {
     const Connection::HeldRequest& held = connection->held;
     const bool is_due = held.is_transaction_start ? !transaction_starts_held_
-                        : held.cleanup            ? held.cleanup == kDomIdInvalid
+                        : held.cleanup            ? !held.is_cleanup_running
                         : held.until_us <= now_us ? true
                         : held.record_bytes != 0  ? has_journal_space(*connection)
                                                   : guards_.empty();
@@ -223,8 +232,8 @@ std::optional<std::int64_t> Admission::next_deadline_us() const noexcept {
   if (admitted_space_waiter_ && has_held_requests()) return 0;  // immediately
   std::optional<std::int64_t> next;
   for (const Connection* connection : held_) {
-    const bool awaits_cleanup = connection->held.cleanup.value_or(kDomIdInvalid) != kDomIdInvalid;
-    if (connection->held.is_transaction_start || awaits_cleanup) continue;  // has no deadline
+    if (connection->held.is_transaction_start || connection->held.is_cleanup_running)
+      continue;  // has no deadline
     next = std::min(next.value_or(connection->held.until_us), connection->held.until_us);
   }
   return next;

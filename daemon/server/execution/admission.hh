@@ -65,7 +65,9 @@ class Admission {
   /// Holds a request that had no effect, so that it is executed again after end_cleanup(domid).
   void hold_for_cleanup(Connection& connection, const protocol::Header& header,
                         std::string_view payload, DomId domid);
-  /// Makes the requests that wait for `domid` due, and returns whether there were any.
+  /// Returns whether a request is waiting for end_cleanup() of `domid`, or of any domain.
+  [[nodiscard]] bool awaits_cleanup(std::optional<DomId> domid = {}) const noexcept;
+  /// Makes the requests that are held for `domid` due. Returns true until they have been taken.
   bool end_cleanup(DomId domid) noexcept;
 
   /// While `held` is true, holds TRANSACTION_START on connections that have no open transaction.

@@ -47,10 +47,6 @@ class Committer {
   [[nodiscard]] Result<void, protocol::ErrorCode> commit_daemon(
       std::span<const store::Change> changes, std::string_view note,
       DomId dead_guest = kDomIdInvalid);
-  /// See Accounts::has_cleanup_space().
-  [[nodiscard]] bool has_cleanup_space() const noexcept {
-    return accounts_.has_cleanup_space(log_.journal().bytes());
-  }
   /// Appends the StartRecord for this run. Fails like append().
   [[nodiscard]] Result<void, protocol::ErrorCode> record_start(std::string_view boot_id,
                                                                std::uint64_t incarnation,

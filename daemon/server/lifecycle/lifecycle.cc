@@ -519,9 +519,12 @@ void Lifecycle::retry() {
 
 // --- dead domains ------------------------------------------------------------
 
-Result<Progress, ErrorCode> Lifecycle::clean_nodes(DomId domid, std::string_view reason) {
+Result<Progress, ErrorCode> Lifecycle::clean_nodes(DomId domid, std::string_view reason,
+                                                   bool is_awaited) {
   if (!has_xen() || crashes_.is_abandoned(domid, Work::kCleanUp)) return Progress::kFinished;
-  return crashes_.run(domid, Work::kCleanUp, [&] { return cleaner_.clean(domid, reason); });
+  const bool has_space = accounts_.has_cleanup_space(journal_.bytes(), is_awaited);
+  return crashes_.run(domid, Work::kCleanUp,
+                      [&] { return cleaner_.clean(domid, reason, has_space); });
 }
 
 Result<void, ErrorCode> Lifecycle::destroy(DomId domid, std::string_view reason,
@@ -530,7 +533,9 @@ Result<void, ErrorCode> Lifecycle::destroy(DomId domid, std::string_view reason,
   Connection* const connection = connection_of(*domains_.find(domid));
   const bool had_events =
       connection != nullptr && std::exchange(connection->receives_events, false);
-  const auto progress = clean_nodes(domid, reason);
+  // An earlier request for the domain must not be overtaken.
+  const auto progress =
+      admission_.awaits_cleanup(domid) ? Progress::kPartial : clean_nodes(domid, reason, true);
   if (had_events) connection->receives_events = true;
   if (!progress) return tl::unexpected(progress.error());
   if (*progress == Progress::kFinished) return remove_domain(domid, completes);
@@ -600,7 +605,7 @@ void Lifecycle::clean_up_batch() {
     }
     const auto [domid, reason] = *next++;
     next_cleanup_ = static_cast<DomId>(domid + 1);
-    const auto progress = clean_nodes(domid, reason);
+    const auto progress = clean_nodes(domid, reason, admission_.awaits_cleanup(domid));
     work += progress == Progress::kFinished ? 1 : kWorkPerBatch;
     if (progress == Progress::kNoSpace) cleanup_needs_space_ = true;
     if (progress && *progress != Progress::kFinished) continue;
@@ -641,7 +646,7 @@ void Lifecycle::clean_up_unknown_domains() {
   unknown_cleanup_pending_ = false;
   for (const auto& [domid, count] : node_counts) {
     Result<Progress, ErrorCode> progress = Progress::kPartial;
-    while (progress == Progress::kPartial) progress = clean_nodes(domid, "unknown domain");
+    while (progress == Progress::kPartial) progress = clean_nodes(domid, "unknown domain", false);
     if (progress != Progress::kFinished) {
       unknown_cleanup_pending_ = true;
       continue;

@@ -129,7 +129,9 @@ class Lifecycle {
   void refresh_handles_if_due();
   /// Whether clean_up_batch() has more work to do and can make progress.
   [[nodiscard]] bool cleanup_pending() const noexcept {
-    return cleanup_pending_ || (cleanup_needs_space_ && cleaner_.has_journal_space());
+    return cleanup_pending_ ||
+           (cleanup_needs_space_ &&
+            accounts_.has_cleanup_space(journal_.bytes(), admission_.awaits_cleanup()));
   }
   [[nodiscard]] bool cleanup_needs_space() const noexcept { return cleanup_needs_space_; }
   [[nodiscard]] bool has_dead_domains() const noexcept { return !dead_domains_.empty(); }
@@ -250,7 +252,7 @@ class Lifecycle {
   void mark_dead(DomId domid, std::string_view reason);
   /// Calls NodeCleaner::clean(), except without Xen, where nodes are not indexed.
   [[nodiscard]] Result<NodeCleaner::Progress, protocol::ErrorCode> clean_nodes(
-      DomId domid, std::string_view reason);
+      DomId domid, std::string_view reason, bool is_awaited);
   /// Removes the nodes of owners that are not in the recovered state and were not adopted by
   /// adopt_unknown_domains(). Logs a warning for each owner.
   void clean_up_unknown_domains();

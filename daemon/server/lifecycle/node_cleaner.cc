@@ -71,7 +71,8 @@ const NodeIndex& NodeCleaner::index() {
   return index_;
 }
 
-Result<NodeCleaner::Progress, ErrorCode> NodeCleaner::clean(DomId domid, std::string_view reason) {
+Result<NodeCleaner::Progress, ErrorCode> NodeCleaner::clean(DomId domid, std::string_view reason,
+                                                            bool has_space) {
   const auto new_perms = [&](const store::Node& node) {
     return head_.perm_table().intern(perms_without(*node.perms(), domid, domains_.control_domid()));
   };
@@ -84,7 +85,7 @@ Result<NodeCleaner::Progress, ErrorCode> NodeCleaner::clean(DomId domid, std::st
     if (bytes >= kBatchBytes) return NodeIndex::Next::kStop;
     return is_kept ? NodeIndex::Next::kChildren : NodeIndex::Next::kSkipChildren;
   });
-  if (bytes > kSmallBatchBytes && !has_journal_space()) return Progress::kNoSpace;
+  if (bytes > kSmallBatchBytes && !has_space) return Progress::kNoSpace;
   const Progress progress = bytes < kBatchBytes ? Progress::kFinished : Progress::kPartial;
 
   // Recovery and the history take the entry on the domain path as evidence that the instance is

@@ -37,13 +37,13 @@ class NodeCleaner {
   enum class Progress : std::uint8_t {
     kFinished,  ///< the domain owns no more nodes
     kPartial,   ///< more batches remain
-    kNoSpace,   ///< nothing was changed; call again once has_journal_space()
+    kNoSpace,   ///< nothing was changed
   };
-  /// Commits the next batch, which takes about a millisecond. An ordinary guest needs only one, and
-  /// never waits for journal space. `reason` goes into the commit message. Fails with kNospc or kIo
-  /// if the journal rejects the record.
-  [[nodiscard]] Result<Progress, protocol::ErrorCode> clean(DomId domid, std::string_view reason);
-  [[nodiscard]] bool has_journal_space() const noexcept { return committer_.has_cleanup_space(); }
+  /// Commits the next batch, which takes about a millisecond. An ordinary guest needs only one,
+  /// which is small enough to be committed without `has_space`. `reason` goes into the commit
+  /// message. Fails with kNospc or kIo if the journal rejects the record.
+  [[nodiscard]] Result<Progress, protocol::ErrorCode> clean(DomId domid, std::string_view reason,
+                                                            bool has_space);
 
  private:
   transactions::Head& head_;

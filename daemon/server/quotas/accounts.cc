@@ -470,21 +470,14 @@ std::optional<std::int64_t> Accounts::next_deadline_us() const noexcept {
 
 // --- Accounts: journal space -------------------------------------------------------
 
-// The history backlog counts too, because a 2 KB record can cost a hundred times its size to write
-// to history.
-std::uint64_t Accounts::used_space(std::uint64_t journal_bytes) const noexcept {
-  const std::uint64_t max_backlog = std::min(journal_budget_, kMaxHistoryBacklog);
-  return std::max(journal_bytes, history_bytes_ * (journal_budget_ / max_backlog));
-}
-
-bool Accounts::has_cleanup_space(std::uint64_t journal_bytes) const noexcept {
-  return journal_budget_ == 0 || used_space(journal_bytes) < guest_budget() - journal_budget_ / 16;
-}
-
 void Accounts::update_journal_shares(std::uint64_t journal_bytes) {
   if (journal_budget_ == 0) return;
   const bool was_low = space_low_;
-  const std::uint64_t used = used_space(journal_bytes);
+  // The history backlog counts too, because a 2 KB record can cost a hundred times its size to
+  // write to history.
+  const std::uint64_t max_backlog = std::min(journal_budget_, kMaxHistoryBacklog);
+  const std::uint64_t used =
+      std::max(journal_bytes, history_bytes_ * (journal_budget_ / max_backlog));
   space_low_ = used > rationing_threshold();
   const bool freed = used < journal_bytes_;
   journal_bytes_ = used;

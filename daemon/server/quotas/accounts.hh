@@ -298,8 +298,14 @@ class Accounts final : public transactions::NodeLedger {
   [[nodiscard]] bool has_spare_space(const Account* account, std::uint64_t bytes,
                                      std::uint64_t journal_bytes);
   /// Returns whether the clean-up after a dead guest may append a large record. Its limit is above
-  /// that of flooding guests, so that they cannot starve it, and below that of light writers.
-  [[nodiscard]] bool has_cleanup_space(std::uint64_t journal_bytes) const noexcept;
+  /// that of flooding guests, so that they cannot starve it, and below that of light writers. If a
+  /// toolstack's request awaits it, the limit is above that of all guests.
+  [[nodiscard]] bool has_cleanup_space(std::uint64_t journal_bytes,
+                                       bool is_awaited) const noexcept {
+    const std::uint64_t margin = journal_budget_ / 16;
+    return journal_budget_ == 0 ||
+           journal_bytes < (is_awaited ? guest_budget() + margin : guest_budget() - margin);
+  }
   /// Adds a guest's record `seq` to the history backlog. `work` is the estimated cost, in bytes, of
   /// writing it to history.
   void add_history_backlog(Seq seq, std::uint64_t work);
@@ -337,9 +343,6 @@ class Accounts final : public transactions::NodeLedger {
   [[nodiscard]] std::uint64_t guest_budget() const noexcept { return journal_budget_ / 4 * 3; }
   /// The journal size above which guests are limited to their shares.
   [[nodiscard]] std::uint64_t rationing_threshold() const noexcept { return journal_budget_ / 2; }
-  /// The journal's size, or the equivalent of the history backlog if that is larger.
-  /// REQUIRES: journal_budget_ != 0.
-  [[nodiscard]] std::uint64_t used_space(std::uint64_t journal_bytes) const noexcept;
   /// Divides the remaining space equally among the guests. New shares are assigned when space
   /// becomes low, and again whenever some is freed.
   void update_journal_shares(std::uint64_t journal_bytes);

@@ -123,6 +123,27 @@ TEST_F(CleanUp, F6_ReleaseRepliesAfterTheLastBatch) {
   EXPECT_EQ(owned_nodes(), 0U);
 }
 
+TEST_F(CleanUp, Bug_F6_ScanDoesNotRemoveTheDomainOfAWaitingRelease) {
+  large_guest();
+  EXPECT_EQ(release(5), "no reply");
+  for (int i = 0; i < 20; ++i) server().lifecycle().scan(hypervisor.list());
+  EXPECT_EQ(owned_nodes(), 0U);
+  finish_work();
+  EXPECT_THAT(take_output(*dom0), ElementsAre("OK"));
+}
+
+TEST_F(CleanUp, Bug_F6_ReleaseWaitsNeitherForGuestsNorForTheHistory) {
+  large_guest();
+  journal.journal_bytes = kJournalBytes / 4 * 3;
+  server().accounts().trim_history_backlog(0);
+  server().accounts().add_history_backlog(1, kJournalBytes);
+  EXPECT_EQ(release(5), "no reply");
+  EXPECT_EQ(call(observer, wire::kIntroduce, {"5", "77", "3"}), "no reply");
+  finish_work();
+  EXPECT_THAT(take_output(*dom0), ElementsAre("OK"));
+  EXPECT_THAT(take_output(observer), ElementsAre("event @releaseDomain/5 r", "OK"));
+}
+
 TEST_F(CleanUp, F6_ReleaseCompletesWithoutItsClient) {
   large_guest();
   EXPECT_EQ(release(5), "no reply");
@@ -136,8 +157,6 @@ TEST_F(CleanUp, F6_WaitingReleaseReportsAJournalError) {
   EXPECT_EQ(release(5), "no reply");
   journal.append_errno = EIO;
   finish_work();
-  EXPECT_EQ(server().next_wake_us(), 0);
-  (void)server().end_iteration();
   EXPECT_THAT(take_output(*dom0), ElementsAre("EIO"));
   repair_journal();
   finish_work();
