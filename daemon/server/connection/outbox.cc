@@ -50,6 +50,9 @@ std::uint32_t message_size(std::string_view payload) {
 constexpr std::size_t kEventSurcharge = 48;
 constexpr std::size_t kEventsWithoutSurcharge = 1024;
 
+/// Indexing a guest's whole queue would let it multiply the duration of a restart.
+constexpr std::size_t kMaxInheritedIndexBytes = 64 * 1024;
+
 std::size_t surcharge(std::size_t events) {
   return (events - std::min(events, kEventsWithoutSurcharge)) * kEventSurcharge;
 }
@@ -79,7 +82,8 @@ void Outbox::attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_u
                     .event = event,
                     .inherited = event,
                     .first_firing = {.time_us = now_us}};
-    if (event && offset > sent + maybe_sent && !protocol::is_special(frame.payload))
+    const bool is_recent = !account_ || end_ - offset < kMaxInheritedIndexBytes;
+    if (event && is_recent && offset > sent + maybe_sent && !protocol::is_special(frame.payload))
       add_to_index(message, std::string(frame.payload));
     track(std::move(message));
   }
