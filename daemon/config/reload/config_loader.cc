@@ -81,8 +81,12 @@ Result<config::Config> ConfigLoader::first_config(Result<config::Config> current
   }
   const auto salvaged = is_trial ? std::nullopt : salvage(current.error().message);
   if (!salvaged) return current;
-  if (const auto earlier = load_boot_configuration(boot_configuration_path()))
-    return merge(*salvaged, *earlier);
+  if (const auto earlier = load_boot_configuration(boot_configuration_path())) {
+    auto merged = merge(*salvaged, *earlier);
+    const bool is_moved =
+        merged && !has_entry(merged->journal_dir) && has_entry(salvaged->journal_dir);
+    if (!is_moved) return merged;
+  }
   // Version 0.3.0 saves no configuration for the boot, and a full /run prevents it too.
   if (has_entry(process::socket_lock_path(salvaged->socket_path)) &&
       !has_entry(salvaged->journal_dir)) {
@@ -97,7 +101,8 @@ Result<config::Config> ConfigLoader::merge(const config::Config& latest,
                                            const SavedConfiguration& saved) {
   const config::Config startup = VXS_TRY(parse(saved.startup));
   config::Config merged = merge_after_crash(latest, startup);
-  history_files_ = config::fault_of(saved.history) ? latest.files : saved.history;
+  const bool is_repair = config::fault_of(saved.latest) && !config::fault_of(latest.files);
+  history_files_ = is_repair || config::fault_of(saved.history) ? latest.files : saved.history;
   if (history_files_ != saved.startup) {
     const config::Config history = VXS_TRY(parse(history_files_));
     merged.state_dir = history.state_dir;

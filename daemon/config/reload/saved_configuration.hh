@@ -15,7 +15,7 @@ namespace vxs::daemon {
 struct SavedConfiguration {
   config::ConfigFiles startup;  ///< supplies the settings that wait for the next boot
   config::ConfigFiles latest;   ///< last loaded; supplies the other settings
-  /// Supplies the location of the history: `startup` or, if that was invalid, its first repair.
+  /// Supplies the location of the history: `startup`, or the repair of a start with invalid files.
   config::ConfigFiles history;
 };
 

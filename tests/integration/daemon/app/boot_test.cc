@@ -229,6 +229,25 @@ TEST_F(Boot, FaultDoesNotHideStoreOfThisBoot) {
   EXPECT_EQ(exit_code(), 1) << "the journal's location is unknown";
 }
 
+TEST_F(Boot, FaultDoesNotHideDirectoriesThatWereMovedOffline) {
+  start();
+  write_or_throw(*client_, "/now", "1");
+  process_->signal(SIGTERM);
+  ASSERT_EQ(process_->wait(kDefaultTimeout), 0);
+  fs::rename(path("run/state"), path("state"));
+  const std::string moved = setting("state-dir", "state");
+  configure(moved + "typo");
+  start();
+  repair(moved);
+  EXPECT_EQ(status().state_dir, path("state"));
+
+  process_->kill9();
+  fs::rename(path("run/.vxenstored/journal"), path("journal"));
+  configure(moved + setting("journal-dir", "journal") + "typo");
+  start();
+  EXPECT_EQ(read(*client_, "/now"), "1");
+}
+
 TEST_F(Boot, RepairDoesNotHideStoreOfThisBoot) {
   configure(setting("journal_dir", "journal"));
   start();
