@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <linux/magic.h>
+#include <sys/statfs.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -22,6 +24,7 @@
 #include "daemon/config/file.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/values.hh"
+#include "daemon/process/journal_directory.hh"
 #include "protocol/escape.hh"
 #include "store/base/cli11/cli11.hh"
 #include "store/base/env.hh"
@@ -355,6 +358,29 @@ bool cannot_be_directory(const std::string& path) {
          (std::filesystem::exists(status) && !std::filesystem::is_directory(status));
 }
 
+/// Returns the errno value with which the creation of `path` would fail for any user, or 0.
+int creation_error(const std::filesystem::path& path) {
+  const std::filesystem::path existing = nearest_existing_path(path);
+  if (existing == path) return 0;
+  if (::access(existing.c_str(), W_OK) != 0 && errno == EROFS) return EROFS;
+  struct statfs info {};
+  if (::statfs(existing.c_str(), &info) == 0 &&
+      (info.f_type == PROC_SUPER_MAGIC || info.f_type == SYSFS_MAGIC))
+    return EPERM;
+  // Only the last component may be a dangling link, as the journal's is after a reboot.
+  const std::filesystem::path missing = existing / *path.lexically_relative(existing).begin();
+  std::error_code ignored;
+  return missing / "" != path / "" && is_symlink(missing, ignored) ? ENOENT : 0;
+}
+
+/// Whether `path` is a directory on a disk that contains something other than a journal.
+bool is_foreign_directory(const std::string& path) {
+  const auto env = make_posix_env();
+  const auto names = env->list_directory(path);
+  return names && !names->empty() && !env->is_memory_file_system(path) &&
+         std::ranges::find(*names, process::kLockName) == names->end();
+}
+
 /// Formats the output of --show-config, which vxenstored-enable parses.
 std::string format_assignments(const std::vector<Assignment>& assignments) {
   std::string text;
@@ -478,15 +504,16 @@ Result<void> check_runtime_paths(const Config& config) {
        {std::pair("socket", config.socket_path), std::pair("pid-file", config.pid_file)}) {
     std::error_code error;
     if (path.ends_with('/') || std::filesystem::is_directory(path, error) ||
-        error == std::errc::not_a_directory)
+        std::filesystem::is_character_file(path, error) || error == std::errc::not_a_directory)
       return invalid(fmt::format("invalid {} '{}': expected the path of a file", key, path));
   }
   for (const std::string& path :
        {config.run_dir, config.journal_dir, config.socket_path, config.pid_file}) {
-    const std::string existing = nearest_existing_path(path);
-    if (existing != path && ::access(existing.c_str(), W_OK) != 0 && errno == EROFS)
-      return os_error("cannot create", path, EROFS);
+    if (const int error = creation_error(path)) return os_error("cannot create", path, error);
   }
+  if (is_foreign_directory(config.journal_dir))
+    return invalid(
+        fmt::format("invalid journal-dir '{}': it has other contents", config.journal_dir));
   if (config.socket_path.size() >= sizeof(sockaddr_un::sun_path))
     return invalid(fmt::format("invalid socket '{}': the path is too long", config.socket_path));
   return {};

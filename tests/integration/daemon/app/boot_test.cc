@@ -216,6 +216,21 @@ TEST_F(Boot, ServesDespiteImpossiblePathsOrMissingFile) {
   EXPECT_THAT(status().config_error.value_or(""), HasSubstr("cannot read"));
 }
 
+TEST_F(Boot, UnusablePathFailsTheCheckButNotTheBoot) {
+  fs::create_symlink("unmounted/disk", path("link"));
+  for (const std::string& text : std::vector<std::string>{
+           setting("journal-dir", "link/journal"), "journal-dir = '/proc/journal'",
+           "journal-dir = '/proc/sys'", "pid-file = '/proc/pid'"}) {
+    SCOPED_TRACE(text);
+    configure(text);
+    EXPECT_EQ(exit_code({"--check-config"}), 1);
+    start();
+    EXPECT_NE(status().config_error, std::nullopt);
+    process_->kill9();
+    fs::remove_all(path("run"));
+  }
+}
+
 TEST_F(Boot, FaultDoesNotHideStoreOfThisBoot) {
   configure(setting("journal-dir", "journal"));
   start();
