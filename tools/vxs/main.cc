@@ -5,7 +5,11 @@
 #include <cstring>
 #include <exception>
 #include <iostream>
+#include <thread>
 
+#include "daemon/confinement/system_calls.hh"
+#include "store/base/random.hh"
+#include "store/history/git/git_handles.hh"
 #include "tools/vxs/cli/command_line.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/context.hh"
@@ -24,6 +28,15 @@ int check_output(int error, int exit_code) {
   return kExitUnavailable;
 }
 
+/// libgit2 seeds its TLS library, which is never used here. The filter ends with the thread, so the
+/// web server's token and child processes still get strong random numbers.
+void initialise_libgit2_without_entropy() {
+  std::thread([] {
+    confinement::reject_blocking_getrandom();
+    store::initialise_libgit2();
+  }).join();
+}
+
 }  // namespace
 }  // namespace vxs::tools
 
@@ -34,6 +47,7 @@ int main(int argc, char** argv) {
     const auto invocation = parse_command_line(all_commands(), argc, argv, exit_code);
     if (!invocation) return check_output(std::cout.flush() ? 0 : errno, exit_code);
     const auto& [common, command, usage] = *invocation;
+    if (vxs::is_entropy_pending()) initialise_libgit2_without_entropy();
     Output out(common.colour);
     if (!common.no_pager && command.uses_pager && command.uses_pager()) out.start_pager();
     std::signal(SIGPIPE, SIG_IGN);  // Report a closed pipe as a failed write.

@@ -354,6 +354,8 @@ TEST_F(Boot, NothingWaitsForEntropy) {
     crash();
     EXPECT_EQ(read(*client_, "/previous"), "199");
     EXPECT_TRUE(history_catches_up());
+    EXPECT_THAT(vxs({"status"}).out, AllOf(HasSubstr("journal"), Not(HasSubstr("not respond"))));
+    EXPECT_THAT(vxs({"log", "/previous"}).out, HasSubstr("199"));
     process_->kill9();
   }).get();
 }
