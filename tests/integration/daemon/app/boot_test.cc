@@ -326,6 +326,18 @@ TEST_F(Boot, HistoryResumesWhenHungStateDirectoryResponds) {
   });
   server.signal(SIGCONT);
   process_->kill9();
+
+  // A lock file that is not empty marks a journal whose end was lost with the supervisor's memory.
+  std::ofstream(path("run/.vxenstored/journal/.lock")) << '1';
+  stop_process(server.pid());
+  EXPECT_EQ(exit_code(), 1) << "only the state directory can have the latest changes";
+  EXPECT_THAT(contents(path("log")), HasSubstr("the journal is incomplete"));
+  server.signal(SIGCONT);
+  EXPECT_NO_THROW({
+    start();
+    EXPECT_EQ(read(*client_, "/now"), "1");
+  });
+  process_->kill9();
   ::umount2(path("mount").c_str(), MNT_DETACH);
 }
 
