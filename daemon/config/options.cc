@@ -24,7 +24,6 @@
 #include "daemon/config/file.hh"
 #include "daemon/config/runtime_directory.hh"
 #include "daemon/config/values.hh"
-#include "daemon/process/journal_directory.hh"
 #include "protocol/escape.hh"
 #include "store/base/cli11/cli11.hh"
 #include "store/base/env.hh"
@@ -378,7 +377,7 @@ bool is_foreign_directory(const std::string& path) {
   const auto env = make_posix_env();
   const auto names = env->list_directory(path);
   return names && !names->empty() && !env->is_memory_file_system(path) &&
-         std::ranges::find(*names, process::kLockName) == names->end();
+         std::ranges::find(*names, ".lock") == names->end();  // process::kLockName
 }
 
 /// Formats the output of --show-config, which vxenstored-enable parses.
