@@ -216,6 +216,21 @@ TEST_F(Boot, ServesDespiteImpossiblePathsOrMissingFile) {
   EXPECT_THAT(status().config_error.value_or(""), HasSubstr("cannot read"));
 }
 
+TEST_F(Boot, UnusablePathFailsTheCheckButNotTheBoot) {
+  fs::create_symlink("unmounted/disk", path("link"));
+  for (const std::string& text : std::vector<std::string>{
+           setting("journal-dir", "link/journal"), "journal-dir = '/proc/journal'",
+           "journal-dir = '/proc/sys'", "pid-file = '/proc/pid'"}) {
+    SCOPED_TRACE(text);
+    configure(text);
+    EXPECT_EQ(exit_code({"--check-config"}), 1);
+    start();
+    EXPECT_NE(status().config_error, std::nullopt);
+    process_->kill9();
+    fs::remove_all(path("run"));
+  }
+}
+
 TEST_F(Boot, FaultDoesNotHideStoreOfThisBoot) {
   configure(setting("journal-dir", "journal"));
   start();
@@ -227,6 +242,25 @@ TEST_F(Boot, FaultDoesNotHideStoreOfThisBoot) {
   process_->kill9();
   ASSERT_TRUE(fs::remove(path("run/.vxenstored/socket.configuration")));
   EXPECT_EQ(exit_code(), 1) << "the journal's location is unknown";
+}
+
+TEST_F(Boot, FaultDoesNotHideDirectoriesThatWereMovedOffline) {
+  start();
+  write_or_throw(*client_, "/now", "1");
+  process_->signal(SIGTERM);
+  ASSERT_EQ(process_->wait(kDefaultTimeout), 0);
+  fs::rename(path("run/state"), path("state"));
+  const std::string moved = setting("state-dir", "state");
+  configure(moved + "typo");
+  start();
+  repair(moved);
+  EXPECT_EQ(status().state_dir, path("state"));
+
+  process_->kill9();
+  fs::rename(path("run/.vxenstored/journal"), path("journal"));
+  configure(moved + setting("journal-dir", "journal") + "typo");
+  start();
+  EXPECT_EQ(read(*client_, "/now"), "1");
 }
 
 TEST_F(Boot, RepairDoesNotHideStoreOfThisBoot) {
@@ -292,6 +326,18 @@ TEST_F(Boot, HistoryResumesWhenHungStateDirectoryResponds) {
   });
   server.signal(SIGCONT);
   process_->kill9();
+
+  // A lock file that is not empty marks a journal whose end was lost with the supervisor's memory.
+  std::ofstream(path("run/.vxenstored/journal/.lock")) << '1';
+  stop_process(server.pid());
+  EXPECT_EQ(exit_code(), 1) << "only the state directory can have the latest changes";
+  EXPECT_THAT(contents(path("log")), HasSubstr("the journal is incomplete"));
+  server.signal(SIGCONT);
+  EXPECT_NO_THROW({
+    start();
+    EXPECT_EQ(read(*client_, "/now"), "1");
+  });
+  process_->kill9();
   ::umount2(path("mount").c_str(), MNT_DETACH);
 }
 
@@ -320,6 +366,8 @@ TEST_F(Boot, NothingWaitsForEntropy) {
     crash();
     EXPECT_EQ(read(*client_, "/previous"), "199");
     EXPECT_TRUE(history_catches_up());
+    EXPECT_THAT(vxs({"status"}).out, AllOf(HasSubstr("journal"), Not(HasSubstr("not respond"))));
+    EXPECT_THAT(vxs({"log", "/previous"}).out, HasSubstr("199"));
     process_->kill9();
   }).get();
 }
