@@ -46,7 +46,7 @@ Result<void> Daemon::start(supervisor::InheritedState& inherited, StartTimes& ti
   VXS_TRY(service_.recover(inherited, update_, times));
   // Install the handlers before the pid is published, so that a signal cannot terminate the process
   // partway through start-up.
-  handle_signals();
+  VXS_TRY(set_up_signals());
   const RecoveredState& recovered = service_.recovered();
   std::optional<history::Snapshot> imported;
   if (const Seq seq = recovered.history.imported_seq; seq != 0) {
@@ -61,21 +61,13 @@ Result<void> Daemon::start(supervisor::InheritedState& inherited, StartTimes& ti
   return {};
 }
 
-void Daemon::handle_signals() {
-  const auto add_handler = [this](int signal_number, EventLoop::Callback callback) {
-    signals_.push_back(loop_.signal(signal_number, std::move(callback)));
-    signals_.back().enable();
-  };
-  add_handler(SIGTERM, [this] { is_stopping_ = true; });
-  add_handler(SIGINT, [this] { is_stopping_ = true; });
-  add_handler(SIGHUP, [this] { handle_sighup(); });
-  // Administrators send SIGUSR1 to oxenstored to get a dump. The default action would terminate
-  // this process.
-  for (const int signal_number : {SIGUSR1, SIGUSR2}) {
-    add_handler(signal_number, [] {
-      spdlog::info("ignoring SIGUSR1/SIGUSR2; use 'vxs export' to dump the store");
-    });
-  }
+Result<void> Daemon::set_up_signals() {
+  signals_ = VXS_TRY(process::open_signals());
+  signals_readable_ = loop_.readable(signals_.get(), [this] {
+    if (const auto signal = process::read_signal(signals_)) handle_signal(*signal);
+  });
+  signals_readable_.enable();
+  return {};
 }
 
 void Daemon::set_up_history(std::optional<history::Snapshot> imported) {
@@ -260,6 +252,23 @@ bool Daemon::reload_configuration() {
                         resources_.supervisor);
 }
 
+void Daemon::handle_signal(const process::Signal& signal) {
+  if (signal.number == SIGHUP) return handle_sighup();
+  // Administrators send SIGUSR1 to oxenstored to get a dump.
+  if (signal.number == SIGUSR1 || signal.number == SIGUSR2)
+    return spdlog::info("ignoring SIGUSR1/SIGUSR2; use 'vxs export' to dump the store");
+  if (signal.sender == resources_.supervisor.supervisor_pid() || is_unsupervised()) {
+    is_stopping_ = true;
+  } else if (!is_stopping_ && signal.sender != 0) {  // Ctrl-C also reaches the supervisor.
+    spdlog::warn("ignoring signal {} from pid {}. hint: to stop Xenstore, run 'vxs stop'",
+                 signal.number, signal.sender);
+  }
+}
+
+bool Daemon::is_unsupervised() const noexcept {
+  return !resources_.supervisor.connected() && !resources_.supervisor.managed();
+}
+
 void Daemon::handle_sighup() {
   if (!resources_.supervisor.connected()) {
     return spdlog::error(
@@ -356,8 +365,11 @@ void Daemon::shut_down() {
       spdlog::warn("cannot record the clean shutdown in {}: {}", resources_.config.state_dir,
                    written.error().message);
   }
-  if (!supervisor.connected() && !supervisor.managed()) {
-    process::clear_running_marker(resources_.config.socket_path);  // in place of the supervisor
+  if (is_unsupervised()) {
+    const std::string& socket = resources_.config.socket_path;
+    if (service_.sockets().has_clients())
+      (void)process::record_disconnect(socket, process::kStopCause);
+    process::clear_running_marker(socket);
   }
 }
 

@@ -4,7 +4,6 @@
 
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "daemon/app/housekeeper.hh"
 #include "daemon/app/resources.hh"
@@ -15,6 +14,7 @@
 #include "daemon/diagnostics/diagnostics.hh"
 #include "daemon/history/history_feed.hh"
 #include "daemon/loop/scheduler.hh"
+#include "daemon/process/signals.hh"
 #include "daemon/update/live_updater.hh"
 #include "daemon/update/update_start.hh"
 #include "store/base/result.hh"
@@ -34,14 +34,14 @@ class Daemon {
   [[nodiscard]] Result<void> start(supervisor::InheritedState& inherited, StartTimes& times);
   /// Applies the configuration files. Returns true if some changes need a new daemon process.
   bool reload_configuration();
-  /// Serves requests until SIGTERM or SIGINT. Then sends the pending replies, lets the history
-  /// catch up and writes a final checkpoint.
+  /// Serves requests until the supervisor forwards a stop. Then sends the pending replies, lets the
+  /// history catch up and writes a final checkpoint.
   void run();
 
   [[nodiscard]] const Service& service() const noexcept { return service_; }
 
  private:
-  void handle_signals();
+  [[nodiscard]] Result<void> set_up_signals();
   void set_up_history(std::optional<history::Snapshot> imported);
   void set_up_checkpoints();
   void set_up_live_update();
@@ -50,7 +50,11 @@ class Daemon {
 
   void run_iteration();
   void run_deferred_work();
+  void handle_signal(const process::Signal& signal);
   void handle_sighup();
+  /// Returns true if the supervisor has exited and will not be replaced. This process is then in
+  /// the pid file, and handles a stop in its place.
+  [[nodiscard]] bool is_unsupervised() const noexcept;
   /// Repairs removed files, or requests a restart that will. Returns true if a repair is pending.
   bool check_files();
   /// Exits so that the supervisor starts a new daemon, which begins as root. Returns if that would
@@ -74,7 +78,8 @@ class Daemon {
   EventLoop& loop_;
   Clock& clock_;
   Scheduler scheduler_;
-  std::vector<EventHandle> signals_;
+  Descriptor signals_;
+  EventHandle signals_readable_;
   Diagnostics diagnostics_;
   UpdateStart update_;
   std::optional<LiveUpdater> updater_;  ///< The server calls it while closing its connections.

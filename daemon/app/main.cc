@@ -15,10 +15,10 @@
 int main(int argc, char** argv) {
   using namespace vxs;
   process::normalise_process();
-  process::prepare_signals();
+  const auto role = supervisor::Role::from_environment();
+  process::prepare_signals(role.kind == supervisor::Role::Kind::kReexecutedSupervisor);
   process::limit_heaps();
   (void)process::raise_descriptor_limit();
-  const auto role = supervisor::Role::from_environment();
   const bool is_daemon = role.kind == supervisor::Role::Kind::kDaemon;
   int code = is_daemon ? 1 : supervisor::kRestartExitCode;
   try {

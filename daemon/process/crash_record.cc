@@ -23,6 +23,14 @@ std::string running_marker_path(const std::string& socket) {
   return crash_record_path(socket) + ".running";
 }
 
+Result<void> add_to_record(const std::string& path, std::string_view cause) {
+  const auto now = std::chrono::duration_cast<std::chrono::microseconds>(
+      std::chrono::system_clock::now().time_since_epoch());
+  if (const auto recorded = record_crash(path, now.count(), cause); !recorded)
+    return os_error("cannot write " + path, recorded.error());
+  return {};
+}
+
 }  // namespace
 
 std::string crash_record_path(const std::string& socket) {
@@ -57,12 +65,15 @@ Result<void, int> record_crash(const std::string& path, std::int64_t time_us,
 }
 
 Result<void> record_crash_now(const std::string& socket, std::string_view cause) {
-  const std::string path = crash_record_path(socket);
-  const auto now = std::chrono::duration_cast<std::chrono::microseconds>(
-      std::chrono::system_clock::now().time_since_epoch());
-  if (const auto recorded = record_crash(path, now.count(), cause); !recorded)
-    return os_error("cannot record the crash in " + path, recorded.error());
-  return {};
+  return add_to_record(crash_record_path(socket), cause);
+}
+
+std::string disconnect_record_path(const std::string& socket) {
+  return config::report_file(socket, ".disconnects");
+}
+
+Result<void> record_disconnect(const std::string& socket, std::string_view cause) {
+  return add_to_record(disconnect_record_path(socket), cause);
 }
 
 bool set_running_marker(const std::string& socket) {

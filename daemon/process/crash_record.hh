@@ -37,6 +37,12 @@ struct CrashRecord {
 [[nodiscard]] Result<void> record_crash_now(const std::string& socket, std::string_view cause);
 inline constexpr std::string_view kSupervisorCrashCause = "its supervisor exited unexpectedly";
 
+/// A second file in the same format records each stop or crash that closed the clients'
+/// connections. Most clients never reconnect, so it remains until the administrator removes it.
+[[nodiscard]] std::string disconnect_record_path(const std::string& socket);
+[[nodiscard]] Result<void> record_disconnect(const std::string& socket, std::string_view cause);
+inline constexpr std::string_view kStopCause = "vxenstored was stopped";
+
 /// The running marker is an empty file next to the record. It exists from the start of a supervisor
 /// until a planned exit, so the next supervisor can detect a crash that left no process to record
 /// it. Returns true if the marker already existed.

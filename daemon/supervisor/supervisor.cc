@@ -2,10 +2,8 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <pthread.h>
 #include <signal.h>
 #include <sys/prctl.h>
-#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -46,6 +44,8 @@ constexpr auto kDefaultWatchdog = 30'000ms;
 constexpr auto kMinLimitCheckInterval = 5s;
 constexpr auto kMaxLimitCheckInterval = 60s;
 constexpr auto kManagerRetryDelay = 1s;
+/// See Supervisor::stop_child().
+constexpr auto kStopRetryDelay = 200ms;
 /// See Supervisor::accept().
 constexpr auto kMaxReceiveDelay = 10ms;
 constexpr int kPollErrorDelayMs = 100;
@@ -54,16 +54,11 @@ constexpr int kMessagesPerIteration = 64;
 /// has the same RLIMIT_NOFILE and must be able to receive every kept descriptor.
 constexpr std::uint64_t kReservedDescriptors = 256;
 
-constexpr int kForwardedSignals[] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2};
-
-Result<Descriptor> open_signals() {
-  sigset_t set;
-  ::sigemptyset(&set);
-  for (const int number : kForwardedSignals) ::sigaddset(&set, number);
-  ::pthread_sigmask(SIG_BLOCK, &set, nullptr);
-  Descriptor fd(::signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC));
-  if (!fd) return os_error("cannot create a signalfd", errno);
-  return fd;
+bool has_connected_client(const KeptDescriptors& kept) {
+  return std::ranges::any_of(kept.all(), [](const auto& entry) {
+    pollfd hung_up{entry.second.get(), 0, 0};
+    return entry.first.starts_with(kClientPrefix) && ::poll(&hung_up, 1, 0) == 0;
+  });
 }
 
 int to_exit_code(int wait_status) {
@@ -98,7 +93,7 @@ Result<int> run(const Options& options) {
   (void)::prctl(PR_SET_NAME, "vxenstored");
   const auto limit = process::raise_descriptor_limit();
   auto binary = VXS_TRY(Binary::open(options.binary));
-  auto signals = VXS_TRY(open_signals());
+  auto signals = VXS_TRY(process::open_signals());
   spdlog::info("supervisor: version {}", version());
   Supervisor supervisor(options, std::move(binary), std::move(signals),
                         limit - std::min(kReservedDescriptors, limit / 2));
@@ -110,6 +105,7 @@ Supervisor::Supervisor(const Options& options, Binary binary, Descriptor signals
                        std::size_t max_descriptors)
     : options_(options),
       signals_(std::move(signals)),
+      parent_(::getppid()),
       acceptor_(kept_, max_descriptors),
       selector_({std::move(binary), options.command}),
       limit_check_interval_(kMinLimitCheckInterval),
@@ -171,6 +167,11 @@ int Supervisor::run() {
   mark_running();
   if (!child_) start_child();
   while (!exit_code_) run_once();
+  if (stopping_ && manager_.is_managed() && !stop_requested_) {
+    exit_code_ = kRestartExitCode;  // Has no effect if systemd itself is stopping the unit.
+  } else if (has_connected_client(kept_)) {
+    record_disconnect(process::kStopCause);
+  }
   clear_running_marker();
   process::remove_emptied_pid_file(kept_.find(process::kPidFileLock));  // after a failed start
   // Make a final attempt to send the queued notifications. Descriptors that are already in the
@@ -269,6 +270,7 @@ void Supervisor::handle(Message& message) {
       return release(message.name);
     case MessageType::kStopping:
       child_stopping_ = true;
+      repeat_stop_at_.reset();
       reset_watchdog();
       return begin_shutdown();
     case MessageType::kCrashAttributed:
@@ -309,7 +311,7 @@ void Supervisor::handle_ready(std::uint64_t capacity) {
   if (std::exchange(sighup_pending_, false)) child_.signal(SIGHUP);
   offer_transfer();
   if (!std::exchange(ever_ready_, true)) notify_ready();
-  if (stopping_) child_.signal(SIGTERM);  // Deliver the deferred shutdown request.
+  if (stopping_) stop_child();  // Deliver the deferred shutdown request.
 }
 
 void Supervisor::notify_ready() {
@@ -358,6 +360,7 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
   broker_.kill_processes();
   VXS_CRASH_POINT("supervisor-reaped");
   watchdog_.stop();
+  repeat_stop_at_.reset();
   receive_at_.reset();
   reexec_channel_.reset();
   kept_.claim_all();
@@ -445,6 +448,13 @@ Result<void> Supervisor::save_crashes() {
   return {};
 }
 
+void Supervisor::record_disconnect(std::string_view cause) {
+  if (marked_socket_.empty()) return;
+  spdlog::warn("supervisor: socket clients lose their connections: {}", cause);
+  if (const auto recorded = process::record_disconnect(marked_socket_, cause); !recorded)
+    spdlog::warn("supervisor: {}", recorded.error().message);
+}
+
 void Supervisor::mark_running() {
   const std::string socket = kept_.socket_path();
   if (socket.empty()) return;
@@ -454,6 +464,8 @@ void Supervisor::mark_running() {
   if (process::set_running_marker(socket) && is_first) {
     spdlog::error("supervisor: the previous supervisor or its daemon did not shut down cleanly");
     record_crash(process::kSupervisorCrashCause);
+    if (!has_predecessor_)
+      record_disconnect("vxenstored was restarted after a crash of both processes");
   }
 }
 
@@ -501,6 +513,7 @@ void Supervisor::check_deadlines(Clock::time_point now) {
   }
   acceptor_.check_deadline(now);
   if (restart_at_ && now >= *restart_at_) start_child();
+  if (repeat_stop_at_ && now >= *repeat_stop_at_) stop_child();
   manager_.heartbeat(now);
   if (now >= limit_check_at_) {
     if (child_) limits_.propagate(child_.pid());
@@ -515,7 +528,7 @@ int Supervisor::poll_timeout(Clock::time_point now) const {
   if (manager_.has_pending()) next = std::min(next, now + kManagerRetryDelay);
   for (const Deadline& deadline :
        {restart_at_, watchdog_.deadline(), acceptor_.retry_at(), selector_.trial_deadline(),
-        manager_.next_heartbeat(), receive_at_}) {
+        manager_.next_heartbeat(), receive_at_, repeat_stop_at_}) {
     if (deadline) next = std::min(next, *deadline);
   }
   // Round up, because waking just before the deadline would cause a busy loop.
@@ -588,11 +601,10 @@ void Supervisor::accept(int listener) {
 // shutdown, and starts another daemon to save the data if the first is killed.
 
 void Supervisor::handle_signal() {
-  signalfd_siginfo info{};
-  while (::read(signals_.get(), &info, sizeof(info)) == sizeof(info)) {
-    const int number = static_cast<int>(info.ssi_signo);
+  while (const auto signal = process::read_signal(signals_)) {
+    const int number = signal->number;
     if (number == SIGTERM || number == SIGINT) {
-      handle_stop(number);
+      handle_stop(*signal);
       continue;
     }
     // If every restart fails with an error status, SIGHUP probably means that the administrator has
@@ -614,7 +626,15 @@ void Supervisor::handle_signal() {
 
 /// Handles SIGTERM and SIGINT. The signal would kill a daemon that is not ready, so the first one
 /// is deferred until READY. A second signal is forwarded immediately.
-void Supervisor::handle_stop(int number) {
+void Supervisor::handle_stop(const process::Signal& signal) {
+  // The unit's KillSignal= distinguishes a shutdown of the host from `systemctl kill`.
+  const bool is_unit_stopping = signal.number == SIGINT && signal.sender == parent_;
+  if (manager_.is_managed() && !is_unit_stopping && !signal.is_stop_request) {
+    return spdlog::warn(
+        "supervisor: ignoring signal {} from pid {}. hint: to stop Xenstore, run 'vxs stop'",
+        signal.number, signal.sender);
+  }
+  if (signal.is_stop_request) stop_requested_ = true;
   const bool defer = !is_ready() && !stopping_;
   begin_shutdown();
   if (defer) {
@@ -624,10 +644,17 @@ void Supervisor::handle_stop(int number) {
     if (!child_) restart_at_ = Clock::now();
     backoff_ = std::chrono::milliseconds(0);
   } else if (child_) {
-    child_.signal(number);
+    stop_child();
   } else {
     exit_code_ = 0;
   }
+}
+
+/// The daemon ignores SIGTERM from other processes, and the kernel discards ours while one of those
+/// is pending, as after `pkill xenstored`. The signal is therefore repeated until STOPPING.
+void Supervisor::stop_child() {
+  child_.signal(SIGTERM);
+  if (!child_stopping_) repeat_stop_at_ = Clock::now() + kStopRetryDelay;
 }
 
 void Supervisor::begin_shutdown() {

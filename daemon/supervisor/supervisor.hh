@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/process/signals.hh"
 #include "daemon/supervisor/acceptor.hh"
 #include "daemon/supervisor/broker.hh"
 #include "daemon/supervisor/child.hh"
@@ -56,7 +57,7 @@ struct Options {
   std::function<void()> on_ready;
 };
 
-/// The exit status of a supervisor that failed while a service manager may be holding connections
+/// The exit status of a supervisor that exits while a service manager may be holding connections
 /// for it (EX_TEMPFAIL). This is the only status after which vxenstored.service restarts.
 inline constexpr int kRestartExitCode = 75;
 
@@ -70,6 +71,9 @@ inline constexpr int kRestartExitCode = 75;
 /// that is killed during shutdown is restarted up to three times to complete the shutdown. The
 /// first SIGTERM or SIGINT is deferred until the daemon is ready. After EXEC the requested binary
 /// is started, with a rollback to the old one if it fails to take over (see message.hh).
+///
+/// Under vxenstored.service, only process::request_stop() ends the service. SIGINT from the service
+/// manager causes a shutdown with kRestartExitCode, and any other SIGTERM or SIGINT is ignored.
 ///
 /// The calling process must be safe to fork, with signals set up by prepare_signals(). No threads
 /// may be running except the logging thread, which must have all signals blocked. This function
@@ -115,6 +119,7 @@ class Supervisor {
   void record_crash(std::string_view cause);
   /// Writes unsaved_crashes_ to the crash record, as far as possible.
   Result<void> save_crashes();
+  void record_disconnect(std::string_view cause);
   /// Sets the running marker (daemon/process/crash_record.hh), once the socket is known.
   /// Records a crash if the previous supervisor left it behind.
   void mark_running();
@@ -132,7 +137,8 @@ class Supervisor {
 
   // Shutdown, hot swap, transfer and re-exec.
   void handle_signal();
-  void handle_stop(int number);
+  void handle_stop(const process::Signal& signal);
+  void stop_child();
   void begin_shutdown();
   [[nodiscard]] bool must_resume_shutdown(int status);
   [[nodiscard]] bool consume_restart() noexcept;
@@ -148,6 +154,7 @@ class Supervisor {
 
   Options options_;
   Descriptor signals_;
+  pid_t parent_;  ///< The service manager, if there is one.
   InheritedLimits limits_;
   ServiceManager manager_;
   KeptDescriptors kept_{manager_};
@@ -178,6 +185,8 @@ class Supervisor {
   bool ever_ready_ = false;       ///< At least one daemon has become ready.
   bool sighup_pending_ = false;   ///< SIGHUP arrived before the daemon was ready.
   bool stopping_ = false;         ///< The daemon's next exit is final, unless it is killed.
+  bool stop_requested_ = false;   ///< The administrator has run `vxs stop`.
+  Deadline repeat_stop_at_;
   int shutdown_restarts_ = 0;
   std::optional<HandoverPlan> handover_plan_;  ///< Executed when the daemon exits.
   bool handover_invalid_ = false;              ///< HANDOVER was received but could not be parsed.

@@ -55,6 +55,7 @@ class SocketServer {
   /// client::kShutdownEvent. Call it after stop_reading(). Returns false if there are none.
   bool dismiss_forwarded_clients();
   [[nodiscard]] bool is_stopping() const noexcept { return stopping_; }
+  [[nodiscard]] bool has_clients() const noexcept { return !clients_.empty(); }
 
   /// Disables backpressure, so that serve_backlog() executes all complete requests that have
   /// already been read, regardless of how much unsent output their clients have.

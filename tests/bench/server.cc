@@ -66,7 +66,7 @@ Command vxenstored_command(const std::filesystem::path& directory,
                         run / "vxenstored.pid"},
           .environment = {{"XENSTORED_RUNDIR", run}},
           .log = directory / "log",
-          .parent_death_signal = SIGTERM};
+          .parent_death_signal = SIGINT};
 }
 
 Client connect_when_ready(Process& process, const std::string& socket_path,
@@ -94,7 +94,8 @@ Server::Server(const ServerOptions& options)
 
 Server::~Server() {
   if (options_.kind != ServerKind::kVxenstored) return;
-  process_->stop(SIGTERM, static_cast<int>(kServerTimeout.count()));
+  // As in vxenstored.service.
+  process_->stop(SIGINT, static_cast<int>(kServerTimeout.count()));
   support::expect_no_crash(support::contents(directory_.path() / "log"));
 }
 

@@ -22,7 +22,9 @@
 #include <vector>
 
 #include "daemon/process/crash_record.hh"
+#include "daemon/process/signals.hh"
 #include "daemon/supervisor/protocol/message.hh"
+#include "daemon/supervisor/supervisor.hh"
 #include "store/base/read_text.hh"
 #include "tests/support/child_process.hh"
 #include "tests/support/contents.hh"
@@ -134,6 +136,22 @@ TEST_F(RealDaemonUnderSystemd, Bug_RebindsSocketThatIsMissingFromStore) {
   supervised_->restart(launch());
   EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
   (void)client();
+}
+
+TEST_F(RealDaemonUnderSystemd, I9_OnlyStopRequestEndsService) {
+  supervised_ = std::make_unique<Supervised>(launch());
+  const auto conn = client();
+  supervised_->signal(SIGTERM);  // As from `systemctl kill`.
+  ASSERT_TRUE(supervised_->wait_for_log("supervisor: ignoring signal 15"));
+  support::Command kill;
+  kill.argv = {"/bin/sh", "-c", "kill -INT " + std::to_string(supervised_->pid())};
+  ASSERT_EQ(support::ChildProcess(kill).wait(kDefaultTimeout), 0);
+  ASSERT_TRUE(supervised_->wait_for_log("supervisor: ignoring signal 2"));
+  EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+
+  ASSERT_TRUE(process::request_stop(supervised_->pid()));
+  EXPECT_EQ(supervised_->wait(), 0);
+  EXPECT_TRUE(std::filesystem::exists(process::disconnect_record_path(socket())));
 }
 
 TEST_F(RealDaemonUnderSystemd, KilledSupervisorCountsAsOneCrash) {
@@ -394,6 +412,14 @@ TEST_F(ReexecUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
   EXPECT_EQ(read(*new_client, "/a"), "1");
 }
 
+// Regression test: the new supervisor unblocked the pending signal, which killed it.
+TEST_F(ReexecUnderSystemd, Bug_I9_SurvivesSignalDuringReexec) {
+  const auto long_lived = client();
+  update_to("[ $1 = --version ] || kill $$\nexec " + program_ + " \"$@\"\n", *long_lived);
+  EXPECT_TRUE(wait_for_log("supervisor: ignoring signal 15"));
+  EXPECT_EQ(write(*client(), "/a", "1"), "");
+}
+
 TEST_F(ReexecUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
   support::require_package("procps", "command -v pgrep");
   const auto long_lived = client();
@@ -460,9 +486,9 @@ TEST_F(GuestsUnderSystemd, ServiceRestartIsTransparent) {
     const std::size_t sent = guest.send_some(std::string_view(bytes).substr(0, 900));
     ASSERT_TRUE(guest.wait_for_field(support::GuestPage::kReqCons,
                                      guest.page().get(support::GuestPage::kReqProd)));
-    supervised_->signal(SIGTERM);
-    const auto status = supervised_->wait();
-    ASSERT_TRUE(status && WIFEXITED(*status) && WEXITSTATUS(*status) == 0);
+    supervised_->signal(SIGINT);
+    ASSERT_EQ(supervised_->wait(), W_EXITCODE(supervisor::kRestartExitCode, 0));
+    EXPECT_FALSE(std::filesystem::exists(process::disconnect_record_path(socket())));
     (void)systemd_.read();
     supervised_->restart(with_guests());
     guest.send_bytes(std::string_view(bytes).substr(sent));
