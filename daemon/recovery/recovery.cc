@@ -94,7 +94,7 @@ Result<RecoveredState> Recovery::run() {
     if (!report.is_fresh || !deps_.env.exists(dump_file)) continue;
     spdlog::warn(
         "starting with an empty store, but {} contains the previous daemon's state. To load it, "
-        "stop the daemon, move the journal directory and history.git aside, and run 'vxs import'",
+        "run 'vxs stop', move the journal directory and history.git aside, and run 'vxs import'",
         dump_file);
   }
   if (report.is_fresh && !is_from_history_) {

@@ -26,6 +26,15 @@ groups:
             The supervisor restarts the daemon and clients stay connected. `vxs status` shows the
             count, time and signal. See `journalctl -t xenstored`.
 
+      - alert: XenstoreClientsDisconnected
+        expr: vxenstored_problem{problem="clients-disconnected"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: vxenstored on {{ $labels.instance }} stopped and disconnected its clients
+          description: >-
+            Most clients do not reconnect, so VMs may fail to start or stop. `vxs status` shows how
+            to restart them.
+
       - alert: XenstoreHostRingUnserved
         expr: vxenstored_problem{problem="host-ring-unserved"} == 1
         for: 1m
@@ -251,7 +260,7 @@ groups:
         annotations:
           summary: vxenstored on {{ $labels.instance }} has no supervisor
           description: >-
-            All clients are disconnected when the daemon exits. Start it with vxenstored.service.
+            All clients are disconnected when the daemon exits. `vxs status` shows the remedy.
 
       - alert: XenstorePoisonRequest
         expr: vxenstored_problem{problem="poison-requests"} == 1

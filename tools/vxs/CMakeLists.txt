@@ -71,6 +71,7 @@ vxs_library(vxs_tool
     health/metrics_text.cc
     health/probe.cc
     health/problems.cc
+    health/restart_advice.cc
     health/usage_format.cc
     web/access.cc
     web/command_response.cc
@@ -108,6 +109,7 @@ vxs_executable(vxs
     commands/show.cc
     commands/status.cc
     commands/status_history.cc
+    commands/stop.cc
     commands/top.cc
     commands/top_changes.cc
     commands/top_requests.cc

@@ -58,13 +58,13 @@ Result<void> check_successor(const ElfNote& running, const ElfNote& next) {
   if (next.session_area < running.session_area || next.oldest_session_area > running.session_area) {
     return rejected(
         fmt::format("The file is {} vxenstored that cannot restore the running daemon's "
-                    "connections. Stop the daemon and start the new binary instead.",
+                    "connections. Run 'vxs stop' and start the new binary instead.",
                     next.session_area < running.session_area ? "an older" : "a newer"));
   }
   if (next.protocol < running.protocol) {
     return rejected(fmt::format(
         "The file uses supervisor protocol version {}, but the running daemon uses version {}. "
-        "Stop the daemon and start the new binary instead.",
+        "Run 'vxs stop' and start the new binary instead.",
         next.protocol, running.protocol));
   }
   return {};

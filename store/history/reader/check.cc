@@ -34,7 +34,7 @@ constexpr const char* kIndexAdvice =
 constexpr const char* kStateAdvice =
     "restart the daemon, which replaces the file; a copy does not need it";
 constexpr const char* kModifiedAdvice =
-    "a program other than vxenstored modified the repository; stop the daemon, move the repository "
+    "a program other than vxenstored modified the repository; run 'vxs stop', move the repository "
     "aside (keep it as evidence) and start the daemon again; it creates a new history from the "
     "current tree";
 

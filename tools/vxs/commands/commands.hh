@@ -27,6 +27,7 @@ Command report_command();
 Command restore_command();
 Command show_command();
 Command status_command();
+Command stop_command();
 Command top_command();
 Command vms_command();
 Command wait_command();
@@ -44,7 +45,7 @@ Command why_command();
       {"Work with the live store", {wait_command, watches_command, restore_command}},
       {"Monitor the daemon", {status_command, quota_command, metrics_command}},
       {"Manage the history and journal",
-       {pin_command, redact_command, fsck_command, export_command, import_command}},
+       {pin_command, redact_command, fsck_command, export_command, import_command, stop_command}},
       {"Work with several hosts", {pool_command}},
   };
 }

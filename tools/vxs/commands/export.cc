@@ -110,7 +110,7 @@ int run(Context& context, const ExportOptions& options) {
     return report(context,
                   {Error::Kind::kIo, 0,
                    fmt::format("cannot export: the running daemon is at #{}, but the journal in {} "
-                               "ends at #{}; stop the daemon first, so that it saves its state",
+                               "ends at #{}; run 'vxs stop' first, to save its state",
                                daemon_seq, directory, loaded->last_seq)});
   }
   if (loaded->is_fresh) {

@@ -56,7 +56,7 @@ Result<void> check_directories_empty(const std::string& journal, const std::stri
     if (const auto denied = read_permission_error(directory)) return io_error(*denied);
     if (!has_contents(directory)) continue;
     return rejected(
-        fmt::format("cannot import: {} is not empty; stop the daemon and move the directory away, "
+        fmt::format("cannot import: {} is not empty; run 'vxs stop' and move the directory away, "
                     "or use --journal-dir and --state-dir to import elsewhere",
                     directory));
   }

@@ -181,6 +181,9 @@ Result<HealthSnapshot> take_health_snapshot(const CommonOptions& common) {
   }
   inspect_files(health);
   if (health.is_ha_store()) return health;
+  health.disconnects = process::read_crash_record(process::disconnect_record_path(location.socket))
+                           .value_or(process::CrashRecord());
+  health.restart_advice = find_restart_advice(location.socket);
   health.ha_store = take_ha_snapshot(location);
   health.pool = client::read_pool_status(location.socket, location.is_in_pool);
   return health;

@@ -18,6 +18,7 @@
 #include "store/history/format/last_gap.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/health/history_reach.hh"
+#include "tools/vxs/health/restart_advice.hh"
 #include "tools/vxs/health/usage_format.hh"
 
 namespace vxs::tools {
@@ -50,6 +51,8 @@ struct HealthSnapshot {
   std::optional<client::PoolStatus> pool;              ///< nullopt if this host is not in a pool
   std::vector<OverQuotaDomain> over_quota_domains;     ///< most recent first, at most 20
   process::CrashRecord crashes;
+  process::CrashRecord disconnects;  ///< empty for an HA store, whose clients expect to reconnect
+  RestartAdvice restart_advice;
   std::vector<store::DamageFinding> history_damage;  ///< oldest first
   std::optional<store::LastGap> history_gap;
   std::optional<HistoryReach> history_reach;

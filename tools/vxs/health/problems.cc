@@ -36,6 +36,7 @@ class ProblemFinder {
       check_daemon_down(health_.daemon.error());
     }
     check_crashes();
+    check_disconnects();
     if (health_.daemon) {
       check_completeness(*health_.daemon);
       check_host_ring(*health_.daemon);
@@ -85,9 +86,8 @@ class ProblemFinder {
     } else {
       add("daemon-down", error.message + ".",
           "Xenstore requests block or fail until the daemon is back; guests keep running. See "
-          "'journalctl -t xenstored'. If no daemon is running, run 'systemctl start vxenstored' if "
-          "that unit is enabled. Otherwise, run 'systemctl restart xen' on Debian, or Xen's "
-          "launch-xenstore script ('systemctl cat xenstored' shows its path).");
+          "'journalctl -t xenstored'. " +
+              health_.restart_advice.start_daemon);
     }
   }
 
@@ -151,6 +151,20 @@ class ProblemFinder {
                 : "If the supervisor is running, do not stop it: it holds the "
                   "connections and keeps restarting the daemon."),
         crashes.last_crash_us);
+  }
+
+  void check_disconnects() {
+    const process::CrashRecord& record = health_.disconnects;
+    if (record.total_crashes == 0) return;
+    add("clients-disconnected",
+        fmt::format("All socket clients were disconnected: {} at {}.", record.cause,
+                    format_time_to_second(record.last_crash_us)),
+        fmt::format("{}Most clients do not reconnect, so VMs may fail to start or stop. {} To "
+                    "clear this problem, run 'rm {}'.",
+                    health_.daemon ? "" : "Start the daemon first. ",
+                    health_.restart_advice.restart_clients,
+                    process::disconnect_record_path(health_.location.socket)),
+        record.last_crash_us);
   }
 
   /// The other checks pass if their fields are not set.
@@ -409,7 +423,9 @@ class ProblemFinder {
     if (daemon.supervisor == client::SupervisorState::kNone) {
       add("unsupervised",
           "No supervisor is running: all clients will be disconnected if the daemon exits.",
-          "Restart the daemon, preferably in vxenstored.service.");
+          fmt::format("Xenstore works, but cannot be updated or reloaded. Reboot the host when "
+                      "convenient, or run 'vxs stop', which disconnects the clients. {} {}",
+                      health_.restart_advice.start_daemon, health_.restart_advice.restart_clients));
     }
     if (const auto count = daemon.poison_requests.value_or(0); count != 0) {
       add("poison-requests",

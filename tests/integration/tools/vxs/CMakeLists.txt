@@ -25,6 +25,7 @@ vxs_test(vxs_integration_test
     secrets_test.cc
     squashed_test.cc
     status_test.cc
+    stop_test.cc
     stream_test.cc
     terminal_test.cc
     transaction_output_test.cc

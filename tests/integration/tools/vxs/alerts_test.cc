@@ -219,6 +219,12 @@ std::vector<Scenario> scenarios() {
       {"history quota",
        host_with({.history_over_quota_domains = DomainList{{5}}}),
        {"history-quota-exceeded"}},
+      {"old stop",
+       host_with({},
+                 [](HealthSnapshot& health) {
+                   health.disconnects = {1, 1, kTooOldUs, kTooOldUs, "stopped"};
+                 }),
+       {"clients-disconnected"}},
       {"no supervisor", host_with({.supervisor = SupervisorState::kNone}), {"unsupervised"}},
       {"missing field",
        host_with({}, [](HealthSnapshot& health) { health.daemon->journal_state.reset(); }),
@@ -402,6 +408,7 @@ TEST(DaemonDown, SuggestsStartingOnlyIfDaemonIsNotRunning) {
   const auto advice = [](const std::string& error, int code) {
     HealthSnapshot health = host_with({});
     health.location.socket = "/s";
+    health.restart_advice.start_daemon = "systemctl start vxenstored";
     health.daemon = vxs::io_error(error, code);
     return tools::find_problems(health).at(0).advice;
   };

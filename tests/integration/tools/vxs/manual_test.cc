@@ -23,7 +23,7 @@ namespace {
 const std::vector<std::string> kCommands{
     "why",    "vms",     "log",    "show",  "ls",     "read",   "diff",    "top",   "restore",
     "wait",   "watches", "report", "blame", "path",   "status", "metrics", "quota", "fsck",
-    "export", "import",  "pool",   "pin",   "redact", "web",    "ingest",  "git"};
+    "export", "import",  "pool",   "pin",   "redact", "web",    "ingest",  "git",   "stop"};
 
 /// Extracts the option names, such as "--follow" and "-p", from the option column of `help`.
 std::set<std::string> parse_help_options(const std::string& help) {

@@ -92,12 +92,18 @@ std::string unwrap_lines(std::string text) {
   return text;
 }
 
+TEST_F(StatusTest, StopRefusesStockDaemon) {
+  FakeDaemon daemon(socket_path(), support::kError, "EINVAL\0"s);
+  const VxsResult run = run_vxs({"stop"}, {{"XENSTORED_PATH", socket_path()}});
+  EXPECT_EQ(run.exit_code, 1);
+  EXPECT_THAT(run.err, HasSubstr("is not vxenstored"));
+}
+
 TEST_F(StatusTest, ReportsMissingDaemonAndShowsHistory) {
   const VxsResult run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1) << run.err;
   EXPECT_THAT(unwrap_lines(run.out), HasSubstr("! cannot connect to " + socket_path()));
-  EXPECT_THAT(unwrap_lines(run.out),
-              HasSubstr("If no daemon is running, run 'systemctl start vxenstored'"));
+  EXPECT_THAT(unwrap_lines(run.out), HasSubstr("Start vxenstored with its usual command line."));
   EXPECT_THAT(run.out, HasSubstr("last change #11 at "));
   const VxsResult all = vxs({"status", "--all"});
   EXPECT_THAT(all.out, HasSubstr("  seq:                         11\n"));

@@ -484,7 +484,7 @@ TEST_F(StreamTest, ExportRefusesJournalThatIsBehindRunningDaemon) {
   std::filesystem::rename(segment + ".new", segment);
   const VxsResult run = vxs(vxenstored.dir(), {"export", file_});
   EXPECT_EQ(run.exit_code, 3);
-  EXPECT_THAT(run.err, HasSubstr("stop the daemon first"));
+  EXPECT_THAT(run.err, HasSubstr("run 'vxs stop' first"));
   ASSERT_TRUE(vxenstored.terminate());
   EXPECT_EQ(vxs(vxenstored.dir(), {"export", file_}).exit_code, 0);
 }
