@@ -18,3 +18,10 @@ check 'systemd restarts both processes' within 60 restarted_since "$daemon"
 check 'systemd kept the listening socket' equal "$(stat -c %i /run/xenstored/socket)" "$socket"
 check_undisturbed
 check 'the history marks the time under C xenstored' matches "$(vxs log)" 'another Xenstore daemon'
+
+run vxenstored-disable
+check 'vxs stop refuses to stop C xenstored' not vxs stop
+check_undisturbed
+run kill "$(supervisor_pid)"
+sleep 3
+check 'a kill of C xenstored does not start vxenstored' equal "$(unit ActiveState)" inactive

@@ -14,3 +14,5 @@ check 'the history is kept' test -d /var/lib/vxenstored/history.git
 check_no_failed_units
 check 'oxenstored is running' matches "$(running_program)" /oxenstored$
 check_guest_restored keep
+log=$(journalctl --boot -1 --unit vxenstored --output cat | sed -n '/^Stopping vxenstored/,$p')
+check 'the unit stopped C xenstored cleanly' lacks "$log" 'timed out|Failed|restart|Starting'
