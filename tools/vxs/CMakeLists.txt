@@ -70,6 +70,7 @@ vxs_library(vxs_tool
     health/history_reach.cc
     health/metrics_text.cc
     health/problems.cc
+    health/restart_advice.cc
     health/usage_format.cc
     web/access.cc
     web/command_response.cc
@@ -107,6 +108,7 @@ vxs_executable(vxs
     commands/show.cc
     commands/status.cc
     commands/status_history.cc
+    commands/stop.cc
     commands/top.cc
     commands/top_changes.cc
     commands/top_requests.cc
