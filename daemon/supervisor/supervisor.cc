@@ -627,9 +627,9 @@ void Supervisor::handle_signal() {
 /// Handles SIGTERM and SIGINT. The signal would kill a daemon that is not ready, so the first one
 /// is deferred until READY. A second signal is forwarded immediately.
 void Supervisor::handle_stop(const process::Signal& signal) {
-  // The unit's KillSignal= distinguishes a shutdown of the host from `systemctl kill`.
-  const bool is_unit_stopping = signal.number == SIGINT && signal.sender == parent_;
-  if (manager_.is_managed() && !is_unit_stopping && !signal.is_stop_request) {
+  // systemd's signal means either a shutdown of the host or `systemctl kill`. After the latter, it
+  // restarts the unit with the stored connections.
+  if (manager_.is_managed() && signal.sender != parent_ && !signal.is_stop_request) {
     return spdlog::warn(
         "supervisor: ignoring signal {} from pid {}. hint: to stop Xenstore, run 'vxs stop'",
         signal.number, signal.sender);

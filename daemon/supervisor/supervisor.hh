@@ -72,8 +72,9 @@ inline constexpr int kRestartExitCode = 75;
 /// first SIGTERM or SIGINT is deferred until the daemon is ready. After EXEC the requested binary
 /// is started, with a rollback to the old one if it fails to take over (see message.hh).
 ///
-/// Under vxenstored.service, only process::request_stop() ends the service. SIGINT from the service
-/// manager causes a shutdown with kRestartExitCode, and any other SIGTERM or SIGINT is ignored.
+/// Under vxenstored.service, only process::request_stop() ends the service. SIGTERM and SIGINT
+/// cause a shutdown with kRestartExitCode if the service manager sent them, and are otherwise
+/// ignored.
 ///
 /// The calling process must be safe to fork, with signals set up by prepare_signals(). No threads
 /// may be running except the logging thread, which must have all signals blocked. This function

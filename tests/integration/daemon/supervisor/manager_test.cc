@@ -58,7 +58,7 @@ TEST_F(SupervisorUnderSystemd, I6_ReportsReadyOnce) {
   EXPECT_TRUE(eventually([&] { return count_notifications("READY=1") == 1; }));
   client.send(Op::kRaise, SIGKILL);
   ASSERT_EQ(client.call(Op::kPing, 2), 2U);
-  supervised.signal(SIGINT);
+  supervised.signal(SIGTERM);
   ASSERT_TRUE(supervised.wait());
   EXPECT_EQ(count_notifications("READY=1"), 1);
   EXPECT_EQ(count_notifications("STOPPING=1"), 1);

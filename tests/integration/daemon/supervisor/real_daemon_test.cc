@@ -141,13 +141,22 @@ TEST_F(RealDaemonUnderSystemd, Bug_RebindsSocketThatIsMissingFromStore) {
 TEST_F(RealDaemonUnderSystemd, I9_OnlyStopRequestEndsService) {
   supervised_ = std::make_unique<Supervised>(launch());
   const auto conn = client();
+  const auto transaction = support::begin(*conn);
+  for (const int signal : {SIGTERM, SIGINT}) {
+    const std::string number = std::to_string(signal);
+    support::Command kill;
+    kill.argv = {"/bin/sh", "-c", "kill -" + number + " " + std::to_string(supervised_->pid())};
+    ASSERT_EQ(support::ChildProcess(kill).wait(kDefaultTimeout), 0);
+    ASSERT_TRUE(supervised_->wait_for_log("supervisor: ignoring signal " + number));
+  }
+
   supervised_->signal(SIGTERM);  // As from `systemctl kill`.
-  ASSERT_TRUE(supervised_->wait_for_log("supervisor: ignoring signal 15"));
-  support::Command kill;
-  kill.argv = {"/bin/sh", "-c", "kill -INT " + std::to_string(supervised_->pid())};
-  ASSERT_EQ(support::ChildProcess(kill).wait(kDefaultTimeout), 0);
-  ASSERT_TRUE(supervised_->wait_for_log("supervisor: ignoring signal 2"));
+  ASSERT_EQ(supervised_->wait(), W_EXITCODE(supervisor::kRestartExitCode, 0));
+  (void)systemd_.read();
+  supervised_->restart(launch());
   EXPECT_EQ(conn->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
+  EXPECT_EQ(support::end(*conn, transaction), "");
+  EXPECT_FALSE(std::filesystem::exists(process::disconnect_record_path(socket())));
 
   ASSERT_TRUE(process::request_stop(supervised_->pid()));
   EXPECT_EQ(supervised_->wait(), 0);
@@ -486,7 +495,7 @@ TEST_F(GuestsUnderSystemd, ServiceRestartIsTransparent) {
     const std::size_t sent = guest.send_some(std::string_view(bytes).substr(0, 900));
     ASSERT_TRUE(guest.wait_for_field(support::GuestPage::kReqCons,
                                      guest.page().get(support::GuestPage::kReqProd)));
-    supervised_->signal(SIGINT);
+    supervised_->signal(SIGTERM);
     ASSERT_EQ(supervised_->wait(), W_EXITCODE(supervisor::kRestartExitCode, 0));
     EXPECT_FALSE(std::filesystem::exists(process::disconnect_record_path(socket())));
     (void)systemd_.read();

@@ -84,7 +84,6 @@ TEST_F(Unit, ConfiguresDescriptorStoreAndRestart) {
   EXPECT_EQ(service("Restart"), "on-abnormal") << "a failed first start must not be repeated";
   EXPECT_EQ(number("RestartForceExitStatus"), kRestartExitCode);
   EXPECT_EQ(number("SuccessExitStatus"), kRestartExitCode);
-  EXPECT_EQ(service("KillSignal"), "SIGINT") << "the supervisor ignores SIGTERM";
   EXPECT_EQ(settings_["[Unit]"]["StartLimitIntervalSec"], "0") << "systemd must keep retrying";
   // The remaining processes of a crashed supervisor must be killed before the next one starts.
   EXPECT_EQ(service("KillMode"), "mixed");

@@ -2,13 +2,16 @@
 # after: enable
 # shellcheck shell=bash
 daemon=$(daemon_pid)
-for command in "kill $daemon" "kill $(supervisor_pid)" 'pkill xenstored' 'systemctl kill vxenstored'; do
+for command in "kill $daemon" "kill $(supervisor_pid)" 'pkill xenstored'; do
   # shellcheck disable=SC2086  # word splitting is intended
   run $command
   check_undisturbed
 done
 check 'the same daemon is running' equal "$(daemon_pid)" "$daemon"
 check 'the log names the command that stops it' matches "$(journalctl --unit vxenstored)" 'vxs stop'
+run systemctl kill vxenstored
+check 'systemd restarts both processes' within 60 restarted_since "$daemon"
+check_undisturbed
 start_guest second
 run xl destroy second
 check 'vxs status finds no problems' vxs status
