@@ -214,6 +214,12 @@ void Daemon::run() {
   history_->update();
   start_supervisor_client();
   service_.transports().start();
+  if (service_.sessions().has_dropped_clients()) {
+    const auto recorded =
+        process::record_disconnect(resources_.config.socket_path,
+                                   "vxenstored could not restore their connections in a restart");
+    if (!recorded) spdlog::warn("{}", recorded.error().message);
+  }
   check_files();
   update_.log_pause(clock_.monotonic_us());
   // Do not wait for the first tick. If each daemon were killed before that, no checkpoint would

@@ -1,6 +1,7 @@
 #include "daemon/transport/sessions.hh"
 
 #include <fmt/format.h>
+#include <poll.h>
 #include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -38,6 +39,11 @@ Result<std::unique_ptr<SessionArea>> create_largest_area() {
     }
     if (created || slots <= kMinSlots) return created;
   }
+}
+
+bool is_connected(const Descriptor& socket) {
+  pollfd hung_up{socket.get(), 0, 0};
+  return ::poll(&hung_up, 1, 0) == 0;
 }
 
 }  // namespace
@@ -155,6 +161,7 @@ std::size_t Sessions::close_all_clients() {
   for (SessionSlot* slot : area_->open_slots()) {
     if (slot->kind() != SessionKind::kSocket) continue;
     auto found = inherited_sockets_.extract(slot->descriptor());
+    if (!found.empty() && is_connected(found.mapped())) has_dropped_clients_ = true;
     close_client(*slot, found.empty() ? Descriptor() : std::move(found.mapped()));
     ++count;
   }
@@ -183,6 +190,8 @@ std::map<std::uint64_t, Descriptor> Sessions::take_new_clients() {
       ++it;
       continue;
     }
+    // The previous daemon may have crashed while it was closing this connection.
+    if (is_connected(it->second)) has_dropped_clients_ = true;
     reject(it->first, std::move(it->second));
     it = new_clients.erase(it);
     ++lost;

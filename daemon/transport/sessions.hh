@@ -82,6 +82,8 @@ class Sessions {
   /// Closes the other sockets that have no slot, because their offset within a request or reply is
   /// unknown. Call it once, after take_restored_clients().
   [[nodiscard]] std::map<std::uint64_t, Descriptor> take_new_clients();
+  /// Returns true if close_all_clients() or take_new_clients() has disconnected a client.
+  [[nodiscard]] bool has_dropped_clients() const noexcept { return has_dropped_clients_; }
 
   /// Maximum number of socket clients. The remaining slots are reserved for guests.
   [[nodiscard]] std::uint32_t max_clients() const noexcept { return area_->slot_count() / 4 * 3; }
@@ -162,6 +164,7 @@ class Sessions {
   std::map<std::uint64_t, Descriptor> inherited_sockets_;  ///< client sockets, by number
   std::multimap<DomId, SessionSlot*> unclaimed_rings_;     ///< unclaimed ring slots
   bool restored_from_checkpoint_ = false;
+  bool has_dropped_clients_ = false;
   DomId crashed_domid_ =
       CrashLedger::kHost;  ///< the domain that is responsible for SessionArea::crash()
   bool is_replaying_crashed_request_ = false;

@@ -157,7 +157,7 @@ class ProblemFinder {
     const process::CrashRecord& record = health_.disconnects;
     if (record.total_crashes == 0) return;
     add("clients-disconnected",
-        fmt::format("All socket clients were disconnected: {} at {}.", record.cause,
+        fmt::format("Socket clients were disconnected: {} at {}.", record.cause,
                     format_time_to_second(record.last_crash_us)),
         fmt::format("{}Most clients do not reconnect, so VMs may fail to start or stop. {} To "
                     "clear this problem, run 'rm {}'.",

@@ -163,6 +163,29 @@ TEST_F(RealDaemonUnderSystemd, I9_OnlyStopRequestEndsService) {
   EXPECT_TRUE(std::filesystem::exists(process::disconnect_record_path(socket())));
 }
 
+TEST_F(RealDaemonUnderSystemd, LostJournalOrSessionAreaIsRecordedAsDisconnect) {
+  supervised_ = std::make_unique<Supervised>(launch());
+  for (const bool is_journal_lost : {false, true}) {
+    const auto conn = client();
+    const pid_t daemon = supervised_->daemon();
+    if (is_journal_lost) {
+      ASSERT_EQ(::kill(daemon, SIGSTOP), 0);  // It would otherwise recreate the journal.
+      std::filesystem::remove_all(dir_.path() + "/journal");
+      ASSERT_EQ(::kill(daemon, SIGKILL), 0);
+    } else {
+      supervised_->signal(SIGTERM);
+      ASSERT_TRUE(supervised_->wait());
+      (void)systemd_.read();
+      ASSERT_EQ(systemd_.store.erase("wire-area"), 1U);
+      supervised_->restart(launch());
+    }
+    EXPECT_TRUE(eventually([&] {
+      return std::filesystem::remove(process::disconnect_record_path(socket()));
+    })) << "journal lost: "
+        << is_journal_lost;
+  }
+}
+
 TEST_F(RealDaemonUnderSystemd, KilledSupervisorCountsAsOneCrash) {
   const auto crashes = [&] {
     return process::read_crash_record(process::crash_record_path(socket()))->total_crashes;
