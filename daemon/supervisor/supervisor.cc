@@ -375,9 +375,10 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
     selector_.begin_trial();
     return restart_now();
   }
-  const bool stopped_by_request = stopping_ && WIFSIGNALED(status) &&
-                                  (WTERMSIG(status) == SIGTERM || WTERMSIG(status) == SIGINT);
-  if (stopped_by_request) {
+  // These signals can only kill a daemon that is still starting.
+  const bool is_terminated =
+      WIFSIGNALED(status) && (WTERMSIG(status) == SIGTERM || WTERMSIG(status) == SIGINT);
+  if (stopping_ && is_terminated) {
     exit_code_ = 0;
     return;
   }
@@ -386,7 +387,7 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
   // (daemon/process/second_start.hh). Report readiness so that the service manager or parent
   // process stops waiting.
   if (status == 0 && !ever_ready_ && !stopping_) notify_ready();
-  const bool restartable = may_have_clients();
+  const bool restartable = may_have_clients() || is_terminated;
   // A shutdown that arrives during a planned restart is completed by the next daemon.
   if (is_planned_restart(status) && consume_restart() && schedule_planned_restart()) {
     previous_status_ = status;

@@ -269,6 +269,14 @@ TEST(Supervisor, Bug_DefersShutdownUntilReadyOrSecondSigterm) {
   }
 }
 
+// Regression test: this counted as a failed first start, which ended the service.
+TEST(Supervisor, Bug_RestartsFirstDaemonAfterPlainKill) {
+  const Supervised supervised({.env = {{"FAKE_HELD", "1"}}});
+  ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
+  ASSERT_EQ(::kill(supervised.daemon(), SIGTERM), 0);
+  EXPECT_TRUE(eventually([&] { return supervised.starts() == 2; })) << supervised.output();
+}
+
 // Regression test: the daemon exited for the hot swap instead of shutting down, and the supervisor
 // then started neither the new program nor another daemon.
 TEST(Supervisor, Bug_SigtermDuringHotSwapRestartsDaemonForCleanShutdown) {
