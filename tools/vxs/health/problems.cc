@@ -35,8 +35,8 @@ class ProblemFinder {
     } else if (!health_.daemon) {
       check_daemon_down(health_.daemon.error());
     }
+    check_disconnects();  // More urgent than the crash, and the summary may only have room for one.
     check_crashes();
-    check_disconnects();
     if (health_.daemon) {
       check_completeness(*health_.daemon);
       check_host_ring(*health_.daemon);

@@ -78,6 +78,7 @@ TEST_F(StopTest, StopsUnsupervisedDaemon) {
 TEST_F(StopTest, KillOfBothProcessesIsReportedAsDisconnect) {
   host_.restart();
   EXPECT_TRUE(reports_disconnect());
+  EXPECT_THAT(vxs({"status"}).out, testing::StartsWith("! Socket clients were disconnected"));
 }
 
 TEST_F(StopTest, RefusesOptionsThatSelectAnotherStore) {
