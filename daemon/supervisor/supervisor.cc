@@ -375,9 +375,10 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
     selector_.begin_trial();
     return restart_now();
   }
-  const bool stopped_by_request = stopping_ && WIFSIGNALED(status) &&
-                                  (WTERMSIG(status) == SIGTERM || WTERMSIG(status) == SIGINT);
-  if (stopped_by_request) {
+  // These signals can only kill a daemon that is still starting.
+  const bool is_terminated =
+      WIFSIGNALED(status) && (WTERMSIG(status) == SIGTERM || WTERMSIG(status) == SIGINT);
+  if (stopping_ && is_terminated) {
     exit_code_ = 0;
     return;
   }
@@ -386,7 +387,7 @@ void Supervisor::handle_exit(pid_t pid, std::optional<int> known_status) {
   // (daemon/process/second_start.hh). Report readiness so that the service manager or parent
   // process stops waiting.
   if (status == 0 && !ever_ready_ && !stopping_) notify_ready();
-  const bool restartable = may_have_clients();
+  const bool restartable = may_have_clients() || is_terminated;
   // A shutdown that arrives during a planned restart is completed by the next daemon.
   if (is_planned_restart(status) && consume_restart() && schedule_planned_restart()) {
     previous_status_ = status;
@@ -627,9 +628,9 @@ void Supervisor::handle_signal() {
 /// Handles SIGTERM and SIGINT. The signal would kill a daemon that is not ready, so the first one
 /// is deferred until READY. A second signal is forwarded immediately.
 void Supervisor::handle_stop(const process::Signal& signal) {
-  // The unit's KillSignal= distinguishes a shutdown of the host from `systemctl kill`.
-  const bool is_unit_stopping = signal.number == SIGINT && signal.sender == parent_;
-  if (manager_.is_managed() && !is_unit_stopping && !signal.is_stop_request) {
+  // systemd's signal means either a shutdown of the host or `systemctl kill`. After the latter, it
+  // restarts the unit with the stored connections.
+  if (manager_.is_managed() && signal.sender != parent_ && !signal.is_stop_request) {
     return spdlog::warn(
         "supervisor: ignoring signal {} from pid {}. hint: to stop Xenstore, run 'vxs stop'",
         signal.number, signal.sender);

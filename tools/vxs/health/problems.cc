@@ -36,8 +36,8 @@ class ProblemFinder {
       check_daemon_down(health_.daemon.error());
     }
     check_configuration();
+    check_disconnects();  // More urgent than the crash, and the summary may only have room for one.
     check_crashes();
-    check_disconnects();
     if (health_.daemon) {
       check_completeness(*health_.daemon);
       check_host_ring(*health_.daemon);
@@ -173,7 +173,7 @@ class ProblemFinder {
     const process::CrashRecord& record = health_.disconnects;
     if (record.total_crashes == 0) return;
     add("clients-disconnected",
-        fmt::format("All socket clients were disconnected: {} at {}.", record.cause,
+        fmt::format("Socket clients were disconnected: {} at {}.", record.cause,
                     format_time_to_second(record.last_crash_us)),
         fmt::format("{}Most clients do not reconnect, so VMs may fail to start or stop. {} To "
                     "clear this problem, run 'rm {}'.",
