@@ -7,6 +7,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include <filesystem>
+
 #include "replication/vms/domain_monitor.hh"
 #include "store/base/text.hh"
 #include "tests/integration/xenopsd/host.hh"
@@ -25,6 +27,11 @@ const std::string kIncomingUuid = "3f9c1a52-7be4-4d0a-9c11-000000000001";
 
 test::VxsResult run_on(Host& host, std::vector<std::string> arguments) {
   arguments.insert(arguments.begin(), {"--state-dir", host.vxenstored().state_dir()});
+  // vxs finds the daemon through this file. Early kills can delay its creation.
+  EXPECT_TRUE(support::eventually([&] {
+    return std::filesystem::exists(host.vxenstored().state_dir() +
+                                   "/history.git/vxenstored/socket");
+  }));
   test::VxsResult result;
   // On a busy machine, vxs may warn that the history is not up to date.
   EXPECT_TRUE(support::eventually([&] {

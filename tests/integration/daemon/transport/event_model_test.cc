@@ -214,6 +214,8 @@ class EventModel : public PreservedRingTest, public testing::WithParamInterface<
   void kill() {
     ++crash_count;
     restart();
+    // Two random kills can hit one request, which must not then be rejected as poison.
+    run->sessions->area().acquit_request();
   }
 
   // --- the simulation --------------------------------------------------------------
