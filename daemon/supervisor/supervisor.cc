@@ -26,6 +26,7 @@
 #include "store/base/crash_point.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
+#include "store/base/unix_socket.hh"
 #include "store/base/version.hh"
 
 namespace vxs::supervisor {
@@ -56,8 +57,7 @@ constexpr std::uint64_t kReservedDescriptors = 256;
 
 bool has_connected_client(const KeptDescriptors& kept) {
   return std::ranges::any_of(kept.all(), [](const auto& entry) {
-    pollfd hung_up{entry.second.get(), 0, 0};
-    return entry.first.starts_with(kClientPrefix) && ::poll(&hung_up, 1, 0) == 0;
+    return entry.first.starts_with(kClientPrefix) && is_connected(entry.second);
   });
 }
 

@@ -1,7 +1,6 @@
 #include "daemon/transport/sessions.hh"
 
 #include <fmt/format.h>
-#include <poll.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 
@@ -15,6 +14,7 @@
 #include "store/base/plural.hh"
 #include "store/base/random.hh"
 #include "store/base/result.hh"
+#include "store/base/unix_socket.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -39,11 +39,6 @@ Result<std::unique_ptr<SessionArea>> create_largest_area() {
     }
     if (created || slots <= kMinSlots) return created;
   }
-}
-
-bool is_connected(const Descriptor& socket) {
-  pollfd hung_up{socket.get(), 0, 0};
-  return ::poll(&hung_up, 1, 0) == 0;
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 // does not fit in a socket address gives ENAMETOOLONG.
 #pragma once
 
+#include <poll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
@@ -36,6 +37,12 @@ namespace vxs {
 /// Fails with EADDRINUSE if `path` exists.
 [[nodiscard]] inline Result<Descriptor, int> bind_unix(std::string_view path, int type) {
   return open_unix_socket(path, type, ::bind);
+}
+
+/// Returns false once the peer has closed the connection.
+[[nodiscard]] inline bool is_connected(const Descriptor& socket) {
+  pollfd hung_up{socket.get(), 0, 0};
+  return ::poll(&hung_up, 1, 0) == 0;
 }
 
 }  // namespace vxs

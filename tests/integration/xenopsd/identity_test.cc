@@ -4,10 +4,9 @@
 #include <gmock/gmock.h>
 
 #include <cstdlib>
+#include <filesystem>
 
 #include <nlohmann/json.hpp>
-
-#include <filesystem>
 
 #include "replication/vms/domain_monitor.hh"
 #include "store/base/text.hh"
