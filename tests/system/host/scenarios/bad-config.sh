@@ -9,7 +9,9 @@ history_is_written() { matches "$(vxs status --json || true)" '"history_state":"
 history_has_value() { matches "$(vxs log /tool/repaired)" recorded; }
 
 files=$(history_files)
-check_unit_owns_daemon
+check 'the unit runs the supervisor' equal "$(supervisor_pid)" "$(unit MainPID)"
+check 'the daemon has dropped root' within 30 runs_as "$(supervisor_pid)" xenstored vxenstored
+check 'no history process runs' not pgrep --exact vxs-history
 check 'systemd did not retry' equal "$(unit NRestarts)" 0
 check_guest_restored keep
 check 'the journal names the error' matches "$(journalctl --boot --unit vxenstored)" "unknown key 'history.max_age'"
