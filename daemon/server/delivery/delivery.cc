@@ -37,8 +37,7 @@ Delivery::Delivery(const Connections& connections, Watches& watches, const Domai
                    const transactions::Head& head, const RecordLog& log, Clock& clock,
                    Observer& observer, CrashLedger& crashes, std::size_t max_event_bytes,
                    std::int64_t watch_event_timeout_us)
-    : connections_(connections),
-      watches_(watches),
+    : watches_(watches),
       domains_(domains),
       head_(head),
       log_(log),

@@ -117,7 +117,6 @@ class Delivery {
   /// Records that the connection has output that may be held for record `required`.
   void mark_waiting(Connection& connection, Seq required);
 
-  const Connections& connections_;
   Watches& watches_;
   const Domains& domains_;
   const transactions::Head& head_;
