@@ -60,6 +60,8 @@ jobs:
           apt-get install -q -y --no-install-recommends git ca-certificates
           git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the test `upgrade` builds an earlier release
       - uses: actions/cache/restore@v4 # saved by ci.yml
         with:
           path: /ccache
