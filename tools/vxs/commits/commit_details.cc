@@ -1,6 +1,7 @@
 #include "tools/vxs/commits/commit_details.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>

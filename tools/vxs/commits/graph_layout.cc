@@ -1,6 +1,7 @@
 #include "tools/vxs/commits/graph_layout.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <functional>

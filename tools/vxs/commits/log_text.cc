@@ -1,6 +1,7 @@
 #include "tools/vxs/commits/log_text.hh"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <span>
