@@ -63,8 +63,8 @@ set_target_properties(vxs_xen PROPERTIES CXX_EXTENSIONS ON)
 
 vxs_library(vxs_supervisor
   SOURCES
-    update/elf_note/elf_note.cc
     supervisor/protocol/channel.cc
+    supervisor/protocol/elf_note.cc
     supervisor/protocol/handover.cc
     supervisor/protocol/message.cc
     supervisor/protocol/permit.cc
@@ -108,10 +108,10 @@ vxs_library(vxs_server
     server/watches/watches.cc
     server/delivery/backpressure.cc
     server/delivery/delivery.cc
-    update/request/live_update.cc
     server/execution/admission.cc
     server/execution/committer.cc
     server/execution/connection_manager.cc
+    server/execution/live_update.cc
     server/execution/refusal_recorder.cc
     server/execution/state_recorder.cc
     server/execution/transaction_recorder.cc
@@ -188,9 +188,9 @@ vxs_library(vxs_daemon
     update/update_marker.cc
     update/update_preparation.cc
     update/update_start.cc
-    config/reload/config_loader.cc
-    config/reload/reconfigure.cc
-    config/reload/saved_configuration.cc
+    reload/config_loader.cc
+    reload/reconfigure.cc
+    reload/saved_configuration.cc
     recovery/connections.cc
     recovery/fault_detector.cc
     recovery/history_continuity.cc

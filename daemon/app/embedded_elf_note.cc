@@ -2,8 +2,8 @@
 // directly into the executable, not into a library.
 #include <cstdint>
 
+#include "daemon/supervisor/protocol/elf_note.hh"
 #include "daemon/update/build_elf_note.hh"
-#include "daemon/update/elf_note/elf_note.hh"
 
 namespace {
 

@@ -7,10 +7,10 @@
 #include <filesystem>
 #include <utility>
 
-#include "daemon/config/reload/config_loader.hh"
 #include "daemon/logging/log.hh"
 #include "daemon/process/daemonize.hh"
 #include "daemon/process/second_start.hh"
+#include "daemon/reload/config_loader.hh"
 #include "daemon/supervisor/supervisor.hh"
 #include "daemon/update/incoming_swap.hh"
 #include "store/base/c_strings.hh"

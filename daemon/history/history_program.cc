@@ -13,8 +13,8 @@
 #include <utility>
 
 #include "daemon/logging/spdlog.hh"
+#include "daemon/supervisor/protocol/elf_note.hh"
 #include "daemon/supervisor/protocol/message.hh"
-#include "daemon/update/elf_note/elf_note.hh"
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "protocol/wire.hh"

@@ -7,7 +7,7 @@
 #include <cerrno>
 
 #include "daemon/logging/spdlog.hh"
-#include "daemon/update/elf_note/elf_note.hh"
+#include "daemon/supervisor/protocol/elf_note.hh"
 #include "store/base/crash_point.hh"
 
 namespace vxs::supervisor {

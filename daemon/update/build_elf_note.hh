@@ -1,12 +1,12 @@
 // The contents of this binary's ELF note, which lists the format and protocol versions that it
-// supports. See daemon/update/elf_note/elf_note.hh.
+// supports. See daemon/supervisor/protocol/elf_note.hh.
 #pragma once
 
 #include <algorithm>
 
 #include "daemon/session/layout.hh"
+#include "daemon/supervisor/protocol/elf_note.hh"
 #include "daemon/supervisor/protocol/message.hh"
-#include "daemon/update/elf_note/elf_note.hh"
 #include "store/journal/format/checkpoint_format.hh"
 #include "store/journal/format/segment_format.hh"
 

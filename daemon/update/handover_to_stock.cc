@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "daemon/server/connection/connection.hh"
-#include "daemon/update/request/live_update_messages.hh"
+#include "daemon/server/execution/live_update_messages.hh"
 #include "store/base/crash_point.hh"
 #include "store/journal/format/segment_format.hh"
 #include "store/migration/import_state.hh"

@@ -10,9 +10,9 @@
 
 #include "daemon/logging/log.hh"
 #include "daemon/logging/spdlog.hh"
+#include "daemon/supervisor/protocol/elf_note.hh"
 #include "daemon/supervisor/protocol/handover.hh"
 #include "daemon/update/build_elf_note.hh"
-#include "daemon/update/elf_note/elf_note.hh"
 #include "daemon/update/handover_to_stock.hh"
 #include "protocol/escape.hh"
 #include "store/base/crash_point.hh"

@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/server/execution/live_update.hh"
 #include "daemon/supervisor/client/client.hh"
-#include "daemon/update/request/live_update.hh"
 #include "daemon/update/stock_update.hh"
 #include "daemon/update/update_marker.hh"
 #include "store/base/descriptor.hh"

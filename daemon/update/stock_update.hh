@@ -10,11 +10,11 @@
 #include <string>
 
 #include "daemon/config/config.hh"
+#include "daemon/server/execution/live_update.hh"
 #include "daemon/server/server.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "daemon/transport/ring_server.hh"
 #include "daemon/transport/sessions.hh"
-#include "daemon/update/request/live_update.hh"
 #include "daemon/xen/hypervisor.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/env.hh"

@@ -12,7 +12,7 @@
 #include "daemon/server/connection/connection.hh"
 #include "daemon/server/connection/request.hh"
 #include "daemon/server/control/control_context.hh"
-#include "daemon/update/request/live_update.hh"
+#include "daemon/server/execution/live_update.hh"
 #include "protocol/wire.hh"
 
 namespace vxs::daemon {

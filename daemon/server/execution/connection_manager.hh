@@ -12,11 +12,11 @@
 #include "daemon/server/delivery/delivery.hh"
 #include "daemon/server/domains/domains.hh"
 #include "daemon/server/execution/admission.hh"
+#include "daemon/server/execution/live_update.hh"
 #include "daemon/server/execution/state_recorder.hh"
 #include "daemon/server/execution/transactions.hh"
 #include "daemon/server/quotas/accounts.hh"
 #include "daemon/server/watches/watches.hh"
-#include "daemon/update/request/live_update.hh"
 
 namespace vxs::daemon {
 

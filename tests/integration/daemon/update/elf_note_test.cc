@@ -1,7 +1,7 @@
 // Tests for the ELF note that identifies a binary as vxenstored.
 //
 // IDs such as H4 in test names refer to docs/internals/conformance.md.
-#include "daemon/update/elf_note/elf_note.hh"
+#include "daemon/supervisor/protocol/elf_note.hh"
 
 #include <elf.h>
 #include <fcntl.h>

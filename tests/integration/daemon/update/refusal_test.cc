@@ -11,7 +11,7 @@
 #include <iterator>
 #include <map>
 
-#include "daemon/update/elf_note/elf_note.hh"
+#include "daemon/supervisor/protocol/elf_note.hh"
 #include "tests/integration/daemon/update/update_fixture.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"

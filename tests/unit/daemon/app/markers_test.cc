@@ -5,8 +5,8 @@
 
 #include <fstream>
 
-#include "daemon/config/reload/saved_configuration.hh"
 #include "daemon/recovery/shutdown_marker.hh"
+#include "daemon/reload/saved_configuration.hh"
 #include "store/base/checksum_line.hh"
 #include "store/base/read_text.hh"
 #include "tests/support/temp_dir.hh"

@@ -1,7 +1,7 @@
 // Tests how a changed value of each configuration key is applied to a running daemon.
 //
 // IDs such as D15 in test names refer to docs/internals/conformance.md.
-#include "daemon/config/reload/reconfigure.hh"
+#include "daemon/reload/reconfigure.hh"
 
 #include <gmock/gmock.h>
 

@@ -8,7 +8,7 @@
 #include <fstream>
 #include <numeric>
 
-#include "daemon/update/elf_note/elf_note.hh"
+#include "daemon/supervisor/protocol/elf_note.hh"
 #include "tests/integration/daemon/update/guests_fixture.hh"
 #include "tests/support/crash_point_tracer.hh"
 #include "tests/support/crash_points.hh"

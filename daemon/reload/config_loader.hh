@@ -6,9 +6,9 @@
 
 #include "daemon/config/config.hh"
 #include "daemon/config/options.hh"
-#include "daemon/config/reload/reconfigure.hh"
-#include "daemon/config/reload/saved_configuration.hh"
 #include "daemon/config/settings.hh"
+#include "daemon/reload/reconfigure.hh"
+#include "daemon/reload/saved_configuration.hh"
 #include "daemon/supervisor/client/client.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/result.hh"

@@ -1,4 +1,4 @@
-#include "daemon/config/reload/reconfigure.hh"
+#include "daemon/reload/reconfigure.hh"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "daemon/update/elf_note/elf_note.hh"
+#include "daemon/supervisor/protocol/elf_note.hh"
 
 #include <elf.h>
 #include <fmt/format.h>

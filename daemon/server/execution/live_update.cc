@@ -1,8 +1,8 @@
-#include "daemon/update/request/live_update.hh"
+#include "daemon/server/execution/live_update.hh"
 
 #include <utility>
 
-#include "daemon/update/request/live_update_messages.hh"
+#include "daemon/server/execution/live_update_messages.hh"
 #include "store/base/numbers.hh"
 
 namespace vxs::daemon {

@@ -1,4 +1,4 @@
-#include "daemon/config/reload/config_loader.hh"
+#include "daemon/reload/config_loader.hh"
 
 #include <filesystem>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "daemon/config/reload/saved_configuration.hh"
+#include "daemon/reload/saved_configuration.hh"
 
 #include <algorithm>
 #include <cstring>
