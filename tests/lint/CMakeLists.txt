@@ -23,3 +23,7 @@ vxs_add_test(run_ctest COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/r
 
 # The scripts that run on a Xen host avoid the constructs that bash 4.2 lacks.
 vxs_add_test(old_bash COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/old_bash_test.py)
+
+# The quickstart needs no test library, shares its objects with tools/check and rejects old tools.
+vxs_add_test(quickstart_setup
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/quickstart_setup_test.py)

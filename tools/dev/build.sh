@@ -2,7 +2,26 @@
 # The functions expect the root of the source tree as the working directory.
 # shellcheck shell=bash
 
-# require_programs: lists the missing programs and fails if there are any. CMake does the same for
+# require_version PROGRAM VERSION MINIMUM HINT: accepts an empty VERSION, which is unknown.
+require_version() {
+  printf '%s\n' "$3" "${2:-$3}" | sort --version-sort --check=quiet && return 0
+  printf 'cannot build with %s %s: version %s or later is required\n' "$1" "$2" "$3"
+  echo "hint: $4, or see docs/how-to/container.md"
+  return 1
+}
+
+require_toolchain() {
+  local cxx name=g++ minimum=12 status=0
+  read -ra cxx <<<"${CXX:-c++}"
+  [[ $("${cxx[@]}" --version) != *clang* ]] || name=clang minimum=16
+  require_version $name "$("${cxx[@]}" -dumpversion)" $minimum \
+    'set CXX to a newer compiler' || status=1
+  require_version CMake "$(cmake --version | sed -n 's/^cmake.* version //p')" 3.25 \
+    'put a newer cmake first in PATH' || status=1
+  return $status
+}
+
+# require_programs: reports missing or outdated programs, and then fails. CMake does the same for
 # the libraries, so neither has to come from a package.
 require_programs() {
   local entry missing=() compiler=${CXX:-c++}
@@ -10,7 +29,10 @@ require_programs() {
     command -v "${entry%:*}" >/dev/null || missing+=("${entry%:*} (Debian package: ${entry#*:})")
   done
   command -v ninja make >/dev/null || missing+=('ninja or make (Debian package: ninja-build)')
-  [ ${#missing[@]} -gt 0 ] || return 0
+  if [ ${#missing[@]} -eq 0 ]; then
+    require_toolchain
+    return
+  fi
   echo 'cannot find these programs:'
   printf '  %s\n' "${missing[@]}"
   return 1

@@ -9,13 +9,23 @@ else
   xen=4.20 clang=19
 fi
 
-# For building and for tools/quickstart.
-build_packages=(
+# For building the programs, as tools/quickstart does.
+product_packages=(
   g++ cmake ninja-build pkg-config git
   libgit2-dev libprotobuf-dev protobuf-compiler libevent-dev libcli11-dev libtomlplusplus-dev
   libspdlog-dev libfmt-dev libexpected-dev nlohmann-json3-dev libssl-dev zlib1g-dev
-  libseccomp-dev libxen-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev
-  xenstore-utils python3)
+  libseccomp-dev libxen-dev xenstore-utils python3)
+# Their counterparts on other distributions. No test covers these lists.
+dnf_packages=(
+  gcc-c++ cmake ninja-build pkgconf git libgit2-devel protobuf-devel protobuf-lite-devel
+  libevent-devel cli11-devel tomlplusplus-devel spdlog-devel fmt-devel expected-devel json-devel
+  openssl-devel zlib-devel libseccomp-devel xen-devel xen-runtime python3)
+pacman_packages=(
+  gcc cmake ninja pkgconf git libgit2 protobuf libevent cli11 tomlplusplus spdlog fmt tl-expected
+  nlohmann-json openssl zlib libseccomp python)
+
+# For building the tests too.
+build_packages=("${product_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
 
 # For tools/check: the stock daemons for comparison, manual page checks, packet traces, shell
 # completion and a file system that can be made to hang.
@@ -81,6 +91,12 @@ install_missing() {
   if ! can_install; then
     echo 'cannot install packages: that requires apt, and root or sudo'
     echo "hint: check that these Debian packages or equivalents are installed: ${missing[*]}"
+    if command -v dnf >/dev/null; then
+      echo "hint: for the programs alone (untested): dnf install ${dnf_packages[*]}"
+    elif command -v pacman >/dev/null; then
+      echo "hint: for the programs alone (untested): pacman -S --needed ${pacman_packages[*]}"
+      echo 'hint: also install xen from the AUR'
+    fi
     return 1
   fi >&2
   echo "Installing: ${missing[*]}"
