@@ -341,7 +341,11 @@ TEST_F(HistoryProcessTest, Bug_CrashesBackOffDespiteProgress) {
     ASSERT_TRUE(history.run_until_durable(journal_->last_seq()));
     const pid_t pid = history->pid();
     ASSERT_EQ(::kill(pid, SIGALRM), 0);  // a crash without a core dump
-    ASSERT_TRUE(history.run_until([&] { return ::kill(pid, 0) != 0; }));
+    // Another thread reaps the process, so it can vanish before its exit has been handled.
+    ASSERT_TRUE(history.run_until([&] {
+      const bool is_replaced = history->pid() != 0 && history->pid() != pid;
+      return is_replaced || history->status().state == State::kCrashing;
+    }));
   }
   EXPECT_EQ(history->status().state, State::kCrashing);
   commit(1);
