@@ -64,6 +64,17 @@ void append_domain_path(DomId domid, std::string& out);
   return !canonical.empty() && canonical.front() == '@';
 }
 
+/// Returns true if `path` is a descendant of `root`. Also accepts two relative paths.
+[[nodiscard]] constexpr bool is_below(std::string_view path, std::string_view root) noexcept {
+  return path.size() > root.size() && path.starts_with(root) &&
+         (path[root.size()] == '/' || root == "/");
+}
+
+/// Returns true if `path` is `root` or one of its descendants.
+[[nodiscard]] constexpr bool is_within(std::string_view path, std::string_view root) noexcept {
+  return path == root || is_below(path, root);
+}
+
 /// Returns the parent: "/a/b" -> "/a", "/a" -> "/", "@name/5" -> "@name", "@name" -> "/" (D19).
 /// Returns an empty string for "/".
 [[nodiscard]] std::string_view parent_path(std::string_view canonical) noexcept;

@@ -27,6 +27,11 @@ struct Error {
   int code = 0;  ///< The errno value of the failed system call, or 0.
   /// Has no trailing newline. It may quote untrusted input, so escape it before printing it.
   std::string message;
+  /// What the user can do next, or empty. The same rules apply as for `message`.
+  std::string hint = {};
+
+  /// Returns the message and the hint as one line, for logs and other places that hold only text.
+  [[nodiscard]] std::string text() const;
 };
 
 template <typename T, typename E = Error>
@@ -44,6 +49,16 @@ using Result = tl::expected<T, E>;
 [[nodiscard]] tl::unexpected<Error> not_found(std::string message);
 [[nodiscard]] tl::unexpected<Error> invalid(std::string message);
 [[nodiscard]] tl::unexpected<Error> rejected(std::string message);
+[[nodiscard]] tl::unexpected<Error> damaged(std::string message, std::string hint);
+[[nodiscard]] tl::unexpected<Error> not_found(std::string message, std::string hint);
+[[nodiscard]] tl::unexpected<Error> invalid(std::string message, std::string hint);
+[[nodiscard]] tl::unexpected<Error> rejected(std::string message, std::string hint);
+
+/// Returns `error` with its hint replaced.
+[[nodiscard]] tl::unexpected<Error> with_hint(Error error, std::string hint);
+[[nodiscard]] tl::unexpected<Error> with_hint(tl::unexpected<Error> error, std::string hint);
+/// Returns `error` with the message "<what>: <message>". It keeps its kind, code and hint.
+[[nodiscard]] tl::unexpected<Error> with_context(std::string_view what, Error error);
 
 namespace detail {
 template <typename R>
@@ -61,9 +76,8 @@ decltype(auto) value_of(R&& result) {
 ///     VXS_TRY(file.sync());
 ///     const std::uint64_t size = VXS_TRY(file.size());
 ///
-/// Use it as a statement or to initialise or assign a variable. Do not use it inside a braced list
-/// or among other arguments: compilers may skip the destructors of the values built before it. A
-/// lambda that uses it needs an explicit return type.
+/// Do not use it inside a braced list or among other arguments: compilers may skip the destructors
+/// of the values built before it. A lambda that uses it needs an explicit return type.
 #define VXS_TRY(...)                                                                         \
   __extension__({                                                                            \
     auto&& vxs_try_result = (__VA_ARGS__);                                                   \
