@@ -1,4 +1,4 @@
-// vxenstored-replicate connects a host to its pool. See tools/man/vxenstored-replicate.8.
+// vxenstored-replicate connects a host to its pool. See docs/man/vxenstored-replicate.8.
 #include <cstdio>
 #include <cstdlib>
 #include <string>

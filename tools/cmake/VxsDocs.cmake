@@ -6,7 +6,7 @@ set(VXS_DOCS_DIR ${PROJECT_BINARY_DIR}/docs)
 add_custom_command(
   OUTPUT ${VXS_DOCS_DIR}/vxs.schema.json ${VXS_DOCS_DIR}/vxs-json.5 ${VXS_DOCS_DIR}/metrics.md
   COMMAND ${VXS_PYTHON} ${PROJECT_SOURCE_DIR}/tools/dev/schema-doc ${VXS_DOCS_DIR}
-  DEPENDS tools/dev/schema-doc tools/schema/vxs.schema.json tools/man/vxs-json.5
+  DEPENDS tools/dev/schema-doc docs/schema/vxs.schema.json docs/man/vxs-json.5
     docs/reference/metrics.md daemon/client/status.hh daemon/client/daemon_status.def
     daemon/client/replicator_status.def
   VERBATIM)

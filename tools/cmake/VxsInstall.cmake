@@ -17,7 +17,8 @@ if(TARGET vxenstored-replicate)
   install(PROGRAMS replication/setup/pool-setup DESTINATION lib/vxenstored)
   install(DIRECTORY replication/setup/pool_setup DESTINATION lib/vxenstored
     FILES_MATCHING PATTERN "*.py" PATTERN __pycache__ EXCLUDE)
-  install(PROGRAMS tools/hotplug/block-pool DESTINATION ${CMAKE_INSTALL_FULL_SYSCONFDIR}/xen/scripts)
+  install(PROGRAMS replication/locks/block-pool
+    DESTINATION ${CMAKE_INSTALL_FULL_SYSCONFDIR}/xen/scripts)
 endif()
 # Optional static replacements for the programs above.
 if(TARGET static_programs)
@@ -27,24 +28,27 @@ if(TARGET static_programs)
 endif()
 
 foreach(section 1 5 8)
-  install(DIRECTORY tools/man/ DESTINATION ${CMAKE_INSTALL_MANDIR}/man${section}
+  install(DIRECTORY docs/man/ DESTINATION ${CMAKE_INSTALL_MANDIR}/man${section}
     FILES_MATCHING PATTERN "*.${section}" PATTERN vxs-json.5 EXCLUDE)
 endforeach()
 install(FILES ${VXS_DOCS_DIR}/vxs-json.5 DESTINATION ${CMAKE_INSTALL_MANDIR}/man5)
 
-install(FILES tools/completion/vxs DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
-install(FILES tools/completion/vxs.fish
+install(FILES tools/vxs/completion/vxs
+  DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
+install(FILES tools/vxs/completion/vxs.fish
   DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d)
 if(EXISTS /etc/debian_version)
-  install(FILES tools/completion/_vxs DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions)
+  install(FILES tools/vxs/completion/_vxs
+    DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/vendor-completions)
 else()
-  install(FILES tools/completion/_vxs DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/site-functions)
+  install(FILES tools/vxs/completion/_vxs DESTINATION ${CMAKE_INSTALL_DATADIR}/zsh/site-functions)
 endif()
 
 # systemd searches lib on every architecture, so these do not use CMAKE_INSTALL_LIBDIR.
 install(DIRECTORY systemd/ DESTINATION lib/systemd/system
   FILES_MATCHING PATTERN "*.service" PATTERN "*.timer")
-install(PROGRAMS systemd/create-users systemd/git-as-owner systemd/launch DESTINATION lib/vxenstored)
+install(PROGRAMS systemd/create-users systemd/git-as-owner systemd/launch
+  DESTINATION lib/vxenstored)
 install(FILES systemd/vxenstored.sysusers.conf DESTINATION lib/sysusers.d RENAME vxenstored.conf)
 install(FILES systemd/vxenstored.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME vxenstored.conf)
 

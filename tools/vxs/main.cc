@@ -1,5 +1,5 @@
 // Entry point of vxs, the tool that inspects the state and history of vxenstored. See
-// tools/man/vxs.1.
+// docs/man/vxs.1.
 #include <cerrno>
 #include <csignal>
 #include <cstring>

@@ -1,5 +1,5 @@
 // The lines of --json output, which both vxs and the replicator (for `vxs pool`) print.
-// tools/schema/vxs.schema.json defines every object.
+// docs/schema/vxs.schema.json defines every object.
 #pragma once
 
 #include <optional>

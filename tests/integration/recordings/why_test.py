@@ -35,7 +35,7 @@ def read_marks(path):
 TRUTH = read_table(RECORDINGS / "expected.tsv")
 REASONS = read_table(RECORDINGS / "reasons.tsv")
 CAUSES = read_table(HERE / "causes.tsv")
-DEFINITIONS = json.loads((ROOT / "tools/schema/vxs.schema.json").read_text())["$defs"]
+DEFINITIONS = json.loads((ROOT / "docs/schema/vxs.schema.json").read_text())["$defs"]
 VALIDATOR = jsonschema.Draft202012Validator({"$defs": DEFINITIONS, "$ref": "#/$defs/diagnosis"})
 
 

@@ -58,7 +58,7 @@ class Host:
             text = library.read_text().replace("/var/log/xen", str(self.dir))
             (self.dir / library.name).write_text(text)
         (self.dir / "hotplugpath.sh").write_text(SIMULATION)
-        shutil.copy(SOURCE / "tools/hotplug/block-pool", self.dir)
+        shutil.copy(SOURCE / "replication/locks/block-pool", self.dir)
         write_script(self.dir / "block", 'exit "${BLOCK_STATUS:-0}"')
         write_script(self.dir / "vxenstored-replicate",
                      f'exec {REPLICATE} --config {self.dir}/config.toml "$@"')

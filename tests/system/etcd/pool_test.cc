@@ -222,7 +222,7 @@ void check_help(std::vector<std::string> command, const std::string& manual) {
 TEST(ReplicateOptions, EveryCommandHasHelpThatMatchesTheManPages) {
   std::string manual;
   for (const char* page : {"vxenstored-replicate.8", "vxs-pool.1", "vxs-pool-setup.8"}) {
-    manual += support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) + "/tools/man/" + page);
+    manual += support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) + "/docs/man/" + page);
   }
   check_help({"vxenstored-replicate"}, manual);
   EXPECT_THAT(run_program({"vxenstored-replicate"}).out, HasSubstr("\nCommands:\n"));

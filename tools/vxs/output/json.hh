@@ -1,4 +1,4 @@
-// Helpers for --json output. tools/schema/vxs.schema.json defines every object that is printed.
+// Helpers for --json output. docs/schema/vxs.schema.json defines every object that is printed.
 #pragma once
 
 #include <optional>

@@ -315,7 +315,7 @@ TEST(Alerts, PoolProblemsOfOneKindShareOneSample) {
 
 TEST(Alerts, EveryProblemIsDocumentedInManPage) {
   const std::string manual =
-      support::contents(support::required_env("VXS_SOURCE_DIR") + "/tools/man/vxs-admin.1");
+      support::contents(support::required_env("VXS_SOURCE_DIR") + "/docs/man/vxs-admin.1");
   for (const auto& kind : tools::kProblemKinds) {
     EXPECT_NE(manual.find(fmt::format(".It Li {}\n", kind.name)), std::string::npos) << kind.name;
   }

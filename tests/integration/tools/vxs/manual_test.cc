@@ -58,7 +58,7 @@ std::set<std::string> parse_man_options(const std::string& section) {
 }
 
 std::string read_man_page(const std::string& name) {
-  return support::contents(support::required_env("VXS_SOURCE_DIR") + "/tools/man/" + name);
+  return support::contents(support::required_env("VXS_SOURCE_DIR") + "/docs/man/" + name);
 }
 
 /// Returns the ".Ss <command>" subsection of `page`, or "" if there is none.
@@ -121,7 +121,7 @@ std::string shell_output(const std::string& command) {
 
 /// Returns the Bash completions for word number `cursor` of `words`, using the daemon at `socket`.
 std::string bash_complete(const std::string& words, int cursor, const std::string& socket = "") {
-  const std::string source = support::required_env("VXS_SOURCE_DIR") + "/tools/completion/vxs";
+  const std::string source = support::required_env("VXS_SOURCE_DIR") + "/tools/vxs/completion/vxs";
   const std::string vxs = vxs_binary();
   const std::string script =
       "export XENSTORED_PATH=" + socket + "; PATH=" + vxs.substr(0, vxs.rfind('/')) + ":$PATH; . " +
@@ -148,7 +148,7 @@ TEST(ManualTest, FishAndZshCompleteLikeBash) {
   support::require_package("fish", "command -v fish");
   support::require_package("zsh", "command -v zsh");
   const support::TempDir dir;
-  const std::string source = support::required_env("VXS_SOURCE_DIR") + "/tools/completion/";
+  const std::string source = support::required_env("VXS_SOURCE_DIR") + "/tools/vxs/completion/";
   // Use the same directory layout as the packages.
   const std::pair<const char*, const char*> files[]{
       {"vxs", "/bash-completion/completions"},

@@ -125,7 +125,7 @@ TEST_F(Reconfigure, CrashDoesNotReduceJournalMaxSize) {
 }
 
 TEST_F(Reconfigure, ManPageListsSettingsThatWaitForNextBoot) {
-  const std::string page = source_file("tools/man/vxenstored.toml.5");
+  const std::string page = source_file("docs/man/vxenstored.toml.5");
   const auto from = page.find("wait for the next boot:");
   ASSERT_NE(from, std::string::npos);
   const std::string list = page.substr(from, page.find(".Pp", from) - from);

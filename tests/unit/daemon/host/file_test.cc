@@ -128,7 +128,7 @@ TEST_F(File, RedactsKnownSecretsByDefault) {
   for (const std::string_view secret : kSecretPatterns) {
     EXPECT_TRUE(protocol::is_path_glob(secret)) << secret;
     EXPECT_THAT(example(), HasSubstr(secret));
-    EXPECT_THAT(source_file("tools/man/vxenstored.toml.5"), HasSubstr(secret));
+    EXPECT_THAT(source_file("docs/man/vxenstored.toml.5"), HasSubstr(secret));
   }
 }
 

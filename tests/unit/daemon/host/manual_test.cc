@@ -31,7 +31,7 @@ class Manual : public ConfigTest {};
 // In mdoc, an option's entry has the form ".It Fl F Ar file , Fl -pid-file Ar file".
 TEST_F(Manual, OptionsMatchHelp) {
   const std::string help = parse({"--help"}).error().message;
-  const std::string page = source_file("tools/man/vxenstored.8");
+  const std::string page = source_file("docs/man/vxenstored.8");
   std::string entries;
   std::istringstream lines(page);
   for (std::string line; std::getline(lines, line);) {
@@ -51,8 +51,7 @@ TEST_F(Manual, KeysMatchExampleFile) {
   const auto in_example =
       matches(source_file("docs/vxenstored.toml.example"), "(?:^|\n)#?([a-z-]+) = ");
   EXPECT_GT(in_example.size(), 20U);
-  EXPECT_EQ(matches(source_file("tools/man/vxenstored.toml.5"), "\n\\.It Va ([a-z-]+)"),
-            in_example);
+  EXPECT_EQ(matches(source_file("docs/man/vxenstored.toml.5"), "\n\\.It Va ([a-z-]+)"), in_example);
 }
 
 }  // namespace
