@@ -1,5 +1,5 @@
 // End-to-end tests for options, daemon mode, signals and files (conformance chapter I). The unit
-// tests for this code are in tests/unit/daemon/host. IDs in test names refer to
+// tests for this code are in tests/unit/daemon/config. IDs in test names refer to
 // docs/internals/conformance.md.
 #include <fcntl.h>
 #include <sys/socket.h>

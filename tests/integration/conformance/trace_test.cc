@@ -1,5 +1,6 @@
 // End-to-end tests for each kind of line in the trace file. The line format is unit-tested in
-// tests/unit/daemon/host/trace_test.cc. IDs in test names refer to docs/internals/conformance.md.
+// tests/unit/daemon/logging/trace_test.cc. IDs in test names refer to
+// docs/internals/conformance.md.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>

@@ -11,7 +11,7 @@
 #include "protocol/credentials.hh"
 #include "protocol/path_glob.hh"
 #include "tests/support/contents.hh"
-#include "tests/unit/daemon/host/config_fixture.hh"
+#include "tests/unit/daemon/config/config_fixture.hh"
 
 namespace vxs::config {
 namespace {

@@ -3,7 +3,7 @@ vxs_test_program(tiny_daemon
   SOURCES tiny_daemon.cc
   LINK vxs_supervisor)
 
-vxs_test(host_integration_test
+vxs_test(process_integration_test
   SOURCES
     daemon_mode_test.cc
     heap_test.cc
@@ -16,7 +16,7 @@ vxs_test(host_integration_test
   RUNS tiny_daemon
   LABELS sanitize threads)
 
-vxs_add_test(host_old_kernel
-  COMMAND old_kernel $<TARGET_FILE:host_integration_test> --gtest_filter=ProcessExit.*
-  RUNS host_integration_test
+vxs_add_test(process_old_kernel
+  COMMAND old_kernel $<TARGET_FILE:process_integration_test> --gtest_filter=ProcessExit.*
+  RUNS process_integration_test
   LABELS sanitize)

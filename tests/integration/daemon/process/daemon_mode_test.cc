@@ -12,7 +12,7 @@
 #include <cstring>
 
 #include "store/base/descriptor.hh"
-#include "tests/integration/daemon/host/tiny_daemon.hh"
+#include "tests/integration/daemon/process/tiny_daemon.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/eventually.hh"
 #include "tests/support/processes.hh"

@@ -149,7 +149,7 @@ TEST(MakeDirectory, IgnoresUmaskAndKeepsExistingModes) {
 TEST(Holder, NamesPidAndCommandLine) {
   const std::string self = describe_process(::getpid());
   EXPECT_THAT(self, HasSubstr("pid " + std::to_string(::getpid()) + " ("));
-  EXPECT_THAT(self, HasSubstr("host_integration_test"));
+  EXPECT_THAT(self, HasSubstr("process_integration_test"));
   EXPECT_THAT(describe_process(0), HasSubstr("an unknown process"));
   EXPECT_THAT(describe_process(0x3FFFFFFF), HasSubstr("command line unavailable"));
 }

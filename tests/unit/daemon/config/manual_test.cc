@@ -7,7 +7,7 @@
 #include <sstream>
 
 #include "tests/support/contents.hh"
-#include "tests/unit/daemon/host/config_fixture.hh"
+#include "tests/unit/daemon/config/config_fixture.hh"
 
 namespace vxs::config {
 namespace {

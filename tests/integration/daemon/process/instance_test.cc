@@ -14,7 +14,7 @@
 
 #include "daemon/process/file_lock.hh"
 #include "store/base/descriptor.hh"
-#include "tests/integration/daemon/host/tiny_daemon.hh"
+#include "tests/integration/daemon/process/tiny_daemon.hh"
 #include "tests/support/contents.hh"
 
 namespace vxs::testing_shell {

@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 
 #include "store/base/version.hh"
-#include "tests/unit/daemon/host/config_fixture.hh"
+#include "tests/unit/daemon/config/config_fixture.hh"
 
 namespace vxs::config {
 namespace {

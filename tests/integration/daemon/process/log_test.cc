@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <signal.h>
 
-#include "tests/integration/daemon/host/tiny_daemon.hh"
+#include "tests/integration/daemon/process/tiny_daemon.hh"
 #include "tests/support/contents.hh"
 #include "tests/support/processes.hh"
 

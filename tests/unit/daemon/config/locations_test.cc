@@ -3,7 +3,7 @@
 // IDs such as A1 in test names refer to docs/internals/conformance.md.
 #include <gmock/gmock.h>
 
-#include "tests/unit/daemon/host/config_fixture.hh"
+#include "tests/unit/daemon/config/config_fixture.hh"
 
 namespace vxs::config {
 namespace {

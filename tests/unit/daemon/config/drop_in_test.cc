@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "tests/unit/daemon/host/config_fixture.hh"
+#include "tests/unit/daemon/config/config_fixture.hh"
 
 namespace vxs::config {
 namespace {
