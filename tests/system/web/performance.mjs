@@ -1,13 +1,20 @@
-// Measures the latency and resource usage of the web UI, with a real daemon on a long history. Run it with
-// `tests/system/web/run performance`.
+// Measures the latency and resource usage of the web UI, with a real daemon on a long history. Run
+// it with `tests/system/web/run performance`.
 //
-// In strict mode (VXS_THRESHOLDS is set), the thresholds apply to wall-clock time, so the machine must be idle.
-// Otherwise they apply to CPU time, because other tests run in parallel.
+// In strict mode (VXS_THRESHOLDS is set), the thresholds apply to wall-clock time, so the machine
+// must be idle. Otherwise they apply to CPU time, because other tests run in parallel.
 import assert from 'node:assert/strict';
 import { readdir, readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually, openPage, startBrowser, startDaemon, startServer, timeoutMs } from './support.mjs';
+import {
+  eventually,
+  openPage,
+  startBrowser,
+  startDaemon,
+  startServer,
+  timeoutMs,
+} from './support.mjs';
 
 const dir = process.env.VXS_WEB_RUNDIR; // Contains state/history.git.
 const isStrict = process.env.VXS_THRESHOLDS !== undefined;
@@ -23,19 +30,24 @@ const assertBelow = (value, threshold, label) =>
   assert.ok(value < threshold * (isStrict ? 1 : 10), `${label}: ${value}, threshold ${threshold}`);
 const report = (...parts) => console.log(parts.join(' '));
 /// Returns the nearest-rank quantile. `fraction` is between 0 and 1.
-const quantile = (values, fraction) => [...values].sort((a, b) => a - b)[Math.ceil(fraction * values.length) - 1];
+const quantile = (values, fraction) =>
+  [...values].sort((a, b) => a - b)[Math.ceil(fraction * values.length) - 1];
 
 const readProc = (pid, name) => readFile(`/proc/${pid}/${name}`, 'utf8').catch(() => '');
 async function childrenOf(pid) {
   const threads = await readdir(`/proc/${pid}/task`).catch(() => []);
-  const lists = await Promise.all(threads.map((thread) => readProc(pid, `task/${thread}/children`)));
+  const lists = await Promise.all(
+    threads.map((thread) => readProc(pid, `task/${thread}/children`)),
+  );
   return lists.join(' ').split(' ').filter(Boolean);
 }
 /// Returns the CPU time of a process (including exited threads) and of its reaped children, in
 /// milliseconds with a resolution of 10 ms.
 async function cpuTimes(pid) {
   const fields = (await readProc(pid, 'stat')).replace(/.*\) /s, '').split(' ').map(Number);
-  return fields.length < 15 ? { self: 0, children: 0 } : { self: 10 * (fields[11] + fields[12]), children: 10 * (fields[13] + fields[14]) };
+  return fields.length < 15
+    ? { self: 0, children: 0 }
+    : { self: 10 * (fields[11] + fields[12]), children: 10 * (fields[13] + fields[14]) };
 }
 /// The server runs each query in a child process.
 const queryCpuMs = async () => (await cpuTimes(server.pid)).children;
@@ -43,10 +55,13 @@ const cpuMs = async (pid) => (await cpuTimes(pid)).self;
 /// Returns the total CPU time of all running descendants of a process.
 async function descendantCpuMs(pid) {
   const children = await childrenOf(pid);
-  const times = await Promise.all(children.map(async (child) => (await cpuMs(child)) + (await descendantCpuMs(child))));
+  const times = await Promise.all(
+    children.map(async (child) => (await cpuMs(child)) + (await descendantCpuMs(child))),
+  );
   return times.reduce((sum, ms) => sum + ms, 0);
 }
-/// Returns the anonymous RSS. Mapped history files are excluded, because they belong to the page cache.
+/// Returns the anonymous RSS. Mapped history files are excluded, because they belong to the page
+/// cache.
 async function anonRssMiB(pid) {
   return Number(/RssAnon:\s+(\d+)/.exec(await readProc(pid, 'status'))?.[1] ?? 0) / 1024;
 }
@@ -60,7 +75,10 @@ async function query(command, params = {}) {
   });
   const text = await response.text();
   const wall = performance.now() - start;
-  const rows = text.split('\n').filter(Boolean).map((line) => JSON.parse(line));
+  const rows = text
+    .split('\n')
+    .filter(Boolean)
+    .map((line) => JSON.parse(line));
   return { rows, wall, cpu: (await queryCpuMs()) - cpu };
 }
 
@@ -103,13 +121,17 @@ const queries = {
   'VMs at a revision': (i) => ['ls', { at: seq(i), path: '/local/domain', depth: 2 }],
   'current value of a node': () => ['read', { at: 'now', path: '/tool/seldom' }],
   'failed transactions': () => ['log', { failed: 1, limit: 200 }],
-  'overwrites': () => ['log', { overwrites: 1, limit: 200 }],
+  overwrites: () => ['log', { overwrites: 1, limit: 200 }],
   'changes around a transaction': (i) => ['log', { graph: 1, until: seq(i), limit: 400 }],
   'top writers': () => ['top', { grouping: 'clients', limit: 50 }],
   'top commands': () => ['top', { grouping: 'commands', limit: 100 }],
   'top paths': () => ['top', { grouping: 'paths', limit: 100 }],
-  // The history ended some minutes ago, so the range is a sequence number: ten minutes at 50 changes per second.
-  'top writers in ten minutes': () => ['top', { grouping: 'commands', since: Math.max(1, newestSeq - 30_000), limit: 100 }],
+  // The history ended some minutes ago, so the range is a sequence number: ten minutes at 50
+  // changes per second.
+  'top writers in ten minutes': () => [
+    'top',
+    { grouping: 'commands', since: Math.max(1, newestSeq - 30_000), limit: 100 },
+  ],
   'other hosts': () => ['pool'],
 };
 
@@ -120,14 +142,21 @@ test('each query completes within 100 ms', async () => {
     for (let i = 0; i < repeats; ++i) {
       const result = await query(...makeQuery(i));
       const error = result.rows.at(-1)?.error;
-      assert.ok(name === 'other hosts' || error === undefined || (name === 'overwrites' && error.startsWith('no ')), `${name}: ${error}`);
+      assert.ok(
+        name === 'other hosts' ||
+          error === undefined ||
+          (name === 'overwrites' && error.startsWith('no ')),
+        `${name}: ${error}`,
+      );
       results.push(result);
     }
     const cpu = results.map((result) => result.cpu);
     const wall = results.map((result) => result.wall);
     const mean = cpu.reduce((sum, value) => sum + value) / repeats;
-    report(`${name}: CPU mean ${mean.toFixed(1)} ms, p99 ${quantile(cpu, 0.99)} ms;`,
-      `wall median ${quantile(wall, 0.5).toFixed()} ms, p99 ${quantile(wall, 0.99).toFixed()} ms`);
+    report(
+      `${name}: CPU mean ${mean.toFixed(1)} ms, p99 ${quantile(cpu, 0.99)} ms;`,
+      `wall median ${quantile(wall, 0.5).toFixed()} ms, p99 ${quantile(wall, 0.99).toFixed()} ms`,
+    );
     slowest = Math.max(slowest, quantile(isStrict ? wall : cpu, 0.99));
   }
   assertBelow(slowest, 100, 'slowest query (ms)');
@@ -144,7 +173,8 @@ function recordFirstRender() {
 }
 
 test('the first VM is rendered within 500 ms', async () => {
-  browser = await startBrowser(); // Started only now, because its start-up would compete with the queries for CPU.
+  // Started only now, because its start-up would compete with the queries for CPU.
+  browser = await startBrowser();
   const times = [];
   const cpuCosts = [];
   for (let i = 0; i < (isStrict ? 20 : 2); ++i) {
@@ -156,13 +186,17 @@ test('the first VM is rendered within 500 ms', async () => {
     // The descendants include the browser, the server and the server's query processes.
     const before = (await descendantCpuMs(process.pid)) + (await queryCpuMs());
     await page.goto(server.address);
-    const renderTime = await page.waitForFunction(() => globalThis.firstRender, null, { polling: 100 });
+    const renderTime = await page.waitForFunction(() => globalThis.firstRender, null, {
+      polling: 100,
+    });
     cpuCosts.push((await descendantCpuMs(process.pid)) + (await queryCpuMs()) - before);
     times.push(await renderTime.jsonValue());
     await context.close();
   }
-  report(`first render: browser and server CPU ${quantile(cpuCosts, 0.5).toFixed()} ms;`,
-    `wall median ${quantile(times, 0.5).toFixed()} ms, min ${Math.min(...times).toFixed()} ms`);
+  report(
+    `first render: browser and server CPU ${quantile(cpuCosts, 0.5).toFixed()} ms;`,
+    `wall median ${quantile(times, 0.5).toFixed()} ms, min ${Math.min(...times).toFixed()} ms`,
+  );
   assertBelow(quantile(isStrict ? times : cpuCosts, 0.5), 500, 'time to first render (ms)');
 });
 
@@ -184,18 +218,26 @@ test('a change is displayed within 1 s', async () => {
     const start = performance.now();
     await daemon.write('/tool/now', `text${i}`);
     // A locator would poll only twice per second.
-    await page.waitForFunction((text) => document.querySelector('.change')?.textContent.includes(text), `text${i}`, { polling: 20 });
+    await page.waitForFunction(
+      (text) => document.querySelector('.change')?.textContent.includes(text),
+      `text${i}`,
+      { polling: 20 },
+    );
     times.push(performance.now() - start);
   }
   await page.context().close();
-  report(`write to display: median ${quantile(times, 0.5).toFixed()} ms, max ${Math.max(...times).toFixed()} ms`);
+  report(
+    `write to display: median ${quantile(times, 0.5).toFixed()} ms, ` +
+      `max ${Math.max(...times).toFixed()} ms`,
+  );
   if (isStrict) assert.ok(Math.max(...times) < 1000);
 });
 
 test('an idle page uses almost no CPU, and the server uses little memory', async () => {
   const seconds = isStrict ? 60 : 5;
   const measureCpu = async (pids) => {
-    const sum = async () => (await Promise.all(pids.map(cpuMs))).reduce((total, ms) => total + ms, 0);
+    const sum = async () =>
+      (await Promise.all(pids.map(cpuMs))).reduce((total, ms) => total + ms, 0);
     const before = await sum();
     // Delay: the measurement window.
     await sleep(seconds * 1000);
@@ -207,22 +249,44 @@ test('an idle page uses almost no CPU, and the server uses little memory', async
   await page.locator('.state.live').waitFor();
   for (let i = 0; i < 40; ++i) {
     const pids = [server.pid, ...(await childrenOf(server.pid))];
-    maxAnonRss = Math.max(maxAnonRss, (await Promise.all(pids.map(anonRssMiB))).reduce((sum, value) => sum + value, 0));
+    maxAnonRss = Math.max(
+      maxAnonRss,
+      (await Promise.all(pids.map(anonRssMiB))).reduce((sum, value) => sum + value, 0),
+    );
     // Delay: the sampling interval.
     await sleep(50);
   }
   let readers;
-  await eventually('only the process that follows the log to remain', async () => (readers = await childrenOf(server.pid)).length === 1);
+  await eventually(
+    'only the process that follows the log to remain',
+    async () => (readers = await childrenOf(server.pid)).length === 1,
+  );
   const queryCpuBefore = await queryCpuMs();
   const requestedPaths = [];
   page.on('request', (request) => requestedPaths.push(new URL(request.url()).pathname));
-  const cost = (await measureCpu([daemon.pid, server.pid, ...readers])) + (await queryCpuMs()) - queryCpuBefore;
-  assert.deepEqual(requestedPaths.filter((path) => path !== '/api/status'), []);
+  const cost =
+    (await measureCpu([daemon.pid, server.pid, ...readers])) +
+    (await queryCpuMs()) -
+    queryCpuBefore;
+  assert.deepEqual(
+    requestedPaths.filter((path) => path !== '/api/status'),
+    [],
+  );
   const peak = Number(/VmHWM:\s+(\d+)/.exec(await readProc(server.pid, 'status'))[1]) / 1024;
   await page.context().close();
-  report(`idle for ${seconds} s: CPU ${baseline.toFixed(1)} ms for the daemon, ${cost.toFixed(1)} ms in total with an open page`);
-  report(`memory: server peak ${peak.toFixed(1)} MiB; anonymous RSS with queries during page load ${maxAnonRss.toFixed(1)} MiB`);
+  report(
+    `idle for ${seconds} s: CPU ${baseline.toFixed(1)} ms for the daemon, ` +
+      `${cost.toFixed(1)} ms in total with an open page`,
+  );
+  report(
+    `memory: server peak ${peak.toFixed(1)} MiB; ` +
+      `anonymous RSS with queries during page load ${maxAnonRss.toFixed(1)} MiB`,
+  );
   // The threshold is 0.1% of a CPU, which is too small to measure in a run of a few seconds.
-  if (isStrict) assert.ok(cost - baseline <= seconds, `idle page used ${cost - baseline} ms of CPU in ${seconds} s`);
+  if (isStrict)
+    assert.ok(
+      cost - baseline <= seconds,
+      `idle page used ${cost - baseline} ms of CPU in ${seconds} s`,
+    );
   assert.ok(peak < 50);
 });

@@ -1,9 +1,17 @@
-// Tests the Transactions view and the graph against a real daemon, with clients that race in a known
-// order.
+// Tests the Transactions view and the graph against a real daemon, with clients that race in a
+// known order.
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
-import { assertAccessible, openPage, startBrowser, startDaemon, startServer, vxs, waitForFrames } from './support.mjs';
+import {
+  assertAccessible,
+  openPage,
+  startBrowser,
+  startDaemon,
+  startServer,
+  vxs,
+  waitForFrames,
+} from './support.mjs';
 
 let dir;
 let daemon;
@@ -16,7 +24,8 @@ let libvirtd;
 const query = (...args) => vxs(args, daemon.environment);
 const see = (selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
 const mark = (seq) => page.locator(`.mark[data-seq="${seq}"]`);
-const expectSelected = (seq) => see(`.mark[data-seq="${seq}"][aria-current]`).then(() => see('aside h2', new RegExp(`#${seq}$`)));
+const expectSelected = (seq) =>
+  see(`.mark[data-seq="${seq}"][aria-current]`).then(() => see('aside h2', new RegExp(`#${seq}$`)));
 async function show(seq, fields = '') {
   await page.goto(`${server.origin}/#/transactions?change=${seq}${fields}`);
   await expectSelected(seq);
@@ -58,7 +67,14 @@ after(async () => {
 });
 
 test('the keyboard finds an overwrite among many clients, with both lanes in view', async () => {
-  const [{ seq, transaction: { overwrites: [lost] } }] = await query('log', '--overwrites');
+  const [
+    {
+      seq,
+      transaction: {
+        overwrites: [lost],
+      },
+    },
+  ] = await query('log', '--overwrites');
   await see('.race', `overwrote #${lost.seq} by libvirtd`);
   for (const key of ['j', 'Enter']) await page.keyboard.press(key);
   await expectSelected(seq);
@@ -84,12 +100,18 @@ test('an attempt encloses its cause on both axes, and follows the previous attem
   const [second, first] = await query('log', '--failed');
   for (const axis of ['', '&axis=time']) {
     await show(second.seq, axis);
-    const [bar, cause] = [await mark(second.seq).boundingBox(), await mark(second.conflicts_with.seq).boundingBox()];
+    const [bar, cause] = [
+      await mark(second.seq).boundingBox(),
+      await mark(second.conflicts_with.seq).boundingBox(),
+    ];
     const at = cause.x + cause.width / 2;
     assert.ok(bar.width > 10 && bar.x <= at && at <= bar.x + bar.width, axis);
   }
   await show(second.seq);
-  const [earlier, later] = [await mark(first.seq).boundingBox(), await mark(second.seq).boundingBox()];
+  const [earlier, later] = [
+    await mark(first.seq).boundingBox(),
+    await mark(second.seq).boundingBox(),
+  ];
   assert.ok(earlier.x + earlier.width < later.x && earlier.y === later.y);
   await see('.scale', 'Lengths are not durations');
   await see('.steps-taken', /read ✕\/pool\/count 10write\/pool\/count 11/);
@@ -106,7 +128,10 @@ test('keys step through the transactions and zoom', async () => {
   await page.keyboard.press('n');
   await expectSelected(second.seq);
   const { width } = await mark(second.seq).boundingBox();
-  for (const [key, factor] of [['-', 0.5], ['0', 1]]) {
+  for (const [key, factor] of [
+    ['-', 0.5],
+    ['0', 1],
+  ]) {
     await page.keyboard.press(key);
     await waitForFrames(page);
     assert.ok(Math.abs((await mark(second.seq).boundingBox()).width - factor * width) < 1, key);
@@ -134,8 +159,17 @@ test('a filter keeps the causes of the transactions that it selects', async () =
 test('a branch in the log spans exactly the concurrent changes', async () => {
   await page.goto(`${server.origin}/#/log?path=/pool`);
   await see('.log .change', /create.*owner/);
-  const branches = await page.locator('.log .change').evaluateAll((rows) => rows.map((row) => row.querySelector('.branch')?.classList[1] ?? ''));
-  assert.deepEqual(branches, ['is-overwrite', 'is-overwrite', '', ...Array(4).fill('is-conflict'), '', '']);
+  const branches = await page
+    .locator('.log .change')
+    .evaluateAll((rows) => rows.map((row) => row.querySelector('.branch')?.classList[1] ?? ''));
+  assert.deepEqual(branches, [
+    'is-overwrite',
+    'is-overwrite',
+    '',
+    ...Array(4).fill('is-conflict'),
+    '',
+    '',
+  ]);
   await assertAccessible(page);
 });
 

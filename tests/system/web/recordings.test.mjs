@@ -1,10 +1,18 @@
-// Tests the diagnosis and the waterfalls on recordings of a real Xen host (tests/recordings), without
-// a daemon: histories, an ingested log and an ingested dump.
+// Tests the diagnosis and the waterfalls on recordings of a real Xen host (tests/recordings),
+// without a daemon: histories, an ingested log and an ingested dump.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
-import { assertAccessible, loadRecording, openPage, startBrowser, startServer, vxs, waitForFrames } from './support.mjs';
+import {
+  assertAccessible,
+  loadRecording,
+  openPage,
+  startBrowser,
+  startServer,
+  vxs,
+  waitForFrames,
+} from './support.mjs';
 
 let dir;
 let browser;
@@ -34,7 +42,13 @@ function testRecording(name, recording, steps) {
       return element;
     };
     try {
-      await steps({ page, see, repository, show: (route) => page.goto(`${server.origin}/#/${route}`), query: (...args) => vxs(['--repository', repository, ...args]) });
+      await steps({
+        page,
+        see,
+        repository,
+        show: (route) => page.goto(`${server.origin}/#/${route}`),
+        query: (...args) => vxs(['--repository', repository, ...args]),
+      });
       assert.deepEqual(page.errors, []);
     } finally {
       await page.context().close();
@@ -45,103 +59,175 @@ function testRecording(name, recording, steps) {
 
 /// Returns the route of the VM and the moment that a mark names.
 async function routeOfMark(group, label) {
-  const marks = await readFile(new URL(`../../recordings/vxenstored/${group}.marks`, import.meta.url), 'utf8');
-  const [, vm, , timeUs] = marks.split('\n').map((line) => line.split('\t')).find(([name]) => name === label);
+  const marks = await readFile(
+    new URL(`../../recordings/vxenstored/${group}.marks`, import.meta.url),
+    'utf8',
+  );
+  const [, vm, , timeUs] = marks
+    .split('\n')
+    .map((line) => line.split('\t'))
+    .find(([name]) => name === label);
   return `timeline?vm=${vm}&at=${new Date(timeUs / 1000).toISOString()}`;
 }
 
 const basic = 'vxenstored/basic.fast-export';
 
-testRecording('a missing bridge has the verdict, the evidence and the next step above its waterfall', basic, async ({ page, see, show }) => {
-  await see('.lane.device .annotation', 'Could not find bridge device xenbr7');
-  await show('timeline?vm=vm02');
-  const parts = [
-    await see('.finding.failed h3', /^✕vm02 failed to start: .*xenbr7/),
-    await see('.finding .steps li', /xenbr7.*vif-bridge/),
-    await see('.next-step', /\w/),
-    await see('.waterfall .span.hotplug_script.failed', /vif0.*xenbr7/),
-  ];
-  const tops = await Promise.all(parts.map(async (part) => (await part.boundingBox()).y));
-  assert.deepEqual(tops, [...tops].sort((a, b) => a - b));
-  assert.ok(tops.at(-1) < 600, 'the failed span is visible without scrolling');
-  assert.ok((await parts.at(-1).locator('.bar').boundingBox()).width > 40);
-  assert.equal(await page.locator('.span.failed').count(), 1);
-});
+testRecording(
+  'a missing bridge has the verdict, the evidence and the next step above its waterfall',
+  basic,
+  async ({ page, see, show }) => {
+    await see('.lane.device .annotation', 'Could not find bridge device xenbr7');
+    await show('timeline?vm=vm02');
+    const parts = [
+      await see('.finding.failed h3', /^✕vm02 failed to start: .*xenbr7/),
+      await see('.finding .steps li', /xenbr7.*vif-bridge/),
+      await see('.next-step', /\w/),
+      await see('.waterfall .span.hotplug_script.failed', /vif0.*xenbr7/),
+    ];
+    const tops = await Promise.all(parts.map(async (part) => (await part.boundingBox()).y));
+    assert.deepEqual(
+      tops,
+      [...tops].sort((a, b) => a - b),
+    );
+    assert.ok(tops.at(-1) < 600, 'the failed span is visible without scrolling');
+    assert.ok((await parts.at(-1).locator('.bar').boundingBox()).width > 40);
+    assert.equal(await page.locator('.span.failed').count(), 1);
+  },
+);
 
-testRecording('the bars of a start and a stop are to scale', basic, async ({ page, see, show, query }) => {
-  await show('timeline?vm=vm01');
-  await see('.finding.healthy', 'vm01');
-  const [{ operations }] = await query('why', 'vm01');
-  assert.deepEqual((await page.locator('.waterfall > summary b').allInnerTexts()), ['Start', 'Stop']);
-  for (const component of ['toolstack', 'backend', 'hotplug_script', 'guest', 'frontend']) await see(`.span.${component}`);
-  for (const [i, { spans, start_time: start }] of operations.entries()) {
-    const waterfall = page.locator('.waterfall').nth(i);
-    const track = await waterfall.locator('.bars').first().boundingBox();
-    const offsetOf = (span) => Date.parse(span.start_time) - Date.parse(start);
-    const pixelsPerMs = track.width / Math.max(...spans.map((span) => offsetOf(span) + Math.max(span.duration_us, span.median_us) / 1000));
-    for (const [j, span] of spans.entries()) {
-      const bar = await waterfall.locator('.bar').nth(j).boundingBox();
-      assert.ok(Math.abs(bar.x - track.x - offsetOf(span) * pixelsPerMs) < 2, span.description);
-      assert.ok(Math.abs(bar.width - Math.max(3, (span.duration_us / 1000) * pixelsPerMs)) < 2, span.description);
+testRecording(
+  'the bars of a start and a stop are to scale',
+  basic,
+  async ({ page, see, show, query }) => {
+    await show('timeline?vm=vm01');
+    await see('.finding.healthy', 'vm01');
+    const [{ operations }] = await query('why', 'vm01');
+    assert.deepEqual(await page.locator('.waterfall > summary b').allInnerTexts(), [
+      'Start',
+      'Stop',
+    ]);
+    for (const component of ['toolstack', 'backend', 'hotplug_script', 'guest', 'frontend'])
+      await see(`.span.${component}`);
+    for (const [i, { spans, start_time: start }] of operations.entries()) {
+      const waterfall = page.locator('.waterfall').nth(i);
+      const track = await waterfall.locator('.bars').first().boundingBox();
+      const offsetOf = (span) => Date.parse(span.start_time) - Date.parse(start);
+      const pixelsPerMs =
+        track.width /
+        Math.max(
+          ...spans.map(
+            (span) => offsetOf(span) + Math.max(span.duration_us, span.median_us) / 1000,
+          ),
+        );
+      for (const [j, span] of spans.entries()) {
+        const bar = await waterfall.locator('.bar').nth(j).boundingBox();
+        assert.ok(Math.abs(bar.x - track.x - offsetOf(span) * pixelsPerMs) < 2, span.description);
+        assert.ok(
+          Math.abs(bar.width - Math.max(3, (span.duration_us / 1000) * pixelsPerMs)) < 2,
+          span.description,
+        );
+      }
     }
-  }
-});
+  },
+);
 
-testRecording('a start in progress shows the component that it waits for', basic, async ({ see, show }) => {
-  await show(await routeOfMark('basic', 'script-hangs.waiting'));
-  await see('.finding.in_progress');
-  await see('.span.hotplug_script.waiting .message', 'vif-site2');
-  await (await see('.note a', 'Show the latest')).click();
-  await see('.span.hotplug_script.failed .message', 'hung');
-});
+testRecording(
+  'a start in progress shows the component that it waits for',
+  basic,
+  async ({ see, show }) => {
+    await show(await routeOfMark('basic', 'script-hangs.waiting'));
+    await see('.finding.in_progress');
+    await see('.span.hotplug_script.waiting .message', 'vif-site2');
+    await (await see('.note a', 'Show the latest')).click();
+    await see('.span.hotplug_script.failed .message', 'hung');
+  },
+);
 
-testRecording('each hot-plug and unplug has a waterfall', 'vxenstored/hot-plug.fast-export', async ({ see, show }) => {
-  await show(await routeOfMark('hot-plug', 'attach-missing-bridge.failed'));
-  await see('.waterfall[open]', /Hot-plug vif\d.*Could not find bridge/s);
-  await (await see('.waterfall:not([open]) > summary', /Unplug xvd/)).click();
-  await see('.waterfall[open]:has-text("Unplug xvd") .bar');
-});
+testRecording(
+  'each hot-plug and unplug has a waterfall',
+  'vxenstored/hot-plug.fast-export',
+  async ({ see, show }) => {
+    await show(await routeOfMark('hot-plug', 'attach-missing-bridge.failed'));
+    await see('.waterfall[open]', /Hot-plug vif\d.*Could not find bridge/s);
+    await (await see('.waterfall:not([open]) > summary', /Unplug xvd/)).click();
+    await see('.waterfall[open]:has-text("Unplug xvd") .bar');
+  },
+);
 
-testRecording('a start with QEMU has a span for the device model', 'vxenstored/hvm.fast-export', async ({ see, show }) => {
-  await show('timeline?vm=vm81');
-  await see('.span.device_model .bar');
-});
+testRecording(
+  'a start with QEMU has a span for the device model',
+  'vxenstored/hvm.fast-export',
+  async ({ see, show }) => {
+    await show('timeline?vm=vm81');
+    await see('.span.device_model .bar');
+  },
+);
 
-testRecording('a driver domain links to the VMs that depend on it', 'vxenstored/driver-domain.fast-export', async ({ see, show }) => {
-  await show('timeline?vm=vm65');
-  await (await see('.dependents a', 'vm66')).click();
-  await see('.finding.failed h3', /vm66 .*driver domain vm65/);
-});
+testRecording(
+  'a driver domain links to the VMs that depend on it',
+  'vxenstored/driver-domain.fast-export',
+  async ({ see, show }) => {
+    await show('timeline?vm=vm65');
+    await (await see('.dependents a', 'vm66')).click();
+    await see('.finding.failed h3', /vm66 .*driver domain vm65/);
+  },
+);
 
-testRecording('a history without start times does not claim any', basic, async ({ page, see, show }) => {
-  await show('transactions?change=86');
-  await see('.mark.no-start[aria-current]');
-  await see('.legend', 'start not recorded');
-  await see('aside', /time not recorded.*Overwritesnot recorded.*in orderNot recorded.*watchesNot recorded/s);
-  assert.equal(await page.locator('.marks .mark:not(.no-start, .is-change)').count(), 0);
-});
+testRecording(
+  'a history without start times does not claim any',
+  basic,
+  async ({ page, see, show }) => {
+    await show('transactions?change=86');
+    await see('.mark.no-start[aria-current]');
+    await see('.legend', 'start not recorded');
+    await see(
+      'aside',
+      /time not recorded.*Overwritesnot recorded.*in orderNot recorded.*watchesNot recorded/s,
+    );
+    assert.equal(await page.locator('.marks .mark:not(.no-start, .is-change)').count(), 0);
+  },
+);
 
-testRecording('the chart has an arrow for each conflict and overwrite of a real host', 'vxenstored/races.fast-export', async ({ page, show, query }) => {
-  const rows = [...(await query('log', '--failed')).filter((row) => row.conflicts_with), ...(await query('log', '--overwrites'))];
-  assert.ok(rows.length > 1);
-  for (const { seq, conflicts_with: cause, transaction } of rows) {
-    await show(`transactions?change=${seq}`);
-    await page.locator(`.arrow[data-from="${(cause ?? transaction.overwrites[0]).seq}"][data-to="${seq}"]`).waitFor({ state: 'attached' });
-  }
-});
+testRecording(
+  'the chart has an arrow for each conflict and overwrite of a real host',
+  'vxenstored/races.fast-export',
+  async ({ page, show, query }) => {
+    const rows = [
+      ...(await query('log', '--failed')).filter((row) => row.conflicts_with),
+      ...(await query('log', '--overwrites')),
+    ];
+    assert.ok(rows.length > 1);
+    for (const { seq, conflicts_with: cause, transaction } of rows) {
+      await show(`transactions?change=${seq}`);
+      await page
+        .locator(
+          `.arrow[data-from="${(cause ?? transaction.overwrites[0]).seq}"][data-to="${seq}"]`,
+        )
+        .waitFor({ state: 'attached' });
+    }
+  },
+);
 
-testRecording('a copy names its host, a search opens a change, and axis labels do not overlap', basic, async ({ page, see, show, repository }) => {
-  const address = execFileSync('git', ['--git-dir', repository, 'log', '-1', '--format=%ce'], { encoding: 'utf8' });
-  assert.equal(await page.locator('#top .host').innerText(), address.trim().split('@')[1]);
-  await page.fill('#search', '#86');
-  await page.keyboard.press('Enter');
-  await see('aside h2', '#86');
-  await show('log?change=86');
-  await see('.histogram .ticks span');
-  await waitForFrames(page);
-  const boxes = await page.locator('.histogram .ticks span').evaluateAll((labels) => labels.map((label) => label.getBoundingClientRect().toJSON()));
-  assert.ok(boxes.length > 1 && boxes.slice(1).every((box, i) => box.left >= boxes[i].right));
-});
+testRecording(
+  'a copy names its host, a search opens a change, and axis labels do not overlap',
+  basic,
+  async ({ page, see, show, repository }) => {
+    const address = execFileSync('git', ['--git-dir', repository, 'log', '-1', '--format=%ce'], {
+      encoding: 'utf8',
+    });
+    assert.equal(await page.locator('#top .host').innerText(), address.trim().split('@')[1]);
+    await page.fill('#search', '#86');
+    await page.keyboard.press('Enter');
+    await see('aside h2', '#86');
+    await show('log?change=86');
+    await see('.histogram .ticks span');
+    await waitForFrames(page);
+    const boxes = await page
+      .locator('.histogram .ticks span')
+      .evaluateAll((labels) => labels.map((label) => label.getBoundingClientRect().toJSON()));
+    assert.ok(boxes.length > 1 && boxes.slice(1).every((box, i) => box.left >= boxes[i].right));
+  },
+);
 
 testRecording('axe-core finds nothing in the views', basic, async ({ page, see, show }) => {
   const views = {
@@ -160,50 +246,70 @@ testRecording('axe-core finds nothing in the views', basic, async ({ page, see, 
   }
 });
 
-testRecording('an ingested log has the same cause and a waterfall', 'oxenstored/basic.log', async ({ see, show }) => {
-  await see('.state', 'Saved history');
-  await show('timeline?vm=vm02');
-  await see('.span.hotplug_script.failed .message', 'xenbr7');
-  await show('log');
-  await see('.histogram', /\d+ commits/);
-  await show('transactions');
-  await see('.marks .mark');
-  await see('.races', 'ingested');
-});
+testRecording(
+  'an ingested log has the same cause and a waterfall',
+  'oxenstored/basic.log',
+  async ({ see, show }) => {
+    await see('.state', 'Saved history');
+    await show('timeline?vm=vm02');
+    await see('.span.hotplug_script.failed .message', 'xenbr7');
+    await show('log');
+    await see('.histogram', /\d+ commits/);
+    await show('transactions');
+    await see('.marks .mark');
+    await see('.races', 'ingested');
+  },
+);
 
-testRecording('no view of a dump claims a time', 'dumps/vxenstored/script-hangs.waiting.f', async ({ page, see, show }) => {
-  await see('#overview', 'No times recorded');
-  const views = {
-    timeline: ['.cards .card', 'vif-site2'],
-    'timeline?vm=vm05&device=vif0': ['.device[open]', 'InitWait'],
-    'log?change=1': ['aside .nodes', 'qemu_xen'],
-    'tree?path=/local/domain/5/name': ['aside dd', 'vm05'],
-    'search?q=vm0': ['.search .card', 'vm01'],
-  };
-  for (const [route, expected] of Object.entries(views)) {
-    await show(route);
-    await see(...expected);
-    assert.deepEqual((await page.locator('time').allInnerTexts()).filter(Boolean), [], route);
-    assert.doesNotMatch(await page.locator('body').innerText(), /1970-|NaN|undefined|\bnull\b|\b\d[\d.]* (ms|s|min)\b/, route);
-    assert.equal(await page.locator('#range, .histogram, .axis, .bar').count(), 0, route);
-  }
-});
+testRecording(
+  'no view of a dump claims a time',
+  'dumps/vxenstored/script-hangs.waiting.f',
+  async ({ page, see, show }) => {
+    await see('#overview', 'No times recorded');
+    const views = {
+      timeline: ['.cards .card', 'vif-site2'],
+      'timeline?vm=vm05&device=vif0': ['.device[open]', 'InitWait'],
+      'log?change=1': ['aside .nodes', 'qemu_xen'],
+      'tree?path=/local/domain/5/name': ['aside dd', 'vm05'],
+      'search?q=vm0': ['.search .card', 'vm01'],
+    };
+    for (const [route, expected] of Object.entries(views)) {
+      await show(route);
+      await see(...expected);
+      assert.deepEqual((await page.locator('time').allInnerTexts()).filter(Boolean), [], route);
+      assert.doesNotMatch(
+        await page.locator('body').innerText(),
+        /1970-|NaN|undefined|\bnull\b|\b\d[\d.]* (ms|s|min)\b/,
+        route,
+      );
+      assert.equal(await page.locator('#range, .histogram, .axis, .bar').count(), 0, route);
+    }
+  },
+);
 
-testRecording('the views report history that expires while the server runs', basic, async ({ see, show, query, repository }) => {
-  await see('.lane', 'vm01');
-  const { commit, seq } = (await query('log', '--vm', 'vm02', '--op', 'introduced'))[0];
-  await writeFile(`${repository}/shallow`, `${commit}\n`);
-  for (const view of ['log', 'writers']) {
-    await show(view);
-    await see(`.view.${view} .note.expired`, /History older than .* has expired/);
-  }
-  await show('timeline');
-  await see('.lane', 'vm02');
-  await see('.note.expired', 'has expired');
-  await show('timeline?vm=vm02');
-  await see('.vm-panel .note', 'older history has expired');
-  for (const [view, fields] of [['log', 'path=/missing'], ['tree', `at=${seq - 1}`], ['compare', 'from=2']]) {
-    await show(`${view}?${fields}`);
-    await see(`.view.${view} .placeholder.expired`, 'older history has expired');
-  }
-});
+testRecording(
+  'the views report history that expires while the server runs',
+  basic,
+  async ({ see, show, query, repository }) => {
+    await see('.lane', 'vm01');
+    const { commit, seq } = (await query('log', '--vm', 'vm02', '--op', 'introduced'))[0];
+    await writeFile(`${repository}/shallow`, `${commit}\n`);
+    for (const view of ['log', 'writers']) {
+      await show(view);
+      await see(`.view.${view} .note.expired`, /History older than .* has expired/);
+    }
+    await show('timeline');
+    await see('.lane', 'vm02');
+    await see('.note.expired', 'has expired');
+    await show('timeline?vm=vm02');
+    await see('.vm-panel .note', 'older history has expired');
+    for (const [view, fields] of [
+      ['log', 'path=/missing'],
+      ['tree', `at=${seq - 1}`],
+      ['compare', 'from=2'],
+    ]) {
+      await show(`${view}?${fields}`);
+      await see(`.view.${view} .placeholder.expired`, 'older history has expired');
+    }
+  },
+);

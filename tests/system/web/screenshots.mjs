@@ -1,7 +1,14 @@
-// Takes the documentation's screenshots from recordings of a real host, in the light and dark colour
-// schemes: the diagnosis of a VM whose bridge did not exist, and a transaction that was retried.
-// Usage: node screenshots.mjs WORK_DIR OUTPUT_DIR
-import { loadRecording, openPage, startBrowser, startServer, vxs, waitForFrames } from './support.mjs';
+// Takes the documentation's screenshots from recordings of a real host, in the light and dark
+// colour schemes: the diagnosis of a VM whose bridge did not exist, and a transaction that was
+// retried. Usage: node screenshots.mjs WORK_DIR OUTPUT_DIR
+import {
+  loadRecording,
+  openPage,
+  startBrowser,
+  startServer,
+  vxs,
+  waitForFrames,
+} from './support.mjs';
 
 const [workDir, outputDir] = process.argv.slice(2);
 const browser = await startBrowser();
@@ -12,8 +19,13 @@ async function capture(name, recording, viewport, findRoute, selectors) {
   await loadRecording(`vxenstored/${recording}.fast-export`, repository);
   const server = await startServer(['--repository', repository]);
   const route = await findRoute((...args) => vxs(['--repository', repository, ...args]));
-  const page = await openPage(browser, server, { path: `#/${route}`, viewport, deviceScaleFactor: 1.5 });
-  for (const selector of ['.state.repository', ...selectors]) await page.locator(selector).first().waitFor();
+  const page = await openPage(browser, server, {
+    path: `#/${route}`,
+    viewport,
+    deviceScaleFactor: 1.5,
+  });
+  for (const selector of ['.state.repository', ...selectors])
+    await page.locator(selector).first().waitFor();
   for (const colorScheme of ['light', 'dark']) {
     await page.emulateMedia({ colorScheme });
     await waitForFrames(page);
@@ -23,8 +35,18 @@ async function capture(name, recording, viewport, findRoute, selectors) {
   await server.stop();
 }
 
-await capture('web-ui', 'basic', { width: 1200, height: 720 }, () => 'timeline?vm=vm02', ['.span.failed', '.card.open', '#vm-problems', 'aside .change']);
-await capture('transactions', 'races', { width: 1400, height: 830 },
-  async (query) => `transactions?change=${(await query('log', '--failed', 'web2:memory/target'))[0].seq}`,
-  ['.mark[aria-current]', '.race.open', '.attempts', '.steppers a[href]:last-child']);
+await capture('web-ui', 'basic', { width: 1200, height: 720 }, () => 'timeline?vm=vm02', [
+  '.span.failed',
+  '.card.open',
+  '#vm-problems',
+  'aside .change',
+]);
+await capture(
+  'transactions',
+  'races',
+  { width: 1400, height: 830 },
+  async (query) =>
+    `transactions?change=${(await query('log', '--failed', 'web2:memory/target'))[0].seq}`,
+  ['.mark[aria-current]', '.race.open', '.attempts', '.steppers a[href]:last-child'],
+);
 await browser.close();

@@ -9,7 +9,17 @@ import net from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { assertAccessible, eventually, openPage, startBrowser, startDaemon, startServer, timeoutMs, vxs, waitForFrames } from './support.mjs';
+import {
+  assertAccessible,
+  eventually,
+  openPage,
+  startBrowser,
+  startDaemon,
+  startServer,
+  timeoutMs,
+  vxs,
+  waitForFrames,
+} from './support.mjs';
 
 const run = promisify(execFile);
 const xssPayload = '<img src=x onerror=document.title="owned">';
@@ -19,7 +29,8 @@ let server;
 let browser;
 let page;
 
-/// Causes a conflict: a transaction reads `path`, and another client writes `value` to it before the commit.
+/// Causes a conflict: a transaction reads `path`, and another client writes `value` to it before
+/// the commit.
 async function makeConflict(path, value) {
   const client = await daemon.connect('<img src=x>');
   await client.start();
@@ -36,7 +47,8 @@ before(async () => {
   await write('/local/domain/7/name', xssPayload);
   await write('/local/domain/7/device/vif/0/state', xssPayload);
   await write(`/tool/${'x'.repeat(200)}`, xssPayload.repeat(20));
-  await write('/local/domain/8/name', `vm${xssPayload}`); // vxs ignores a name that starts with "<".
+  // vxs ignores a name that starts with "<".
+  await write('/local/domain/8/name', `vm${xssPayload}`);
   await write('/tool/bidi', 'ab\u202Ecd\u0007');
   await makeConflict(`/tool/${'x'.repeat(200)}`, xssPayload);
   await daemon.waitForHistory();
@@ -55,8 +67,17 @@ const navigate = (path) => page.goto(`${server.origin}/${path}`);
 
 test('escapes HTML in a guest name in every view', async () => {
   const [conflict] = await vxs(['log', '--failed'], daemon.environment);
-  for (const path of ['#/', '#/timeline?vm=dom7', '#/log', '#/log?change=3', '#/tree?path=/local/domain/7/name',
-    '#/compare?from=2', `#/transactions?change=${conflict.seq}`, '#/writers?grouping=paths', `#/search?q=${encodeURIComponent(xssPayload)}`]) {
+  for (const path of [
+    '#/',
+    '#/timeline?vm=dom7',
+    '#/log',
+    '#/log?change=3',
+    '#/tree?path=/local/domain/7/name',
+    '#/compare?from=2',
+    `#/transactions?change=${conflict.seq}`,
+    '#/writers?grouping=paths',
+    `#/search?q=${encodeURIComponent(xssPayload)}`,
+  ]) {
     await navigate('icon.svg'); // Clear the previous view.
     await navigate(path);
     await page.locator('main', { hasText: /onerror|domain\/7/ }).waitFor();
@@ -76,7 +97,14 @@ test('escapes HTML in a suggested name', async () => {
 });
 
 test('a copied command passes hostile text to vxs as one argument', async () => {
-  for (const vm of ["a'; echo owned; '", '$(echo owned) `echo owned` *', '--repository=/x', '~', '#7', 'a\necho owned']) {
+  for (const vm of [
+    "a'; echo owned; '",
+    '$(echo owned) `echo owned` *',
+    '--repository=/x',
+    '~',
+    '#7',
+    'a\necho owned',
+  ]) {
     await navigate('icon.svg');
     await navigate(`#/timeline?vm=${encodeURIComponent(vm)}`);
     const command = await page.locator('aside .command code').getAttribute('title');
@@ -109,12 +137,19 @@ test('the overview shows the health, version and request rate of the daemon', as
 test('the Hosts view lists the VMs of all hosts and escapes their names', async () => {
   const tab = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
   // Mock the output of `vxs pool vms --json`, because the real command needs etcd.
-  const vm = { vm: xssPayload, uuid: '6f1c0a52-7d1e-4c59-9a55-0c1d2e3f4a5b', domid: 7, start_time: '2026-12-20T22:35:10Z' };
+  const vm = {
+    vm: xssPayload,
+    uuid: '6f1c0a52-7d1e-4c59-9a55-0c1d2e3f4a5b',
+    domid: 7,
+    start_time: '2026-12-20T22:35:10Z',
+  };
   const rows = [
     { ...vm, host: 'xen1', host_reachable: true, duplicate_hosts: ['xen2'] },
     { ...vm, host: 'xen3', host_reachable: false, duplicate_hosts: [] },
   ];
-  await tab.route('**/api/pool?*', (route) => route.fulfill({ body: rows.map((row) => `${JSON.stringify(row)}\n`).join('') }));
+  await tab.route('**/api/pool?*', (route) =>
+    route.fulfill({ body: rows.map((row) => `${JSON.stringify(row)}\n`).join('') }),
+  );
   await tab.reload();
   await tab.locator('#views a', { hasText: 'Hosts' }).waitFor();
   await tab.keyboard.press('7');
@@ -128,10 +163,20 @@ test('the Hosts view lists the VMs of all hosts and escapes their names', async 
 
 test('long guest values do not overflow a phone screen', async () => {
   const phone = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
-  for (const path of ['#/log', '#/compare?from=2', '#/transactions', '#/writers?grouping=paths', '#/search?q=onerror']) {
+  for (const path of [
+    '#/log',
+    '#/compare?from=2',
+    '#/transactions',
+    '#/writers?grouping=paths',
+    '#/search?q=onerror',
+  ]) {
     await phone.goto(`${server.origin}/${path}`);
     const view = phone.locator(`.view.${/\w+/.exec(path)}`, { hasText: /xxx/ });
-    assert.equal(await view.evaluate((element) => element.scrollWidth - element.clientWidth), 0, path);
+    assert.equal(
+      await view.evaluate((element) => element.scrollWidth - element.clientWidth),
+      0,
+      path,
+    );
   }
   await phone.context().close();
 });
@@ -165,15 +210,24 @@ test('blocks injected markup and scripts', async () => {
 function httpStatus(path, headers, method = 'GET') {
   return new Promise((resolve, reject) => {
     const { hostname, port } = new URL(server.origin);
-    const request = http.request({ host: hostname === 'localhost' ? '127.0.0.1' : hostname, port, path, method, headers });
-    request.on('response', (response) => response.resume().on('end', () => resolve(response.statusCode)));
+    const request = http.request({
+      host: hostname === 'localhost' ? '127.0.0.1' : hostname,
+      port,
+      path,
+      method,
+      headers,
+    });
+    request.on('response', (response) =>
+      response.resume().on('end', () => resolve(response.statusCode)),
+    );
     request.on('error', reject);
     request.end();
   });
 }
 
-/// Asserts that a query fails with HTTP status `code`. If the query takes five seconds, the server has
-/// already sent status 200 and an empty keep-alive line, so only the last line reports the error.
+/// Asserts that a query fails with HTTP status `code`. If the query takes five seconds, the server
+/// has already sent status 200 and an empty keep-alive line, so only the last line reports the
+/// error.
 async function assertQueryFails(path, code, headers) {
   const response = await fetch(`${server.origin}${path}`, { headers });
   const text = await response.text();
@@ -188,8 +242,14 @@ test('rejects a wrong Host, a missing token, a foreign origin and POST', async (
   assert.equal(await httpStatus('/', { Host: 'evil.example' }), 421);
   assert.equal(await httpStatus('/api/status', {}), 401);
   assert.equal(await httpStatus('/api/status', { Authorization: `Bearer ${'0'.repeat(32)}` }), 401);
-  assert.equal(await httpStatus('/api/status', { Authorization, 'Sec-Fetch-Site': 'cross-site' }), 403);
-  assert.equal(await httpStatus('/api/status', { Authorization, Origin: 'https://evil.example' }), 403);
+  assert.equal(
+    await httpStatus('/api/status', { Authorization, 'Sec-Fetch-Site': 'cross-site' }),
+    403,
+  );
+  assert.equal(
+    await httpStatus('/api/status', { Authorization, Origin: 'https://evil.example' }),
+    403,
+  );
   assert.equal(await httpStatus('/api/status', { Authorization }, 'POST'), 405);
   assert.equal(await httpStatus('/api/restore?path=/&at=1', { Authorization }), 400);
   await assertQueryFails('/api/log?path=/none', 404, { Authorization });
@@ -199,16 +259,19 @@ test('rejects a wrong Host, a missing token, a foreign origin and POST', async (
 });
 
 test('blocks cross-origin reads', async () => {
-  const foreignServer = http.createServer((_, response) => response.end('<title>other</title>')).listen(0, '127.0.0.1');
+  const foreignServer = http
+    .createServer((_, response) => response.end('<title>other</title>'))
+    .listen(0, '127.0.0.1');
   await once(foreignServer, 'listening');
   const foreign = await browser.newPage();
   foreign.setDefaultTimeout(timeoutMs);
   await foreign.goto(`http://127.0.0.1:${foreignServer.address().port}/`);
   const succeeded = await foreign.evaluate(
-    (origin) => fetch(`${origin}/`).then(
-      () => true,
-      () => false,
-    ),
+    (origin) =>
+      fetch(`${origin}/`).then(
+        () => true,
+        () => false,
+      ),
     server.origin,
   );
   assert.equal(succeeded, false);
@@ -239,14 +302,19 @@ test('reports a stopped server and reconnects after a restart', async () => {
 test('closing the page terminates its child processes on the server', async () => {
   await page.context().close();
   const children = async () => {
-    const { stdout } = await run('ps', ['--ppid', String(server.pid), '-o', 'args=']).catch(() => ({ stdout: '' }));
+    const { stdout } = await run('ps', ['--ppid', String(server.pid), '-o', 'args=']).catch(() => ({
+      stdout: '',
+    }));
     return stdout.trim();
   };
   await eventually('the child processes to exit', async () => (await children()) === '');
 });
 
 test('renders a guest with hundreds of devices', async () => {
-  const nodes = Array.from({ length: 200 }, (_, i) => [`/local/domain/7/device/vbd/${i}/state`, '1']);
+  const nodes = Array.from({ length: 200 }, (_, i) => [
+    `/local/domain/7/device/vbd/${i}/state`,
+    '1',
+  ]);
   await run('xenstore-write', nodes.flat(), { env: daemon.environment });
   const tab = await openPage(browser, server, { path: '#/constructor?show=constructor' });
   await tab.locator('.lane.device').nth(190).scrollIntoViewIfNeeded();

@@ -16,12 +16,13 @@ if (!build) throw new Error('VXS_BUILD_DIR is not set: run tests/system/web/run'
 const require = createRequire(`${build}/tests/system/web/npm/`);
 const { chromium } = require('playwright-core');
 
-/// Default timeout. It is long because the machine may be loaded and `vxs web` runs at low priority.
+/// Default timeout. It is long because the machine may be loaded and `vxs web` runs at low
+/// priority.
 export const timeoutMs = Number(process.env.VXS_WEB_TIMEOUT_MS ?? 300_000);
 
 /// Polls the asynchronous `condition` until it is true. Throws after `timeoutMs`.
 export async function eventually(description, condition) {
-  for (const deadline = performance.now() + timeoutMs; !(await condition()); ) {
+  for (const deadline = performance.now() + timeoutMs; !(await condition());) {
     if (performance.now() > deadline) throw new Error(`timed out waiting for ${description}`);
     // Delay: the polling interval.
     await sleep(100);
@@ -30,18 +31,29 @@ export async function eventually(description, condition) {
 
 /// Waits until the page has handled earlier scrolling and drawn the result.
 export async function waitForFrames(page) {
-  for (let i = 0; i < 3; ++i) await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(resolve)));
+  for (let i = 0; i < 3; ++i)
+    await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(resolve)));
 }
 
-/// Asserts that axe-core finds nothing in the light colour scheme, and no colour problem in the dark.
+/// Asserts that axe-core finds nothing in the light colour scheme, and no colour problem in the
+/// dark.
 export async function assertAccessible(page) {
-  if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(require('axe-core').source);
-  for (const [colorScheme, runOnly] of [['dark', ['color-contrast', 'link-in-text-block']], ['light', undefined]]) {
+  if (!(await page.evaluate(() => 'axe' in window)))
+    await page.evaluate(require('axe-core').source);
+  for (const [colorScheme, runOnly] of [
+    ['dark', ['color-contrast', 'link-in-text-block']],
+    ['light', undefined],
+  ]) {
     await page.emulateMedia({ colorScheme });
-    const findings = await page.evaluate(async (options) => {
-      const { violations } = await window.axe.run(options);
-      return violations.map(({ id, nodes: [node] }) => `${id}: ${node.target}: ${node.failureSummary}`);
-    }, { runOnly, resultTypes: ['violations'], preload: false });
+    const findings = await page.evaluate(
+      async (options) => {
+        const { violations } = await window.axe.run(options);
+        return violations.map(
+          ({ id, nodes: [node] }) => `${id}: ${node.target}: ${node.failureSummary}`,
+        );
+      },
+      { runOnly, resultTypes: ['violations'], preload: false },
+    );
     assert.equal(findings.join('\n'), '', `${page.url()} (${colorScheme})\n${findings.join('\n')}`);
   }
 }
@@ -55,8 +67,13 @@ async function connectClient(socketPath, name) {
   let input = Buffer.alloc(0);
   socket.on('data', (bytes) => {
     input = Buffer.concat([input, bytes]);
-    for (let end; input.length >= 16 && input.length >= (end = 16 + input.readUInt32LE(12)); input = input.subarray(end)) {
-      if (input.readUInt32LE(0) !== WATCH_EVENT) socket.emit('reply', input.toString('utf8', 16, end).replace(/\0$/, ''));
+    for (
+      let end;
+      input.length >= 16 && input.length >= (end = 16 + input.readUInt32LE(12));
+      input = input.subarray(end)
+    ) {
+      if (input.readUInt32LE(0) !== WATCH_EVENT)
+        socket.emit('reply', input.toString('utf8', 16, end).replace(/\0$/, ''));
     }
   });
   async function request(type, text) {
@@ -79,8 +96,14 @@ async function connectClient(socketPath, name) {
 /// Runs `vxs --json` and returns the objects that it prints, whatever its exit status.
 export async function vxs(args, environment = process.env) {
   // If vxs exits with a non-zero status, the error object contains its output.
-  const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', ...args], { env: environment, maxBuffer: 1 << 26 }).catch((error) => error);
-  return stdout.split('\n').filter(Boolean).map((line) => JSON.parse(line));
+  const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', ...args], {
+    env: environment,
+    maxBuffer: 1 << 26,
+  }).catch((error) => error);
+  return stdout
+    .split('\n')
+    .filter(Boolean)
+    .map((line) => JSON.parse(line));
 }
 
 /// Creates a history at `repository` from a file in tests/recordings: a recorded history, or the
@@ -91,7 +114,15 @@ export async function loadRecording(name, repository) {
       '--initial-branch=main "$2" && xzcat "$1" | git --git-dir "$2" fast-import --quiet'
     : 'xzcat "$1" | "$0" ingest - --output "$2"';
   const file = fileURLToPath(new URL(`../../recordings/${name}.xz`, import.meta.url));
-  await promisify(execFile)('bash', ['-o', 'pipefail', '-c', script, `${build}/tools/vxs`, file, repository]);
+  await promisify(execFile)('bash', [
+    '-o',
+    'pipefail',
+    '-c',
+    script,
+    `${build}/tools/vxs`,
+    file,
+    repository,
+  ]);
 }
 
 /// Starts a daemon that keeps all its files in `dir`.
@@ -103,8 +134,14 @@ export async function startDaemon(dir) {
     env: environment,
     stdio: 'inherit',
   });
-  const write = (path, value) => promisify(execFile)('xenstore-write', [path, value], { env: environment });
-  await eventually('the daemon', () => write('/tool/ready', '1').then(() => true, () => false));
+  const write = (path, value) =>
+    promisify(execFile)('xenstore-write', [path, value], { env: environment });
+  await eventually('the daemon', () =>
+    write('/tool/ready', '1').then(
+      () => true,
+      () => false,
+    ),
+  );
   return {
     environment,
     pid: child.pid,
@@ -112,7 +149,10 @@ export async function startDaemon(dir) {
     connect: (name) => connectClient(environment.XENSTORED_PATH, name),
     /// Waits until the history has caught up. vxs itself waits for only two seconds.
     async waitForHistory() {
-      await eventually('the history', async () => (await vxs(['status'], environment))[0].daemon?.history_lag_records === 0);
+      await eventually(
+        'the history',
+        async () => (await vxs(['status'], environment))[0].daemon?.history_lag_records === 0,
+      );
     },
     async stop() {
       child.kill('SIGTERM');
@@ -124,10 +164,14 @@ export async function startDaemon(dir) {
 /// Starts `vxs web` with the given global options, on `port` or by default on a free port.
 /// Returns {address, origin, token, ssh, pid, stop()}.
 export async function startServer(options, environment = {}, port = 0) {
-  const child = spawn(`${build}/tools/vxs`, [...options, '--json', 'web', '--listen', `127.0.0.1:${port}`], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-    env: { ...process.env, ...environment },
-  });
+  const child = spawn(
+    `${build}/tools/vxs`,
+    [...options, '--json', 'web', '--listen', `127.0.0.1:${port}`],
+    {
+      stdio: ['ignore', 'pipe', 'inherit'],
+      env: { ...process.env, ...environment },
+    },
+  );
   const [line] = await Promise.race([
     once(createInterface(child.stdout), 'line'),
     once(child, 'exit').then(() => {
@@ -154,17 +198,22 @@ export const startBrowser = () =>
   chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox', '--disable-gpu'] });
 
 /// Opens the UI in a new browser context, then navigates to `path` (such as #/log) if it is given.
-/// Exceptions and console errors are collected in `page.errors`. If VXS_WEB_ASSETS names a directory,
-/// the UI files are loaded from there, so that they can be changed without a rebuild.
+/// Exceptions and console errors are collected in `page.errors`. If VXS_WEB_ASSETS names a
+/// directory, the UI files are loaded from there, so that they can be changed without a rebuild.
 export async function openPage(browser, server, { path = '', ...options } = {}) {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 720 }, timezoneId: 'UTC', ...options });
+  const context = await browser.newContext({
+    viewport: { width: 1280, height: 720 },
+    timezoneId: 'UTC',
+    ...options,
+  });
   const page = await context.newPage();
   page.setDefaultTimeout(timeoutMs);
   page.errors = [];
   page.on('pageerror', (error) => page.errors.push(String(error)));
   page.on('console', (message) => {
     // The browser logs responses such as 404 as errors, but the UI expects and handles them.
-    const isError = message.type() === 'error' && !message.text().startsWith('Failed to load resource');
+    const isError =
+      message.type() === 'error' && !message.text().startsWith('Failed to load resource');
     if (isError) page.errors.push(message.text());
   });
   const assetDir = process.env.VXS_WEB_ASSETS;
@@ -172,7 +221,11 @@ export async function openPage(browser, server, { path = '', ...options } = {}) 
     await page.route(new RegExp(`^${server.origin}/[^/]*$`), async (route) => {
       const name = new URL(route.request().url()).pathname.slice(1) || 'index.html';
       // Keep the security headers, but not the content type: the server may not have the file yet.
-      const { 'content-type': _, 'content-length': __, ...headers } = (await route.fetch()).headers();
+      const {
+        'content-type': _,
+        'content-length': __,
+        ...headers
+      } = (await route.fetch()).headers();
       await route.fulfill({ headers, path: `${assetDir}/${name}` });
     });
   }

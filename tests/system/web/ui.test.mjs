@@ -1,6 +1,6 @@
-// Performs typical troubleshooting tasks in the web UI, with the mouse and with the keyboard, and checks
-// navigation and layout. tests/integration/scenario/investigation_test.cc covers the same tasks on
-// the command line.
+// Performs typical troubleshooting tasks in the web UI, with the mouse and with the keyboard, and
+// checks navigation and layout. tests/integration/scenario/investigation_test.cc covers the same
+// tasks on the command line.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { openPage, startBrowser, startServer, vxs, waitForFrames } from './support.mjs';
@@ -44,7 +44,8 @@ async function waitForText(selector, text) {
 }
 
 /// Returns the fields of the page's URL.
-const urlFields = () => Object.fromEntries(new URLSearchParams(new URL(page.url()).hash.split('?')[1]));
+const urlFields = () =>
+  Object.fromEntries(new URLSearchParams(new URL(page.url()).hash.split('?')[1]));
 /// Runs vxs on the history that the page shows, and returns its objects.
 const query = (...args) => vxs(['--repository', process.env.VXS_WEB_REPOSITORY, ...args]);
 /// Returns the newest change that matches the options of `vxs log`.
@@ -63,7 +64,9 @@ async function tabTo(element) {
   const nextKey = ([target]) => {
     if (!target) return 'Tab'; // The lane is far below the focus and not in the DOM yet.
     if (target === document.activeElement) return null;
-    return target.compareDocumentPosition(document.activeElement) & Node.DOCUMENT_POSITION_FOLLOWING ? 'Shift+Tab' : 'Tab';
+    return target.compareDocumentPosition(document.activeElement) & Node.DOCUMENT_POSITION_FOLLOWING
+      ? 'Shift+Tab'
+      : 'Tab';
   };
   await element.waitFor();
   for (let presses = 0, key; (key = await element.evaluateAll(nextKey)); ++presses) {
@@ -111,7 +114,9 @@ testTask('shows a failure caused by a reused domid', '#/timeline?show=failed', a
 
 testTask('shows the time and duration of each device step', '', async (input) => {
   await findLane('web1');
-  await input.open(page.locator('.instance:has-text("web1")').locator('.lane.device:has-text("vif0")'));
+  await input.open(
+    page.locator('.instance:has-text("web1")').locator('.lane.device:has-text("vif0")'),
+  );
   const steps = await waitForText('aside .device[open] .steps', 'frontend Connected');
   assert.match(steps, /\d\d:\d\d:\d\d\.\d{3}\s+\+[\d.]+ m?s\s+frontend Connected/);
 });
@@ -119,18 +124,30 @@ testTask('shows the time and duration of each device step', '', async (input) =>
 testTask('the waterfall compares a slow start with the median', '', async (input) => {
   await input.open(await findLane('slow1'));
   await waitForText('.span.guest .duration.slow', '▲');
-  const [{ operations: [start] }] = await query('why', 'slow1');
+  const [
+    {
+      operations: [start],
+    },
+  ] = await query('why', 'slow1');
   const boot = start.spans.find((span) => span.component === 'guest');
-  const [bar, median] = await Promise.all(['.bar', '.median'].map((selector) => page.locator(`.span.guest ${selector}`).first().boundingBox()));
+  const [bar, median] = await Promise.all(
+    ['.bar', '.median'].map((selector) =>
+      page.locator(`.span.guest ${selector}`).first().boundingBox(),
+    ),
+  );
   assert.ok(Math.abs(median.x - bar.x) < 1);
-  assert.ok(Math.abs(median.width - Math.max(2, (bar.width * boot.median_us) / boot.duration_us)) < 1);
+  assert.ok(
+    Math.abs(median.width - Math.max(2, (bar.width * boot.median_us) / boot.duration_us)) < 1,
+  );
   await input.open(page.locator('.span.guest').first());
   await waitForText('.commit-panel h2', `#${boot.seq}`);
 });
 
 testTask('compares a failed start with a successful start', '', async (input) => {
   await input.open(await findLane('bridge1'));
-  await input.open(page.locator('aside summary:has-text("Compare with the successful start")').first());
+  await input.open(
+    page.locator('aside summary:has-text("Compare with the successful start")').first(),
+  );
   await waitForText('aside .nodes li', 'vmnet7');
 });
 
@@ -148,12 +165,16 @@ testTask('lists orphaned nodes', '', async (input) => {
   assert.equal(await page.locator('.cards .card:has-text("web1")').count(), 0);
 });
 
-testTask('shows the writer and the previous value of a node', '#/tree?path=/local/domain/0/backend/vif/1/0/bridge', async (input) => {
-  await waitForText('aside .change', 'netadmin');
-  await waitForText('aside dd', 'xenbr7');
-  await input.open(page.locator('aside a:has-text("Before the last change")').first());
-  await waitForText('aside dd', 'xenbr0');
-});
+testTask(
+  'shows the writer and the previous value of a node',
+  '#/tree?path=/local/domain/0/backend/vif/1/0/bridge',
+  async (input) => {
+    await waitForText('aside .change', 'netadmin');
+    await waitForText('aside dd', 'xenbr7');
+    await input.open(page.locator('aside a:has-text("Before the last change")').first());
+    await waitForText('aside dd', 'xenbr0');
+  },
+);
 
 testTask('shows the cause of a transaction conflict', '', async (input) => {
   await input.open(page.locator('#views a:has-text("Transactions")').first());
@@ -164,15 +185,21 @@ testTask('shows the cause of a transaction conflict', '', async (input) => {
   await waitForText('aside .subject', 'write /tool/pool/master host1→host2');
 });
 
-testTask('shows the tree before a removal and the command to restore it', '#/log?by=cleanup', async (input) => {
-  await input.open(page.locator('.change:has-text("/tool/backup")').first());
-  await input.open(page.locator('aside a:has-text("Tree before this change")').first());
-  await waitForText('aside code', /vxs restore --at=\d+ \/tool\/backup/);
-  await waitForText('.node', 'monday');
-});
+testTask(
+  'shows the tree before a removal and the command to restore it',
+  '#/log?by=cleanup',
+  async (input) => {
+    await input.open(page.locator('.change:has-text("/tool/backup")').first());
+    await input.open(page.locator('aside a:has-text("Tree before this change")').first());
+    await waitForText('aside code', /vxs restore --at=\d+ \/tool\/backup/);
+    await waitForText('.node', 'monday');
+  },
+);
 
 testTask('shows the tree at a time entered by the user', '#/log?by=backupd', async (input) => {
-  const [day, time] = await Promise.all(['h3', 'time'].map((selector) => page.locator(`.changes ${selector}`).first().innerText()));
+  const [day, time] = await Promise.all(
+    ['h3', 'time'].map((selector) => page.locator(`.changes ${selector}`).first().innerText()),
+  );
   await input.open(page.locator('#views a:has-text("Tree")'));
   await input.type(page.locator('input[name=at]'), `${day}T${time}`);
   await input.open(page.locator('.filters > button'));
@@ -188,7 +215,9 @@ testTask('groups writers by command or process, and flags a noisy guest', '', as
   await input.open(page.locator('#views a:has-text("Writers")').first());
   await waitForText('.writers .legend', '▲ a guest that writes');
   assert.match(await waitForText('tbody tr', 'web2'), /web2 \(dom3\)\s+20\d\s+▲ [12]\d/);
-  assert.deepEqual(await page.locator('tbody td:first-child', { hasText: /^xl/ }).allInnerTexts(), ['xl']);
+  assert.deepEqual(await page.locator('tbody td:first-child', { hasText: /^xl/ }).allInnerTexts(), [
+    'xl',
+  ]);
   await input.open(page.locator('.toolbar a:has-text("By process")'));
   await waitForText('tbody tr', /xl\[\d+\]/);
   assert.match(await page.locator('tbody tr').first().innerText(), /web2/);
@@ -199,7 +228,10 @@ testTask('filters the log by path and operation', '#/log', async (input) => {
   await input.choose(page.locator('select[name=op]'), 'perms');
   await page.waitForURL(/op=perms/);
   await page.locator('.change', { hasText: 'create' }).first().waitFor({ state: 'detached' });
-  assert.match(await page.locator('.change').first().innerText(), /tidy\[\d+\]\s+(web2 \(dom3\)\s+)?perms web2:data \(owner: dom0, others: none\)/);
+  assert.match(
+    await page.locator('.change').first().innerText(),
+    /tidy\[\d+\]\s+(web2 \(dom3\)\s+)?perms web2:data \(owner: dom0, others: none\)/,
+  );
 });
 
 testTask('searches for the changes of a command', '', async (input) => {
@@ -230,30 +262,46 @@ testTask('the overview shows the version and the failed VMs', '#/log', async (in
   assert.equal(await page.locator('#vm-problems[open]').count(), 0);
 });
 
-testTask('the log collapses repeats and has headers and sequence numbers', '#/log', async (input) => {
-  assert.match(await waitForText('.column-headers', 'Seq'), /Seq\s+Time UTC\s+Author\s+VM\s+Change/);
-  const { seq } = await newestChange('web2:data/load');
-  assert.match(await waitForText('.repeats', '×199'), new RegExp(`^#${seq}\\s.*198→199`, 's'));
-  await waitForText('.change', 'netadmin'); // Older than the 200 writes, but loaded without a click.
-  const writes = page.locator('.change', { hasText: 'write web2:data/load' });
-  assert.equal(await writes.count(), 1);
-  await input.open(page.locator('.repeats > button'));
-  await writes.nth(198).waitFor();
-});
+testTask(
+  'the log collapses repeats and has headers and sequence numbers',
+  '#/log',
+  async (input) => {
+    assert.match(
+      await waitForText('.column-headers', 'Seq'),
+      /Seq\s+Time UTC\s+Author\s+VM\s+Change/,
+    );
+    const { seq } = await newestChange('web2:data/load');
+    assert.match(await waitForText('.repeats', '×199'), new RegExp(`^#${seq}\\s.*198→199`, 's'));
+    // Older than the 200 writes, but loaded without a click.
+    await waitForText('.change', 'netadmin');
+    const writes = page.locator('.change', { hasText: 'write web2:data/load' });
+    assert.equal(await writes.count(), 1);
+    await input.open(page.locator('.repeats > button'));
+    await writes.nth(198).waitFor();
+  },
+);
 
-testTask('the change panel has a commit ID, neighbours and a command', '#/log?by=netadmin', async (input) => {
-  const { seq, commit } = await newestChange('--by=netadmin');
-  await input.open(page.locator('.change').first());
-  await waitForText('aside .commit', commit.slice(0, 12));
-  await page.locator('aside .command code[title*="--repository"]').waitFor(); // Arrives with the status.
-  await input.open(page.locator('aside').getByLabel('Copy as vxs command'));
-  await waitForText('aside .command', 'Copied');
-  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), `vxs --repository=${process.env.VXS_WEB_REPOSITORY} show ${seq}`);
-  await input.open(page.locator('.steppers a[href]', { hasText: 'Next' }));
-  await waitForText('aside .subject', 'create /tool/pool/master');
-  await input.open(page.locator(`.steppers a[href$="change=${seq}"]`, { hasText: 'Previous' }));
-  await waitForText('aside .subject', 'xenbr0→xenbr7');
-});
+testTask(
+  'the change panel has a commit ID, neighbours and a command',
+  '#/log?by=netadmin',
+  async (input) => {
+    const { seq, commit } = await newestChange('--by=netadmin');
+    await input.open(page.locator('.change').first());
+    await waitForText('aside .commit', commit.slice(0, 12));
+    // Arrives with the status.
+    await page.locator('aside .command code[title*="--repository"]').waitFor();
+    await input.open(page.locator('aside').getByLabel('Copy as vxs command'));
+    await waitForText('aside .command', 'Copied');
+    assert.equal(
+      await page.evaluate(() => navigator.clipboard.readText()),
+      `vxs --repository=${process.env.VXS_WEB_REPOSITORY} show ${seq}`,
+    );
+    await input.open(page.locator('.steppers a[href]', { hasText: 'Next' }));
+    await waitForText('aside .subject', 'create /tool/pool/master');
+    await input.open(page.locator(`.steppers a[href$="change=${seq}"]`, { hasText: 'Previous' }));
+    await waitForText('aside .subject', 'xenbr0→xenbr7');
+  },
+);
 
 testTask('compares two revisions', '#/compare', async (input) => {
   const { seq } = await newestChange('--by=netadmin');
@@ -288,8 +336,15 @@ testTask('a preset time range applies to all views', '#/log', async (input) => {
 
 test('the range picker and the axis use the displayed time zone', async () => {
   const { time } = await newestChange('--by=netadmin');
-  const local = (seconds) => new Date(Date.parse(time) + (345 * 60 + seconds) * 1000).toISOString().slice(0, 19).replace(/:00$/, '');
-  const zonedPage = await openPage(browser, server, { path: '#/log', timezoneId: 'Asia/Kathmandu' });
+  const local = (seconds) =>
+    new Date(Date.parse(time) + (345 * 60 + seconds) * 1000)
+      .toISOString()
+      .slice(0, 19)
+      .replace(/:00$/, '');
+  const zonedPage = await openPage(browser, server, {
+    path: '#/log',
+    timezoneId: 'Asia/Kathmandu',
+  });
   await zonedPage.locator('#range summary', { hasText: 'UTC+5:45' }).click();
   await zonedPage.fill('#range [name=since]', local(-5));
   await zonedPage.fill('#range [name=until]', local(5));
@@ -299,7 +354,9 @@ test('the range picker and the axis use the displayed time zone', async () => {
   assert.equal(await zonedPage.locator('.change').count(), 1);
   await zonedPage.keyboard.press('Escape');
   await zonedPage.keyboard.press('1');
-  await zonedPage.locator('.axis .date', { hasText: `${local(-5).slice(0, 10)} UTC+5:45` }).waitFor();
+  await zonedPage
+    .locator('.axis .date', { hasText: `${local(-5).slice(0, 10)} UTC+5:45` })
+    .waitFor();
   await zonedPage.context().close();
 });
 
@@ -347,7 +404,9 @@ test('the tree slider highlights the nodes that changed', async () => {
     await page.keyboard.press('End');
     await waitForText('.position', '/scenario/end');
   });
-  await onPage(`#/tree?at=${(await newestChange('--by=cleanup')).seq}`, () => waitForText('.node.changed.rm', 'backup'));
+  await onPage(`#/tree?at=${(await newestChange('--by=cleanup')).seq}`, () =>
+    waitForText('.node.changed.rm', 'backup'),
+  );
 });
 
 test('decodes disks, states and permissions, and shows errors in red', async () => {
@@ -358,14 +417,21 @@ test('decodes disks, states and permissions, and shows errors in red', async () 
   });
   await onPage('#/log?vm=bridge1', async () => {
     await page.locator('.change.bad', { hasText: 'hotplug-error' }).click();
-    const colourOf = (selector) => page.locator(selector).first().evaluate((element) => getComputedStyle(element).backgroundColor.match(/\d+/g).map(Number));
+    const colourOf = (selector) =>
+      page
+        .locator(selector)
+        .first()
+        .evaluate((element) => getComputedStyle(element).backgroundColor.match(/\d+/g).map(Number));
     const [red, green] = await colourOf('aside ins:has-text("vmnet7")');
     assert.ok(red > green);
   });
-  const names = await page.evaluate(async (ids) => {
-    const { parseDevicePath } = await import('./xen.js');
-    return ids.map((id) => parseDevicePath(`/local/domain/0/backend/qdisk/1/${id}`).disk);
-  }, [51730, 768, 5632, 2049, 268_572_709, 1, '051712']);
+  const names = await page.evaluate(
+    async (ids) => {
+      const { parseDevicePath } = await import('./xen.js');
+      return ids.map((id) => parseDevicePath(`/local/domain/0/backend/qdisk/1/${id}`).disk);
+    },
+    [51730, 768, 5632, 2049, 268_572_709, 1, '051712'],
+  );
   assert.deepEqual(names, ['xvdb2', 'hda', 'hdc', 'sda1', 'xvdtq37', null, null]);
 });
 
@@ -384,11 +450,21 @@ test('a phone shows cards with the whole cause', async () => {
   const phone = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
   const [{ summary }] = await query('why', 'dead1');
   const text = phone.locator('.cards .card .summary', { hasText: summary });
-  assert.ok(await text.evaluate((element) => element.scrollHeight <= element.clientHeight && element.scrollWidth <= element.clientWidth && element.clientWidth > 300));
+  assert.ok(
+    await text.evaluate(
+      (element) =>
+        element.scrollHeight <= element.clientHeight &&
+        element.scrollWidth <= element.clientWidth &&
+        element.clientWidth > 300,
+    ),
+  );
   assert.equal(await phone.locator('.lane').count(), 0);
   await text.click();
   await phone.locator('.waterfall .bar').first().waitFor();
-  assert.equal(await phone.locator('aside').evaluate((element) => element.scrollWidth - element.clientWidth), 0);
+  assert.equal(
+    await phone.locator('aside').evaluate((element) => element.scrollWidth - element.clientWidth),
+    0,
+  );
   await phone.context().close();
 });
 
@@ -425,8 +501,13 @@ test('the title and header name the product, and devices have their Xen names', 
   }));
 
 test('interprets an entered time in the displayed time zone', async () => {
-  const zonedPage = await openPage(browser, server, { path: '#/log?by=netadmin', timezoneId: 'Asia/Kathmandu' });
-  const [day, time] = await Promise.all(['h3', 'time'].map((selector) => zonedPage.locator(`.changes ${selector}`).first().innerText()));
+  const zonedPage = await openPage(browser, server, {
+    path: '#/log?by=netadmin',
+    timezoneId: 'Asia/Kathmandu',
+  });
+  const [day, time] = await Promise.all(
+    ['h3', 'time'].map((selector) => zonedPage.locator(`.changes ${selector}`).first().innerText()),
+  );
   await zonedPage.goto(`${server.origin}/#/log?until=${day}T${time}`);
   await zonedPage.locator('.change').nth(10).waitFor();
   assert.equal(await zonedPage.locator('.change time').first().innerText(), time);
@@ -434,7 +515,9 @@ test('interprets an entered time in the displayed time zone', async () => {
 });
 
 test('offers a comparison for a VM that is not among the loaded lanes', () =>
-  onPage('#/timeline?vm=bridge1', () => waitForText('aside summary', 'Compare with the successful start')));
+  onPage('#/timeline?vm=bridge1', () =>
+    waitForText('aside summary', 'Compare with the successful start'),
+  ));
 
 test('the tree scrolls to a linked node even if responses are slow', async () => {
   const shortPage = await openPage(browser, server, { viewport: { width: 1280, height: 300 } });
@@ -444,12 +527,18 @@ test('the tree scrolls to a linked node even if responses are slow', async () =>
     const { fetch } = window;
     window.fetch = async (...request) => {
       const response = await fetch(...request);
-      return new Response(response.body.pipeThrough(new TransformStream({ start: pause, flush: pause })), response);
+      return new Response(
+        response.body.pipeThrough(new TransformStream({ start: pause, flush: pause })),
+        response,
+      );
     };
   });
   await shortPage.goto(`${server.origin}/#/tree?path=/local/domain/11/name`);
-  await shortPage.locator('.node a[href$="11%2Fdomid"]').waitFor(); // Arrives after `name` but is shown above it.
-  await shortPage.waitForFunction(() => document.querySelector('.node.open')?.getBoundingClientRect().top < innerHeight);
+  // Arrives after `name` but is shown above it.
+  await shortPage.locator('.node a[href$="11%2Fdomid"]').waitFor();
+  await shortPage.waitForFunction(
+    () => document.querySelector('.node.open')?.getBoundingClientRect().top < innerHeight,
+  );
   await shortPage.context().close();
 });
 
@@ -470,9 +559,20 @@ test('supports both colour schemes and fits laptop and phone screens', async () 
   assert.notEqual(await background(), 'rgb(255, 255, 255)');
   await page.emulateMedia({ colorScheme: 'light' });
   assert.equal(await background(), 'rgb(255, 255, 255)');
-  for (const [width, height] of [[1280, 720], [390, 800]]) {
+  for (const [width, height] of [
+    [1280, 720],
+    [390, 800],
+  ]) {
     await page.setViewportSize({ width, height });
-    for (const path of ['#/', '#/log', '#/tree', '#/compare', '#/transactions', '#/writers', '#/search?q=web1']) {
+    for (const path of [
+      '#/',
+      '#/log',
+      '#/tree',
+      '#/compare',
+      '#/transactions',
+      '#/writers',
+      '#/search?q=web1',
+    ]) {
       await onPage(path, async () => {
         await page.locator('.view [data-row]').first().waitFor();
         assert.equal(await isTooWide(), false, `${path} at ${width}`);

@@ -1,6 +1,13 @@
 // The application shell: the navigation bar, view selection and the connection to the server.
 import { ChangePanel } from './changes.js';
-import { followHistory, hostName, isExternalRepository, storeTokenFromUrl, useHasPainted, useQuery } from './client.js';
+import {
+  followHistory,
+  hostName,
+  isExternalRepository,
+  storeTokenFromUrl,
+  useHasPainted,
+  useQuery,
+} from './client.js';
 import { shortcuts, useKeyboardShortcuts } from './keyboard.js';
 import { Overview, useStatus } from './overview.js';
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from './preact.js';
@@ -31,7 +38,10 @@ function useView(view) {
     if (loaded[view]) return;
     const error = new Error('Cannot load this view from the server. Reload the page.');
     import(`./${view}.js`)
-      .then((module) => module[views[view]], () => () => html`<${Placeholder} error=${error} />`)
+      .then(
+        (module) => module[views[view]],
+        () => () => html`<${Placeholder} error=${error} />`,
+      )
       .then((component) => setLoaded((old) => ({ ...old, [view]: component })));
   }, [view]);
   return loaded[view] ?? Placeholder;
@@ -39,36 +49,72 @@ function useView(view) {
 
 function Header({ view, route, status, openHelp }) {
   const hosts = useQuery(useHasPainted() ? 'pool' : null, {}, { isImmutable: true });
-  const tabs = Object.entries(views).filter(([key]) => key !== 'search' && (key !== 'hosts' || hosts.rows.length > 0));
+  const tabs = Object.entries(views).filter(
+    ([key]) => key !== 'search' && (key !== 'hosts' || hosts.rows.length > 0),
+  );
   const version = (!isExternalRepository() && status?.daemon?.version) || status?.vxs_version;
   const hasTimes = !status?.history?.time || parseTime(status.history.time) > 0;
-  return html`<header id="top">
-    <h1><a href=${routeUrl('timeline')}>vxenstored</a> <small class="version" title=${version}>${version?.split('+')[0]}</small>
-      ${hostName() && html`<span class="host">${hostName()}</span>`}</h1>
-    <nav id="views" aria-label="Views">${tabs.map(([key, name]) => html`<a key=${key} href=${routeUrl(key)}
-      aria-current=${view === key ? 'page' : null}>${name}</a>`)}</nav>
-    <${SearchBox} key=${route.fields.q} initialText=${route.fields.q ?? ''} />
-    ${hasTimes && html`<${RangePicker} route=${route} />`}
-    <button class="shortcuts" onClick=${openHelp} title="Keyboard shortcuts (?)" aria-label="Keyboard shortcuts">?</button>
-  </header>`;
+  return html`
+    <header id="top">
+      <h1>
+        <a href=${routeUrl('timeline')}>vxenstored</a>${' '}
+        <small class="version" title=${version}>${version?.split('+')[0]}</small>
+        ${hostName() && html`<span class="host">${hostName()}</span>`}
+      </h1>
+      <nav id="views" aria-label="Views">
+        ${tabs.map(
+          ([key, name]) => html`
+            <a key=${key} href=${routeUrl(key)} aria-current=${view === key ? 'page' : null}>
+              ${name}
+            </a>
+          `,
+        )}
+      </nav>
+      <${SearchBox} key=${route.fields.q} initialText=${route.fields.q ?? ''} />
+      ${hasTimes && html`<${RangePicker} route=${route} />`}
+      <button class="shortcuts" onClick=${openHelp} title="Keyboard shortcuts (?)"
+        aria-label="Keyboard shortcuts">
+        ?
+      </button>
+    </header>
+  `;
 }
 
-const HelpDialog = ({ close }) => html`<div class="help" role="dialog" aria-label="Keyboard shortcuts" onClick=${close}><div>
-  <h2>Keyboard shortcuts</h2>
-  <dl>${shortcuts.map(([key, description]) => html`<dt><kbd>${key}</kbd></dt><dd>${description}</dd>`)}</dl>
-</div></div>`;
+const HelpDialog = ({ close }) => html`
+  <div class="help" role="dialog" aria-label="Keyboard shortcuts" onClick=${close}>
+    <div>
+      <h2>Keyboard shortcuts</h2>
+      <dl>
+        ${shortcuts.map(
+          ([key, description]) => html`<dt><kbd>${key}</kbd></dt><dd>${description}</dd>`,
+        )}
+      </dl>
+    </div>
+  </div>
+`;
 
-const Unauthorised = () => html`<main class="unauthorised"><div>
-  <h1>Access token missing or expired</h1>
-  <p>Open the full URL printed by <code>vxs web</code>, including the token at the end.
-  The token changes each time <code>vxs web</code> starts.</p>
-</div></main>`;
+const Unauthorised = () => html`
+  <main class="unauthorised">
+    <div>
+      <h1>Access token missing or expired</h1>
+      <p>
+        Open the full URL printed by${' '}
+        <code>vxs web</code>
+        , including the token at the end. The token changes each time${' '}
+        <code>vxs web</code>${' '}
+        starts.
+      </p>
+    </div>
+  </main>
+`;
 
 /// Confines an exception during rendering to `children`, until the URL changes.
 function ErrorBoundary({ route, children }) {
   const [error, reset] = useErrorBoundary((caught) => console.error(caught));
   useEffect(() => void (error && reset()), [route]);
-  return error ? html`<${Placeholder} error=${new Error(`Cannot display this view: ${error.message}`)} />` : children;
+  return error
+    ? html`<${Placeholder} error=${new Error(`Cannot display this view: ${error.message}`)} />`
+    : children;
 }
 
 function App() {
@@ -94,16 +140,20 @@ function App() {
   const status = useStatus(connection === 'live');
   if (connection === 'unauthorised') return html`<${Unauthorised} />`;
   const { change } = route.fields;
-  return html`<${StatusContext.Provider} value=${status}>
-    <${Header} view=${view} route=${route} status=${status} openHelp=${() => setShowHelp(true)} />
-    <${Overview} connection=${connection} status=${status} />
-    ${note && html`<p class="note" role="status">${note}</p>`}
-    <main class=${change ? 'has-change' : ''}><${ErrorBoundary} route=${route}>
-      <${View} route=${route} />
-      ${change && html`<${ChangePanel} name=${change} view=${view} />`}
-    <//></main>
-    ${showHelp && html`<${HelpDialog} close=${() => setShowHelp(false)} />`}
-  <//>`;
+  return html`
+    <${StatusContext.Provider} value=${status}>
+      <${Header} view=${view} route=${route} status=${status} openHelp=${() => setShowHelp(true)} />
+      <${Overview} connection=${connection} status=${status} />
+      ${note && html`<p class="note" role="status">${note}</p>`}
+      <main class=${change ? 'has-change' : ''}>
+        <${ErrorBoundary} route=${route}>
+          <${View} route=${route} />
+          ${change && html`<${ChangePanel} name=${change} view=${view} />`}
+        <//>
+      </main>
+      ${showHelp && html`<${HelpDialog} close=${() => setShowHelp(false)} />`}
+    <//>
+  `;
 }
 
 storeTokenFromUrl();

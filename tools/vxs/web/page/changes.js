@@ -4,9 +4,32 @@ import { GraphCell } from './graph.js';
 import { html, useState } from './preact.js';
 import { collisionsOf, describeOutcome, isAttempt, kindOf, kinds } from './races.js';
 import { routeUrl, urlWith } from './route.js';
-import { formatDate, formatDateTime, formatDuration, formatTime, parseTime, zoneName } from './time.js';
-import { Attempts, MatchingWatches, Outcome, Requests, TransactionFacts } from './transaction_details.js';
-import { classes, collator, Command, Expired, formatCount, Panel, Permissions, Placeholder, Value } from './widgets.js';
+import {
+  formatDate,
+  formatDateTime,
+  formatDuration,
+  formatTime,
+  parseTime,
+  zoneName,
+} from './time.js';
+import {
+  Attempts,
+  MatchingWatches,
+  Outcome,
+  Requests,
+  TransactionFacts,
+} from './transaction_details.js';
+import {
+  classes,
+  collator,
+  Command,
+  Expired,
+  formatCount,
+  Panel,
+  Permissions,
+  Placeholder,
+  Value,
+} from './widgets.js';
 import { explainPermissions, isErrorValue, parseDevicePath } from './xen.js';
 
 /// Returns the revision that identifies a change for `vxs show`.
@@ -15,75 +38,126 @@ const dayOf = (row) => formatDate(parseTime(row.time));
 
 /// Whether a change is an error report, a refused request or a crash.
 const isFailure = (row) =>
-  row.is_error || row.op === 'refused' || (row.op === 'shutdown' && /crash|watchdog/.test(row.description));
+  row.is_error ||
+  row.op === 'refused' ||
+  (row.op === 'shutdown' && /crash|watchdog/.test(row.description));
 
 const describe = ({ op, description }) =>
-  op === 'perms' ? description.replace(/(?<= )[nrwb]\d[\w#,]*$/, (text) => `(${explainPermissions(text)})`) : description;
+  op === 'perms'
+    ? description.replace(/(?<= )[nrwb]\d[\w#,]*$/, (text) => `(${explainPermissions(text)})`)
+    : description;
 
 const minRepeats = 5;
 
-/// Groups the writes that one author repeats to the same nodes on one day, such as a counter, at the
-/// position of the newest. Returns an array of groups, each an array of changes. Errors, races and
-/// the steps of a device's handshake are never grouped.
+/// Groups the writes that one author repeats to the same nodes on one day, such as a counter, at
+/// the position of the newest. Returns an array of groups, each an array of changes. Errors, races
+/// and the steps of a device's handshake are never grouped.
 export function groupRepeats(rows) {
   const repeats = new Map();
   const causes = new Set(rows.flatMap(collisionsOf).map(({ seq }) => seq));
-  const isInRace = (row) => isAttempt(row) || row.transaction?.is_merge || row.transaction?.attempt || causes.has(row.seq);
+  const isInRace = (row) =>
+    isAttempt(row) || row.transaction?.is_merge || row.transaction?.attempt || causes.has(row.seq);
   const groupOf = rows.map((row) => {
-    if (row.op !== 'write' || isFailure(row) || isInRace(row) || row.paths.some((path) => parseDevicePath(path).key)) return [row];
+    if (
+      row.op !== 'write' ||
+      isFailure(row) ||
+      isInRace(row) ||
+      row.paths.some((path) => parseDevicePath(path).key)
+    )
+      return [row];
     const key = JSON.stringify([dayOf(row), row.author, row.paths]);
     if (!repeats.has(key)) repeats.set(key, []);
     repeats.get(key).push(row);
     return repeats.get(key);
   });
-  return rows.flatMap((row, i) => (groupOf[i].length < minRepeats ? [[row]] : groupOf[i][0] === row ? [groupOf[i]] : []));
+  return rows.flatMap((row, i) =>
+    groupOf[i].length < minRepeats ? [[row]] : groupOf[i][0] === row ? [groupOf[i]] : [],
+  );
 }
 
 /// Labels a transaction that failed, overwrote a change or is a retry.
 export function OutcomeTag({ row }) {
   const attempt = row.transaction?.attempt;
   const text = [attempt && `attempt ${attempt}`, describeOutcome(row)].filter(Boolean).join(': ');
-  return text && html`<b class=${`outcome-tag is-${kindOf(row)}`} title=${attempt && 'Retries are inferred'}>${kinds[kindOf(row)][0]} ${text}</b> `;
+  return (
+    text &&
+    html`
+      <b class=${`outcome-tag is-${kindOf(row)}`} title=${attempt && 'Retries are inferred'}>
+        ${kinds[kindOf(row)][0]} ${text}
+      </b>${' '}
+    `
+  );
 }
 
 function ChangeRow({ row, cell, route }) {
   const name = revisionOf(row);
-  return html`<a data-row class=${classes('change', route.fields.change === name && 'open', isFailure(row) && 'bad')} href=${urlWith({ change: name })}>
-    ${cell && html`<${GraphCell} ...${cell} />`}
-    <span class="seq">${row.seq && `#${row.seq}`}</span>
-    <time>${formatTime(parseTime(row.time))}</time>
-    <span class="author">${row.client ?? row.author}</span>
-    <span class="vm">${row.vm_label}</span>
-    <span class="description" title=${row.description}><${OutcomeTag} row=${row} />${describe(row)}</span>
-  </a>`;
+  return html`
+    <a data-row
+      class=${classes('change', route.fields.change === name && 'open', isFailure(row) && 'bad')}
+      href=${urlWith({ change: name })}>
+      ${cell && html`<${GraphCell} ...${cell} />`}
+      <span class="seq">${row.seq && `#${row.seq}`}</span>
+      <time>${formatTime(parseTime(row.time))}</time>
+      <span class="author">${row.client ?? row.author}</span>
+      <span class="vm">${row.vm_label}</span>
+      <span class="description" title=${row.description}>
+        <${OutcomeTag} row=${row} />
+        ${describe(row)}
+      </span>
+    </a>
+  `;
 }
 
 function RepeatedChange({ rows, cell, route }) {
   const [isOpen, setOpen] = useState(false);
   const period = parseTime(rows[0].time) - parseTime(rows.at(-1).time);
-  return html`<div class="repeats">
-    <${ChangeRow} row=${rows[0]} cell=${cell} route=${route} />
-    <button aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)} title="Show or hide the repeated writes">
-      ×${rows.length}${period > 0 && html` <small>in ${formatDuration(period)}</small>`}</button>
-    ${isOpen && html`<div>${rows.slice(1).map((row) => html`<${ChangeRow} key=${row.seq} row=${row} route=${route} />`)}</div>`}
-  </div>`;
+  return html`
+    <div class="repeats">
+      <${ChangeRow} row=${rows[0]} cell=${cell} route=${route} />
+      <button aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}
+        title="Show or hide the repeated writes">
+        ×${rows.length}${period > 0 && html` <small>in ${formatDuration(period)}</small>`}
+      </button>
+      ${
+        isOpen &&
+        html`
+          <div>
+            ${rows
+              .slice(1)
+              .map((row) => html`<${ChangeRow} key=${row.seq} row=${row} route=${route} />`)}
+          </div>
+        `
+      }
+    </div>
+  `;
 }
 
 /// Lists changes one per row, newest first, with a heading for each day. Pass `rows`, or `groups`
-/// from groupRepeats(), and optionally `cells` from layOutGraph(). Clicking a row opens the side panel.
+/// from groupRepeats(), and optionally `cells` from layOutGraph(). Clicking a row opens the side
+/// panel.
 export function ChangeList({ rows, groups = rows.map((row) => [row]), cells, route }) {
-  return html`<div class="changes">
-    ${groups.flatMap((group, i) => {
-      const [row] = group;
-      const day = dayOf(row);
-      return [
-        day && (i === 0 || day !== dayOf(groups[i - 1][0])) && html`<h3 key=${`${day} ${i}`}>${day}</h3>`,
-        group.length === 1
-          ? html`<${ChangeRow} key=${row.commit + row.seq} row=${row} cell=${cells?.[i]} route=${route} />`
-          : html`<${RepeatedChange} key=${day + row.author + row.paths} rows=${group} cell=${cells?.[i]} route=${route} />`,
-      ];
-    })}
-  </div>`;
+  return html`
+    <div class="changes">
+      ${groups.flatMap((group, i) => {
+        const [row] = group;
+        const day = dayOf(row);
+        return [
+          day &&
+            (i === 0 || day !== dayOf(groups[i - 1][0])) &&
+            html`<h3 key=${`${day} ${i}`}>${day}</h3>`,
+          group.length === 1
+            ? html`
+                <${ChangeRow} key=${row.commit + row.seq} row=${row} cell=${cells?.[i]}
+                  route=${route} />
+              `
+            : html`
+                <${RepeatedChange} key=${day + row.author + row.paths} rows=${group}
+                  cell=${cells?.[i]} route=${route} />
+              `,
+        ];
+      })}
+    </div>
+  `;
 }
 
 /// Lists the differences in nodes, grouped by directory. `linkTo(change)` returns the URL for a
@@ -92,43 +166,106 @@ export function NodeChanges({ changes: all, linkTo }) {
   const directoryOf = ({ path }) => path.slice(0, path.lastIndexOf('/') + 1);
   // A directory without a value that appears or disappears with its children is only their heading.
   const directories = new Set(all.map(directoryOf));
-  const isHeading = (change) => ['create', 'rm'].includes(change.op) && !change.old_value && !change.new_value && directories.has(`${change.path}/`);
-  const changes = all.filter((change) => !isHeading(change)).sort((a, b) => collator.compare(directoryOf(a), directoryOf(b)));
-  return html`<ul class="nodes">${changes.map((change, i) => {
-    const { path, old_value: before, new_value: after, old_permissions: oldPermissions, new_permissions: newPermissions } = change;
-    const directory = directoryOf(change);
-    const isFirst = i === 0 || directory !== directoryOf(changes[i - 1]);
-    const { disk } = parseDevicePath(path);
-    const hasNewPermissions = oldPermissions && newPermissions && oldPermissions !== newPermissions;
-    // New nodes in one directory usually have the same permissions, so show them once.
-    const showsPermissions = hasNewPermissions || (!oldPermissions && (isFirst || newPermissions !== changes[i - 1].new_permissions));
-    return html`
-      ${isFirst && html`<li class="directory">${directory} ${disk && html`<span class="tag">${disk}</span>`}</li>`}
-      <li>
-        <a data-row href=${linkTo?.(change)} title=${path}>${path.slice(directory.length) || '/'}</a>
-        <div>
-          ${before !== null && before !== after && html`<del><${Value} path=${path} value=${before} /></del>`}
-          ${after !== null && before !== after && html`<ins class=${classes(isErrorValue(path, after) && 'error')}><${Value} path=${path} value=${after} /></ins>`}
-          ${showsPermissions && ![null, 'unknown'].includes(newPermissions) && html`<small class="permissions">
-            ${hasNewPermissions && html`<${Permissions} text=${oldPermissions} /> → `}<${Permissions} text=${newPermissions} /></small>`}
-        </div>
-      </li>`;
-  })}</ul>`;
+  const isHeading = (change) =>
+    ['create', 'rm'].includes(change.op) &&
+    !change.old_value &&
+    !change.new_value &&
+    directories.has(`${change.path}/`);
+  const changes = all
+    .filter((change) => !isHeading(change))
+    .sort((a, b) => collator.compare(directoryOf(a), directoryOf(b)));
+  return html`
+    <ul class="nodes">
+      ${changes.map((change, i) => {
+        const {
+          path,
+          old_value: before,
+          new_value: after,
+          old_permissions: oldPermissions,
+          new_permissions: newPermissions,
+        } = change;
+        const directory = directoryOf(change);
+        const isFirst = i === 0 || directory !== directoryOf(changes[i - 1]);
+        const { disk } = parseDevicePath(path);
+        const hasNewPermissions =
+          oldPermissions && newPermissions && oldPermissions !== newPermissions;
+        // New nodes in one directory usually have the same permissions, so show them once.
+        const showsPermissions =
+          hasNewPermissions ||
+          (!oldPermissions && (isFirst || newPermissions !== changes[i - 1].new_permissions));
+        return html`
+          ${
+            isFirst &&
+            html`
+              <li class="directory">
+                ${directory} ${disk && html`<span class="tag">${disk}</span>`}
+              </li>
+            `
+          }
+          <li>
+            <a data-row href=${linkTo?.(change)} title=${path}>
+              ${path.slice(directory.length) || '/'}
+            </a>
+            <div>
+              ${
+                before !== null &&
+                before !== after &&
+                html`<del><${Value} path=${path} value=${before} /></del>`
+              }
+              ${
+                after !== null &&
+                before !== after &&
+                html`
+                  <ins class=${classes(isErrorValue(path, after) && 'error')}>
+                    <${Value} path=${path} value=${after} />
+                  </ins>
+                `
+              }
+              ${
+                showsPermissions &&
+                ![null, 'unknown'].includes(newPermissions) &&
+                html`
+                  <small class="permissions">
+                    ${hasNewPermissions && html`<${Permissions} text=${oldPermissions} /> → `}
+                    <${Permissions} text=${newPermissions} />
+                  </small>
+                `
+              }
+            </div>
+          </li>
+        `;
+      })}
+    </ul>
+  `;
 }
 
 /// Links to the changes before and after `seq`. `urlFor(seq)` returns the URL for one of them. Set
 /// `isNewest` if there can be no later change, and `graph` to include failed attempts.
 export function Steppers({ seq, urlFor, isNewest = false, graph = false }) {
-  const [previous] = useQuery(seq > 1 ? 'log' : null, { graph, until: seq - 1, limit: 1 }, { isImmutable: true }).rows;
+  const [previous] = useQuery(
+    seq > 1 ? 'log' : null,
+    { graph, until: seq - 1, limit: 1 },
+    { isImmutable: true },
+  ).rows;
   // The log is newest first, and many sequence numbers have no commit. Search a window after `seq`,
   // and widen it while it is empty.
   const [widened, setWidened] = useState({});
   const width = widened.seq === seq ? widened.width : 16;
-  const later = useQuery(seq && !isNewest ? 'log' : null, { graph, since: seq, until: seq + width });
-  if (later.isComplete && later.rows.length === 0 && width < 65_536) setWidened({ seq, width: 16 * width });
+  const later = useQuery(seq && !isNewest ? 'log' : null, {
+    graph,
+    since: seq,
+    until: seq + width,
+  });
+  if (later.isComplete && later.rows.length === 0 && width < 65_536)
+    setWidened({ seq, width: 16 * width });
   const next = later.isComplete ? later.rows.findLast((row) => row.seq > seq) : null;
   // Each link keeps the focus while it is disabled, so that Enter can be pressed repeatedly.
-  const link = (row, text) => html`<a class="button" role="link" tabindex="0" aria-disabled=${!row?.seq} href=${row?.seq && urlFor(row.seq)}>${text}</a>`;
+  const link = (row, text) => html`
+    <a class="button" role="link" tabindex="0" aria-disabled=${!row?.seq}
+      href=${row?.seq && urlFor(row.seq)}>
+      ${text}
+    </a>
+  `;
   return html`<span class="steppers">${link(previous, '‹ Previous')}${link(next, 'Next ›')}</span>`;
 }
 
@@ -145,40 +282,110 @@ function ChangeDetails({ row, view }) {
     <${Outcome} row=${row} />
     <dl>
       ${row.author && html`<dt>Author</dt><dd>${row.client ?? row.author}</dd>`}
-      ${row.vm_label && html`<dt>VM</dt><dd><a href=${routeUrl('timeline', { vm })}>${row.vm_label}</a></dd>`}
-      ${time > 0 && html`<dt>Time</dt><dd>${formatDateTime(time)} <small>${zoneName(time)}</small></dd>`}
+      ${
+        row.vm_label &&
+        html`<dt>VM</dt><dd><a href=${routeUrl('timeline', { vm })}>${row.vm_label}</a></dd>`
+      }
+      ${
+        time > 0 &&
+        html`<dt>Time</dt><dd>${formatDateTime(time)} <small>${zoneName(time)}</small></dd>`
+      }
       ${row.transaction && html`<${TransactionFacts} row=${row} />`}
-      <dt>Commit</dt><dd><q class="commit" title=${row.commit}>${row.commit.slice(0, 12)}</q></dd>
-      ${client.command && html`<dt>Client</dt><dd>
-        ${client.command}${client.pid && ` (pid ${client.pid})`}${client.host && ` on ${client.host}`}
-        ${parent.command && `, started by ${parent.command}`}
-        ${parent.unit && `, unit ${parent.unit}`}
-        ${Number.isInteger(parent.login_uid) && `, login ${parent.login_uid}`}
-      </dd>`}
+      <dt>Commit</dt>
+      <dd><q class="commit" title=${row.commit}>${row.commit.slice(0, 12)}</q></dd>
+      ${
+        client.command &&
+        html`
+          <dt>Client</dt>
+          <dd>
+            ${client.command}
+            ${client.pid && ` (pid ${client.pid})`}
+            ${client.host && ` on ${client.host}`}
+            ${parent.command && `, started by ${parent.command}`}
+            ${parent.unit && `, unit ${parent.unit}`}
+            ${Number.isInteger(parent.login_uid) && `, login ${parent.login_uid}`}
+          </dd>
+        `
+      }
     </dl>
     <p class="links">
-      ${client.pid > 0 && html`<a href=${routeUrl('log', { by: client.pid })}>All changes by this process</a>`}
-      ${row.seq > 1 && html`<a href=${routeUrl('tree', { at: row.seq - 1, path: row.paths[0] })}>Tree before this change</a>`}
+      ${
+        client.pid > 0 &&
+        html`<a href=${routeUrl('log', { by: client.pid })}>All changes by this process</a>`
+      }
+      ${
+        row.seq > 1 &&
+        html`
+          <a href=${routeUrl('tree', { at: row.seq - 1, path: row.paths[0] })}>
+            Tree before this change
+          </a>
+        `
+      }
       <a href=${routeUrl('compare', { from: revisionOf(row), to: 'now' })}>Compare with now</a>
-      ${vm && html`<a href=${routeUrl('timeline', { vm, at: revisionOf(row) })}>Diagnose the VM at this change</a>`}
-      ${view !== 'transactions' && row.seq && html`<a href=${routeUrl('transactions', { change: row.seq })}>Concurrent transactions</a>`}
+      ${
+        vm &&
+        html`
+          <a href=${routeUrl('timeline', { vm, at: revisionOf(row) })}>
+            Diagnose the VM at this change
+          </a>
+        `
+      }
+      ${
+        view !== 'transactions' &&
+        row.seq &&
+        html`<a href=${routeUrl('transactions', { change: row.seq })}>Concurrent transactions</a>`
+      }
     </p>
     ${row.transaction && html`<${Requests} row=${row} /><${Attempts} row=${row} />`}
     ${row.watches && html`<${MatchingWatches} key=${row.seq} row=${row} />`}
-    ${(changes.length > 0 || row.requests?.length > 0) && html`<h3>${isAttempt(row) ? 'Discarded changes' : 'Changes'}</h3>`}
-    <${NodeChanges} changes=${changes.slice(0, maxListedNodes)}
-      linkTo=${({ path, op }) => routeUrl('tree', { path, at: op === 'rm' ? row.seq - 1 : row.seq })} />
+    ${
+      (changes.length > 0 || row.requests?.length > 0) &&
+      html`<h3>${isAttempt(row) ? 'Discarded changes' : 'Changes'}</h3>`
+    }
+    <${NodeChanges}
+      changes=${changes.slice(0, maxListedNodes)}
+      linkTo=${({ path, op }) =>
+        routeUrl('tree', { path, at: op === 'rm' ? row.seq - 1 : row.seq })}
+    />
     ${row.requests?.map((request) => html`<p><q>${request}</q></p>`)}
-    ${changes.length > maxListedNodes && html`<p class="muted">${formatCount(changes.length - maxListedNodes, 'node')} not shown. The command lists all.</p>`}
-    <${Command} name="show" operands=${[revisionOf(row)]} />`;
+    ${
+      changes.length > maxListedNodes &&
+      html`
+        <p class="muted">
+          ${formatCount(changes.length - maxListedNodes, 'node')} not shown. The command lists all.
+        </p>
+      `
+    }
+    <${Command} name="show" operands=${[revisionOf(row)]} />
+  `;
 }
 
 /// The side panel that shows one commit.
 export function ChangePanel({ name, view }) {
-  const { rows: [row], expired, error, isComplete } = useQuery('show', { commit: name }, { isImmutable: true, keepsRows: true });
-  return html`<${Panel} kind="commit-panel" title=${`${row?.transaction ? 'Transaction' : 'Change'} ${row?.seq ? `#${row.seq}` : name.slice(0, 12)}`} close=${urlWith({ change: '' })}
-    tools=${html`<${Steppers} graph seq=${row?.seq} urlFor=${(change) => urlWith({ change })} />`}>
-    ${row ? html`<${ChangeDetails} row=${row} view=${view} /><${Expired} ranges=${expired} />`
-      : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="This change is not in the history." />`}
-  <//>`;
+  const {
+    rows: [row],
+    expired,
+    error,
+    isComplete,
+  } = useQuery('show', { commit: name }, { isImmutable: true, keepsRows: true });
+  return html`
+    <${Panel}
+      kind="commit-panel"
+      title=${
+        `${row?.transaction ? 'Transaction' : 'Change'} ` +
+        `${row?.seq ? `#${row.seq}` : name.slice(0, 12)}`
+      }
+      close=${urlWith({ change: '' })}
+      tools=${html`<${Steppers} graph seq=${row?.seq} urlFor=${(change) => urlWith({ change })} />`}
+    >
+      ${
+        row
+          ? html`<${ChangeDetails} row=${row} view=${view} /><${Expired} ranges=${expired} />`
+          : html`
+              <${Placeholder} error=${error} isComplete=${isComplete}
+                emptyText="This change is not in the history." />
+            `
+      }
+    <//>
+  `;
 }

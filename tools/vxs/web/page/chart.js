@@ -16,14 +16,30 @@ const gap = 8;
 /// The part of the view's width that the labels and the margin take.
 const marginWidth = 216;
 
-const legend = { starting: 'connecting', connected: 'connected', failed: 'failed', 'not-reached': 'interrupted' };
+const legend = {
+  starting: 'connecting',
+  connected: 'connected',
+  failed: 'failed',
+  'not-reached': 'interrupted',
+};
 
 const Bars = ({ bars }) =>
-  bars.map((bar) => html`<i class=${`bar ${bar.kind}`} style=${{ left: `${bar.left}%`, width: `${bar.width}%` }} />`);
+  bars.map(
+    (bar) => html`
+      <i class=${`bar ${bar.kind}`} style=${{ left: `${bar.left}%`, width: `${bar.width}%` }} />
+    `,
+  );
 
 function Annotation({ bars, verdict, children }) {
   const placement = placeAnnotation(bars);
-  return placement && html`<span class=${classes('annotation', placement.kind, verdict)} style=${placement.style}>${children}</span>`;
+  return (
+    placement &&
+    html`
+      <span class=${classes('annotation', placement.kind, verdict)} style=${placement.style}>
+        ${children}
+      </span>
+    `
+  );
 }
 
 function DeviceLane({ instance, device, range, show }) {
@@ -31,13 +47,18 @@ function DeviceLane({ instance, device, range, show }) {
   const { cause } = instance;
   const bars = deviceBars(range, instance, device);
   const hasFailed = device.outcome === 'failed';
-  return html`<a data-row class="lane device" href=${vmUrl(instance, { show, device: name })}>
-    <span class=${classes('label', hasFailed && 'bad')}>${hasFailed && '▲ '}${name}</span>
-    <span class="track">
-      <${Bars} bars=${bars} />
-      ${cause?.device === name && html`<${Annotation} bars=${bars} verdict=${cause.verdict}>${cause.message}<//>`}
-    </span>
-  </a>`;
+  return html`
+    <a data-row class="lane device" href=${vmUrl(instance, { show, device: name })}>
+      <span class=${classes('label', hasFailed && 'bad')}>${hasFailed && '▲ '}${name}</span>
+      <span class="track">
+        <${Bars} bars=${bars} />
+        ${
+          cause?.device === name &&
+          html`<${Annotation} bars=${bars} verdict=${cause.verdict}>${cause.message}<//>`
+        }
+      </span>
+    </a>
+  `;
 }
 
 function InstanceLanes({ instance, isVisible, top, range, show, writer }) {
@@ -46,25 +67,48 @@ function InstanceLanes({ instance, isVisible, top, range, show, writer }) {
   if (!isVisible) return html`<section class="instance" />`;
   const bars = [instanceBar(range, instance)].filter(Boolean);
   // A cause is written on its device's bar if it has one, and otherwise here.
-  const needsCause = instance.verdict !== 'healthy' && !instance.devices.some((device) => device.name === instance.cause?.device);
+  const needsCause =
+    instance.verdict !== 'healthy' &&
+    !instance.devices.some((device) => device.name === instance.cause?.device);
   const remarks = [
     needsCause ? instance.summary : instance.state_description,
-    instance.orphaned_paths.length > 0 && `${formatCount(instance.orphaned_paths.length, 'node')} orphaned`,
+    instance.orphaned_paths.length > 0 &&
+      `${formatCount(instance.orphaned_paths.length, 'node')} orphaned`,
     writer && `peak ${writer.peak_per_second} writes/s`,
-  ].filter(Boolean).join(', ');
+  ]
+    .filter(Boolean)
+    .join(', ');
   const crash = instance.shutdown_reason === 'crash' ? parseTime(instance.shutdown_time) : NaN;
-  return html`<section class="instance" style=${{ top: `${top}px` }}>
-    <a data-row class="lane vm" href=${vmUrl(instance, { show })}>
-      <span class="label" title=${vmLabel(instance)}><${VerdictIcon} verdict=${instance.verdict} /> <${VmName} instance=${instance} /></span>
-      <span class="track">
-        <${Bars} bars=${bars} />
-        ${crash >= range.from && crash <= range.to && html`<i class="crash" style=${{ left: `${toPercent(range, crash)}%` }} />`}
-        ${remarks && html`<${Annotation} bars=${bars} verdict=${needsCause && instance.verdict}>${remarks}<//>`}
-      </span>
-    </a>
-    ${instance.devices.map((device) => html`<${DeviceLane}
-      key=${`${device.class} ${device.id}`} instance=${instance} device=${device} range=${range} show=${show} />`)}
-  </section>`;
+  return html`
+    <section class="instance" style=${{ top: `${top}px` }}>
+      <a data-row class="lane vm" href=${vmUrl(instance, { show })}>
+        <span class="label" title=${vmLabel(instance)}>
+          <${VerdictIcon} verdict=${instance.verdict} />${' '}
+          <${VmName} instance=${instance} />
+        </span>
+        <span class="track">
+          <${Bars} bars=${bars} />
+          ${
+            crash >= range.from &&
+            crash <= range.to &&
+            html`<i class="crash" style=${{ left: `${toPercent(range, crash)}%` }} />`
+          }
+          ${
+            remarks &&
+            html`
+              <${Annotation} bars=${bars} verdict=${needsCause && instance.verdict}>${remarks}<//>
+            `
+          }
+        </span>
+      </a>
+      ${instance.devices.map(
+        (device) => html`
+          <${DeviceLane} key=${`${device.class} ${device.id}`} instance=${instance} device=${device}
+            range=${range} show=${show} />
+        `,
+      )}
+    </section>
+  `;
 }
 
 /// Returns the vertical offset of each instance and the total height, in pixels.
@@ -83,7 +127,11 @@ function useViewport(element) {
   const [viewport, setViewport] = useState({ top: 0, height: 1200, width: 800 });
   useEffect(() => {
     const update = () =>
-      setViewport({ top: element.current.scrollTop, height: element.current.clientHeight, width: element.current.clientWidth });
+      setViewport({
+        top: element.current.scrollTop,
+        height: element.current.clientHeight,
+        width: element.current.clientWidth,
+      });
     const observer = new ResizeObserver(update);
     observer.observe(element.current);
     element.current.addEventListener('scroll', update, { passive: true });
@@ -97,7 +145,9 @@ function useViewport(element) {
 function useZoom(route, fallback) {
   const [draft, setDraft] = useDraftFields(route, 400);
   const selected = rangeOf(draft ?? route.fields);
-  const to = Number.isFinite(selected.to) ? selected.to : Math.max(fallback.to, selected.from + 1000);
+  const to = Number.isFinite(selected.to)
+    ? selected.to
+    : Math.max(fallback.to, selected.from + 1000);
   const from = Number.isFinite(selected.from) ? selected.from : Math.min(fallback.from, to - 1000);
   const show = (start, span) => setDraft(rangeFields({ from: start, to: start + span }));
   return {
@@ -119,65 +169,107 @@ function useZoom(route, fallback) {
 /// overlap, only the first is drawn.
 function Axis({ range, width, conflicts }) {
   let nextFree = -Infinity;
-  return html`<div class=${classes('axis', conflicts.length > 0 && 'has-conflicts')}>
-    <span class="date">${formatDate(range.from)} <small>${zoneName(range.from)}</small></span>
-    <div class="ticks">
-      ${ticks(range, width, false).map(({ at, text }) => html`<span key=${at} style=${{ left: `${toPercent(range, at)}%` }}>${text}</span>`)}
-      ${conflicts.map(({ row, at }) => {
-        if (at < nextFree) return null;
-        nextFree = at + 15_000 / width;
-        return html`<a key=${row.commit} class="conflict" style=${{ left: `${at}%` }} href=${routeUrl('transactions', { change: row.seq })}
-          title=${`${formatTime(parseTime(row.time))}: transaction conflict (${row.author})`}>✕ EAGAIN ${row.author}</a>`;
-      })}
+  return html`
+    <div class=${classes('axis', conflicts.length > 0 && 'has-conflicts')}>
+      <span class="date">${formatDate(range.from)} <small>${zoneName(range.from)}</small></span>
+      <div class="ticks">
+        ${ticks(range, width, false).map(
+          ({ at, text }) => html`
+            <span key=${at} style=${{ left: `${toPercent(range, at)}%` }}>${text}</span>
+          `,
+        )}
+        ${conflicts.map(({ row, at }) => {
+          if (at < nextFree) return null;
+          nextFree = at + 15_000 / width;
+          return html`
+            <a key=${row.commit} class="conflict" style=${{ left: `${at}%` }}
+              href=${routeUrl('transactions', { change: row.seq })}
+              title=${`${formatTime(parseTime(row.time))}: transaction conflict (${row.author})`}>
+              ✕ EAGAIN ${row.author}
+            </a>
+          `;
+        })}
+      </div>
     </div>
-  </div>`;
+  `;
 }
 
 /// Draws the ticks and conflicts of the axis as vertical lines behind the lanes.
-const Grid = ({ range, width, conflicts }) => html`<div class="grid">
-  ${ticks(range, width, false).map(({ at }) => html`<i key=${at} style=${{ left: `${toPercent(range, at)}%` }} />`)}
-  ${conflicts.map(({ row, at }) => html`<i key=${row.commit} class="conflict" style=${{ left: `${at}%` }} />`)}
-</div>`;
+const Grid = ({ range, width, conflicts }) => html`
+  <div class="grid">
+    ${ticks(range, width, false).map(
+      ({ at }) => html`<i key=${at} style=${{ left: `${toPercent(range, at)}%` }} />`,
+    )}
+    ${conflicts.map(
+      ({ row, at }) => html`<i key=${row.commit} class="conflict" style=${{ left: `${at}%` }} />`,
+    )}
+  </div>
+`;
 
 /// `loadMore` loads older instances, and is null if there are none.
 export function Chart({ instances, tabs, notes, placeholder, loadMore, route }) {
   const { since, until } = route.fields;
-  const { rows: attempts } = useQuery(useHasPainted() ? 'log' : null, { failed: 1, since, until, limit: 200 }, { keepsRows: true });
-  const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, { grouping: 'clients', limit: 50 });
+  const { rows: attempts } = useQuery(
+    useHasPainted() ? 'log' : null,
+    { failed: 1, since, until, limit: 200 },
+    { keepsRows: true },
+  );
+  const { rows: writers } = useQuery(useHasPainted() ? 'top' : null, {
+    grouping: 'clients',
+    limit: 50,
+  });
   const busyWriters = new Map(writers.filter(isNoisyGuest).map((row) => [row.author, row]));
   const element = useRef();
   const viewport = useViewport(element);
   const width = Math.max(100, viewport.width - marginWidth);
-  const controls = useZoom(route, useMemo(() => defaultRange(instances), [instances]));
+  const controls = useZoom(
+    route,
+    useMemo(() => defaultRange(instances), [instances]),
+  );
   const { range, zoom, reset } = controls;
   const { tops, height } = useMemo(() => computeLayout(instances), [instances]);
   useEffect(() => {
     if (viewport.top + 2 * viewport.height > height) loadMore?.();
   }, [loadMore === null, viewport, height]);
-  const isVisible = (i) => tops[i] < viewport.top + viewport.height + 600 && (tops[i + 1] ?? height) > viewport.top - 600;
+  const isVisible = (i) =>
+    tops[i] < viewport.top + viewport.height + 600 && (tops[i + 1] ?? height) > viewport.top - 600;
   const markers = attempts
     .filter((row) => row.conflicts_with)
     .map((row) => ({ row, at: toPercent(range, parseTime(row.time)) }))
     .filter(({ at }) => at > 0 && at < 100)
     .reverse();
-  return html`<div class="view timeline" ref=${element}>
-    <div class="toolbar">
-      ${tabs}
-      <span class="legend">${Object.entries(legend).map(([kind, text]) => html`<span><i class=${`bar ${kind}`} />${text}</span>`)}</span>
-      <span class="zoom">
-        <button onClick=${() => zoom(2)} title="Zoom out (-)" aria-label="Zoom out">−</button>
-        <button onClick=${() => zoom(0.5)} title="Zoom in (+)" aria-label="Zoom in">+</button>
-        <button onClick=${reset} title="Reset the time range (0)">Fit</button>
-      </span>
+  return html`
+    <div class="view timeline" ref=${element}>
+      <div class="toolbar">
+        ${tabs}
+        <span class="legend">
+          ${Object.entries(legend).map(
+            ([kind, text]) => html`<span><i class=${`bar ${kind}`} />${text}</span>`,
+          )}
+        </span>
+        <span class="zoom">
+          <button onClick=${() => zoom(2)} title="Zoom out (-)" aria-label="Zoom out">−</button>
+          <button onClick=${() => zoom(0.5)} title="Zoom in (+)" aria-label="Zoom in">+</button>
+          <button onClick=${reset} title="Reset the time range (0)">Fit</button>
+        </span>
+      </div>
+      ${notes}
+      <${Axis} range=${range} width=${width} conflicts=${markers} />
+      ${placeholder}
+      <div class="lanes" style=${{ height: `${height}px` }}
+        ...${useGestures(controls, width, marginWidth)}>
+        ${
+          instances.length > 0 &&
+          html`<${Grid} range=${range} width=${width} conflicts=${markers} />`
+        }
+        ${instances.map(
+          (instance, i) => html`
+            <${InstanceLanes} key=${instanceKey(instance)} isVisible=${isVisible(i)}
+              instance=${instance} top=${tops[i]} range=${range} show=${route.fields.show}
+              writer=${busyWriters.get(vmLabel(instance))} />
+          `,
+        )}
+      </div>
     </div>
-    ${notes}
-    <${Axis} range=${range} width=${width} conflicts=${markers} />
-    ${placeholder}
-    <div class="lanes" style=${{ height: `${height}px` }} ...${useGestures(controls, width, marginWidth)}>
-      ${instances.length > 0 && html`<${Grid} range=${range} width=${width} conflicts=${markers} />`}
-      ${instances.map((instance, i) => html`<${InstanceLanes}
-        key=${instanceKey(instance)} isVisible=${isVisible(i)} instance=${instance} top=${tops[i]} range=${range} show=${route.fields.show}
-        writer=${busyWriters.get(vmLabel(instance))} />`)}
-    </div>
-  </div>`;
+  `;
 }

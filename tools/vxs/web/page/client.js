@@ -20,12 +20,16 @@ export const isExternalRepository = () => Boolean(sessionStorage.getItem('copy')
 
 /// Guests control names and values. Invisible characters and bidirectional controls are escaped as
 /// in vxs: \n, \x1b, \u202e.
-const invisibleCharacters = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
+const invisibleCharacters =
+  /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
 const escapes = { '\n': '\\n', '\t': '\\t', '\r': '\\r', '\0': '\\0' };
 export function escapeInvisible(text) {
   return text.replace(invisibleCharacters, (c) => {
     const code = c.charCodeAt(0).toString(16);
-    return escapes[c] ?? (code.length > 2 ? `\\u${code.padStart(4, '0')}` : `\\x${code.padStart(2, '0')}`);
+    return (
+      escapes[c] ??
+      (code.length > 2 ? `\\u${code.padStart(4, '0')}` : `\\x${code.padStart(2, '0')}`)
+    );
   });
 }
 /// Replaces each field NAME with the escaped bytes of NAME_base64, which vxs adds for binary data.
@@ -40,7 +44,9 @@ function decodeBase64Fields(row) {
 const parseRow = (line) =>
   JSON.parse(line, (_, value) => {
     if (typeof value === 'string') return escapeInvisible(value);
-    return value !== null && typeof value === 'object' && !Array.isArray(value) ? decodeBase64Fields(value) : value;
+    return value !== null && typeof value === 'object' && !Array.isArray(value)
+      ? decodeBase64Fields(value)
+      : value;
   });
 
 export class ApiError extends Error {
@@ -55,7 +61,10 @@ function apiUrl(command, fields) {
   for (const [name, value] of Object.entries(fields)) {
     for (const item of [value].flat()) {
       if (item === undefined || item === null || item === '' || item === false) continue;
-      query.append(name, ['since', 'until', 'at', 'from', 'to'].includes(name) ? withTimeZone(item) : item);
+      query.append(
+        name,
+        ['since', 'until', 'at', 'from', 'to'].includes(name) ? withTimeZone(item) : item,
+      );
     }
   }
   return `/api/${command}?${query}`;
@@ -125,7 +134,10 @@ const scheduleRefresh = () => [foreground, background].forEach((group) => group.
 /// change without a commit, such as a wait that times out.
 export function usePeriodicRefresh(isEnabled) {
   useEffect(() => {
-    const interval = isEnabled && !isExternalRepository() && setInterval(() => document.hidden || scheduleRefresh(), 10_000);
+    const interval =
+      isEnabled &&
+      !isExternalRepository() &&
+      setInterval(() => document.hidden || scheduleRefresh(), 10_000);
     return () => clearInterval(interval);
   }, [isEnabled]);
 }
@@ -172,17 +184,27 @@ export function useHasPainted() {
   return hasPainted;
 }
 
-const emptyResult = { rows: [], expired: [], isComplete: false, isStale: false, error: null, note: null };
+const emptyResult = {
+  rows: [],
+  expired: [],
+  isComplete: false,
+  isStale: false,
+  error: null,
+  note: null,
+};
 
-/// Runs a query and returns {rows, expired, isComplete, isStale, error, note}, where `expired` lists
-/// the expired or unrecorded ranges that limit the rows. No request is made if `command`
-/// is null. The previous rows remain visible during a refresh and when only `limit` changes.
-/// Options:
-///   isBackground  is refreshed less often, and does not delay the other queries
-///   isImmutable   later changes cannot affect the result, so it is not refreshed
-///   keepsRows     the previous rows remain visible, with `isStale` set, when any field changes
-///   maxRows       ends the query after this many rows
-export function useQuery(command, fields = {}, { isBackground = false, isImmutable = false, keepsRows = false, maxRows = Infinity } = {}) {
+/// Runs a query and returns {rows, expired, isComplete, isStale, error, note}, where `expired`
+/// lists the expired or unrecorded ranges that limit the rows. No request is made if `command` is
+/// null. The previous rows remain visible during a refresh and when only `limit` changes. Options:
+/// isBackground  is refreshed less often, and does not delay the other queries   isImmutable
+/// later changes cannot affect the result, so it is not refreshed   keepsRows     the previous rows
+/// remain visible, with `isStale` set, when any field changes   maxRows       ends the query after
+/// this many rows
+export function useQuery(
+  command,
+  fields = {},
+  { isBackground = false, isImmutable = false, keepsRows = false, maxRows = Infinity } = {},
+) {
   const url = command === null ? null : apiUrl(command, fields);
   const queryKey = url && (keepsRows ? command : apiUrl(command, { ...fields, limit: '' }));
   const [result, setResult] = useState({ ...emptyResult, queryKey });
@@ -212,11 +234,16 @@ export function useQuery(command, fields = {}, { isBackground = false, isImmutab
         }
       } catch (caught) {
         if (controller.signal.aborted) return;
-        error = caught instanceof ApiError ? caught : new ApiError('Cannot reach the server. Check that vxs web is running.', 0);
-        if (error.status === 0 && !isFirst) return; // Keep the old rows; the header reports the outage.
+        error =
+          caught instanceof ApiError
+            ? caught
+            : new ApiError('Cannot reach the server. Check that vxs web is running.', 0);
+        // Keep the old rows; the header reports the outage.
+        if (error.status === 0 && !isFirst) return;
       }
       isFirst = false;
-      if (!controller.signal.aborted) setResult({ queryKey, url, rows, expired, note, error, isComplete: true });
+      if (!controller.signal.aborted)
+        setResult({ queryKey, url, rows, expired, note, error, isComplete: true });
       signalFirstPaint();
     }
     run();

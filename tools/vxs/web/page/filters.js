@@ -9,27 +9,67 @@ const textFields = [
   ['by', 'Author', 'xl, 812 or web1'],
   ['value', 'Value contains', 'xenbr7'],
 ];
-const operations = ['', 'create', 'write', 'rm', 'perms', 'introduced', 'shutdown', 'resumed', 'uuid-changed', 'released', 'refused'];
+const operations = [
+  '',
+  'create',
+  'write',
+  'rm',
+  'perms',
+  'introduced',
+  'shutdown',
+  'resumed',
+  'uuid-changed',
+  'released',
+  'refused',
+];
 
 /// Returns the query parameters for the filters in `names` and the time range.
-export const filterOf = (route, names) => Object.fromEntries([...names, 'since', 'until'].map((name) => [name, route.fields[name]]));
+export const filterOf = (route, names) =>
+  Object.fromEntries([...names, 'since', 'until'].map((name) => [name, route.fields[name]]));
 
 export function Filters({ route, names, children }) {
   const filter = filterOf(route, names);
   const { path, ...options } = filter;
   const submit = (event) => {
     event.preventDefault();
-    navigate(urlWith({ change: '', ...Object.fromEntries([...new FormData(event.target)].map(([name, text]) => [name, text.trim()])) }));
+    navigate(
+      urlWith({
+        change: '',
+        ...Object.fromEntries(
+          [...new FormData(event.target)].map(([name, text]) => [name, text.trim()]),
+        ),
+      }),
+    );
   };
-  return html`<form class="filters" key=${JSON.stringify(filter)} onSubmit=${submit}>
-    ${textFields.filter(([name]) => name in filter).map(([name, label, example]) => html`<label key=${name}>${label}
-      <input name=${name} defaultValue=${filter[name] ?? ''} placeholder=${example} spellcheck=${false} autocomplete="off" /></label>`)}
-    ${'op' in filter && html`<label>Operation <select name="op" value=${filter.op ?? ''} onChange=${(event) => event.target.form.requestSubmit()}>
-      ${operations.map((op) => html`<option value=${op}>${op || 'any'}</option>`)}
-    </select></label>`}
-    <button>Apply</button>
-    ${names.some((name) => filter[name]) && html`<a href=${routeUrl(route.view)}>Clear</a>`}
-    ${children}
-    <${Command} name="log" options=${{ graph: true, ...options }} operands=${[path]} />
-  </form>`;
+  return html`
+    <form class="filters" key=${JSON.stringify(filter)} onSubmit=${submit}>
+      ${textFields
+        .filter(([name]) => name in filter)
+        .map(
+          ([name, label, example]) => html`
+            <label key=${name}>
+              ${label}
+              <input name=${name} defaultValue=${filter[name] ?? ''} placeholder=${example}
+                spellcheck=${false} autocomplete="off" />
+            </label>
+          `,
+        )}
+      ${
+        'op' in filter &&
+        html`
+          <label>
+            Operation${' '}
+            <select name="op" value=${filter.op ?? ''}
+              onChange=${(event) => event.target.form.requestSubmit()}>
+              ${operations.map((op) => html`<option value=${op}>${op || 'any'}</option>`)}
+            </select>
+          </label>
+        `
+      }
+      <button>Apply</button>
+      ${names.some((name) => filter[name]) && html`<a href=${routeUrl(route.view)}>Clear</a>`}
+      ${children}
+      <${Command} name="log" options=${{ graph: true, ...options }} operands=${[path]} />
+    </form>
+  `;
 }

@@ -12,8 +12,15 @@ const x = (column) => 6 + column * columnWidth;
 export function layOutGraph(rows) {
   const oldestFirst = [...rows].reverse();
   const last = rows.length - 1;
-  const causes = new Map(rows.flatMap((row) => collisionsOf(row).map(({ seq }) => [seq ?? NaN, kindOf(row)])));
-  const cells = rows.map((row) => ({ column: 0, kind: kindOf(row), causeOf: causes.get(row.seq), paths: [] }));
+  const causes = new Map(
+    rows.flatMap((row) => collisionsOf(row).map(({ seq }) => [seq ?? NaN, kindOf(row)])),
+  );
+  const cells = rows.map((row) => ({
+    column: 0,
+    kind: kindOf(row),
+    causeOf: causes.get(row.seq),
+    paths: [],
+  }));
   const busyUntil = []; // The last row that each branch column occupies.
   rows.forEach((row, top) => {
     const bottom = last - firstOverlap(oldestFirst, last - top);
@@ -28,17 +35,23 @@ export function layOutGraph(rows) {
     busyUntil[column - 1] = bottom;
     for (let i = isAttempt(row) ? top : top + 1; i <= bottom; ++i) {
       // A branch that reaches the last row may have started before rows that are not loaded.
-      draw(i, `M${at} ${i === top ? 1 : 0}${i < bottom || i === last ? 'V2' : `V1Q${at} 1.9 ${x(0)} 2`}`);
+      draw(
+        i,
+        `M${at} ${i === top ? 1 : 0}${i < bottom || i === last ? 'V2' : `V1Q${at} 1.9 ${x(0)} 2`}`,
+      );
     }
   });
   return { cells, width: x(busyUntil.length + 1) + 6 };
 }
 
 /// The text of the row carries the same information, so the cell is hidden from screen readers.
-export const GraphCell = ({ column, kind, causeOf, paths }) => html`<i class="graph" aria-hidden="true">
-  <svg viewBox="0 0 1 2" preserveAspectRatio="none">
-    <path d=${`M${x(0)} 0V2`} />
-    ${paths.map((path) => html`<path class=${`branch is-${path.kind}`} d=${path.d} />`)}
-  </svg>
-  <i class=${`${column > 0 ? 'cross' : 'dot'} is-${causeOf ?? kind}`} style=${{ left: `${x(column)}px` }} />
-</i>`;
+export const GraphCell = ({ column, kind, causeOf, paths }) => html`
+  <i class="graph" aria-hidden="true">
+    <svg viewBox="0 0 1 2" preserveAspectRatio="none">
+      <path d=${`M${x(0)} 0V2`} />
+      ${paths.map((path) => html`<path class=${`branch is-${path.kind}`} d=${path.d} />`)}
+    </svg>
+    <i class=${`${column > 0 ? 'cross' : 'dot'} is-${causeOf ?? kind}`}
+      style=${{ left: `${x(column)}px` }} />
+  </i>
+`;

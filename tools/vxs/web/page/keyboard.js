@@ -18,7 +18,8 @@ function moveFocus(delta) {
   const rows = [...document.querySelectorAll('.view [data-row]')];
   const focused = rows.indexOf(document.activeElement);
   const open = rows.findIndex((row) => row.closest('.open'));
-  const next = focused >= 0 ? focused + delta : open >= 0 ? open + delta : delta > 0 ? 0 : rows.length - 1;
+  const next =
+    focused >= 0 ? focused + delta : open >= 0 ? open + delta : delta > 0 ? 0 : rows.length - 1;
   const row = rows[Math.min(Math.max(next, 0), rows.length - 1)];
   row?.focus({ preventScroll: true });
   row?.scrollIntoView({ block: 'nearest' });
@@ -35,7 +36,8 @@ export function useKeyboardShortcuts(toggleHelp) {
         const wasTyping = event.target.matches('#search');
         document.activeElement.blur();
         if (menu) menu.open = false;
-        else if (!toggleHelp(false) && !wasTyping) [...document.querySelectorAll('aside .close')].at(-1)?.click();
+        else if (!toggleHelp(false) && !wasTyping)
+          [...document.querySelectorAll('aside .close')].at(-1)?.click();
         return;
       }
       if (event.target.matches('input, select, textarea')) return;
@@ -50,7 +52,8 @@ export function useKeyboardShortcuts(toggleHelp) {
         j: () => moveFocus(1),
         k: () => moveFocus(-1),
       };
-      const view = /^[1-9]$/.test(event.key) && document.querySelectorAll('#views a')[event.key - 1];
+      const view =
+        /^[1-9]$/.test(event.key) && document.querySelectorAll('#views a')[event.key - 1];
       const action = view ? () => view.click() : actions[event.key];
       if (!action) return;
       event.preventDefault();

@@ -5,8 +5,13 @@ import { parseTime } from './time.js';
 /// Returns the initial time range as {from, to} in milliseconds. It covers the 40 newest instances,
 /// unless a few old ones would make the rest too small to see.
 export function defaultRange(instances) {
-  const end = Math.max(...instances.map((instance) => parseTime(instance.as_of_time) || 0), 0) || Date.now();
-  const startTimes = instances.slice(0, 40).map((instance) => parseTime(instance.start_time)).filter(Boolean).sort((a, b) => b - a);
+  const end =
+    Math.max(...instances.map((instance) => parseTime(instance.as_of_time) || 0), 0) || Date.now();
+  const startTimes = instances
+    .slice(0, 40)
+    .map((instance) => parseTime(instance.start_time))
+    .filter(Boolean)
+    .sort((a, b) => b - a);
   if (startTimes.length === 0) return { from: end - 60_000, to: end };
   const typicalSpan = end - startTimes[Math.floor((startTimes.length - 1) * 0.8)];
   const fullSpan = end - startTimes.at(-1);
@@ -32,10 +37,21 @@ export function deviceBars(range, instance, device) {
   const { outcome, connect_duration_us: connectDuration } = device;
   const from = Math.max(startOf(device), startOf(instance));
   const end = parseTime(device.end_time ?? instance.end_time ?? instance.as_of_time);
-  const kind = { connected: 'connected', removed: 'connected', waiting: 'starting', failed: 'failed', not_reached: 'not-reached' }[outcome] ?? 'idle';
-  if (connectDuration === null) return [bar(range, outcome === 'removed' ? 'idle' : kind, from, end)].filter(Boolean);
+  const kind =
+    {
+      connected: 'connected',
+      removed: 'connected',
+      waiting: 'starting',
+      failed: 'failed',
+      not_reached: 'not-reached',
+    }[outcome] ?? 'idle';
+  if (connectDuration === null)
+    return [bar(range, outcome === 'removed' ? 'idle' : kind, from, end)].filter(Boolean);
   const connected = from + connectDuration / 1000;
-  const lost = kind === 'connected' ? end : Math.min(end, Math.max(connected, parseTime(instance.cause?.start_time) || 0));
+  const lost =
+    kind === 'connected'
+      ? end
+      : Math.min(end, Math.max(connected, parseTime(instance.cause?.start_time) || 0));
   return [
     bar(range, 'starting', from, connected),
     bar(range, 'connected', connected, lost),
@@ -43,7 +59,8 @@ export function deviceBars(range, instance, device) {
   ].filter(Boolean);
 }
 
-export const instanceBar = (range, instance) => bar(range, 'running', startOf(instance), parseTime(instance.end_time ?? instance.as_of_time));
+export const instanceBar = (range, instance) =>
+  bar(range, 'running', startOf(instance), parseTime(instance.end_time ?? instance.as_of_time));
 
 /// Positions the annotation for a set of bars: after them if there is space, otherwise before them,
 /// and inside them as a last resort.

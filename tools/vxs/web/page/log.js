@@ -12,32 +12,56 @@ import { Expired, Placeholder } from './widgets.js';
 function Changes({ filter, isCollapsed, route }) {
   const [limit, setLimit] = useState(200);
   const { rows, expired, error, isComplete } = useQuery('log', { ...filter, graph: 1, limit });
-  const groups = useMemo(() => (isCollapsed ? groupRepeats(rows) : rows.map((row) => [row])), [rows, isCollapsed]);
+  const groups = useMemo(
+    () => (isCollapsed ? groupRepeats(rows) : rows.map((row) => [row])),
+    [rows, isCollapsed],
+  );
   const graph = useMemo(() => layOutGraph(groups.map(([row]) => row)), [groups]);
   const hasMore = isComplete && rows.length === limit;
   // Look past a flood of repeats, within bounds, until there is a screenful of rows.
   const needsMore = hasMore && groups.length < 40 && limit < 600;
   useEffect(() => void (needsMore && setLimit(3 * limit)), [needsMore, limit]);
-  if (rows.length === 0) return html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No changes match these filters in this time range." />`;
-  return html`<div style=${{ '--graph-width': `${graph.width}px` }}>
-    <div class="column-headers"><span class="seq">Seq</span><span>Time <small>${zoneName()}</small></span><span>Author</span><span>VM</span><span>Change</span></div>
-    <${ChangeList} groups=${groups} cells=${graph.cells} route=${route} />
-    <${Expired} ranges=${expired} />
-    ${hasMore && html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load older changes</button>`}
-  </div>`;
+  if (rows.length === 0)
+    return html`
+      <${Placeholder} error=${error} isComplete=${isComplete}
+        emptyText="No changes match these filters in this time range." />
+    `;
+  return html`
+    <div style=${{ '--graph-width': `${graph.width}px` }}>
+      <div class="column-headers">
+        <span class="seq">Seq</span>
+        <span>Time <small>${zoneName()}</small></span>
+        <span>Author</span>
+        <span>VM</span>
+        <span>Change</span>
+      </div>
+      <${ChangeList} groups=${groups} cells=${graph.cells} route=${route} />
+      <${Expired} ranges=${expired} />
+      ${
+        hasMore &&
+        html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load older changes</button>`
+      }
+    </div>
+  `;
 }
 
 export function Log({ route }) {
   const names = ['path', 'vm', 'by', 'value', 'op'];
   const filter = filterOf(route, names);
   const isCollapsed = !route.fields.repeats;
-  return html`<div class="view log">
-    <h2 class="visually-hidden">Log</h2>
-    <${Filters} route=${route} names=${names}>
-      <label class="check"><input type="checkbox" checked=${isCollapsed}
-        onChange=${() => navigate(urlWith({ repeats: isCollapsed ? 'all' : '' }))} />Collapse repeats</label>
-    <//>
-    <${Histogram} route=${route} />
-    <${Changes} key=${JSON.stringify(filter)} filter=${filter} isCollapsed=${isCollapsed} route=${route} />
-  </div>`;
+  return html`
+    <div class="view log">
+      <h2 class="visually-hidden">Log</h2>
+      <${Filters} route=${route} names=${names}>
+        <label class="check">
+          <input type="checkbox" checked=${isCollapsed}
+            onChange=${() => navigate(urlWith({ repeats: isCollapsed ? 'all' : '' }))} />
+          Collapse repeats
+        </label>
+      <//>
+      <${Histogram} route=${route} />
+      <${Changes} key=${JSON.stringify(filter)} filter=${filter} isCollapsed=${isCollapsed}
+        route=${route} />
+    </div>
+  `;
 }

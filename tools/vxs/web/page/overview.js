@@ -1,6 +1,12 @@
 // The overview below the navigation bar: the daemon's health and load, and the VMs that have failed
 // recently or are still waiting.
-import { isExternalRepository, streamRows, useHasPainted, usePeriodicRefresh, useQuery } from './client.js';
+import {
+  isExternalRepository,
+  streamRows,
+  useHasPainted,
+  usePeriodicRefresh,
+  useQuery,
+} from './client.js';
 import { html, useEffect, useState } from './preact.js';
 import { formatDateTime, parseTime } from './time.js';
 import { VmCard, vmLabel, vmUrl } from './vms.js';
@@ -24,8 +30,14 @@ export function useStatus(isEnabled) {
         for await (const row of streamRows('status')) {
           if (!row.problems) continue;
           const sample = { at: performance.now(), ...row.daemon };
-          const isSameRun = row.daemon && previous?.pid === sample.pid && previous.restarts === sample.restarts;
-          setStatus({ ...row, requestRate: isSameRun ? (1000 * (sample.requests - previous.requests)) / (sample.at - previous.at) : null });
+          const isSameRun =
+            row.daemon && previous?.pid === sample.pid && previous.restarts === sample.restarts;
+          setStatus({
+            ...row,
+            requestRate: isSameRun
+              ? (1000 * (sample.requests - previous.requests)) / (sample.at - previous.at)
+              : null,
+          });
           previous = sample;
         }
       } catch {
@@ -33,7 +45,9 @@ export function useStatus(isEnabled) {
       }
     }
     poll();
-    const timers = isExternalRepository() ? [] : [setTimeout(poll, 2000), setInterval(poll, 60_000)];
+    const timers = isExternalRepository()
+      ? []
+      : [setTimeout(poll, 2000), setInterval(poll, 60_000)];
     document.addEventListener('visibilitychange', poll);
     return () => {
       timers.forEach((timer) => clearTimeout(timer));
@@ -45,50 +59,100 @@ export function useStatus(isEnabled) {
 
 /// Returns [class, text, tooltip] for the health badge.
 function describeHealth(connection, status, problems) {
-  if (connection === 'disconnected') return ['disconnected', 'Disconnected', 'Reconnecting automatically. Check that vxs web and any SSH tunnel are still running'];
+  if (connection === 'disconnected')
+    return [
+      'disconnected',
+      'Disconnected',
+      'Reconnecting automatically. Check that vxs web and any SSH tunnel are still running',
+    ];
   if (connection === 'connecting' || !status) return ['connecting', 'Connecting…', ''];
-  if (isExternalRepository()) return ['repository', 'Saved history', `Showing ${status.history?.repository ?? 'a repository'}, not a running daemon`];
-  if (problems.some((problem) => problem.severity === 'critical')) return ['critical', 'Daemon critical', 'The data shown may be out of date'];
-  if (problems.length > 0) return ['live warning', `Daemon: ${formatCount(problems.length, 'warning')}`, 'New changes appear within one second'];
+  if (isExternalRepository())
+    return [
+      'repository',
+      'Saved history',
+      `Showing ${status.history?.repository ?? 'a repository'}, not a running daemon`,
+    ];
+  if (problems.some((problem) => problem.severity === 'critical'))
+    return ['critical', 'Daemon critical', 'The data shown may be out of date'];
+  if (problems.length > 0)
+    return [
+      'live warning',
+      `Daemon: ${formatCount(problems.length, 'warning')}`,
+      'New changes appear within one second',
+    ];
   return ['live', 'Daemon healthy', 'New changes appear within one second'];
 }
 
-const Figure = ({ value, unit, title }) => html`<span class="figure" title=${title}><b>${value}</b> ${unit}</span>`;
+const Figure = ({ value, unit, title }) => html`
+  <span class="figure" title=${title}><b>${value}</b> ${unit}</span>
+`;
 
 function Figures({ status: { daemon, history, requestRate } }) {
   if (isExternalRepository() || !daemon) {
     const end = parseTime(history?.time);
-    return history && html`<span class="figure">${end ? html`Last change <b>${formatDateTime(end, false)}</b>` : 'No times recorded'}</span>`;
+    return (
+      history &&
+      html`
+        <span class="figure">
+          ${end ? html`Last change <b>${formatDateTime(end, false)}</b>` : 'No times recorded'}
+        </span>
+      `
+    );
   }
-  const format = (number) => number?.toLocaleString('en', { maximumFractionDigits: number < 10 ? 1 : 0 }) ?? '…';
+  const format = (number) =>
+    number?.toLocaleString('en', { maximumFractionDigits: number < 10 ? 1 : 0 }) ?? '…';
   return html`
-    <${Figure} value=${format(requestRate)} unit="requests/s" title="Mean since the previous poll, at most a minute earlier" />
+    <${Figure} value=${format(requestRate)} unit="requests/s"
+      title="Mean since the previous poll, at most a minute earlier" />
     <${Figure} value=${format(daemon.nodes)} unit="nodes" />
-    <${Figure} value=${format(daemon.connections)} unit=${daemon.connections === 1 ? 'connection' : 'connections'} />`;
+    <${Figure} value=${format(daemon.connections)}
+      unit=${daemon.connections === 1 ? 'connection' : 'connections'} />
+  `;
 }
 
 function VmProblems() {
-  const { rows, expired, error, isComplete } = useQuery(useHasPainted() ? 'why' : null, {}, { isBackground: true, maxRows: maxListedVms });
+  const { rows, expired, error, isComplete } = useQuery(
+    useHasPainted() ? 'why' : null,
+    {},
+    { isBackground: true, maxRows: maxListedVms },
+  );
   usePeriodicRefresh(rows.some((row) => row.verdict === 'in_progress'));
   if (rows.length === 0) {
-    if (error && error.status !== 404) return html`<span class="figure error" title=${error.message}>Cannot diagnose VMs</span>`;
-    return isComplete && html`<span class="figure">No recent VM failures${expired.length > 0 && ' (older history has expired)'}</span>`;
+    if (error && error.status !== 404)
+      return html`<span class="figure error" title=${error.message}>Cannot diagnose VMs</span>`;
+    return (
+      isComplete &&
+      html`
+        <span class="figure">
+          No recent VM failures${expired.length > 0 && ' (older history has expired)'}
+        </span>
+      `
+    );
   }
-  const groups = Object.entries(problemNames).map(([verdict, name]) => [name, rows.filter((row) => row.verdict === verdict)]).filter(([, vms]) => vms.length > 0);
+  const groups = Object.entries(problemNames)
+    .map(([verdict, name]) => [name, rows.filter((row) => row.verdict === verdict)])
+    .filter(([, vms]) => vms.length > 0);
   const first = groups[0]?.[1][0] ?? rows[0];
-  const label = groups.map(([name, { length }], i) => `${i === 0 ? formatCount(length, 'VM') : length} ${name}`).join(', ');
-  return html`<span class=${`vm-problems ${first.verdict}`}>
-    <${Menu} id="vm-problems" label=${rows.length === maxListedVms ? `At least ${label}` : label}>
-      ${rows.map((row) => html`<${VmCard} instance=${row} />`)}
-    <//>
-    <a class="latest" href=${vmUrl(first)}><b>${vmLabel(first)}</b> ${first.summary}</a>
-  </span>`;
+  const label = groups
+    .map(([name, { length }], i) => `${i === 0 ? formatCount(length, 'VM') : length} ${name}`)
+    .join(', ');
+  return html`
+    <span class=${`vm-problems ${first.verdict}`}>
+      <${Menu} id="vm-problems" label=${rows.length === maxListedVms ? `At least ${label}` : label}>
+        ${rows.map((row) => html`<${VmCard} instance=${row} />`)}
+      <//>
+      <a class="latest" href=${vmUrl(first)}><b>${vmLabel(first)}</b> ${first.summary}</a>
+    </span>
+  `;
 }
 
 /// `connection` is the state that followHistory() reports, or 'connecting'.
 export function Overview({ connection, status }) {
   // With --repository, the problems are those of the local daemon, which did not write the history.
-  const problems = status && !isExternalRepository() ? status.problems.filter((problem) => problem.severity !== 'info') : [];
+  const problems =
+    status && !isExternalRepository()
+      ? status.problems.filter((problem) => problem.severity !== 'info')
+      : [];
   const [kind, text, title] = describeHealth(connection, status, problems);
   return html`
     <section id="overview" aria-label="Overview">
@@ -96,6 +160,13 @@ export function Overview({ connection, status }) {
       ${status && html`<${Figures} status=${status} />`}
       <${VmProblems} />
     </section>
-    ${problems.map(({ severity, message, advice }) => html`<p class=${`note ${severity}`}
-      role=${severity === 'critical' ? 'alert' : 'status'}><b>${message}</b> ${advice}</p>`)}`;
+    ${problems.map(
+      ({ severity, message, advice }) => html`
+        <p class=${`note ${severity}`} role=${severity === 'critical' ? 'alert' : 'status'}>
+          <b>${message}</b>${' '}
+          ${advice}
+        </p>
+      `,
+    )}
+  `;
 }

@@ -22,25 +22,31 @@ export function kindOf({ transaction }) {
 }
 
 /// Whether the row is a transaction that was never applied to the tree.
-export const isAttempt = ({ transaction }) => Boolean(transaction) && transaction.outcome !== 'committed';
+export const isAttempt = ({ transaction }) =>
+  Boolean(transaction) && transaction.outcome !== 'committed';
 
 /// Returns the change that broke a transaction, or the changes that the transaction overwrote, as
 /// {seq, client, time, path}. All fields except `path` can be null.
-export const collisionsOf = (row) => (row.conflicts_with ? [row.conflicts_with] : row.transaction?.overwrites ?? []);
+export const collisionsOf = (row) =>
+  row.conflicts_with ? [row.conflicts_with] : (row.transaction?.overwrites ?? []);
 
 /// Returns a number that all attempts of a retried transaction have in common.
 export const chainOf = (row) => row.transaction?.first_attempt_seq ?? row.seq;
 
 /// Returns "#53 by libvirtd[812]" for an element of collisionsOf().
 export const nameChange = ({ seq, client, has_expired: hasExpired }) =>
-  `${seq ? `#${seq}` : 'an unidentified change'}${client ? ` by ${client}` : ''}${hasExpired ? ' (expired)' : ''}`;
+  `${seq ? `#${seq}` : 'an unidentified change'}` +
+  `${client ? ` by ${client}` : ''}${hasExpired ? ' (expired)' : ''}`;
 
 /// Returns a phrase such as "overwrote #53 by libvirtd[812]", or '' for an uneventful change.
 export function describeOutcome(row) {
   const kind = kindOf(row);
   const names = [...new Set(collisionsOf(row).map(nameChange))];
   if (names.length === 0) return isAttempt(row) ? kinds[kind][1].toLowerCase() : '';
-  return `${kind === 'overwrite' ? 'overwrote' : 'conflict with'} ${names[0]}${names.length > 1 ? ' and others' : ''}`;
+  return (
+    `${kind === 'overwrite' ? 'overwrote' : 'conflict with'} ${names[0]}` +
+    `${names.length > 1 ? ' and others' : ''}`
+  );
 }
 
 /// Returns the index of the oldest row during which the transaction `rows[index]` is known to have
@@ -49,11 +55,20 @@ export function describeOutcome(row) {
 /// The start revision orders the start against changes to the tree. Failed attempts and domain
 /// events do not advance the revision, so only the start time orders it against those.
 export function firstOverlap(rows, index) {
-  const { start_seq: startSeq, start_time: startTime, retry_of_seq: retryOf } = rows[index].transaction ?? {};
+  const {
+    start_seq: startSeq,
+    start_time: startTime,
+    retry_of_seq: retryOf,
+  } = rows[index].transaction ?? {};
   const start = parseTime(startTime);
   let first = index;
-  for (let i = index - 1; i >= 0 && (rows[i].seq ?? Infinity) > Math.max(startSeq ?? Infinity, retryOf ?? 0); --i) {
-    const hasChangedTree = rows[i].seq && !isAttempt(rows[i]) && !rows[i].refusal && rows[i].paths.length > 0;
+  for (
+    let i = index - 1;
+    i >= 0 && (rows[i].seq ?? Infinity) > Math.max(startSeq ?? Infinity, retryOf ?? 0);
+    --i
+  ) {
+    const hasChangedTree =
+      rows[i].seq && !isAttempt(rows[i]) && !rows[i].refusal && rows[i].paths.length > 0;
     if (hasChangedTree || parseTime(rows[i].time) > start) first = i;
   }
   return first;

@@ -11,7 +11,9 @@ const parseRoute = () => {
 /// inherited from the current URL unless `fields` sets it, because it applies to all views.
 export function routeUrl(view, fields = {}) {
   const { since, until } = parseRoute().fields;
-  const nonEmpty = Object.entries({ since, until, ...fields }).filter(([, value]) => (value ?? '') !== '');
+  const nonEmpty = Object.entries({ since, until, ...fields }).filter(
+    ([, value]) => (value ?? '') !== '',
+  );
   const query = new URLSearchParams(nonEmpty).toString();
   return `#/${view}${query === '' ? '' : `?${query}`}`;
 }

@@ -11,45 +11,107 @@ const maxNames = 10;
 
 function ChangeResults({ title, query, route }) {
   const { since, until } = route.fields;
-  const { rows, expired, error, isComplete } = useQuery('log', { since, until, ...query, limit: 10 });
-  return html`<section>
-    <h2>${title} ${rows.length > 0 && html`<a href=${routeUrl('log', query)}>Show all</a>`}</h2>
-    ${rows.length === 0 && html`<${Placeholder} error=${error?.status === 400 ? null : error} isComplete=${isComplete} emptyText="No matches." />`}
-    <${ChangeList} rows=${rows} route=${route} />
-    <${Expired} ranges=${expired} />
-  </section>`;
+  const { rows, expired, error, isComplete } = useQuery('log', {
+    since,
+    until,
+    ...query,
+    limit: 10,
+  });
+  return html`
+    <section>
+      <h2>${title} ${rows.length > 0 && html`<a href=${routeUrl('log', query)}>Show all</a>`}</h2>
+      ${
+        rows.length === 0 &&
+        html`
+          <${Placeholder} error=${error?.status === 400 ? null : error} isComplete=${isComplete}
+            emptyText="No matches." />
+        `
+      }
+      <${ChangeList} rows=${rows} route=${route} />
+      <${Expired} ranges=${expired} />
+    </section>
+  `;
 }
 
-const cards = (rows) => rows.map((instance) => html`<${VmCard} key=${instanceKey(instance)} instance=${instance} />`);
-const NewestInstance = ({ vm }) => cards(useQuery('vms', { vm, limit: 1 }, { isImmutable: true }).rows);
+const cards = (rows) =>
+  rows.map((instance) => html`<${VmCard} key=${instanceKey(instance)} instance=${instance} />`);
+const NewestInstance = ({ vm }) =>
+  cards(useQuery('vms', { vm, limit: 1 }, { isImmutable: true }).rows);
 
 /// Lists every instance of the VM that `text` identifies, and the newest instance of each VM whose
 /// name contains it.
 function VmResults({ text }) {
   const exact = useQuery('vms', { vm: text, limit: 20 });
   const { names, isComplete } = useMatchingNames(text, maxNames + 1);
-  return html`<section>
-    <h2>VMs</h2>
-    ${exact.rows.length + names.length === 0 && html`<${Placeholder} error=${exact.error} isComplete=${isComplete && exact.isComplete} emptyText="No matches." />`}
-    ${cards(exact.rows)}
-    ${names.slice(0, maxNames).filter((name) => name !== text).map((name) => html`<${NewestInstance} key=${name} vm=${name} />`)}
-    ${names.length > maxNames && html`<p class="placeholder">More VMs match. Enter more of the name.</p>`}
-  </section>`;
+  return html`
+    <section>
+      <h2>VMs</h2>
+      ${
+        exact.rows.length + names.length === 0 &&
+        html`
+          <${Placeholder} error=${exact.error} isComplete=${isComplete && exact.isComplete}
+            emptyText="No matches." />
+        `
+      }
+      ${cards(exact.rows)}
+      ${names
+        .slice(0, maxNames)
+        .filter((name) => name !== text)
+        .map((name) => html`<${NewestInstance} key=${name} vm=${name} />`)}
+      ${
+        names.length > maxNames &&
+        html`<p class="placeholder">More VMs match. Enter more of the name.</p>`
+      }
+    </section>
+  `;
 }
 
 export function Search({ route }) {
   const text = route.fields.q ?? '';
-  if (text === '') return html`<div class="view search"><p class="placeholder">Search for a VM, path, command, process ID, value or change (#86).</p></div>`;
+  if (text === '')
+    return html`
+      <div class="view search">
+        <p class="placeholder">
+          Search for a VM, path, command, process ID, value or change (#86).
+        </p>
+      </div>
+    `;
   if (/^#\d+$/.test(text)) {
-    return html`<div class="view search"><${ChangeResults} title=${`Changes up to ${text}`} query=${{ graph: 1, since: '', until: text.slice(1) }} route=${route} /></div>`;
+    return html`
+      <div class="view search">
+        <${ChangeResults} title=${`Changes up to ${text}`}
+          query=${{ graph: 1, since: '', until: text.slice(1) }} route=${route} />
+      </div>
+    `;
   }
   const isPath = text.startsWith('/') || text.includes(':');
-  return html`<div class="view search">
-    ${isPath && html`<${ChangeResults} title="Changes at or below this path" query=${{ path: text }} route=${route} />`}
-    ${!text.startsWith('/') && html`<${VmResults} text=${text} />`}
-    ${!isPath && html`<${ChangeResults} title="Changes by this VM or command" query=${{ by: text }} route=${route} />`}
-    ${!isPath && text.includes('/') && html`<${ChangeResults}
-      title="Changes to paths containing these components" query=${{ path: `/**/${text}/**` }} route=${route} />`}
-    <${ChangeResults} title="Values containing this text" query=${{ value: text }} route=${route} />
-  </div>`;
+  return html`
+    <div class="view search">
+      ${
+        isPath &&
+        html`
+          <${ChangeResults} title="Changes at or below this path" query=${{ path: text }}
+            route=${route} />
+        `
+      }
+      ${!text.startsWith('/') && html`<${VmResults} text=${text} />`}
+      ${
+        !isPath &&
+        html`
+          <${ChangeResults} title="Changes by this VM or command" query=${{ by: text }}
+            route=${route} />
+        `
+      }
+      ${
+        !isPath &&
+        text.includes('/') &&
+        html`
+          <${ChangeResults} title="Changes to paths containing these components"
+            query=${{ path: `/**/${text}/**` }} route=${route} />
+        `
+      }
+      <${ChangeResults} title="Values containing this text" query=${{ value: text }}
+        route=${route} />
+    </div>
+  `;
 }

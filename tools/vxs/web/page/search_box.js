@@ -6,9 +6,14 @@ import { navigate, routeUrl } from './route.js';
 /// Returns {names, isComplete}: the names of current and past VMs that contain `text`, ignoring
 /// case. Names that start with it come first.
 export function useMatchingNames(text, count, isEnabled = true) {
-  const { rows, isComplete } = useQuery(isEnabled ? 'vms' : null, { names: 1, limit: 50_000 }, { isImmutable: true });
+  const { rows, isComplete } = useQuery(
+    isEnabled ? 'vms' : null,
+    { names: 1, limit: 50_000 },
+    { isImmutable: true },
+  );
   const position = (name) => name.toLowerCase().indexOf(text.toLowerCase());
-  const matches = text === '' ? [] : rows.map((row) => row.vm).filter((name) => position(name) >= 0);
+  const matches =
+    text === '' ? [] : rows.map((row) => row.vm).filter((name) => position(name) >= 0);
   const rank = (name) => (name === text ? 0 : position(name) === 0 ? 1 : 2);
   return { names: matches.sort((a, b) => rank(a) - rank(b)).slice(0, count), isComplete };
 }
@@ -43,13 +48,29 @@ export function SearchBox({ initialText }) {
     setSelected(-1);
   };
   // A click on a suggestion must not take the focus from the box, which would remove the list.
-  return html`<form role="search" onSubmit=${onSubmit}>
-    <input id="search" name="q" value=${text} placeholder="Search VMs, paths, values  ( / )" aria-label="Search" spellcheck=${false}
-      autocomplete="off" role="combobox" aria-controls="suggestions" aria-expanded=${names.length > 0}
-      aria-activedescendant=${names[selected] && `suggestion-${selected}`}
-      onInput=${onInput} onKeyDown=${onKeyDown} onFocus=${() => setFocus(true)} onBlur=${() => setFocus(false)} />
-    ${names.length > 0 && html`<ul id="suggestions" role="listbox" aria-label="VMs" onMouseDown=${(event) => event.preventDefault()}>
-      ${names.map((name, i) => html`<li id=${`suggestion-${i}`} role="option" aria-selected=${i === selected} onClick=${() => openVm(name)}>${name}</li>`)}
-    </ul>`}
-  </form>`;
+  return html`
+    <form role="search" onSubmit=${onSubmit}>
+      <input id="search" name="q" value=${text} placeholder="Search VMs, paths, values  ( / )"
+        aria-label="Search" spellcheck=${false} autocomplete="off" role="combobox"
+        aria-controls="suggestions" aria-expanded=${names.length > 0}
+        aria-activedescendant=${names[selected] && `suggestion-${selected}`} onInput=${onInput}
+        onKeyDown=${onKeyDown} onFocus=${() => setFocus(true)} onBlur=${() => setFocus(false)} />
+      ${
+        names.length > 0 &&
+        html`
+          <ul id="suggestions" role="listbox" aria-label="VMs"
+            onMouseDown=${(event) => event.preventDefault()}>
+            ${names.map(
+              (name, i) => html`
+                <li id=${`suggestion-${i}`} role="option" aria-selected=${i === selected}
+                  onClick=${() => openVm(name)}>
+                  ${name}
+                </li>
+              `,
+            )}
+          </ul>
+        `
+      }
+    </form>
+  `;
 }

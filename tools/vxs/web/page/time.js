@@ -3,7 +3,8 @@ const pad2 = (number) => String(number).padStart(2, '0');
 
 /// Converts a timestamp from vxs to milliseconds since 1970, keeping the microseconds. Returns NaN
 /// if the time is unknown. The functions below format NaN as an empty string.
-export const parseTime = (text) => (Date.parse(text) || NaN) + Number(`0.${/\.\d{3}(\d*)/.exec(text)?.[1] ?? ''}0`);
+export const parseTime = (text) =>
+  (Date.parse(text) || NaN) + Number(`0.${/\.\d{3}(\d*)/.exec(text)?.[1] ?? ''}0`);
 
 /// Formats milliseconds since 1970 as "22:35:14.328".
 export function formatTime(ms, hasMilliseconds = true) {
@@ -18,12 +19,16 @@ export function formatDate(ms) {
   const time = new Date(ms);
   return `${time.getFullYear()}-${pad2(time.getMonth() + 1)}-${pad2(time.getDate())}`;
 }
-export const formatDateTime = (ms, hasMilliseconds = true) => `${formatDate(ms)} ${formatTime(ms, hasMilliseconds)}`.trim();
+export const formatDateTime = (ms, hasMilliseconds = true) =>
+  `${formatDate(ms)} ${formatTime(ms, hasMilliseconds)}`.trim();
 /// Returns the browser's time zone at a time, such as "UTC" or "UTC+5:45".
 export function zoneName(ms = Date.now()) {
   const offset = -new Date(ms).getTimezoneOffset();
   const minutes = Math.abs(offset) % 60;
-  return offset === 0 ? 'UTC' : `UTC${offset < 0 ? '−' : '+'}${Math.floor(Math.abs(offset) / 60)}${minutes ? `:${pad2(minutes)}` : ''}`;
+  return offset === 0
+    ? 'UTC'
+    : `UTC${offset < 0 ? '−' : '+'}${Math.floor(Math.abs(offset) / 60)}` +
+        `${minutes ? `:${pad2(minutes)}` : ''}`;
 }
 /// Appends the browser's UTC offset to a time that the user entered. The UI displays all times in
 /// that zone, but the host may be in another. Other revisions are returned unchanged.
@@ -33,7 +38,10 @@ export function withTimeZone(revision) {
   const local = `${day}T${pad2(hour)}${rest}`;
   const offsetMinutes = -new Date(local).getTimezoneOffset();
   if (!isTime || Number.isNaN(offsetMinutes)) return revision;
-  return `${local}${offsetMinutes < 0 ? '-' : '+'}${pad2(Math.floor(Math.abs(offsetMinutes) / 60))}${pad2(Math.abs(offsetMinutes) % 60)}`;
+  return (
+    `${local}${offsetMinutes < 0 ? '-' : '+'}` +
+    `${pad2(Math.floor(Math.abs(offsetMinutes) / 60))}${pad2(Math.abs(offsetMinutes) % 60)}`
+  );
 }
 
 const units = [
@@ -60,10 +68,12 @@ const steps = [
   ...[1, 2, 3, 6, 12].map((h) => h * 3_600_000),
   ...[1, 2, 7, 14, 30, 90, 365].map((d) => d * 86_400_000),
 ];
-const stepFor = (length, count) => steps.find((candidate) => length / candidate <= count) ?? steps.at(-1);
+const stepFor = (length, count) =>
+  steps.find((candidate) => length / candidate <= count) ?? steps.at(-1);
 
-/// Returns the ticks for an axis of `width` pixels as {at, text}, at round times in the range. A tick
-/// shows the date if it is the first of a day, or the first of the axis and `startsWithDate` is set.
+/// Returns the ticks for an axis of `width` pixels as {at, text}, at round times in the range. A
+/// tick shows the date if it is the first of a day, or the first of the axis and `startsWithDate`
+/// is set.
 export function ticks({ from, to }, width, startsWithDate = true) {
   const step = stepFor(to - from, Math.max(2, width / 130));
   const zoneOffset = new Date(from).getTimezoneOffset() * 60_000;
@@ -71,7 +81,10 @@ export function ticks({ from, to }, width, startsWithDate = true) {
   let previousEnd = -Infinity; // A label that would overlap the previous one is skipped.
   let day = startsWithDate ? '' : formatDate(from);
   for (let at = Math.ceil((from - zoneOffset) / step) * step + zoneOffset; at <= to; at += step) {
-    const time = step >= 86_400_000 ? '' : formatTime(at, step < 1000).slice(0, step >= 60_000 ? 5 : undefined);
+    const time =
+      step >= 86_400_000
+        ? ''
+        : formatTime(at, step < 1000).slice(0, step >= 60_000 ? 5 : undefined);
     const text = formatDate(at) === day && time ? time : `${formatDate(at)} ${time}`;
     const end = at + ((7 * text.length + 4) / width) * (to - from);
     if (at < previousEnd || end > to) continue;
@@ -85,6 +98,15 @@ export function ticks({ from, to }, width, startsWithDate = true) {
 /// Returns the ticks for an axis from 0 to `length` milliseconds as {at, text}.
 export function offsetTicks(length) {
   const step = stepFor(length, 6);
-  const [size, unit] = [[86_400_000, 'd'], [3_600_000, 'h'], [60_000, 'min'], [1000, 's'], [1, 'ms']].find(([limit]) => length >= 1.5 * limit) ?? [1, 'ms'];
-  return Array.from({ length: Math.floor((0.92 * length) / step) + 1 }, (_, i) => ({ at: i * step, text: i === 0 ? '0' : `${Number(((i * step) / size).toFixed(2))} ${unit}` }));
+  const [size, unit] = [
+    [86_400_000, 'd'],
+    [3_600_000, 'h'],
+    [60_000, 'min'],
+    [1000, 's'],
+    [1, 'ms'],
+  ].find(([limit]) => length >= 1.5 * limit) ?? [1, 'ms'];
+  return Array.from({ length: Math.floor((0.92 * length) / step) + 1 }, (_, i) => ({
+    at: i * step,
+    text: i === 0 ? '0' : `${Number(((i * step) / size).toFixed(2))} ${unit}`,
+  }));
 }

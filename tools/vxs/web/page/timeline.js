@@ -28,10 +28,18 @@ function useIsNarrow() {
   return isNarrow;
 }
 
-const FilterTabs = ({ instances, hasMore, show }) => html`<nav aria-label="Filter VMs">
-  ${Object.entries(filters).map(([key, filter]) => html`<a class=${classes(show === key && 'selected')} href=${urlWith({ show: key })}>
-    ${filter.name} <small>${instances.filter(filter.matches).length}${hasMore && '+'}</small></a>`)}
-</nav>`;
+const FilterTabs = ({ instances, hasMore, show }) => html`
+  <nav aria-label="Filter VMs">
+    ${Object.entries(filters).map(
+      ([key, filter]) => html`
+        <a class=${classes(show === key && 'selected')} href=${urlWith({ show: key })}>
+          ${filter.name}${' '}
+          <small>${instances.filter(filter.matches).length}${hasMore && '+'}</small>
+        </a>
+      `,
+    )}
+  </nav>
+`;
 
 function Cards({ instances, selectedKey, tabs, notes, placeholder, loadMore, route }) {
   const element = useRef();
@@ -39,42 +47,71 @@ function Cards({ instances, selectedKey, tabs, notes, placeholder, loadMore, rou
   useEffect(() => {
     const card = element.current.querySelector('.card.open');
     // Selecting a VM in the chart removes the focused lane.
-    if (document.activeElement === document.body) card?.focus({ preventScroll: true, focusVisible: false });
+    if (document.activeElement === document.body)
+      card?.focus({ preventScroll: true, focusVisible: false });
     card?.scrollIntoView({ block: 'nearest' });
   }, [selectedKey, hasSelected]);
-  return html`<div class=${classes('view cards', route.fields.vm && 'sidebar')} ref=${element}>
-    <div class="toolbar">${tabs}</div>
-    ${notes}
-    ${placeholder}
-    ${instances.map((instance) => html`<${VmCard} key=${instanceKey(instance)} instance=${instance}
-      isOpen=${instanceKey(instance) === selectedKey} fields=${{ show: route.fields.show }} />`)}
-    ${loadMore && html`<button class="more" onClick=${loadMore}>Load older VMs</button>`}
-  </div>`;
+  return html`
+    <div class=${classes('view cards', route.fields.vm && 'sidebar')} ref=${element}>
+      <div class="toolbar">${tabs}</div>
+      ${notes}${placeholder}
+      ${instances.map(
+        (instance) => html`
+          <${VmCard} key=${instanceKey(instance)} instance=${instance}
+            isOpen=${instanceKey(instance) === selectedKey} fields=${{ show: route.fields.show }} />
+        `,
+      )}
+      ${loadMore && html`<button class="more" onClick=${loadMore}>Load older VMs</button>`}
+    </div>
+  `;
 }
 
 export function Timeline({ route }) {
   const { vm, at, since, until, show = '' } = route.fields;
   const [limit, setLimit] = useState(40);
-  const { rows, expired, error, isComplete } = useQuery('vms', { since, limit }, { keepsRows: true });
+  const { rows, expired, error, isComplete } = useQuery(
+    'vms',
+    { since, limit },
+    { keepsRows: true },
+  );
   const diagnosis = useQuery(vm ? 'why' : null, { vm, at });
-  const inRange = useMemo(() => rows.filter((instance) => !(parseTime(instance.start_time) > rangeOf({ until }).to)), [rows, until]);
-  const instances = useMemo(() => inRange.filter((filters[show] ?? filters['']).matches), [inRange, show]);
+  const inRange = useMemo(
+    () => rows.filter((instance) => !(parseTime(instance.start_time) > rangeOf({ until }).to)),
+    [rows, until],
+  );
+  const instances = useMemo(
+    () => inRange.filter((filters[show] ?? filters['']).matches),
+    [inRange, show],
+  );
   const hasMore = isComplete && rows.length === limit;
   const loadMore = hasMore ? () => setLimit(3 * limit) : null;
-  const emptyText = rows.length === 0 && !since ? 'No VMs yet. New VMs appear here automatically.' : 'No VMs match this filter in this time range.';
+  const emptyText =
+    rows.length === 0 && !since
+      ? 'No VMs yet. New VMs appear here automatically.'
+      : 'No VMs match this filter in this time range.';
   const list = {
     instances,
     loadMore,
     route,
     notes: html`<${Expired} ranges=${expired} />`,
-    tabs: html`<${FilterTabs} instances=${inRange} hasMore=${hasMore || !isComplete} show=${show} />`,
-    placeholder: instances.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText=${emptyText} />`,
+    tabs: html`
+      <${FilterTabs} instances=${inRange} hasMore=${hasMore || !isComplete} show=${show} />
+    `,
+    placeholder:
+      instances.length === 0 &&
+      html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText=${emptyText} />`,
   };
   const hasTimes = rows.length === 0 || rows.some((instance) => instance.as_of_time !== null);
   const showsCards = useIsNarrow() || vm || !hasTimes;
   return html`
-    ${showsCards
-      ? html`<${Cards} ...${list} selectedKey=${diagnosis.rows[0] ? instanceKey(diagnosis.rows[0]) : vm} />`
-      : html`<${Chart} ...${list} />`}
-    ${vm && html`<${VmPanel} key=${vm} query=${diagnosis} instances=${rows} route=${route} />`}`;
+    ${
+      showsCards
+        ? html`
+            <${Cards} ...${list}
+              selectedKey=${diagnosis.rows[0] ? instanceKey(diagnosis.rows[0]) : vm} />
+          `
+        : html`<${Chart} ...${list} />`
+    }
+    ${vm && html`<${VmPanel} key=${vm} query=${diagnosis} instances=${rows} route=${route} />`}
+  `;
 }

@@ -1,5 +1,5 @@
-// Geometry of the Transactions view. A mark is {row, kind, client, from, to, startTime}: a bar for a
-// transaction, or a point for any other change. Positions are in the units of the axis, which are
+// Geometry of the Transactions view. A mark is {row, kind, client, from, to, startTime}: a bar for
+// a transaction, or a point for any other change. Positions are in the units of the axis, which are
 // milliseconds on the time axis, and pixels at the initial zoom on the order axis.
 import { chainOf, collisionsOf, firstOverlap, kindOf } from './races.js';
 import { formatTime, parseTime, ticks } from './time.js';
@@ -15,7 +15,9 @@ export const rowHeight = 34;
 /// Sorts rows oldest first, and adds the changes that they collided with. Those may be missing
 /// because of a filter or the limit.
 function withCauses(rows) {
-  const causes = rows.flatMap(collisionsOf).map((cause) => ({ ...cause, description: cause.path, paths: [cause.path], isStub: true }));
+  const causes = rows
+    .flatMap(collisionsOf)
+    .map((cause) => ({ ...cause, description: cause.path, paths: [cause.path], isStub: true }));
   const bySeq = new Map([...causes, ...rows].filter((row) => row.seq).map((row) => [row.seq, row]));
   return [...bySeq.values()].sort((a, b) => a.seq - b.seq);
 }
@@ -38,10 +40,13 @@ function placeInOrder(marks) {
       previousTime = time || previousTime;
     };
     const endTime = parseTime(mark.row.time);
-    startsBefore[i].sort((a, b) => timeOf(a) - timeOf(b)).forEach((starting, j, all) => {
-      if (j === 0 || timeOf(starting) !== timeOf(all[j - 1])) advanceTo(starting.startTime || endTime);
-      starting.from = position;
-    });
+    startsBefore[i]
+      .sort((a, b) => timeOf(a) - timeOf(b))
+      .forEach((starting, j, all) => {
+        if (j === 0 || timeOf(starting) !== timeOf(all[j - 1]))
+          advanceTo(starting.startTime || endTime);
+        starting.from = position;
+      });
     advanceTo(endTime);
     position = Math.max(position, mark.row.transaction ? mark.from + minBarLength : 0);
     mark.to = position;
@@ -69,21 +74,31 @@ export function placeMarks(newestFirst, isTimeAxis) {
     pauses: [],
     firstOverlap: firstOverlap(rows, i),
   }));
-  return new Map((isTimeAxis ? placeInTime : placeInOrder)(marks).map((mark) => [mark.row.seq, mark]));
+  return new Map(
+    (isTimeAxis ? placeInTime : placeInOrder)(marks).map((mark) => [mark.row.seq, mark]),
+  );
 }
 
-export const causesOf = (marks, mark) => [...new Set(collisionsOf(mark.row).map(({ seq }) => marks.get(seq)))].filter(Boolean);
+export const causesOf = (marks, mark) =>
+  [...new Set(collisionsOf(mark.row).map(({ seq }) => marks.get(seq)))].filter(Boolean);
 
 /// Returns the attempts of a transaction, the changes that they collided with, and the
 /// transactions that collided with `mark`.
 export function relatedTo(marks, mark) {
   const all = [...marks.values()];
   const attempts = all.filter(({ row }) => chainOf(row) === chainOf(mark.row));
-  return [...attempts, ...attempts.flatMap((attempt) => causesOf(marks, attempt)), ...all.filter((other) => causesOf(marks, other).includes(mark))];
+  return [
+    ...attempts,
+    ...attempts.flatMap((attempt) => causesOf(marks, attempt)),
+    ...all.filter((other) => causesOf(marks, other).includes(mark)),
+  ];
 }
 
 export const extentOf = (marks) =>
-  marks.reduce(({ from, to }, mark) => ({ from: Math.min(from, mark.from), to: Math.max(to, mark.to) }), { from: Infinity, to: -Infinity });
+  marks.reduce(
+    ({ from, to }, mark) => ({ from: Math.min(from, mark.from), to: Math.max(to, mark.to) }),
+    { from: Infinity, to: -Infinity },
+  );
 
 /// Returns the range that shows `mark` in context, with all related marks if they remain legible.
 export function rangeAround(marks, mark, width, isTimeAxis) {
@@ -94,13 +109,16 @@ export function rangeAround(marks, mark, width, isTimeAxis) {
   const length = isTimeAxis ? 1.6 * (to - from) || 100 : Math.max(1.1 * (to - from), width);
   const centred = (from + to - length) / 2;
   const all = extentOf([...marks.values()]);
-  const start = isTimeAxis ? centred : Math.max(Math.min(centred, all.to - 0.75 * length), all.from - eventSpacing);
+  const start = isTimeAxis
+    ? centred
+    : Math.max(Math.min(centred, all.to - 0.75 * length), all.from - eventSpacing);
   return { from: start, to: start + length };
 }
 
 /// Gives each client a lane, in the order of `clients`, with further rows for overlapping marks. If
-/// the lanes exceed `maxHeight`, those with a mark in `preferred` come first. Returns {lanes, places,
-/// height}, where `places` maps each mark to {y, next}: its centre and the next mark of its row.
+/// the lanes exceed `maxHeight`, those with a mark in `preferred` come first. Returns {lanes,
+/// places, height}, where `places` maps each mark to {y, next}: its centre and the next mark of its
+/// row.
 export function assignLanes(visible, clients, preferred, maxHeight) {
   const byClient = new Map();
   for (const mark of [...visible].sort((a, b) => a.from - b.from)) {
@@ -110,11 +128,23 @@ export function assignLanes(visible, clients, preferred, maxHeight) {
     if (free) free.push(mark);
     else rows.push([mark]);
   }
-  const lanes = [...byClient].map(([client, rows]) => ({ client, rows, isPreferred: rows.flat().some((mark) => preferred.has(mark)) }));
+  const lanes = [...byClient].map(([client, rows]) => ({
+    client,
+    rows,
+    isPreferred: rows.flat().some((mark) => preferred.has(mark)),
+  }));
   const height = rowHeight * lanes.reduce((sum, lane) => sum + lane.rows.length, 0);
-  lanes.sort((a, b) => (height > maxHeight && b.isPreferred - a.isPreferred) || clients.indexOf(a.client) - clients.indexOf(b.client));
+  lanes.sort(
+    (a, b) =>
+      (height > maxHeight && b.isPreferred - a.isPreferred) ||
+      clients.indexOf(a.client) - clients.indexOf(b.client),
+  );
   const places = new Map();
-  lanes.flatMap((lane) => lane.rows).forEach((row, i) => row.forEach((mark, j) => places.set(mark, { y: (i + 0.5) * rowHeight, next: row[j + 1] })));
+  lanes
+    .flatMap((lane) => lane.rows)
+    .forEach((row, i) =>
+      row.forEach((mark, j) => places.set(mark, { y: (i + 0.5) * rowHeight, next: row[j + 1] })),
+    );
   return { lanes, places, height };
 }
 
@@ -125,7 +155,11 @@ export function orderTicks(visible, pauses, { from, to }, width) {
   for (const mark of visible) {
     // A label that extends across a pause would seem to belong to the marks after it.
     if (pauses.some(({ at }) => at > mark.to && at < mark.to + 0.6 * spacing)) continue;
-    if (mark.to < (list.length > 0 ? list.at(-1).at + spacing : from) || mark.to > to - 0.8 * spacing) continue;
+    if (
+      mark.to < (list.length > 0 ? list.at(-1).at + spacing : from) ||
+      mark.to > to - 0.8 * spacing
+    )
+      continue;
     list.push({ at: mark.to, text: formatTime(parseTime(mark.row.time)) || `#${mark.row.seq}` });
   }
   return list;
@@ -137,8 +171,15 @@ export function timeTicks(range, width) {
   const step = [10, 20, 50, 100, 200, 500].find((us) => us >= 130 * usPerPixel);
   if (!step) return ticks(range, width, false);
   const list = [];
-  for (let us = Math.ceil((1000 * range.from) / step) * step; us < 1000 * range.to - 105 * usPerPixel; us += step) {
-    list.push({ at: us / 1000, text: `${formatTime(us / 1000)}${String(us % 1000).padStart(3, '0')}` });
+  for (
+    let us = Math.ceil((1000 * range.from) / step) * step;
+    us < 1000 * range.to - 105 * usPerPixel;
+    us += step
+  ) {
+    list.push({
+      at: us / 1000,
+      text: `${formatTime(us / 1000)}${String(us % 1000).padStart(3, '0')}`,
+    });
   }
   return list;
 }

@@ -19,33 +19,59 @@ function Neighbourhood({ filter, route }) {
   const change = Number(route.fields.change) || undefined;
   useLayoutEffect(() => void (change && setSelected(change)), [change]);
   const [{ around, until, limit }, setWindow] = useState({ limit: pageSize });
-  const { rows, error, isComplete, isStale } = useQuery('log', { ...filter, graph: 1, until: until ?? filter.until, limit }, { keepsRows: true });
+  const { rows, error, isComplete, isStale } = useQuery(
+    'log',
+    { ...filter, graph: 1, until: until ?? filter.until, limit },
+    { keepsRows: true },
+  );
   const seqs = rows.map((row) => row.seq).filter(Boolean);
   const hasOlder = rows.length >= limit;
   // Move before the selection reaches an end, so that it always has neighbours.
-  const isNearEnd = (hasOlder && selected < seqs.at(-pageSize / 8)) || selected > until - pageSize / 8;
-  if (isComplete && isNearEnd && around !== selected) setWindow({ around: selected, until: selected + pageSize / 2, limit: pageSize });
+  const isNearEnd =
+    (hasOlder && selected < seqs.at(-pageSize / 8)) || selected > until - pageSize / 8;
+  if (isComplete && isNearEnd && around !== selected)
+    setWindow({ around: selected, until: selected + pageSize / 2, limit: pageSize });
   if (seqs.length === 0 || !(isComplete || isStale)) {
-    return html`<div class="transaction-chart"><${Placeholder} error=${error} isComplete=${isComplete} emptyText="No changes match these filters in this time range." /></div>`;
+    return html`
+      <div class="transaction-chart">
+        <${Placeholder} error=${error} isComplete=${isComplete}
+          emptyText="No changes match these filters in this time range." />
+      </div>
+    `;
   }
   const showNewest = () => {
     navigate(urlWith({ change: '' }));
     setSelected(undefined);
     setWindow({ limit: pageSize });
   };
-  const button = (text, end) => html`<button onClick=${() => setWindow({ around, until: end, limit: 2 * limit })}>${text}</button>`;
+  const button = (text, end) => html`
+    <button onClick=${() => setWindow({ around, until: end, limit: 2 * limit })}>${text}</button>
+  `;
   return html`
     ${error && html`<${Placeholder} error=${error} />`}
-    ${rows.filter((row) => row.op === 'gap').slice(0, 1).map((row) => html`<p class="note warning">The chart is incomplete: ${row.subject}</p>`)}
-    <${TransactionChart} rows=${rows} selectedSeq=${selected} axis=${route.fields.axis}
+    ${rows
+      .filter((row) => row.op === 'gap')
+      .slice(0, 1)
+      .map((row) => html`<p class="note warning">The chart is incomplete: ${row.subject}</p>`)}
+    <${TransactionChart}
+      rows=${rows}
+      selectedSeq=${selected}
+      axis=${route.fields.axis}
       older=${hasOlder && button('‹ Load older', until)}
-      newer=${until && html`${button('Load newer ›', until + limit)}<button onClick=${showNewest}>Newest</button>`} />`;
+      newer=${
+        until &&
+        html`${button('Load newer ›', until + limit)}<button onClick=${showNewest}>Newest</button>`
+      }
+    />
+  `;
 }
 
 /// Returns the rows newest first, with the failed attempts of each transaction in one group.
 function groupAttempts(rows) {
   const groups = new Map();
-  for (const row of rows.filter((item) => kindOf(item) !== 'unchanged').sort((a, b) => b.seq - a.seq)) {
+  for (const row of rows
+    .filter((item) => kindOf(item) !== 'unchanged')
+    .sort((a, b) => b.seq - a.seq)) {
     const key = isAttempt(row) ? chainOf(row) : row.seq;
     groups.set(key, [...(groups.get(key) ?? []), row]);
   }
@@ -59,36 +85,57 @@ function Race({ attempts, route }) {
   const subject = collisionsOf(row)[0]?.path ?? row.description;
   const element = useRef();
   useEffect(() => void (isOpen && element.current.scrollIntoView({ block: 'nearest' })), [isOpen]);
-  return html`<a data-row ref=${element} class=${classes('change race', isOpen && 'open')} href=${urlWith({ change: row.seq })}>
-    <span class="seq">#${row.seq}</span>
-    <time title=${formatDateTime(time)}>${formatTime(time)}</time>
-    <span class="author">${row.client}</span>
-    <span class="description" title=${subject}><${OutcomeTag} row=${row} />${subject}</span>
-  </a>`;
+  return html`
+    <a data-row ref=${element} class=${classes('change race', isOpen && 'open')}
+      href=${urlWith({ change: row.seq })}>
+      <span class="seq">#${row.seq}</span>
+      <time title=${formatDateTime(time)}>${formatTime(time)}</time>
+      <span class="author">${row.client}</span>
+      <span class="description" title=${subject}><${OutcomeTag} row=${row} />${subject}</span>
+    </a>
+  `;
 }
 
 /// The messages of vxs are shown verbatim, because they state what was not recorded.
 function Races({ filter, route }) {
   const [limit, setLimit] = useState(200);
-  const queries = [useQuery('log', { ...filter, failed: 1, limit }), useQuery('log', { ...filter, overwrites: 1, limit })];
+  const queries = [
+    useQuery('log', { ...filter, failed: 1, limit }),
+    useQuery('log', { ...filter, overwrites: 1, limit }),
+  ];
   const groups = groupAttempts(queries.flatMap((query) => query.rows));
   const hasMore = queries.some((query) => query.rows.length === limit);
-  return html`<section class="races">
-    <h2>Failed attempts and overwrites <small>${groups.length}${hasMore && '+'}</small></h2>
-    ${groups.map((attempts) => html`<${Race} key=${attempts[0].seq} attempts=${attempts} route=${route} />`)}
-    ${hasMore && html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load more</button>`}
-    ${queries.map(({ error, note, isComplete }) => (error || note || !isComplete) && html`<${Placeholder}
-      error=${error} isComplete=${isComplete} emptyText=${(error?.message ?? note)?.replace(/^./, (c) => c.toUpperCase())} />`)}
-    <${Expired} ranges=${queries.find((query) => query.expired.length > 0)?.expired ?? []} />
-  </section>`;
+  return html`
+    <section class="races">
+      <h2>Failed attempts and overwrites <small>${groups.length}${hasMore && '+'}</small></h2>
+      ${groups.map(
+        (attempts) => html`<${Race} key=${attempts[0].seq} attempts=${attempts} route=${route} />`,
+      )}
+      ${
+        hasMore &&
+        html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load more</button>`
+      }
+      ${queries.map(
+        ({ error, note, isComplete }) =>
+          (error || note || !isComplete) &&
+          html`
+            <${Placeholder} error=${error} isComplete=${isComplete}
+              emptyText=${(error?.message ?? note)?.replace(/^./, (c) => c.toUpperCase())} />
+          `,
+      )}
+      <${Expired} ranges=${queries.find((query) => query.expired.length > 0)?.expired ?? []} />
+    </section>
+  `;
 }
 
 export function Transactions({ route }) {
   const names = ['path', 'vm', 'by'];
   const filter = filterOf(route, names);
-  return html`<div class="view transactions" key=${JSON.stringify(filter)}>
-    <${Filters} route=${route} names=${names} />
-    <${Neighbourhood} filter=${filter} route=${route} />
-    <${Races} filter=${filter} route=${route} />
-  </div>`;
+  return html`
+    <div class="view transactions" key=${JSON.stringify(filter)}>
+      <${Filters} route=${route} names=${names} />
+      <${Neighbourhood} filter=${filter} route=${route} />
+      <${Races} filter=${filter} route=${route} />
+    </div>
+  `;
 }

@@ -11,22 +11,47 @@ import { Waterfall } from './waterfall.js';
 import { Command, Panel, Placeholder } from './widgets.js';
 
 /// The evidence of a finding, or the steps of a device.
-const Steps = ({ steps }) => html`<ol class="steps">${steps.map(({ time, seq, author, text }, i) => {
-  const delta = parseTime(time) - parseTime(steps[i - 1]?.time);
-  return html`<li>
-    ${time && html`<time>${formatTime(parseTime(time))}</time> <span class="delta">${delta > 0 && `+${formatDuration(delta)}`}</span> `}
-    <span>${text} <small>${author} ${seq && html`<a href=${urlWith({ change: seq })}>#${seq}</a>`}</small></span>
-  </li>`;
-})}</ol>`;
+const Steps = ({ steps }) => html`
+  <ol class="steps">
+    ${steps.map(({ time, seq, author, text }, i) => {
+      const delta = parseTime(time) - parseTime(steps[i - 1]?.time);
+      return html`
+        <li>
+          ${
+            time &&
+            html`
+              <time>${formatTime(parseTime(time))}</time>${' '}
+              <span class="delta">${delta > 0 && `+${formatDuration(delta)}`}</span>${' '}
+            `
+          }
+          <span>
+            ${text}${' '}
+            <small>${author} ${seq && html`<a href=${urlWith({ change: seq })}>#${seq}</a>`}</small>
+          </span>
+        </li>
+      `;
+    })}
+  </ol>
+`;
 
 function Finding({ verdict, title, finding }) {
-  return html`<section class=${`finding ${verdict}`}>
-    <h3><${VerdictIcon} verdict=${verdict} /><span>${title}</span></h3>
-    ${finding && html`<dl>
-      ${finding.evidence.length > 0 && html`<dt>Evidence</dt><dd><${Steps} steps=${finding.evidence} /></dd>`}
-      ${finding.hint && html`<dt>Next step</dt><dd class="next-step">${finding.hint}</dd>`}
-    </dl>`}
-  </section>`;
+  return html`
+    <section class=${`finding ${verdict}`}>
+      <h3><${VerdictIcon} verdict=${verdict} /><span>${title}</span></h3>
+      ${
+        finding &&
+        html`
+          <dl>
+            ${
+              finding.evidence.length > 0 &&
+              html`<dt>Evidence</dt><dd><${Steps} steps=${finding.evidence} /></dd>`
+            }
+            ${finding.hint && html`<dt>Next step</dt><dd class="next-step">${finding.hint}</dd>`}
+          </dl>
+        `
+      }
+    </section>
+  `;
 }
 
 function Lifetime({ instance }) {
@@ -36,59 +61,104 @@ function Lifetime({ instance }) {
   const reason = instance.shutdown_reason;
   const facts = [
     start > 0 && `Created ${formatDateTime(start, false)} ${zoneName(start)}`,
-    reason && `${reason === 'crash' ? 'Crashed' : `Shut down (${reason})`}${shutdown > 0 ? ` at ${formatTime(shutdown)}` : ''}`,
-    end >= start && `${instance.end_time ? 'Destroyed after' : 'Exists for'} ${formatDuration(end - start)}`,
+    reason &&
+      `${reason === 'crash' ? 'Crashed' : `Shut down (${reason})`}` +
+        `${shutdown > 0 ? ` at ${formatTime(shutdown)}` : ''}`,
+    end >= start &&
+      `${instance.end_time ? 'Destroyed after' : 'Exists for'} ${formatDuration(end - start)}`,
     instance.uuid,
   ];
-  return html`<p class="facts">${facts.filter(Boolean).map((fact) => html`<span>${fact}</span> `)}</p>`;
+  return html`
+    <p class="facts">${facts.filter(Boolean).map((fact) => html`<span>${fact}</span> `)}</p>
+  `;
 }
 
 function Device({ device, isOpen }) {
   const { connect_duration_us: connectDuration, backend_domid: backend, outcome } = device;
-  return html`<details class="device" open=${isOpen}>
-    <summary>
-      <b>${device.name}</b> <span class=${outcome}>${outcome.replace('_', ' ')}</span>
-      ${outcome === 'connected' && connectDuration !== null && ` after ${formatDuration(connectDuration / 1000)}`}
-      ${backend !== null && html` <small>backend in dom${backend}</small>`}
-    </summary>
-    <${Steps} steps=${device.steps} />
-  </details>`;
+  return html`
+    <details class="device" open=${isOpen}>
+      <summary>
+        <b>${device.name}</b>${' '}
+        <span class=${outcome}>${outcome.replace('_', ' ')}</span>
+        ${
+          outcome === 'connected' &&
+          connectDuration !== null &&
+          ` after ${formatDuration(connectDuration / 1000)}`
+        }
+        ${backend !== null && html` <small>backend in dom${backend}</small>`}
+      </summary>
+      <${Steps} steps=${device.steps} />
+    </details>
+  `;
 }
 
 /// Compares a failed start with that of `peer`. The query runs only when the user expands it.
 function Comparison({ peer, vm }) {
   const [isOpen, setOpen] = useState(false);
-  const { rows, error, isComplete } = useQuery(isOpen ? 'diff' : null, { starts: 1, from: instanceKey(peer), to: vm }, { isImmutable: true });
-  return html`<details onToggle=${(event) => setOpen(event.target.open)}>
-    <summary>Compare with the successful start of ${vmLabel(peer)}</summary>
-    ${rows.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No differences." />`}
-    <${NodeChanges} changes=${rows} />
-  </details>`;
+  const { rows, error, isComplete } = useQuery(
+    isOpen ? 'diff' : null,
+    { starts: 1, from: instanceKey(peer), to: vm },
+    { isImmutable: true },
+  );
+  return html`
+    <details onToggle=${(event) => setOpen(event.target.open)}>
+      <summary>Compare with the successful start of ${vmLabel(peer)}</summary>
+      ${
+        rows.length === 0 &&
+        html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No differences." />`
+      }
+      <${NodeChanges} changes=${rows} />
+    </details>
+  `;
 }
 
 /// Finds a successfully started VM to compare with `instance`. Prefers VMs with the same device
 /// classes, and then the closest start time.
 function findHealthyPeer(instances, instance) {
-  const deviceClasses = (item) => item.devices.map((device) => device.class).sort().join();
+  const deviceClasses = (item) =>
+    item.devices
+      .map((device) => device.class)
+      .sort()
+      .join();
   const distance = (item) =>
-    (Math.abs(parseTime(item.start_time) - parseTime(instance.start_time)) || 0) + (deviceClasses(item) === deviceClasses(instance) ? 0 : 1e15);
-  return instances.filter((item) => item.verdict === 'healthy' && item.devices.length > 0).sort((a, b) => distance(a) - distance(b))[0];
+    (Math.abs(parseTime(item.start_time) - parseTime(instance.start_time)) || 0) +
+    (deviceClasses(item) === deviceClasses(instance) ? 0 : 1e15);
+  return instances
+    .filter((item) => item.verdict === 'healthy' && item.devices.length > 0)
+    .sort((a, b) => distance(a) - distance(b))[0];
 }
 
 function RecentChanges({ instance, vm, route }) {
   // Hide the toolstack's clean-up after a crash.
   const crash = instance.shutdown_reason === 'crash' && instance.shutdown_time;
   const { rows } = useQuery('log', { vm, until: route.fields.at ?? crash, limit: 15 });
-  const [start, end] = [instance.start_time, instance.end_time ?? instance.as_of_time].map(parseTime);
+  const [start, end] = [instance.start_time, instance.end_time ?? instance.as_of_time].map(
+    parseTime,
+  );
   const margin = Math.max((end - start) / 10, 100);
   return html`
     ${rows.length > 0 && html`<h3>${crash ? 'Changes up to the crash' : 'Recent changes'}</h3>`}
     <${ChangeList} groups=${groupRepeats(rows)} route=${route} />
     <p class="links">
       <a href=${routeUrl('log', { vm, since: '', until: '' })}>All changes</a>
-      <a href=${routeUrl('tree', { path: `/local/domain/${instance.domid}`, at: instance.end_time && new Date(end - 1).toISOString() })}>Browse nodes</a>
-      ${end >= start && html`<a href=${routeUrl('timeline', rangeFields({ from: start - margin, to: end + margin }))}>Zoom the timeline to this VM</a>`}
-    </p>`;
+      <a
+        href=${routeUrl('tree', {
+          path: `/local/domain/${instance.domid}`,
+          at: instance.end_time && new Date(end - 1).toISOString(),
+        })}
+      >
+        Browse nodes
+      </a>
+      ${
+        end >= start &&
+        html`
+          <a href=${routeUrl('timeline', rangeFields({ from: start - margin, to: end + margin }))}>
+            Zoom the timeline to this VM
+          </a>
+        `
+      }
+    </p>
+  `;
 }
 
 /// `instance` is the result of `vxs why` for the VM argument `vm`, and `listed` that of `vxs vms`
@@ -97,41 +167,114 @@ function Diagnosis({ instance, listed, vm, instances, route }) {
   const { findings, operations, devices, dependents } = instance;
   const peer = instance.verdict === 'failed' && findHealthyPeer(instances, instance);
   const orphans = listed?.orphaned_paths ?? [];
-  const isRelevant = (operation, i) => operations.length <= 3 || operation.verdict !== 'healthy' || i === operations.length - 1;
+  const isRelevant = (operation, i) =>
+    operations.length <= 3 || operation.verdict !== 'healthy' || i === operations.length - 1;
   return html`
     <${Lifetime} instance=${instance} />
-    ${route.fields.at && html`<p class="note">This diagnosis ignores the changes after ${formatDateTime(parseTime(instance.as_of_time)) || route.fields.at}.
-      ${' '}<a href=${urlWith({ at: '' })}>Show the latest</a></p>`}
-    <${Finding} verdict=${instance.verdict} title=${`${instance.vm || vmLabel(instance)} ${instance.summary}`} finding=${findings[0]} />
-    ${findings.length > 1 && html`<details class="other-findings">
-      <summary>Other findings (${findings.length - 1})</summary>
-      ${findings.slice(1).map((finding) => html`<${Finding} verdict=${finding.verdict} finding=${finding}
-        title=${finding.message} />`)}
-    </details>`}
+    ${
+      route.fields.at &&
+      html`
+        <p class="note">
+          This diagnosis ignores the changes
+          after ${formatDateTime(parseTime(instance.as_of_time)) || route.fields.at}. ${' '}
+          <a href=${urlWith({ at: '' })}>Show the latest</a>
+        </p>
+      `
+    }
+    <${Finding} verdict=${instance.verdict}
+      title=${`${instance.vm || vmLabel(instance)} ${instance.summary}`} finding=${findings[0]} />
+    ${
+      findings.length > 1 &&
+      html`
+        <details class="other-findings">
+          <summary>Other findings (${findings.length - 1})</summary>
+          ${findings.slice(1).map(
+            (finding) => html`
+              <${Finding} verdict=${finding.verdict} finding=${finding} title=${finding.message} />
+            `,
+          )}
+        </details>
+      `
+    }
     ${instance.notes.map(({ message }) => html`<p class="note">Note: ${message}</p>`)}
     ${instance.scope && html`<p class="muted">Scope: ${instance.scope}</p>`}
-    ${operations.map((operation, i) => html`<${Waterfall} key=${i} operation=${operation} findings=${findings} isOpen=${isRelevant(operation, i)} />`)}
-    ${dependents.length > 0 && html`<h3>VMs with a backend in this domain</h3>
-      <p class="links dependents">${dependents.map((item) => html`<span>
-        <a href=${routeUrl('timeline', { vm: item.vm ? vmLabel(item) : `dom${item.domid}` })}>${vmLabel(item)}</a> <small>${item.devices.join(', ')}</small></span>`)}</p>`}
+    ${operations.map(
+      (operation, i) => html`
+        <${Waterfall} key=${i} operation=${operation} findings=${findings}
+          isOpen=${isRelevant(operation, i)} />
+      `,
+    )}
+    ${
+      dependents.length > 0 &&
+      html`
+        <h3>VMs with a backend in this domain</h3>
+        <p class="links dependents">
+          ${dependents.map(
+            (item) => html`
+              <span>
+                <a
+                  href=${routeUrl('timeline', { vm: item.vm ? vmLabel(item) : `dom${item.domid}` })}
+                >
+                  ${vmLabel(item)}
+                </a>${' '}
+                <small>${item.devices.join(', ')}</small>
+              </span>
+            `,
+          )}
+        </p>
+      `
+    }
     ${devices.length > 0 && html`<h3>Devices</h3>`}
-    ${devices.map((device) => html`<${Device} device=${device} isOpen=${device.name === route.fields.device} />`)}
+    ${devices.map(
+      (device) => html`
+        <${Device} device=${device} isOpen=${device.name === route.fields.device} />
+      `,
+    )}
     ${peer && html`<${Comparison} peer=${peer} vm=${vm} />`}
-    ${orphans.length > 0 && html`<details open>
-      <summary>Orphaned nodes (${orphans.length})</summary>
-      <ul class="paths">${orphans.slice(0, 100).map((path) => html`<li><a href=${routeUrl('tree', { path })}>${path}</a></li>`)}</ul>
-    </details>`}
-    <${RecentChanges} instance=${instance} vm=${vm} route=${route} />`;
+    ${
+      orphans.length > 0 &&
+      html`
+        <details open>
+          <summary>Orphaned nodes (${orphans.length})</summary>
+          <ul class="paths">
+            ${orphans
+              .slice(0, 100)
+              .map((path) => html`<li><a href=${routeUrl('tree', { path })}>${path}</a></li>`)}
+          </ul>
+        </details>
+      `
+    }
+    <${RecentChanges} instance=${instance} vm=${vm} route=${route} />
+  `;
 }
 
 /// `query` is the result of `vxs why` for the VM in the URL. `instances` are the loaded VMs.
-export function VmPanel({ query: { rows: [instance], error, isComplete }, instances, route }) {
+export function VmPanel({
+  query: {
+    rows: [instance],
+    error,
+    isComplete,
+  },
+  instances,
+  route,
+}) {
   const { vm, at } = route.fields;
   const listed = instance && instances.find((item) => instanceKey(item) === instanceKey(instance));
-  return html`<${Panel} kind="vm-panel" title=${instance ? vmLabel(instance) : vm} close=${urlWith({ vm: '', at: '', device: '', change: '' })}
-    tools=${html`<${Command} name="why" options=${{ at }} operands=${[vm]} />`}>
-    ${instance
-      ? html`<${Diagnosis} instance=${instance} listed=${listed} vm=${vm} instances=${instances} route=${route} />`
-      : html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText=${error?.message ?? 'This VM is not in the history.'} />`}
-  <//>`;
+  return html`
+    <${Panel} kind="vm-panel" title=${instance ? vmLabel(instance) : vm}
+      close=${urlWith({ vm: '', at: '', device: '', change: '' })}
+      tools=${html`<${Command} name="why" options=${{ at }} operands=${[vm]} />`}>
+      ${
+        instance
+          ? html`
+              <${Diagnosis} instance=${instance} listed=${listed} vm=${vm} instances=${instances}
+                route=${route} />
+            `
+          : html`
+              <${Placeholder} error=${error} isComplete=${isComplete}
+                emptyText=${error?.message ?? 'This VM is not in the history.'} />
+            `
+      }
+    <//>
+  `;
 }

@@ -11,31 +11,57 @@ export function instanceKey({ domid, incarnation, start_time: start }) {
   return start ? `dom${domid}@${start}` : `dom${domid}`;
 }
 /// Returns "web1 (dom1)", or "dom1" if the VM has no name.
-export const vmLabel = (instance) => (instance.vm ? `${instance.vm} (dom${instance.domid})` : `dom${instance.domid}`);
-export const vmUrl = (instance, fields = {}) => routeUrl('timeline', { ...fields, vm: instanceKey(instance) });
+export const vmLabel = (instance) =>
+  instance.vm ? `${instance.vm} (dom${instance.domid})` : `dom${instance.domid}`;
+export const vmUrl = (instance, fields = {}) =>
+  routeUrl('timeline', { ...fields, vm: instanceKey(instance) });
 
 /// Whether a row of `vxs top` is a guest that puts load on the host. The same rate is normal for a
 /// toolstack, and for a guest during the second in which its drivers connect.
-export const isNoisyGuest = (row) => row.peak_per_second >= 10 && row.change_count >= 200 && /^dom\d+$| \(dom\d+\)$/.test(row.author);
+export const isNoisyGuest = (row) =>
+  row.peak_per_second >= 10 && row.change_count >= 200 && /^dom\d+$| \(dom\d+\)$/.test(row.author);
 
-const verdicts = { healthy: ['✓', 'Healthy'], failed: ['✕', 'Failed'], in_progress: ['…', 'In progress'], unknown: ['?', 'Unknown'] };
+const verdicts = {
+  healthy: ['✓', 'Healthy'],
+  failed: ['✕', 'Failed'],
+  in_progress: ['…', 'In progress'],
+  unknown: ['?', 'Unknown'],
+};
 
 /// A symbol for a verdict, so that the verdict does not depend on colour alone.
 export function VerdictIcon({ verdict }) {
   const [symbol, name] = verdicts[verdict] ?? verdicts.unknown;
-  return html`<i class=${`verdict-icon ${verdict}`} role="img" aria-label=${name} title=${name}>${symbol}</i>`;
+  return html`
+    <i class=${`verdict-icon ${verdict}`} role="img" aria-label=${name} title=${name}>${symbol}</i>
+  `;
 }
 
-export const VmName = ({ instance }) => html`<b>${instance.vm || vmLabel(instance)}</b> <small>${instance.vm && `(dom${instance.domid})`}</small>`;
+export const VmName = ({ instance }) => html`
+  <b>${instance.vm || vmLabel(instance)}</b>${' '}
+  <small>${instance.vm && `(dom${instance.domid})`}</small>
+`;
 
 /// A link to a VM's diagnosis, with its verdict and summary. `fields` are added to the link.
 export function VmCard({ instance, isOpen, fields }) {
   const start = parseTime(instance.start_time);
   const orphans = instance.orphaned_paths?.length;
-  return html`<a data-row class=${classes('card', instance.verdict, isOpen && 'open')} href=${vmUrl(instance, fields)}>
-    <${VerdictIcon} verdict=${instance.verdict} />
-    <span class="name"><${VmName} instance=${instance} /></span>
-    ${start > 0 && html`<time title=${`Created ${formatDateTime(start)}`}>${new Date(start).toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} ${formatTime(start).slice(0, 5)}</time>`}
-    <span class="summary">${instance.summary}${orphans > 0 && `; ${formatCount(orphans, 'node')} orphaned`}</span>
-  </a>`;
+  return html`
+    <a data-row class=${classes('card', instance.verdict, isOpen && 'open')}
+      href=${vmUrl(instance, fields)}>
+      <${VerdictIcon} verdict=${instance.verdict} />
+      <span class="name"><${VmName} instance=${instance} /></span>
+      ${
+        start > 0 &&
+        html`
+          <time title=${`Created ${formatDateTime(start)}`}>
+            ${new Date(start).toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })}${' '}
+            ${formatTime(start).slice(0, 5)}
+          </time>
+        `
+      }
+      <span class="summary">
+        ${instance.summary}${orphans > 0 && `; ${formatCount(orphans, 'node')} orphaned`}
+      </span>
+    </a>
+  `;
 }

@@ -7,7 +7,8 @@ import { explainPermissions, explainValue, isErrorValue } from './xen.js';
 /// The latest object from `vxs status`, or null until it has been loaded.
 export const StatusContext = createContext(null);
 
-export const formatCount = (count, noun) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+export const formatCount = (count, noun) =>
+  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 /// Sorts numbers within paths by value.
 export const collator = new Intl.Collator('en', { numeric: true });
 /// Joins the class names that are not false, null or undefined.
@@ -15,24 +16,43 @@ export const classes = (...names) => names.filter(Boolean).join(' ');
 
 /// A panel next to the main view. On narrow screens it covers the view.
 export function Panel({ title, close, kind, tools, children }) {
-  return html`<aside class=${kind} aria-label=${title}>
-    <header><h2>${title}</h2>${tools}<a class="close" href=${close} title="Close (Esc)" aria-label="Close">✕</a></header>
-    ${children}
-  </aside>`;
+  return html`
+    <aside class=${kind} aria-label=${title}>
+      <header>
+        <h2>${title}</h2>
+        ${tools}
+        <a class="close" href=${close} title="Close (Esc)" aria-label="Close">✕</a>
+      </header>
+      ${children}
+    </aside>
+  `;
 }
 
 /// Shown instead of an empty result: the error, a loading message or `emptyText`.
 export function Placeholder({ error, isComplete, emptyText }) {
   if (error && error.status !== 404) return html`<p class="placeholder error">${error.message}</p>`;
-  if (/\bha(s|ve) expired\b/.test(error?.message)) return html`<p class="placeholder expired">${error.message}</p>`;
+  if (/\bha(s|ve) expired\b/.test(error?.message))
+    return html`<p class="placeholder expired">${error.message}</p>`;
   return html`<p class="placeholder">${isComplete ? emptyText : 'Loading…'}</p>`;
 }
 
-/// Reports the expired or unrecorded history that limits a result. `ranges` is `expired` from useQuery().
+/// Reports the expired or unrecorded history that limits a result. `ranges` is `expired` from
+/// useQuery().
 export function Expired({ ranges }) {
   const format = (time) => formatDateTime(parseTime(time), false);
-  return ranges.map(({ start_time: start, end_time: end, schema, message }) => html`<p class="note expired">
-    ${!schema.startsWith('expired/') ? `Note: ${message}` : start ? `The history from ${format(start)} to ${format(end)} has expired.` : `History older than ${format(end)} has expired.`}</p>`);
+  return ranges.map(
+    ({ start_time: start, end_time: end, schema, message }) => html`
+      <p class="note expired">
+        ${
+          !schema.startsWith('expired/')
+            ? `Note: ${message}`
+            : start
+              ? `The history from ${format(start)} to ${format(end)} has expired.`
+              : `History older than ${format(end)} has expired.`
+        }
+      </p>
+    `,
+  );
 }
 
 /// A button that opens a drop-down. Navigation, Esc and a click elsewhere close it.
@@ -40,25 +60,44 @@ export function Menu({ id, label, children }) {
   const element = useRef();
   useEffect(() => {
     const close = (event) => {
-      if (event.type === 'hashchange' || event.target.closest('.menu a') || !element.current.contains(event.target)) element.current.open = false;
+      if (
+        event.type === 'hashchange' ||
+        event.target.closest('.menu a') ||
+        !element.current.contains(event.target)
+      )
+        element.current.open = false;
     };
     for (const type of ['click', 'hashchange']) addEventListener(type, close);
     return () => ['click', 'hashchange'].forEach((type) => removeEventListener(type, close));
   }, []);
-  return html`<details id=${id} class="menu" ref=${element}><summary>${label}</summary><div>${children}</div></details>`;
+  return html`
+    <details id=${id} class="menu" ref=${element}>
+      <summary>${label}</summary>
+      <div>${children}</div>
+    </details>
+  `;
 }
 
 /// A node's value, followed by its meaning if it is a code: 4 (Connected).
 export function Value({ path, value }) {
   if (value === '') return html`<i class="muted">empty</i>`;
   const meaning = explainValue(path, value);
-  return html`<q class=${classes(isErrorValue(path, value) && 'error')}>${value}${meaning && html` <span class="meaning">(${meaning})</span>`}</q>`;
+  return html`
+    <q class=${classes(isErrorValue(path, value) && 'error')}>
+      ${value}${meaning && html` <span class="meaning">(${meaning})</span>`}
+    </q>
+  `;
 }
 
-export const Permissions = ({ text }) => html`<span title=${text}>${explainPermissions(text)}</span>`;
+export const Permissions = ({ text }) => html`
+  <span title=${text}>${explainPermissions(text)}</span>
+`;
 
 /// Arguments come from guests and from the URL, and the user pastes them into a root shell.
-const shellQuote = (text) => (/^\w[\w@%+=:,./-]*$|^[-/][\w@%+=:,./-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+const shellQuote = (text) =>
+  /^\w[\w@%+=:,./-]*$|^[-/][\w@%+=:,./-]*$/.test(text)
+    ? text
+    : `'${text.replaceAll("'", "'\\''")}'`;
 
 /// Shows the vxs command that prints the same data, with a button that copies it. Options with an
 /// empty value and empty operands are omitted.
@@ -69,14 +108,20 @@ export function Command({ name, options = {}, operands = [] }) {
   const words = [
     ...(isExternalRepository() && repository ? [`--repository=${repository}`] : []),
     name,
-    ...Object.entries(options).filter(([, value]) => value).map(([key, value]) => (value === true ? `--${key}` : `--${key}=${value}`)),
+    ...Object.entries(options)
+      .filter(([, value]) => value)
+      .map(([key, value]) => (value === true ? `--${key}` : `--${key}=${value}`)),
     ...(present.some((operand) => operand.startsWith('-')) ? ['--'] : []),
     ...present,
   ].map((word) => shellQuote(escapeInvisible(word)));
   const text = ['vxs', ...words].join(' ');
-  return html`<span class="command">
-    <code title=${text}>${['vxs', ...words.slice(words.indexOf(name))].join(' ')}</code>
-    <button type="button" aria-label="Copy as vxs command" title="Copy as vxs command"
-      onClick=${() => navigator.clipboard.writeText(text).then(() => setCopiedText(text))}>${copiedText === text ? 'Copied' : 'Copy'}</button>
-  </span>`;
+  return html`
+    <span class="command">
+      <code title=${text}>${['vxs', ...words.slice(words.indexOf(name))].join(' ')}</code>
+      <button type="button" aria-label="Copy as vxs command" title="Copy as vxs command"
+        onClick=${() => navigator.clipboard.writeText(text).then(() => setCopiedText(text))}>
+        ${copiedText === text ? 'Copied' : 'Copy'}
+      </button>
+    </span>
+  `;
 }

@@ -7,24 +7,43 @@ function diskName(id) {
   const [major, minor] = [number >> 8, number & 0xff];
   let disk;
   if (number >> 28 === 1) disk = ['xvd', major & 0xfffff, minor];
-  else if (major === 202 || major === 8) disk = [major === 8 ? 'sd' : 'xvd', minor >> 4, minor & 0xf];
-  else if ((major === 3 || major === 22) && minor < 128) disk = ['hd', (major === 3 ? 0 : 2) + (minor >> 6), minor & 0x3f];
+  else if (major === 202 || major === 8)
+    disk = [major === 8 ? 'sd' : 'xvd', minor >> 4, minor & 0xf];
+  else if ((major === 3 || major === 22) && minor < 128)
+    disk = ['hd', (major === 3 ? 0 : 2) + (minor >> 6), minor & 0x3f];
   else return null;
-  const letters = (index) => (index < 0 ? '' : letters(Math.floor(index / 26) - 1) + String.fromCharCode(97 + (index % 26)));
+  const letters = (index) =>
+    index < 0 ? '' : letters(Math.floor(index / 26) - 1) + String.fromCharCode(97 + (index % 26));
   return `${disk[0]}${letters(disk[1])}${disk[2] || ''}`;
 }
 
-const devicePath = /^\/(?:local\/domain\/\d+\/(?:backend\/([^/]+)\/\d+|device\/([^/]+))|libxl\/\d+\/device\/([^/]+))\/([^/]+)(?:\/(.*))?$/;
+const devicePath =
+  /^\/(?:local\/domain\/\d+\/(?:backend\/([^/]+)\/\d+|device\/([^/]+))|libxl\/\d+\/device\/([^/]+))\/([^/]+)(?:\/(.*))?$/;
 
 /// Returns {disk, key} for a path in or of a device's directory, otherwise {}. `disk` is null for
 /// other devices, and `key` is '' for the directory itself.
 export function parseDevicePath(path) {
   const [isDevice, backend, frontend, copy, id, key = ''] = devicePath.exec(path) ?? [];
   if (!isDevice) return {};
-  return { disk: ['vbd', 'qdisk', 'vbd3', 'tap'].includes(backend ?? frontend ?? copy) ? diskName(id) : null, key };
+  return {
+    disk: ['vbd', 'qdisk', 'vbd3', 'tap'].includes(backend ?? frontend ?? copy)
+      ? diskName(id)
+      : null,
+    key,
+  };
 }
 
-const xenbusStates = ['Unknown', 'Initialising', 'InitWait', 'Initialised', 'Connected', 'Closing', 'Closed', 'Reconfiguring', 'Reconfigured'];
+const xenbusStates = [
+  'Unknown',
+  'Initialising',
+  'InitWait',
+  'Initialised',
+  'Connected',
+  'Closing',
+  'Closed',
+  'Reconfiguring',
+  'Reconfigured',
+];
 
 /// Returns the meaning of a coded value, such as "Connected" for state 4, or null.
 export function explainValue(path, value) {
@@ -49,6 +68,8 @@ export function explainPermissions(permissions) {
     access: accessNames[entry[0]],
     domain: `dom${parseInt(entry.slice(1), 10)}${entry.endsWith('#stale') ? ' (destroyed)' : ''}`,
   }));
-  const grants = others.filter(({ domain }) => domain !== owner.domain).map(({ domain, access }) => `${domain}: ${access}`);
+  const grants = others
+    .filter(({ domain }) => domain !== owner.domain)
+    .map(({ domain, access }) => `${domain}: ${access}`);
   return [`owner: ${owner.domain}`, ...grants, `others: ${owner.access}`].join(', ');
 }
