@@ -32,18 +32,21 @@ build_packages=("${product_packages[@]}" libgtest-dev libgmock-dev libbenchmark-
 check_packages=(xen-utils e2fsprogs mold tshark fish zsh python3-jsonschema python3-pyxs curl
   bindfs procps)
 
+# Node.js builds from other sources include npm.
+node_packages=()
+command -v npm >/dev/null || node_packages=(nodejs npm)
+
 # For the sanitizers, the fuzzers, tools/dev/lint and the instruction counts.
 analysis_packages=(
   "clang-$clang" "clang-tidy-$clang" "clang-format-$clang" "libclang-rt-$clang-dev"
-  "lld-$clang" "llvm-$clang" ccache valgrind shellcheck flake8)
+  "lld-$clang" "llvm-$clang" ccache valgrind shellcheck flake8 "${node_packages[@]}")
 
 # For replication/ and its tests with real etcd servers. Without these, vxenstored-replicate is not
 # built.
 replication_packages=(libgrpc++-dev libssl-dev protobuf-compiler-grpc etcd-server etcd-client openssl)
 
-# For the web UI tests: a browser and its driver. Node.js builds from other sources include npm.
-web_packages=(chromium fonts-dejavu-core)
-command -v npm >/dev/null || web_packages+=(nodejs npm)
+# For the web UI tests: a browser and its driver.
+web_packages=(chromium fonts-dejavu-core "${node_packages[@]}")
 
 # For tests/system/xen: the emulator and the contents of the emulated system.
 xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libc6-dev libxen-dev bash util-linux mount)
@@ -77,6 +80,15 @@ missing_packages() {
     [[ $installed = *" $package "* ]] || echo "$package"
   done
 }
+
+# install_npm SOURCE DIRECTORY: installs the packages of SOURCE/package-lock.json in DIRECTORY,
+# unless they are already there. Several processes may call it at once.
+install_npm() (
+  mkdir -p "$2" && exec 9>"$2/lock" && flock 9 || exit
+  cmp -s "$1/package-lock.json" "$2/installed" && exit
+  cp "$1"/package*.json "$2/" && cd "$2" && npm ci --no-audit --no-fund --ignore-scripts &&
+    cp package-lock.json installed
+)
 
 # can_install: tests whether this user can run apt. sudo may prompt for a password.
 can_install() {

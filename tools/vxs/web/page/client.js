@@ -21,6 +21,7 @@ export const isExternalRepository = () => Boolean(sessionStorage.getItem('copy')
 /// Guests control names and values. Invisible characters and bidirectional controls are escaped as
 /// in vxs: \n, \x1b, \u202e.
 const invisibleCharacters =
+  // eslint-disable-next-line no-control-regex
   /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
 const escapes = { '\n': '\\n', '\t': '\\t', '\r': '\\r', '\0': '\\0' };
 export function escapeInvisible(text) {
