@@ -67,7 +67,7 @@ struct HistoryProcess::Running {
   /// The process has been told to publish and exit, so that the next one has the new settings.
   bool is_outdated = false;
   EventHandle readable{};
-  Clock::time_point started_at = Clock::now();
+  Clock::time_point started_at{};
   Clock::time_point last_heard_at = started_at;
   std::string last_update{};  ///< Serialised, without the one-time fields.
   bool wants_snapshot = false;
@@ -94,7 +94,7 @@ pid_t HistoryProcess::pid() const { return is_connected() ? running_->process.pi
 
 bool HistoryProcess::is_progressing() const {
   return status_.state == State::kWriting &&
-         Clock::now() - last_progress_at_ < deps_.hang_timeout / 2;
+         deps_.now() - last_progress_at_ < deps_.hang_timeout / 2;
 }
 
 void HistoryProcess::publish_soon() {
@@ -116,7 +116,7 @@ std::uint64_t HistoryProcess::add_command(std::vector<std::string> args) {
 // --- Supervision ------------------------------------------------------------
 
 void HistoryProcess::tick() {
-  const Clock::time_point now = Clock::now();
+  const Clock::time_point now = deps_.now();
   if (!is_lagging()) last_progress_at_ = now;
   lag_meter_.sample(durable_seq(), deps_.journal.durable_seq(), now);
   if (is_connected()) {
@@ -189,7 +189,8 @@ void HistoryProcess::start() {
   if (!child) return handle_start_failure(child.error());
   running_ = std::make_unique<Running>(Running{.process = std::move(child->process),
                                                .channel = std::move(child->channel),
-                                               .settings = fixed_settings(config)});
+                                               .settings = fixed_settings(config),
+                                               .started_at = deps_.now()});
   running_->readable = deps_.loop.readable(running_->channel.fd(), [this] { receive(); });
   running_->readable.enable();
 }
@@ -202,7 +203,7 @@ void HistoryProcess::handle_start_failure(const Error& error) {
         error.message);
   }
   status_.state = State::kFailing;
-  restart_at_ = Clock::now() + kStartRetryDelay;
+  restart_at_ = deps_.now() + kStartRetryDelay;
 }
 
 void HistoryProcess::disconnect() {
@@ -212,7 +213,7 @@ void HistoryProcess::disconnect() {
 }
 
 void HistoryProcess::handle_exit(Result<int> outcome) {
-  const bool was_stable = Clock::now() - running_->started_at > kStableAfter;
+  const bool was_stable = deps_.now() - running_->started_at > kStableAfter;
   const bool was_outdated = running_->is_outdated;
   running_.reset();
   if (!outcome && outcome.error().code != ECONNRESET) return handle_start_failure(outcome.error());
@@ -241,7 +242,7 @@ void HistoryProcess::handle_exit(Result<int> outcome) {
     skip_pending_ = failures_ >= kSkipAfterFailures && is_lagging();
   }
   const unsigned doublings = std::min(std::max(failures_, short_runs_), kMaxDelayDoublings);
-  restart_at_ = Clock::now() + kFirstRestartDelay * (1U << doublings);
+  restart_at_ = deps_.now() + kFirstRestartDelay * (1U << doublings);
   const bool is_crashing =
       failures_ >= kCrashingAfterFailures || short_runs_ >= kCrashingAfterShortRuns;
   // Status 0 means that the process has found that its repository was replaced.
@@ -266,7 +267,7 @@ void HistoryProcess::receive() {
     // Reports never carry a descriptor. Reject one, because closing it can block this thread.
     if (!received || file) return disconnect();
     if (!*received) return;
-    running_->last_heard_at = Clock::now();
+    running_->last_heard_at = deps_.now();
     handle(report);
   }
 }
@@ -287,7 +288,7 @@ void HistoryProcess::handle_progress(const pb::Progress& progress) {
   status_.file_system_bytes = progress.file_system_bytes();
   if (progress.has_durable_seq()) {
     if (std::exchange(status_.durable_seq, progress.durable_seq()) != progress.durable_seq()) {
-      last_progress_at_ = Clock::now();
+      last_progress_at_ = deps_.now();
       failures_ = 0;
       skip_pending_ = false;
     }

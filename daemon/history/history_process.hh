@@ -71,6 +71,8 @@ class HistoryProcess {
     /// The process is killed if it is silent for this long although it has records to write. It
     /// counts as stalled after half of this time; a single fsync can take 12 s on a busy disk.
     Clock::duration hang_timeout = std::chrono::seconds(60);
+    /// The clock for restarts, hangs and the lag. stop() sleeps, so its timeout is in real time.
+    std::function<Clock::time_point()> now = [] { return Clock::now(); };
   };
 
   enum class State : std::uint8_t {
@@ -125,7 +127,7 @@ class HistoryProcess {
     return status_.state == State::kWriting && is_lagging() && !is_progressing();
   }
   /// Returns how long the oldest record that is not in the repository has been waiting.
-  [[nodiscard]] Clock::duration lag() const { return lag_meter_.lag(durable_seq(), Clock::now()); }
+  [[nodiscard]] Clock::duration lag() const { return lag_meter_.lag(durable_seq(), deps_.now()); }
   /// Returns true if some durable records are not in the repository yet.
   [[nodiscard]] bool is_lagging() const { return durable_seq() < deps_.journal.durable_seq(); }
   [[nodiscard]] const Status& status() const noexcept { return status_; }
@@ -170,7 +172,7 @@ class HistoryProcess {
   Seq rules_changed_seq_ = 0;  ///< The last record that may precede configured_rules_.
   std::optional<std::chrono::milliseconds> stop_timeout_;  ///< Set by stop().
   bool is_finished_ = false;                               ///< The process has obeyed stop().
-  Clock::time_point last_progress_at_ = Clock::now();
+  Clock::time_point last_progress_at_ = deps_.now();
   LagMeter lag_meter_;
 
   std::unique_ptr<Running> running_;  ///< Null between processes.

@@ -3,9 +3,11 @@
 
 #include <spdlog/sinks/ostream_sink.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdlib>
 #include <memory>
+#include <optional>
 #include <sstream>
 #include <string>
 #include <vector>
@@ -20,10 +22,11 @@ namespace vxs::daemon::history {
 
 class HistoryDriver {
  public:
+  static constexpr std::chrono::seconds kHangTimeout{300};
+
   // The arguments must outlive the driver. Every snapshot holds `tree`.
   HistoryDriver(const config::Config& config, store::Journal& journal, const store::Tree& tree,
-                HistoryStartInfo start_info = {},
-                std::chrono::milliseconds hang_timeout = std::chrono::minutes(5))
+                HistoryStartInfo start_info = {})
       : program_(
             config,
             [this](Descriptor channel) { return broker_.client().submit(std::move(channel)); }, {},
@@ -31,7 +34,11 @@ class HistoryDriver {
         process_({.config = config,
                   .program = program_,
                   .overflow = overflow_,
-                  .state_directory = [](bool) { return Result<int>(-1); },
+                  .state_directory =
+                      [this](bool) {
+                        ++start_count_;
+                        return Result<int>(-1);
+                      },
                   .loop = loop_,
                   .journal = journal,
                   .tree = tree,
@@ -45,7 +52,8 @@ class HistoryDriver {
                         released_seq_ = std::max(released_seq_, seq);
                         journal.history_done(seq);
                       },
-                  .hang_timeout = hang_timeout},
+                  .hang_timeout = kHangTimeout,
+                  .now = [this] { return now(); }},
                  start_info) {
     spdlog::set_default_logger(std::make_shared<spdlog::logger>(
         "test", std::make_shared<spdlog::sinks::ostream_sink_mt>(log_)));
@@ -79,17 +87,41 @@ class HistoryDriver {
   void run_for(std::chrono::milliseconds time) {
     run_until([] { return false; }, time);
   }
+  // From now on, only advance() moves the daemon's clock. The child process keeps the real one.
+  void freeze_clock() { frozen_time_ = now(); }
+  void advance(std::chrono::milliseconds time) {
+    frozen_time_.value() += time;
+    process_.tick();
+  }
+  bool advance_until_restart() {
+    return run_until([this, before = start_count_] {
+      if (start_count_ == before) advance(kHangTimeout / 4);
+      return start_count_ > before;
+    });
+  }
   void stop() {
     process_.stop(std::chrono::minutes(2), [] {});
+  }
+
+  // Waits until the process has terminated `count` times, and its restart has been scheduled.
+  bool run_until_exits(int count) {
+    const auto is_exit = [](const std::string& line) { return line.ends_with("restarting it"); };
+    return run_until([&] { return std::ranges::count_if(log(), is_exit) == count; });
   }
 
   // The journal may drop the records up to this one.
   [[nodiscard]] Seq released_seq() const { return released_seq_; }
   [[nodiscard]] int snapshot_count() const { return snapshot_count_; }
+  [[nodiscard]] int start_count() const { return start_count_; }
   // Returns lines such as "error: cannot write history".
   [[nodiscard]] std::vector<std::string> log() const { return history_test::lines(log_.str()); }
 
  private:
+  using Clock = HistoryProcess::Clock;
+
+  [[nodiscard]] Clock::time_point now() const { return frozen_time_.value_or(Clock::now()); }
+
+  std::optional<Clock::time_point> frozen_time_;
   std::shared_ptr<spdlog::logger> previous_logger_ = spdlog::default_logger();
   std::ostringstream log_;
   std::unique_ptr<Env> env_ = make_posix_env();
@@ -97,6 +129,7 @@ class HistoryDriver {
   EventLoop loop_;
   Seq released_seq_ = 0;
   int snapshot_count_ = 0;
+  int start_count_ = 0;
   supervisor::BrokerThread broker_;
   HistoryProgram program_;
   HistoryProcess process_;

@@ -296,13 +296,19 @@ TEST_F(HistoryProcessTest, AbortedProcessExitsEarlyAndNextProcessCatchesUp) {
 
 TEST_F(HistoryProcessTest, StoppedProcessCountsAsStalledDespiteItsLastReport) {
   commit(1);
-  HistoryDriver history(config_, *journal_, tree_, {}, 3s);
+  auto history = start();
+  history.freeze_clock();
   ASSERT_TRUE(history.run_until_durable(1));
   ASSERT_EQ(::kill(history->pid(), SIGSTOP), 0);
   EXPECT_FALSE(history->is_stalled());
   commit(1);
-  ASSERT_TRUE(history.run_until([&] { return history->is_stalled() && history->lag() > 1s; }));
+  history.advance(1s);
+  EXPECT_FALSE(history->is_stalled());
+  history.advance(HistoryDriver::kHangTimeout / 2);
+  EXPECT_TRUE(history->is_stalled());
+  EXPECT_GE(history->lag(), HistoryDriver::kHangTimeout / 2);
   EXPECT_EQ(history->status().state, State::kWriting);
+  ASSERT_TRUE(history.advance_until_restart());
   ASSERT_TRUE(history.run_until_durable(2));
   EXPECT_FALSE(history->is_stalled());
   EXPECT_EQ(history->lag(), 0s);
@@ -318,13 +324,15 @@ TEST(LagMeter, GrowsWhileHistoryAdvancesMoreSlowlyThanJournal) {
 
 TEST_F(HistoryProcessTest, HungProcessIsReplaced) {
   commit(1);
-  HistoryDriver history(config_, *journal_, tree_, {}, 3s);
+  auto history = start();
+  history.freeze_clock();
   ASSERT_TRUE(history.run_until_durable(1));
   const pid_t hung = history->pid();
   ASSERT_EQ(::kill(hung, SIGSTOP), 0);
-  history.run_for(3500ms);
+  history.advance(2 * HistoryDriver::kHangTimeout);
   EXPECT_EQ(history->pid(), hung) << "an idle process need not report";
   commit(1);
+  ASSERT_TRUE(history.advance_until_restart());
   EXPECT_TRUE(history.run_until_durable(2));
   EXPECT_NE(history->pid(), hung);
   EXPECT_EQ(history.snapshot_count(), 0);
@@ -335,17 +343,19 @@ TEST_F(HistoryProcessTest, HungProcessIsReplaced) {
 // start a new process several times per second while it reported a healthy history.
 TEST_F(HistoryProcessTest, Bug_CrashesBackOffDespiteProgress) {
   auto history = start();
-  for (int round = 0; round < 20 && history->status().state != State::kCrashing; ++round) {
+  history.freeze_clock();
+  for (const auto delay : {80ms, 80ms, 80ms, 160ms, 320ms, 640ms, 1280ms}) {
     commit(1);
     history->publish_soon();
     ASSERT_TRUE(history.run_until_durable(journal_->last_seq()));
     const pid_t pid = history->pid();
     ASSERT_EQ(::kill(pid, SIGALRM), 0);  // a crash without a core dump
-    // Another thread reaps the process, so it can vanish before its exit has been handled.
-    ASSERT_TRUE(history.run_until([&] {
-      const bool is_replaced = history->pid() != 0 && history->pid() != pid;
-      return is_replaced || history->status().state == State::kCrashing;
-    }));
+    const int starts = history.start_count();
+    ASSERT_TRUE(history.run_until_exits(starts));
+    history.advance(delay - 1ms);
+    ASSERT_EQ(history.start_count(), starts);
+    history.advance(1ms);
+    ASSERT_EQ(history.start_count(), starts + 1);
   }
   EXPECT_EQ(history->status().state, State::kCrashing);
   commit(1);
