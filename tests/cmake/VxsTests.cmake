@@ -15,7 +15,8 @@ endforeach()
 add_custom_target(default_tests)
 add_dependencies(default_tests unit_tests integration_tests crash_tests lint_tests)
 
-set(VXS_TEST_ENVIRONMENT VXS_BUILD_DIR=${PROJECT_BINARY_DIR} VXS_SOURCE_DIR=${PROJECT_SOURCE_DIR})
+set(VXS_TEST_ENVIRONMENT VXS_BUILD_DIR=${PROJECT_BINARY_DIR} VXS_SOURCE_DIR=${PROJECT_SOURCE_DIR}
+  PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/support)
 if(VXS_SANITIZE STREQUAL "address")
   # Stack-use-after-return detection slows the tests by a third. The default quarantine of 256 MB
   # and full allocation stack traces cost as much again.

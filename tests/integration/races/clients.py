@@ -4,13 +4,13 @@ import ctypes
 import itertools
 import os
 import socket
-import struct
 
 from model import Node, Record, Request, replay
+from wire_client import Type, WireClient
 
-TYPES = {"directory": 1, "read": 2, "get-perms": 3, "watch": 4, "unwatch": 5, "start": 6, "end": 7,
-         "write": 11, "mkdir": 12, "rm": 13, "perms": 14, "control": 0}
-WATCH_EVENT = 15
+TYPES = {"directory": Type.DIRECTORY, "read": Type.READ, "get-perms": Type.GET_PERMS, "watch": Type.WATCH,
+         "unwatch": Type.UNWATCH, "start": Type.TRANSACTION_START, "end": Type.TRANSACTION_END,
+         "write": Type.WRITE, "mkdir": Type.MKDIR, "rm": Type.RM, "perms": Type.SET_PERMS, "control": Type.CONTROL}
 PR_SET_NAME = 15
 TOP = "/race"
 # Few paths and values, so that collisions, repeated values and reverted changes are common.
@@ -22,26 +22,16 @@ WEIGHTS = {"write": 8, "read": 4, "rm": 2, "directory": 2, "mkdir": 1, "perms": 
 class Client:
     def __init__(self, address, command):
         self.name = f"{command}[{os.getpid()}]"
-        self.socket = socket.socket(socket.AF_UNIX)
-        self.socket.settimeout(60)
-        self.input = self.socket.makefile("rb")
         self.transaction, self.transaction_id = None, 0
         self.plan = []  # the remaining requests of the transaction
         self.conflict = None  # the attempt that the next transaction repeats
-        self.watches, self.events = set(), set()
+        self.watches = set()
         ctypes.CDLL(None).prctl(PR_SET_NAME, command.encode(), 0, 0, 0)
-        self.socket.connect(str(address))
+        self.wire = WireClient(address)
         self.take_events()  # The daemon identifies the process at its first request.
 
     def call(self, op, *arguments, transaction_id=0):
-        payload = ("\0".join(arguments) + ("" if op == "write" else "\0")).encode()
-        self.socket.sendall(struct.pack("4I", TYPES[op], 0, transaction_id, len(payload)) + payload)
-        while True:
-            kind, _, _, size = struct.unpack("4I", self.input.read(16))
-            fields = self.input.read(size).decode().rstrip("\0").split("\0")
-            if kind != WATCH_EVENT:
-                return " ".join(fields)
-            self.events.add(fields[1])
+        return self.wire.call(TYPES[op], *arguments, transaction=transaction_id, check=False).replace("\0", " ")
 
     def send(self, request):
         return self.call(*request[:3 if request.op in DATA else 2], transaction_id=self.transaction_id)
@@ -49,15 +39,14 @@ class Client:
     def take_events(self):
         """Returns the watches that have fired since the last call. A watch's token is its path."""
         self.call("read", "/")
-        events, self.events = self.events, set()
-        return events
+        return {token for _, token in self.wire.take_events()}
 
     def close(self):
         """Returns once the daemon has closed its end."""
-        self.socket.shutdown(socket.SHUT_WR)
-        self.input.read()
-        self.input.close()
-        self.socket.close()
+        self.wire.shutdown(socket.SHUT_WR)
+        while self.wire.recv(4096):
+            pass
+        self.wire.close()
 
 
 class Workload:

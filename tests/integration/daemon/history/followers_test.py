@@ -7,8 +7,6 @@ import contextlib
 import os
 import random
 import signal
-import socket
-import struct
 import subprocess
 import tempfile
 import time
@@ -16,9 +14,10 @@ import unittest
 import uuid
 from pathlib import Path
 
+from wire_client import Type, WireClient
+
 BUILD = Path(os.environ["VXS_BUILD_DIR"])
 SCRIPT = Path(__file__).resolve().parents[4] / "systemd/vxenstored-archive"
-CONTROL, READ, TRANSACTION_START, TRANSACTION_END, WRITE = 0, 2, 6, 7, 11
 MAX_SIZE = 64 << 20  # the lowest possible limit
 TIMEOUT = 60
 GIT_CONFIG = """
@@ -80,7 +79,7 @@ class Host:
         self.history.parent.mkdir(parents=True)
         (directory / "config").write_text(f'[history]\nmax-size = "{MAX_SIZE >> 20}MiB"\n')
         self.options = ["--config", directory / "config", "--state-dir", self.history.parent]
-        self.process = self.socket = None
+        self.process = self.client = None
         self.failures = 0
 
     def start(self, new_boot=True):
@@ -90,8 +89,8 @@ class Host:
             [BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off", *self.options],
             env={**os.environ, "XENSTORED_RUNDIR": self.dir, "FAKE_BOOT_ID_FILE": self.dir / "boot",
                  "LD_PRELOAD": BUILD / "tests/bin/libother_boot.so"}, start_new_session=True)
-        self.socket = socket.socket(socket.AF_UNIX)
-        wait_until(lambda: self.socket.connect_ex(str(self.dir / "socket")) == 0)
+        self.client = WireClient()
+        wait_until(lambda: self.client.connect_ex(str(self.dir / "socket")) == 0)
 
     def stop(self, kill=False):
         if not self.process:
@@ -101,30 +100,24 @@ class Host:
         else:
             self.process.terminate()
         self.process.wait(TIMEOUT)
-        self.socket.close()
+        self.client.close()
         self.process = None
         run("flock", self.history.parent, "true")
 
-    def call(self, kind, text, transaction=0):
-        payload = text.encode("latin-1")
-        self.socket.sendall(struct.pack("4I", kind, 1, transaction, len(payload)) + payload)
-        size = struct.unpack("4I", self.socket.recv(16, socket.MSG_WAITALL))[3]
-        return self.socket.recv(size, socket.MSG_WAITALL).rstrip(b"\0").decode() if size else ""
-
     def write(self, path, value, transaction=0):
-        assert self.call(WRITE, f"{path}\0{value}", transaction) == "OK"
+        assert self.client.call(Type.WRITE, path, value, transaction=transaction) == "OK"
 
     @contextlib.contextmanager
     def transaction(self, expected="OK"):
-        number = int(self.call(TRANSACTION_START, "\0"))
+        number = int(self.client.call(Type.TRANSACTION_START))
         yield number
-        assert self.call(TRANSACTION_END, "T\0", number) == expected
+        assert self.client.call(Type.TRANSACTION_END, "T", transaction=number, check=False) == expected
 
     def work(self, bulk=0):
         """Records a failed transaction, and a merge with `bulk` incompressible values."""
         self.failures += 1
         with self.transaction("EAGAIN") as failing, self.transaction() as merging:
-            self.call(READ, "/contended\0", failing)
+            self.client.call(Type.READ, "/contended", transaction=failing, check=False)
             self.write("/contended", "lost", failing)
             self.write("/contended", uuid.uuid4())
             self.write("/merged", uuid.uuid4(), merging)

@@ -14,12 +14,13 @@ import re
 import select
 import shutil
 import socket
-import struct
 import subprocess
 import sys
 import tempfile
 import time
 import unittest
+
+from wire_client import Type, WireClient
 
 try:
     import jsonschema
@@ -32,7 +33,6 @@ SCHEMA = json.loads((BUILD / "docs/vxs.schema.json").read_text())
 KINDS = {kind["$ref"].split("/")[-1] for kind in SCHEMA["oneOf"]}
 REPLICATE = BUILD / "replication/vxenstored-replicate"
 TIMEOUT = 60  # seconds
-XS_WATCH, XS_TRANSACTION_START, XS_WRITE, XS_WATCH_EVENT = 4, 6, 11, 15
 
 # Maps names to command-line arguments. A name that is not listed is used as the command.
 COMMANDS = {
@@ -77,16 +77,6 @@ def eventually(check):
 def free_port():
     with socket.create_server(("127.0.0.1", 0)) as server:
         return server.getsockname()[1]
-
-
-def request(client, message_type, payload):
-    """Sends a Xenstore request and checks that it succeeds."""
-    client.sendall(struct.pack("=4I", message_type, 0, 0, len(payload)) + payload)
-    reply_type = XS_WATCH_EVENT
-    while reply_type == XS_WATCH_EVENT:
-        reply_type, _, _, size = struct.unpack("=4I", client.recv(16, socket.MSG_WAITALL))
-        reply = client.recv(size, socket.MSG_WAITALL)
-    assert reply_type == message_type, reply
 
 
 class SchemaTest(unittest.TestCase):
@@ -209,7 +199,7 @@ class OutputTest(unittest.TestCase):
 
     def check_daemon(self, client):
         def write(value):
-            request(client, XS_WRITE, b"/tool/x\0" + value)
+            client.call(Type.WRITE, "/tool/x", value.decode("latin-1"))
 
         def history_has(value):
             nodes = self.vxs("read", "/tool/x", may_be_empty=True)
@@ -229,17 +219,17 @@ class OutputTest(unittest.TestCase):
             read()
         with self.stream("web", "--listen", "127.0.0.1:0") as read:
             read()
-        request(client, XS_WATCH, b"/tool\0token\xff\0")
+        client.call(Type.WATCH, "/tool", "token\xff")
         self.vxs("watches", "/tool/x")
         write(b"c")
         self.vxs("watches", "--all")
         self.assertTrue(self.vxs("show")[0]["watches"]["matches"])
-        request(client, XS_WRITE, b"/libxl/77/type\0pv")
+        client.call(Type.WRITE, "/libxl/77/type", "pv")
         orphans = eventually(lambda: self.vxs("vms", "--orphans", may_be_empty=True))
         self.assertIn("/libxl/77", orphans[0]["orphaned_paths"])
         self.vxs("quota")
         self.assertEqual(self.vxs("top")[0]["schema"], "client/v1")
-        request(client, XS_TRANSACTION_START, b"\0")
+        client.call(Type.TRANSACTION_START)
         self.assertEqual(self.vxs("top", "transactions")[0]["request_count"], 0)
         self.vxs("status", "--history")
         self.vxs("status", "--all")
@@ -298,7 +288,7 @@ class OutputTest(unittest.TestCase):
         with self.subTest("recorded host"):
             self.check_recorded_host()
         daemon = [BUILD / "daemon/vxenstored", "--no-fork", "--xen", "off"]
-        with self.background(daemon), socket.socket(socket.AF_UNIX) as client:
+        with self.background(daemon), WireClient() as client:
             eventually(lambda: client.connect_ex(str(self.dir / "run/socket")) == 0)
             with self.subTest("live daemon"):
                 self.check_daemon(client)
