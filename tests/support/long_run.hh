@@ -1,4 +1,4 @@
-// The two parameters with which tests/long turns a short test into a long one.
+// The parameters with which tools/check shortens a test, and tests/long extends it.
 #pragma once
 
 #include <charconv>
@@ -25,6 +25,13 @@ Integer run_parameter(const char* variable, Integer value) {
 }
 
 }  // namespace detail
+
+/// Returns `quick` if VXS_QUICK is 1, as in a plain tools/check, and otherwise `full`. The quick
+/// size must still exercise each kind of fault and assertion.
+template <typename Integer>
+Integer quick_or_full(Integer quick, Integer full) {
+  return detail::run_parameter("VXS_QUICK", 0) == 1 ? quick : full;
+}
 
 /// Returns VXS_SIZE if it is set, and otherwise `short_run`. Each test chooses its own unit, such
 /// as steps, kills or seconds.

@@ -1,9 +1,11 @@
 #include "tests/crash/preserved/options.hh"
 
+#include <algorithm>
 #include <cstdio>
 #include <random>
 
 #include "store/base/cli11/cli11.hh"
+#include "tests/support/long_run.hh"
 
 namespace vxs::test::preserved {
 
@@ -51,6 +53,14 @@ int parse_options(int argc, char** argv, Options& options) {
     (void)std::fprintf(stderr, "--kills 0 requires --seconds\n");
     return 2;
   }
+  const auto limit_quick_run = [](std::uint64_t& size, std::uint64_t limit) {
+    size = support::quick_or_full(std::min(size, limit), size);
+  };
+  const std::uint64_t quick_kills = options.kill_all ? 10 : 30;
+  limit_quick_run(options.seconds, 1);
+  limit_quick_run(options.kills, quick_kills);
+  // Leak detection needs several full checks.
+  if (options.crash_points == 0) limit_quick_run(options.check_interval, quick_kills / 2);
   if (options.seed == 0) options.seed = std::random_device{}() | 1U;
   return -1;
 }

@@ -126,7 +126,7 @@ TEST_F(Collusion, RandomRequestsKeepTheHeapAndTheRestartBounded) {
   };
 
   pid_t expected_daemon = daemon_.daemon_pid();
-  for (unsigned step = support::run_size(400U); step > 0; --step) {
+  for (unsigned step = support::run_size(support::quick_or_full(120U, 400U)); step > 0; --step) {
     const unsigned index = below(kGuests);
     FakeGuest& guest = guests_.at(index + 1);
     auto& transactions = open[index];

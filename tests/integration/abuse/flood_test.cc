@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "tests/integration/abuse/fixture.hh"
+#include "tests/support/long_run.hh"
 
 namespace vxs::abuse {
 namespace {
@@ -219,7 +220,7 @@ TEST_F(Unread, Bug_G3_HeavyWritersDoNotBlockOccasionalWriter) {
     });
   }
   microseconds longest{};
-  for (int i = 0; i < 60; ++i) {
+  for (int i = 0; i < support::quick_or_full(15, 60); ++i) {
     const Stopwatch stopwatch({daemon().daemon_pid()});
     EXPECT_EQ(write(guest(3), "n", std::to_string(i)), kOk);
     longest = std::max(longest, stopwatch.elapsed());

@@ -160,7 +160,7 @@ TEST_F(MinimalJournal, G3_DeepPathFloodHidesNoDom0Writes) {
           EXPECT_EQ(mkdir(guest, path), kOk);
           EXPECT_EQ(rm(guest, "d"), kOk);
         },
-        flood_time(10), milliseconds(20));
+        flood_time(support::quick_or_full(2, 10)), milliseconds(20));
   }
   expect_all_writes_in_history();
 }
@@ -176,7 +176,7 @@ TEST_F(MinimalJournal, G3_LargeValueFloodHidesNoDom0Writes) {
           const std::string path = "f/" + std::to_string(iteration++ % 380);
           EXPECT_EQ(write(guest, path, random_text(random, 2000)), kOk);
         },
-        flood_time(10), milliseconds(20));
+        flood_time(support::quick_or_full(4, 10)), milliseconds(20));
   }
   expect_all_writes_in_history();
 }

@@ -28,7 +28,7 @@ constexpr size_t kSteps = 10'000;
 constexpr size_t kQuotaSteps = 5'000;
 size_t steps(size_t default_value = kSteps) { return support::run_size(default_value); }
 // Length of the runs between two stock daemons, which check the harness for false positives.
-constexpr size_t kStockSteps = 2'000;
+const size_t kStockSteps = support::quick_or_full<size_t>(500, 2'000);
 constexpr std::chrono::seconds kShrinkTime{60};
 
 RunResult expect_no_difference(const DaemonPair& daemons, uint64_t run_seed, size_t count,
@@ -234,8 +234,9 @@ TEST_F(DifferentialTest, D13_EveryShortTransactionOnNestedNodes) {
     steps.push_back({Kind::kRequest, 0, support::kMkdir, zstrings({region})});
   for (const char* path : kPaths)
     steps.push_back({Kind::kRequest, 1, support::kWatch, zstrings({path, path})});
+  const size_t stride = support::quick_or_full<size_t>(13, 1);  // coprime to kChoices
   for (const char* existing : {"/r0", kPaths[0], kPaths[1], kPaths[2]}) {
-    for (size_t sequence = 0; sequence < kSequences; ++sequence) {
+    for (size_t sequence = 0; sequence < kSequences; sequence += stride) {
       steps.push_back({Kind::kRequest, 0, support::kRm, zstrings({kPaths[0]})});
       steps.push_back({Kind::kRequest, 0, support::kMkdir, zstrings({existing})});
       steps.push_back({Kind::kStart, 0, 0, "/r0", 0});
@@ -250,7 +251,7 @@ TEST_F(DifferentialTest, D13_EveryShortTransactionOnNestedNodes) {
   const DaemonPair daemons{stock_c(), vxenstored(), true};
   RunResult result = run_steps(daemons, steps);
   ASSERT_FALSE(result.difference) << transcript(daemons, shrink(daemons, result, kShrinkTime));
-  EXPECT_EQ(result.outcomes["TRANSACTION_END OK"], 4 * kSequences);
+  EXPECT_EQ(result.outcomes["TRANSACTION_END OK"], 4 * ((kSequences + stride - 1) / stride));
 }
 
 // Checks that the harness detects differences in domain destruction.

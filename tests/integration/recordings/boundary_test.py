@@ -9,9 +9,10 @@ import subprocess
 import tempfile
 import unittest
 
+from long_run import quick_or_full
 from why_test import RECORDINGS, VXS, read_marks, revision
 
-STRIDE = int(os.environ.get("VXS_STRIDE", "10"))
+STRIDE = int(os.environ.get("VXS_STRIDE", quick_or_full(50, 10)))
 # The evidence for these marks leaves no trace in the tree: earlier crashes, a request that was
 # cleared again, and a refusal. Once it has expired, the tree is that of a VM that works, so vxs
 # reports the remaining state and its scope. Until then, these marks are not exempt.

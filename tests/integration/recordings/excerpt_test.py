@@ -12,9 +12,10 @@ import tempfile
 import unittest
 import zlib
 
+from long_run import quick_or_full
 from why_test import RECORDINGS, SECOND, VXS, revision
 
-STRIDE = int(os.environ.get("VXS_STRIDE", "36"))
+STRIDE = int(os.environ.get("VXS_STRIDE", quick_or_full(144, 36)))
 # Arguments of `grep -E`. {0} is the VM's domid and {1} its name.
 PATTERNS = ("vif", "vbd", "state", "error", "hotplug", "backend", "device", "/local/domain", "{1}",
             r"/{0}\b", r"/{0}/|\b[Dd]{0}\b", "vif/{0}/", "state|error|name")

@@ -15,7 +15,7 @@ std::uint64_t schedule_count() {
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
   return support::run_size<std::uint64_t>(400);
 #else
-  return support::run_size<std::uint64_t>(kSchedulesInCi);
+  return support::run_size(support::quick_or_full(kSchedulesInCi / 8, kSchedulesInCi));
 #endif
 }
 

@@ -228,6 +228,8 @@ constexpr std::size_t kSteps = 100'000;
 constexpr std::size_t kSteps = 1'000'000;
 #endif
 
+std::size_t step_count() { return support::run_size(support::quick_or_full(kSteps / 10, kSteps)); }
+
 void compare_with_oracle(std::size_t steps, decltype(&make_request) requests) {
   const auto cases = static_cast<int>(steps / kMeanSteps);
   std::size_t steps_run = 0;
@@ -243,11 +245,11 @@ void compare_with_oracle(std::size_t steps, decltype(&make_request) requests) {
 }
 
 TEST(Oracle, Transactions_CommitsIfAndOnlyIfReplayGivesSameReplies) {
-  compare_with_oracle(support::run_size(kSteps), make_request);
+  compare_with_oracle(step_count(), make_request);
 }
 
 TEST(Oracle, Transactions_DuplicateDomainNameIsTheOnlyException) {
-  compare_with_oracle(support::run_size(kSteps) / 8, make_name_request);
+  compare_with_oracle(step_count() / 8, make_name_request);
 }
 
 }  // namespace

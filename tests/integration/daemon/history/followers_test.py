@@ -14,11 +14,14 @@ import unittest
 import uuid
 from pathlib import Path
 
+from long_run import quick_or_full
 from wire_client import Type, WireClient
 
 BUILD = Path(os.environ["VXS_BUILD_DIR"])
 SCRIPT = Path(__file__).resolve().parents[4] / "systemd/vxenstored-archive"
 MAX_SIZE = 64 << 20  # the lowest possible limit
+EXPIRIES = quick_or_full(3, 50)
+PIN_CYCLE = quick_or_full(28, 40)  # steps
 TIMEOUT = 60
 GIT_CONFIG = """
 [init]
@@ -187,9 +190,9 @@ class Followers(unittest.TestCase):
 
     def disturb(self, step):
         """Performs one step of a cycle of pins, kills and reboots."""
-        if step % 40 == 3:
+        if step % PIN_CYCLE == 3:
             self.host.vxs("pin", "add", "evidence")
-        elif step % 40 == 39:
+        elif step % PIN_CYCLE == PIN_CYCLE - 1:
             self.assertIn("refs/epochs/main/", git(self.host.history, "for-each-ref"))
             self.host.vxs("pin", "rm", "evidence")
         elif step % 8 == 0:
@@ -203,10 +206,10 @@ class Followers(unittest.TestCase):
         self.assertEqual(self.push(), "")
         self.assertNotRegex(git(self.clone, "pull", "--ff-only", "--no-stat"), "forced|warning")
 
-    def test_archive_and_clone_follow_through_50_expiries(self):
+    def test_archive_and_clone_follow_through_expiries(self):
         host, boundaries, steps = self.host, {""}, 0
         run("git", "clone", f"file://{host.history}", self.clone)
-        while len(boundaries) <= 50:
+        while len(boundaries) <= EXPIRIES or steps < PIN_CYCLE:
             steps += 1
             self.assertLess(steps, 150, "the history does not expire")
             for _ in range(18):

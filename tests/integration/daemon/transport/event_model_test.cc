@@ -435,6 +435,9 @@ TEST_P(EventModel, D14_D15_D16_G5_WatchersReceiveEventsPredictedByModel) {
   for (int round = 0; round < kRounds && !HasFailure(); ++round) {
     SCOPED_TRACE(fmt::format("round {}", round));
     run_round(round);
+    // A quick run ends once it has had all six kinds of round, and the rarer outcomes.
+    if (round + 1 >= support::quick_or_full(6, kRounds) && expired_count_ > 0 && crash_count > 0)
+      break;
   }
   std::printf("  %d exact, %d coalesced, %d expired; %d kills\n", exact_count_, coalesced_count_,
               expired_count_, crash_count);

@@ -168,7 +168,7 @@ std::chrono::seconds min_duration() { return std::chrono::seconds(support::run_s
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
 constexpr int kMinKills = 4;
 #else
-constexpr int kMinKills = 12;
+const int kMinKills = support::quick_or_full(4, 12);
 #endif
 
 TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {

@@ -31,7 +31,7 @@ namespace {
 
 // Kept low because the check after each cut gets slower as the history grows. `tests/long
 // power-cuts` repeats the test with other seeds.
-constexpr int kCuts = 25;
+const int kCuts = support::quick_or_full(10, 25);
 unsigned seed() { return static_cast<unsigned>(support::run_seed(7)); }
 
 Seq seq_of(const OwnedRecord& record) {
@@ -223,10 +223,13 @@ class HistoryEpochCrashTest : public EpochFixture {
   void for_each_fault(const Operation& operation, const std::function<void()>& check) {
     const Files before = disk_image();
     std::set<std::pair<Seq, Files>> seen;
+    // In a quick run, the kinds of fault take turns, so each modification gets one of them.
+    const std::uint64_t stride = support::quick_or_full(4U, 1U);
     for (const Fault fault :
          {Fault::kKill, Fault::kPowerCut, Fault::kTotalPowerCut, Fault::kSingleError}) {
       bool was_triggered = true;
-      for (std::uint64_t nth = 1; was_triggered && !HasFailure(); ++nth) {
+      const std::uint64_t first = 1 + static_cast<std::uint64_t>(fault) % stride;
+      for (std::uint64_t nth = first; was_triggered && !HasFailure(); nth += stride) {
         SCOPED_TRACE(testing::Message() << "fault " << static_cast<int>(fault) << " at " << nth);
         restore(before);
         durable_ = 0;
@@ -288,7 +291,7 @@ TEST_F(HistoryEpochCrashTest, PublicationKeepsAPositionAheadOfMain) {
   write("/d/last", "1");
   const Files before = disk_image();
   // Each power cut keeps a random part of the unsynced data.
-  for (int attempt = 0; attempt < 20 && !HasFailure(); ++attempt) {
+  for (int attempt = 0; attempt < support::quick_or_full(4, 20) && !HasFailure(); ++attempt) {
     bool was_triggered = true;
     for (std::uint64_t nth = 1; was_triggered; ++nth) {
       restore(before);
@@ -377,7 +380,9 @@ TEST_F(HistoryEpochCrashTest, CloneFastForwardsThroughFiftyExpiries) {
   const support::TempDir clone(support::scratch_parent());
   run_round();
   git_ok(repository, "clone -q -c maintenance.auto=false --no-local . " + clone.path());
-  for (int i = 0; epochs().back().number < epochs().size() + 55 && !HasFailure(); ++i) {
+  for (int i = 0;
+       epochs().back().number < epochs().size() + support::quick_or_full(20U, 55U) && !HasFailure();
+       ++i) {
     SCOPED_TRACE(i);
     if (i % 7 == 6) {
       scenario.remove("/d");

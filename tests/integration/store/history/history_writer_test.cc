@@ -5,6 +5,7 @@
 
 #include "store/history/format/newest_seq.hh"
 #include "tests/support/history/history_fixture.hh"
+#include "tests/support/long_run.hh"
 #include "tests/support/shared_memory.hh"
 
 namespace vxs::history_test {
@@ -37,7 +38,7 @@ TEST_F(HistoryWriterTest, OneWriteIsOneCommitWithValueAndNewline) {
 TEST_F(HistoryWriterTest, TreesMatchModelForRandomRecords) {
   std::mt19937_64 random(42);
   std::map<Seq, TreeImage> expected;
-  for (int i = 0; i < 400; ++i) {
+  for (int i = 0; i < support::quick_or_full(120, 400); ++i) {
     scenario.random_step(random);
     if (const OwnedRecord& record = scenario.records().back();
         record.kind == OwnedRecord::Kind::kCommit) {
@@ -223,7 +224,7 @@ TEST_F(HistoryWriterTest, HandlesHundredThousandChildren) {
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
   constexpr int kThousands = 15;
 #else
-  constexpr int kThousands = 100;
+  const int kThousands = support::quick_or_full(15, 100);
 #endif
   scenario.keep_versions = false;
   for (int i = 0; i < kThousands; ++i) {

@@ -8,6 +8,7 @@
 #include <array>
 #include <memory>
 
+#include "tests/support/long_run.hh"
 #include "tests/support/store/tree_model.hh"
 
 namespace vxs::store::test {
@@ -248,8 +249,8 @@ constexpr int kMaxSteps = 300;
 #endif
 
 RC_GTEST_PROP(TreeModel, EveryVersionKeepsItsContentUnderRandomChanges, ()) {
-  const auto steps =
-      *rc::gen::resize(kMaxSteps, rc::gen::container<std::vector<Step>>(random_step()));
+  const auto steps = *rc::gen::resize(support::quick_or_full(100, kMaxSteps),
+                                      rc::gen::container<std::vector<Step>>(random_step()));
   VersionSet versions;
   std::size_t done = 0;
   for (const Step& step : steps) {
