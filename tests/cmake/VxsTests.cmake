@@ -93,8 +93,7 @@ endfunction()
 # Seconds. The timeout only catches hangs, and is long enough for a heavily loaded machine.
 set(VXS_TEST_TIMEOUT 1500)
 
-# ctest starts the tests with the highest cost first, so that the short ones fill the end of a run.
-set(VXS_TIERS_BY_COST unit lint integration crash bench system)
+include(${CMAKE_CURRENT_LIST_DIR}/cost.cmake)
 
 # vxs_add_test(NAME COMMAND argument... [RUNS target...] [LABELS label...]
 #              [ENVIRONMENT name=value...] [PROPERTIES name value...])
@@ -108,7 +107,7 @@ function(vxs_add_test name)
   endif()
   set(labels ${VXS_TIER} ${arg_LABELS})
   set(environment ${VXS_TEST_ENVIRONMENT} ${arg_ENVIRONMENT})
-  list(FIND VXS_TIERS_BY_COST ${VXS_TIER} cost)
+  vxs_test_cost(cost ${name} ${VXS_TIER})
   add_test(NAME ${name} COMMAND ${arg_COMMAND})
   set_tests_properties(${name} PROPERTIES
     LABELS "${labels}" ENVIRONMENT "${environment}" TIMEOUT ${VXS_TEST_TIMEOUT} SKIP_RETURN_CODE 77
@@ -157,7 +156,6 @@ function(vxs_test name)
     list(APPEND environment ${arg_SANITIZERS_ENV})
   endif()
 
-  list(FIND VXS_TIERS_BY_COST ${VXS_TIER} cost)
   set(script ${CMAKE_CURRENT_BINARY_DIR}/${name}_suites.cmake)
   configure_file(${CMAKE_CURRENT_FUNCTION_LIST_DIR}/suites.cmake.in ${script} @ONLY)
   set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${script})

@@ -1,0 +1,35 @@
+# The order of the tests. ctest starts those with the highest cost first, so that the short ones
+# fill the end of a run. Both CMake and ctest include this file.
+
+# vxs_test_cost(VARIABLE TEST TIER)
+function(vxs_test_cost variable test tier)
+  # The tiers, and then the default tests that take more than about 15 s.
+  set(order unit lint integration crash bench system
+    abuse_test.Guests/Flood
+    abuse_test.SmallRun
+    abuse_test.Unread
+    app_integration_test.IdleDaemon
+    app_integration_test.Journal/LostDirectory
+    app_integration_test.SecondStart
+    app_integration_test.SocketPath
+    confinement_old_kernel
+    differential_test.DifferentialTest
+    history_followers
+    history_power_cut_test.HistoryEpochCrashTest
+    history_process_integration_test.HistoryOnSmallDisk
+    history_process_integration_test.HistoryProcessTest
+    json_schema
+    kill_soak_all
+    quickstart_setup
+    recordings
+    recordings_boundary
+    recordings_excerpts
+    replication_integration_test.DomainMonitorTest
+    supervisor_integration_test.Supervisor
+    vxs_integration_test.Health)
+  list(FIND order ${test} cost)
+  if(cost EQUAL -1)
+    list(FIND order ${tier} cost)
+  endif()
+  set(${variable} ${cost} PARENT_SCOPE)
+endfunction()
