@@ -6,14 +6,15 @@ set(VXS_TEST_BIN ${PROJECT_BINARY_DIR}/tests/bin)
 # Every test has the label of one tier, which its directory sets in VXS_TIER. It may also have the
 # labels `sanitize` (CI runs it under ASan) and `threads` (under TSan), or `sanitize_long` and
 # `threads_long` (only `tests/long sanitizers` does), and `guest_input` (tools/dev/coverage runs it).
+# A plain tools/check also runs the system tests that have the label `pool`.
 # The target LABEL_tests builds the programs that the tests with that label need.
 foreach(label unit integration crash system bench lint sanitize sanitize_long threads threads_long
-    guest_input)
+    guest_input pool)
   add_custom_target(${label}_tests)
 endforeach()
 # What tools/check runs by default.
 add_custom_target(default_tests)
-add_dependencies(default_tests unit_tests integration_tests crash_tests lint_tests)
+add_dependencies(default_tests unit_tests integration_tests crash_tests lint_tests pool_tests)
 
 set(VXS_TEST_ENVIRONMENT VXS_BUILD_DIR=${PROJECT_BINARY_DIR} VXS_SOURCE_DIR=${PROJECT_SOURCE_DIR}
   PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/support)

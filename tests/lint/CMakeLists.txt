@@ -21,6 +21,9 @@ vxs_add_test(sleeps COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/slee
 # The summary of tools/check reports the skipped tests.
 vxs_add_test(run_ctest COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/run_ctest_test.py)
 
+# tools/check tests pools if it can, starts no service, and otherwise reports what is missing.
+vxs_add_test(check_setup COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/check_setup_test.py)
+
 # The scripts that run on a Xen host avoid the constructs that bash 4.2 lacks.
 vxs_add_test(old_bash COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/old_bash_test.py)
 

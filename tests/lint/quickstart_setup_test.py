@@ -24,7 +24,7 @@ class QuickstartSetup(unittest.TestCase):
         self.replace("apt-get", "exit 1")
         self.replace("sudo", "exit 1")
         hidden = " ".join(f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON"
-                          for name in ("GTest", "benchmark", "rapidcheck"))
+                          for name in ("GTest", "benchmark", "rapidcheck", "gRPC"))
         self.replace("cmake", f'[ "$1" != --build ] && exec "{CMAKE}" "$@" {hidden}')
 
     def replace(self, program, script):

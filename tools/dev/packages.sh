@@ -41,9 +41,11 @@ analysis_packages=(
   "clang-$clang" "clang-tidy-$clang" "clang-format-$clang" "libclang-rt-$clang-dev"
   "lld-$clang" "llvm-$clang" ccache valgrind shellcheck flake8 "${node_packages[@]}")
 
-# For replication/ and its tests with real etcd servers. Without these, vxenstored-replicate is not
-# built.
-replication_packages=(libgrpc++-dev libssl-dev protobuf-compiler-grpc etcd-server etcd-client openssl)
+# For building vxenstored-replicate.
+grpc_packages=(libgrpc++-dev protobuf-compiler-grpc)
+
+# For all its tests too. Debian's etcd-server starts a service; provide_etcd avoids that.
+replication_packages=("${grpc_packages[@]}" libssl-dev etcd-server etcd-client openssl)
 
 # For the web UI tests: a browser and its driver.
 web_packages=(chromium fonts-dejavu-core "${node_packages[@]}")
@@ -95,9 +97,13 @@ can_install() {
   command -v apt-get >/dev/null && { [ "$(id -u)" -eq 0 ] || sudo apt-get --version &>/dev/null; }
 }
 
+as_root() {
+  if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi
+}
+
 # install_missing PACKAGE...: installs the missing packages with apt, or lists them and fails.
 install_missing() {
-  local missing as_root=()
+  local missing
   mapfile -t missing < <(missing_packages "$@")
   [ ${#missing[@]} -gt 0 ] || return 0
   if ! can_install; then
@@ -112,9 +118,28 @@ install_missing() {
     return 1
   fi >&2
   echo "Installing: ${missing[*]}"
-  [ "$(id -u)" -eq 0 ] || as_root=(sudo)
   # An unrelated broken repository makes the update fail, but need not prevent the installation.
-  "${as_root[@]}" apt-get update -q || true
-  "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive \
+  as_root apt-get update -q || true
+  as_root env DEBIAN_FRONTEND=noninteractive \
     apt-get install -q -y --no-install-recommends "${missing[@]}"
+}
+
+has_etcd() { etcd --version && command -v etcdctl; } &>/dev/null
+
+# provide_etcd DIRECTORY: makes etcd and etcdctl available in PATH, or fails. If they are missing,
+# unpacks their packages in DIRECTORY, which must be absolute. Unlike an installation, this requires
+# no privileges, starts no service and cannot affect an existing etcd.
+provide_etcd() {
+  PATH+=:$1/usr/bin
+  has_etcd && return 0
+  command -v apt-get >/dev/null && mkdir -p "$1" || return 1
+  echo "Unpacking etcd in $1"
+  (
+    cd "$1" || exit 1
+    download=(apt-get download -qq etcd-server etcd-client)
+    "${download[@]}" || { can_install && as_root apt-get update -q; "${download[@]}"; } || exit 1
+    for package in ./*.deb; do
+      dpkg-deb --extract "$package" . && rm "$package" || exit 1
+    done
+  ) && has_etcd
 }

@@ -40,6 +40,32 @@ vxs_test(replication_system_test
     tcp_proxy.cc
   LINK vxs_replication_grpc vxs_replication vxs_bench vxs_test_support
   RUNS clock_step fakexen other_boot vxenstored vxenstored-replicate vxs)
-set_target_properties(replication_system_test PROPERTIES VXS_USES_GRPC ON)
-# The -pthread of gRPC defines this obsolete macro, which would invalidate the precompiled header.
-target_compile_options(replication_system_test PRIVATE -U_REENTRANT)
+
+# The part of that program that a plain tools/check runs. It compiles much faster.
+vxs_test_program(pool_basics_test
+  SOURCES
+    disk_lock_test.cc
+    etcd_cluster.cc
+    ha_host.cc
+    ha_store_test.cc
+    load_generator.cc
+    replicate.cc
+    tcp_proxy.cc
+  LINK vxs_replication_grpc vxs_test_support vxs_default_paths GTest::gtest_main
+  RUNS other_boot vxenstored vxenstored-replicate vxs)
+
+function(vxs_pool_test name case)
+  vxs_add_test(pool_${name} COMMAND pool_basics_test --gtest_filter=${case} ${ARGN}
+    LABELS pool
+    PROPERTIES FAIL_REGULAR_EXPRESSION "Running 0 tests" SKIP_REGULAR_EXPRESSION "SKIPPED . 1 test")
+endfunction()
+vxs_pool_test(disk_lock DiskLock.CommandsRefuseASecondHostWhileAVmIsRunningOrSaved)
+vxs_pool_test(graceful_failover HaStore.GracefulFailoverPreservesAllWrites)
+# The first fault kills the leader.
+vxs_pool_test(failover HaStore.StaysLinearizableUnderFaults ENVIRONMENT VXS_SIZE=1)
+
+foreach(program pool_basics_test replication_system_test)
+  set_target_properties(${program} PROPERTIES VXS_USES_GRPC ON)
+  # The -pthread of gRPC defines this obsolete macro, which would invalidate the precompiled header.
+  target_compile_options(${program} PRIVATE -U_REENTRANT)
+endforeach()
