@@ -124,7 +124,8 @@ struct OwnWrites {
       if (&earlier == &read) break;
       const bool is_removal = earlier.kind == OperationKind::kRm;
       if (logged.refused || earlier.kind < OperationKind::kWrite ||
-          earlier.kind == OperationKind::kSetPerms || !is_in_subtree(earlier.path, read.path)) {
+          earlier.kind == OperationKind::kSetPerms ||
+          !protocol::is_within(earlier.path, read.path)) {
         continue;
       }
       creates_node |= !is_removal;

@@ -35,12 +35,6 @@ enum class OperationKind : std::uint8_t {
 /// Returns the protocol name of the request, such as "READ".
 [[nodiscard]] std::string_view operation_name(OperationKind kind) noexcept;
 
-/// Returns true if `path` is `root` or one of its descendants. Both must be canonical.
-[[nodiscard]] inline bool is_in_subtree(std::string_view path, std::string_view root) noexcept {
-  return path.starts_with(root) &&
-         (path.size() == root.size() || root == "/" || path[root.size()] == '/');
-}
-
 /// A parsed request. The caller owns the memory that the views point to.
 struct Operation {
   OperationKind kind = OperationKind::kRead;

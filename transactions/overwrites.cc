@@ -35,10 +35,11 @@ bool reveals(const Operation& operation, std::string_view path, Property propert
 /// Returns true if later requests see the transaction's own version of the property.
 bool conceals(const Operation& operation, std::string_view path, Property property) noexcept {
   using enum OperationKind;
-  if (operation.kind == kRm) return operation.path != "/" && is_in_subtree(path, operation.path);
+  if (operation.kind == kRm)
+    return operation.path != "/" && protocol::is_within(path, operation.path);
   if (property == Property::kExistence)
     return (operation.kind == kWrite || operation.kind == kMkdir) &&
-           is_in_subtree(operation.path, path);
+           protocol::is_within(operation.path, path);
   return operation.kind == (property == Property::kValue ? kWrite : kSetPerms) &&
          operation.path == path;
 }
@@ -105,7 +106,7 @@ class Overwrites::Search {
   [[nodiscard]] NodeState state_after(std::string_view path, NodeState state) const noexcept {
     for (const store::Change& change : changes_) {
       if (change.kind == store::ChangeKind::kRemove) {
-        if (is_in_subtree(path, change.path)) state = {};
+        if (protocol::is_within(path, change.path)) state = {};
       } else if (change.path == path) {
         state.exists = true;
         if (change.kind != store::ChangeKind::kSetPerms) state.value = change.value;
@@ -176,7 +177,7 @@ class Overwrites::Search {
     const auto covers = [&](const store::Overwrite& listed) {
       if (listed.seq != entry.source.seq) return false;
       if (listed.path == path) return true;
-      if (!is_in_subtree(path, listed.path) || !spend(concurrent_.size())) return false;
+      if (!protocol::is_within(path, listed.path) || !spend(concurrent_.size())) return false;
       const Entry* creation = concurrent_.last_change(listed.path, Effect::kCreated);
       return creation != nullptr && creation->source.seq == listed.seq;
     };

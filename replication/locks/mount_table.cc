@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/read_text.hh"
 #include "store/base/text.hh"
@@ -49,7 +50,7 @@ MountTable::MountTable(std::string root) : root_(std::move(root)) {
 const MountEntry* MountTable::find(const std::string& path) const {
   const MountEntry* found = nullptr;
   for (const MountEntry& mount : mounts_) {
-    if (mount.point != "/" && !(path + "/").starts_with(mount.point + "/")) continue;
+    if (mount.point != "/" && !protocol::is_within(path, mount.point)) continue;
     if (found == nullptr || mount.point.size() >= found->point.size()) found = &mount;
   }
   return found;

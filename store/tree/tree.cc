@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/path.hh"
 #include "store/base/hash_combine.hh"
 #include "store/tree/allocator.hh"
 #include "store/tree/child_name.hh"
@@ -283,8 +284,7 @@ struct Tree::LoadCursor {
 };
 
 bool Tree::LoadCursor::seek(std::string_view path, Allocator& allocator) {
-  if (last_path && last_path->starts_with(path) &&
-      (last_path->size() == path.size() || (*last_path)[path.size()] == '/')) {
+  if (last_path && protocol::is_within(*last_path, path)) {
     for (std::size_t size = last_path->size(); size > path.size(); nodes.pop_back())
       size -= nodes.back()->name().size() + 1;
     return true;

@@ -105,7 +105,7 @@ Result<NodeCleaner::Progress, ErrorCode> NodeCleaner::clean(DomId domid, std::st
   std::vector<Change> changes;
   std::vector<Change> kept;
   for (const auto& [path, perms] : affected) {
-    if (!changes.empty() && transactions::is_in_subtree(path, changes.back().path)) continue;
+    if (!changes.empty() && protocol::is_within(path, changes.back().path)) continue;
     if (perms) {
       kept.push_back({.kind = ChangeKind::kSetPerms,
                       .implicit = true,

@@ -30,7 +30,7 @@ std::span<const ChangedPath> subtree_of(std::span<const ChangedPath> sorted,
   const auto begin =
       std::ranges::lower_bound(sorted, root, protocol::precedes_in_tree, &ChangedPath::path);
   return {begin, std::partition_point(begin, sorted.end(), [root](const ChangedPath& changed) {
-            return transactions::is_in_subtree(changed.path, root);
+            return protocol::is_within(changed.path, root);
           })};
 }
 
@@ -48,7 +48,7 @@ class WatcherEvents {
     std::string_view checked_root;
     for (WatchSummary& summary : watches_) {
       const store::Watch& watch = *summary.watch;
-      if (checked_root.empty() || !transactions::is_in_subtree(watch.path(), checked_root)) {
+      if (checked_root.empty() || !protocol::is_within(watch.path(), checked_root)) {
         checked_root = watch.path();
         for (const ChangedPath& changed : subtree_of(sorted, checked_root)) {
           if (watcher_->caller().privileged || may_read(*watcher_, changed.position))

@@ -6,6 +6,8 @@
 #include <memory>
 #include <span>
 
+#include "protocol/path.hh"
+
 namespace vxs::daemon {
 namespace {
 
@@ -31,11 +33,6 @@ std::string_view strip_root(std::string_view path) noexcept {
 
 std::uint32_t count_components(std::string_view rest) noexcept {
   return rest.empty() ? 0 : 1 + static_cast<std::uint32_t>(std::ranges::count(rest, '/'));
-}
-
-/// Returns whether `label` is a prefix of `rest` that ends on a component boundary.
-bool has_path_prefix(std::string_view rest, std::string_view label) noexcept {
-  return rest.starts_with(label) && (rest.size() == label.size() || rest[label.size()] == '/');
 }
 
 /// Removes a leading label of `label_size` bytes, and the slash that follows it, from `rest`.
@@ -190,7 +187,7 @@ WatchTrie::Position WatchTrie::locate(std::string_view path) const noexcept {
   Position position{const_cast<Node*>(&root_of(path)), strip_root(path)};
   while (!position.rest.empty()) {
     Node* next = child(*position.node, position.rest);
-    if (next == nullptr || !has_path_prefix(position.rest, next->label)) break;
+    if (next == nullptr || !protocol::is_within(position.rest, next->label)) break;
     position = {next, strip_label(position.rest, next->label.size())};
   }
   return position;
@@ -374,7 +371,7 @@ void WatchTrie::match(std::string_view path, Scope scope, Visit visit, void* con
     }
     if (rest.empty()) return;
     const Node* next = child(*node, rest);
-    if (next == nullptr || !has_path_prefix(rest, next->label)) return;
+    if (next == nullptr || !protocol::is_within(rest, next->label)) return;
     rest = strip_label(rest, next->label.size());
     node = next;
   }
@@ -389,11 +386,11 @@ void WatchTrie::match_above(std::span<const std::string_view> paths, Visit visit
   node->for_each(visit_entry);
   for (const std::string_view path : paths) {
     // Continue from the previous path, whose watches have been visited.
-    for (; !has_path_prefix(path, node_path); node = node->parent)
+    for (; !protocol::is_within(path, node_path); node = node->parent)
       node_path.remove_suffix(node->label.size() + 1);
     for (std::string_view rest; !(rest = strip_label(path, node_path.size())).empty();) {
       const Node* next = child(*node, rest);
-      if (next == nullptr || !has_path_prefix(rest, next->label)) break;
+      if (next == nullptr || !protocol::is_within(rest, next->label)) break;
       node = next;
       node_path = path.substr(0, node_path.size() + 1 + node->label.size());
       node->for_each(visit_entry);
@@ -431,7 +428,7 @@ void WatchTrie::match_below(std::string_view path, Order order, VisitBelow visit
   // If the path ends partway along an edge, the whole subtree of that edge is below it.
   if (!position.rest.empty()) {
     top = child(*position.node, position.rest);
-    if (top == nullptr || !has_path_prefix(top->label, position.rest)) return;
+    if (top == nullptr || !protocol::is_within(top->label, position.rest)) return;
   }
   if (visited != nullptr && !visited->insert(top).second) return;
   if (position.rest.empty()) {

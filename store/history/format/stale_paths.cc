@@ -2,15 +2,12 @@
 
 #include <algorithm>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 
 namespace vxs::store {
 namespace {
-
-bool subtree_has(std::string_view root, std::string_view path) noexcept {
-  return root == "/" || (consume_prefix(path, root) && (path.empty() || path.front() == '/'));
-}
 
 std::string_view leading_components(std::string_view path, int count) noexcept {
   std::size_t end = 0;
@@ -26,7 +23,7 @@ std::string_view choose_subtree(DomId guest, std::string_view path, std::ptrdiff
   constexpr std::size_t kMaxLength = 160;
   std::string_view narrow = path;
   std::string_view wide = leading_components(path, 1);
-  if (subtree_has("/local/domain/" + std::to_string(guest), path)) {
+  if (protocol::is_within(path, "/local/domain/" + std::to_string(guest))) {
     narrow = leading_components(path, 4);
     wide = leading_components(path, 3);
   } else if (path.starts_with("/local/domain/")) {
@@ -56,13 +53,17 @@ std::string StalePaths::format() const {
 }
 
 bool StalePaths::covers(std::string_view path) const noexcept {
-  return std::ranges::any_of(entries_,
-                             [path](const Entry& entry) { return subtree_has(entry.path, path); });
+  return std::ranges::any_of(entries_, [path](const Entry& entry) {
+    // The root stands for the special nodes too.
+    return entry.path == "/" || protocol::is_within(path, entry.path);
+  });
 }
 
 std::optional<DomId> StalePaths::find_guest(std::string_view path) const noexcept {
   for (const Entry& entry : entries_) {
-    if (subtree_has(entry.path, path) || subtree_has(path, entry.path)) return entry.guest;
+    if (entry.path == "/" || path == "/" || protocol::is_within(path, entry.path) ||
+        protocol::is_within(entry.path, path))
+      return entry.guest;
   }
   return std::nullopt;
 }

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
@@ -24,11 +25,6 @@ namespace vxs::store {
 namespace {
 
 using Kind = CommitKey::Kind;
-
-bool is_descendant(std::string_view path, std::string_view directory) noexcept {
-  return directory == "/" || (path.size() > directory.size() && path.starts_with(directory) &&
-                              path[directory.size()] == '/');
-}
 
 /// Compares two Git trees and emits a key for each Xenstore path that differs.
 class TreeDiffer {
@@ -324,12 +320,14 @@ std::optional<std::size_t> prune_outside(const CommitKey& key, std::string_view 
 }
 
 bool may_touch(const CommitKey& key, std::string_view path) noexcept {
-  if (key.kind == Kind::kSubtree && is_descendant(path, key.text)) return true;
+  // The root covers special nodes too.
+  if (key.kind == Kind::kSubtree && (key.text == "/" || protocol::is_below(path, key.text)))
+    return true;
   switch (key.kind) {
     case Kind::kSubtree:
     case Kind::kNodeCreated:
     case Kind::kNodeWritten:
-      return key.text == path || is_descendant(key.text, path);
+      return path == "/" || protocol::is_within(key.text, path);
     case Kind::kDomainEvent:
       return path == "/";
     default:

@@ -4,6 +4,7 @@
 #include <functional>
 #include <span>
 
+#include "protocol/path.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/reader/requests.hh"
@@ -70,12 +71,9 @@ std::optional<HistoryCommit> find_record(const HistoryCommit& commit, Seq seq) {
 
 bool may_touch(const HistoryCommit& commit, std::string_view path) {
   if (path == "/" || path.empty()) return true;
-  const auto is_below = [](std::string_view inner, std::string_view outer) {
-    return inner.starts_with(outer) && inner.size() > outer.size() && inner[outer.size()] == '/';
-  };
   return std::ranges::any_of(commit.message.requests, [&](const RequestTrailer& request) {
-    return !request.is_listed() || request.path == path || is_below(request.path, path) ||
-           (request.op == "rm" && is_below(path, request.path));
+    return !request.is_listed() || protocol::is_within(request.path, path) ||
+           (request.op == "rm" && protocol::is_below(path, request.path));
   });
 }
 

@@ -3,18 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "protocol/path.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/meta_file.hh"
 
 namespace vxs::store {
-namespace {
-
-bool is_strictly_below(std::string_view path, std::string_view ancestor) noexcept {
-  return path.size() > ancestor.size() && path[ancestor.size()] == '/' &&
-         path.starts_with(ancestor);
-}
-
-}  // namespace
 
 PendingAggregate::Nodes::iterator PendingAggregate::nearest(std::string_view path) {
   while (!path.empty()) {
@@ -23,7 +16,7 @@ PendingAggregate::Nodes::iterator PendingAggregate::nearest(std::string_view pat
     auto it = nodes_.upper_bound(path);
     if (it == nodes_.begin()) break;
     const std::string_view key = (--it)->first;
-    if (key == path || is_strictly_below(path, key)) return it;
+    if (key == path || (key != "/" && protocol::is_below(path, key))) return it;
     const auto common =
         static_cast<std::size_t>(std::ranges::mismatch(key, path).in1 - key.begin());
     const std::size_t slash = path.rfind('/', common);

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/path.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/diff_starts.hh"
@@ -91,7 +92,7 @@ Result<void> note_overwrites(Context& context, const reader::Repository& reposit
     lost = find_overwritten(commit, labels);
     if (!lost) return false;
     for (const Collision& collision : *lost) {
-      if (path != "/" && !(collision.path + '/').starts_with(path + '/')) continue;
+      if (path != "/" && !protocol::is_within(collision.path, path)) continue;
       if (++count > kMaxNotes) return false;
       print_error(fmt::format("note: #{} by {} overwrote {}: {}", commit.seq(),
                               commit_client(commit, labels), collision.describe(),

@@ -15,6 +15,7 @@
 #include "daemon/client/query/open_store.hh"
 #include "daemon/client/query/queries.hh"
 #include "daemon/config/config.hh"
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
@@ -464,7 +465,7 @@ Result<std::vector<std::string>> find_later_subtrees(const reader::TreeView& old
                                                      const std::string& path) {
   std::vector<std::string> roots;
   VXS_TRY(reader::diff_trees(old_tree, head_tree, path, [&](const reader::NodeChange& change) {
-    const bool is_below_root = !roots.empty() && change.path.starts_with(roots.back() + '/');
+    const bool is_below_root = !roots.empty() && protocol::is_below(change.path, roots.back());
     if (change.created && !change.removed && !is_below_root) roots.push_back(change.path);
     return true;
   }));

@@ -13,11 +13,6 @@
 namespace vxs::tools {
 namespace {
 
-bool is_in_watched_subtree(std::string_view path, std::string_view root) {
-  return path.starts_with(root) &&
-         (root == "/" || path.size() == root.size() || path[root.size()] == '/');
-}
-
 /// Returns the special path that a domain event fires, or "" if it fires none.
 std::string_view fired_special_path(const reader::HistoryCommit& commit) {
   const std::string_view event = commit.domain_event();
@@ -187,7 +182,7 @@ class WatchMatcher {
 }  // namespace
 
 bool watch_covers(const store::WatchEvent& watch, std::string_view path) {
-  if (!is_in_watched_subtree(path, watch.path)) return false;
+  if (!protocol::is_within(path, watch.path)) return false;
   const auto level = [](std::string_view of) {
     return of == "/" ? 0 : std::ranges::count(of, '/');
   };
@@ -198,7 +193,7 @@ bool watch_covers(const store::WatchEvent& watch, std::string_view path) {
 }
 
 bool watch_is_within(const store::WatchEvent& watch, std::string_view path) {
-  return is_in_watched_subtree(watch.path, path);
+  return protocol::is_within(watch.path, path);
 }
 
 bool can_fire_watches(const reader::HistoryCommit& commit) {

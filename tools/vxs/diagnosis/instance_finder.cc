@@ -9,6 +9,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/message_parts.hh"
@@ -244,7 +245,7 @@ class InstanceScanner {
         if (selects(domid)) boundaries.insert(domid);
       } else if (key.is_node()) {
         is_whole_tree = is_whole_tree || (key.kind == CommitKey::Kind::kSubtree &&
-                                          diagnosis::contains_path(key.text, "/local/domain"));
+                                          protocol::is_within("/local/domain", key.text));
         add_node_key(commit, key, boundaries);
       }
     }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "protocol/path.hh"
 #include "store/base/text.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/boundary.hh"
@@ -182,11 +183,10 @@ Result<void> InstanceLinker::note_change_before_crash(Instance& instance) const 
   const std::int64_t boot_us = boot.time_us + (vm.guest_started_at ? 0 : diagnosis::kReactionTime);
   const std::string home = fmt::format("/local/domain/{}", vm.domid);
   const reader::ChainQuery query{
-      .key_filters = {
-          [&](const CommitKey& key) { return diagnosis::contains_path(home, key.text); },
-          [](const CommitKey& key) {
-            return key.kind == CommitKey::Kind::kDomain && key.text == "0";
-          }},
+      .key_filters = {[&](const CommitKey& key) { return protocol::is_within(key.text, home); },
+                      [](const CommitKey& key) {
+                        return key.kind == CommitKey::Kind::kDomain && key.text == "0";
+                      }},
       .after_seq = boot.seq,
       .since_us = std::max(boot_us, crash.time_us - diagnosis::kRecentTime),
       .prune = [&](const CommitKey& key) {

@@ -18,20 +18,16 @@ namespace {
 
 bool has_wildcard(std::string_view pattern) { return pattern.find('*') != std::string_view::npos; }
 
-bool is_within_subtree(std::string_view path, std::string_view root) {
-  return root == "/" || path == root || (path.starts_with(root) && path[root.size()] == '/');
-}
-
 bool pattern_selects(std::string_view pattern, std::string_view path) {
   return has_wildcard(pattern) ? protocol::path_glob_matches(pattern, path)
-                               : is_within_subtree(path, pattern);
+                               : protocol::is_within(path, pattern);
 }
 
 /// Returns the deepest path that has all matches of `patterns` at or below it.
 std::string root_of_patterns(const std::vector<ResolvedPath>& patterns) {
   std::string_view root = patterns.front().path;
   const auto is_below_root = [&](const ResolvedPath& pattern) {
-    return is_within_subtree(pattern.path, root);
+    return root == "/" || protocol::is_within(pattern.path, root);
   };
   while (has_wildcard(root) || !std::ranges::all_of(patterns, is_below_root))
     root = protocol::is_special(root) ? "/" : protocol::parent_path(root);
@@ -97,7 +93,7 @@ bool NodeFilter::is_in_device(std::string_view path) const {
     node = store::parse_xen_path(reported);
   }
   // The frontend of the primary console is not below device/.
-  if (node.side == store::XenPath::Side::kNone && is_within_subtree(node.subpath, "console")) {
+  if (node.side == store::XenPath::Side::kNone && protocol::is_within(node.subpath, "console")) {
     node.device_class = "console";
     node.device = "0";
   }
@@ -117,7 +113,8 @@ bool NodeFilter::contains(std::string_view path, Seq seq) const {
 bool NodeFilter::may_contain_below(std::string_view path) const {
   const auto selects_below = [&](const ResolvedPath& pattern) {
     if (has_wildcard(pattern.path)) return protocol::path_glob_matches_subtree(pattern.path, path);
-    return is_within_subtree(pattern.path, path) || is_within_subtree(path, pattern.path);
+    return path == "/" || protocol::is_within(pattern.path, path) ||
+           protocol::is_within(path, pattern.path);
   };
   if (!paths_.empty() && std::ranges::none_of(paths_, selects_below)) return false;
   if (!store::parse_xen_path(path).device.empty() && !is_in_device(path)) return false;

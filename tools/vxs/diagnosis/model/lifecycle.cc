@@ -6,6 +6,7 @@
 #include <limits>
 #include <ranges>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
@@ -284,7 +285,7 @@ class Replayer {
       if (role.key == "console" && vm_.console_added_at && !is_guest(stamp))
         keep_first(vm_.teardown_at, stamp);
     }
-    if (contains_path(path, domain_path_)) {
+    if (protocol::is_within(domain_path_, path)) {
       keep_first(vm_.removed_at, stamp);
       end(stamp, "destroyed");
     }
@@ -298,14 +299,14 @@ class Replayer {
   void remove_endpoints(DeviceRecord& device, std::string_view path, const Stamp& stamp) const {
     const auto frontend =
         fmt::format("{}/device/{}/{}", domain_path_, device.device_class, device.id);
-    if (is_guest(stamp) && contains_path(path, frontend + "/state")) {
+    if (is_guest(stamp) && protocol::is_within(frontend + "/state", path)) {
       device.invalidate_frontend(stamp);
-    } else if (contains_path(path, frontend)) {
+    } else if (protocol::is_within(frontend, path)) {
       device.remove_endpoint(Component::kFrontend, stamp);
     }
-    if (contains_path(path, backend_path(device)))
+    if (protocol::is_within(backend_path(device), path))
       device.remove_endpoint(Component::kBackend, stamp);
-    if (path.ends_with("/hotplug-status") && contains_path(backend_path(device), path))
+    if (path.ends_with("/hotplug-status") && protocol::is_within(path, backend_path(device)))
       device.remove_hotplug_status(stamp);
   }
 

@@ -140,11 +140,6 @@ std::optional<OwnerPrefix> owner_prefix(std::string_view path) noexcept {
   return directory == "device-model" ? prefix(next()) : std::nullopt;
 }
 
-bool contains_path(std::string_view ancestor, std::string_view path) noexcept {
-  return ancestor == "/" || (path.starts_with(ancestor) &&
-                             (path.size() == ancestor.size() || path[ancestor.size()] == '/'));
-}
-
 std::string_view frontend_class(std::string_view backend_class) noexcept {
   if (is_one_of(backend_class, {"qdisk", "vbd3", "tap", "tap2"})) return "vbd";
   if (backend_class == "qusb") return "vusb";

@@ -41,9 +41,6 @@ struct OwnerPrefix {
 /// Returns nullopt if `path` has no such prefix.
 [[nodiscard]] std::optional<OwnerPrefix> owner_prefix(std::string_view path) noexcept;
 
-/// Returns true if `ancestor` is `path` or one of its ancestors.
-[[nodiscard]] bool contains_path(std::string_view ancestor, std::string_view path) noexcept;
-
 /// Returns the class of the frontends that a class of backend serves: "vbd" for "qdisk".
 [[nodiscard]] std::string_view frontend_class(std::string_view backend_class) noexcept;
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "protocol/path.hh"
 #include "tools/vxs/diagnosis/model/silence.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/output/display.hh"
@@ -472,7 +473,7 @@ class VmRules {
   [[nodiscard]] std::optional<Finding> exhausted_driver_domain() const {
     for (const RefusedRequest& refusal : vm_.refusals | std::views::reverse) {
       const bool is_serving =
-          contains_path(fmt::format("/local/domain/{}/backend", vm_.domid), refusal.path);
+          protocol::is_within(refusal.path, fmt::format("/local/domain/{}/backend", vm_.domid));
       if (refusal.stamp.actor.domid != vm_.domid || refusal.quota.empty() || !is_serving) continue;
       if (cutoff_.at.time_us - refusal.stamp.time_us > kRecentTime) break;
       Finding finding = refusal_finding(vm_, refusal);

@@ -5,6 +5,7 @@
 
 #include <utility>
 
+#include "protocol/path.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::diagnosis {
@@ -60,8 +61,8 @@ Scenario& Scenario::write(const std::string& path, std::string_view value) {
 
 Scenario& Scenario::remove(const std::string& path) {
   const std::string root = absolute(path);
-  if (std::erase_if(nodes_, [&](const std::string& node) { return contains_path(root, node); }) !=
-      0)
+  if (std::erase_if(nodes_,
+                    [&](const std::string& node) { return protocol::is_within(node, root); }) != 0)
     add({ChangeKind::kRemove, root});
   return *this;
 }
@@ -187,8 +188,8 @@ Scenario& Scenario::run(std::string_view type) {
 
 Scenario& Scenario::next_instance() {
   history.records.clear();
-  std::erase_if(nodes_,
-                [](const std::string& node) { return contains_path("/local/domain/5", node); });
+  std::erase_if(
+      nodes_, [](const std::string& node) { return protocol::is_within(node, "/local/domain/5"); });
   return after(100);
 }
 
