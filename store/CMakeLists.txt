@@ -40,12 +40,19 @@ vxs_library(vxs_tree
     tree/child_set.cc
     tree/node.cc
     tree/perm_set.cc
-    tree/toolstack_nodes.cc
     tree/tree.cc
     state/record.cc
     state/system_state.cc
     state/watch_set.cc
   LINK vxs_base vxs_protocol)
+
+# The paths and names that Xen's toolstacks and drivers use.
+vxs_library(vxs_conventions
+  SOURCES
+    xen/device.cc
+    xen/place.cc
+    xen/toolstack_nodes.cc
+  LINK vxs_tree)
 
 vxs_library(vxs_journal
   SOURCES
@@ -67,7 +74,7 @@ vxs_library(vxs_journal
     journal/writer/segment_preparer.cc
     journal/writer/segment_store.cc
     journal/writer/tail.cc
-  LINK vxs_tree)
+  LINK vxs_conventions)
 vxs_protobuf_sources(vxs_journal journal/format/record.proto)
 # The Impl classes have members of file-local types, which g++ accepts only in a main source file.
 set_source_files_properties(journal/format/record_codec.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
@@ -83,7 +90,7 @@ vxs_library(vxs_migration
     migration/finalise_import.cc
     migration/import_state.cc
     migration/loss.cc
-  LINK vxs_tree)
+  LINK vxs_conventions)
 
 # The format of the Git history, and its readers.
 vxs_library(vxs_history
@@ -102,7 +109,6 @@ vxs_library(vxs_history
     history/format/commit_message.cc
     history/format/credential_names.cc
     history/format/damage_report.cc
-    history/format/device_name.cc
     history/format/domain_file.cc
     history/format/epochs.cc
     history/format/git_path.cc
@@ -125,7 +131,6 @@ vxs_library(vxs_history
     history/format/transaction_steps.cc
     history/format/xen_operation.cc
     history/format/watch_log.cc
-    history/format/xen_path.cc
     history/index/commit_keys.cc
     history/index/index_part.cc
     history/index/indexer.cc

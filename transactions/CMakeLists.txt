@@ -19,4 +19,4 @@ vxs_library(vxs_transactions
     step_results.cc
     working_tree.cc
     write_deduplicator.cc
-  LINK vxs_tree)
+  LINK vxs_conventions)

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 #include "transactions/rights.hh"
 
 namespace vxs::transactions {
@@ -27,7 +27,7 @@ bool is_writable_by_guests(const store::Tree& tree, const store::Node& node) {
 }  // namespace
 
 bool RecentNames::writes_name(const store::Change& change) noexcept {
-  return !change.value.empty() && store::is_domain_name_path(change.path);
+  return !change.value.empty() && xen::is_domain_name_path(change.path);
 }
 
 void RecentNames::add_commit(const store::Tree& before, const store::Tree& after,
@@ -51,7 +51,7 @@ std::optional<RecentNames::Naming> RecentNames::find_duplicate(const store::Chan
     if (naming->name == write.value && naming->path != write.path) return *naming;
   }
   if (since >= complete_after_) return std::nullopt;
-  for (std::string& path : store::find_domain_name_paths(head, write.value)) {
+  for (std::string& path : xen::find_domain_name_paths(head, write.value)) {
     const store::Node& node = *head.find(path);
     if (path != write.path && node.generation() > since && !is_writable_by_guests(head, node))
       return Naming{std::move(path), std::string(write.value), node.generation()};

@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "store/base/plural.hh"
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::store::migration {
 namespace {
@@ -65,7 +65,7 @@ class ImportFinaliser {
   }
 
   void identify_domain(DomId domid, SystemState::DomainState& domain) {
-    const ToolstackNodes nodes = read_toolstack_nodes(tree_, domid);
+    const xen::ToolstackNodes nodes = xen::read_toolstack_nodes(tree_, domid);
     if (nodes.handle) {
       domain.handle = *nodes.handle;
     } else if (!live_) {

@@ -10,7 +10,7 @@
 #include "protocol/path.hh"
 #include "protocol/wire.hh"
 #include "store/base/plural.hh"
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 
@@ -30,7 +30,7 @@ DomId responsible_for_event(const Connection& watcher, DomId writer, std::string
   const DomId owner = watcher.responsible_domain();
   if (owner == CrashLedger::kHost || owner == writer) return writer;
   if (writer == CrashLedger::kHost) return owner;
-  return store::frontend_owner(path).value_or(owner) == owner ? owner : writer;
+  return xen::frontend_owner(path).value_or(owner) == owner ? owner : writer;
 }
 
 Delivery::Delivery(const Connections& connections, Watches& watches, const Domains& domains,

@@ -2,7 +2,7 @@
 
 #include <cstddef>
 
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -77,7 +77,7 @@ void TransactionRecorder::record_uncommitted(Connection& connection,
             .blocking_seq = decision.conflict->blocking_seq,
             .blocking_domid = decision.conflict->blocking_domid,
             .request = decision.conflict->is_duplicate_name
-                           ? store::kDuplicateName
+                           ? xen::kDuplicateName
                            : operation_name(decision.conflict->request)});
   } else if (decision.kind == Kind::kRefused) {
     append(connection, branch,

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 
@@ -60,10 +60,10 @@ bool IdentityChecker::confirm(const DomainInfo& info) {
       reason = "its ring page and event channel are not the ones that were introduced";
       break;
     case Identity::kUnproven:
-      reason = info.handle ? fmt::format("its handle changed from {} to {}",
-                                         store::format_uuid(domain.handle),
-                                         store::format_uuid(*info.handle))
-                           : "its unique id was not recorded, Xen does not report its handle";
+      reason = info.handle
+                   ? fmt::format("its handle changed from {} to {}",
+                                 xen::format_uuid(domain.handle), xen::format_uuid(*info.handle))
+                   : "its unique id was not recorded, Xen does not report its handle";
       reason +=
           ", and neither a mapped ring nor a bound event channel proves that it is the same domain";
       break;
@@ -85,7 +85,7 @@ void IdentityChecker::record_identity(const Domain& domain, const DomainInfo& in
   const DomainHandle handle = info.handle.value_or(domain.handle);
   if (domain.handle != handle) {
     observer_.info(fmt::format("dom{} changed its handle from {} to {}", info.domid,
-                               store::format_uuid(domain.handle), store::format_uuid(handle)));
+                               xen::format_uuid(domain.handle), xen::format_uuid(handle)));
   } else if (unique_id == domain.unique_id) {
     return;
   }

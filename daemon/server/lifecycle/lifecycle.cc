@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "store/base/plural.hh"
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 
@@ -711,7 +711,7 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
     if (info.dying || domains_.is_permanent(info.domid) || domains_.find(info.domid) != nullptr) {
       continue;
     }
-    const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
+    const xen::ToolstackNodes nodes = xen::read_toolstack_nodes(tree, info.domid);
     const Incarnation incarnation = incarnation_from_domain_path(tree, info.domid);
     // An inherited event channel proves nothing here, because the tree may predate the domain.
     if (!info.handle || nodes.handle != info.handle || incarnation == 0) continue;

@@ -3,14 +3,14 @@
 #include <algorithm>
 #include <utility>
 
-#include "store/history/format/device_name.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/device.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
 
-bool is_device(const XenPath& path) noexcept {
-  return path.side == XenPath::Side::kFrontend || path.side == XenPath::Side::kBackend;
+bool is_device(const xen::Place& path) noexcept {
+  return path.side == xen::Place::Side::kFrontend || path.side == xen::Place::Side::kBackend;
 }
 
 bool is_by_guest(const MessageParts& parts) noexcept {
@@ -18,7 +18,7 @@ bool is_by_guest(const MessageParts& parts) noexcept {
 }
 
 /// Returns the directory of the device to which `path` belongs. REQUIRES: is_device(parsed).
-std::string_view device_directory(std::string_view path, const XenPath& parsed) noexcept {
+std::string_view device_directory(std::string_view path, const xen::Place& parsed) noexcept {
   return parsed.subpath.empty() ? path : path.substr(0, path.size() - parsed.subpath.size() - 1);
 }
 
@@ -29,15 +29,15 @@ std::string_view new_value(const FormattedChange& change) noexcept {
 }
 
 std::optional<DomId> affected_vm(std::string_view path, const MessageParts& parts) noexcept {
-  const XenPath parsed = parse_xen_path(path);
+  const xen::Place parsed = xen::parse(path);
   return parts.is_unconfirmed && parsed.host_domid != 0 ? parsed.host_domid : parsed.domid;
 }
 
 bool is_attached_backend(std::string_view path, const HasValue& has_value) {
-  const XenPath parsed = parse_xen_path(path);
-  if (parsed.side != XenPath::Side::kBackend) return false;
+  const xen::Place parsed = xen::parse(path);
+  if (parsed.side != xen::Place::Side::kBackend) return false;
   std::string link = std::to_string(*parsed.domid) + "/device/";
-  link.append(frontend_class(parsed.device_class))
+  link.append(xen::frontend_class(parsed.device_class))
       .append("/")
       .append(parsed.device)
       .append("/backend");
@@ -49,9 +49,9 @@ bool has_unconfirmed_backend(const MessageParts& parts, const HasValue& has_valu
   if (!is_by_guest(parts)) return false;
   std::string_view confirmed;
   for (const FormattedChange& change : parts.changes) {
-    const XenPath path = parse_xen_path(change.path);
+    const xen::Place path = xen::parse(change.path);
     if (change.implicit || path.host_domid == 0) continue;
-    if (path.side == XenPath::Side::kBackend) {
+    if (path.side == xen::Place::Side::kBackend) {
       const std::string_view directory = device_directory(change.path, path);
       if (directory != confirmed && !is_attached_backend(directory, has_value)) return true;
       confirmed = directory;
@@ -84,14 +84,14 @@ ChangeDescription describe_changes(std::span<const FormattedChange> changes,
   description.kind = ChangeDescription::Kind::kNode;
   description.node = &*first;
   if (parts.is_unconfirmed) return description;
-  const XenPath path = parse_xen_path(first->path);
+  const xen::Place path = xen::parse(first->path);
   const bool sets_value = first->kind == ChangeKind::kCreate || first->kind == ChangeKind::kWrite;
   if (!sets_value || !is_device(path) || path.subpath.empty() || first->value.empty())
     return description;
   description.kind = ChangeDescription::Kind::kDevice;
   description.domid = path.domid;
   description.device = escaped_device_name(path.device_class, path.device);
-  description.is_frontend = path.side == XenPath::Side::kFrontend;
+  description.is_frontend = path.side == xen::Place::Side::kFrontend;
   description.host_domid = path.host_domid;
   description.key = path.subpath;
   description.value = new_value(*first);

@@ -5,7 +5,7 @@
 
 #include "store/base/time_text.hh"
 #include "store/history/format/git_path.hh"
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::store {
 namespace {
@@ -30,7 +30,7 @@ std::string identity_lines(Incarnation incarnation, const std::array<std::uint8_
   std::string text;
   append_line(text, "incarnation", std::to_string(incarnation));
   const bool has_handle = std::ranges::any_of(handle, [](std::uint8_t byte) { return byte != 0; });
-  if (has_handle) append_line(text, "uuid", format_uuid(handle));
+  if (has_handle) append_line(text, "uuid", xen::format_uuid(handle));
   return text;
 }
 

@@ -9,8 +9,8 @@
 #include "store/base/text.hh"
 #include "store/history/format/change_description.hh"
 #include "store/history/format/commit_message.hh"
-#include "store/history/format/device_name.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/device.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
@@ -44,7 +44,7 @@ std::string describe_device_state(const MessageParts& parts, const ChangeDescrip
     text.append(" hotplug-status to ").append(description.value);
   } else {
     const std::string_view state =
-        description.key == "state" ? xenbus_state(description.value) : "";
+        description.key == "state" ? xen::xenbus_state(description.value) : "";
     if (state.empty()) return {};
     text.append(description.is_frontend ? " frontend to " : " backend to ").append(state);
   }
@@ -115,13 +115,13 @@ bool is_specific(std::string_view directory) noexcept {
 /// " of web2 (dom3) under /local/domain/3/data" or " under /tool".
 std::string describe_directory(const MessageParts& parts, std::string_view directory,
                                bool follows_actor) {
-  const XenPath path = parse_xen_path(directory);
+  const xen::Place path = xen::parse(directory);
   if (!path.domid || parts.is_unconfirmed) return format_under(directory);
   const std::string vm = vm_label(parts, *path.domid);
   const std::string owner = follows_actor ? format_on_vm(parts, *path.domid) : " on " + vm;
-  if (path.side == XenPath::Side::kFrontend || path.side == XenPath::Side::kBackend) {
+  if (path.side == xen::Place::Side::kFrontend || path.side == xen::Place::Side::kBackend) {
     return " of " + escaped_device_name(path.device_class, path.device) +
-           (path.side == XenPath::Side::kFrontend ? " frontend" : " backend") + owner;
+           (path.side == xen::Place::Side::kFrontend ? " frontend" : " backend") + owner;
   }
   // The path already shows the domid, so add the VM only if it has a name.
   const bool is_named = vm != domain_name(*path.domid);

@@ -9,7 +9,7 @@
 #include "store/base/time_text.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/format/git_path.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
@@ -137,9 +137,9 @@ Seq last_watch_seq(std::string_view text) {
 }
 
 std::optional<DomId> watched_device_owner(std::string_view path) noexcept {
-  const XenPath node = parse_xen_path(path);
+  const xen::Place node = xen::parse(path);
   const bool is_device =
-      node.side == XenPath::Side::kFrontend || node.side == XenPath::Side::kBackend;
+      node.side == xen::Place::Side::kFrontend || node.side == xen::Place::Side::kBackend;
   return is_device ? node.domid : std::nullopt;
 }
 

@@ -4,9 +4,10 @@
 #include <initializer_list>
 #include <vector>
 
+#include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
-#include "store/history/format/device_name.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/device.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
@@ -14,7 +15,7 @@ namespace {
 /// A change with its parsed path, in which all directories of one device have the same class.
 struct PlacedChange {
   const FormattedChange* change;
-  XenPath place;
+  xen::Place place;
 
   [[nodiscard]] bool matches(std::string_view glob) const {
     return protocol::path_glob_matches(glob, change->path);
@@ -22,8 +23,8 @@ struct PlacedChange {
   [[nodiscard]] bool sets_value() const {
     return change->kind == ChangeKind::kCreate || change->kind == ChangeKind::kWrite;
   }
-  [[nodiscard]] bool is_in_device() const { return place.side != XenPath::Side::kNone; }
-  [[nodiscard]] bool is_in(const XenPath& device) const {
+  [[nodiscard]] bool is_in_device() const { return place.side != xen::Place::Side::kNone; }
+  [[nodiscard]] bool is_in(const xen::Place& device) const {
     return is_in_device() && place.domid == device.domid &&
            place.device_class == device.device_class && place.device == device.device;
   }
@@ -31,19 +32,19 @@ struct PlacedChange {
 using PlacedChanges = std::span<const PlacedChange>;
 
 PlacedChange place_change(const FormattedChange& change) {
-  XenPath place = parse_xen_path(change.path);
-  place.device_class = frontend_class(place.device_class);
+  xen::Place place = xen::parse(change.path);
+  place.device_class = xen::frontend_class(place.device_class);
   // The frontend of the first console is outside `device`. Its backend identifies the operation.
-  if (place.side == XenPath::Side::kNone && place.host_domid != 0 &&
+  if (place.side == xen::Place::Side::kNone && place.host_domid != 0 &&
       (place.subpath == "console" || place.subpath.starts_with("console/"))) {
-    place.side = XenPath::Side::kFrontend;
+    place.side = xen::Place::Side::kFrontend;
     place.device_class = "console";
     place.device = "0";
   }
   return {&change, place};
 }
 
-std::string name_of_device(const XenPath& device) {
+std::string name_of_device(const xen::Place& device) {
   return escaped_device_name(device.device_class, device.device);
 }
 
@@ -64,7 +65,7 @@ std::optional<XenOperation> match_domain(PlacedChanges changes, ChangeKind kind,
 
 /// Returns true if changes[index] removes a directory that held `device`. libxl removes such
 /// directories once they are empty, from the bottom up.
-bool prunes_directory(PlacedChanges changes, std::size_t index, const XenPath& device) {
+bool prunes_directory(PlacedChanges changes, std::size_t index, const xen::Place& device) {
   const PlacedChange& each = changes[index];
   if (each.change->kind != ChangeKind::kRemove) return false;
   const std::string_view path = each.change->path;
@@ -76,9 +77,9 @@ bool prunes_directory(PlacedChanges changes, std::size_t index, const XenPath& d
 }
 
 /// Returns true if every explicit change belongs to one of `devices`, which must not be empty.
-bool changes_only_devices(PlacedChanges changes, std::span<const XenPath> devices) {
+bool changes_only_devices(PlacedChanges changes, std::span<const xen::Place> devices) {
   for (std::size_t i = 0; i < changes.size(); ++i) {
-    const auto contains = [&](const XenPath& device) { return changes[i].is_in(device); };
+    const auto contains = [&](const xen::Place& device) { return changes[i].is_in(device); };
     if (!changes[i].change->implicit && std::ranges::none_of(devices, contains) &&
         !prunes_directory(changes, i, devices.front())) {
       return false;
@@ -91,13 +92,13 @@ bool changes_only_devices(PlacedChanges changes, std::span<const XenPath> device
 std::optional<XenOperation> match_devices(PlacedChanges changes, ChangeKind kind) {
   constexpr std::size_t kMaxDevices = 8;
   constexpr std::size_t kMaxListed = 3;
-  std::vector<XenPath> devices;
+  std::vector<xen::Place> devices;
   for (const PlacedChange& each : changes) {
     if (each.change->kind != kind || !each.is_in_device() || !each.place.subpath.empty()) continue;
     // libxl's copy does not make a device, but may be all that remains of one.
     const bool is_cleanup = kind == ChangeKind::kRemove && changes.size() > 1;
-    if (each.place.side == XenPath::Side::kToolstack && !is_cleanup) continue;
-    if (std::ranges::any_of(devices, [&](const XenPath& seen) { return each.is_in(seen); }))
+    if (each.place.side == xen::Place::Side::kToolstack && !is_cleanup) continue;
+    if (std::ranges::any_of(devices, [&](const xen::Place& seen) { return each.is_in(seen); }))
       continue;
     devices.push_back(each.place);
     if (devices.size() > kMaxDevices || each.place.domid != devices.front().domid) return {};
@@ -117,7 +118,7 @@ std::optional<XenOperation> match_devices(PlacedChanges changes, ChangeKind kind
 /// Returns the change that sets the node `key` of a backend, or null.
 const PlacedChange* find_backend_key(PlacedChanges changes, std::string_view key) {
   const auto found = std::ranges::find_if(changes, [&](const PlacedChange& each) {
-    return each.sets_value() && each.place.side == XenPath::Side::kBackend &&
+    return each.sets_value() && each.place.side == xen::Place::Side::kBackend &&
            each.place.subpath == key;
   });
   return found == changes.end() ? nullptr : &*found;
@@ -196,6 +197,16 @@ bool has_several_explicit(std::span<const FormattedChange> changes) {
 
 }  // namespace
 
+std::string escaped_device_name(std::string_view device_class, std::string_view device) {
+  constexpr std::size_t kMaxLength = 32;  // Guests can choose arbitrary device names.
+  const auto escape_and_truncate = [](std::string_view name) {
+    std::string text = protocol::escaped(name.substr(0, kMaxLength));
+    if (name.size() > kMaxLength) text += kEllipsis;
+    return text;
+  };
+  return xen::device_name(escape_and_truncate(device_class), escape_and_truncate(device));
+}
+
 std::optional<XenOperation> match_toolstack_operation(std::span<const FormattedChange> changes,
                                                       DomId actor) {
   if (changes.size() == 1 && changes.front().kind == ChangeKind::kWrite) return std::nullopt;
@@ -215,9 +226,9 @@ std::optional<XenOperation> match_toolstack_operation(std::span<const FormattedC
 
 std::optional<XenOperation> match_driver_operation(std::span<const FormattedChange> changes) {
   if (!has_several_explicit(changes)) return std::nullopt;
-  const XenPath end = place_change(changes.front()).place;
-  const bool is_frontend = end.side == XenPath::Side::kFrontend;
-  if (!is_frontend && end.side != XenPath::Side::kBackend) return std::nullopt;
+  const xen::Place end = place_change(changes.front()).place;
+  const bool is_frontend = end.side == xen::Place::Side::kFrontend;
+  if (!is_frontend && end.side != xen::Place::Side::kBackend) return std::nullopt;
   bool has_feature = false;
   for (const FormattedChange& change : changes) {
     const PlacedChange each = place_change(change);

@@ -28,4 +28,9 @@ struct XenOperation {
 [[nodiscard]] std::optional<XenOperation> match_driver_operation(
     std::span<const FormattedChange> changes);
 
+/// Returns xen::device_name() for untrusted input: both parts are escaped and truncated to 32
+/// bytes.
+[[nodiscard]] std::string escaped_device_name(std::string_view device_class,
+                                              std::string_view device);
+
 }  // namespace vxs::store

@@ -17,9 +17,9 @@
 #include "store/history/format/refusal.hh"
 #include "store/history/format/trailer.hh"
 #include "store/history/format/transaction_steps.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/tree_object.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
@@ -273,8 +273,8 @@ class MessageKeys {
     if (is_indexed_value(value))
       on_key_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});
     if (!path.ends_with("/name")) return;
-    const XenPath node = parse_xen_path(path);
-    if (node.side != XenPath::Side::kNone || node.host_domid != node.domid ||
+    const xen::Place node = xen::parse(path);
+    if (node.side != xen::Place::Side::kNone || node.host_domid != node.domid ||
         node.subpath != "name") {
       return;
     }

@@ -1,9 +1,9 @@
 #include "store/history/reader/name_search.hh"
 
 #include "store/history/format/message_parts.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/tree_diff.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -40,7 +40,7 @@ ChainQuery naming_query(std::string_view name) {
   };
   const auto may_have_path = [=](const CommitKey& key) {
     return is_sufficient(key) || key.text.ends_with("/name") ||
-           (key.kind == kSubtree && parse_xen_path(key.text).subpath.empty());
+           (key.kind == kSubtree && xen::parse(key.text).subpath.empty());
   };
   const auto prune = [](const CommitKey& key) -> std::optional<std::size_t> {
     if (key.kind == kSubtree || key.kind == kNodeWritten)
@@ -61,7 +61,7 @@ Result<void> add_changed_domids(const Repository& repository, const CommitHead& 
     before = parent.tree;
   }
   const auto add_without_reading = [&](std::string_view path) {
-    if (const auto domid = parse_xen_path(path).domid) domids.insert(*domid);
+    if (const auto domid = xen::parse(path).domid) domids.insert(*domid);
     return false;
   };
   return diff_trees(

@@ -16,13 +16,13 @@
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/format/refusal.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/git/tree_object.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/name_search.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -141,7 +141,7 @@ Result<void> walk_records(const Repository& repository, const ObjectId& newest,
 std::vector<DomId> domids_named_by(const HistoryCommit& commit, const VmSpec& spec) {
   std::vector<DomId> named;
   for (const CommitRequest& request : parse_requests(commit).requests) {
-    const XenPath node = parse_xen_path(request.path);
+    const xen::Place node = xen::parse(request.path);
     const bool is_name_node = node.domid && request.path == domain_path_of(*node.domid) + "/name";
     if (is_name_node && (request.new_value == spec.name || !spec.uuid.empty()) &&
         (!spec.domid || spec.domid == node.domid)) {
@@ -533,7 +533,7 @@ std::string VmLabels::label(const HistoryCommit& commit, DomId domid) {
 }
 
 std::string VmLabels::path(const HistoryCommit& commit, std::string_view path) {
-  const auto domid = parse_xen_path(path).domid;
+  const auto domid = xen::parse(path).domid;
   const std::string domain_path = domain_path_of(domid.value_or(0)) + '/';
   if (!domid || *domid == 0 || !path.starts_with(domain_path)) return std::string(path);
   const std::string& known_name = name(commit, *domid);

@@ -7,9 +7,9 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/tree_view.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -136,7 +136,7 @@ Result<void> VmNodes::find_uuid_reuse(const Repository& repository, const Object
 }
 
 bool VmNodes::may_be_shared_ancestor(std::string_view path) noexcept {
-  return parse_xen_path(path).domid.value_or(0) == 0 && uuid_in_path(path).empty() &&
+  return xen::parse(path).domid.value_or(0) == 0 && uuid_in_path(path).empty() &&
          !path.starts_with("/xenops/domain/") && !path.starts_with("/local/domain/0/device-model/");
 }
 
@@ -154,9 +154,9 @@ bool VmNodes::contains(std::string_view path, Seq first, Seq last) const {
     });
   }
   if (consume_prefix(path, "/xenops/domain/")) return starts_with_domid(path);
-  const XenPath parsed = parse_xen_path(path);
+  const xen::Place parsed = xen::parse(path);
   if (parsed.domid == domid_) return true;
-  if (parsed.side != XenPath::Side::kNone) return false;
+  if (parsed.side != xen::Place::Side::kNone) return false;
   std::string_view rest = parsed.subpath;
   if (consume_prefix(rest, "device-model/")) return starts_with_domid(rest);
   if (!consume_prefix(rest, "error/backend/")) return false;

@@ -4,7 +4,7 @@
 
 #include "store/history/format/history_source.hh"
 #include "store/history/format/message_parts.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 
@@ -57,7 +57,7 @@ void VmNames::begin_record(std::span<const Change> changes) {
                                         : rest.substr(slash) != "/name") {
       continue;
     }
-    const auto domid = parse_xen_path(change.path).domid;
+    const auto domid = xen::parse(change.path).domid;
     if (!domid) continue;
     changed_.push_back(*domid);
     if (change.kind == ChangeKind::kRemove) {

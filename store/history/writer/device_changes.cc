@@ -4,7 +4,7 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::store {
 namespace {
@@ -17,7 +17,7 @@ constexpr std::size_t kMaxShortRecord = 16U << 10U;
 
 /// Parses "/local/domain/N/[error/]backend/TYPE/GUEST[/DEVICE[/KEY]]".
 std::optional<BackendChanges> parse_backend_path(std::string_view path) noexcept {
-  if (!consume_domain_path(path)) return std::nullopt;
+  if (!xen::consume_domain_path(path)) return std::nullopt;
   consume_prefix(path, "error/");
   if (!consume_prefix(path, "backend/")) return std::nullopt;
   consume_until(path, '/');
@@ -47,7 +47,7 @@ bool is_backend_response(std::string_view path) noexcept {
 }
 
 bool is_signal_path(std::string_view path) noexcept {
-  if (!consume_domain_path(path)) return false;
+  if (!xen::consume_domain_path(path)) return false;
   const std::string_view directory = consume_until(path, '/');
   return directory == "device" || directory == "control" || directory == "error";
 }
@@ -68,7 +68,7 @@ bool are_short(std::span<const Change> changes) noexcept {
 
 bool is_reserved_path(std::string_view path, DomId guest) noexcept {
   if (parse_backend_path(path)) return true;
-  return is_signal_path(path) && consume_domain_path(path) == guest;
+  return is_signal_path(path) && xen::consume_domain_path(path) == guest;
 }
 
 bool fits_reserve(std::span<const Change> changes, DomId guest) noexcept {

@@ -4,7 +4,7 @@
 #include <cmath>
 
 #include "store/history/writer/device_changes.hh"
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::store {
 namespace {
@@ -116,7 +116,7 @@ std::optional<DomId> HistoryQuota::find_backend_payer(DomId author, std::span<co
 
 void HistoryQuota::grant_backend_allowance(DomId author, std::span<const Change> changes) {
   for (const Change& change : changes) {
-    const auto guest = frontend_owner(change.path);
+    const auto guest = xen::frontend_owner(change.path);
     if (!guest || (*guest != author && !is_exempt(author))) continue;
     if (const auto it = budgets_.find(*guest); it != budgets_.end()) {
       it->second.backend_allowance +=

@@ -8,8 +8,8 @@
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/history/format/commit_message.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/writer/device_changes.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
@@ -92,7 +92,7 @@ Payer WatchRecorder::find_payer(const Origin& origin, const WatchEvent& event) {
   if (!guest || *guest == origin.domid || !are_short({&change, 1})) {
     return quota_.author_as_payer(origin, {}, event.time_us);
   }
-  const XenPath device = parse_xen_path(event.path);
+  const xen::Place device = xen::parse(event.path);
   std::string path = "/local/domain/" + std::to_string(origin.domid) + "/backend/";
   path.append(device.device_class).append("/").append(std::to_string(*guest)).append("/");
   change.path = path.append(device.device).append("/state");

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/tree_diff.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
@@ -166,15 +166,15 @@ class StartSnapshot {
   }
 
   static bool is_part_of_start(std::string_view path) {
-    const store::XenPath parsed = store::parse_xen_path(path);
-    return parsed.side != store::XenPath::Side::kNone ||
+    const xen::Place parsed = xen::parse(path);
+    return parsed.side != xen::Place::Side::kNone ||
            (!parsed.subpath.starts_with("data/") && !parsed.subpath.starts_with("attr/"));
   }
 
   /// Replaces the VM's domid with a placeholder: "/local/domain/0/backend/vif/DOMID/0/state".
   [[nodiscard]] std::string normalised_path(std::string path) const {
     const std::string domid_component = '/' + std::to_string(vm_.domid);
-    const bool is_under_domain_path = store::parse_xen_path(path).host_domid == vm_.domid;
+    const bool is_under_domain_path = xen::parse(path).host_domid == vm_.domid;
     const std::size_t backend_pos =
         is_under_domain_path ? std::string::npos : path.find("/backend/");
     const std::size_t pos =

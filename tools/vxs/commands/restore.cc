@@ -21,11 +21,11 @@
 #include "store/base/result.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/redaction.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/git/tree_object.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/later_writers.hh"
@@ -251,9 +251,9 @@ struct RestoreStep {
 };
 
 bool is_driver_node(std::string_view path) {
-  const store::XenPath parsed = store::parse_xen_path(path);
-  const bool is_device_node = parsed.side == store::XenPath::Side::kFrontend ||
-                              parsed.side == store::XenPath::Side::kBackend;
+  const xen::Place parsed = xen::parse(path);
+  const bool is_device_node =
+      parsed.side == xen::Place::Side::kFrontend || parsed.side == xen::Place::Side::kBackend;
   return (is_device_node && !parsed.subpath.empty()) || parsed.subpath.starts_with("store/") ||
          parsed.subpath.starts_with("console/");
 }
@@ -318,7 +318,7 @@ Result<AffectedDomains> read_domains(const std::vector<OldNode>& nodes,
                                      const reader::TreeView& head_tree) {
   AffectedDomains domains;
   for (const OldNode& node : nodes) {
-    for (const DomId domid : store::guests_in_path(node.path)) {
+    for (const DomId domid : xen::guests_in_path(node.path)) {
       if (domains.contains(domid)) continue;
       const auto old = VXS_TRY(read_identity(old_tree, domid));
       const auto latest = VXS_TRY(read_identity(head_tree, domid));
@@ -337,7 +337,7 @@ Result<AffectedDomains> read_domains(const std::vector<OldNode>& nodes,
 /// behind, so the running store is checked too, in the transaction.
 Result<std::string> domain_refusal(Transaction& transaction, const AffectedDomains& domains,
                                    const std::string& path) {
-  for (const DomId domid : store::guests_in_path(path)) {
+  for (const DomId domid : xen::guests_in_path(path)) {
     const AffectedDomain& domain = domains.at(domid);
     if (!domain.refusal.empty()) return domain.refusal;
     for (const auto& [identifying_path, at_head] : domain.at_head) {
@@ -358,7 +358,7 @@ std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
   if (is_driver_node(change.path))
     return "a driver uses this node and does not expect an older value";
   const bool creates_empty_node = change.created && old.value.empty();
-  if (store::is_command_node(change.path) && change.value_changed() && !creates_empty_node)
+  if (xen::is_command_node(change.path) && change.value_changed() && !creates_empty_node)
     return "the node carries requests to the VM, which would act on an older value";
   if (change.created && !old.has_value) return "the value is not in the history";
   if (change.perms_changed() && old.perms != old.wire_perms)
@@ -508,7 +508,7 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
   // The nodes of a later domain with the same domid are not offered for removal.
   auto kept = VXS_TRY(find_later_subtrees(tree, {repository, head_commit.tree}, target.path));
   std::erase_if(kept, [&](const std::string& path) {
-    return std::ranges::any_of(store::guests_in_path(path), [&](DomId domid) {
+    return std::ranges::any_of(xen::guests_in_path(path), [&](DomId domid) {
       return domains.contains(domid) && !domains.at(domid).refusal.empty();
     });
   });

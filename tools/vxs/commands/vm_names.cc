@@ -9,8 +9,8 @@
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
 #include "store/history/format/message_parts.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/commit_chain.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/context/expired.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -21,8 +21,8 @@ namespace {
 /// Whether `key` records a change to the name node of a guest.
 bool is_guest_name_key(const store::CommitKey& key) {
   if (!key.is_node() || !key.text.ends_with("/name")) return false;
-  const store::XenPath node = store::parse_xen_path(key.text);
-  return node.side == store::XenPath::Side::kNone && node.host_domid != 0 &&
+  const xen::Place node = xen::parse(key.text);
+  return node.side == xen::Place::Side::kNone && node.host_domid != 0 &&
          node.host_domid == node.domid && node.subpath == "name";
 }
 

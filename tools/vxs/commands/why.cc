@@ -13,7 +13,7 @@
 
 #include "store/base/plural.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/device_name.hh"
+#include "store/xen/device.hh"
 #include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -56,12 +56,11 @@ Result<std::set<std::string>> select_devices(const diagnosis::Diagnosis& diagnos
                                              std::string_view input) {
   std::set<std::string> selected;
   std::vector<std::string> all;
-  auto best = store::DeviceMatch::kSameDiskNumber;
+  auto best = xen::DeviceMatch::kSameDiskNumber;
   for (const diagnosis::Device& device : diagnosis.devices) {
     const diagnosis::DeviceRecord& record = device.record;
     all.push_back(escape_line_breaks(record.name()));
-    const auto match =
-        store::match_device(input, diagnosis.vm.domid, record.device_class, record.id);
+    const auto match = xen::match_device(input, diagnosis.vm.domid, record.device_class, record.id);
     if (match < best) continue;
     if (match > best) selected.clear();
     best = match;

@@ -1,7 +1,5 @@
 #include "tools/vxs/commits/entry_summary.hh"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <span>
 
@@ -9,9 +7,9 @@
 #include "store/base/text.hh"
 #include "store/history/format/change_description.hh"
 #include "store/history/format/subject.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/output/display.hh"
 
@@ -36,7 +34,7 @@ std::string format_device_change(const ChangeDescription& action) {
   if (action.key == "hotplug-status") return text + "hotplug-status " + std::string(action.value);
   text += action.is_frontend ? "frontend " : "backend ";
   if (action.key != "state") return text + std::string(action.key) + ' ' + action.node->value;
-  const std::string_view state = store::xenbus_state(action.value);
+  const std::string_view state = xen::xenbus_state(action.value);
   return text + action.node->value + (state.empty() ? "" : " " + std::string(state));
 }
 

@@ -8,7 +8,7 @@
 #include "store/base/plural.hh"
 #include "store/history/reader/boundary.hh"
 #include "store/history/reader/revision_lookup.hh"
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 #include "tools/vxs/commits/entry_summary.hh"
 #include "tools/vxs/output/json.hh"
 
@@ -62,7 +62,7 @@ Result<std::optional<Collision>> find_cause(const reader::HistoryCommit& commit,
   return look_up_collision({.seq = cause->seq,
                             .domid = cause->domid,
                             .path = std::string(cause->path),
-                            .is_duplicate_name = cause->request == store::kDuplicateName},
+                            .is_duplicate_name = cause->request == xen::kDuplicateName},
                            commit, labels);
 }
 

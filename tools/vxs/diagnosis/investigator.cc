@@ -6,12 +6,11 @@
 #include <chrono>
 #include <set>
 
-#include "store/base/numbers.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/device_name.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/device.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
@@ -169,7 +168,7 @@ Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance
     if (dependent == dependents.end())
       dependent =
           dependents.insert(dependent, {*role.domid, reader::vm_name_in(tree, *role.domid), {}});
-    dependent->devices.push_back(store::device_name(device_class, role.device_id));
+    dependent->devices.push_back(xen::device_name(device_class, role.device_id));
     return true;
   };
   VXS_TRY(reader::diff_trees(

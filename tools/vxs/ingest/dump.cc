@@ -12,7 +12,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/text.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::ingest {
 namespace {
@@ -165,15 +165,15 @@ std::optional<std::string> directory_named_by(std::string_view name, const std::
   if (name == "domid") {
     return parse_integer<DomId>(value) ? std::optional("/local/domain/" + value) : std::nullopt;
   }
-  const store::XenPath other = store::parse_xen_path(value);
+  const xen::Place other = xen::parse(value);
   if (!other.domid || !other.subpath.empty()) return std::nullopt;
   const std::string device_class(other.device_class);
   const std::string domid = std::to_string(*other.domid);
   const std::string device(other.device);
-  if (name == "frontend" && other.side == store::XenPath::Side::kFrontend) {
+  if (name == "frontend" && other.side == xen::Place::Side::kFrontend) {
     return "/local/domain/0/backend/" + device_class + '/' + domid + '/' + device;
   }
-  if (name != "backend" || other.side != store::XenPath::Side::kBackend) return std::nullopt;
+  if (name != "backend" || other.side != xen::Place::Side::kBackend) return std::nullopt;
   if (device_class == "console" && device == "0") return "/local/domain/" + domid + "/console";
   const bool is_disk =
       device_class == "qdisk" || device_class == "vbd3" || device_class.starts_with("tap");
@@ -234,8 +234,8 @@ bool is_private_detail(std::string_view path) {
 bool has_backend_without_frontend(const store::Tree& tree) {
   bool found = false;
   tree.walk_from("/local/domain", [&](std::string_view path, const store::Node& node) {
-    const store::XenPath backend = store::parse_xen_path(path);
-    if (backend.side != store::XenPath::Side::kBackend || !backend.domid ||
+    const xen::Place backend = xen::parse(path);
+    if (backend.side != xen::Place::Side::kBackend || !backend.domid ||
         backend.subpath != "online" || node.value() != "1" ||
         (backend.device_class != "vif" && backend.device_class != "vbd")) {
       return true;

@@ -8,7 +8,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/place.hh"
 #include "transactions/operation.hh"
 
 namespace vxs::ingest {
@@ -34,7 +34,7 @@ std::string domain_path(DomId domid) {
 
 /// Returns N if `path` is /local/domain/N or lies below it.
 std::optional<DomId> host_domain(std::string_view path) {
-  const store::XenPath parsed = store::parse_xen_path(path);
+  const xen::Place parsed = xen::parse(path);
   if (!parsed.domid || !path.starts_with("/local/") || parsed.host_domid >= kDomIdFirstReserved) {
     return std::nullopt;
   }

@@ -12,7 +12,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::ingest {
 namespace {
@@ -454,7 +454,7 @@ class TraceLogParser {
     std::optional<DomId> domid;
     if (path == "domid") domid = parse_guest_domid(value);
     if (path.starts_with("device/") && path.ends_with("/backend")) {
-      domid = store::parse_xen_path(value).domid;
+      domid = xen::parse(value).domid;
     }
     if (domid && *domid != 0 && *domid < kDomIdFirstReserved) identify_ring(connection, *domid);
   }

@@ -9,8 +9,8 @@
 #include "protocol/path_glob.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/history/format/device_name.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/device.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/context/since.hh"
 
 namespace vxs::tools {
@@ -85,20 +85,20 @@ bool NodeFilter::is_in_vm(std::string_view path, Seq seq) const {
 
 bool NodeFilter::is_in_device(std::string_view path) const {
   if (device_.empty()) return true;
-  store::XenPath node = store::parse_xen_path(path);
+  xen::Place node = xen::parse(path);
   // A driver reports errors in a copy of the device's path below error/.
   std::string reported;
-  if (node.side == store::XenPath::Side::kNone && consume_prefix(node.subpath, "error/")) {
+  if (node.side == xen::Place::Side::kNone && consume_prefix(node.subpath, "error/")) {
     reported = fmt::format("/local/domain/{}/{}", node.host_domid, node.subpath);
-    node = store::parse_xen_path(reported);
+    node = xen::parse(reported);
   }
   // The frontend of the primary console is not below device/.
-  if (node.side == store::XenPath::Side::kNone && protocol::is_within(node.subpath, "console")) {
+  if (node.side == xen::Place::Side::kNone && protocol::is_within(node.subpath, "console")) {
     node.device_class = "console";
     node.device = "0";
   }
-  return !node.device.empty() && store::match_device(device_, vm_.domid, node.device_class,
-                                                     node.device) != store::DeviceMatch::kNone;
+  return !node.device.empty() && xen::match_device(device_, vm_.domid, node.device_class,
+                                                   node.device) != xen::DeviceMatch::kNone;
 }
 
 bool NodeFilter::contains(std::string_view path, Seq seq) const {
@@ -117,7 +117,7 @@ bool NodeFilter::may_contain_below(std::string_view path) const {
            protocol::is_within(path, pattern.path);
   };
   if (!paths_.empty() && std::ranges::none_of(paths_, selects_below)) return false;
-  if (!store::parse_xen_path(path).device.empty() && !is_in_device(path)) return false;
+  if (!xen::parse(path).device.empty() && !is_in_device(path)) return false;
   return !vm_nodes_ || vm_nodes_->ever_contains(path) ||
          reader::VmNodes::may_be_shared_ancestor(path);
 }

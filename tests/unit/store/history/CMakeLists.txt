@@ -2,7 +2,6 @@ vxs_test(history_test
   SOURCES
     blame_test.cc
     commit_message_test.cc
-    device_name_test.cc
     git_path_test.cc
     history_message_test.cc
     history_quota_test.cc

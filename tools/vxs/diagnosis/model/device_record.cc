@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <array>
 
-#include "store/history/format/device_name.hh"
 #include "store/history/format/placeholders.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/device.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 
 namespace vxs::diagnosis {
@@ -18,14 +18,13 @@ constexpr std::size_t kMaxDeviceSteps = 64;
 
 Xenbus parse_xenbus(std::string_view value) {
   if (value.starts_with(store::kOmitted) || value == store::kRedacted) return Xenbus::kOmitted;
-  return store::xenbus_state(value).empty() ? Xenbus::kInvalid
-                                            : static_cast<Xenbus>(value[0] - '0');
+  return xen::xenbus_state(value).empty() ? Xenbus::kInvalid : static_cast<Xenbus>(value[0] - '0');
 }
 
 std::string describe_xenbus(Xenbus state, const std::string& value) {
   if (state == Xenbus::kOmitted) return "not recorded";
   if (state == Xenbus::kInvalid) return "invalid state \"" + value + '"';
-  return std::string(store::xenbus_state(value));
+  return std::string(xen::xenbus_state(value));
 }
 
 std::string_view subject_of(Component component) {
@@ -292,7 +291,7 @@ std::span<const DeviceStep> DeviceRecord::steps_before(Seq seq) const {
           std::ranges::find_if(steps, [&](const Step& step) { return step.stamp.seq >= seq; })};
 }
 
-std::string DeviceRecord::name() const { return store::device_name(device_class, id); }
+std::string DeviceRecord::name() const { return xen::device_name(device_class, id); }
 
 bool DeviceRecord::is_served_by_qemu() const {
   constexpr std::array<std::string_view, 7> kClasses{"qdisk", "qusb",    "qnic", "vfb",

@@ -8,16 +8,12 @@
 
 #include "protocol/ids.hh"
 
-namespace vxs::store {
+namespace vxs::xen {
 
 /// Returns the name of the device at `device/<type>/<id>`: "vif0" for ("vif", "0"), "xvda" for
 /// ("vbd", "51712"), "hdc" for ("qdisk", "5632"). A slash separates the two parts if the boundary
 /// would be ambiguous: "vbd3/7", "vif/x". Guests choose both arguments; the result is not escaped.
 [[nodiscard]] std::string device_name(std::string_view type, std::string_view id);
-
-/// Returns device_name() for untrusted input: both parts are escaped and truncated to 32 bytes.
-[[nodiscard]] std::string escaped_device_name(std::string_view device_class,
-                                              std::string_view device);
 
 /// Returns the class of the frontends that a class of backends serves: "vbd" for "qdisk".
 [[nodiscard]] std::string_view frontend_class(std::string_view backend_class) noexcept;
@@ -38,4 +34,4 @@ enum class DeviceMatch : std::uint8_t {
 [[nodiscard]] DeviceMatch match_device(std::string_view input, DomId domid, std::string_view type,
                                        std::string_view id);
 
-}  // namespace vxs::store
+}  // namespace vxs::xen

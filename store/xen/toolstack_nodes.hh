@@ -12,7 +12,7 @@
 #include "protocol/ids.hh"
 #include "store/tree/tree.hh"
 
-namespace vxs::store {
+namespace vxs::xen {
 
 /// Removes "/local/domain/N/" from `path` and returns N.
 std::optional<DomId> consume_domain_path(std::string_view& path) noexcept;
@@ -27,7 +27,7 @@ struct ToolstackNodes {
 };
 
 /// Fields whose nodes are missing or malformed are reported as unknown.
-[[nodiscard]] ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid);
+[[nodiscard]] ToolstackNodes read_toolstack_nodes(const store::Tree& tree, DomId domid);
 
 /// The request that the journal and the history record for a conflict between two domains' names.
 inline constexpr std::string_view kDuplicateName = "DUPLICATE_NAME";
@@ -35,10 +35,10 @@ inline constexpr std::string_view kDuplicateName = "DUPLICATE_NAME";
 /// True for "/local/domain/<domid>/name".
 [[nodiscard]] bool is_domain_name_path(std::string_view path) noexcept;
 /// Returns the paths of the domains' name nodes whose value is `name`. O(domains).
-[[nodiscard]] std::vector<std::string> find_domain_name_paths(const Tree& tree,
+[[nodiscard]] std::vector<std::string> find_domain_name_paths(const store::Tree& tree,
                                                               std::string_view name);
 
 /// Formats a domain handle as a UUID, in the same way as Xen's tools.
 [[nodiscard]] std::string format_uuid(const std::array<std::uint8_t, 16>& handle);
 
-}  // namespace vxs::store
+}  // namespace vxs::xen

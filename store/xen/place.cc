@@ -1,4 +1,4 @@
-#include "store/history/format/xen_path.hh"
+#include "store/xen/place.hh"
 #include "protocol/path_glob.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
@@ -6,11 +6,11 @@
 #include <algorithm>
 #include <array>
 
-namespace vxs::store {
+namespace vxs::xen {
 namespace {
 
 /// Fills in the device fields from a path such as "device/vif/0/state" or "backend/vif/3/0/state".
-void parse_device(XenPath& parsed, std::string_view rest) noexcept {
+void parse_device(Place& parsed, std::string_view rest) noexcept {
   const std::string_view kind = consume_until(rest, '/');
   if (kind != "device" && kind != "backend") return;
   const std::string_view device_class = consume_until(rest, '/');
@@ -25,7 +25,7 @@ void parse_device(XenPath& parsed, std::string_view rest) noexcept {
     if (frontend_domid) parsed.subpath = {};
     return;
   }
-  parsed.side = frontend_domid ? XenPath::Side::kBackend : XenPath::Side::kFrontend;
+  parsed.side = frontend_domid ? Place::Side::kBackend : Place::Side::kFrontend;
   parsed.device_class = device_class;
   parsed.device = device;
   parsed.subpath = rest;
@@ -33,10 +33,10 @@ void parse_device(XenPath& parsed, std::string_view rest) noexcept {
 
 }  // namespace
 
-XenPath parse_xen_path(std::string_view path) noexcept {
+Place parse(std::string_view path) noexcept {
   constexpr std::string_view kDomainPrefix = "/local/domain/";
   constexpr std::string_view kToolstackPrefix = "/libxl/";
-  XenPath parsed;
+  Place parsed;
   const bool is_toolstack = path.starts_with(kToolstackPrefix);
   if (!is_toolstack && !path.starts_with(kDomainPrefix)) return parsed;
   std::string_view rest =
@@ -46,7 +46,7 @@ XenPath parse_xen_path(std::string_view path) noexcept {
   parsed.subpath = rest;
   if (!is_toolstack) parsed.host_domid = *parsed.domid;
   parse_device(parsed, rest);
-  if (is_toolstack && parsed.side != XenPath::Side::kNone) parsed.side = XenPath::Side::kToolstack;
+  if (is_toolstack && parsed.side != Place::Side::kNone) parsed.side = Place::Side::kToolstack;
   return parsed;
 }
 
@@ -98,4 +98,4 @@ std::string_view xenbus_state(std::string_view value) noexcept {
   return kNames[static_cast<std::size_t>(value[0] - '0')];
 }
 
-}  // namespace vxs::store
+}  // namespace vxs::xen

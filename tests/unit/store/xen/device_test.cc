@@ -1,8 +1,8 @@
-#include "store/history/format/device_name.hh"
+#include "store/xen/device.hh"
 
 #include <gtest/gtest.h>
 
-namespace vxs::store {
+namespace vxs::xen {
 namespace {
 
 std::string disk_name(std::uint32_t number) { return device_name("vbd", std::to_string(number)); }
@@ -72,4 +72,4 @@ TEST(MatchDevice, RanksAnotherDiskPrefixLower) {
 }
 
 }  // namespace
-}  // namespace vxs::store
+}  // namespace vxs::xen

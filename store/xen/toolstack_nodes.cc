@@ -1,4 +1,4 @@
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 #include <string>
 #include <string_view>
@@ -8,7 +8,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 
-namespace vxs::store {
+namespace vxs::xen {
 namespace {
 
 /// Parses "/vm/01234567-89ab-cdef-0123-456789abcdef", as written by libxl. Trailing text is
@@ -47,12 +47,12 @@ bool is_domain_name_path(std::string_view path) noexcept {
   return path == "name" && parse_integer<DomId>(domid) && (domid == "0" || domid.front() != '0');
 }
 
-std::vector<std::string> find_domain_name_paths(const Tree& tree, std::string_view name) {
+std::vector<std::string> find_domain_name_paths(const store::Tree& tree, std::string_view name) {
   std::vector<std::string> paths;
-  const Node* const domains = tree.find("/local/domain");
+  const store::Node* const domains = tree.find("/local/domain");
   if (domains == nullptr) return paths;
-  for (NodeCursor domain(*domains); domain; domain.next()) {
-    const Node* const node = domain->find_child("name");
+  for (store::NodeCursor domain(*domains); domain; domain.next()) {
+    const store::Node* const node = domain->find_child("name");
     if (node == nullptr || node->value() != name) continue;
     std::string path = std::string("/local/domain/").append(domain->name()).append("/name");
     if (is_domain_name_path(path)) paths.push_back(std::move(path));
@@ -71,11 +71,11 @@ std::string format_uuid(const std::array<std::uint8_t, 16>& handle) {
   return text;
 }
 
-ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid) {
+ToolstackNodes read_toolstack_nodes(const store::Tree& tree, DomId domid) {
   std::string domain_path;
   protocol::append_domain_path(domid, domain_path);
   const auto value = [&](std::string_view name) -> std::string_view {
-    const Node* const node = tree.find(domain_path + std::string(name));
+    const store::Node* const node = tree.find(domain_path + std::string(name));
     return node == nullptr ? std::string_view() : node->value();
   };
   return {.handle = parse_handle(value("/vm")),
@@ -83,4 +83,4 @@ ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid) {
           .gfn = parse_integer<std::uint64_t>(value("/store/ring-ref")).value_or(0)};
 }
 
-}  // namespace vxs::store
+}  // namespace vxs::xen

@@ -11,10 +11,10 @@
 
 #include "protocol/ids.hh"
 
-namespace vxs::store {
+namespace vxs::xen {
 
 /// The views point into the parsed path.
-struct XenPath {
+struct Place {
   enum class Side : std::uint8_t { kNone, kFrontend, kBackend, kToolstack };
   std::optional<DomId> domid;             ///< the VM; for a backend, the frontend's domain
   DomId host_domid = 0;                   ///< N in /local/domain/N; 0 for paths under /libxl
@@ -22,7 +22,7 @@ struct XenPath {
   std::string_view device_class, device;  ///< for example "vif" and "0"
   std::string_view subpath;               ///< relative to the device directory or domain path
 };
-[[nodiscard]] XenPath parse_xen_path(std::string_view path) noexcept;
+[[nodiscard]] Place parse(std::string_view path) noexcept;
 
 /// Returns the guests whose domids appear in `path`, in order. The backend of a driver domain has
 /// two: that domain and the frontend's.
@@ -36,4 +36,4 @@ struct XenPath {
 /// for "4". Returns "" unless the value is 1 to 8.
 [[nodiscard]] std::string_view xenbus_state(std::string_view value) noexcept;
 
-}  // namespace vxs::store
+}  // namespace vxs::xen

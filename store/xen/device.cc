@@ -1,11 +1,9 @@
-#include "store/history/format/device_name.hh"
-#include "protocol/escape.hh"
+#include "store/xen/device.hh"
 #include "store/base/numbers.hh"
-#include "store/history/format/message_parts.hh"
 
 #include <optional>
 
-namespace vxs::store {
+namespace vxs::xen {
 namespace {
 
 constexpr std::string_view kDigits = "0123456789";
@@ -76,16 +74,6 @@ std::string device_name(std::string_view type, std::string_view id) {
   return std::string(type).append(is_numeric && !ends_in_digit ? "" : "/").append(id);
 }
 
-std::string escaped_device_name(std::string_view device_class, std::string_view device) {
-  constexpr std::size_t kMaxLength = 32;  // Guests can choose arbitrary device names.
-  const auto escape_and_truncate = [](std::string_view name) {
-    std::string text = protocol::escaped(name.substr(0, kMaxLength));
-    if (name.size() > kMaxLength) text += kEllipsis;
-    return text;
-  };
-  return device_name(escape_and_truncate(device_class), escape_and_truncate(device));
-}
-
 std::string_view frontend_class(std::string_view backend_class) noexcept {
   if (backend_class == "qdisk" || backend_class == "vbd3" || backend_class == "tap") return "vbd";
   return backend_class == "qusb" ? "vusb" : backend_class;
@@ -107,4 +95,4 @@ DeviceMatch match_device(std::string_view input, DomId domid, std::string_view t
   return disk ? match_disk(input, *disk) : DeviceMatch::kNone;
 }
 
-}  // namespace vxs::store
+}  // namespace vxs::xen

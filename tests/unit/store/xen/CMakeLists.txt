@@ -1,0 +1,5 @@
+vxs_test(conventions_test
+  SOURCES
+    device_test.cc
+  LINK vxs_conventions
+  LABELS sanitize)
