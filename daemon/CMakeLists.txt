@@ -51,7 +51,7 @@ vxs_library(vxs_client_query
   SOURCES
     client/query/open_store.cc
     client/query/queries.cc
-  LINK vxs_client PkgConfig::xenstore)
+  LINK vxs_client vxs_conventions PkgConfig::xenstore)
 
 vxs_library(vxs_xen
   SOURCES

@@ -50,8 +50,10 @@ vxs_library(vxs_tree
 vxs_library(vxs_conventions
   SOURCES
     xen/device.cc
+    xen/paths.cc
     xen/place.cc
     xen/toolstack_nodes.cc
+    xen/uuid.cc
   LINK vxs_tree)
 
 vxs_library(vxs_journal

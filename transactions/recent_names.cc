@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "store/xen/paths.hh"
 #include "store/xen/toolstack_nodes.hh"
 #include "transactions/rights.hh"
 

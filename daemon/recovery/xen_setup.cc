@@ -13,6 +13,7 @@
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -22,7 +23,7 @@ std::vector<DomId> domids_to_recover(const store::SystemState& state, const stor
                                      const Domains& domains) {
   std::set<DomId> domids{domains.control_domid(), domains.store_domid()};
   for (const auto& [domid, domain] : state.domains) domids.insert(domid);
-  if (const store::Node* const parent = tree.find("/local/domain")) {
+  if (const store::Node* const parent = tree.find(xen::kDomainsPath)) {
     for (store::NodeCursor child(*parent); child; child.next()) {
       const auto domid = parse_integer<DomId>(child->name());
       if (domid && *domid < kDomIdFirstReserved) domids.insert(*domid);

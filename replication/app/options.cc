@@ -20,6 +20,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/version.hh"
+#include "store/xen/uuid.hh"
 
 namespace vxs::replication {
 namespace {
@@ -360,7 +361,8 @@ void add_lock_attach(CLI::App& lock, LockOptions& options) {
       ->type_name("UUID")
       ->required()
       ->check([](const std::string& uuid) {
-        return is_uuid(uuid) ? "" : "invalid UUID '" + uuid + "': expected 8-4-4-4-12 hex digits";
+        return xen::is_uuid(uuid) ? ""
+                                  : "invalid UUID '" + uuid + "': expected 8-4-4-4-12 hex digits";
       });
   attach->add_flag("--receiver", attachment.is_receiver,
                    "Share the lock with the sender of a migration");

@@ -5,6 +5,7 @@
 
 #include "protocol/arguments.hh"
 #include "store/base/numbers.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::replication {
 namespace {
@@ -41,7 +42,7 @@ void append_message(std::string& out, protocol::Header header, std::string_view 
 std::pair<std::string, std::string> watch_key(std::string_view payload) {
   const auto [path, token] = protocol::split_strings<2>(payload).items;
   const bool is_relative = !path.starts_with('/') && !path.starts_with('@');
-  return {(is_relative ? "/local/domain/0/" : "") + std::string(path), std::string(token)};
+  return {is_relative ? xen::domain_path(0, path) : std::string(path), std::string(token)};
 }
 
 bool writes_node(MessageType type) {

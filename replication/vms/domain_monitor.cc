@@ -16,9 +16,11 @@
 
 #include "daemon/client/query/open_store.hh"
 #include "daemon/client/status.hh"
+#include "protocol/path.hh"
 #include "replication/locks/disk_identity.hh"
 #include "store/base/descriptor.hh"
 #include "store/base/numbers.hh"
+#include "store/xen/paths.hh"
 
 extern "C" {  // xenstore.h has no extern "C" guard of its own
 #include <xenstore.h>
@@ -44,7 +46,6 @@ constexpr std::size_t kMaxValueBytes = 128;
 constexpr std::size_t kMaxDisks = 64;
 /// Limits the time spent on watch events per update, so that a guest cannot delay it indefinitely.
 constexpr std::chrono::seconds kMaxEventTime{1};
-constexpr const char* kDomainsPath = "/local/domain";
 /// Token of the @introduceDomain and @releaseDomain watches. The other watches use the domid.
 constexpr const char* kDomainListToken = "all";
 
@@ -115,11 +116,11 @@ class Connection {
 
  private:
   static std::string node_path(std::uint32_t domid, const std::string& node) {
-    return fmt::format("{}/{}/{}", kDomainsPath, domid, node);
+    return xen::domain_path(static_cast<DomId>(domid), node);
   }
 
   static std::string libxl_devices(std::uint32_t domid) {
-    return fmt::format("/libxl/{}/device", domid);
+    return xen::libxl_device_path(static_cast<DomId>(domid));
   }
 
   bool ensure_watching() {
@@ -150,7 +151,7 @@ class Connection {
   /// Adds new domains to `domains_`, removes destroyed ones, and updates their watches.
   void refresh_domain_list() {
     std::set<std::uint32_t> introduced;
-    for (const std::string& name : list(kDomainsPath)) {
+    for (const std::string& name : list(std::string(xen::kDomainsPath))) {
       const auto domid = parse_integer<std::uint32_t>(name);
       if (domid && *domid != 0 && xs_is_domain_introduced(handle_.get(), *domid)) {
         introduced.insert(*domid);
@@ -175,7 +176,8 @@ class Connection {
     operation(handle_.get(), node_path(domid, "vm").c_str(), token.c_str());
     // libxl adds a disk in one transaction, and the hotplug script later updates the backend.
     operation(handle_.get(), libxl_devices(domid).c_str(), token.c_str());
-    operation(handle_.get(), node_path(0, "backend/vbd/" + token).c_str(), token.c_str());
+    operation(handle_.get(), xen::backend_path(0, "vbd", static_cast<DomId>(domid)).c_str(),
+              token.c_str());
     for (const std::string& node : nodes_) {
       operation(handle_.get(), node_path(domid, node).c_str(), token.c_str());
     }
@@ -208,8 +210,8 @@ class Connection {
         if (disks.size() == kMaxDisks || read(device + "mode") != "w") continue;
         const std::string backend = read(device + "backend").value_or("");
         DiskNodes disk{.params = read(device + "params").value_or(""),
-                       .is_in_driver_domain = !backend.starts_with(node_path(0, ""))};
-        if (backend.starts_with(node_path(0, "backend/vbd/"))) {
+                       .is_in_driver_domain = !protocol::is_below(backend, xen::kDom0Path)};
+        if (protocol::is_below(backend, xen::backends_path(0, "vbd"))) {
           disk.physical_device = read(backend + "/physical-device").value_or("");
           if (disk.physical_device.empty()) continue;  // the hotplug script has not attached it
           disk.pool_disk = read(backend + "/pool-disk").value_or("");
@@ -231,10 +233,10 @@ class Connection {
   /// marks the source with `origin-uuid` and the destination with `final-uuid` (its VM.rename).
   std::string read_vm_path(std::uint32_t domid) {
     std::string path = read(node_path(domid, "vm")).value_or("");
-    if (!path.starts_with("/vm/")) return path;
+    if (!path.starts_with(xen::kVmPrefix)) return path;
     if (read(path + "/origin-uuid")) return "";
     const auto final_uuid = read(path + "/final-uuid");
-    return final_uuid ? "/vm/" + *final_uuid : path;
+    return final_uuid ? xen::vm_path(*final_uuid) : path;
   }
   std::optional<std::string> read(const std::string& path) {
     return client::read_node(handle_.get(), path).value_or(std::nullopt);

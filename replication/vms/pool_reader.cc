@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "store/base/text.hh"
+#include "store/xen/uuid.hh"
 
 namespace vxs::replication {
 namespace {
@@ -102,7 +103,7 @@ class PoolReader {
       if (last_boot) store.vms = std::move(last_boot->vms);
       return last_boot.has_value();
     }
-    if (selection_ == VmSelection::kLastBoot || !is_uuid(name)) return true;
+    if (selection_ == VmSelection::kLastBoot || !xen::is_uuid(name)) return true;
     auto vm = parse_vm(name, value);
     if (!vm) return false;
     store.vms.push_back(*std::move(vm));

@@ -6,6 +6,8 @@
 #include <ctime>
 #include <nlohmann/json.hpp>
 
+#include "store/xen/uuid.hh"
+
 namespace vxs::replication {
 namespace {
 
@@ -31,7 +33,7 @@ std::string serialise(const json& value) {
 }
 
 std::optional<VmEntry> vm_from_object(std::string_view uuid, const json& object) {
-  if (!object.is_object() || !is_uuid(uuid)) return std::nullopt;
+  if (!object.is_object() || !xen::is_uuid(uuid)) return std::nullopt;
   VmEntry vm{.uuid = std::string(uuid), .domid = 0, .since = {}, .nodes = {}};
   for (const auto& [key, value] : object.items()) {
     if (key == "domid" && value.is_number_unsigned()) {
@@ -69,17 +71,6 @@ std::string VmEntry::name() const {
 }
 
 std::string vm_prefix(std::string_view store) { return fmt::format("{}{}/", kVmKeyPrefix, store); }
-
-bool is_uuid(std::string_view text) {
-  if (text.size() != 36) return false;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    const bool is_dash = i == 8 || i == 13 || i == 18 || i == 23;
-    if (is_dash ? text[i] != '-' : std::isxdigit(static_cast<unsigned char>(text[i])) == 0) {
-      return false;
-    }
-  }
-  return true;
-}
 
 std::string format_timestamp(std::int64_t seconds) {
   const std::time_t time = seconds;

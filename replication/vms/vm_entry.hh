@@ -41,8 +41,6 @@ struct VmEntry {
 inline constexpr std::string_view kVmKeyPrefix = "/vxs/vm/";
 /// Returns the key prefix of one host's VM list: "/vxs/vm/<store>/".
 [[nodiscard]] std::string vm_prefix(std::string_view store);
-/// Returns whether `text` is a UUID in the canonical 8-4-4-4-12 form.
-[[nodiscard]] bool is_uuid(std::string_view text);
 
 /// Formats seconds since the Unix epoch as a UTC timestamp, e.g. "2026-12-19T23:00:01Z".
 [[nodiscard]] std::string format_timestamp(std::int64_t seconds);

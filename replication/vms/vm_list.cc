@@ -5,10 +5,12 @@
 #include <tuple>
 #include <utility>
 
+#include "store/xen/paths.hh"
+#include "store/xen/uuid.hh"
+
 namespace vxs::replication {
 namespace {
 
-constexpr std::string_view kVmPath = "/vm/";
 /// Maximum number of key changes per batch. It stays below etcd's limit of 128 operations per
 /// transaction.
 constexpr std::size_t kMaxChanges = 100;
@@ -35,7 +37,7 @@ void VmList::load(const std::vector<KeyValue>& keys) {
   for (const KeyValue& key : keys) {
     const std::string_view name = std::string_view(key.key).substr(prefix_.size());
     if (name == kLastBootKey) last_boot = parse_last_boot(key.value);
-    if (name != kLastBootKey && name != kXenstoreKey && !is_uuid(name))
+    if (name != kLastBootKey && name != kXenstoreKey && !xen::is_uuid(name))
       continue;  // unknown key, written by a later version
     auto vm = parse_vm(name, key.value);
     in_etcd_[key.key] = {.full = key.value, .essential = vm ? to_value(*vm).essential : key.value};
@@ -66,9 +68,8 @@ void VmList::update(const Domains& domains, std::string_view timestamp) {
     departures_[uuid] = {now, vm.first_since.empty() ? vm.since : vm.first_since};
   std::map<std::string, VmEntry> vms;
   for (const auto& [domid, domain] : domains) {
-    if (!domain.vm.starts_with(kVmPath)) continue;
-    std::string uuid = domain.vm.substr(kVmPath.size());
-    if (!is_uuid(uuid)) continue;
+    std::string uuid(xen::linked_uuid(domain.vm));
+    if (uuid.empty()) continue;
     VmEntry vm{.uuid = uuid,
                .domid = domid,
                .since = std::string(timestamp),
@@ -126,7 +127,7 @@ bool VmList::add_puts(Batch& batch) {
     if (!is_new && stored->second.full == value.full) continue;
     Priority priority = Priority::kGuestValues;
     if (is_new || stored->second.essential != value.essential) priority = Priority::kEssential;
-    if (!is_uuid(std::string_view(key).substr(prefix_.size()))) priority = Priority::kHostKey;
+    if (!xen::is_uuid(std::string_view(key).substr(prefix_.size()))) priority = Priority::kHostKey;
     changes.emplace_back(priority, is_new ? 0 : stored->second.serial, key);
   }
   std::ranges::sort(changes);

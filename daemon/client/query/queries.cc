@@ -18,6 +18,7 @@
 #include "daemon/client/lease_protocol.hh"
 #include "daemon/client/query/open_store.hh"
 #include "store/base/result.hh"
+#include "store/xen/paths.hh"
 
 extern "C" {  // xenstore.h has no C++ linkage guard.
 #include <xenstore.h>
@@ -116,7 +117,7 @@ std::string query_domain_name(const std::string& socket, std::uint64_t domid) {
 }
 
 std::string read_domain_name(xs_handle* store, std::uint64_t domid) {
-  const auto name = read_node(store, fmt::format("/local/domain/{}/name", domid));
+  const auto name = read_node(store, xen::domain_path(static_cast<DomId>(domid), "name"));
   return name ? name->value_or("") : "";
 }
 

@@ -8,6 +8,7 @@
 
 #include "protocol/arguments.hh"
 #include "store/base/result.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -23,7 +24,7 @@ struct NodeGroup {
 /// Returns true for a domain path and its ancestors, whose children are not similar entries.
 bool is_domain_path_or_above(std::string_view directory) {
   return directory.empty() ||
-         (directory.starts_with("/local") && std::ranges::count(directory, '/') <= 3);
+         (directory.starts_with(xen::kLocalPath) && std::ranges::count(directory, '/') <= 3);
 }
 
 }  // namespace

@@ -10,7 +10,7 @@
 #include "protocol/path.hh"
 #include "protocol/wire.hh"
 #include "store/base/plural.hh"
-#include "store/xen/toolstack_nodes.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::daemon {
 

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "store/xen/toolstack_nodes.hh"
+#include "store/xen/uuid.hh"
 
 namespace vxs::daemon {
 

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "store/base/plural.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::daemon {
@@ -33,7 +34,7 @@ ErrorCode introduce_error(const AttachError& error) {
 /// Returns the incarnation of `domid` in the permission list of /local/domain/<domid>, or 0 if
 /// there is none. Toolstacks list the domain there as either the owner or a reader.
 Incarnation incarnation_from_domain_path(const store::Tree& tree, DomId domid) {
-  const store::Node* const domain_node = tree.find(fmt::format("/local/domain/{}", domid));
+  const store::Node* const domain_node = tree.find(xen::domain_path(domid));
   if (domain_node == nullptr) return 0;
   for (const auto& entry : domain_node->perms()->entries()) {
     if (entry.domid == domid && entry.incarnation != kIncarnationStale) return entry.incarnation;

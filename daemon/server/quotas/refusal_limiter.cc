@@ -6,6 +6,7 @@
 
 #include "daemon/server/common/request_counters.hh"
 #include "store/base/text.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -19,7 +20,7 @@ constexpr std::int64_t kMaxDenialIntervalUs = 3'600'000'000;
 /// Returns the directory below any domain's path that contains `path`, if it is one through which
 /// devices and shutdowns are negotiated. Returns "" otherwise.
 std::string_view area_of(std::string_view path) noexcept {
-  if (!consume_prefix(path, "/local/domain/")) return {};
+  if (!consume_prefix(path, xen::kDomainPrefix)) return {};
   consume_until(path, '/');
   const std::string_view directory = consume_until(path, '/');
   for (const std::string_view area : {"device", "backend", "control", "error"}) {

@@ -4,6 +4,7 @@
 
 #include "protocol/path.hh"
 #include "store/tree/path_cache.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -72,8 +73,7 @@ void Watches::visit(std::string_view path, const Visit& visit) const {
 
 std::string_view Watches::visible_path(const store::Watch& watch, std::string_view path) {
   if (!watch.relative()) return path;
-  constexpr std::string_view kDomains = "/local/domain/";
-  const std::size_t domain_path_end = watch.path().find('/', kDomains.size());
+  const std::size_t domain_path_end = watch.path().find('/', xen::kDomainPrefix.size());
   return path.substr(std::min(domain_path_end + 1, path.size()));
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "store/xen/device.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::store {
@@ -36,13 +37,13 @@ std::optional<DomId> affected_vm(std::string_view path, const MessageParts& part
 bool is_attached_backend(std::string_view path, const HasValue& has_value) {
   const xen::Place parsed = xen::parse(path);
   if (parsed.side != xen::Place::Side::kBackend) return false;
-  std::string link = std::to_string(*parsed.domid) + "/device/";
-  link.append(xen::frontend_class(parsed.device_class))
-      .append("/")
-      .append(parsed.device)
-      .append("/backend");
   const std::string_view directory = device_directory(path, parsed);
-  return has_value("/local/domain/" + link, directory) || has_value("/libxl/" + link, directory);
+  return has_value(
+             xen::frontend_path(*parsed.domid, parsed.device_class, parsed.device) + "/backend",
+             directory) ||
+         has_value(
+             xen::libxl_device_path(*parsed.domid, parsed.device_class, parsed.device) + "/backend",
+             directory);
 }
 
 bool has_unconfirmed_backend(const MessageParts& parts, const HasValue& has_value) {

@@ -5,7 +5,7 @@
 
 #include "store/base/time_text.hh"
 #include "store/history/format/git_path.hh"
-#include "store/xen/toolstack_nodes.hh"
+#include "store/xen/uuid.hh"
 
 namespace vxs::store {
 namespace {

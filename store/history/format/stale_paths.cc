@@ -5,6 +5,7 @@
 #include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::store {
 namespace {
@@ -23,10 +24,10 @@ std::string_view choose_subtree(DomId guest, std::string_view path, std::ptrdiff
   constexpr std::size_t kMaxLength = 160;
   std::string_view narrow = path;
   std::string_view wide = leading_components(path, 1);
-  if (protocol::is_within(path, "/local/domain/" + std::to_string(guest))) {
+  if (protocol::is_within(path, xen::domain_path(guest))) {
     narrow = leading_components(path, 4);
     wide = leading_components(path, 3);
-  } else if (path.starts_with("/local/domain/")) {
+  } else if (path.starts_with(xen::kDomainPrefix)) {
     wide = leading_components(path, 6);  // /local/domain/0/backend/TYPE/GUEST
     // A directory that another guest shares must not let this one discredit the whole tree.
     if (count >= kMaxWithinDomains || wide.size() > kMaxLength) wide = leading_components(path, 3);

@@ -10,6 +10,7 @@
 #include "store/history/format/change_description.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/xen/device.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::store {
@@ -23,7 +24,7 @@ std::string_view transaction_prefix(const MessageParts& parts) noexcept {
 }
 
 std::string subject_path(std::string_view path, const MessageParts& parts) {
-  const std::string domain_path = "/local/domain/" + std::to_string(parts.origin.domid) + "/";
+  const std::string domain_path = xen::domain_path(parts.origin.domid) + '/';
   if (!parts.by_daemon && path.starts_with(domain_path)) path.remove_prefix(domain_path.size());
   if (path.size() <= kMaxSubjectPath) return protocol::escaped(path);
   return std::string(kEllipsis) + protocol::escaped(path.substr(path.size() - kMaxSubjectPath));
@@ -108,7 +109,7 @@ std::string format_under(std::string_view directory) {
 /// Returns true if the directory is more specific than "/", a top-level directory or
 /// "/local/domain".
 bool is_specific(std::string_view directory) noexcept {
-  return directory != "/local/domain" && directory.find('/', 1) != std::string_view::npos;
+  return directory != xen::kDomainsPath && directory.find('/', 1) != std::string_view::npos;
 }
 
 /// Describes the directory that contains all changed nodes: " of vif0 backend on web2 (dom3)",
@@ -157,7 +158,7 @@ std::string vm_label(std::string_view name, DomId domid) {
 
 std::string vm_label(const MessageParts& parts, DomId domid) {
   if (domid == 0 || parts.lookup_vm_name == nullptr) return domain_name(domid);
-  const std::string path = "/local/domain/" + std::to_string(domid) + "/name";
+  const std::string path = xen::domain_path(domid, "name");
   const auto name_change = std::ranges::find_if(parts.changes, [&](const FormattedChange& change) {
     return change.path == path && !change.value.empty() && change.kind != ChangeKind::kSetPerms;
   });

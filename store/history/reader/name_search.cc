@@ -3,6 +3,7 @@
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/tree_diff.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::store::reader {
@@ -44,7 +45,7 @@ ChainQuery naming_query(std::string_view name) {
   };
   const auto prune = [](const CommitKey& key) -> std::optional<std::size_t> {
     if (key.kind == kSubtree || key.kind == kNodeWritten)
-      return prune_outside(key, "/local/domain");
+      return prune_outside(key, xen::kDomainsPath);
     if (key.kind == kVmName || key.kind == kAggregate || key.text.starts_with(kEllipsis.front()))
       return std::nullopt;
     return key.kind == kValue ? 1 : 0;
@@ -65,7 +66,7 @@ Result<void> add_changed_domids(const Repository& repository, const CommitHead& 
     return false;
   };
   return diff_trees(
-      {repository, before}, {repository, commit.tree}, "/local/domain",
+      {repository, before}, {repository, commit.tree}, xen::kDomainsPath,
       [](const NodeChange&) { return true; }, add_without_reading);
 }
 

@@ -21,6 +21,7 @@
 #include "store/history/git/pack_file.hh"
 #include "store/history/git/tree_object.hh"
 #include "store/history/index/index_part.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -204,8 +205,7 @@ class PackSecretScan {
     while (const auto parts = split_once(text, " (dom")) {
       text = parts->second;
       const auto domid = consume_integer<DomId>(text);
-      if (domid && redaction_.hides(fmt::format("/local/domain/{}/name", *domid), "any"))
-        return true;
+      if (domid && redaction_.hides(xen::domain_path(*domid, "name"), "any")) return true;
     }
     return false;
   }

@@ -22,17 +22,17 @@
 #include "store/history/reader/name_search.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
+#include "store/xen/uuid.hh"
 
 namespace vxs::store::reader {
 namespace {
 
-std::string domain_path_of(DomId domid) { return fmt::format("/local/domain/{}", domid); }
-
 /// Returns the sequence number of the record that created the VM's domain path, or 0 if the path
 /// does not exist.
 Result<Seq> creation_seq(const TreeView& tree, DomId domid) {
-  const auto domain_path = VXS_TRY(tree.find(domain_path_of(domid)));
+  const auto domain_path = VXS_TRY(tree.find(xen::domain_path(domid)));
   if (!domain_path) return Seq{0};
   const auto meta = VXS_TRY(tree.meta(*domain_path));
   return meta.created.seq;
@@ -48,14 +48,13 @@ std::string value_at(const TreeView& tree, const std::string& path) {
 }
 
 std::string full_name_in(const TreeView& tree, DomId domid) {
-  return value_at(tree, domain_path_of(domid) + "/name");
+  return value_at(tree, xen::domain_path(domid, "name"));
 }
 
 /// Returns the UUID in the domain's `vm` node, which may be a temporary one, or "".
 std::string linked_uuid_in(const TreeView& tree, DomId domid) {
-  const std::string link = value_at(tree, domain_path_of(domid) + "/vm");
-  std::string_view uuid = link;
-  return consume_prefix(uuid, "/vm/") && looks_like_uuid(uuid) ? std::string(uuid) : std::string();
+  const std::string link = value_at(tree, xen::domain_path(domid, "vm"));
+  return std::string(xen::linked_uuid(link));
 }
 
 tl::unexpected<Error> vm_not_found(const Repository& repository, std::string_view text) {
@@ -111,7 +110,7 @@ std::optional<VmSpec> parse_vm_spec(std::string_view text, bool allow_revision) 
   const bool is_printed = text.starts_with('"') || text.ends_with("…");
   spec.name = is_printed ? std::string(text) : format_value(text);
   if (!is_printed) spec.full_name = text;
-  if (looks_like_uuid(text) && !spec.domid) {
+  if (xen::is_uuid(text) && !spec.domid) {
     for (const char c : text) spec.uuid += static_cast<char>(std::tolower(c));
   }
   return text.empty() ? std::nullopt : std::optional(spec);
@@ -142,7 +141,7 @@ std::vector<DomId> domids_named_by(const HistoryCommit& commit, const VmSpec& sp
   std::vector<DomId> named;
   for (const CommitRequest& request : parse_requests(commit).requests) {
     const xen::Place node = xen::parse(request.path);
-    const bool is_name_node = node.domid && request.path == domain_path_of(*node.domid) + "/name";
+    const bool is_name_node = node.domid && request.path == xen::domain_path(*node.domid, "name");
     if (is_name_node && (request.new_value == spec.name || !spec.uuid.empty()) &&
         (!spec.domid || spec.domid == node.domid)) {
       named.push_back(*node.domid);
@@ -243,7 +242,7 @@ class InstanceFinder {
 
   /// Returns `instance` with the sequence number of its removal filled in, if it was removed.
   Result<DomainInstance> with_end_seq(DomainInstance instance) {
-    const std::string domain_path = domain_path_of(instance.domid);
+    const std::string domain_path = xen::domain_path(instance.domid);
     ChainQuery query{.after_seq = instance.from_seq,
                      .prune = prune_other_kinds(CommitKey::Kind::kSubtree)};
     query.key_filters.emplace_back([&](const CommitKey& key) {
@@ -305,7 +304,7 @@ class InstanceFinder {
     if (spec_.domid) {
       return spec_.matches_name_in(tree, *spec_.domid) ? spec_.domid : std::nullopt;
     }
-    const auto domains = VXS_TRY(tree.find("/local/domain"));
+    const auto domains = VXS_TRY(tree.find(xen::kDomainsPath));
     if (!domains) return std::nullopt;
     const auto children = VXS_TRY(tree.children(*domains));
     const auto possible =
@@ -384,13 +383,6 @@ std::optional<NameAndDomid> parse_vm_label(std::string_view text) {
   return NameAndDomid{.name = text.substr(0, at), .domid = *domid};
 }
 
-bool looks_like_uuid(std::string_view text) noexcept {
-  constexpr std::string_view kForm = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
-  return std::ranges::equal(text, kForm, [](char c, char form) {
-    return form == '-' ? c == '-' : std::isxdigit(static_cast<unsigned char>(c)) != 0;
-  });
-}
-
 std::string domain_file(const Repository& repository, const ObjectId& tree, DomId domid) {
   return TreeView(repository, tree).read_file(domain_file_path(domid)).value_or("");
 }
@@ -431,8 +423,8 @@ VmIdentity vm_identity_in(const TreeView& tree, DomId domid) {
   if (linked.empty()) return {};
   for (const auto& [node, migration] : {std::pair("origin-uuid", Migration::kOutgoing),
                                         std::pair("final-uuid", Migration::kIncoming)}) {
-    std::string uuid = value_at(tree, fmt::format("/vm/{}/{}", linked, node));
-    if (looks_like_uuid(uuid)) return {.uuid = std::move(uuid), .migration = migration};
+    std::string uuid = value_at(tree, xen::vm_path(linked, node));
+    if (xen::is_uuid(uuid)) return {.uuid = std::move(uuid), .migration = migration};
   }
   return {.uuid = std::move(linked)};
 }
@@ -534,7 +526,7 @@ std::string VmLabels::label(const HistoryCommit& commit, DomId domid) {
 
 std::string VmLabels::path(const HistoryCommit& commit, std::string_view path) {
   const auto domid = xen::parse(path).domid;
-  const std::string domain_path = domain_path_of(domid.value_or(0)) + '/';
+  const std::string domain_path = xen::domain_path(domid.value_or(0)) + '/';
   if (!domid || *domid == 0 || !path.starts_with(domain_path)) return std::string(path);
   const std::string& known_name = name(commit, *domid);
   const bool plain =

@@ -70,9 +70,6 @@ struct NameAndDomid {
 /// points into `text`.
 [[nodiscard]] std::optional<NameAndDomid> parse_vm_label(std::string_view text);
 
-/// Returns true if `text` has the form of a UUID.
-[[nodiscard]] bool looks_like_uuid(std::string_view text) noexcept;
-
 /// Returns the contents of the domain's file in `.special/domains`, or "" if `tree` has none.
 [[nodiscard]] std::string domain_file(const Repository& repository, const ObjectId& tree,
                                       DomId domid);

@@ -1,7 +1,5 @@
 #include "store/history/reader/vm_nodes.hh"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <optional>
 
@@ -9,6 +7,7 @@
 #include "store/base/text.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/tree_view.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::store::reader {
@@ -52,7 +51,7 @@ bool exists_after(const Repository& repository, const HistoryCommit& commit,
 
 /// Returns the UUID in /vm/UUID/... or /xapi/UUID/..., or "" for any other path.
 std::string_view uuid_in_path(std::string_view path) noexcept {
-  const bool has_uuid = consume_prefix(path, "/vm/") || consume_prefix(path, "/xapi/");
+  const bool has_uuid = consume_prefix(path, xen::kVmPrefix) || consume_prefix(path, "/xapi/");
   return has_uuid ? consume_until(path, '/') : std::string_view();
 }
 
@@ -68,8 +67,8 @@ Result<VmNodes> VmNodes::find(const Repository& repository, const ObjectId& head
 
 Result<void> VmNodes::find_uuids(const Repository& repository, const ObjectId& head,
                                  const DomainInstance& vm) {
-  const std::string domain_path = fmt::format("/local/domain/{}", domid_);
-  const std::string link = domain_path + "/vm";
+  const std::string domain_path = xen::domain_path(domid_);
+  const std::string link = xen::domain_path(domid_, "vm");
   LogFilter filter;
   filter.after_seq = std::max<Seq>(vm.from_seq, 1) - 1;
   filter.key_filters.emplace_back([&](const CommitKey& key) {
@@ -79,8 +78,8 @@ Result<void> VmNodes::find_uuids(const Repository& repository, const ObjectId& h
   bool next_is_removal = false;
   const auto add = [&](std::string_view value, Seq seq) {
     const bool is_removal = value.empty();
-    if (seq <= vm.to_seq && consume_prefix(value, "/vm/") && looks_like_uuid(value)) {
-      uuids_.push_back({.uuid = std::string(value),
+    if (const std::string_view uuid = xen::linked_uuid(value); seq <= vm.to_seq && !uuid.empty()) {
+      uuids_.push_back({.uuid = std::string(uuid),
                         .first = seq,
                         .last = next_is_removal ? ~Seq{0} : next_change,
                         .unlinked_at = next_is_removal ? next_change : ~Seq{0}});

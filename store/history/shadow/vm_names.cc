@@ -4,6 +4,7 @@
 
 #include "store/history/format/history_source.hh"
 #include "store/history/format/message_parts.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::store {
@@ -19,7 +20,7 @@ const VmNames::Name& VmNames::find(DomId domid) {
 }
 
 VmNames::Name VmNames::read(DomId domid) {
-  const auto found = tree_.locate("/local/domain/" + std::to_string(domid) + "/name");
+  const auto found = tree_.locate(xen::domain_path(domid, "name"));
   if (!found || !found->entry || found->entry->mode != EntryMode::kFile) return {};
   std::string name;
   if (!tree_.read_value(found->entry->id, name)) return {};
@@ -47,18 +48,10 @@ bool VmNames::is_protected_from_guests(const ShadowTree::Lookup& leaf) {
 }
 
 void VmNames::begin_record(std::span<const Change> changes) {
-  constexpr std::string_view kDomainPrefix = "/local/domain/";
-  constexpr std::size_t kMaxDomidDigits = 5;
   for (const Change& change : changes) {
-    if (!change.path.starts_with(kDomainPrefix)) continue;
-    const std::string_view rest = change.path.substr(kDomainPrefix.size());
-    const std::size_t slash = rest.find('/');
-    if (slash == std::string_view::npos ? rest.size() > kMaxDomidDigits
-                                        : rest.substr(slash) != "/name") {
-      continue;
-    }
-    const auto domid = xen::parse(change.path).domid;
-    if (!domid) continue;
+    std::string_view key = change.path;
+    const auto domid = xen::consume_domain_path(key);
+    if (!domid || (!key.empty() && key != "name")) continue;
     changed_.push_back(*domid);
     if (change.kind == ChangeKind::kRemove) {
       (void)lookup(*domid);

@@ -4,7 +4,7 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/xen/toolstack_nodes.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::store {
 namespace {

@@ -4,7 +4,7 @@
 #include <cmath>
 
 #include "store/history/writer/device_changes.hh"
-#include "store/xen/toolstack_nodes.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::store {
 namespace {

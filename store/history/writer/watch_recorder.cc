@@ -9,6 +9,7 @@
 #include "store/base/numbers.hh"
 #include "store/history/format/commit_message.hh"
 #include "store/history/writer/device_changes.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::store {
@@ -93,9 +94,9 @@ Payer WatchRecorder::find_payer(const Origin& origin, const WatchEvent& event) {
     return quota_.author_as_payer(origin, {}, event.time_us);
   }
   const xen::Place device = xen::parse(event.path);
-  std::string path = "/local/domain/" + std::to_string(origin.domid) + "/backend/";
-  path.append(device.device_class).append("/").append(std::to_string(*guest)).append("/");
-  change.path = path.append(device.device).append("/state");
+  const std::string path =
+      xen::backend_path(origin.domid, device.device_class, *guest, device.device) + "/state";
+  change.path = path;
   return quota_.find_payer(origin, {&change, 1}, event.time_us, has_value_);
 }
 

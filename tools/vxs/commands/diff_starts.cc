@@ -10,7 +10,9 @@
 #include <vector>
 
 #include "store/history/reader/tree_diff.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
+#include "store/xen/uuid.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
@@ -48,7 +50,7 @@ bool always_differs(std::string_view path) {
 void replace_uuids(std::string& text) {
   constexpr std::size_t kUuidLength = 36;
   for (std::size_t pos = 0; pos + kUuidLength <= text.size(); ++pos) {
-    if (reader::looks_like_uuid(std::string_view(text).substr(pos, kUuidLength)))
+    if (xen::is_uuid(std::string_view(text).substr(pos, kUuidLength)))
       text.replace(pos, kUuidLength, "UUID");
   }
 }
@@ -153,14 +155,12 @@ class StartSnapshot {
   }
 
   [[nodiscard]] std::vector<std::string> directories() const {
-    std::vector<std::string> paths{fmt::format("/local/domain/{}", vm_.domid),
-                                   fmt::format("/libxl/{}", vm_.domid)};
+    std::vector<std::string> paths{xen::domain_path(vm_.domid), xen::libxl_path(vm_.domid)};
     for (const diagnosis::Device& device : instance_.diagnosis.devices) {
       const diagnosis::DeviceRecord& record = device.record;
-      for (const char* const prefix : {"", "error/"}) {
-        paths.push_back(fmt::format("/local/domain/{}/{}backend/{}/{}/{}", record.backend_domid,
-                                    prefix, record.backend_class, vm_.domid, record.id));
-      }
+      paths.push_back(
+          xen::backend_path(record.backend_domid, record.backend_class, vm_.domid, record.id));
+      paths.push_back(xen::error_path(paths.back()));
     }
     return paths;
   }
@@ -176,7 +176,7 @@ class StartSnapshot {
     const std::string domid_component = '/' + std::to_string(vm_.domid);
     const bool is_under_domain_path = xen::parse(path).host_domid == vm_.domid;
     const std::size_t backend_pos =
-        is_under_domain_path ? std::string::npos : path.find("/backend/");
+        is_under_domain_path ? std::string::npos : path.find(xen::kBackendPrefix);
     const std::size_t pos =
         path.find(domid_component, backend_pos == std::string::npos ? 0 : backend_pos);
     return pos == std::string::npos ? path : path.replace(pos, domid_component.size(), "/DOMID");

@@ -16,6 +16,7 @@
 #include "store/base/result.hh"
 #include "store/base/text.hh"
 #include "store/history/reader/change_log.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/context/exit_code.hh"
@@ -172,7 +173,7 @@ void write_subtrees(Output& out, const client::DomainUsage& domain,
                     const std::vector<client::OwnedSubtree>& subtrees) {
   const client::ResourceUsage* const nodes = node_usage(domain);
   if (subtrees.empty() || nodes == nullptr) return;
-  const std::string domain_path = fmt::format("/local/domain/{}/", domain.domid);
+  const std::string domain_path = xen::domain_path(static_cast<DomId>(domain.domid)) + '/';
   std::uint64_t remaining = nodes->used;
   out.write("  Owned nodes:\n");
   for (const client::OwnedSubtree& subtree : subtrees) {

@@ -25,6 +25,7 @@
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
@@ -277,7 +278,7 @@ Result<DomainIdentity> read_identity(const reader::TreeView& tree, DomId domid) 
   DomainIdentity identity{.incarnation = read_incarnation(tree.repository(), tree.root(), domid),
                           .name = reader::vm_name_in(tree, domid),
                           .uuid = reader::vm_identity_in(tree, domid).uuid};
-  const auto directory = VXS_TRY(tree.find(fmt::format("/local/domain/{}", domid)));
+  const auto directory = VXS_TRY(tree.find(xen::domain_path(domid)));
   if (!directory) return identity;
   const auto meta = VXS_TRY(tree.meta(*directory));
   identity.created = meta.created.seq;
@@ -325,7 +326,7 @@ Result<AffectedDomains> read_domains(const std::vector<OldNode>& nodes,
       AffectedDomain& domain = domains[domid];
       domain.refusal = describe_replacement(old, latest, domid);
       for (const char* const name : {"name", "vm"}) {
-        const std::string path = fmt::format("/local/domain/{}/{}", domid, name);
+        const std::string path = xen::domain_path(domid, name);
         domain.at_head[path] = VXS_TRY(read_recorded_node(head_tree, path));
       }
     }

@@ -7,9 +7,11 @@
 #include <string_view>
 
 #include "protocol/escape.hh"
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/commit_chain.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/context/expired.hh"
 #include "tools/vxs/output/display.hh"
@@ -55,11 +57,12 @@ class NameLister {
   /// Adds the VMs that exist in `head`. The index lacks those that are older than the history.
   Result<void> add_existing(const store::ObjectId& head) {
     const auto tree = VXS_TRY(tree_at(repository_, head));
-    const auto domains = VXS_TRY(tree.find("/local/domain"));
+    const auto domains = VXS_TRY(tree.find(xen::kDomainsPath));
     if (!domains) return {};
     const auto children = VXS_TRY(tree.children(*domains));
     for (const reader::HistoryChild& child : children) {
-      if (child.name != "0") VXS_TRY(add_node(tree, "/local/domain/" + child.name + "/name"));
+      const DomId domid = parse_integer<DomId>(child.name).value_or(0);
+      if (domid != 0) VXS_TRY(add_node(tree, xen::domain_path(domid, "name")));
     }
     return {};
   }

@@ -15,6 +15,7 @@
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/uuid.hh"
 #include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commands/vm_names.hh"
@@ -80,7 +81,7 @@ class VmLister {
   Result<void> run() {
     const auto since = VXS_TRY(parse_since(repository_, options_.since));
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
-    if (reader::looks_like_uuid(options_.vm)) {
+    if (xen::is_uuid(options_.vm)) {
       instances_ =
           VXS_TRY(reader::find_vms_by_uuid(repository_, investigator_.head().id, options_.vm));
       for (const reader::DomainInstance& vm : instances_) query.domids.insert(vm.domid);

@@ -18,6 +18,7 @@
 #include "daemon/client/query/open_store.hh"
 #include "store/base/duration.hh"
 #include "store/base/text.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/live_store.hh"
@@ -35,8 +36,6 @@ struct WaitOptions {
   std::string condition;
   std::string timeout;  ///< a duration such as "10s"; default: no timeout
 };
-
-constexpr const char* kDomainsDirectory = "/local/domain";
 
 /// A parsed condition, such as "web1:device/vif/0/state = 4".
 struct Condition {
@@ -112,7 +111,8 @@ class Waiter {
   /// or to a name node are relevant.
   [[nodiscard]] bool is_relevant(std::string_view path) const {
     const bool is_domain_path = std::ranges::count(path, '/') <= 3;
-    return !watched_.contains(kDomainsDirectory) || is_domain_path || path.ends_with("/name");
+    return !watched_.contains(std::string(xen::kDomainsPath)) || is_domain_path ||
+           path.ends_with("/name");
   }
 
   /// Replaces the set of watched paths.
@@ -137,7 +137,7 @@ class Waiter {
     if (!target.vm.empty()) {
       std::string domain_path = find_domain_path(store_.get(), target.vm);
       if (domain_path.empty()) {
-        set_watches({kDomainsDirectory});
+        set_watches({std::string(xen::kDomainsPath)});
         domain_path = find_domain_path(store_.get(), target.vm);
       }
       path = domain_path.empty() ? "" : domain_path + target.path;

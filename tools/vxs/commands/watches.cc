@@ -12,6 +12,7 @@
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
 #include "store/history/reader/watches.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/cli/shared_options.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/matching_watches.hh"
@@ -42,7 +43,7 @@ std::string client_name(const client::Watcher& watcher, xs_handle* store,
   const auto [label, inserted] = labels.try_emplace(watcher.domid);
   if (inserted) {
     const auto value =
-        client::read_node(store, fmt::format("/local/domain/{}/name", watcher.domid));
+        client::read_node(store, xen::domain_path(static_cast<DomId>(watcher.domid), "name"));
     label->second = reader::vm_label(value && *value ? display_value(**value) : "", watcher.domid);
   }
   return label->second;

@@ -9,6 +9,7 @@
 #include "protocol/path.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/revision_lookup.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/context/ha_member.hh"
 #include "tools/vxs/context/history_sync.hh"
@@ -177,7 +178,7 @@ Result<ResolvedPath> resolve_path(const reader::Repository& repository, const st
                        rest.find_first_not_of("0123456789.") == std::string_view::npos;
   if (is_time) colon = text.size();
   const auto vm = VXS_TRY(reader::find_vm(repository, head, text.substr(0, colon)));
-  std::string full_path = fmt::format("/local/domain/{}", vm.domid);
+  std::string full_path = xen::domain_path(vm.domid);
   if (!is_time && !rest.empty())
     full_path += (rest.starts_with('/') ? "" : "/") + std::string(rest);
   auto path = VXS_TRY(canonical_path(full_path));

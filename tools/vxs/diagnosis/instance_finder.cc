@@ -1,7 +1,5 @@
 #include "tools/vxs/diagnosis/instance_finder.hh"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <set>
 #include <span>
@@ -18,6 +16,7 @@
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/tree_view.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
@@ -46,7 +45,7 @@ using DomainPaths = std::map<DomId, reader::HistoryNode>;
 Result<DomainPaths> list_domain_paths(const reader::TreeView& tree,
                                       const std::function<bool(DomId)>& selects) {
   DomainPaths paths;
-  const auto directory = VXS_TRY(tree.find("/local/domain"));
+  const auto directory = VXS_TRY(tree.find(xen::kDomainsPath));
   if (!directory) return paths;
   const auto children = VXS_TRY(tree.children(*directory));
   for (const reader::HistoryChild& child : children) {
@@ -58,10 +57,9 @@ Result<DomainPaths> list_domain_paths(const reader::TreeView& tree,
 
 /// The KeyPruner of a search for VM names and the nodes /local/domain/DOMID/name.
 std::optional<std::size_t> prune_all_but_names(const CommitKey& key) {
-  constexpr std::string_view kDomains = "/local/domain";
   if (key.kind == CommitKey::Kind::kVmName) return std::nullopt;
-  if (const auto size = store::prune_outside(key, kDomains)) return size;
-  const std::size_t slash = key.text.find('/', kDomains.size() + 1);
+  if (const auto size = store::prune_outside(key, xen::kDomainsPath)) return size;
+  const std::size_t slash = key.text.find('/', xen::kDomainsPath.size() + 1);
   if (slash == std::string_view::npos) return std::nullopt;
   const auto size = store::prune_outside({key.kind, key.text.substr(slash)}, "/name");
   return size ? std::optional(slash + *size) : std::nullopt;
@@ -245,7 +243,7 @@ class InstanceScanner {
         if (selects(domid)) boundaries.insert(domid);
       } else if (key.is_node()) {
         is_whole_tree = is_whole_tree || (key.kind == CommitKey::Kind::kSubtree &&
-                                          protocol::is_within("/local/domain", key.text));
+                                          protocol::is_within(xen::kDomainsPath, key.text));
         add_node_key(commit, key, boundaries);
       }
     }
@@ -265,7 +263,7 @@ class InstanceScanner {
     const bool is_shared =
         key.kind == CommitKey::Kind::kSubtree && (!role.domid || is_domain_path(role));
     // Only the domain itself can remove its error reports, and that changes nothing.
-    if (is_shared && key.text.starts_with("/local/domain/") &&
+    if (is_shared && key.text.starts_with(xen::kDomainPrefix) &&
         key.text.find("/error") == std::string_view::npos)
       append_commit(shared_.by_domain[role.host_domid], commit, kSharedCommitsPerEnd);
     if (!role.domid || !selects(*role.domid)) return;
@@ -322,13 +320,12 @@ class InstanceScanner {
           role.kind == NodeRole::Kind::kBackend || role.kind == NodeRole::Kind::kBackendError;
       if (is_backend && selects(*role.domid)) {
         pending(*role.domid)
-            .location.unlinked_backends.push_back(fmt::format("/local/domain/{}/backend/{}/{}/{}",
-                                                              role.host_domid, role.device_class,
-                                                              *role.domid, role.device_id));
+            .location.unlinked_backends.push_back(
+                xen::backend_path(role.host_domid, role.device_class, *role.domid, role.device_id));
       }
       return true;
     };
-    VXS_TRY(reader::diff_trees({repository_, {}}, {repository_, start.tree}, "/local/domain", add,
+    VXS_TRY(reader::diff_trees({repository_, {}}, {repository_, start.tree}, xen::kDomainsPath, add,
                                [](std::string_view path) {
                                  const NodeRole role = diagnosis::classify_node(path);
                                  return role.kind != NodeRole::Kind::kNone && role.key.empty();
@@ -343,7 +340,7 @@ class InstanceScanner {
                              DomId domid) {
     const auto changes =
         VXS_TRY(parsed.is_merge() ? reader::read_commit(repository_, parsed.id) : parsed);
-    const std::string domain_path = "/local/domain/" + std::to_string(domid);
+    const std::string domain_path = xen::domain_path(domid);
     for (const reader::HistoryCommit& record : reader::expand_records(changes)) {
       if (!selects(domid)) break;
       const std::string_view event = record.domain_event();

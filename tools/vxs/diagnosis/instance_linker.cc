@@ -12,6 +12,7 @@
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/requests.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
@@ -181,7 +182,7 @@ Result<void> InstanceLinker::note_change_before_crash(Instance& instance) const 
   // The steps of the start itself are not news.
   const diagnosis::Stamp boot = vm.guest_started_at.value_or(vm.last_setup_step());
   const std::int64_t boot_us = boot.time_us + (vm.guest_started_at ? 0 : diagnosis::kReactionTime);
-  const std::string home = fmt::format("/local/domain/{}", vm.domid);
+  const std::string home = xen::domain_path(vm.domid);
   const reader::ChainQuery query{
       .key_filters = {[&](const CommitKey& key) { return protocol::is_within(key.text, home); },
                       [](const CommitKey& key) {

@@ -21,6 +21,7 @@
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
@@ -63,7 +64,7 @@ class InstanceReader {
       : repository_(repository),
         location_(location),
         domid_(location.domid),
-        domain_path_(fmt::format("/local/domain/{}", domid_)),
+        domain_path_(xen::domain_path(domid_)),
         age_(location.first_commit.age) {
     history_.domid = domid_;
   }
@@ -268,9 +269,8 @@ class InstanceReader {
       if (shutdown.empty() && !file.empty() &&
           !store::domain_file_value(old_file, "shutdown").empty())
         add_event("resumed");
-      const bool is_missing =
-          domid != domid_ && !history_.is_partial &&
-          !tree().find(fmt::format("/local/domain/{}", domid)).value_or(std::nullopt);
+      const bool is_missing = domid != domid_ && !history_.is_partial &&
+                              !tree().find(xen::domain_path(domid)).value_or(std::nullopt);
       if (is_missing || (file.empty() && !old_file.empty())) add_event("released");
     }
   }
@@ -429,13 +429,13 @@ class InstanceReader {
             return role.kind != NodeRole::Kind::kNone && role.domid == domid_;
           });
     };
-    VXS_TRY(compare(fmt::format("/libxl/{}/type", domid_)));
+    VXS_TRY(compare(xen::libxl_path(domid_, "type")));
     VXS_TRY(compare(domain_path_));
-    for (std::string backend : backends_) {
+    for (const std::string& backend : backends_) {
       VXS_TRY(compare(backend));
-      VXS_TRY(compare(backend.insert(backend.find("/backend/"), "/error") + "/error"));
+      VXS_TRY(compare(xen::error_path(backend) + "/error"));
     }
-    return compare(fmt::format("/local/domain/{}/device-model/{}", device_model_domid_, domid_));
+    return compare(xen::device_model_path(device_model_domid_, domid_));
   }
 
   void add_difference(Record& record, const reader::NodeChange& node) {

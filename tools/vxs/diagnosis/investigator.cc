@@ -11,6 +11,7 @@
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
 #include "store/xen/device.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
@@ -118,7 +119,7 @@ Result<void> Investigator::for_each(
 Result<std::optional<Instance>> Investigator::find_dom0_with_devices() const {
   std::optional<Instance> dom0;
   const auto devices =
-      VXS_TRY(reader::TreeView(*repository_, head_.tree).find("/local/domain/0/device"));
+      VXS_TRY(reader::TreeView(*repository_, head_.tree).find(xen::domain_path(0, "device")));
   if (!devices) return dom0;
   VXS_TRY(for_each({.domids = {0}}, false, [&](const Instance& instance) -> Result<bool> {
     dom0 = instance;
@@ -160,9 +161,9 @@ Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance
     if (role.kind != diagnosis::NodeRole::Kind::kBackend) return true;
     // The domain controls its own directory, so trust only the frontend's link to it.
     const std::string_view device_class = diagnosis::frontend_class(role.device_class);
-    const auto link = tree.find(fmt::format("/local/domain/{}/device/{}/{}/backend", *role.domid,
-                                            device_class, role.device_id))
-                          .value_or(std::nullopt);
+    const auto link =
+        tree.find(xen::frontend_path(*role.domid, device_class, role.device_id) + "/backend")
+            .value_or(std::nullopt);
     if (!link || tree.value(*link).value_or("") != node.path) return true;
     auto dependent = std::ranges::find(dependents, *role.domid, &Dependent::domid);
     if (dependent == dependents.end())
@@ -172,8 +173,7 @@ Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance
     return true;
   };
   VXS_TRY(reader::diff_trees(
-      {*repository_, {}}, tree, fmt::format("/local/domain/{}/backend", vm.domid), add,
-      [](std::string_view path) {
+      {*repository_, {}}, tree, xen::backends_path(vm.domid), add, [](std::string_view path) {
         const diagnosis::NodeRole role = diagnosis::classify_node(path);
         return role.kind != diagnosis::NodeRole::Kind::kNone && role.key.empty();
       }));

@@ -9,6 +9,7 @@
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/uuid.hh"
 
 namespace vxs::tools {
 namespace {
@@ -93,7 +94,7 @@ class OrphanFinder {
       const bool is_dom0 =
           entry.name.find_first_not_of("0-") == std::string::npos ||
           value(tree_, fmt::format("/vm/{}/domains/0", entry.name)) == "/local/domain/0";
-      if (!reader::looks_like_uuid(entry.name) || is_dom0) continue;
+      if (!xen::is_uuid(entry.name) || is_dom0) continue;
       const auto meta = VXS_TRY(tree_.meta(entry.node));
       orphans_.push_back(
           {directory + '/' + entry.name, std::nullopt, entry.name, meta.created.seq});

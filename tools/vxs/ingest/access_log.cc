@@ -10,6 +10,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::ingest {
 namespace {
@@ -171,8 +172,9 @@ class AccessLogCensus {
       if (socket != 0) last_socket_ = socket;
     } else {
       has_watch_ |= operation == "watch";
-      has_line_without_domid_ |= record.data.starts_with('@') ||
-                                 (operation == "setperms" && record.data.starts_with("/vm/"));
+      has_line_without_domid_ |=
+          record.data.starts_with('@') ||
+          (operation == "setperms" && record.data.starts_with(xen::kVmPrefix));
     }
   }
 
@@ -362,7 +364,7 @@ class AccessLogParser {
     }
     // Without connection lines, only xen-init-dom0 reveals a boot.
     if (!census_.shows_sockets() && event.client.domid == 0 && event.kind == Kind::kWrite &&
-        event.path == "/local/domain/0/domid") {
+        event.path == xen::domain_path(0, "domid")) {
       push(Kind::kStart, {});
     }
     if (event.transaction != 0 && !census_.shows_commits(event.client)) {

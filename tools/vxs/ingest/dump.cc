@@ -12,6 +12,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/text.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::ingest {
@@ -163,21 +164,16 @@ void for_each_relative_path(const std::vector<DumpEntry>& entries, Visit visit) 
 /// The backend's own domain is not revealed, and is taken to be dom0.
 std::optional<std::string> directory_named_by(std::string_view name, const std::string& value) {
   if (name == "domid") {
-    return parse_integer<DomId>(value) ? std::optional("/local/domain/" + value) : std::nullopt;
+    const auto domid = parse_integer<DomId>(value);
+    return domid ? std::optional(xen::domain_path(*domid)) : std::nullopt;
   }
   const xen::Place other = xen::parse(value);
   if (!other.domid || !other.subpath.empty()) return std::nullopt;
-  const std::string device_class(other.device_class);
-  const std::string domid = std::to_string(*other.domid);
-  const std::string device(other.device);
   if (name == "frontend" && other.side == xen::Place::Side::kFrontend) {
-    return "/local/domain/0/backend/" + device_class + '/' + domid + '/' + device;
+    return xen::backend_path(0, other.device_class, *other.domid, other.device);
   }
   if (name != "backend" || other.side != xen::Place::Side::kBackend) return std::nullopt;
-  if (device_class == "console" && device == "0") return "/local/domain/" + domid + "/console";
-  const bool is_disk =
-      device_class == "qdisk" || device_class == "vbd3" || device_class.starts_with("tap");
-  return "/local/domain/" + domid + "/device/" + (is_disk ? "vbd" : device_class) + '/' + device;
+  return xen::frontend_path(*other.domid, other.device_class, other.device);
 }
 
 /// Infers the path that was listed. Returns "" for the root.
@@ -186,8 +182,8 @@ std::optional<std::string> infer_listed_path(const std::vector<DumpEntry>& entri
   bool is_conclusive = false;
   std::string frontend_directory, backend_directory;
   for_each_relative_path(entries, [&](const DumpEntry& entry, std::string_view path) {
-    if (path == "/local/domain" || path == "/tool/xenstored" ||
-        (path == "/libxl" && entry.value.empty())) {
+    if (path == xen::kDomainsPath || path == "/tool/xenstored" ||
+        (path == xen::kLibxlPath && entry.value.empty())) {
       found = "";
       is_conclusive = true;
       return false;
@@ -223,8 +219,8 @@ bool has_repeated_path(const std::vector<DumpEntry>& entries) {
 
 /// Returns true for the nodes that people mask and whose values decide no diagnosis.
 bool is_private_detail(std::string_view path) {
-  constexpr std::array<std::string_view, 8> kParts{"data/", "/attr/", "/vm/", "/mac",
-                                                   "/ip",   "uuid",   "pass", "/bios-strings/"};
+  constexpr std::array<std::string_view, 8> kParts{
+      "data/", "/attr/", xen::kVmPrefix, "/mac", "/ip", "uuid", "pass", "/bios-strings/"};
   return std::ranges::any_of(
       kParts, [&](std::string_view part) { return path.find(part) != std::string_view::npos; });
 }
@@ -233,19 +229,18 @@ bool is_private_detail(std::string_view path) {
 /// creates both ends together, so lines were probably removed.
 bool has_backend_without_frontend(const store::Tree& tree) {
   bool found = false;
-  tree.walk_from("/local/domain", [&](std::string_view path, const store::Node& node) {
+  tree.walk_from(xen::kDomainsPath, [&](std::string_view path, const store::Node& node) {
     const xen::Place backend = xen::parse(path);
     if (backend.side != xen::Place::Side::kBackend || !backend.domid ||
         backend.subpath != "online" || node.value() != "1" ||
         (backend.device_class != "vif" && backend.device_class != "vbd")) {
       return true;
     }
-    const std::string domid = std::to_string(*backend.domid);
-    std::string device = domid + "/device/";
-    device.append(backend.device_class).append("/").append(backend.device);
-    found = tree.find("/local/domain/" + domid + "/name") != nullptr &&
-            tree.find("/local/domain/" + device) == nullptr &&
-            tree.find("/libxl/" + device) == nullptr;
+    const DomId domid = *backend.domid;
+    found =
+        tree.find(xen::domain_path(domid, "name")) != nullptr &&
+        tree.find(xen::frontend_path(domid, backend.device_class, backend.device)) == nullptr &&
+        tree.find(xen::libxl_device_path(domid, backend.device_class, backend.device)) == nullptr;
     return !found;
   });
   return found;
@@ -261,10 +256,9 @@ class MomentFinder {
       observe("listing " + path, std::to_string(listing_), entry.index);
     }
     if (entry.is_masked || entry.value.ends_with("...")) return;
-    observe(path, path == "/local" ? std::to_string(entry.index) : entry.value, entry.index);
+    observe(path, path == xen::kLocalPath ? std::to_string(entry.index) : entry.value, entry.index);
     // A reboot changes a VM's domid. Within one listing, two domains can have the same name.
-    if (path.starts_with("/local/domain/") && path.ends_with("/name") &&
-        std::ranges::count(path, '/') == 4) {
+    if (xen::is_domain_name_path(path)) {
       observe("name " + entry.value, path, listing_);
     }
   }
@@ -362,7 +356,9 @@ class DumpParser {
       // A terminal wraps within a word, and a mail program at a space.
       const bool is_cut = first.raw.size() == kTerminalWidth && !next->text.starts_with('=');
       const bool is_in_name = is_cut && text.find('=') == std::string::npos;
-      if (starts_entry(next->text) && (!is_in_name || next->text.starts_with("/local/"))) break;
+      if (starts_entry(next->text) &&
+          (!is_in_name || protocol::is_below(next->text, xen::kLocalPath)))
+        break;
       if (!is_cut && !text.ends_with(' ')) text += ' ';
       text += (is_cut ? next->text : trim(next->text)).substr(0, kMaxRecordBytes);
       (void)ahead.next();
@@ -480,12 +476,12 @@ class DumpParser {
   [[nodiscard]] std::optional<std::string> group_root() {
     const auto as_prefix = [](const std::string& path) { return path == "/" ? "" : path; };
     const auto assume = [&](const std::string& path) {
-      if (path.starts_with("/local/domain/0")) warnings_.note(store::kAssumedDom0);
+      if (path.starts_with(xen::kDom0Path)) warnings_.note(store::kAssumedDom0);
       return path;
     };
     const auto inferred = infer_listed_path(group_);
     if (group_.front().is_path()) {  // `xenstore-ls -f` with a relative path
-      return default_root_.empty() ? assume(inferred.value_or("/local/domain/0"))
+      return default_root_.empty() ? assume(inferred.value_or(xen::domain_path(0)))
                                    : as_prefix(default_root_);
     }
     if (has_repeated_path(group_)) return std::nullopt;
@@ -494,7 +490,7 @@ class DumpParser {
       if (!default_root_.empty()) return as_prefix(default_root_);
       // The command may have run in a guest.
       if (!command_root_.empty() && !(inferred && inferred->ends_with(command_root_))) {
-        return assume("/local/domain/0/" + command_root_);
+        return assume(xen::domain_path(0, command_root_));
       }
     }
     auto continued = group_break_ <= Break::kDamage ? continued_path() : std::nullopt;
@@ -542,11 +538,11 @@ class DumpParser {
       warnings_.note(store::kMerged);
     }
     last_line_ = entry.line;
-    has_local_ = has_local_ || path == "/local";
-    has_dom0_ = has_dom0_ || path == "/local/domain/0";
+    has_local_ = has_local_ || path == xen::kLocalPath;
+    has_dom0_ = has_dom0_ || path == xen::kDom0Path;
     // Other nodes outside /local have paths as their values, so `grep local` would keep them.
     const bool is_landmark =
-        path.rfind('/') == 0 || (path.starts_with("/vm/") && path.ends_with("/name"));
+        path.rfind('/') == 0 || (path.starts_with(xen::kVmPrefix) && path.ends_with("/name"));
     has_passed_domains_ |= has_dom0_ && is_landmark;
     has_permissions_ = has_permissions_ || !entry.perms.empty();
     if (entry.is_masked) warnings_.note(store::kMasked);

@@ -8,6 +8,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "transactions/operation.hh"
 
@@ -26,25 +27,16 @@ constexpr std::size_t kMaxRefusalPath = 256;
 /// The longest delay between a cause and its effect, allowing for logs that have whole seconds.
 constexpr std::int64_t kReactionUs = 2 * kSecondUs;
 
-std::string domain_path(DomId domid) {
-  std::string path;
-  protocol::append_domain_path(domid, path);
-  return path;
-}
-
 /// Returns N if `path` is /local/domain/N or lies below it.
 std::optional<DomId> host_domain(std::string_view path) {
-  const xen::Place parsed = xen::parse(path);
-  if (!parsed.domid || !path.starts_with("/local/") || parsed.host_domid >= kDomIdFirstReserved) {
-    return std::nullopt;
-  }
-  return parsed.host_domid;
+  const auto domid = xen::consume_domain_path(path);
+  return domid && *domid < kDomIdFirstReserved ? domid : std::nullopt;
 }
 
 /// Returns N if `path` is /local/domain/N.
 std::optional<DomId> domain_with_path(std::string_view path) {
   const auto domid = host_domain(path);
-  return domid && path == domain_path(*domid) ? domid : std::nullopt;
+  return domid && path == xen::domain_path(*domid) ? domid : std::nullopt;
 }
 
 /// Returns N if the request is that with which a toolstack creates /local/domain/N.
@@ -147,7 +139,7 @@ Result<void> Replay::begin(std::int64_t time_us) {
   counts_.start_us = time_us;
   if (survey_.is_complete()) clear_tree();
   for (const DomId domid : survey_.existing()) {
-    const std::string path = domain_path(domid);
+    const std::string path = xen::domain_path(domid);
     std::vector<store::Change> changes;
     apply_operation(state_, operation_on(EventKind::kMkdir, path), 1, changes);
   }
@@ -418,7 +410,7 @@ Result<void> Replay::infer_shutdown(const LogEvent& request) {
   std::optional<DomId> domid = host_domain(rest);
   if (consume_prefix(rest, "/local/domain/0/device-model/")) {
     domid = parse_integer<DomId>(rest);
-  } else if (!domid || rest != domain_path(*domid) + "/console") {
+  } else if (!domid || rest != xen::domain_path(*domid) + "/console") {
     return {};
   }
   const auto found = domains_.find(domid.value_or(0));

@@ -12,6 +12,7 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
+#include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::ingest {
@@ -76,9 +77,8 @@ bool is_kernel_token(std::string_view token) {
 
 /// Splits "/local/domain/5/data/x" into 5 and "data/x".
 std::optional<std::pair<DomId, std::string_view>> split_domain_path(std::string_view path) {
-  if (!consume_prefix(path, "/local/domain/")) return std::nullopt;
-  const auto domid = consume_integer<DomId>(path);
-  if (!domid || *domid >= kDomIdFirstReserved || !consume_prefix(path, "/")) return std::nullopt;
+  const auto domid = xen::consume_domain_path(path);
+  if (!domid || *domid >= kDomIdFirstReserved || path.empty()) return std::nullopt;
   return std::pair(*domid, path);
 }
 
@@ -319,7 +319,7 @@ class TraceLogParser {
   std::optional<EventQueue::Id> push_modification(Connection& connection, std::string_view payload,
                                                   LogEvent event) {
     const bool is_anonymous = !connection.is_identified && !has_domids_;
-    if (is_anonymous && payload.starts_with("backend/")) {
+    if (is_anonymous && payload.starts_with(xen::kBackendPrefix)) {
       context_.warnings.note(store::kAssumedDom0);
     } else if (is_anonymous && !payload.starts_with('/')) {
       if (!std::exchange(connection.has_warned, true)) {
@@ -453,7 +453,7 @@ class TraceLogParser {
   void identify_by_read(Connection& connection, std::string_view path, std::string_view value) {
     std::optional<DomId> domid;
     if (path == "domid") domid = parse_guest_domid(value);
-    if (path.starts_with("device/") && path.ends_with("/backend")) {
+    if (path.starts_with(xen::kFrontendPrefix) && path.ends_with("/backend")) {
       domid = xen::parse(value).domid;
     }
     if (domid && *domid != 0 && *domid < kDomIdFirstReserved) identify_ring(connection, *domid);

@@ -9,6 +9,7 @@
 #include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 
@@ -33,7 +34,7 @@ void keep_first(std::optional<Stamp>& first, const Stamp& stamp) {
 class Replayer {
  public:
   explicit Replayer(const InstanceHistory& history)
-      : domain_path_(fmt::format("/local/domain/{}", history.domid)) {
+      : domain_path_(xen::domain_path(history.domid)) {
     vm_.domid = history.domid;
     vm_.incarnation = history.incarnation;
     vm_.domain_labels = history.domain_labels;
@@ -297,8 +298,7 @@ class Replayer {
   // Devices.
 
   void remove_endpoints(DeviceRecord& device, std::string_view path, const Stamp& stamp) const {
-    const auto frontend =
-        fmt::format("{}/device/{}/{}", domain_path_, device.device_class, device.id);
+    const auto frontend = xen::frontend_path(vm_.domid, device.device_class, device.id);
     if (is_guest(stamp) && protocol::is_within(frontend + "/state", path)) {
       device.invalidate_frontend(stamp);
     } else if (protocol::is_within(frontend, path)) {
@@ -311,8 +311,7 @@ class Replayer {
   }
 
   [[nodiscard]] std::string backend_path(const DeviceRecord& device) const {
-    return fmt::format("/local/domain/{}/backend/{}/{}/{}", device.backend_domid,
-                       device.backend_class, vm_.domid, device.id);
+    return xen::backend_path(device.backend_domid, device.backend_class, vm_.domid, device.id);
   }
 
   void apply_device_change(const NodeRole& role, const NodeChange& change, const Stamp& stamp) {

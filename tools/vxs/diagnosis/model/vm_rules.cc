@@ -6,6 +6,7 @@
 #include <ranges>
 
 #include "protocol/path.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/diagnosis/model/silence.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/output/display.hh"
@@ -472,8 +473,7 @@ class VmRules {
 
   [[nodiscard]] std::optional<Finding> exhausted_driver_domain() const {
     for (const RefusedRequest& refusal : vm_.refusals | std::views::reverse) {
-      const bool is_serving =
-          protocol::is_within(refusal.path, fmt::format("/local/domain/{}/backend", vm_.domid));
+      const bool is_serving = protocol::is_within(refusal.path, xen::backends_path(vm_.domid));
       if (refusal.stamp.actor.domid != vm_.domid || refusal.quota.empty() || !is_serving) continue;
       if (cutoff_.at.time_us - refusal.stamp.time_us > kRecentTime) break;
       Finding finding = refusal_finding(vm_, refusal);
@@ -525,7 +525,7 @@ std::optional<Finding> judge_request(const Lifecycle& vm, const ControlRequest& 
   const std::string waited = format_elapsed(cutoff.at.time_us - wait.since.time_us);
   const auto denied = std::ranges::find_if(vm.refusals, [&](const RefusedRequest& refusal) {
     return refusal.stamp.actor.domid == vm.domid && refusal.stamp.seq > request.requested_at.seq &&
-           refusal.path == fmt::format("/local/domain/{}/control/shutdown", vm.domid);
+           refusal.path == xen::domain_path(vm.domid, "control/shutdown");
   });
   std::optional<Finding> finding;
   if (request.acknowledged_at) {
