@@ -50,6 +50,7 @@ vxs_library(vxs_tree
 vxs_library(vxs_conventions
   SOURCES
     xen/device.cc
+    xen/nodes.cc
     xen/paths.cc
     xen/place.cc
     xen/toolstack_nodes.cc

@@ -1,6 +1,7 @@
 #include "store/xen/device.hh"
 #include "store/base/numbers.hh"
 
+#include <algorithm>
 #include <optional>
 
 namespace vxs::xen {
@@ -15,20 +16,16 @@ struct Disk {
   std::uint32_t partition = 0;  ///< 0 for the whole disk
 };
 
-bool is_disk_type(std::string_view type) {
-  return type == "vbd" || type == "qdisk" || type == "vbd3" || type == "tap";
-}
-
 /// Parses a decimal number without leading zeros.
 std::optional<std::uint32_t> parse_decimal(std::string_view text) {
   if (text.empty() || (text.size() > 1 && text.front() == '0')) return std::nullopt;
   return parse_integer<std::uint32_t>(text);
 }
 
-/// Decodes a virtual device number. Returns nullopt for other device types and reserved numbers.
+/// Decodes a virtual device number. Returns nullopt for other frontend types and reserved numbers.
 std::optional<Disk> decode_disk(std::string_view type, std::string_view id) {
   const auto number = parse_decimal(id);
-  if (!is_disk_type(type) || !number) return std::nullopt;
+  if (type != "vbd" || !number) return std::nullopt;
   const std::uint32_t major = *number >> 8;
   const std::uint32_t minor = *number & 0xff;
   if (*number >> 28 == 1) return Disk{"xvd", major & 0xfffff, minor};
@@ -66,6 +63,7 @@ DeviceMatch match_disk(std::string_view input, const Disk& disk) {
 }  // namespace
 
 std::string device_name(std::string_view type, std::string_view id) {
+  type = frontend_class(type);
   if (const auto disk = decode_disk(type, id)) {
     return std::string(disk->prefix) + disk_suffix(*disk);
   }
@@ -74,9 +72,13 @@ std::string device_name(std::string_view type, std::string_view id) {
   return std::string(type).append(is_numeric && !ends_in_digit ? "" : "/").append(id);
 }
 
+DeviceClass find_device_class(std::string_view backend_class) noexcept {
+  const auto* const row = std::ranges::find(kDeviceClasses, backend_class, &DeviceClass::backend);
+  return row != kDeviceClasses.end() ? *row : DeviceClass{backend_class, backend_class};
+}
+
 std::string_view frontend_class(std::string_view backend_class) noexcept {
-  if (backend_class == "qdisk" || backend_class == "vbd3" || backend_class == "tap") return "vbd";
-  return backend_class == "qusb" ? "vusb" : backend_class;
+  return find_device_class(backend_class).frontend;
 }
 
 DeviceMatch match_device(std::string_view input, DomId domid, std::string_view type,
@@ -84,15 +86,28 @@ DeviceMatch match_device(std::string_view input, DomId domid, std::string_view t
   const auto is_id_after = [&](std::string_view prefix) {
     return input.starts_with(prefix) && input.substr(prefix.size()) == id;
   };
+  const auto is_id_after_type = [&](std::string_view name) {
+    return input.starts_with(name) && (is_id_after(name) || is_id_after(std::string(name) + ' ') ||
+                                       is_id_after(std::string(name) + '/'));
+  };
   if (input == type || input == id) return DeviceMatch::kExact;
-  for (const char* const separator : {"", " ", "/"}) {
-    if (is_id_after(std::string(type) + separator)) return DeviceMatch::kExact;
+  type = frontend_class(type);
+  const auto is_alias = [&](const DeviceClass& row) {
+    return row.frontend == type && is_id_after_type(row.backend);
+  };
+  if (input == type || is_id_after_type(type) || std::ranges::any_of(kDeviceClasses, is_alias)) {
+    return DeviceMatch::kExact;
   }
   if (type == "vif" && (is_id_after("eth") || is_id_after("vif" + std::to_string(domid) + '.'))) {
     return DeviceMatch::kExact;
   }
   const auto disk = decode_disk(type, id);
   return disk ? match_disk(input, *disk) : DeviceMatch::kNone;
+}
+
+std::string_view xenbus_state(std::string_view value) noexcept {
+  if (value.size() != 1 || value[0] < '1' || value[0] > '8') return {};
+  return kXenbusStates[static_cast<std::size_t>(value[0] - '0')];
 }
 
 }  // namespace vxs::xen

@@ -1,101 +1,105 @@
 #include "store/xen/place.hh"
-#include "protocol/path_glob.hh"
-#include "store/base/numbers.hh"
-#include "store/base/text.hh"
 
 #include <algorithm>
-#include <array>
+
+#include "protocol/path.hh"
+#include "store/base/numbers.hh"
+#include "store/base/text.hh"
 
 namespace vxs::xen {
 namespace {
 
-/// Fills in the device fields from a path such as "device/vif/0/state" or "backend/vif/3/0/state".
-void parse_device(Place& parsed, std::string_view rest) noexcept {
-  const std::string_view kind = consume_until(rest, '/');
-  if (kind != "device" && kind != "backend") return;
-  const std::string_view device_class = consume_until(rest, '/');
-  std::optional<DomId> frontend_domid;
-  if (kind == "backend") {
-    frontend_domid = parse_integer<DomId>(consume_until(rest, '/'));
-    if (!frontend_domid) return;
+/// Removes "/NAME" from `rest`, which is empty or starts with a slash, and returns NAME.
+std::string_view consume_name(std::string_view& rest) noexcept {
+  if (rest.empty()) return {};
+  const std::string_view name(rest.begin() + 1, std::find(rest.begin() + 1, rest.end(), '/'));
+  rest.remove_prefix(1 + name.size());
+  return name;
+}
+
+/// Moves `place` into the directory of `row`, unless the VM's name is invalid.
+/// REQUIRES: place.subpath starts with row.prefix.
+void enter_vm_directory(Place& place, const VmDirectory& row) noexcept {
+  std::string_view rest = place.subpath.substr(row.prefix.size() - 1);
+  if (row.naming == Naming::kUuid) {
+    place.uuid = consume_name(rest);
+  } else {
+    const std::string_view device_class =
+        row.naming == Naming::kClassAndDomid ? consume_name(rest) : std::string_view();
+    const auto domid = parse_integer<DomId>(consume_name(rest));
+    if (!domid) return;
+    place.domid = domid;
+    place.device_class = device_class;
+    if (row.area == Area::kDomain) place.host_domid = *domid;
   }
-  const std::string_view device = consume_until(rest, '/');
-  if (frontend_domid) parsed.domid = frontend_domid;
-  if (device.empty()) {
-    if (frontend_domid) parsed.subpath = {};
-    return;
-  }
-  parsed.side = frontend_domid ? Place::Side::kBackend : Place::Side::kFrontend;
-  parsed.device_class = device_class;
-  parsed.device = device;
-  parsed.subpath = rest;
+  place.area = row.area;
+  place.subpath = rest;
+}
+
+/// REQUIRES: place.subpath starts with row.prefix.
+void enter_device_directory(Place& place, const DeviceDirectory& row) noexcept {
+  std::string_view rest = place.subpath.substr(row.prefix.size() - 1);
+  if (place.device_class.empty()) place.device_class = consume_name(rest);
+  place.device = consume_name(rest);
+  if (place.device.empty()) return;
+  place.side = row.side;
+  consume_prefix(rest, "/");
+  place.key = rest;
 }
 
 }  // namespace
 
 Place parse(std::string_view path) noexcept {
-  constexpr std::string_view kDomainPrefix = "/local/domain/";
-  constexpr std::string_view kToolstackPrefix = "/libxl/";
-  Place parsed;
-  const bool is_toolstack = path.starts_with(kToolstackPrefix);
-  if (!is_toolstack && !path.starts_with(kDomainPrefix)) return parsed;
-  std::string_view rest =
-      path.substr(is_toolstack ? kToolstackPrefix.size() : kDomainPrefix.size());
-  parsed.domid = parse_integer<DomId>(consume_until(rest, '/'));
-  if (!parsed.domid) return parsed;
-  parsed.subpath = rest;
-  if (!is_toolstack) parsed.host_domid = *parsed.domid;
-  parse_device(parsed, rest);
-  if (is_toolstack && parsed.side != Place::Side::kNone) parsed.side = Place::Side::kToolstack;
-  return parsed;
-}
-
-std::vector<DomId> guests_in_path(std::string_view path) {
-  // In each of these, the last component is a domid.
-  constexpr auto kDomainDirectories = std::to_array<std::string_view>(
-      {"/local/domain/*", "/local/domain/*/backend/*/*", "/local/domain/*/error/backend/*/*",
-       "/local/domain/*/device-model/*", "/local/logconsole/*", "/libxl/*", "/xenops/domain/*",
-       "/xapi/*", "/xapi/*/hotplug/*", "/vm/*/domains/*"});
-  constexpr int kMaxDepth = 7;
-  std::vector<DomId> guests;
-  std::string_view rest = path.substr(std::min<std::size_t>(1, path.size()));
-  std::size_t length = 0;
-  for (int depth = 0; depth < kMaxDepth && !rest.empty(); ++depth) {
-    const std::string_view name = consume_until(rest, '/');
-    length += 1 + name.size();
-    const DomId domid = parse_integer<DomId>(name).value_or(0);
-    const auto matches = [&](std::string_view glob) {
-      return protocol::path_glob_matches(glob, path.substr(0, length));
-    };
-    if (domid != 0 && std::ranges::any_of(kDomainDirectories, matches)) guests.push_back(domid);
+  Place place;
+  place.subpath = path;
+  // This runs several times for each change. Unrolling turns the rows into constants.
+#pragma GCC unroll 32
+  for (const VmDirectory& row : kVmDirectories) {
+    if (row.parent == place.area && place.subpath.starts_with(row.prefix))
+      enter_vm_directory(place, row);
   }
-  return guests;
+#pragma GCC unroll 32
+  for (const DeviceDirectory& row : kDeviceDirectories) {
+    if (row.parent == place.area && place.subpath.starts_with(row.prefix))
+      enter_device_directory(place, row);
+  }
+  if (place.area == Area::kDomain && protocol::is_within(place.subpath, "/console")) {
+    place.side = Side::kConsole;
+    place.key = place.subpath.substr(1);
+    place.device_class = consume_until(place.key, '/');
+    place.device = "0";
+  }
+  return place;
 }
 
-bool is_command_node(std::string_view path) noexcept {
-  constexpr auto kCommands = std::to_array<std::string_view>({
-      "/local/domain/*/control/*/**",  // shutdown, sysrq and the requests to guest agents
-      "/local/domain/*/memory/target",
-      "/local/domain/*/cpu/*/availability",
-      "/local/domain/*/action-request",  // xenopsd
-      "/local/domain/*/data/set_clipboard",
-      "/local/domain/*/data/host/*/**",  // OpenStack's guest agent
-      "/local/domain/*/device-model/*/command",
-      "/local/domain/*/device-model/*/parameter",
-      "/local/domain/*/device-model/*/logdirty/cmd",
+bool Place::lists_vms() const noexcept {
+  return std::ranges::any_of(kVmDirectories, [this](const VmDirectory& row) {
+    return row.parent == area &&
+           (subpath == row.list() || (row.naming == Naming::kClassAndDomid &&
+                                      subpath.substr(0, subpath.rfind('/')) == row.list()));
   });
-  const auto matches = [path](std::string_view glob) {
-    return protocol::path_glob_matches(glob, path);
-  };
-  return std::ranges::any_of(kCommands, matches) && !matches("/local/domain/*/control/*feature-*");
 }
 
-std::string_view xenbus_state(std::string_view value) noexcept {
-  constexpr std::array<std::string_view, 9> kNames{
-      "",        "Initialising", "InitWait",      "Initialised", "Connected",
-      "Closing", "Closed",       "Reconfiguring", "Reconfigured"};
-  if (value.size() != 1 || value[0] < '1' || value[0] > '8') return {};
-  return kNames[static_cast<std::size_t>(value[0] - '0')];
+bool Place::is_above_devices() const noexcept {
+  if (!device_class.empty()) return device.empty();
+  return std::ranges::any_of(kDeviceDirectories, [this](const DeviceDirectory& row) {
+    return row.parent == area && protocol::is_below(row.prefix, subpath);
+  });
+}
+
+std::optional<OwnerPrefix> owner_prefix(std::string_view path) noexcept {
+  const Place place = parse(path);
+  const std::string_view rest = place.subpath;
+  if (rest.empty()) return std::nullopt;  // A longer path may continue the VM's name.
+  // The prefix ends with the first byte that rules out all nested directories.
+  std::size_t shared = 0;
+  for (const VmDirectory& row : kVmDirectories) {
+    if (row.parent != place.area) continue;
+    const auto [in_rest, in_prefix] = std::ranges::mismatch(rest, row.prefix);
+    if (in_rest == rest.end() || in_prefix == row.prefix.end()) return std::nullopt;
+    shared = std::max(shared, static_cast<std::size_t>(in_rest - rest.begin()));
+  }
+  return OwnerPrefix{path.size() - rest.size() + shared + 1, place.domid};
 }
 
 }  // namespace vxs::xen

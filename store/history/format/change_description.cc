@@ -3,24 +3,19 @@
 #include <algorithm>
 #include <utility>
 
-#include "store/xen/device.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
 
-bool is_device(const xen::Place& path) noexcept {
-  return path.side == xen::Place::Side::kFrontend || path.side == xen::Place::Side::kBackend;
-}
-
 bool is_by_guest(const MessageParts& parts) noexcept {
   return !parts.by_daemon && parts.origin.domid != 0 && parts.origin.command.empty();
 }
 
-/// Returns the directory of the device to which `path` belongs. REQUIRES: is_device(parsed).
+/// Returns the directory of the device to which `path` belongs.
 std::string_view device_directory(std::string_view path, const xen::Place& parsed) noexcept {
-  return parsed.subpath.empty() ? path : path.substr(0, path.size() - parsed.subpath.size() - 1);
+  return parsed.key.empty() ? path : path.substr(0, path.size() - parsed.key.size() - 1);
 }
 
 }  // namespace
@@ -31,12 +26,13 @@ std::string_view new_value(const FormattedChange& change) noexcept {
 
 std::optional<DomId> affected_vm(std::string_view path, const MessageParts& parts) noexcept {
   const xen::Place parsed = xen::parse(path);
-  return parts.is_unconfirmed && parsed.host_domid != 0 ? parsed.host_domid : parsed.domid;
+  if (!parts.is_unconfirmed || !parsed.is_hosted_by_vm()) return parsed.domid;
+  return parsed.host_domid != 0 ? std::optional(parsed.host_domid) : std::nullopt;
 }
 
 bool is_attached_backend(std::string_view path, const HasValue& has_value) {
   const xen::Place parsed = xen::parse(path);
-  if (parsed.side != xen::Place::Side::kBackend) return false;
+  if (parsed.side != xen::Side::kBackend) return false;
   const std::string_view directory = device_directory(path, parsed);
   return has_value(
              xen::frontend_path(*parsed.domid, parsed.device_class, parsed.device) + "/backend",
@@ -51,12 +47,12 @@ bool has_unconfirmed_backend(const MessageParts& parts, const HasValue& has_valu
   std::string_view confirmed;
   for (const FormattedChange& change : parts.changes) {
     const xen::Place path = xen::parse(change.path);
-    if (change.implicit || path.host_domid == 0) continue;
-    if (path.side == xen::Place::Side::kBackend) {
+    if (change.implicit) continue;
+    if (path.side == xen::Side::kBackend && path.host_domid != 0) {
       const std::string_view directory = device_directory(change.path, path);
       if (directory != confirmed && !is_attached_backend(directory, has_value)) return true;
       confirmed = directory;
-    } else if (path.domid != path.host_domid) {  // backend/TYPE/GUEST
+    } else if (path.is_hosted_by_vm()) {
       return true;
     }
   }
@@ -87,14 +83,14 @@ ChangeDescription describe_changes(std::span<const FormattedChange> changes,
   if (parts.is_unconfirmed) return description;
   const xen::Place path = xen::parse(first->path);
   const bool sets_value = first->kind == ChangeKind::kCreate || first->kind == ChangeKind::kWrite;
-  if (!sets_value || !is_device(path) || path.subpath.empty() || first->value.empty())
+  if (!sets_value || !path.is_in_device_end() || path.key.empty() || first->value.empty())
     return description;
   description.kind = ChangeDescription::Kind::kDevice;
   description.domid = path.domid;
   description.device = escaped_device_name(path.device_class, path.device);
-  description.is_frontend = path.side == xen::Place::Side::kFrontend;
+  description.is_frontend = path.side == xen::Side::kFrontend;
   description.host_domid = path.host_domid;
-  description.key = path.subpath;
+  description.key = path.key;
   description.value = new_value(*first);
   return description;
 }

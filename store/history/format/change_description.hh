@@ -45,7 +45,8 @@ using HasValue = std::function<bool(std::string_view path, std::string_view valu
 /// Returns true if `path` is in a backend directory to which the toolstack has linked a device, in
 /// /libxl or in the frontend. The backend's domain can write neither link.
 [[nodiscard]] bool is_attached_backend(std::string_view path, const HasValue& has_value);
-/// Returns true if a guest changes a backend in a driver domain that is not attached to any device.
+/// Returns true if a guest changes a backend in a driver domain that is not attached to any device,
+/// or any other node that a guest keeps about another VM.
 [[nodiscard]] bool has_unconfirmed_backend(const MessageParts& parts, const HasValue& has_value);
 
 /// Returns the new value of a change, for example "4" for "3→4".

@@ -6,23 +6,9 @@
 
 #include "protocol/path_glob.hh"
 #include "store/history/format/credential_names.hh"
+#include "store/xen/nodes.hh"
 
 namespace vxs::store {
-namespace {
-
-/// Nodes that may hold a disk target or a copy of one. Elsewhere, "key=value" is ordinary data that
-/// must remain restorable.
-constexpr std::array<std::string_view, 8> kCredentialPaths{
-    "/**/*params",                 // including xenopsd's qemu-params
-    "/**/pdev_path",               // libxl's name for the target
-    "/**/hotplug-error",           // hotplug scripts quote the target
-    "/local/domain/*/backend/**",  // sm-data, physical-device-path, keys of third-party scripts
-    "/local/domain/*/error/**",    // driver errors
-    "/libxl/**",                   // libxl's copy of each backend
-    "/vm/**",                      // a stub domain's image/dmargs and image/dm-argv
-    "/xapi/**"};                   // xenopsd's private copies
-
-}  // namespace
 
 Redaction::Redaction(std::vector<std::string> rules) : globs_(std::move(rules)) {
   masks_credentials_ = std::erase(globs_, protocol::kCredentialsRule) > 0;
@@ -37,9 +23,8 @@ bool Redaction::hides(std::string_view path, std::string_view value) const {
 }
 
 bool Redaction::masks(std::string_view path) const noexcept {
-  return masks_credentials_ && std::ranges::any_of(kCredentialPaths, [path](std::string_view glob) {
-           return protocol::path_glob_matches(glob, path);
-         });
+  // Elsewhere, "key=value" is ordinary data that must remain restorable.
+  return masks_credentials_ && xen::may_hold_disk_target(path);
 }
 
 std::optional<std::string> Redaction::mask(std::string_view path, std::string_view value) const {

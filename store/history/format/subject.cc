@@ -120,9 +120,9 @@ std::string describe_directory(const MessageParts& parts, std::string_view direc
   if (!path.domid || parts.is_unconfirmed) return format_under(directory);
   const std::string vm = vm_label(parts, *path.domid);
   const std::string owner = follows_actor ? format_on_vm(parts, *path.domid) : " on " + vm;
-  if (path.side == xen::Place::Side::kFrontend || path.side == xen::Place::Side::kBackend) {
+  if (path.is_in_device_end()) {
     return " of " + escaped_device_name(path.device_class, path.device) +
-           (path.side == xen::Place::Side::kFrontend ? " frontend" : " backend") + owner;
+           (path.side == xen::Side::kFrontend ? " frontend" : " backend") + owner;
   }
   // The path already shows the domid, so add the VM only if it has a name.
   const bool is_named = vm != domain_name(*path.domid);

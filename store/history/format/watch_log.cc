@@ -138,9 +138,7 @@ Seq last_watch_seq(std::string_view text) {
 
 std::optional<DomId> watched_device_owner(std::string_view path) noexcept {
   const xen::Place node = xen::parse(path);
-  const bool is_device =
-      node.side == xen::Place::Side::kFrontend || node.side == xen::Place::Side::kBackend;
-  return is_device ? node.domid : std::nullopt;
+  return node.is_in_device_end() ? node.domid : std::nullopt;
 }
 
 bool WatchReplay::apply(const WatchEvent& event, std::size_t id) {

@@ -12,18 +12,25 @@
 namespace vxs::store {
 namespace {
 
+/// Nodes in one kind of per-VM directory.
+struct NodePattern {
+  xen::Area area;
+  std::string_view glob;  ///< Matches xen::Place::subpath.
+};
+
 /// A change with its parsed path, in which all directories of one device have the same class.
 struct PlacedChange {
   const FormattedChange* change;
   xen::Place place;
 
-  [[nodiscard]] bool matches(std::string_view glob) const {
-    return protocol::path_glob_matches(glob, change->path);
+  [[nodiscard]] bool matches(const NodePattern& pattern) const {
+    return place.area == pattern.area &&
+           protocol::path_glob_matches(pattern.glob, place.subpath.empty() ? "/" : place.subpath);
   }
   [[nodiscard]] bool sets_value() const {
     return change->kind == ChangeKind::kCreate || change->kind == ChangeKind::kWrite;
   }
-  [[nodiscard]] bool is_in_device() const { return place.side != xen::Place::Side::kNone; }
+  [[nodiscard]] bool is_in_device() const { return place.side != xen::Side::kNone; }
   [[nodiscard]] bool is_in(const xen::Place& device) const {
     return is_in_device() && place.domid == device.domid &&
            place.device_class == device.device_class && place.device == device.device;
@@ -33,13 +40,14 @@ using PlacedChanges = std::span<const PlacedChange>;
 
 PlacedChange place_change(const FormattedChange& change) {
   xen::Place place = xen::parse(change.path);
-  place.device_class = xen::frontend_class(place.device_class);
-  // The frontend of the first console is outside `device`. Its backend identifies the operation.
-  if (place.side == xen::Place::Side::kNone && place.host_domid != 0 &&
-      (place.subpath == "console" || place.subpath.starts_with("console/"))) {
-    place.side = xen::Place::Side::kFrontend;
-    place.device_class = "console";
-    place.device = "0";
+  if (place.side == xen::Side::kBackend || place.side == xen::Side::kToolstack) {
+    place.device_class = xen::frontend_class(place.device_class);
+  } else if (place.side == xen::Side::kConsole) {
+    // Only its backend identifies the creation or removal of the primary console.
+    place.side = xen::Side::kFrontend;
+    place.key = place.subpath;
+  } else if (place.side != xen::Side::kFrontend) {
+    place.side = xen::Side::kNone;  // An error report is not part of any operation.
   }
   return {&change, place};
 }
@@ -52,8 +60,8 @@ std::string name_of_device(const xen::Place& device) {
 std::optional<XenOperation> match_domain(PlacedChanges changes, ChangeKind kind, DomId actor) {
   std::optional<DomId> domid;
   for (const PlacedChange& each : changes) {
-    if (each.change->kind != kind || !each.place.subpath.empty() ||
-        each.place.domid.value_or(actor) == actor || !each.matches("/local/domain/*")) {
+    if (each.change->kind != kind || each.place.area != xen::Area::kDomain ||
+        !each.place.subpath.empty() || each.place.domid == actor) {
       continue;
     }
     if (domid && domid != each.place.domid) return std::nullopt;
@@ -72,8 +80,8 @@ bool prunes_directory(PlacedChanges changes, std::size_t index, const xen::Place
   const std::string_view previous = index == 0 ? "" : changes[index - 1].change->path;
   if (previous.substr(0, previous.rfind('/')) == path) return true;
   // QEMU and driver domains remove the device's own directory themselves.
-  return each.place.domid == device.domid &&
-         (each.matches("/local/domain/*/backend/*/*") || each.matches("/local/domain/*/device/*"));
+  return each.place.domid == device.domid && !each.place.device_class.empty() &&
+         each.place.device.empty();
 }
 
 /// Returns true if every explicit change belongs to one of `devices`, which must not be empty.
@@ -94,10 +102,10 @@ std::optional<XenOperation> match_devices(PlacedChanges changes, ChangeKind kind
   constexpr std::size_t kMaxListed = 3;
   std::vector<xen::Place> devices;
   for (const PlacedChange& each : changes) {
-    if (each.change->kind != kind || !each.is_in_device() || !each.place.subpath.empty()) continue;
+    if (each.change->kind != kind || !each.is_in_device() || !each.place.key.empty()) continue;
     // libxl's copy does not make a device, but may be all that remains of one.
     const bool is_cleanup = kind == ChangeKind::kRemove && changes.size() > 1;
-    if (each.place.side == xen::Place::Side::kToolstack && !is_cleanup) continue;
+    if (each.place.side == xen::Side::kToolstack && !is_cleanup) continue;
     if (std::ranges::any_of(devices, [&](const xen::Place& seen) { return each.is_in(seen); }))
       continue;
     devices.push_back(each.place);
@@ -118,8 +126,7 @@ std::optional<XenOperation> match_devices(PlacedChanges changes, ChangeKind kind
 /// Returns the change that sets the node `key` of a backend, or null.
 const PlacedChange* find_backend_key(PlacedChanges changes, std::string_view key) {
   const auto found = std::ranges::find_if(changes, [&](const PlacedChange& each) {
-    return each.sets_value() && each.place.side == xen::Place::Side::kBackend &&
-           each.place.subpath == key;
+    return each.sets_value() && each.place.side == xen::Side::kBackend && each.place.key == key;
   });
   return found == changes.end() ? nullptr : &*found;
 }
@@ -144,7 +151,7 @@ std::optional<XenOperation> match_medium(PlacedChanges changes) {
   const PlacedChange* params = find_backend_key(changes, "params");
   const auto describes_medium = [&](const PlacedChange& each) {
     return each.sets_value() && each.is_in(params->place) &&
-           (each.place.subpath == "params" || each.place.subpath == "type");
+           (each.place.key == "params" || each.place.key == "type");
   };
   if (params == nullptr || !std::ranges::all_of(changes, describes_medium)) return std::nullopt;
   return XenOperation{*params->place.domid, "change medium of " + name_of_device(params->place),
@@ -152,16 +159,16 @@ std::optional<XenOperation> match_medium(PlacedChanges changes) {
 }
 
 /// Returns the first change that matches `required`, provided that every explicit change sets a
-/// node of the same VM which matches that glob or one of `others`. Otherwise returns null.
-const PlacedChange* find_setting(PlacedChanges changes, std::string_view required,
-                                 std::initializer_list<std::string_view> others) {
+/// node of the same VM which matches that pattern or one of `others`. Otherwise returns null.
+const PlacedChange* find_setting(PlacedChanges changes, const NodePattern& required,
+                                 std::initializer_list<NodePattern> others) {
   const auto found = std::ranges::find_if(changes, [&](const PlacedChange& each) {
     return each.place.domid && each.matches(required);
   });
   if (found == changes.end()) return nullptr;
   const auto belongs = [&](const PlacedChange& each) {
     if (each.change->implicit) return true;
-    const auto matches = [&](std::string_view glob) { return each.matches(glob); };
+    const auto matches = [&](const NodePattern& pattern) { return each.matches(pattern); };
     return each.sets_value() && (!each.place.domid || each.place.domid == found->place.domid) &&
            (matches(required) || std::ranges::any_of(others, matches));
   };
@@ -170,18 +177,19 @@ const PlacedChange* find_setting(PlacedChanges changes, std::string_view require
 
 /// Matches the end of the domain builder's work, `xl mem-set`, `xl vcpu-set` and `xl rename`.
 std::optional<XenOperation> match_settings(PlacedChanges changes) {
-  if (const auto* ring =
-          find_setting(changes, "/local/domain/*/store/ring-ref", {"/local/domain/**", "/vm/**"})) {
+  using enum xen::Area;
+  if (const auto* ring = find_setting(changes, {kDomain, "/store/ring-ref"},
+                                      {{kDomain, "/**"}, {kBackends, "/**"}, {kVm, "/**"}})) {
     return XenOperation{*ring->place.domid, "build"};
   }
-  if (const auto* target = find_setting(changes, "/local/domain/*/memory/target",
-                                        {"/local/domain/*/memory/static-max", "/vm/*/memory"})) {
+  if (const auto* target = find_setting(changes, {kDomain, "/memory/target"},
+                                        {{kDomain, "/memory/static-max"}, {kVm, "/memory"}})) {
     return XenOperation{*target->place.domid, "set memory " + target->change->value, "on"};
   }
-  if (const auto* cpu = find_setting(changes, "/local/domain/*/cpu/*/availability", {})) {
+  if (const auto* cpu = find_setting(changes, {kDomain, "/cpu/*/availability"}, {})) {
     return XenOperation{*cpu->place.domid, "set online vCPUs", "on"};
   }
-  if (const auto* name = find_setting(changes, "/local/domain/*/name", {"/vm/*/name"})) {
+  if (const auto* name = find_setting(changes, {kDomain, "/name"}, {{kVm, "/name"}})) {
     const std::string& value = name->change->value;
     if (const std::size_t arrow = value.find(kValueArrow); arrow != std::string::npos) {
       return XenOperation{*name->place.domid, "rename from " + value.substr(0, arrow), "to"};
@@ -227,12 +235,12 @@ std::optional<XenOperation> match_toolstack_operation(std::span<const FormattedC
 std::optional<XenOperation> match_driver_operation(std::span<const FormattedChange> changes) {
   if (!has_several_explicit(changes)) return std::nullopt;
   const xen::Place end = place_change(changes.front()).place;
-  const bool is_frontend = end.side == xen::Place::Side::kFrontend;
-  if (!is_frontend && end.side != xen::Place::Side::kBackend) return std::nullopt;
+  const bool is_frontend = end.side == xen::Side::kFrontend;
+  if (!is_frontend && end.side != xen::Side::kBackend) return std::nullopt;
   bool has_feature = false;
   for (const FormattedChange& change : changes) {
     const PlacedChange each = place_change(change);
-    const std::string_view key = each.place.subpath;
+    const std::string_view key = each.place.key;
     if (!each.sets_value() || !each.is_in(end) || each.place.side != end.side) return std::nullopt;
     // The name must not conceal a new device or a step of the handshake.
     if (key.empty() || key == "state" || key.starts_with("hotplug-")) return std::nullopt;

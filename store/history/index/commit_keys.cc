@@ -19,7 +19,7 @@
 #include "store/history/format/transaction_steps.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/tree_object.hh"
-#include "store/xen/place.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::store {
 namespace {
@@ -272,13 +272,7 @@ class MessageKeys {
     const std::string_view value = after_arrow(request.value);
     if (is_indexed_value(value))
       on_key_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});
-    if (!path.ends_with("/name")) return;
-    const xen::Place node = xen::parse(path);
-    if (node.side != xen::Place::Side::kNone || node.host_domid != node.domid ||
-        node.subpath != "name") {
-      return;
-    }
-    on_key_({Kind::kVmName, value});
+    if (xen::is_domain_name_path(path)) on_key_({Kind::kVmName, value});
   }
 
   const std::function<void(const CommitKey&)>& on_key_;

@@ -1,5 +1,6 @@
 #include "store/history/reader/name_search.hh"
 
+#include "protocol/path.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/history/reader/commit_chain.hh"
 #include "store/history/reader/tree_diff.hh"
@@ -41,7 +42,8 @@ ChainQuery naming_query(std::string_view name) {
   };
   const auto may_have_path = [=](const CommitKey& key) {
     return is_sufficient(key) || key.text.ends_with("/name") ||
-           (key.kind == kSubtree && xen::parse(key.text).subpath.empty());
+           (key.kind == kSubtree && (protocol::is_within(xen::kDomainsPath, key.text) ||
+                                     protocol::parent_path(key.text) == xen::kDomainsPath));
   };
   const auto prune = [](const CommitKey& key) -> std::optional<std::size_t> {
     if (key.kind == kSubtree || key.kind == kNodeWritten)

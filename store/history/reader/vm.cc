@@ -141,7 +141,7 @@ std::vector<DomId> domids_named_by(const HistoryCommit& commit, const VmSpec& sp
   std::vector<DomId> named;
   for (const CommitRequest& request : parse_requests(commit).requests) {
     const xen::Place node = xen::parse(request.path);
-    const bool is_name_node = node.domid && request.path == xen::domain_path(*node.domid, "name");
+    const bool is_name_node = node.domid && xen::is_domain_name_path(request.path);
     if (is_name_node && (request.new_value == spec.name || !spec.uuid.empty()) &&
         (!spec.domid || spec.domid == node.domid)) {
       named.push_back(*node.domid);
@@ -525,7 +525,9 @@ std::string VmLabels::label(const HistoryCommit& commit, DomId domid) {
 }
 
 std::string VmLabels::path(const HistoryCommit& commit, std::string_view path) {
-  const auto domid = xen::parse(path).domid;
+  const xen::Place place = xen::parse(path);
+  // A backend keeps its full path, which names both domains.
+  const auto domid = place.area == xen::Area::kBackends ? place.domid : place.host_domid;
   const std::string domain_path = xen::domain_path(domid.value_or(0)) + '/';
   if (!domid || *domid == 0 || !path.starts_with(domain_path)) return std::string(path);
   const std::string& known_name = name(commit, *domid);

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <optional>
 
-#include "store/base/numbers.hh"
-#include "store/base/text.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/tree_view.hh"
 #include "store/xen/paths.hh"
@@ -47,12 +45,6 @@ bool exists_after(const Repository& repository, const HistoryCommit& commit,
   return std::ranges::any_of(commit.message.requests, [&](const RequestTrailer& request) {
     return request.op == "create" && request.path == path;
   });
-}
-
-/// Returns the UUID in /vm/UUID/... or /xapi/UUID/..., or "" for any other path.
-std::string_view uuid_in_path(std::string_view path) noexcept {
-  const bool has_uuid = consume_prefix(path, xen::kVmPrefix) || consume_prefix(path, "/xapi/");
-  return has_uuid ? consume_until(path, '/') : std::string_view();
 }
 
 }  // namespace
@@ -115,7 +107,7 @@ Result<void> VmNodes::find_uuid_reuse(const Repository& repository, const Object
   if (filter.after_seq == ~Seq{0}) return {};
   if (last_seq_ != ~Seq{0}) filter.up_to_seq = last_seq_;
   filter.key_filters.emplace_back([&](const CommitKey& key) {
-    const std::string_view uuid = key.is_node() ? uuid_in_path(key.text) : std::string_view();
+    const std::string_view uuid = key.is_node() ? xen::parse(key.text).uuid : std::string_view();
     return !uuid.empty() && std::ranges::find(uuids_, uuid, &UuidRange::uuid) != uuids_.end();
   });
   return walk_log(repository, head, filter, [&](const HistoryCommit& commit) {
@@ -123,8 +115,9 @@ Result<void> VmNodes::find_uuid_reuse(const Repository& repository, const Object
     for (UuidRange& range : uuids_) {
       // Only the transaction that creates a VM has too many changes to list.
       const auto is_reuse = [&](const RequestTrailer& request) {
-        return request.is_listed() ? request.op != "rm" && uuid_in_path(request.path) == range.uuid
-                                   : !commit.enclosing_range;
+        return request.is_listed()
+                   ? request.op != "rm" && xen::parse(request.path).uuid == range.uuid
+                   : !commit.enclosing_range;
       };
       if (seq > range.unlinked_at && std::ranges::any_of(commit.message.requests, is_reuse)) {
         range.last = std::min(range.last, seq - 1);
@@ -135,8 +128,8 @@ Result<void> VmNodes::find_uuid_reuse(const Repository& repository, const Object
 }
 
 bool VmNodes::may_be_shared_ancestor(std::string_view path) noexcept {
-  return xen::parse(path).domid.value_or(0) == 0 && uuid_in_path(path).empty() &&
-         !path.starts_with("/xenops/domain/") && !path.starts_with("/local/domain/0/device-model/");
+  const xen::Place place = xen::parse(path);
+  return place.domid.value_or(0) == 0 && place.uuid.empty();
 }
 
 bool VmNodes::contains(std::string_view path, Seq seq) const { return contains(path, seq, seq); }
@@ -144,23 +137,10 @@ bool VmNodes::contains(std::string_view path, Seq seq) const { return contains(p
 bool VmNodes::ever_contains(std::string_view path) const { return contains(path, 0, ~Seq{0}); }
 
 bool VmNodes::contains(std::string_view path, Seq first, Seq last) const {
-  const auto starts_with_domid = [this](std::string_view text) {
-    return parse_integer<DomId>(consume_until(text, '/')) == domid_;
-  };
-  if (const std::string_view uuid = uuid_in_path(path); !uuid.empty()) {
-    return std::ranges::any_of(uuids_, [&](const UuidRange& range) {
-      return range.uuid == uuid && range.first <= last && first <= range.last;
-    });
-  }
-  if (consume_prefix(path, "/xenops/domain/")) return starts_with_domid(path);
-  const xen::Place parsed = xen::parse(path);
-  if (parsed.domid == domid_) return true;
-  if (parsed.side != xen::Place::Side::kNone) return false;
-  std::string_view rest = parsed.subpath;
-  if (consume_prefix(rest, "device-model/")) return starts_with_domid(rest);
-  if (!consume_prefix(rest, "error/backend/")) return false;
-  consume_until(rest, '/');  // The device class.
-  return starts_with_domid(rest);
+  const xen::Place place = xen::parse(path);
+  return place.belongs_to(domid_) || std::ranges::any_of(uuids_, [&](const UuidRange& range) {
+           return range.uuid == place.uuid && range.first <= last && first <= range.last;
+         });
 }
 
 }  // namespace vxs::store::reader

@@ -9,14 +9,12 @@
 #include "store/base/result.hh"
 #include "store/history/reader/repository.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store::reader {
 
-/// The nodes of the VM with domid N, where M is any domain:
-///
-///     /local/domain/N  /libxl/N  /xenops/domain/N  /local/domain/M/device-model/N
-///     /local/domain/M/backend/CLASS/N  /local/domain/M/error/backend/CLASS/N
-///     /vm/UUID  /xapi/UUID  (if /local/domain/N/vm is "/vm/UUID")
+/// The nodes in the directories of xen::kVmDirectories that are named after a VM's domid, or after
+/// the UUID in its `vm` node.
 ///
 /// Toolstacks remove some of these after the domain path. The nodes named after the domid therefore
 /// remain the VM's until the domain path is created again, and those named after the UUID until one

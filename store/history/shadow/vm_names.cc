@@ -5,7 +5,6 @@
 #include "store/history/format/history_source.hh"
 #include "store/history/format/message_parts.hh"
 #include "store/xen/paths.hh"
-#include "store/xen/place.hh"
 
 namespace vxs::store {
 

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
@@ -15,16 +15,8 @@ constexpr std::size_t kMaxShortValue = 512;
 /// Large enough for a frontend that publishes the rings of many queues in one transaction.
 constexpr std::size_t kMaxShortRecord = 16U << 10U;
 
-/// Parses "/local/domain/N/[error/]backend/TYPE/GUEST[/DEVICE[/KEY]]".
-std::optional<BackendChanges> parse_backend_path(std::string_view path) noexcept {
-  if (!xen::consume_domain_path(path)) return std::nullopt;
-  consume_prefix(path, "error/");
-  if (!consume_prefix(path, "backend/")) return std::nullopt;
-  consume_until(path, '/');
-  const auto guest = parse_integer<DomId>(consume_until(path, '/'));
-  if (!guest) return std::nullopt;
-  consume_until(path, '/');
-  return BackendChanges{.guest = *guest, .affects_directory = path.empty()};
+bool is_in_backends(const xen::Place& place) noexcept {
+  return place.area == xen::Area::kBackends || place.area == xen::Area::kBackendErrors;
 }
 
 }  // namespace
@@ -33,9 +25,10 @@ std::optional<BackendChanges> backend_changes(std::span<const Change> changes) n
   std::optional<BackendChanges> all;
   for (const Change& change : changes) {
     if (change.implicit) continue;
-    const auto one = parse_backend_path(change.path);
-    if (!one || (all && all->guest != one->guest)) return std::nullopt;
-    if (!all || one->affects_directory) all = one;
+    const xen::Place place = xen::parse(change.path);
+    if (!is_in_backends(place) || (all && all->guest != place.domid)) return std::nullopt;
+    if (!all) all = BackendChanges{.guest = *place.domid};
+    if (place.key.empty()) all->affects_directory = true;
   }
   return all;
 }
@@ -67,7 +60,7 @@ bool are_short(std::span<const Change> changes) noexcept {
 }
 
 bool is_reserved_path(std::string_view path, DomId guest) noexcept {
-  if (parse_backend_path(path)) return true;
+  if (is_in_backends(xen::parse(path))) return true;
   return is_signal_path(path) && xen::consume_domain_path(path) == guest;
 }
 

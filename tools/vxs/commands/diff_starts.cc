@@ -167,8 +167,8 @@ class StartSnapshot {
 
   static bool is_part_of_start(std::string_view path) {
     const xen::Place parsed = xen::parse(path);
-    return parsed.side != xen::Place::Side::kNone ||
-           (!parsed.subpath.starts_with("data/") && !parsed.subpath.starts_with("attr/"));
+    return parsed.area != xen::Area::kVchan && !parsed.subpath.starts_with("/data/") &&
+           !parsed.subpath.starts_with("/attr/");
   }
 
   /// Replaces the VM's domid with a placeholder: "/local/domain/0/backend/vif/DOMID/0/state".

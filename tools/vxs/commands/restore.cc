@@ -25,6 +25,7 @@
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/nodes.hh"
 #include "store/xen/paths.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/commands/commands.hh"
@@ -252,11 +253,19 @@ struct RestoreStep {
 };
 
 bool is_driver_node(std::string_view path) {
-  const xen::Place parsed = xen::parse(path);
-  const bool is_device_node =
-      parsed.side == xen::Place::Side::kFrontend || parsed.side == xen::Place::Side::kBackend;
-  return (is_device_node && !parsed.subpath.empty()) || parsed.subpath.starts_with("store/") ||
-         parsed.subpath.starts_with("console/");
+  const xen::Place place = xen::parse(path);
+  if (place.is_in_device_end() || place.side == xen::Side::kConsole) return !place.key.empty();
+  return place.area == xen::Area::kDomain && protocol::is_below(place.subpath, "/store");
+}
+
+/// Returns the guests to which the node at `path` belongs.
+std::vector<DomId> owning_guests(std::string_view path) {
+  const xen::Place place = xen::parse(path);
+  std::vector<DomId> guests;
+  if (place.host_domid != 0) guests.push_back(place.host_domid);
+  if (const DomId domid = place.domid.value_or(0); domid != 0 && domid != place.host_domid)
+    guests.push_back(domid);
+  return guests;
 }
 
 /// Returns true if the latest commit matches the node in the running store.
@@ -319,7 +328,7 @@ Result<AffectedDomains> read_domains(const std::vector<OldNode>& nodes,
                                      const reader::TreeView& head_tree) {
   AffectedDomains domains;
   for (const OldNode& node : nodes) {
-    for (const DomId domid : xen::guests_in_path(node.path)) {
+    for (const DomId domid : owning_guests(node.path)) {
       if (domains.contains(domid)) continue;
       const auto old = VXS_TRY(read_identity(old_tree, domid));
       const auto latest = VXS_TRY(read_identity(head_tree, domid));
@@ -338,7 +347,7 @@ Result<AffectedDomains> read_domains(const std::vector<OldNode>& nodes,
 /// behind, so the running store is checked too, in the transaction.
 Result<std::string> domain_refusal(Transaction& transaction, const AffectedDomains& domains,
                                    const std::string& path) {
-  for (const DomId domid : xen::guests_in_path(path)) {
+  for (const DomId domid : owning_guests(path)) {
     const AffectedDomain& domain = domains.at(domid);
     if (!domain.refusal.empty()) return domain.refusal;
     for (const auto& [identifying_path, at_head] : domain.at_head) {
@@ -509,7 +518,7 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
   // The nodes of a later domain with the same domid are not offered for removal.
   auto kept = VXS_TRY(find_later_subtrees(tree, {repository, head_commit.tree}, target.path));
   std::erase_if(kept, [&](const std::string& path) {
-    return std::ranges::any_of(xen::guests_in_path(path), [&](DomId domid) {
+    return std::ranges::any_of(owning_guests(path), [&](DomId domid) {
       return domains.contains(domid) && !domains.at(domid).refusal.empty();
     });
   });

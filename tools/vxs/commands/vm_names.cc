@@ -22,10 +22,7 @@ namespace {
 
 /// Whether `key` records a change to the name node of a guest.
 bool is_guest_name_key(const store::CommitKey& key) {
-  if (!key.is_node() || !key.text.ends_with("/name")) return false;
-  const xen::Place node = xen::parse(key.text);
-  return node.side == xen::Place::Side::kNone && node.host_domid != 0 &&
-         node.host_domid == node.domid && node.subpath == "name";
+  return key.is_node() && xen::is_domain_name_path(key.text) && xen::parse(key.text).domid != 0;
 }
 
 class NameLister {

@@ -9,7 +9,7 @@
 #include "store/history/format/subject.hh"
 #include "store/history/reader/change_log.hh"
 #include "store/history/reader/requests.hh"
-#include "store/xen/place.hh"
+#include "store/xen/device.hh"
 #include "tools/vxs/commits/refusal_format.hh"
 #include "tools/vxs/output/display.hh"
 

@@ -17,6 +17,7 @@
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/tree_view.hh"
 #include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
@@ -196,7 +197,8 @@ class InstanceScanner {
     if (key.kind == CommitKey::Kind::kDomainEvent || key.kind == CommitKey::Kind::kDomain)
       return std::nullopt;
     if (!key.is_node()) return 0;
-    const auto owner = diagnosis::owner_prefix(key.text);
+    if (key.text.starts_with(xen::kVmPrefix)) return xen::kVmPrefix.size();
+    const auto owner = xen::owner_prefix(key.text);
     if (!owner || (owner->domid && selects(*owner->domid))) return std::nullopt;
     return owner->size;
   }

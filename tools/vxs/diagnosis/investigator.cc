@@ -160,7 +160,7 @@ Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance
     const diagnosis::NodeRole role = diagnosis::classify_node(node.path);
     if (role.kind != diagnosis::NodeRole::Kind::kBackend) return true;
     // The domain controls its own directory, so trust only the frontend's link to it.
-    const std::string_view device_class = diagnosis::frontend_class(role.device_class);
+    const std::string_view device_class = xen::frontend_class(role.device_class);
     const auto link =
         tree.find(xen::frontend_path(*role.domid, device_class, role.device_id) + "/backend")
             .value_or(std::nullopt);

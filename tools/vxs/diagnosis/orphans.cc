@@ -3,12 +3,15 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <deque>
 #include <set>
 
 #include "store/base/numbers.hh"
 #include "store/history/reader/commit.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 #include "store/xen/uuid.hh"
 
 namespace vxs::tools {
@@ -23,32 +26,43 @@ class OrphanFinder {
   explicit OrphanFinder(const reader::TreeView& tree) : tree_(tree) {}
 
   Result<std::vector<Orphan>> run() && {
-    const auto domains = VXS_TRY(children(tree_, "/local/domain"));
+    const auto domains = VXS_TRY(children(tree_, xen::kDomainsPath));
     const bool knows_domains = std::ranges::any_of(domains, [&](const auto& domain) {
       return is_introduced(parse_integer<DomId>(domain.name).value_or(kDomIdInvalid));
     });
-    std::vector<std::pair<DomId, reader::TreeView>> existing;
+
     for (const reader::HistoryChild& domain : domains) {
       const auto domid = parse_integer<DomId>(domain.name);
       if (!domid) continue;
-      const bool is_directory = domain.node.kind == reader::HistoryNode::Kind::kDirectory;
-      const reader::TreeView home(tree_.repository(),
-                                  is_directory ? domain.node.id : store::ObjectId{});
+      const reader::TreeView home = subtree(domain.node);
       if (knows_domains && is_abandoned(*domid, home)) continue;
       domids_.insert(*domid);
       vm_paths_.insert(value(home, "/vm"));
-      existing.emplace_back(*domid, home);
     }
-    for (const char* const directory : {"/local/domain", "/libxl", "/xenops/domain"})
-      VXS_TRY(add_by_domid(tree_, "", directory));
-    for (const char* const directory : {"/vm", "/xapi"}) VXS_TRY(add_by_uuid(directory));
-    for (const auto& [domid, home] : existing) VXS_TRY(add_in_domain(domid, home));
+    pending_.push_back({xen::Area::kNone, "", tree_});
+    for (; !pending_.empty(); pending_.pop_front()) {
+      for (const xen::VmDirectory& row : xen::kVmDirectories) {
+        if (row.parent == pending_.front().area) VXS_TRY(search(pending_.front(), row));
+      }
+    }
     return std::move(orphans_);
   }
 
  private:
+  /// The root, or a directory of an existing VM.
+  struct Parent {
+    xen::Area area;
+    std::string path;
+    reader::TreeView view;
+  };
+
+  [[nodiscard]] reader::TreeView subtree(const reader::HistoryNode& node) const {
+    const bool is_directory = node.kind == reader::HistoryNode::Kind::kDirectory;
+    return {tree_.repository(), is_directory ? node.id : store::ObjectId{}};
+  }
+
   static Result<std::vector<reader::HistoryChild>> children(const reader::TreeView& view,
-                                                            const std::string& path) {
+                                                            std::string_view path) {
     const auto node = VXS_TRY(view.find(path));
     return node ? view.children(*node) : std::vector<reader::HistoryChild>();
   }
@@ -71,49 +85,43 @@ class OrphanFinder {
     return !value(home, "/domid").empty() || value(home, "/name").empty();
   }
 
-  /// `view` is the subtree at `prefix`, in which `directory` has a child for each domid.
-  Result<void> add_by_domid(const reader::TreeView& view, const std::string& prefix,
-                            const std::string& directory, bool skips_empty = false) {
-    const auto entries = VXS_TRY(children(view, directory));
-    for (const reader::HistoryChild& entry : entries) {
-      const auto domid = parse_integer<DomId>(entry.name);
-      if (!domid || *domid == 0 || domids_.contains(*domid)) continue;
-      if (skips_empty && view.children(entry.node).value_or(entries).empty()) continue;
-      const auto meta = VXS_TRY(view.meta(entry.node));
-      orphans_.push_back(
-          {fmt::format("{}{}/{}", prefix, directory, entry.name), domid, "", meta.created.seq});
-    }
-    return {};
+  /// Returns false if `place` is the directory of a VM that no longer exists.
+  [[nodiscard]] bool has_owner(const xen::Place& place) const {
+    if (place.domid) return place.domid == 0 || domids_.contains(*place.domid);
+    // dom0 has no `vm` node that would link to its own directory.
+    return vm_paths_.contains(xen::vm_path(place.uuid)) || !xen::is_uuid(place.uuid) ||
+           place.uuid.find_first_not_of("0-") == std::string_view::npos ||
+           value(tree_, xen::vm_path(place.uuid, "domains/0")) == xen::kDom0Path;
   }
 
-  Result<void> add_by_uuid(const std::string& directory) {
-    const auto entries = VXS_TRY(children(tree_, directory));
-    for (const reader::HistoryChild& entry : entries) {
-      if (vm_paths_.contains("/vm/" + entry.name)) continue;
-      // dom0 has no `vm` node that would link to its own directory.
-      const bool is_dom0 =
-          entry.name.find_first_not_of("0-") == std::string::npos ||
-          value(tree_, fmt::format("/vm/{}/domains/0", entry.name)) == "/local/domain/0";
-      if (!xen::is_uuid(entry.name) || is_dom0) continue;
-      const auto meta = VXS_TRY(tree_.meta(entry.node));
-      orphans_.push_back(
-          {directory + '/' + entry.name, std::nullopt, entry.name, meta.created.seq});
-    }
-    return {};
-  }
-
-  Result<void> add_in_domain(DomId domid, const reader::TreeView& home) {
-    const std::string prefix = fmt::format("/local/domain/{}", domid);
-    for (const char* const directory : {"/device-model", "/data/vchan"})
-      VXS_TRY(add_by_domid(home, prefix, directory));
+  Result<void> search(const Parent& parent, const xen::VmDirectory& row) {
+    const std::string list(row.list());
+    if (row.naming != xen::Naming::kClassAndDomid) return search_list(parent, row, list, false);
     // Any guest can write below `error`, so search it only in domains that have backends.
-    const auto backends = VXS_TRY(home.find("/backend"));
-    if (domid != 0 && !backends) return {};
-    for (const std::string directory : {"/backend", "/error/backend"}) {
-      const auto classes = VXS_TRY(children(home, directory));
-      // An empty directory costs dom0 nothing, but counts against a driver domain's quota.
-      for (const reader::HistoryChild& device_class : classes)
-        VXS_TRY(add_by_domid(home, prefix, directory + '/' + device_class.name, domid == 0));
+    const bool is_dom0 = parent.path == xen::kDom0Path;
+    const auto backends = VXS_TRY(parent.view.find("/backend"));
+    if (!is_dom0 && !backends) return {};
+    const auto classes = VXS_TRY(children(parent.view, list));
+    // An empty directory costs dom0 nothing, but counts against a driver domain's quota.
+    for (const reader::HistoryChild& device_class : classes)
+      VXS_TRY(search_list(parent, row, list + '/' + device_class.name, is_dom0));
+    return {};
+  }
+
+  /// `list` is relative to `parent`, and has a child for each VM.
+  Result<void> search_list(const Parent& parent, const xen::VmDirectory& row,
+                           const std::string& list, bool skips_empty) {
+    const auto entries = VXS_TRY(children(parent.view, list));
+    for (const reader::HistoryChild& entry : entries) {
+      const std::string path = fmt::format("{}{}/{}", parent.path, list, entry.name);
+      const xen::Place place = xen::parse(path);
+      if (place.area != row.area) continue;
+      if (has_owner(place)) {
+        pending_.push_back({row.area, path, subtree(entry.node)});
+      } else if (!skips_empty || !parent.view.children(entry.node).value_or(entries).empty()) {
+        const auto meta = VXS_TRY(parent.view.meta(entry.node));
+        orphans_.push_back({path, place.domid, place.domid ? "" : entry.name, meta.created.seq});
+      }
     }
     return {};
   }
@@ -121,6 +129,7 @@ class OrphanFinder {
   const reader::TreeView& tree_;
   std::set<DomId> domids_;
   std::set<std::string> vm_paths_;
+  std::deque<Parent> pending_;  ///< Appending does not invalidate references.
   std::vector<Orphan> orphans_;
 };
 

@@ -9,6 +9,7 @@
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/tree_view.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::tools {
 
@@ -20,9 +21,9 @@ struct Orphan {
   Seq created_seq = 0;  ///< The record that created it.
 };
 
-/// Searches /libxl, /xenops, /vm and /xapi, and each domain's `backend`, `error/backend`,
-/// `device-model` and `data/vchan`, and finds domain paths that outlived their domains. Finds none
-/// in a partial dump or log, where a missing domain path proves nothing. Errors: kIo, kDamaged.
+/// Searches all of xen::kVmDirectories, including domain paths that outlived their domains. Finds
+/// none in a partial dump or log, where a missing domain path proves nothing. Errors: kIo,
+/// kDamaged.
 [[nodiscard]] Result<std::vector<Orphan>> find_orphans(const store::reader::TreeView& tree);
 
 /// Returns the paths of the nodes at and below `root`, up to a limit of 10,000. Errors: kIo.

@@ -168,11 +168,11 @@ std::optional<std::string> directory_named_by(std::string_view name, const std::
     return domid ? std::optional(xen::domain_path(*domid)) : std::nullopt;
   }
   const xen::Place other = xen::parse(value);
-  if (!other.domid || !other.subpath.empty()) return std::nullopt;
-  if (name == "frontend" && other.side == xen::Place::Side::kFrontend) {
+  if (!other.domid || !other.key.empty()) return std::nullopt;
+  if (name == "frontend" && other.side == xen::Side::kFrontend) {
     return xen::backend_path(0, other.device_class, *other.domid, other.device);
   }
-  if (name != "backend" || other.side != xen::Place::Side::kBackend) return std::nullopt;
+  if (name != "backend" || other.side != xen::Side::kBackend) return std::nullopt;
   return xen::frontend_path(*other.domid, other.device_class, other.device);
 }
 
@@ -231,9 +231,8 @@ bool has_backend_without_frontend(const store::Tree& tree) {
   bool found = false;
   tree.walk_from(xen::kDomainsPath, [&](std::string_view path, const store::Node& node) {
     const xen::Place backend = xen::parse(path);
-    if (backend.side != xen::Place::Side::kBackend || !backend.domid ||
-        backend.subpath != "online" || node.value() != "1" ||
-        (backend.device_class != "vif" && backend.device_class != "vbd")) {
+    if (backend.side != xen::Side::kBackend || !backend.domid || backend.key != "online" ||
+        node.value() != "1" || (backend.device_class != "vif" && backend.device_class != "vbd")) {
       return true;
     }
     const DomId domid = *backend.domid;

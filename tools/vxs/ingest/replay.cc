@@ -5,7 +5,6 @@
 #include <limits>
 
 #include "protocol/path.hh"
-#include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
 #include "store/xen/paths.hh"
@@ -406,13 +405,12 @@ Result<void> Replay::infer_shutdown(const LogEvent& request) {
   if (request.kind != EventKind::kRm || !notified_.contains(request.client.socket) ||
       time_us_ - notified_us_ > kReactionUs)
     return {};
-  std::string_view rest = request.path;
-  std::optional<DomId> domid = host_domain(rest);
-  if (consume_prefix(rest, "/local/domain/0/device-model/")) {
-    domid = parse_integer<DomId>(rest);
-  } else if (!domid || rest != xen::domain_path(*domid) + "/console") {
-    return {};
-  }
+  const xen::Place place = xen::parse(request.path);
+  const bool is_device_model =
+      place.area == xen::Area::kDeviceModel && place.host_domid == 0 && place.subpath.empty();
+  const bool is_console = place.side == xen::Side::kConsole && place.key.empty();
+  if (!is_device_model && !is_console) return {};
+  const std::optional<DomId> domid = place.domid;
   const auto found = domains_.find(domid.value_or(0));
   if (found == domains_.end() || !found->second.is_introduced ||
       std::exchange(found->second.has_shut_down, true))

@@ -1,14 +1,11 @@
 #include "tools/vxs/selection/node_filter.hh"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <utility>
 
 #include "protocol/path.hh"
 #include "protocol/path_glob.hh"
 #include "store/base/numbers.hh"
-#include "store/base/text.hh"
 #include "store/xen/device.hh"
 #include "store/xen/place.hh"
 #include "tools/vxs/context/since.hh"
@@ -85,20 +82,10 @@ bool NodeFilter::is_in_vm(std::string_view path, Seq seq) const {
 
 bool NodeFilter::is_in_device(std::string_view path) const {
   if (device_.empty()) return true;
-  xen::Place node = xen::parse(path);
-  // A driver reports errors in a copy of the device's path below error/.
-  std::string reported;
-  if (node.side == xen::Place::Side::kNone && consume_prefix(node.subpath, "error/")) {
-    reported = fmt::format("/local/domain/{}/{}", node.host_domid, node.subpath);
-    node = xen::parse(reported);
-  }
-  // The frontend of the primary console is not below device/.
-  if (node.side == xen::Place::Side::kNone && protocol::is_within(node.subpath, "console")) {
-    node.device_class = "console";
-    node.device = "0";
-  }
-  return !node.device.empty() && xen::match_device(device_, vm_.domid, node.device_class,
-                                                   node.device) != xen::DeviceMatch::kNone;
+  const xen::Place node = xen::parse(path);
+  return node.side != xen::Side::kNone && node.domid == vm_.domid &&
+         xen::match_device(device_, vm_.domid, node.device_class, node.device) !=
+             xen::DeviceMatch::kNone;
 }
 
 bool NodeFilter::contains(std::string_view path, Seq seq) const {

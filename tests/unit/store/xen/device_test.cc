@@ -11,7 +11,8 @@ TEST(DeviceName, JoinsTypeAndId) {
   EXPECT_EQ(device_name("vif", "0"), "vif0");
   EXPECT_EQ(device_name("vif", "51712"), "vif51712");
   EXPECT_EQ(device_name("9pfs", "1"), "9pfs1");
-  EXPECT_EQ(device_name("vbd3", "7"), "vbd3/7");
+  EXPECT_EQ(device_name("other3", "7"), "other3/7");
+  EXPECT_EQ(device_name("vbd3", "7"), "vbd7");
   EXPECT_EQ(device_name("vif", "x"), "vif/x");
 }
 

@@ -5,7 +5,6 @@
 
 #include "store/history/format/placeholders.hh"
 #include "store/xen/device.hh"
-#include "store/xen/place.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 
 namespace vxs::diagnosis {
@@ -294,9 +293,7 @@ std::span<const DeviceStep> DeviceRecord::steps_before(Seq seq) const {
 std::string DeviceRecord::name() const { return xen::device_name(device_class, id); }
 
 bool DeviceRecord::is_served_by_qemu() const {
-  constexpr std::array<std::string_view, 7> kClasses{"qdisk", "qusb",    "qnic", "vfb",
-                                                     "vkbd",  "console", "9pfs"};
-  return std::ranges::find(kClasses, backend_class) != kClasses.end();
+  return xen::find_device_class(backend_class).is_qemu;
 }
 
 }  // namespace vxs::diagnosis

@@ -9,6 +9,7 @@
 
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/xen/device.hh"
 #include "tools/vxs/diagnosis/model/permission.hh"
 #include "tools/vxs/diagnosis/model/silence.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
@@ -22,25 +23,8 @@ using tools::format_elapsed;
 constexpr const char* kFrontendDriver = "the guest's frontend driver";
 constexpr const char* kGuestLog = "the guest's console or kernel log";
 
-struct Drivers {
-  std::string_view backend_class, backend, frontend;
-};
-constexpr std::array<Drivers, 7> kDrivers{{
-    {"vif", "xen-netback is loaded", "xen-netfront"},
-    {"vbd", "xen-blkback is loaded", "xen-blkfront"},
-    {"qdisk", "QEMU is running and can open the image", "xen-blkfront"},
-    {"vbd3", "tapdisk and tapback are running", "xen-blkfront"},
-    {"pci", "xen-pciback is loaded", "xen-pcifront"},
-    {"vscsi", "xen-scsiback is loaded", "xen-scsifront"},
-    {"vtpm", "the vTPM is running", "xen-tpmfront"},
-}};
-
-Drivers drivers_of(const DeviceRecord& device) {
-  const auto* const found =
-      std::ranges::find(kDrivers, device.backend_class, &Drivers::backend_class);
-  if (found != kDrivers.end()) return *found;
-  return {"", device.is_served_by_qemu() ? "QEMU is running" : "the backend driver is loaded",
-          "a driver for this device"};
+std::string_view frontend_driver(const DeviceRecord& device) {
+  return xen::find_device_class(device.device_class).frontend_driver;
 }
 
 /// Linux's reports start with an error number: "12 mapping ring".
@@ -311,7 +295,7 @@ class DeviceRules {
     std::string endpoint(path.substr(0, id_end + device_.id.size() + 1));
     const NodeRole role = classify_node(endpoint);
     return role.domid == vm_.domid && role.device_id == device_.id &&
-           frontend_class(role.device_class) == device_.device_class;
+           xen::frontend_class(role.device_class) == device_.device_class;
   }
 
   /// A refusal explains the failure if it hit one of the device's nodes. The daemon records only
@@ -609,13 +593,14 @@ class DeviceRules {
                              !device_.is_hotplugged;
     if (awaits_qemu) return std::nullopt;
     const bool is_kernel_driver = !device_.is_served_by_qemu() && device_.backend_class != "vbd3";
-    return judge(backend_name(),
-                 {Cause::kBackendMissing, is_kernel_driver ? kInitTimeout : kDeviceModelTimeout,
-                  fmt::format("no backend driver{} claimed {}, which stayed in Initialising",
-                              in_backend_domain(), name_),
-                  fmt::format("Check that {}{}{}", drivers_of(device_).backend,
-                              device_.backend_class == "qdisk" ? ' ' + device_.params : "",
-                              in_backend_domain())});
+    return judge(
+        backend_name(),
+        {Cause::kBackendMissing, is_kernel_driver ? kInitTimeout : kDeviceModelTimeout,
+         fmt::format("no backend driver{} claimed {}, which stayed in Initialising",
+                     in_backend_domain(), name_),
+         fmt::format(
+             "Check that {}{}{}", xen::find_device_class(device_.backend_class).backend_requirement,
+             device_.backend_class == "qdisk" ? ' ' + device_.params : "", in_backend_domain())});
   }
 
   [[nodiscard]] std::optional<Finding> script_silence() const {
@@ -728,11 +713,11 @@ class DeviceRules {
     if (was_used && is_early && !wait_->since.is_inferred && !device_.is_hotplugged &&
         device_.device_class == "vbd")
       message += ". If a boot loader closed it, the kernel did not start or lacks the driver";
-    return judge(kFrontendDriver,
-                 {was_used ? Cause::kDisconnected : Cause::kFrontendStuck,
-                  is_closed_by_firmware() ? kBootTime : kReconnectTime, std::move(message),
-                  fmt::format("Read {}, and check that {} is loaded", kGuestLog,
-                              drivers_of(device_).frontend)});
+    return judge(
+        kFrontendDriver,
+        {was_used ? Cause::kDisconnected : Cause::kFrontendStuck,
+         is_closed_by_firmware() ? kBootTime : kReconnectTime, std::move(message),
+         fmt::format("Read {}, and check that {} is loaded", kGuestLog, frontend_driver(device_))});
   }
 
   /// Returns how long the guest may take to claim the device, counted from `since_us`, and the
@@ -767,7 +752,7 @@ class DeviceRules {
                           fmt::format("{} never responded to {}{}", kFrontendDriver, name_,
                                       boot ? ", although the guest was running" : ""),
                           fmt::format("Check that the guest has {} and {}, and read {}",
-                                      drivers_of(device_).frontend, alternative, kGuestLog),
+                                      frontend_driver(device_), alternative, kGuestLog),
                           verdict});
   }
 

@@ -9,6 +9,7 @@
 #include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/xen/device.hh"
 #include "store/xen/paths.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
@@ -342,7 +343,7 @@ class Replayer {
 
   /// Returns the attachment that a change belongs to, or null. Starts a new one if necessary.
   DeviceRecord* device_for(const NodeRole& role, const NodeChange& change, const Stamp& stamp) {
-    const std::string_view device_class = frontend_class(role.device_class);
+    const std::string_view device_class = xen::frontend_class(role.device_class);
     const auto found = std::ranges::find_if(
         vm_.devices.rbegin(), vm_.devices.rend(), [&](const DeviceRecord& device) {
           return device.device_class == device_class && device.id == role.device_id;

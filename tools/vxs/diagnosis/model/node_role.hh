@@ -1,5 +1,4 @@
-// Defines which Xenstore nodes the life-cycle model reads, and what each of them means. The paths
-// are specified in Xen's docs/misc/xenstore-paths.pandoc.
+// Defines which Xenstore nodes the life-cycle model reads, and what each of them means.
 #pragma once
 
 #include <cstdint>
@@ -32,16 +31,5 @@ struct NodeRole {
 };
 
 [[nodiscard]] NodeRole classify_node(std::string_view path) noexcept;
-
-/// The start of a path, which decides NodeRole::domid for all relevant nodes that begin with it.
-struct OwnerPrefix {
-  std::size_t size = 0;        ///< In bytes.
-  std::optional<DomId> domid;  ///< Unset if none of those nodes is relevant.
-};
-/// Returns nullopt if `path` has no such prefix.
-[[nodiscard]] std::optional<OwnerPrefix> owner_prefix(std::string_view path) noexcept;
-
-/// Returns the class of the frontends that a class of backend serves: "vbd" for "qdisk".
-[[nodiscard]] std::string_view frontend_class(std::string_view backend_class) noexcept;
 
 }  // namespace vxs::diagnosis

@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "store/xen/place.hh"
+
 namespace vxs::diagnosis {
 namespace {
 
@@ -25,9 +27,9 @@ TEST(NodeRole, OwnerPrefixDecidesDomidOfAllRelevantNodes) {
   for (const char* top : {"/libxl", "/vm"}) add_paths(top, 3, paths);
   std::size_t owned = 0;
   for (const std::string& path : paths) {
-    const auto owner = owner_prefix(path);
+    const auto owner = xen::owner_prefix(path);
     if (!owner) continue;
-    const auto of_prefix = owner_prefix(path.substr(0, owner->size));
+    const auto of_prefix = xen::owner_prefix(path.substr(0, owner->size));
     ASSERT_TRUE(of_prefix && of_prefix->domid == owner->domid) << path;
     const NodeRole role = classify_node(path);
     if (role.kind == NodeRole::Kind::kNone) continue;

@@ -1,0 +1,42 @@
+#include "store/xen/nodes.hh"
+
+#include <algorithm>
+#include <array>
+
+#include "protocol/path_glob.hh"
+
+namespace vxs::xen {
+
+bool is_command_node(std::string_view path) noexcept {
+  constexpr auto kCommands = std::to_array<std::string_view>({
+      "/local/domain/*/control/*/**",  // shutdown, sysrq and the requests to guest agents
+      "/local/domain/*/memory/target",
+      "/local/domain/*/cpu/*/availability",
+      "/local/domain/*/action-request",  // xenopsd
+      "/local/domain/*/data/set_clipboard",
+      "/local/domain/*/data/host/*/**",  // OpenStack's guest agent
+      "/local/domain/*/device-model/*/command",
+      "/local/domain/*/device-model/*/parameter",
+      "/local/domain/*/device-model/*/logdirty/cmd",
+  });
+  const auto matches = [path](std::string_view glob) {
+    return protocol::path_glob_matches(glob, path);
+  };
+  return std::ranges::any_of(kCommands, matches) && !matches("/local/domain/*/control/*feature-*");
+}
+
+bool may_hold_disk_target(std::string_view path) noexcept {
+  static constexpr std::array<std::string_view, 8> kGlobs{
+      "/**/*params",                 // including xenopsd's qemu-params
+      "/**/pdev_path",               // libxl's name for the target
+      "/**/hotplug-error",           // hotplug scripts quote the target
+      "/local/domain/*/backend/**",  // sm-data, physical-device-path, keys of third-party scripts
+      "/local/domain/*/error/**",    // driver errors
+      "/libxl/**",                   // libxl's copy of each backend
+      "/vm/**",                      // a stub domain's image/dmargs and image/dm-argv
+      "/xapi/**"};                   // xenopsd's private copies
+  return std::ranges::any_of(
+      kGlobs, [path](std::string_view glob) { return protocol::path_glob_matches(glob, path); });
+}
+
+}  // namespace vxs::xen

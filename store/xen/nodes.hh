@@ -1,0 +1,15 @@
+// Recognises the nodes that have a particular purpose in Xen's toolstacks and drivers.
+#pragma once
+
+#include <string_view>
+
+namespace vxs::xen {
+
+/// Returns true if a write to this node asks a guest or its device model to act, as
+/// control/shutdown does.
+[[nodiscard]] bool is_command_node(std::string_view path) noexcept;
+
+/// Returns true if the node may hold the target of a disk, or a copy of one.
+[[nodiscard]] bool may_hold_disk_target(std::string_view path) noexcept;
+
+}  // namespace vxs::xen
