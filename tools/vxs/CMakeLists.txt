@@ -78,6 +78,7 @@ vxs_library(vxs_tool
     web/metrics_server.cc
     web/query.cc
     web/server.cc
+    web/xen_tables.cc
   LINK vxs_client_query vxs_history vxs_transactions vxs_web_assets PkgConfig::libevent_extra)
 
 vxs_executable(vxs

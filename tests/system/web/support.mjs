@@ -220,6 +220,7 @@ export async function openPage(browser, server, { path = '', ...options } = {}) 
   if (assetDir) {
     await page.route(new RegExp(`^${server.origin}/[^/]*$`), async (route) => {
       const name = new URL(route.request().url()).pathname.slice(1) || 'index.html';
+      if (name === 'xen_tables.js') return route.continue(); // The server generates it.
       // Keep the security headers, but not the content type: the server may not have the file yet.
       const {
         'content-type': _,

@@ -13,6 +13,7 @@
 #include "tools/vxs/web/access.hh"
 #include "tools/vxs/web/assets.hh"
 #include "tools/vxs/web/query.hh"
+#include "tools/vxs/web/xen_tables.hh"
 
 namespace vxs::web {
 namespace {
@@ -140,6 +141,10 @@ void Server::handle_request(evhttp_request* request) {
     return handle_api_request(request, path.substr(kApiPrefix.size()));
   const std::string_view name =
       path == "/" ? "index.html" : path.substr(std::min<std::size_t>(1, path.size()));
+  if (name == kXenTablesFile) {
+    add_headers(request, content_type(name));
+    return send_response(request, HTTP_OK, xen_tables_module());
+  }
   const auto found = std::ranges::find(assets(), name, &Asset::name);
   if (found == assets().end()) return send_error(request, 404, "file not found");
   add_headers(request, content_type(name));

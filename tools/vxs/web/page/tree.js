@@ -16,7 +16,7 @@ import {
   Placeholder,
   Value,
 } from './widgets.js';
-import { parseDevicePath } from './xen.js';
+import { domainsPath, parseDevicePath } from './xen.js';
 
 const maxHighlights = 2000;
 /// Changed nodes are revealed only if that opens at most this many directories. Each is a query.
@@ -107,7 +107,7 @@ function Node({ row, depth, vmName, tree }) {
 }
 
 function Children({ path, depth, tree }) {
-  const hasVms = path === '/local/domain';
+  const hasVms = path === domainsPath;
   const { rows, error, isComplete, isStale } = useQuery(
     'ls',
     { at: tree.at || 'now', path, depth: hasVms ? 2 : 1 },

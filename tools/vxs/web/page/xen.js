@@ -1,7 +1,11 @@
 // Decodes Xenstore's conventions for display: disk numbers, Xenbus states, permissions and errors.
 
+import tables from './xen_tables.js'; // The server generates this module from store/xen.
+
+export const { domainsPath } = tables;
+
 /// Returns a disk's name as defined in xen-vbd-interface(7), such as xvda for 51712, or null for a
-/// reserved number. store/history/format/device_name.cc does the same for vxs.
+/// reserved number. store/xen/device.cc does the same for vxs.
 function diskName(id) {
   const number = /^[1-9]\d{0,8}$/.test(id) ? Number(id) : 0;
   const [major, minor] = [number >> 8, number & 0xff];
@@ -17,38 +21,24 @@ function diskName(id) {
   return `${disk[0]}${letters(disk[1])}${disk[2] || ''}`;
 }
 
-const devicePath =
-  /^\/(?:local\/domain\/\d+\/(?:backend\/([^/]+)\/\d+|device\/([^/]+))|libxl\/\d+\/device\/([^/]+))\/([^/]+)(?:\/(.*))?$/;
+const devicePaths = tables.deviceDirectories.map((directory) => {
+  const pattern = directory.replace(/DOMID/g, '\\d+').replace(/CLASS|ID/g, '([^/]+)');
+  return new RegExp(`^${pattern}(?:/(.*))?$`);
+});
 
 /// Returns {disk, key} for a path in or of a device's directory, otherwise {}. `disk` is null for
 /// other devices, and `key` is '' for the directory itself.
 export function parseDevicePath(path) {
-  const [isDevice, backend, frontend, copy, id, key = ''] = devicePath.exec(path) ?? [];
-  if (!isDevice) return {};
-  return {
-    disk: ['vbd', 'qdisk', 'vbd3', 'tap'].includes(backend ?? frontend ?? copy)
-      ? diskName(id)
-      : null,
-    key,
-  };
+  const pattern = devicePaths.find((each) => each.test(path));
+  if (!pattern) return {};
+  const [, deviceClass, id, key = ''] = pattern.exec(path);
+  return { disk: tables.frontendClasses[deviceClass] === 'vbd' ? diskName(id) : null, key };
 }
-
-const xenbusStates = [
-  'Unknown',
-  'Initialising',
-  'InitWait',
-  'Initialised',
-  'Connected',
-  'Closing',
-  'Closed',
-  'Reconfiguring',
-  'Reconfigured',
-];
 
 /// Returns the meaning of a coded value, such as "Connected" for state 4, or null.
 export function explainValue(path, value) {
   const { key } = parseDevicePath(path);
-  if (key === 'state' && /^[0-8]$/.test(value)) return xenbusStates[value];
+  if (key === 'state' && /^[0-8]$/.test(value)) return tables.xenbusStates[value];
   return key === 'virtual-device' ? diskName(value) : null;
 }
 
