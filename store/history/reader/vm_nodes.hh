@@ -9,7 +9,6 @@
 #include "store/base/result.hh"
 #include "store/history/reader/repository.hh"
 #include "store/history/reader/vm.hh"
-#include "store/xen/place.hh"
 
 namespace vxs::store::reader {
 

@@ -48,10 +48,9 @@ bool always_differs(std::string_view path) {
 }
 
 void replace_uuids(std::string& text) {
-  constexpr std::size_t kUuidLength = 36;
-  for (std::size_t pos = 0; pos + kUuidLength <= text.size(); ++pos) {
-    if (xen::is_uuid(std::string_view(text).substr(pos, kUuidLength)))
-      text.replace(pos, kUuidLength, "UUID");
+  for (std::size_t pos = 0; pos + xen::kUuidLength <= text.size(); ++pos) {
+    if (xen::is_uuid(std::string_view(text).substr(pos, xen::kUuidLength)))
+      text.replace(pos, xen::kUuidLength, "UUID");
   }
 }
 

@@ -9,7 +9,6 @@
 #include "protocol/ids.hh"
 #include "store/base/result.hh"
 #include "store/history/reader/tree_view.hh"
-#include "store/xen/place.hh"
 
 namespace vxs::tools {
 
