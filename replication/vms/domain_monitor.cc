@@ -196,7 +196,7 @@ class Connection {
     const bool is_stub = read(node_path(domain.first, "target")).has_value();
     // XAPI identifies VMs by UUID only, and allows several to have the same name.
     domain.second.has_unique_name =
-        !is_stub && !read(fmt::format("/xenops/domain/{}", domain.first));
+        !is_stub && !read(xen::xenops_path(static_cast<DomId>(domain.first)));
     if (!is_stub) read_disks(domain.first, domain.second);
   }
   /// Records the identities of a domain's writable disks. libxl keeps a copy of each backend's

@@ -31,6 +31,8 @@ std::string libxl_path(DomId domid, std::string_view key) {
   return join_components(std::string(kLibxlPath), {std::to_string(domid), key});
 }
 
+std::string xenops_path(DomId domid) { return "/xenops/domain/" + std::to_string(domid); }
+
 std::string vm_path(std::string_view uuid, std::string_view key) {
   return join_components(std::string(kVmPrefix).append(uuid), {key});
 }

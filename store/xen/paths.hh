@@ -24,6 +24,8 @@ inline constexpr std::string_view kBackendPrefix = "backend/";
 [[nodiscard]] std::string domain_path(DomId domid, std::string_view key = {});
 /// Returns "/libxl/5", or the node `key` below it.
 [[nodiscard]] std::string libxl_path(DomId domid, std::string_view key = {});
+/// Returns "/xenops/domain/5".
+[[nodiscard]] std::string xenops_path(DomId domid);
 /// Returns "/vm/UUID", or the node `key` below it.
 [[nodiscard]] std::string vm_path(std::string_view uuid, std::string_view key = {});
 /// Returns "/local/domain/0/device-model/5".
