@@ -3,6 +3,9 @@ set(VXS_TIER lint)
 # The product's #include lines follow its libraries, and there are no cycles.
 vxs_add_test(check_layers COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/check-layers)
 
+# Only store/xen spells the paths of Xen's toolstacks and drivers.
+vxs_add_test(xen_paths COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/xen_paths_test.py)
+
 # Every conformance item has a test or a reason for not having one.
 vxs_add_test(conformance_doc COMMAND ${PROJECT_SOURCE_DIR}/tools/dev/conformance-doc --check)
 

@@ -66,6 +66,10 @@ vxs_add_test(tutorial
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test ${PROJECT_BINARY_DIR}
   RUNS vxenstored vxs)
 
+vxs_add_test(xen_tables
+  COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/xen_tables_test.py
+  RUNS vxenstored vxs)
+
 vxs_add_test(offline_web
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/offline_web_test.py
   RUNS vxs)
