@@ -11,7 +11,8 @@
 #include <vector>
 
 #include "store/base/plural.hh"
-#include "store/tree/toolstack_nodes.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/toolstack_nodes.hh"
 
 namespace vxs::daemon {
 
@@ -33,7 +34,7 @@ ErrorCode introduce_error(const AttachError& error) {
 /// Returns the incarnation of `domid` in the permission list of /local/domain/<domid>, or 0 if
 /// there is none. Toolstacks list the domain there as either the owner or a reader.
 Incarnation incarnation_from_domain_path(const store::Tree& tree, DomId domid) {
-  const store::Node* const domain_node = tree.find(fmt::format("/local/domain/{}", domid));
+  const store::Node* const domain_node = tree.find(xen::domain_path(domid));
   if (domain_node == nullptr) return 0;
   for (const auto& entry : domain_node->perms()->entries()) {
     if (entry.domid == domid && entry.incarnation != kIncarnationStale) return entry.incarnation;
@@ -711,7 +712,7 @@ void Lifecycle::adopt_unknown_domains(std::span<const DomainInfo> domain_list) {
     if (info.dying || domains_.is_permanent(info.domid) || domains_.find(info.domid) != nullptr) {
       continue;
     }
-    const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
+    const xen::ToolstackNodes nodes = xen::read_toolstack_nodes(tree, info.domid);
     const Incarnation incarnation = incarnation_from_domain_path(tree, info.domid);
     // An inherited event channel proves nothing here, because the tree may predate the domain.
     if (!info.handle || nodes.handle != info.handle || incarnation == 0) continue;

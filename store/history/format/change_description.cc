@@ -3,23 +3,19 @@
 #include <algorithm>
 #include <utility>
 
-#include "store/history/format/device_name.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
-
-bool is_device(const XenPath& path) noexcept {
-  return path.side == XenPath::Side::kFrontend || path.side == XenPath::Side::kBackend;
-}
 
 bool is_by_guest(const MessageParts& parts) noexcept {
   return !parts.by_daemon && parts.origin.domid != 0 && parts.origin.command.empty();
 }
 
-/// Returns the directory of the device to which `path` belongs. REQUIRES: is_device(parsed).
-std::string_view device_directory(std::string_view path, const XenPath& parsed) noexcept {
-  return parsed.subpath.empty() ? path : path.substr(0, path.size() - parsed.subpath.size() - 1);
+/// Returns the directory of the device to which `path` belongs.
+std::string_view device_directory(std::string_view path, const xen::Place& parsed) noexcept {
+  return parsed.key.empty() ? path : path.substr(0, path.size() - parsed.key.size() - 1);
 }
 
 }  // namespace
@@ -29,33 +25,34 @@ std::string_view new_value(const FormattedChange& change) noexcept {
 }
 
 std::optional<DomId> affected_vm(std::string_view path, const MessageParts& parts) noexcept {
-  const XenPath parsed = parse_xen_path(path);
-  return parts.is_unconfirmed && parsed.host_domid != 0 ? parsed.host_domid : parsed.domid;
+  const xen::Place parsed = xen::parse(path);
+  if (!parts.is_unconfirmed || !parsed.is_hosted_by_vm()) return parsed.domid;
+  return parsed.host_domid != 0 ? std::optional(parsed.host_domid) : std::nullopt;
 }
 
 bool is_attached_backend(std::string_view path, const HasValue& has_value) {
-  const XenPath parsed = parse_xen_path(path);
-  if (parsed.side != XenPath::Side::kBackend) return false;
-  std::string link = std::to_string(*parsed.domid) + "/device/";
-  link.append(frontend_class(parsed.device_class))
-      .append("/")
-      .append(parsed.device)
-      .append("/backend");
+  const xen::Place parsed = xen::parse(path);
+  if (parsed.side != xen::Side::kBackend) return false;
   const std::string_view directory = device_directory(path, parsed);
-  return has_value("/local/domain/" + link, directory) || has_value("/libxl/" + link, directory);
+  return has_value(
+             xen::frontend_path(*parsed.domid, parsed.device_class, parsed.device) + "/backend",
+             directory) ||
+         has_value(
+             xen::libxl_device_path(*parsed.domid, parsed.device_class, parsed.device) + "/backend",
+             directory);
 }
 
 bool has_unconfirmed_backend(const MessageParts& parts, const HasValue& has_value) {
   if (!is_by_guest(parts)) return false;
   std::string_view confirmed;
   for (const FormattedChange& change : parts.changes) {
-    const XenPath path = parse_xen_path(change.path);
-    if (change.implicit || path.host_domid == 0) continue;
-    if (path.side == XenPath::Side::kBackend) {
+    const xen::Place path = xen::parse(change.path);
+    if (change.implicit) continue;
+    if (path.side == xen::Side::kBackend && path.host_domid != 0) {
       const std::string_view directory = device_directory(change.path, path);
       if (directory != confirmed && !is_attached_backend(directory, has_value)) return true;
       confirmed = directory;
-    } else if (path.domid != path.host_domid) {  // backend/TYPE/GUEST
+    } else if (path.is_hosted_by_vm()) {
       return true;
     }
   }
@@ -84,16 +81,16 @@ ChangeDescription describe_changes(std::span<const FormattedChange> changes,
   description.kind = ChangeDescription::Kind::kNode;
   description.node = &*first;
   if (parts.is_unconfirmed) return description;
-  const XenPath path = parse_xen_path(first->path);
+  const xen::Place path = xen::parse(first->path);
   const bool sets_value = first->kind == ChangeKind::kCreate || first->kind == ChangeKind::kWrite;
-  if (!sets_value || !is_device(path) || path.subpath.empty() || first->value.empty())
+  if (!sets_value || !path.is_in_device_end() || path.key.empty() || first->value.empty())
     return description;
   description.kind = ChangeDescription::Kind::kDevice;
   description.domid = path.domid;
   description.device = escaped_device_name(path.device_class, path.device);
-  description.is_frontend = path.side == XenPath::Side::kFrontend;
+  description.is_frontend = path.side == xen::Side::kFrontend;
   description.host_domid = path.host_domid;
-  description.key = path.subpath;
+  description.key = path.key;
   description.value = new_value(*first);
   return description;
 }

@@ -9,8 +9,9 @@
 #include "store/base/text.hh"
 #include "store/history/format/change_description.hh"
 #include "store/history/format/commit_message.hh"
-#include "store/history/format/device_name.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/device.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
@@ -23,7 +24,7 @@ std::string_view transaction_prefix(const MessageParts& parts) noexcept {
 }
 
 std::string subject_path(std::string_view path, const MessageParts& parts) {
-  const std::string domain_path = "/local/domain/" + std::to_string(parts.origin.domid) + "/";
+  const std::string domain_path = xen::domain_path(parts.origin.domid) + '/';
   if (!parts.by_daemon && path.starts_with(domain_path)) path.remove_prefix(domain_path.size());
   if (path.size() <= kMaxSubjectPath) return protocol::escaped(path);
   return std::string(kEllipsis) + protocol::escaped(path.substr(path.size() - kMaxSubjectPath));
@@ -44,7 +45,7 @@ std::string describe_device_state(const MessageParts& parts, const ChangeDescrip
     text.append(" hotplug-status to ").append(description.value);
   } else {
     const std::string_view state =
-        description.key == "state" ? xenbus_state(description.value) : "";
+        description.key == "state" ? xen::xenbus_state(description.value) : "";
     if (state.empty()) return {};
     text.append(description.is_frontend ? " frontend to " : " backend to ").append(state);
   }
@@ -108,20 +109,20 @@ std::string format_under(std::string_view directory) {
 /// Returns true if the directory is more specific than "/", a top-level directory or
 /// "/local/domain".
 bool is_specific(std::string_view directory) noexcept {
-  return directory != "/local/domain" && directory.find('/', 1) != std::string_view::npos;
+  return directory != xen::kDomainsPath && directory.find('/', 1) != std::string_view::npos;
 }
 
 /// Describes the directory that contains all changed nodes: " of vif0 backend on web2 (dom3)",
 /// " of web2 (dom3) under /local/domain/3/data" or " under /tool".
 std::string describe_directory(const MessageParts& parts, std::string_view directory,
                                bool follows_actor) {
-  const XenPath path = parse_xen_path(directory);
+  const xen::Place path = xen::parse(directory);
   if (!path.domid || parts.is_unconfirmed) return format_under(directory);
   const std::string vm = vm_label(parts, *path.domid);
   const std::string owner = follows_actor ? format_on_vm(parts, *path.domid) : " on " + vm;
-  if (path.side == XenPath::Side::kFrontend || path.side == XenPath::Side::kBackend) {
+  if (path.is_in_device_end()) {
     return " of " + escaped_device_name(path.device_class, path.device) +
-           (path.side == XenPath::Side::kFrontend ? " frontend" : " backend") + owner;
+           (path.side == xen::Side::kFrontend ? " frontend" : " backend") + owner;
   }
   // The path already shows the domid, so add the VM only if it has a name.
   const bool is_named = vm != domain_name(*path.domid);
@@ -157,7 +158,7 @@ std::string vm_label(std::string_view name, DomId domid) {
 
 std::string vm_label(const MessageParts& parts, DomId domid) {
   if (domid == 0 || parts.lookup_vm_name == nullptr) return domain_name(domid);
-  const std::string path = "/local/domain/" + std::to_string(domid) + "/name";
+  const std::string path = xen::domain_path(domid, "name");
   const auto name_change = std::ranges::find_if(parts.changes, [&](const FormattedChange& change) {
     return change.path == path && !change.value.empty() && change.kind != ChangeKind::kSetPerms;
   });

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
@@ -16,19 +17,14 @@
 #include "store/history/format/refusal.hh"
 #include "store/history/format/trailer.hh"
 #include "store/history/format/transaction_steps.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/git/commit_object.hh"
 #include "store/history/git/tree_object.hh"
+#include "store/xen/paths.hh"
 
 namespace vxs::store {
 namespace {
 
 using Kind = CommitKey::Kind;
-
-bool is_descendant(std::string_view path, std::string_view directory) noexcept {
-  return directory == "/" || (path.size() > directory.size() && path.starts_with(directory) &&
-                              path[directory.size()] == '/');
-}
 
 /// Compares two Git trees and emits a key for each Xenstore path that differs.
 class TreeDiffer {
@@ -276,13 +272,7 @@ class MessageKeys {
     const std::string_view value = after_arrow(request.value);
     if (is_indexed_value(value))
       on_key_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});
-    if (!path.ends_with("/name")) return;
-    const XenPath node = parse_xen_path(path);
-    if (node.side != XenPath::Side::kNone || node.host_domid != node.domid ||
-        node.subpath != "name") {
-      return;
-    }
-    on_key_({Kind::kVmName, value});
+    if (xen::is_domain_name_path(path)) on_key_({Kind::kVmName, value});
   }
 
   const std::function<void(const CommitKey&)>& on_key_;
@@ -324,12 +314,14 @@ std::optional<std::size_t> prune_outside(const CommitKey& key, std::string_view 
 }
 
 bool may_touch(const CommitKey& key, std::string_view path) noexcept {
-  if (key.kind == Kind::kSubtree && is_descendant(path, key.text)) return true;
+  // The root covers special nodes too.
+  if (key.kind == Kind::kSubtree && (key.text == "/" || protocol::is_below(path, key.text)))
+    return true;
   switch (key.kind) {
     case Kind::kSubtree:
     case Kind::kNodeCreated:
     case Kind::kNodeWritten:
-      return key.text == path || is_descendant(key.text, path);
+      return path == "/" || protocol::is_within(key.text, path);
     case Kind::kDomainEvent:
       return path == "/";
     default:

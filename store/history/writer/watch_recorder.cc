@@ -8,8 +8,9 @@
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/history/format/commit_message.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/writer/device_changes.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 
 namespace vxs::store {
 namespace {
@@ -92,10 +93,10 @@ Payer WatchRecorder::find_payer(const Origin& origin, const WatchEvent& event) {
   if (!guest || *guest == origin.domid || !are_short({&change, 1})) {
     return quota_.author_as_payer(origin, {}, event.time_us);
   }
-  const XenPath device = parse_xen_path(event.path);
-  std::string path = "/local/domain/" + std::to_string(origin.domid) + "/backend/";
-  path.append(device.device_class).append("/").append(std::to_string(*guest)).append("/");
-  change.path = path.append(device.device).append("/state");
+  const xen::Place device = xen::parse(event.path);
+  const std::string path =
+      xen::backend_path(origin.domid, device.device_class, *guest, device.device) + "/state";
+  change.path = path;
   return quota_.find_payer(origin, {&change, 1}, event.time_us, has_value_);
 }
 

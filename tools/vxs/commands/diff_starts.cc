@@ -9,8 +9,10 @@
 #include <utility>
 #include <vector>
 
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/tree_diff.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
+#include "store/xen/uuid.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/context/exit_code.hh"
 #include "tools/vxs/diagnosis/instance_format.hh"
@@ -46,10 +48,9 @@ bool always_differs(std::string_view path) {
 }
 
 void replace_uuids(std::string& text) {
-  constexpr std::size_t kUuidLength = 36;
-  for (std::size_t pos = 0; pos + kUuidLength <= text.size(); ++pos) {
-    if (reader::looks_like_uuid(std::string_view(text).substr(pos, kUuidLength)))
-      text.replace(pos, kUuidLength, "UUID");
+  for (std::size_t pos = 0; pos + xen::kUuidLength <= text.size(); ++pos) {
+    if (xen::is_uuid(std::string_view(text).substr(pos, xen::kUuidLength)))
+      text.replace(pos, xen::kUuidLength, "UUID");
   }
 }
 
@@ -153,30 +154,28 @@ class StartSnapshot {
   }
 
   [[nodiscard]] std::vector<std::string> directories() const {
-    std::vector<std::string> paths{fmt::format("/local/domain/{}", vm_.domid),
-                                   fmt::format("/libxl/{}", vm_.domid)};
+    std::vector<std::string> paths{xen::domain_path(vm_.domid), xen::libxl_path(vm_.domid)};
     for (const diagnosis::Device& device : instance_.diagnosis.devices) {
       const diagnosis::DeviceRecord& record = device.record;
-      for (const char* const prefix : {"", "error/"}) {
-        paths.push_back(fmt::format("/local/domain/{}/{}backend/{}/{}/{}", record.backend_domid,
-                                    prefix, record.backend_class, vm_.domid, record.id));
-      }
+      paths.push_back(
+          xen::backend_path(record.backend_domid, record.backend_class, vm_.domid, record.id));
+      paths.push_back(xen::error_path(paths.back()));
     }
     return paths;
   }
 
   static bool is_part_of_start(std::string_view path) {
-    const store::XenPath parsed = store::parse_xen_path(path);
-    return parsed.side != store::XenPath::Side::kNone ||
-           (!parsed.subpath.starts_with("data/") && !parsed.subpath.starts_with("attr/"));
+    const xen::Place parsed = xen::parse(path);
+    return parsed.area != xen::Area::kVchan && !parsed.subpath.starts_with("/data/") &&
+           !parsed.subpath.starts_with("/attr/");
   }
 
   /// Replaces the VM's domid with a placeholder: "/local/domain/0/backend/vif/DOMID/0/state".
   [[nodiscard]] std::string normalised_path(std::string path) const {
     const std::string domid_component = '/' + std::to_string(vm_.domid);
-    const bool is_under_domain_path = store::parse_xen_path(path).host_domid == vm_.domid;
+    const bool is_under_domain_path = xen::parse(path).host_domid == vm_.domid;
     const std::size_t backend_pos =
-        is_under_domain_path ? std::string::npos : path.find("/backend/");
+        is_under_domain_path ? std::string::npos : path.find(xen::kBackendPrefix);
     const std::size_t pos =
         path.find(domid_component, backend_pos == std::string::npos ? 0 : backend_pos);
     return pos == std::string::npos ? path : path.replace(pos, domid_component.size(), "/DOMID");

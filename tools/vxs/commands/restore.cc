@@ -15,16 +15,19 @@
 #include "daemon/client/query/open_store.hh"
 #include "daemon/client/query/queries.hh"
 #include "daemon/config/config.hh"
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/plural.hh"
 #include "store/base/result.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/redaction.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/git/tree_object.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/nodes.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/commands/commands.hh"
 #include "tools/vxs/commits/entry.hh"
 #include "tools/vxs/commits/later_writers.hh"
@@ -250,11 +253,19 @@ struct RestoreStep {
 };
 
 bool is_driver_node(std::string_view path) {
-  const store::XenPath parsed = store::parse_xen_path(path);
-  const bool is_device_node = parsed.side == store::XenPath::Side::kFrontend ||
-                              parsed.side == store::XenPath::Side::kBackend;
-  return (is_device_node && !parsed.subpath.empty()) || parsed.subpath.starts_with("store/") ||
-         parsed.subpath.starts_with("console/");
+  const xen::Place place = xen::parse(path);
+  if (place.is_in_device_end() || place.side == xen::Side::kConsole) return !place.key.empty();
+  return place.area == xen::Area::kDomain && protocol::is_below(place.subpath, "/store");
+}
+
+/// Returns the guests to which the node at `path` belongs.
+std::vector<DomId> owning_guests(std::string_view path) {
+  const xen::Place place = xen::parse(path);
+  std::vector<DomId> guests;
+  if (place.host_domid != 0) guests.push_back(place.host_domid);
+  if (const DomId domid = place.domid.value_or(0); domid != 0 && domid != place.host_domid)
+    guests.push_back(domid);
+  return guests;
 }
 
 /// Returns true if the latest commit matches the node in the running store.
@@ -276,7 +287,7 @@ Result<DomainIdentity> read_identity(const reader::TreeView& tree, DomId domid) 
   DomainIdentity identity{.incarnation = read_incarnation(tree.repository(), tree.root(), domid),
                           .name = reader::vm_name_in(tree, domid),
                           .uuid = reader::vm_identity_in(tree, domid).uuid};
-  const auto directory = VXS_TRY(tree.find(fmt::format("/local/domain/{}", domid)));
+  const auto directory = VXS_TRY(tree.find(xen::domain_path(domid)));
   if (!directory) return identity;
   const auto meta = VXS_TRY(tree.meta(*directory));
   identity.created = meta.created.seq;
@@ -317,14 +328,14 @@ Result<AffectedDomains> read_domains(const std::vector<OldNode>& nodes,
                                      const reader::TreeView& head_tree) {
   AffectedDomains domains;
   for (const OldNode& node : nodes) {
-    for (const DomId domid : store::guests_in_path(node.path)) {
+    for (const DomId domid : owning_guests(node.path)) {
       if (domains.contains(domid)) continue;
       const auto old = VXS_TRY(read_identity(old_tree, domid));
       const auto latest = VXS_TRY(read_identity(head_tree, domid));
       AffectedDomain& domain = domains[domid];
       domain.refusal = describe_replacement(old, latest, domid);
       for (const char* const name : {"name", "vm"}) {
-        const std::string path = fmt::format("/local/domain/{}/{}", domid, name);
+        const std::string path = xen::domain_path(domid, name);
         domain.at_head[path] = VXS_TRY(read_recorded_node(head_tree, path));
       }
     }
@@ -336,7 +347,7 @@ Result<AffectedDomains> read_domains(const std::vector<OldNode>& nodes,
 /// behind, so the running store is checked too, in the transaction.
 Result<std::string> domain_refusal(Transaction& transaction, const AffectedDomains& domains,
                                    const std::string& path) {
-  for (const DomId domid : store::guests_in_path(path)) {
+  for (const DomId domid : owning_guests(path)) {
     const AffectedDomain& domain = domains.at(domid);
     if (!domain.refusal.empty()) return domain.refusal;
     for (const auto& [identifying_path, at_head] : domain.at_head) {
@@ -357,7 +368,7 @@ std::string refusal_reason(const reader::NodeChange& change, const OldNode& old,
   if (is_driver_node(change.path))
     return "a driver uses this node and does not expect an older value";
   const bool creates_empty_node = change.created && old.value.empty();
-  if (store::is_command_node(change.path) && change.value_changed() && !creates_empty_node)
+  if (xen::is_command_node(change.path) && change.value_changed() && !creates_empty_node)
     return "the node carries requests to the VM, which would act on an older value";
   if (change.created && !old.has_value) return "the value is not in the history";
   if (change.perms_changed() && old.perms != old.wire_perms)
@@ -464,7 +475,7 @@ Result<std::vector<std::string>> find_later_subtrees(const reader::TreeView& old
                                                      const std::string& path) {
   std::vector<std::string> roots;
   VXS_TRY(reader::diff_trees(old_tree, head_tree, path, [&](const reader::NodeChange& change) {
-    const bool is_below_root = !roots.empty() && change.path.starts_with(roots.back() + '/');
+    const bool is_below_root = !roots.empty() && protocol::is_below(change.path, roots.back());
     if (change.created && !change.removed && !is_below_root) roots.push_back(change.path);
     return true;
   }));
@@ -507,7 +518,7 @@ Result<RestoreSource> read_source(const Context& context, const RestoreOptions& 
   // The nodes of a later domain with the same domid are not offered for removal.
   auto kept = VXS_TRY(find_later_subtrees(tree, {repository, head_commit.tree}, target.path));
   std::erase_if(kept, [&](const std::string& path) {
-    return std::ranges::any_of(store::guests_in_path(path), [&](DomId domid) {
+    return std::ranges::any_of(owning_guests(path), [&](DomId domid) {
       return domains.contains(domid) && !domains.at(domid).refusal.empty();
     });
   });

@@ -7,10 +7,12 @@
 #include <string_view>
 
 #include "protocol/escape.hh"
+#include "store/base/numbers.hh"
 #include "store/base/result.hh"
 #include "store/history/format/message_parts.hh"
-#include "store/history/format/xen_path.hh"
 #include "store/history/reader/commit_chain.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/context/expired.hh"
 #include "tools/vxs/output/display.hh"
 #include "tools/vxs/output/json.hh"
@@ -20,10 +22,7 @@ namespace {
 
 /// Whether `key` records a change to the name node of a guest.
 bool is_guest_name_key(const store::CommitKey& key) {
-  if (!key.is_node() || !key.text.ends_with("/name")) return false;
-  const store::XenPath node = store::parse_xen_path(key.text);
-  return node.side == store::XenPath::Side::kNone && node.host_domid != 0 &&
-         node.host_domid == node.domid && node.subpath == "name";
+  return key.is_node() && xen::is_domain_name_path(key.text) && xen::parse(key.text).domid != 0;
 }
 
 class NameLister {
@@ -55,11 +54,12 @@ class NameLister {
   /// Adds the VMs that exist in `head`. The index lacks those that are older than the history.
   Result<void> add_existing(const store::ObjectId& head) {
     const auto tree = VXS_TRY(tree_at(repository_, head));
-    const auto domains = VXS_TRY(tree.find("/local/domain"));
+    const auto domains = VXS_TRY(tree.find(xen::kDomainsPath));
     if (!domains) return {};
     const auto children = VXS_TRY(tree.children(*domains));
     for (const reader::HistoryChild& child : children) {
-      if (child.name != "0") VXS_TRY(add_node(tree, "/local/domain/" + child.name + "/name"));
+      const DomId domid = parse_integer<DomId>(child.name).value_or(0);
+      if (domid != 0) VXS_TRY(add_node(tree, xen::domain_path(domid, "name")));
     }
     return {};
   }

@@ -1,7 +1,5 @@
 #include "tools/vxs/diagnosis/instance_finder.hh"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <set>
 #include <span>
@@ -9,6 +7,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/message_parts.hh"
@@ -17,6 +16,8 @@
 #include "store/history/reader/commit_records.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/tree_view.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
 namespace vxs::tools {
@@ -45,7 +46,7 @@ using DomainPaths = std::map<DomId, reader::HistoryNode>;
 Result<DomainPaths> list_domain_paths(const reader::TreeView& tree,
                                       const std::function<bool(DomId)>& selects) {
   DomainPaths paths;
-  const auto directory = VXS_TRY(tree.find("/local/domain"));
+  const auto directory = VXS_TRY(tree.find(xen::kDomainsPath));
   if (!directory) return paths;
   const auto children = VXS_TRY(tree.children(*directory));
   for (const reader::HistoryChild& child : children) {
@@ -57,10 +58,9 @@ Result<DomainPaths> list_domain_paths(const reader::TreeView& tree,
 
 /// The KeyPruner of a search for VM names and the nodes /local/domain/DOMID/name.
 std::optional<std::size_t> prune_all_but_names(const CommitKey& key) {
-  constexpr std::string_view kDomains = "/local/domain";
   if (key.kind == CommitKey::Kind::kVmName) return std::nullopt;
-  if (const auto size = store::prune_outside(key, kDomains)) return size;
-  const std::size_t slash = key.text.find('/', kDomains.size() + 1);
+  if (const auto size = store::prune_outside(key, xen::kDomainsPath)) return size;
+  const std::size_t slash = key.text.find('/', xen::kDomainsPath.size() + 1);
   if (slash == std::string_view::npos) return std::nullopt;
   const auto size = store::prune_outside({key.kind, key.text.substr(slash)}, "/name");
   return size ? std::optional(slash + *size) : std::nullopt;
@@ -197,7 +197,8 @@ class InstanceScanner {
     if (key.kind == CommitKey::Kind::kDomainEvent || key.kind == CommitKey::Kind::kDomain)
       return std::nullopt;
     if (!key.is_node()) return 0;
-    const auto owner = diagnosis::owner_prefix(key.text);
+    if (key.text.starts_with(xen::kVmPrefix)) return xen::kVmPrefix.size();
+    const auto owner = xen::owner_prefix(key.text);
     if (!owner || (owner->domid && selects(*owner->domid))) return std::nullopt;
     return owner->size;
   }
@@ -244,7 +245,7 @@ class InstanceScanner {
         if (selects(domid)) boundaries.insert(domid);
       } else if (key.is_node()) {
         is_whole_tree = is_whole_tree || (key.kind == CommitKey::Kind::kSubtree &&
-                                          diagnosis::contains_path(key.text, "/local/domain"));
+                                          protocol::is_within(xen::kDomainsPath, key.text));
         add_node_key(commit, key, boundaries);
       }
     }
@@ -264,7 +265,7 @@ class InstanceScanner {
     const bool is_shared =
         key.kind == CommitKey::Kind::kSubtree && (!role.domid || is_domain_path(role));
     // Only the domain itself can remove its error reports, and that changes nothing.
-    if (is_shared && key.text.starts_with("/local/domain/") &&
+    if (is_shared && key.text.starts_with(xen::kDomainPrefix) &&
         key.text.find("/error") == std::string_view::npos)
       append_commit(shared_.by_domain[role.host_domid], commit, kSharedCommitsPerEnd);
     if (!role.domid || !selects(*role.domid)) return;
@@ -321,13 +322,12 @@ class InstanceScanner {
           role.kind == NodeRole::Kind::kBackend || role.kind == NodeRole::Kind::kBackendError;
       if (is_backend && selects(*role.domid)) {
         pending(*role.domid)
-            .location.unlinked_backends.push_back(fmt::format("/local/domain/{}/backend/{}/{}/{}",
-                                                              role.host_domid, role.device_class,
-                                                              *role.domid, role.device_id));
+            .location.unlinked_backends.push_back(
+                xen::backend_path(role.host_domid, role.device_class, *role.domid, role.device_id));
       }
       return true;
     };
-    VXS_TRY(reader::diff_trees({repository_, {}}, {repository_, start.tree}, "/local/domain", add,
+    VXS_TRY(reader::diff_trees({repository_, {}}, {repository_, start.tree}, xen::kDomainsPath, add,
                                [](std::string_view path) {
                                  const NodeRole role = diagnosis::classify_node(path);
                                  return role.kind != NodeRole::Kind::kNone && role.key.empty();
@@ -342,7 +342,7 @@ class InstanceScanner {
                              DomId domid) {
     const auto changes =
         VXS_TRY(parsed.is_merge() ? reader::read_commit(repository_, parsed.id) : parsed);
-    const std::string domain_path = "/local/domain/" + std::to_string(domid);
+    const std::string domain_path = xen::domain_path(domid);
     for (const reader::HistoryCommit& record : reader::expand_records(changes)) {
       if (!selects(domid)) break;
       const std::string_view event = record.domain_event();

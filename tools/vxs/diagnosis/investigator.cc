@@ -6,12 +6,12 @@
 #include <chrono>
 #include <set>
 
-#include "store/base/numbers.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/device_name.hh"
 #include "store/history/reader/revision_lookup.hh"
 #include "store/history/reader/tree_diff.hh"
 #include "store/history/reader/vm.hh"
+#include "store/xen/device.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/context/context.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 
@@ -119,7 +119,7 @@ Result<void> Investigator::for_each(
 Result<std::optional<Instance>> Investigator::find_dom0_with_devices() const {
   std::optional<Instance> dom0;
   const auto devices =
-      VXS_TRY(reader::TreeView(*repository_, head_.tree).find("/local/domain/0/device"));
+      VXS_TRY(reader::TreeView(*repository_, head_.tree).find(xen::domain_path(0, "device")));
   if (!devices) return dom0;
   VXS_TRY(for_each({.domids = {0}}, false, [&](const Instance& instance) -> Result<bool> {
     dom0 = instance;
@@ -160,21 +160,20 @@ Result<std::vector<Dependent>> Investigator::dependents(const Instance& instance
     const diagnosis::NodeRole role = diagnosis::classify_node(node.path);
     if (role.kind != diagnosis::NodeRole::Kind::kBackend) return true;
     // The domain controls its own directory, so trust only the frontend's link to it.
-    const std::string_view device_class = diagnosis::frontend_class(role.device_class);
-    const auto link = tree.find(fmt::format("/local/domain/{}/device/{}/{}/backend", *role.domid,
-                                            device_class, role.device_id))
-                          .value_or(std::nullopt);
+    const std::string_view device_class = xen::frontend_class(role.device_class);
+    const auto link =
+        tree.find(xen::frontend_path(*role.domid, device_class, role.device_id) + "/backend")
+            .value_or(std::nullopt);
     if (!link || tree.value(*link).value_or("") != node.path) return true;
     auto dependent = std::ranges::find(dependents, *role.domid, &Dependent::domid);
     if (dependent == dependents.end())
       dependent =
           dependents.insert(dependent, {*role.domid, reader::vm_name_in(tree, *role.domid), {}});
-    dependent->devices.push_back(store::device_name(device_class, role.device_id));
+    dependent->devices.push_back(xen::device_name(device_class, role.device_id));
     return true;
   };
   VXS_TRY(reader::diff_trees(
-      {*repository_, {}}, tree, fmt::format("/local/domain/{}/backend", vm.domid), add,
-      [](std::string_view path) {
+      {*repository_, {}}, tree, xen::backends_path(vm.domid), add, [](std::string_view path) {
         const diagnosis::NodeRole role = diagnosis::classify_node(path);
         return role.kind != diagnosis::NodeRole::Kind::kNone && role.key.empty();
       }));

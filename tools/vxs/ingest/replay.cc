@@ -5,10 +5,10 @@
 #include <limits>
 
 #include "protocol/path.hh"
-#include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/base/time_text.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/paths.hh"
+#include "store/xen/place.hh"
 #include "transactions/operation.hh"
 
 namespace vxs::ingest {
@@ -26,25 +26,16 @@ constexpr std::size_t kMaxRefusalPath = 256;
 /// The longest delay between a cause and its effect, allowing for logs that have whole seconds.
 constexpr std::int64_t kReactionUs = 2 * kSecondUs;
 
-std::string domain_path(DomId domid) {
-  std::string path;
-  protocol::append_domain_path(domid, path);
-  return path;
-}
-
 /// Returns N if `path` is /local/domain/N or lies below it.
 std::optional<DomId> host_domain(std::string_view path) {
-  const store::XenPath parsed = store::parse_xen_path(path);
-  if (!parsed.domid || !path.starts_with("/local/") || parsed.host_domid >= kDomIdFirstReserved) {
-    return std::nullopt;
-  }
-  return parsed.host_domid;
+  const auto domid = xen::consume_domain_path(path);
+  return domid && *domid < kDomIdFirstReserved ? domid : std::nullopt;
 }
 
 /// Returns N if `path` is /local/domain/N.
 std::optional<DomId> domain_with_path(std::string_view path) {
   const auto domid = host_domain(path);
-  return domid && path == domain_path(*domid) ? domid : std::nullopt;
+  return domid && path == xen::domain_path(*domid) ? domid : std::nullopt;
 }
 
 /// Returns N if the request is that with which a toolstack creates /local/domain/N.
@@ -147,7 +138,7 @@ Result<void> Replay::begin(std::int64_t time_us) {
   counts_.start_us = time_us;
   if (survey_.is_complete()) clear_tree();
   for (const DomId domid : survey_.existing()) {
-    const std::string path = domain_path(domid);
+    const std::string path = xen::domain_path(domid);
     std::vector<store::Change> changes;
     apply_operation(state_, operation_on(EventKind::kMkdir, path), 1, changes);
   }
@@ -414,13 +405,12 @@ Result<void> Replay::infer_shutdown(const LogEvent& request) {
   if (request.kind != EventKind::kRm || !notified_.contains(request.client.socket) ||
       time_us_ - notified_us_ > kReactionUs)
     return {};
-  std::string_view rest = request.path;
-  std::optional<DomId> domid = host_domain(rest);
-  if (consume_prefix(rest, "/local/domain/0/device-model/")) {
-    domid = parse_integer<DomId>(rest);
-  } else if (!domid || rest != domain_path(*domid) + "/console") {
-    return {};
-  }
+  const xen::Place place = xen::parse(request.path);
+  const bool is_device_model =
+      place.area == xen::Area::kDeviceModel && place.host_domid == 0 && place.subpath.empty();
+  const bool is_console = place.side == xen::Side::kConsole && place.key.empty();
+  if (!is_device_model && !is_console) return {};
+  const std::optional<DomId> domid = place.domid;
   const auto found = domains_.find(domid.value_or(0));
   if (found == domains_.end() || !found->second.is_introduced ||
       std::exchange(found->second.has_shut_down, true))

@@ -1,16 +1,13 @@
 #include "tools/vxs/selection/node_filter.hh"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <utility>
 
 #include "protocol/path.hh"
 #include "protocol/path_glob.hh"
 #include "store/base/numbers.hh"
-#include "store/base/text.hh"
-#include "store/history/format/device_name.hh"
-#include "store/history/format/xen_path.hh"
+#include "store/xen/device.hh"
+#include "store/xen/place.hh"
 #include "tools/vxs/context/since.hh"
 
 namespace vxs::tools {
@@ -18,20 +15,16 @@ namespace {
 
 bool has_wildcard(std::string_view pattern) { return pattern.find('*') != std::string_view::npos; }
 
-bool is_within_subtree(std::string_view path, std::string_view root) {
-  return root == "/" || path == root || (path.starts_with(root) && path[root.size()] == '/');
-}
-
 bool pattern_selects(std::string_view pattern, std::string_view path) {
   return has_wildcard(pattern) ? protocol::path_glob_matches(pattern, path)
-                               : is_within_subtree(path, pattern);
+                               : protocol::is_within(path, pattern);
 }
 
 /// Returns the deepest path that has all matches of `patterns` at or below it.
 std::string root_of_patterns(const std::vector<ResolvedPath>& patterns) {
   std::string_view root = patterns.front().path;
   const auto is_below_root = [&](const ResolvedPath& pattern) {
-    return is_within_subtree(pattern.path, root);
+    return root == "/" || protocol::is_within(pattern.path, root);
   };
   while (has_wildcard(root) || !std::ranges::all_of(patterns, is_below_root))
     root = protocol::is_special(root) ? "/" : protocol::parent_path(root);
@@ -89,20 +82,10 @@ bool NodeFilter::is_in_vm(std::string_view path, Seq seq) const {
 
 bool NodeFilter::is_in_device(std::string_view path) const {
   if (device_.empty()) return true;
-  store::XenPath node = store::parse_xen_path(path);
-  // A driver reports errors in a copy of the device's path below error/.
-  std::string reported;
-  if (node.side == store::XenPath::Side::kNone && consume_prefix(node.subpath, "error/")) {
-    reported = fmt::format("/local/domain/{}/{}", node.host_domid, node.subpath);
-    node = store::parse_xen_path(reported);
-  }
-  // The frontend of the primary console is not below device/.
-  if (node.side == store::XenPath::Side::kNone && is_within_subtree(node.subpath, "console")) {
-    node.device_class = "console";
-    node.device = "0";
-  }
-  return !node.device.empty() && store::match_device(device_, vm_.domid, node.device_class,
-                                                     node.device) != store::DeviceMatch::kNone;
+  const xen::Place node = xen::parse(path);
+  return node.side != xen::Side::kNone && node.domid == vm_.domid &&
+         xen::match_device(device_, vm_.domid, node.device_class, node.device) !=
+             xen::DeviceMatch::kNone;
 }
 
 bool NodeFilter::contains(std::string_view path, Seq seq) const {
@@ -117,10 +100,11 @@ bool NodeFilter::contains(std::string_view path, Seq seq) const {
 bool NodeFilter::may_contain_below(std::string_view path) const {
   const auto selects_below = [&](const ResolvedPath& pattern) {
     if (has_wildcard(pattern.path)) return protocol::path_glob_matches_subtree(pattern.path, path);
-    return is_within_subtree(pattern.path, path) || is_within_subtree(path, pattern.path);
+    return path == "/" || protocol::is_within(pattern.path, path) ||
+           protocol::is_within(path, pattern.path);
   };
   if (!paths_.empty() && std::ranges::none_of(paths_, selects_below)) return false;
-  if (!store::parse_xen_path(path).device.empty() && !is_in_device(path)) return false;
+  if (!xen::parse(path).device.empty() && !is_in_device(path)) return false;
   return !vm_nodes_ || vm_nodes_->ever_contains(path) ||
          reader::VmNodes::may_be_shared_ancestor(path);
 }

@@ -6,8 +6,11 @@
 #include <limits>
 #include <ranges>
 
+#include "protocol/path.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
+#include "store/xen/device.hh"
+#include "store/xen/paths.hh"
 #include "tools/vxs/diagnosis/model/node_role.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 
@@ -32,7 +35,7 @@ void keep_first(std::optional<Stamp>& first, const Stamp& stamp) {
 class Replayer {
  public:
   explicit Replayer(const InstanceHistory& history)
-      : domain_path_(fmt::format("/local/domain/{}", history.domid)) {
+      : domain_path_(xen::domain_path(history.domid)) {
     vm_.domid = history.domid;
     vm_.incarnation = history.incarnation;
     vm_.domain_labels = history.domain_labels;
@@ -284,7 +287,7 @@ class Replayer {
       if (role.key == "console" && vm_.console_added_at && !is_guest(stamp))
         keep_first(vm_.teardown_at, stamp);
     }
-    if (contains_path(path, domain_path_)) {
+    if (protocol::is_within(domain_path_, path)) {
       keep_first(vm_.removed_at, stamp);
       end(stamp, "destroyed");
     }
@@ -296,22 +299,20 @@ class Replayer {
   // Devices.
 
   void remove_endpoints(DeviceRecord& device, std::string_view path, const Stamp& stamp) const {
-    const auto frontend =
-        fmt::format("{}/device/{}/{}", domain_path_, device.device_class, device.id);
-    if (is_guest(stamp) && contains_path(path, frontend + "/state")) {
+    const auto frontend = xen::frontend_path(vm_.domid, device.device_class, device.id);
+    if (is_guest(stamp) && protocol::is_within(frontend + "/state", path)) {
       device.invalidate_frontend(stamp);
-    } else if (contains_path(path, frontend)) {
+    } else if (protocol::is_within(frontend, path)) {
       device.remove_endpoint(Component::kFrontend, stamp);
     }
-    if (contains_path(path, backend_path(device)))
+    if (protocol::is_within(backend_path(device), path))
       device.remove_endpoint(Component::kBackend, stamp);
-    if (path.ends_with("/hotplug-status") && contains_path(backend_path(device), path))
+    if (path.ends_with("/hotplug-status") && protocol::is_within(path, backend_path(device)))
       device.remove_hotplug_status(stamp);
   }
 
   [[nodiscard]] std::string backend_path(const DeviceRecord& device) const {
-    return fmt::format("/local/domain/{}/backend/{}/{}/{}", device.backend_domid,
-                       device.backend_class, vm_.domid, device.id);
+    return xen::backend_path(device.backend_domid, device.backend_class, vm_.domid, device.id);
   }
 
   void apply_device_change(const NodeRole& role, const NodeChange& change, const Stamp& stamp) {
@@ -342,7 +343,7 @@ class Replayer {
 
   /// Returns the attachment that a change belongs to, or null. Starts a new one if necessary.
   DeviceRecord* device_for(const NodeRole& role, const NodeChange& change, const Stamp& stamp) {
-    const std::string_view device_class = frontend_class(role.device_class);
+    const std::string_view device_class = xen::frontend_class(role.device_class);
     const auto found = std::ranges::find_if(
         vm_.devices.rbegin(), vm_.devices.rend(), [&](const DeviceRecord& device) {
           return device.device_class == device_class && device.id == role.device_id;
