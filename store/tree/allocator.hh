@@ -64,10 +64,9 @@ class Allocator {
     free_block(stats_, block, chunk);
     reachable_ -= chunk;
   }
-  /// Adjusts `reachable` when this version stops or starts referencing a block that another version
+  /// Adjusts `reachable` when this version stops referencing a block that another version
   /// keeps alive.
   void remove_reachable(std::size_t chunk) noexcept { reachable_ -= chunk; }
-  void add_reachable(std::size_t chunk) noexcept { reachable_ += chunk; }
 
   [[nodiscard]] TreeStats& stats() noexcept { return stats_; }
   [[nodiscard]] std::size_t reachable() const noexcept { return reachable_; }

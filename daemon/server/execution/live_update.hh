@@ -87,7 +87,6 @@ class LiveUpdate {
     std::string text;
   };
   void set_outcome(Outcome outcome) { outcome_ = std::move(outcome); }
-  [[nodiscard]] bool has_outcome() const noexcept { return outcome_.has_value(); }
 
  private:
   struct UpdateSession {

@@ -106,7 +106,6 @@ class RepositoryFiles {
   [[nodiscard]] Result<std::vector<std::string>> pack_names();
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   [[nodiscard]] Env& env() noexcept { return env_; }
-  [[nodiscard]] bool syncs() const noexcept { return sync_; }
 
  private:
   /// Writes the contents of a newly created file.
