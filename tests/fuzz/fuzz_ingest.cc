@@ -27,8 +27,9 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   }
   const auto nodes = history.nodes();
   check(nodes.size() == report->nodes, "the records must add up to the final tree");
-  check(vxs::store::parse_history_source(history.boot_id) == report->source,
-        "the boot ID must describe the source");
+  auto source = vxs::store::parse_history_source(history.boot_id);
+  source.caveats = report->source.caveats;  // The replay may add some after the first commit.
+  check(source == report->source, "the boot ID must describe the source");
   check(report->source.has_times() || history.lines.size() == 1, "a dump must be one snapshot");
   for (const auto& [path, node] : nodes) {
     check(vxs::ingest::absolute_path(path, 0) == path, "every path must be canonical");

@@ -57,9 +57,7 @@ struct HistoryCommit {
   /// Returns the record's sequence number, or 0 if the commit is not the result of a record.
   [[nodiscard]] Seq seq() const noexcept { return message.seq.value_or(0); }
 
-  [[nodiscard]] HistorySource source() const noexcept {
-    return parse_history_source(message.boot_id);
-  }
+  [[nodiscard]] HistorySource source() const { return parse_history_source(message.boot_id); }
 
   // For a squashed commit, these two return the first such field of any of its records.
   [[nodiscard]] std::string_view domain_event() const noexcept;

@@ -169,7 +169,7 @@ Json ingest_json(const std::string& path, const ingest::IngestReport& result,
   return {{"repository", path},
           {"format", kind == SourceKind::kDump ? "dump" : log_format},
           {"is_partial", result.source.is_partial},
-          {"caveats", store::describe_caveats(warnings.caveats())},
+          {"caveats", result.source.describe_caveats()},
           {"has_permissions", result.source.has_permissions},
           {"nodes", result.nodes},
           {"change_count", result.counts.commits},
@@ -189,8 +189,7 @@ std::string shell_word(const std::string& word) {
   return quoted + '\'';
 }
 
-void print_ingested(Output& out, const std::string& path, const ingest::IngestReport& result,
-                    std::string_view caveats) {
+void print_ingested(Output& out, const std::string& path, const ingest::IngestReport& result) {
   const ingest::ReplayCounts& counts = result.counts;
   const bool is_dump = result.source.kind == SourceKind::kDump;
   std::string text =
@@ -207,11 +206,11 @@ void print_ingested(Output& out, const std::string& path, const ingest::IngestRe
                           reader::format_local_time(*counts.start_us / kSecondUs * kSecondUs),
                           reader::format_local_time(*result.end_us / kSecondUs * kSecondUs)));
   }
-  if (result.source.is_partial && !store::kFiltered.applies_to(caveats)) {
+  if (result.source.is_partial && !result.source.has(store::Caveat::kFiltered)) {
     out.write(is_dump ? "The dump covers only part of the tree.\n"
                       : "It begins after the start of the daemon, so older nodes are missing.\n");
   }
-  for (const std::string& caveat : store::describe_caveats(caveats)) {
+  for (const std::string& caveat : result.source.describe_caveats()) {
     out.write("Note: " + caveat + ".\n");
   }
   out.write("\nNext:\n");
@@ -265,7 +264,7 @@ int run(Context& context, const IngestArguments& arguments) {
   if (context.json()) {
     context.out.write(json_line("ingest", ingest_json(history.path(), *result, warnings)));
   } else {
-    print_ingested(context.out, history.path(), *result, warnings.caveats());
+    print_ingested(context.out, history.path(), *result);
   }
   return kExitOk;
 }

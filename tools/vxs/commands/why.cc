@@ -116,7 +116,7 @@ class HostOverview {
     InstanceQuery query{.after_seq = since.seq, .since_us = since.time_us};
     // Someone who ingests a log wants to know about all of it.
     const auto head = VXS_TRY(reader::read_commit(repository_, investigator_.head().id));
-    const std::string scope = describe_scope(head.message.boot_id);
+    const std::string scope = describe_scope(head.source());
     if (since_text.empty() && scope.empty()) {
       query.since_us = investigator_.now_us() - kDefaultPeriodUs;
       query.max_recent = kDefaultRecentVms;
@@ -131,7 +131,7 @@ class HostOverview {
     const auto dom0 = VXS_TRY(investigator_.find_dom0_with_devices());
     const auto has_device = [](const diagnosis::Finding& found) { return !found.device.empty(); };
     if (dom0 && std::ranges::any_of(dom0->diagnosis.findings, has_device)) add(*dom0);
-    if (problems_.empty() && is_excerpt(head.message.boot_id)) {
+    if (problems_.empty() && head.source().is_excerpt()) {
       return not_found(
           fmt::format("cannot diagnose the host: the input shows {} and no failure, but it is "
                       "partial\nhint: {}",

@@ -297,7 +297,7 @@ class InstanceScanner {
     }
     const auto before = VXS_TRY(creation_seqs(parent_tree));
     const auto after = VXS_TRY(creation_seqs(parsed.tree));
-    if (parsed.parents.empty() && store::parse_history_source(parsed.message.boot_id).is_partial) {
+    if (parsed.parents.empty() && parsed.source().is_partial) {
       for (const auto& [domid, seq] : after) pending(domid);
       return scan_start_of_excerpt(commit, parsed);
     }

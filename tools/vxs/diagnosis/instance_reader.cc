@@ -13,7 +13,6 @@
 #include "protocol/escape.hh"
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
-#include "store/history/format/caveats.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/history_source.hh"
 #include "store/history/format/meta_file.hh"
@@ -163,17 +162,16 @@ class InstanceReader {
   }
 
   void note_source(const HistoryCommit& first) {
-    const store::HistorySource source = store::parse_history_source(first.message.boot_id);
+    const store::HistorySource source = first.source();
     history_.has_times = source.has_times();
     history_.has_shutdown_events = !source.is_ingested();
     const bool is_created = std::ranges::any_of(first.message.requests, [&](const auto& request) {
       return request.path == domain_path_ + "/name" ||
              (request.path == domain_path_ && !request.implicit);
     });
-    const std::string_view boot_id = first.message.boot_id;
-    history_.is_filtered = store::kFiltered.applies_to(boot_id);
-    history_.is_partial = history_.is_filtered || (is_excerpt(boot_id) && !is_created);
-    history_.scope = describe_scope(boot_id);
+    history_.is_filtered = source.has(store::Caveat::kFiltered);
+    history_.is_partial = history_.is_filtered || (source.is_excerpt() && !is_created);
+    history_.scope = describe_scope(source);
   }
 
   /// Ends the instance because the next one has started.
@@ -238,8 +236,7 @@ class InstanceReader {
       record.gap_since_us = commit.time_us;
     }
     record.has_expired = commit.is_boundary();
-    record.is_lossy =
-        commit.message.gap && store::parse_history_source(commit.message.boot_id).is_ingested();
+    record.is_lossy = commit.message.gap && commit.source().is_ingested();
     if (record.is_lossy) follow_unlinked_domains();
     VXS_TRY(compare_trees(record, before, current.tree));
     add(std::move(record));
@@ -475,17 +472,11 @@ class InstanceReader {
 
 }  // namespace
 
-bool is_excerpt(std::string_view boot_id) {
-  const store::HistorySource source = store::parse_history_source(boot_id);
-  return source.is_partial || (source.has_times() && store::kSkipped.applies_to(boot_id));
-}
-
-std::string describe_scope(std::string_view boot_id) {
-  const store::HistorySource source = store::parse_history_source(boot_id);
+std::string describe_scope(const store::HistorySource& source) {
   if (!source.is_ingested()) return "";
-  std::vector<std::string> clauses = store::describe_caveats(boot_id);
+  std::vector<std::string> clauses = source.describe_caveats();
   if (!source.has_permissions) clauses.emplace_back("it has no permissions");
-  if (!store::kFiltered.applies_to(boot_id))
+  if (!source.has(store::Caveat::kFiltered))
     clauses.emplace_back("removed lines cannot always be detected");
   return fmt::format("{}{}; {}", source.is_partial ? "part of " : "",
                      source.has_times() ? "a log, up to its last line"

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "store/base/result.hh"
+#include "store/history/format/history_source.hh"
 #include "store/history/reader/repository.hh"
 #include "tools/vxs/diagnosis/instance_finder.hh"
 #include "tools/vxs/diagnosis/model/instance_history.hh"
@@ -32,9 +33,7 @@ struct RecordedInstance {
                                                      const InstanceLocation& location,
                                                      std::int64_t now_us);
 
-/// Whether a commit with this `Boot:` trailer was ingested from input that may omit nodes or VMs.
-[[nodiscard]] bool is_excerpt(std::string_view boot_id);
-/// Describes the input of such a commit and its limits. Returns "" if it was not ingested.
-[[nodiscard]] std::string describe_scope(std::string_view boot_id);
+/// Describes the input of a history and its limits. Returns "" if it was not ingested.
+[[nodiscard]] std::string describe_scope(const store::HistorySource& source);
 
 }  // namespace vxs::tools

@@ -196,7 +196,7 @@ class AccessLogParser {
       : context_(context), queue_(context), census_(context.lines) {}
 
   void run() {
-    if (!census_.is_unfiltered()) context_.warnings.note(store::kFiltered);
+    if (!census_.is_unfiltered()) context_.warnings.note(store::Caveat::kFiltered);
     Unwrapper unwrapper(context_.lines, is_message);
     while (const auto line = queue_.next_line()) {
       line_ = *line;
@@ -366,7 +366,7 @@ class AccessLogParser {
       push(Kind::kStart, {});
     }
     if (event.transaction != 0 && !census_.shows_commits(event.client)) {
-      context_.warnings.note(store::kAssumedCommits);
+      context_.warnings.note(store::Caveat::kAssumedCommits);
       if (LogEvent* previous = queue_.find_last_request(event.client, event.transaction)) {
         previous->commits = false;
       }

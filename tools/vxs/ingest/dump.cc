@@ -320,7 +320,7 @@ class DumpParser {
     if (is_whole_tree && damage_end_ <= first_ && has_backend_without_frontend(state_.tree)) {
       warn_of_damage(last_line_, "the dump may be filtered, because a backend has no frontend");
     }
-    if (damage_end_ > first_) warnings_.note(store::kSkipped);
+    if (damage_end_ > first_) warnings_.note(store::Caveat::kSkipped);
     return {.kind = store::HistorySource::Kind::kDump,
             .is_partial = damage_end_ > first_ || !is_whole_tree,
             .has_permissions = has_permissions_};
@@ -480,7 +480,7 @@ class DumpParser {
   [[nodiscard]] std::optional<std::string> group_root() {
     const auto as_prefix = [](const std::string& path) { return path == "/" ? "" : path; };
     const auto assume = [&](const std::string& path) {
-      if (path.starts_with("/local/domain/0")) warnings_.note(store::kAssumedDom0);
+      if (path.starts_with("/local/domain/0")) warnings_.note(store::Caveat::kAssumedDom0);
       return path;
     };
     const auto inferred = infer_listed_path(group_);
@@ -522,7 +522,7 @@ class DumpParser {
       // Text that is not near a listing, such as a VM's configuration, may just look like one.
       if (group_break_ != Break::kListing)
         damage_end_ = std::max(damage_end_, group_.back().index + 1);
-      warnings_.note(store::kSkipped);
+      warnings_.note(store::Caveat::kSkipped);
     }
     group_.clear();
     group_bytes_ = 0;
@@ -536,10 +536,10 @@ class DumpParser {
         warnings_.add(entry.line,
                       "the input has several dumps from different moments; skipped everything "
                       "before this line; hint: ingest each dump separately");
-        warnings_.note(store::kSuperseded);
+        warnings_.note(store::Caveat::kSuperseded);
       }
     } else if (entry.starts_listing) {
-      warnings_.note(store::kMerged);
+      warnings_.note(store::Caveat::kMerged);
     }
     last_line_ = entry.line;
     has_local_ = has_local_ || path == "/local";
@@ -549,7 +549,7 @@ class DumpParser {
         path.rfind('/') == 0 || (path.starts_with("/vm/") && path.ends_with("/name"));
     has_passed_domains_ |= has_dom0_ && is_landmark;
     has_permissions_ = has_permissions_ || !entry.perms.empty();
-    if (entry.is_masked) warnings_.note(store::kMasked);
+    if (entry.is_masked) warnings_.note(store::Caveat::kMasked);
   }
 
   void insert(const DumpEntry& entry, const std::string& path) {

@@ -51,11 +51,11 @@ Result<IngestReport> ingest_log(const std::vector<Input>& unsorted, Format forma
                         }};
   parse(first_pass);
   // The first commit already carries the caveats of the whole log.
-  if (repeated.count() != 0) warnings.note(store::kSkipped);
-  for (const store::Caveat& caveat : store::kCaveats) {
-    if (caveat.applies_to(repeated.caveats())) warnings.note(caveat);
-  }
-  const bool is_partial = !survey.is_complete() || store::kFiltered.applies_to(warnings.caveats());
+  if (repeated.count() != 0) warnings.note(store::Caveat::kSkipped);
+  std::vector<store::Caveat> caveats = repeated.caveats();
+  std::ranges::sort(caveats);
+  for (const store::Caveat caveat : caveats) warnings.note(caveat);
+  const bool is_partial = !survey.is_complete() || warnings.has(store::Caveat::kFiltered);
 
   Replay replay(format, survey, sink, warnings);
   Result<bool> is_running = true;
@@ -71,23 +71,25 @@ Result<IngestReport> ingest_log(const std::vector<Input>& unsorted, Format forma
   const bool has_reached_end = VXS_TRY(is_running);
   const std::int64_t end_us = has_reached_end ? second_pass.clock.last_us() : stop_us;
   VXS_TRY(replay.finish(end_us));
-  return IngestReport{.source = {.kind = format, .is_partial = is_partial},
-                      .nodes = replay.node_count() - 1,
-                      .counts = replay.counts(),
-                      .end_us = end_us};
+  return IngestReport{
+      .source = {.kind = format, .is_partial = is_partial, .caveats = warnings.caveats()},
+      .nodes = replay.node_count() - 1,
+      .counts = replay.counts(),
+      .end_us = end_us};
 }
 
 Result<IngestReport> ingest_dump(const std::vector<Input>& inputs, const IngestOptions& options,
                                  HistorySink& sink, Warnings& warnings) {
   WorkingTree state;
-  const store::HistorySource source = parse_dump(inputs, options.root, state, warnings);
+  store::HistorySource source = parse_dump(inputs, options.root, state, warnings);
+  source.caveats = warnings.caveats();
   const std::size_t nodes = state.tree.node_count() - 1;
   if (nodes == 0) {
     return rejected("cannot ingest " + inputs.front().name +
                     ": the location of its nodes is unknown; hint: name the path that xenstore-ls "
                     "listed with --root, or use the output of 'xenstore-ls -f'");
   }
-  VXS_TRY(sink.open({.boot_id = store::ingested_boot_id(source, 1) + warnings.caveats(),
+  VXS_TRY(sink.open({.boot_id = store::ingested_boot_id(source, 1),
                      .tree = state.tree,
                      .reason = "xenstore-ls dump"}));
   return IngestReport{.source = source, .nodes = nodes, .counts = {}, .end_us = {}};
@@ -210,7 +212,7 @@ Result<IngestReport> ingest(const std::vector<Input>& inputs, const IngestOption
   }
   for (const std::string_view name : unreadable) {
     warnings.add(name, "skipped this file, which has no recognisable lines");
-    warnings.note(store::kSkipped);
+    warnings.note(store::Caveat::kSkipped);
   }
   return *format == Format::kDump ? ingest_dump(readable, options, sink, warnings)
                                   : ingest_log(readable, *format, options, sink, warnings);

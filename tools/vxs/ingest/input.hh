@@ -2,6 +2,7 @@
 // and may have been pasted into an e-mail or a bug report.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -10,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "store/history/format/caveats.hh"
+#include "store/history/format/history_source.hh"
 
 namespace vxs::ingest {
 
@@ -73,11 +74,13 @@ class Warnings {
   void add(std::string_view position, std::string_view message);
   void add(const Line& line, std::string_view message);
 
-  void note(const store::Caveat& caveat) {
-    if (!caveat.applies_to(caveats_)) caveats_ += caveat.suffix;
+  void note(store::Caveat caveat) {
+    if (!has(caveat)) caveats_.push_back(caveat);
   }
-  /// Returns the suffixes for the `Boot:` trailer.
-  [[nodiscard]] const std::string& caveats() const noexcept { return caveats_; }
+  [[nodiscard]] bool has(store::Caveat caveat) const noexcept {
+    return std::ranges::find(caveats_, caveat) != caveats_.end();
+  }
+  [[nodiscard]] const std::vector<store::Caveat>& caveats() const noexcept { return caveats_; }
 
   /// Each has the form "FILE:LINE: MESSAGE". Messages do not quote values, which may be secret.
   [[nodiscard]] const std::vector<std::string>& messages() const noexcept { return messages_; }
@@ -86,7 +89,7 @@ class Warnings {
  private:
   std::vector<std::string> messages_;
   std::uint64_t count_ = 0;
-  std::string caveats_;
+  std::vector<store::Caveat> caveats_;
 };
 
 /// Returns the canonical form of a node's path, or nullopt if it is invalid. A relative path starts

@@ -68,14 +68,15 @@ std::optional<Line> EventQueue::next_line() {
 
 void EventQueue::skip_unrecognised(const Line& line) {
   if (is_decoration(line.text) && is_filter_command(line.text))
-    context_.warnings.note(store::kFiltered);
+    context_.warnings.note(store::Caveat::kFiltered);
   if (!last_record_ || is_decoration(line.text)) return;
   if (unrecognised_count_++ == 0) unrecognised_ = line;
 }
 
 void EventQueue::begin_record(const Line& line) {
   if (unrecognised_) {
-    if (unrecognised_->text == "--") context_.warnings.note(store::kFiltered);  // from grep -C
+    if (unrecognised_->text == "--")
+      context_.warnings.note(store::Caveat::kFiltered);  // from grep -C
     push_gap(*unrecognised_, is_elision(unrecognised_->text)
                                  ? "lines were omitted"
                                  : "skipped " + plural(unrecognised_count_, "unrecognised line"));

@@ -135,8 +135,7 @@ void Survey::add(const LogEvent& event) {
 Replay::Replay(store::HistorySource::Kind kind, const Survey& survey, HistorySink& sink,
                Warnings& warnings)
     : source_{.kind = kind,
-              .is_partial =
-                  !survey.is_complete() || store::kFiltered.applies_to(warnings.caveats())},
+              .is_partial = !survey.is_complete() || warnings.has(store::Caveat::kFiltered)},
       survey_(survey),
       sink_(sink),
       warnings_(warnings) {}
@@ -157,7 +156,8 @@ Result<void> Replay::begin(std::int64_t time_us) {
     introduced.push_back({.domid = domid, .incarnation = domain_of(domid).incarnation});
   }
   seq_ = 1;
-  return sink_.open({.boot_id = store::ingested_boot_id(source_, 1) + warnings_.caveats(),
+  source_.caveats = warnings_.caveats();
+  return sink_.open({.boot_id = store::ingested_boot_id(source_, 1),
                      .tree = state_.tree,
                      .time_us = time_us_,
                      .reason = !survey_.is_complete()
@@ -318,8 +318,9 @@ void Replay::discard_oldest_transactions(const Line& line) {
 
 Result<void> Replay::commit(std::span<const LogEvent> requests, TxId id) {
   const Client client = requests.front().client;
-  const std::string command =
-      client.socket == 0 ? std::string() : "socket-" + std::to_string(client.socket);
+  const std::string command = client.socket == 0 ? std::string()
+                                                 : std::string(store::kAnonymousCommandPrefix) +
+                                                       std::to_string(client.socket);
   for (const LogEvent& request : requests) VXS_TRY(infer_shutdown(request));
   std::vector<store::Change> changes;
   for (const LogEvent& request : requests) {
@@ -524,9 +525,9 @@ Result<void> Replay::restart() {
   transactions_.clear();
   owned_bytes_ = transaction_bytes_ = 0;
   clear_tree();
-  source_.is_partial = store::kFiltered.applies_to(warnings_.caveats());
-  const std::string boot_id =
-      store::ingested_boot_id(source_, ++counts_.restarts + 1) + warnings_.caveats();
+  source_.is_partial = warnings_.has(store::Caveat::kFiltered);
+  source_.caveats = warnings_.caveats();
+  const std::string boot_id = store::ingested_boot_id(source_, ++counts_.restarts + 1);
   return sink_.add_reset({.seq = ++seq_, .time_us = time_us_, .boot_id = boot_id});
 }
 

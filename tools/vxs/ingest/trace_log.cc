@@ -109,7 +109,7 @@ class TraceLogParser {
     }
     // No search for a domain, path, connection or operation would match all of these.
     if (!has_created_second_connection_ || !has_write_reply_ || !has_other_reply_) {
-      context_.warnings.note(store::kFiltered);
+      context_.warnings.note(store::Caveat::kFiltered);
     }
     queue_.finish();
   }
@@ -320,7 +320,7 @@ class TraceLogParser {
                                                   LogEvent event) {
     const bool is_anonymous = !connection.is_identified && !has_domids_;
     if (is_anonymous && payload.starts_with("backend/")) {
-      context_.warnings.note(store::kAssumedDom0);
+      context_.warnings.note(store::Caveat::kAssumedDom0);
     } else if (is_anonymous && !payload.starts_with('/')) {
       if (!std::exchange(connection.has_warned, true)) {
         context_.warnings.add(line_,

@@ -6,6 +6,7 @@
 #include <cctype>
 #include <ranges>
 
+#include "store/history/format/history_source.hh"
 #include "tools/vxs/diagnosis/model/timeouts.hh"
 #include "tools/vxs/output/display.hh"
 
@@ -123,8 +124,8 @@ Finding refusal_finding(const Lifecycle& vm, const RefusedRequest& refusal) {
 }
 
 std::string author_or(const Stamp& stamp, std::string_view fallback) {
-  // An ingested log identifies a process only by its connection.
-  const bool is_known = !stamp.is_inferred && !stamp.actor.name.starts_with("socket-");
+  const bool is_known =
+      !stamp.is_inferred && !stamp.actor.name.starts_with(store::kAnonymousCommandPrefix);
   return is_known ? stamp.actor.name : std::string(fallback);
 }
 

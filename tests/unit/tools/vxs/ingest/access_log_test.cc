@@ -196,11 +196,11 @@ TEST(AccessLogTest, BoundsTransactionsThatNeverEnd) {
 TEST(AccessLogTest, IsUnfilteredOnlyWithEveryKindOfLine) {
   const Lines all{"A7 newconn", "A8 newconn", "A8.1 write /a 1", "A8.1 commit", "D0 write /b 1"};
   EXPECT_EQ(Ingested({access_log(all)}).history.boot_id, "ingested-access-log-partial-1");
-  EXPECT_TRUE(Ingested({"# grep -v vif log\n" + access_log(all)}).has(store::kFiltered));
+  EXPECT_TRUE(Ingested({"# grep -v vif log\n" + access_log(all)}).has(store::Caveat::kFiltered));
   for (const std::string& removed : all) {
     Lines rest = all;
     std::erase(rest, removed);
-    EXPECT_TRUE(Ingested({access_log(rest)}).has(store::kFiltered)) << removed;
+    EXPECT_TRUE(Ingested({access_log(rest)}).has(store::Caveat::kFiltered)) << removed;
   }
 }
 
@@ -208,7 +208,7 @@ TEST(AccessLogTest, KeepsTransactionsWhoseCommitsWereFilteredOut) {
   const Ingested log({access_log({"D8 newconn", "A20.1 write /a 1", "D8.1 write /aborted 1",
                                   "D8.2 write /b 1", "D8.2 commit"})});
   EXPECT_EQ(log.values(), (Lines{"/a=1", "/b=1"}));
-  EXPECT_TRUE(log.has(store::kAssumedCommits));
+  EXPECT_TRUE(log.has(store::Caveat::kAssumedCommits));
 }
 
 TEST(AccessLogTest, KeepsScriptErrorWhoseCommitWasCutOff) {

@@ -126,7 +126,7 @@ TEST(DumpTest, ExcerptsArePartial) {
 TEST(DumpTest, MaskedValueMakesDumpPartialOnlyIfItMayMatter) {
   const Ingested detail({whole_dump("/local/domain/8/data/a = <filtered for security>")});
   EXPECT_FALSE(detail.report->source.is_partial);
-  EXPECT_TRUE(detail.has(store::kMasked));
+  EXPECT_TRUE(detail.has(store::Caveat::kMasked));
   const Ingested state({whole_dump("/local/domain/8/device/vif/0/state = ***")});
   EXPECT_TRUE(state.report->source.is_partial);
   EXPECT_EQ(state.values(), Lines{});
@@ -138,13 +138,13 @@ TEST(DumpTest, KeepsOnlyTheLastMoment) {
         {whole_dump("/local/a = \"1\"") + separator + whole_dump("/local/b = \"2\"")});
     EXPECT_EQ(dump.values(), Lines{"/local/b=2"});
     EXPECT_FALSE(dump.report->source.is_partial);
-    EXPECT_TRUE(dump.has(store::kSuperseded));
+    EXPECT_TRUE(dump.has(store::Caveat::kSuperseded));
   }
   EXPECT_EQ(Ingested({"/a = \"1\"\n/c = \"1\"\n", "/b = \"2\"\n/c = \"2\"\n"}).values(),
             (Lines{"/b=2", "/c=2"}));
   EXPECT_EQ(Ingested({"/local/domain/8/name = \"a\"\n", "/local/domain/9/name = \"a\"\n"}).values(),
             Lines{"/local/domain/9/name=a"});
-  EXPECT_TRUE(Ingested({"/a = \"1\"\n", "/b = \"2\"\n"}).has(store::kMerged));
+  EXPECT_TRUE(Ingested({"/a = \"1\"\n", "/b = \"2\"\n"}).has(store::Caveat::kMerged));
 }
 
 TEST(DumpTest, LocatesListingMadeInsideGuest) {

@@ -45,8 +45,8 @@ struct Ingested {
   [[nodiscard]] std::string perms(const std::string& path) const {
     return history.nodes().at(path).perms;
   }
-  [[nodiscard]] bool has(const store::Caveat& caveat) const {
-    return caveat.applies_to(history.boot_id);
+  [[nodiscard]] bool has(store::Caveat caveat) const {
+    return store::parse_history_source(history.boot_id).has(caveat);
   }
 
   ReplayedHistory history;

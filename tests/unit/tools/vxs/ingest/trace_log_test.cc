@@ -128,8 +128,8 @@ TEST(TraceLogTest, LostRequestGivesGap) {
 TEST(TraceLogTest, FilteredLogKeepsChangesToBackends) {
   const Ingested log({trace_log({"IN 0xb WRITE (backend/vif/2/0/hotplug-error x)"})});
   EXPECT_EQ(log.values(), Lines{"/local/domain/0/backend/vif/2/0/hotplug-error=x"});
-  EXPECT_TRUE(log.has(store::kFiltered));
-  EXPECT_TRUE(log.has(store::kAssumedDom0));
+  EXPECT_TRUE(log.has(store::Caveat::kFiltered));
+  EXPECT_TRUE(log.has(store::Caveat::kAssumedDom0));
 }
 
 TEST(TraceLogTest, ReportsRefusalOfUnknownDomainButNotTrailingProse) {
