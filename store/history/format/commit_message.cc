@@ -236,11 +236,11 @@ bool has_path_field(const RequestTrailer& request) noexcept {
 }
 
 bool has_value_field(const RequestTrailer& request) noexcept {
-  return !request.value.empty() || (request.is_listed() && request.op != "rm");
+  return !request.value.empty() || (request.is_listed() && request.op() != Op::kRm);
 }
 
 void append_field(std::string& out, const RequestTrailer& request) {
-  out += request.op;
+  out += request.verb;
   if (request.implicit) out += '+';
   if (has_path_field(request)) (out += ' ') += request.path;
   if (has_value_field(request)) (out += ' ') += request.value;
@@ -372,9 +372,9 @@ Seq ConnectionTrailer::first_seq() const noexcept {
 
 RequestTrailer RequestTrailer::parse(std::string_view text) noexcept {
   RequestTrailer request;
-  request.op = consume_until(text, ' ');
-  request.implicit = request.op.ends_with('+');
-  if (request.implicit) request.op.remove_suffix(1);
+  request.verb = consume_until(text, ' ');
+  request.implicit = request.verb.ends_with('+');
+  if (request.implicit) request.verb.remove_suffix(1);
   request.path = consume_until(text, ' ');
   request.value = text;
   return request;
@@ -387,19 +387,26 @@ std::string RequestTrailer::format() const {
 }
 
 std::size_t RequestTrailer::line_size() const noexcept {
-  return trailer_name(TrailerKey::kRequest).size() + std::string_view(": \n").size() + op.size() +
+  return trailer_name(TrailerKey::kRequest).size() + std::string_view(": \n").size() + verb.size() +
          (implicit ? 1 : 0) + (has_path_field(*this) ? 1 + path.size() : 0) +
          (has_value_field(*this) ? 1 + value.size() : 0);
 }
 
 std::uint64_t RequestTrailer::unlisted_count() const noexcept {
-  return op == kEllipsis && path == "and" ? parse_first_word(value).value_or(0) : 0;
+  return verb == kEllipsis && path == "and" ? parse_first_word(value).value_or(0) : 0;
 }
 
 ChangeKind RequestTrailer::kind() const noexcept {
-  if (op.starts_with("create")) return ChangeKind::kCreate;
-  if (op == "write") return ChangeKind::kWrite;
-  return op == "rm" ? ChangeKind::kRemove : ChangeKind::kSetPerms;
+  switch (op()) {
+    case Op::kCreate:
+      return ChangeKind::kCreate;
+    case Op::kWrite:
+      return ChangeKind::kWrite;
+    case Op::kRm:
+      return ChangeKind::kRemove;
+    default:
+      return ChangeKind::kSetPerms;
+  }
 }
 
 std::string_view RequestTrailer::values() const noexcept {

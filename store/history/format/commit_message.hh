@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "protocol/ids.hh"
+#include "store/history/format/op.hh"
 #include "store/history/format/trailer.hh"
 #include "store/state/record.hh"
 
@@ -49,8 +50,8 @@ struct ConnectionTrailer {
 /// One change to a node, such as "write /a 1→9 ×118", or the "… and 12 more" that ends a truncated
 /// list. Any text can be parsed, so check is_listed() before using the fields.
 struct RequestTrailer {
-  std::string_view op{};  ///< "create", "write", "rm" or "perms".
-  bool implicit = false;  ///< An ancestor that was created implicitly.
+  std::string_view verb{};  ///< The stored word, for display. See op().
+  bool implicit = false;    ///< An ancestor that was created implicitly.
   std::string_view path{};
   std::string_view value{};  ///< Everything after the path: "3", "1→9 ×118" or permissions.
 
@@ -66,7 +67,8 @@ struct RequestTrailer {
   }
   /// Returns N for "… and N more", and otherwise 0.
   [[nodiscard]] std::uint64_t unlisted_count() const noexcept;
-  /// An unknown `op` counts as kSetPerms.
+  [[nodiscard]] Op op() const noexcept { return kOps.parse(verb); }
+  /// An unknown operation counts as kSetPerms.
   [[nodiscard]] ChangeKind kind() const noexcept;
   /// Returns `value` without its repeat count: "1→9".
   [[nodiscard]] std::string_view values() const noexcept;

@@ -5,6 +5,7 @@
 
 #include "store/base/time_text.hh"
 #include "store/history/format/git_path.hh"
+#include "store/history/format/op.hh"
 #include "store/tree/toolstack_nodes.hh"
 
 namespace vxs::store {
@@ -58,17 +59,18 @@ class UpdateVisitor {
     if (same_incarnation && domain_file_value(text_, "shutdown").empty()) return std::nullopt;
     std::string text = identity_lines(change.incarnation, change.handle);
     append_line(text, "introduced", format_timestamp(time_us_));
-    return DomainFileUpdate{change.domid, std::move(text), "introduced"};
+    return DomainFileUpdate{change.domid, std::move(text), format_domain_event(Op::kIntroduced)};
   }
   std::optional<DomainFileUpdate> operator()(const DomainShutdown& change) const {
     std::string text = without_shutdown(text_);
     if (!change.seen) {
       if (text == text_) return std::nullopt;
-      return DomainFileUpdate{change.domid, std::move(text), "resumed"};
+      return DomainFileUpdate{change.domid, std::move(text), format_domain_event(Op::kResumed)};
     }
     const std::string reason = shutdown_reason_name(change.reason);
     append_line(text, "shutdown", format_timestamp(time_us_) + ' ' + reason);
-    return DomainFileUpdate{change.domid, std::move(text), "shutdown " + reason};
+    return DomainFileUpdate{change.domid, std::move(text),
+                            format_domain_event(Op::kShutdown, reason)};
   }
   std::optional<DomainFileUpdate> operator()(const DomainRemoved& change) const {
     return release(change.domid);
@@ -80,7 +82,7 @@ class UpdateVisitor {
     if (old_incarnation != std::to_string(change.incarnation)) return release(change.domid);
     std::string text = with_identity(text_, change.incarnation, change.handle);
     if (text == text_) return std::nullopt;
-    return DomainFileUpdate{change.domid, std::move(text), "uuid-changed"};
+    return DomainFileUpdate{change.domid, std::move(text), format_domain_event(Op::kUuidChanged)};
   }
   template <typename Other>
   std::optional<DomainFileUpdate> operator()(const Other&) const {
@@ -90,7 +92,7 @@ class UpdateVisitor {
  private:
   [[nodiscard]] std::optional<DomainFileUpdate> release(DomId domid) const {
     if (text_.empty()) return std::nullopt;
-    return DomainFileUpdate{domid, {}, "released"};
+    return DomainFileUpdate{domid, {}, format_domain_event(Op::kReleased)};
   }
 
   std::string_view text_;
@@ -142,11 +144,9 @@ std::string_view domain_file_value(std::string_view text, std::string_view key) 
 }
 
 std::string shutdown_reason_name(std::optional<std::uint8_t> reason) {
-  // The SHUTDOWN_* codes from Xen's public/sched.h, which are part of the guest ABI.
-  constexpr std::array<std::string_view, 6> kNames{"poweroff", "reboot",   "suspend",
-                                                   "crash",    "watchdog", "soft-reset"};
-  if (!reason) return std::string(kUnknownField);
-  if (*reason < kNames.size()) return std::string(kNames[*reason]);
+  if (!reason) return std::string(kShutdownReasons.name(ShutdownReason::kNotReported));
+  if (*reason <= static_cast<std::uint8_t>(ShutdownReason::kSoftReset))
+    return std::string(kShutdownReasons.words[*reason]);
   return "reason-" + std::to_string(*reason);
 }
 

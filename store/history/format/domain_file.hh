@@ -29,7 +29,7 @@ struct DomainSnapshot {
 struct DomainFileUpdate {
   DomId domid = 0;
   std::string text;   ///< New file contents; empty to remove the file.
-  std::string event;  ///< "introduced", "shutdown REASON", "resumed", "uuid-changed" or "released".
+  std::string event;  ///< See DomainEvent.
 };
 /// Returns the domain whose file `change` may affect, or nullopt for other kinds of change.
 [[nodiscard]] std::optional<DomId> affected_domain(const StateChange& change) noexcept;

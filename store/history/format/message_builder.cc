@@ -58,7 +58,7 @@ class FieldBuilder {
     for (const FormattedChange& change : changes) {
       if (requests.size() == kMaxRequests || bytes + change.path.size() > kMaxRequestBytes) break;
       RequestTrailer& request = requests.emplace_back();
-      request.op = change_verb(change.kind);
+      request.verb = change_verb(change.kind);
       request.implicit = change.implicit && change.kind == ChangeKind::kCreate;
       request.path = escape(change.path);
       if (change.kind != ChangeKind::kRemove) request.value = change.value;

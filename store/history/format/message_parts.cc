@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "protocol/escape.hh"
+#include "store/history/format/op.hh"
 
 namespace vxs::store {
 namespace {
@@ -37,15 +38,15 @@ std::string_view after_arrow(std::string_view values) noexcept {
 std::string_view change_verb(ChangeKind kind) noexcept {
   switch (kind) {
     case ChangeKind::kCreate:
-      return "create";
+      return kOps.name(Op::kCreate);
     case ChangeKind::kWrite:
-      return "write";
+      return kOps.name(Op::kWrite);
     case ChangeKind::kRemove:
-      return "rm";
+      return kOps.name(Op::kRm);
     case ChangeKind::kSetPerms:
       break;
   }
-  return "perms";
+  return kOps.name(Op::kPerms);
 }
 
 std::string format_vm_name(std::string_view name, bool is_formatted) {

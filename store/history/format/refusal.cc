@@ -6,11 +6,10 @@
 #include "store/base/numbers.hh"
 #include "store/base/text.hh"
 #include "store/history/format/commit_message.hh"
+#include "store/history/format/op.hh"
 
 namespace vxs::store {
 namespace {
-
-constexpr std::string_view kRefusalPrefix = "refused ";
 
 bool starts_like_path(std::string_view text) noexcept {
   return text.starts_with('/') || text.starts_with('@');
@@ -37,7 +36,7 @@ bool parse_refusal_word(std::string_view word, std::string& out) {
 }  // namespace
 
 std::string format_refusal(const Refusal& refusal) {
-  std::string text(kRefusalPrefix);
+  std::string text = format_domain_event(Op::kRefused) + ' ';
   append_refusal_word(text, refusal.request);
   if (starts_like_path(refusal.path)) append_refusal_word(text += ' ', refusal.path);
   append_refusal_word(text += ' ', refusal.error);
@@ -48,8 +47,9 @@ std::string format_refusal(const Refusal& refusal) {
 }
 
 std::optional<Refusal> parse_refusal(std::string_view domain_event) {
-  std::string_view text = domain_event;
-  if (!consume_prefix(text, kRefusalPrefix)) return std::nullopt;
+  const DomainEvent event = DomainEvent::parse(domain_event);
+  if (event.op != Op::kRefused) return std::nullopt;
+  std::string_view text = event.detail;
   Refusal refusal;
   refusal.count = strip_repeat_count(text);
   if (refusal.count == 0 || !parse_refusal_word(consume_until(text, ' '), refusal.request) ||
@@ -69,10 +69,6 @@ std::optional<Refusal> parse_refusal(std::string_view domain_event) {
     }
   }
   return refusal;
-}
-
-bool is_refusal(std::string_view domain_event) noexcept {
-  return domain_event.starts_with(kRefusalPrefix);
 }
 
 }  // namespace vxs::store

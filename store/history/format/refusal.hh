@@ -45,8 +45,4 @@ struct Refusal {
 /// Ignores unknown KEY=VALUE fields.
 [[nodiscard]] std::optional<Refusal> parse_refusal(std::string_view domain_event);
 
-/// Returns true if the event is a refusal, and so not a change in the domain's lifecycle. Does not
-/// validate the fields.
-[[nodiscard]] bool is_refusal(std::string_view domain_event) noexcept;
-
 }  // namespace vxs::store

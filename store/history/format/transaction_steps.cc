@@ -14,23 +14,23 @@ namespace {
 
 constexpr std::size_t kMaxVerbLineBytes = 64;
 
-std::string_view step_verb(protocol::MessageType request) noexcept {
+Op step_op(protocol::MessageType request) noexcept {
   switch (request) {
     case protocol::MessageType::kDirectory:
     case protocol::MessageType::kDirectoryPart:
-      return "directory";
+      return Op::kDirectory;
     case protocol::MessageType::kGetPerms:
-      return "get-perms";
+      return Op::kGetPerms;
     case protocol::MessageType::kWrite:
-      return "write";
+      return Op::kWrite;
     case protocol::MessageType::kMkdir:
-      return "mkdir";
+      return Op::kMkdir;
     case protocol::MessageType::kRm:
-      return "rm";
+      return Op::kRm;
     case protocol::MessageType::kSetPerms:
-      return "perms";
+      return Op::kPerms;
     default:
-      return "read";
+      return Op::kRead;
   }
 }
 
@@ -59,14 +59,14 @@ std::string format_step_list(const TransactionStep& step) {
 }
 
 std::string format_step(const TransactionStep& step, const Redaction& redaction) {
-  const std::string_view verb = step_verb(step.request);
-  std::string text = std::string(verb) + ' ';
+  const Op op = step_op(step.request);
+  std::string text = std::string(kOps.name(op)) + ' ';
   protocol::append_escaped(text, step.path);
   if (step.error) {
     text.append(" ").append(protocol::error_name(*step.error));
-  } else if (verb == "read" || verb == "write") {
+  } else if (op == Op::kRead || op == Op::kWrite) {
     text.append(" = ").append(format_step_value(step, redaction));
-  } else if (verb != "mkdir" && verb != "rm") {
+  } else if (op != Op::kMkdir && op != Op::kRm) {
     text.append(" = ").append(format_step_list(step));
   }
   return text;
@@ -80,15 +80,15 @@ const RequestTrailer* peek_explicit_request(std::span<const RequestTrailer>& req
 
 bool is_effect_of(const RequestTrailer& request, const TransactionStep& step) noexcept {
   if (step.error || request.path != step.path) return false;
-  const std::string_view verb = step_verb(step.request);
-  return request.op == "create" ? verb == "write" || verb == "mkdir" : request.op == verb;
+  const Op op = step_op(step.request);
+  return request.op() == Op::kCreate ? op == Op::kWrite || op == Op::kMkdir : request.op() == op;
 }
 
 }  // namespace
 
 StepTrailer StepTrailer::parse(std::string_view text) noexcept {
   StepTrailer step;
-  step.op = consume_until(text, ' ');
+  step.verb = consume_until(text, ' ');
   if (!text.starts_with('/') && !text.starts_with('@')) return {};
   step.path = consume_until(text, ' ');
   if (consume_prefix(text, "= ")) {
@@ -118,9 +118,9 @@ StepList expand_steps(const CommitMessage& message) {
         ++list.unlisted_count;
         continue;
       }
-      list.steps.push_back({.op = verb,
+      list.steps.push_back({.verb = verb,
                             .path = request->path,
-                            .value = verb == "mkdir" ? "" : request->new_value()});
+                            .value = kOps.parse(verb) == Op::kMkdir ? "" : request->new_value()});
       requests = requests.subspan(1);
     }
   }
@@ -137,7 +137,7 @@ std::vector<std::string> format_steps(const TransactionDetails& details,
     const RequestTrailer* const request = peek_explicit_request(requests);
     const bool is_verb = request != nullptr && is_effect_of(*request, step);
     std::string text =
-        is_verb ? std::string(step_verb(step.request)) : format_step(step, redaction);
+        is_verb ? std::string(kOps.name(step_op(step.request))) : format_step(step, redaction);
     bytes += text.size() + 1;
     if (bytes > kMaxStepLineBytes) break;
     if (is_verb && follows_verb && lines.back().size() < kMaxVerbLineBytes) {

@@ -20,8 +20,7 @@ inline constexpr std::size_t kMaxStepLineBytes = 8192;
 
 /// One request in a transaction. It refers to the text of the commit message.
 struct StepTrailer {
-  /// "read", "directory", "get-perms", "write", "mkdir", "rm" or "perms".
-  std::string_view op{};
+  std::string_view verb{};  ///< The stored word, for display. See op().
   std::string_view path{};
   /// The value, child names or permissions that were read or written: output of format_value(),
   /// "<redacted>", or a size such as "<300 bytes>". Empty for mkdir, rm and failed requests.
@@ -30,11 +29,12 @@ struct StepTrailer {
 
   /// Parses "read /a = 3", "read /a ENOENT" or "rm /a". For any other line, `path` is empty.
   [[nodiscard]] static StepTrailer parse(std::string_view text) noexcept;
+  [[nodiscard]] Op op() const noexcept { return kOps.parse(verb); }
   /// Returns true for a WRITE that succeeded.
-  [[nodiscard]] bool is_write() const noexcept { return op == "write" && error.empty(); }
+  [[nodiscard]] bool is_write() const noexcept { return op() == Op::kWrite && error.empty(); }
   /// Returns true if `value` stands for the value of the node, to which redaction rules apply.
   [[nodiscard]] bool has_node_value() const noexcept {
-    return !value.empty() && (op == "read" || op == "write");
+    return !value.empty() && (op() == Op::kRead || op() == Op::kWrite);
   }
 
   friend bool operator==(const StepTrailer&, const StepTrailer&) = default;

@@ -260,19 +260,19 @@ class MessageKeys {
   }
 
   void add_request(const RequestTrailer& request) {
-    const std::string_view op = request.op;
+    const Op op = request.op();
     const std::string_view path = request.path;
     if (!request.is_listed()) {
       is_complete = false;
       return;
     }
     describes_changes = true;
-    if (op == "write") {
+    if (op == Op::kWrite) {
       on_key_({Kind::kNodeWritten, path});
     } else {
-      on_key_({op == "rm" ? Kind::kSubtree : Kind::kNodeCreated, path});
+      on_key_({op == Op::kRm ? Kind::kSubtree : Kind::kNodeCreated, path});
     }
-    if (op == "rm" || op == "perms") return;
+    if (op == Op::kRm || op == Op::kPerms) return;
     const std::string_view value = after_arrow(request.value);
     if (is_indexed_value(value))
       on_key_({Kind::kValue, value.ends_with(kEllipsis) ? kEllipsis : value});

@@ -100,11 +100,13 @@ class Blamer {
     PendingNode& pending = found->second;
     if (pending.needs_value && (change.created || change.value_changed())) {
       const std::string value = format_value(nodes_[pending.index].value);
-      nodes_[pending.index].value_change = find_last_change(records, change.path, "write", &value);
+      nodes_[pending.index].value_change =
+          find_last_change(records, change.path, Op::kWrite, &value);
       pending.needs_value = false;
     }
     if (pending.needs_perms && (change.created || change.perms_changed())) {
-      nodes_[pending.index].perms_change = find_last_change(records, change.path, "perms", nullptr);
+      nodes_[pending.index].perms_change =
+          find_last_change(records, change.path, Op::kPerms, nullptr);
       pending.needs_perms = false;
     }
     if (!pending.needs_value && !pending.needs_perms) pending_.erase(found);
@@ -115,14 +117,14 @@ class Blamer {
   /// or the listed value differs from `value`, this prefers the newest record with a truncated
   /// list.
   static const HistoryCommit& find_last_change(const std::vector<HistoryCommit>& records,
-                                               std::string_view path, std::string_view op,
+                                               std::string_view path, Op op,
                                                const std::string* value) {
     const HistoryCommit* truncated = nullptr;
     for (const HistoryCommit& record : records) {
       const std::vector<RequestTrailer>& requests = record.message.requests;
       const auto last =
           std::ranges::find_if(requests.rbegin(), requests.rend(), [&](const auto& r) {
-            return r.path == path && (r.op == "create" || r.op == op) && !r.repeats_value();
+            return r.path == path && (r.op() == Op::kCreate || r.op() == op) && !r.repeats_value();
           });
       if (last != requests.rend()) {
         const bool matches_value =

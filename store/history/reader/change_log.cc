@@ -29,7 +29,7 @@ bool lists_path(const HistoryCommit& commit, std::string_view path) {
     return !node.empty() && store::may_touch({CommitKey::Kind::kNodeWritten, node}, path);
   };
   const auto matches_request = [&](const RequestTrailer& request) {
-    if (request.op == "rm" && commit.is_failed_transaction()) {
+    if (request.op() == Op::kRm && commit.is_failed_transaction()) {
       return store::may_touch({CommitKey::Kind::kSubtree, request.path}, path);
     }
     return request.is_listed() && is_inside(request.path);

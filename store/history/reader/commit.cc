@@ -99,8 +99,8 @@ Result<void> add_merged_requests(const Repository& repository, HistoryCommit& me
   std::deque<std::string> values;
   std::set<std::string_view> written;
   for (RequestTrailer& request : message.requests) {
-    if (request.op == "perms" || !written.insert(request.path).second || !request.is_listed() ||
-        request.value.find(kValueArrow) == std::string_view::npos) {
+    if (request.op() == Op::kPerms || !written.insert(request.path).second ||
+        !request.is_listed() || request.value.find(kValueArrow) == std::string_view::npos) {
       continue;
     }
     const std::string old_value =

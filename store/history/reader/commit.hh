@@ -59,6 +59,9 @@ struct HistoryCommit {
 
   [[nodiscard]] HistorySource source() const { return parse_history_source(message.boot_id); }
 
+  /// Returns the kind of domain_event(), or kNone.
+  [[nodiscard]] Op event() const noexcept { return DomainEvent::parse(domain_event()).op; }
+
   // For a squashed commit, these two return the first such field of any of its records.
   [[nodiscard]] std::string_view domain_event() const noexcept;
   [[nodiscard]] std::string_view started_by() const noexcept;

@@ -75,7 +75,7 @@ bool may_touch(const HistoryCommit& commit, std::string_view path) {
   };
   return std::ranges::any_of(commit.message.requests, [&](const RequestTrailer& request) {
     return !request.is_listed() || request.path == path || is_below(request.path, path) ||
-           (request.op == "rm" && is_below(path, request.path));
+           (request.op() == Op::kRm && is_below(path, request.path));
   });
 }
 

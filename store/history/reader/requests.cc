@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <string_view>
+#include <tuple>
+#include <utility>
 
 #include "protocol/escape.hh"
 #include "store/history/format/change_description.hh"
@@ -11,20 +13,22 @@
 namespace vxs::store::reader {
 namespace {
 
-std::string classify_commit(const HistoryCommit& commit,
-                            const std::vector<CommitRequest>& requests) {
-  const CommitMessage& message = commit.message;
-  if (!message.split.empty()) return "split";
-  if (message.gap || message.has_malformed(TrailerKey::kGap)) return "gap";
-  if (const std::string_view event = commit.domain_event(); !event.empty()) {
-    return std::string(event.substr(0, event.find(' ')));
+/// Returns the category and its name.
+std::pair<Op, std::string_view> classify_commit(const CommitMessage& message) {
+  const auto named = [](Op op) { return std::pair(op, kOps.name(op)); };
+  if (!message.split.empty()) return named(Op::kSplit);
+  if (message.gap || message.has_malformed(TrailerKey::kGap)) return named(Op::kGap);
+  if (const auto event = DomainEvent::parse(message.domain_event); event.op != Op::kNone) {
+    return {event.op, event.word};
   }
-  if (requests.empty()) return message.reason.empty() ? "" : "snapshot";
-  const bool all_same_op =
-      std::all_of(requests.begin(), requests.end(),
-                  [&](const CommitRequest& request) { return request.op == requests.front().op; });
-  if (all_same_op) return requests.front().op;
-  return message.transaction ? "transaction" : "mixed";
+  const auto first = std::ranges::find_if(message.requests, &RequestTrailer::is_listed);
+  if (first == message.requests.end())
+    return named(message.reason.empty() ? Op::kNone : Op::kSnapshot);
+  const bool is_mixed = std::ranges::any_of(message.requests, [&](const RequestTrailer& request) {
+    return request.is_listed() && request.verb != first->verb;
+  });
+  if (!is_mixed) return {first->op(), first->verb};
+  return named(message.transaction ? Op::kTransaction : Op::kMixed);
 }
 
 }  // namespace
@@ -33,13 +37,13 @@ CommitRequests parse_requests(const HistoryCommit& commit) {
   CommitRequests result;
   for (const RequestTrailer& request : commit.message.requests) {
     if (request.is_listed()) {
-      result.requests.push_back({std::string(request.op), request.implicit,
-                                 std::string(request.path), std::string(request.new_value())});
+      result.requests.push_back({request.op(), request.implicit, std::string(request.path),
+                                 std::string(request.new_value())});
     } else {
       result.complete = false;
     }
   }
-  result.category = classify_commit(commit, result.requests);
+  std::tie(result.category, result.category_name) = classify_commit(commit.message);
   return result;
 }
 

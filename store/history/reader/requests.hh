@@ -17,7 +17,7 @@ namespace vxs::store::reader {
 
 /// A copy of a RequestTrailer.
 struct CommitRequest {
-  std::string op;         ///< "create", "write", "rm" or "perms".
+  Op op = Op::kUnknown;
   bool implicit = false;  ///< An implicitly created ancestor ("create+").
   std::string path;
   /// The new value (create, write) or permissions, as formatted in the trailer.
@@ -29,12 +29,12 @@ struct CommitRequests {
   bool complete = true;  ///< False if the commit's request list is truncated.
 
   /// Classifies the commit as a whole:
-  /// - the common `op` of all requests, or "transaction" or "mixed" if they differ;
-  /// - "split", "snapshot" or "gap" for a bookkeeping commit;
-  /// - "introduced", "shutdown", "resumed", "uuid-changed", "released" or "refused" for a domain
-  ///   event;
-  /// - "" if none of these applies.
-  std::string category;
+  /// - the common `op` of all requests, or kTransaction or kMixed if they differ;
+  /// - kSplit, kSnapshot or kGap for a bookkeeping commit;
+  /// - the kind of a domain event;
+  /// - kNone if none of these applies.
+  Op category = Op::kNone;
+  std::string category_name;  ///< For display. If `category` is kUnknown, the stored word.
 };
 [[nodiscard]] CommitRequests parse_requests(const HistoryCommit& commit);
 

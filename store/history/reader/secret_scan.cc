@@ -134,7 +134,7 @@ class PackSecretScan {
       has_unlisted_requests_ = true;
       return false;
     }
-    if (request.op == "rm" || request.op == "perms") return true;
+    if (request.op() == Op::kRm || request.op() == Op::kPerms) return true;
     const std::string_view values = request.values();
     const std::string_view value = request.new_value();
     if (redaction_.hides(request.path, "any")) {
@@ -174,8 +174,8 @@ class PackSecretScan {
     for (auto request = requests.begin(); request != requests.end(); ++request) {
       if (!shows_credential(request->path, request->values())) continue;
       const auto replaces = [&](const RequestTrailer& later) {
-        return later.op == "rm" ? request->path.starts_with(later.path)
-                                : later.op == "write" && later.path == request->path;
+        return later.op() == Op::kRm ? request->path.starts_with(later.path)
+                                     : later.op() == Op::kWrite && later.path == request->path;
       };
       if (!is_complete || std::any_of(request + 1, requests.end(), replaces)) {
         note(Exposure::kPossible);

@@ -15,7 +15,6 @@
 #include "store/base/text.hh"
 #include "store/history/format/domain_file.hh"
 #include "store/history/format/message_parts.hh"
-#include "store/history/format/refusal.hh"
 #include "store/history/format/xen_path.hh"
 #include "store/history/git/tree_object.hh"
 #include "store/history/reader/commit_chain.hh"
@@ -153,7 +152,7 @@ std::vector<DomId> domids_named_by(const HistoryCommit& commit, const VmSpec& sp
 
 /// Returns true if `commit` records the introduction of the requested domid and incarnation.
 bool introduces(const HistoryCommit& commit, const VmSpec& spec) {
-  return commit.domain_event() == "introduced" && commit.message.domid() == *spec.domid &&
+  return commit.event() == Op::kIntroduced && commit.message.domid() == *spec.domid &&
          commit.message.incarnation == *spec.incarnation;
 }
 
@@ -205,7 +204,7 @@ class InstanceFinder {
         {.key_filters = {[this](const CommitKey& key) { return may_start_instance(key); }},
          .prune = prune_all_but_starts},
         [&](const HistoryCommit& commit) {
-          if (is_refusal(commit.domain_event())) return true;
+          if (commit.event() == Op::kRefused) return true;
           const TreeView tree(repository_, commit.tree);
           std::optional<DomId> domid;
           if (commit.is_boundary()) {
@@ -250,7 +249,7 @@ class InstanceFinder {
       return key.kind == CommitKey::Kind::kSubtree && (key.text == domain_path || key.text == "/");
     });
     const auto is_removal = [&](const CommitRequest& request) {
-      return request.op == "rm" && request.path == domain_path;
+      return request.op == Op::kRm && request.path == domain_path;
     };
     const auto done = walk_records(repository_, as_of_, query, [&](const HistoryCommit& commit) {
       // The instance may have been created inside a squashed commit. Ignore that commit's earlier

@@ -31,9 +31,10 @@ std::optional<std::string> link_after(const Repository& repository, const Histor
   // The tree of a squashed commit shows only the result of its last record.
   std::optional<std::string> value;
   for (const RequestTrailer& request : commit.message.requests) {
-    if (request.op == "rm" && may_touch(CommitKey{CommitKey::Kind::kSubtree, request.path}, link)) {
+    if (request.op() == Op::kRm &&
+        may_touch(CommitKey{CommitKey::Kind::kSubtree, request.path}, link)) {
       value.emplace();
-    } else if (request.path == link && request.op != "perms") {
+    } else if (request.path == link && request.op() != Op::kPerms) {
       value.emplace(request.new_value());
     }
   }
@@ -46,7 +47,7 @@ bool exists_after(const Repository& repository, const HistoryCommit& commit,
     return TreeView(repository, commit.tree).find(path).value_or(std::nullopt).has_value();
   }
   return std::ranges::any_of(commit.message.requests, [&](const RequestTrailer& request) {
-    return request.op == "create" && request.path == path;
+    return request.op() == Op::kCreate && request.path == path;
   });
 }
 
@@ -124,8 +125,9 @@ Result<void> VmNodes::find_uuid_reuse(const Repository& repository, const Object
     for (UuidRange& range : uuids_) {
       // Only the transaction that creates a VM has too many changes to list.
       const auto is_reuse = [&](const RequestTrailer& request) {
-        return request.is_listed() ? request.op != "rm" && uuid_in_path(request.path) == range.uuid
-                                   : !commit.enclosing_range;
+        return request.is_listed()
+                   ? request.op() != Op::kRm && uuid_in_path(request.path) == range.uuid
+                   : !commit.enclosing_range;
       };
       if (seq > range.unlinked_at && std::ranges::any_of(commit.message.requests, is_reuse)) {
         range.last = std::min(range.last, seq - 1);

@@ -9,6 +9,7 @@
 #include "store/history/format/history_source.hh"
 #include "store/history/format/last_gap.hh"
 #include "store/history/format/newest_seq.hh"
+#include "store/history/format/op.hh"
 #include "store/history/format/refusal.hh"
 #include "store/history/format/secrets.hh"
 #include "store/history/format/subject.hh"
@@ -324,7 +325,8 @@ Result<void> CommitWriter::add_state(const StateRecord& record) {
   if (!update) return {};
   VXS_TRY(flush_squash());
   VXS_TRY(shadow_.write_file(path, update->text));
-  if (update->event == "released") watches_.add_release(*domid, record.seq, record.time_us);
+  if (DomainEvent::parse(update->event).op == Op::kReleased)
+    watches_.add_release(*domid, record.seq, record.time_us);
   const auto root = VXS_TRY(flush_with_watches());
   const std::string_view contents = update->text.empty() ? text : update->text;
   const std::string name = *domid == 0 ? std::string() : vm_names_.lookup(*domid);

@@ -68,7 +68,8 @@ Result<std::vector<RecentRefusal>> recent_refusals(const reader::Repository& rep
                           .time_us = commit.time_us,
                           .description = describe_refusal(*refusal, commit, labels)});
     }
-    return refusals.size() < kListedRefusals && event != "introduced" && event != "released";
+    return refusals.size() < kListedRefusals && commit.event() != store::Op::kIntroduced &&
+           commit.event() != store::Op::kReleased;
   }));
   return refusals;
 }

@@ -186,7 +186,8 @@ class Report {
   [[nodiscard]] std::string hide_value(const std::string& request) const {
     auto fields = store::RequestTrailer::parse(request);
     const std::string_view path = fields.path;
-    if (fields.value.empty() || fields.op == "perms" || !path.starts_with('/')) return request;
+    if (fields.value.empty() || fields.op() == store::Op::kPerms || !path.starts_with('/'))
+      return request;
     if ((options_.values || is_safe_to_show(path)) && !secrets_.hides(path, fields.value))
       return request;
     fields.value = "(hidden)";

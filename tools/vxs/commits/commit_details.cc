@@ -166,9 +166,9 @@ class DetailsText {
     for (const store::RequestTrailer& request : requests) {
       if (request.path != collision.path) continue;
       is_listed = true;
-      item(label,
-           {Colour::kNone, fmt::format("{} {}{}{}", request.op, labels_.path(record, request.path),
-                                       request.value.empty() ? "" : " ", request.value)});
+      item(label, {Colour::kNone,
+                   fmt::format("{} {}{}{}", request.verb, labels_.path(record, request.path),
+                               request.value.empty() ? "" : " ", request.value)});
     }
     if (!is_listed) item(label, {Colour::kNone, summarise_entry(record, labels_).with_vm()});
   }
@@ -268,12 +268,12 @@ class DetailsText {
     if (list.steps.empty() && list.unlisted_count == 0) return;
     paragraph({Colour::kBold, "Requests, in order:"});
     std::size_t width = 0;
-    for (const store::StepTrailer& step : list.steps) width = std::max(width, step.op.size());
+    for (const store::StepTrailer& step : list.steps) width = std::max(width, step.verb.size());
     for (const store::StepTrailer& step : list.steps) {
       std::string text = labels_.path(commit_, step.path);
       if (!step.value.empty()) text += fmt::format(" = {}", step.value);
       if (!step.error.empty()) text += fmt::format(" ({})", step.error);
-      item({Colour::kCyan, fmt::format("    {:<{}} ", step.op, width)},
+      item({Colour::kCyan, fmt::format("    {:<{}} ", step.verb, width)},
            {path_colour(step.path), text});
     }
     if (list.unlisted_count != 0) {
@@ -324,7 +324,7 @@ Result<Json> commit_details_json(const reader::HistoryCommit& commit,
   const store::StepList list = store::expand_steps(commit.message);
   Json steps = commit.message.details.started_us ? Json::array() : Json();
   for (const store::StepTrailer& step : list.steps) {
-    steps.push_back({{"op", snake_case(step.op)},
+    steps.push_back({{"op", snake_case(step.verb)},
                      {"path", step.path},
                      {"value", or_null(step.value)},
                      {"error", or_null(step.error)}});

@@ -5,7 +5,6 @@
 #include "protocol/escape.hh"
 #include "store/base/result.hh"
 #include "store/base/text.hh"
-#include "store/history/format/refusal.hh"
 #include "store/history/format/subject.hh"
 #include "store/history/reader/requests.hh"
 #include "store/history/reader/revision_lookup.hh"
@@ -65,7 +64,7 @@ Json commit_time_json(const reader::HistoryCommit& commit) {
 }
 
 void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
-  if (store::is_refusal(commit.domain_event()) && reader::domain_of(commit)) {
+  if (commit.event() == store::Op::kRefused && reader::domain_of(commit)) {
     const EntrySummary summary = summarise_entry(commit, labels);
     out.write(Colour::kCyan, summary.vm);
     out.write(": " + summary.description);

@@ -31,8 +31,8 @@ Result<void> add_changed_nodes(Json& json, const reader::Repository& repository,
                                const reader::HistoryCommit& commit,
                                const reader::CommitRequests& requests, bool with_changes) {
   const auto& range = commit.enclosing_range;
-  const bool lists_paths =
-      range || requests.category == "split" || (requests.complete && !requests.requests.empty());
+  const bool lists_paths = range || requests.category == store::Op::kSplit ||
+                           (requests.complete && !requests.requests.empty());
   if (lists_paths) {
     for (const auto& request : requests.requests) json["paths"].push_back(request.path);
   }
@@ -74,7 +74,7 @@ Result<Json> entry_json(const reader::HistoryCommit& commit, reader::VmLabels& l
             {"is_error", summary.is_error},
             {"domid", or_null(reader::domain_of(commit))},
             {"connection", or_null(connection.id)},
-            {"op", or_null(snake_case(requests.category))},
+            {"op", or_null(snake_case(requests.category_name))},
             {"paths", Json::array()},
             {"transaction", std::move(transaction)},
             {"conflicts_with", std::move(conflict)},

@@ -48,7 +48,7 @@ class LaterWriters {
       const reader::CommitRequests parsed = reader::parse_requests(commit);
       for (const auto& request : parsed.requests) {
         writers.last_change_.try_emplace(request.path, index);
-        if (request.op == "rm") writers.last_removal_.try_emplace(request.path, index);
+        if (request.op == store::Op::kRm) writers.last_removal_.try_emplace(request.path, index);
       }
       if ((parsed.complete && !commit.is_boundary()) || commit.enclosing_range) return true;
       diff_result = for_each_change(repository, commit, path, [&](const auto& change) {

@@ -20,9 +20,9 @@ bool is_in_watched_subtree(std::string_view path, std::string_view root) {
 
 /// Returns the special path that a domain event fires, or "" if it fires none.
 std::string_view fired_special_path(const reader::HistoryCommit& commit) {
-  const std::string_view event = commit.domain_event();
-  if (event == "introduced" && commit.message.domid() != 0) return "@introduceDomain";
-  return event == "released" || event.starts_with("shutdown") ? "@releaseDomain" : "";
+  const store::Op event = commit.event();
+  if (event == store::Op::kIntroduced && commit.message.domid() != 0) return "@introduceDomain";
+  return event == store::Op::kReleased || event == store::Op::kShutdown ? "@releaseDomain" : "";
 }
 
 /// The counterpart of transactions/fired.hh and daemon/server/watches/watches.hh for Git trees.
@@ -73,9 +73,9 @@ class WatchMatcher {
     bool has_removal = false;
     for (const store::RequestTrailer& request : commit_.message.requests) {
       is_complete &= request.is_listed();
-      has_removal |= request.op == "rm";
+      has_removal |= request.op() == store::Op::kRm;
       if (request.path.starts_with('/') && !request.implicit)
-        fire(request.path, request.op == "rm");
+        fire(request.path, request.op() == store::Op::kRm);
     }
     may_have_transient_nodes_ = in_transaction() && (has_removal || !is_complete);
     if (is_complete) return {};

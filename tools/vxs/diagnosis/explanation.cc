@@ -151,8 +151,8 @@ class Explanation {
     add("migrated out", vm_.migrated_out_at);
     if (vm_.migrated_out_at) return text;
     add(vm_.ended_by_host_reboot ? "host rebooted" : "destroyed", vm_.ended_at);
-    return vm_.shut_down_at && vm_.shutdown_reason != "unknown"
-               ? text + "; shutdown reason: " + vm_.shutdown_reason
+    return vm_.shut_down_at && vm_.shutdown_reason != store::ShutdownReason::kNotReported
+               ? text + "; shutdown reason: " + vm_.shutdown_word
                : text;
   }
 

@@ -345,14 +345,14 @@ class InstanceScanner {
     const std::string domain_path = "/local/domain/" + std::to_string(domid);
     for (const reader::HistoryCommit& record : reader::expand_records(changes)) {
       if (!selects(domid)) break;
-      const std::string_view event = record.domain_event();
-      if (!event.empty() && record.message.domid() == domid) {
+      const store::Op event = record.event();
+      if (event != store::Op::kNone && record.message.domid() == domid) {
         // The domid was reused without a new domain path.
-        if (event == "released" && pending(domid).is_introduced)
+        if (event == store::Op::kReleased && pending(domid).is_introduced)
           VXS_TRY(emit(domid, record.seq() + 1, commit));
         Pending& instance = pending(domid);
         instance.is_vm = true;
-        instance.is_introduced = instance.is_introduced || event == "introduced";
+        instance.is_introduced = instance.is_introduced || event == store::Op::kIntroduced;
       } else if (const bool starts =
                      VXS_TRY(starts_instance(record, parsed.tree, domain_path, domid));
                  starts) {
@@ -368,7 +368,7 @@ class InstanceScanner {
   Result<bool> starts_instance(const reader::HistoryCommit& record, const store::ObjectId& tree,
                                const std::string& domain_path, DomId domid) {
     for (const store::RequestTrailer& request : record.message.requests) {
-      if (request.op == "create" && request.path == domain_path) {
+      if (request.op() == store::Op::kCreate && request.path == domain_path) {
         // A late script can implicitly recreate the domain path of a destroyed VM.
         const Pending& instance = pending(domid);
         return !request.implicit || instance.has_name || instance.is_introduced;

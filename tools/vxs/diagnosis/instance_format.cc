@@ -104,7 +104,7 @@ Json instance_json(const diagnosis::Diagnosis& diagnosis) {
   json["domid"] = vm.domid;
   json["incarnation"] = vm.incarnation == 0 ? Json() : Json(vm.incarnation);
   json["start_time"] = stamp_time(vm.created_at);
-  json["shutdown_reason"] = vm.shut_down_at ? Json(snake_case(vm.shutdown_reason)) : Json();
+  json["shutdown_reason"] = vm.shut_down_at ? Json(snake_case(vm.shutdown_word)) : Json();
   json["shutdown_time"] = stamp_time(vm.shut_down_at);
   json["migration_in_time"] = stamp_time(vm.migrated_in_at);
   json["migration_out_time"] = stamp_time(vm.migrated_out_at);

@@ -201,15 +201,15 @@ Result<void> InstanceLinker::note_change_before_crash(Instance& instance) const 
         request.repeats_value() || !consume_prefix(node, home + '/'))
       return false;
     // Other nodes may hold credentials.
-    const bool shows_value =
-        request.op == "write" && (node.starts_with("memory/") || node.starts_with("cpu/") ||
-                                  node == "control/sysrq" || node == "control/shutdown");
+    const bool shows_value = request.op() == store::Op::kWrite &&
+                             (node.starts_with("memory/") || node.starts_with("cpu/") ||
+                              node == "control/sysrq" || node == "control/shutdown");
     instance.diagnosis.notes.push_back(fmt::format(
         "the toolstack's last change, which may be unrelated, was {} before the crash: {} {} {}{} "
         "(#{})",
         format_elapsed(crash.time_us - record.time_us),
         format_process(connection, std::string(record.started_by())),
-        request.op == "rm" ? "removed" : "set", node,
+        request.op() == store::Op::kRm ? "removed" : "set", node,
         shows_value ? fmt::format(" to {}", request.new_value()) : "", record.seq()));
     return true;
   };

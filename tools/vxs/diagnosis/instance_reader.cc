@@ -248,8 +248,9 @@ class InstanceReader {
   void infer_events(const Stamp& stamp, const ObjectId& before) {
     for (const DomId domid : domains_) {
       if (domid == 0 || history_.records.empty()) continue;
-      const auto add_event = [&](std::string event) {
-        history_.records.push_back({.stamp = stamp, .domain_event = std::move(event)});
+      const auto add_event = [&](store::Op op, std::string_view detail = {}) {
+        history_.records.push_back(
+            {.stamp = stamp, .domain_event = store::format_domain_event(op, detail)});
         history_.records.back().stamp.actor.domid = domid;
       };
       const std::string file = reader::domain_file(repository_, tree().root(), domid);
@@ -257,18 +258,18 @@ class InstanceReader {
       if (domid == domid_ && !file.empty()) {
         history_.incarnation =
             parse_integer<Incarnation>(store::domain_file_value(file, "incarnation")).value_or(0);
-        add_event("introduced");
+        add_event(store::Op::kIntroduced);
       }
       const std::string_view shutdown = store::domain_file_value(file, "shutdown");
       if (!shutdown.empty())
-        add_event(fmt::format("shutdown {}", shutdown.substr(shutdown.find(' ') + 1)));
+        add_event(store::Op::kShutdown, shutdown.substr(shutdown.find(' ') + 1));
       if (shutdown.empty() && !file.empty() &&
           !store::domain_file_value(old_file, "shutdown").empty())
-        add_event("resumed");
+        add_event(store::Op::kResumed);
       const bool is_missing =
           domid != domid_ && !history_.is_partial &&
           !tree().find(fmt::format("/local/domain/{}", domid)).value_or(std::nullopt);
-      if (is_missing || (file.empty() && !old_file.empty())) add_event("released");
+      if (is_missing || (file.empty() && !old_file.empty())) add_event(store::Op::kReleased);
     }
   }
 
@@ -303,9 +304,9 @@ class InstanceReader {
     const DomId author = record.stamp.actor.domid;
     if (!record.domain_event.empty()) {
       if (author == 0 || !domains_.contains(author)) return {};
-      if (author == domid_ && record.domain_event == "introduced")
+      if (author == domid_ && commit.event() == store::Op::kIntroduced)
         history_.incarnation = commit.message.incarnation.value_or(0);
-      if (record.domain_event == "released") record.stamp.actor.name = "Xen";
+      if (commit.event() == store::Op::kReleased) record.stamp.actor.name = "Xen";
       history_.records.push_back(std::move(record));
       return {};
     }

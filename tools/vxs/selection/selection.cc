@@ -24,28 +24,31 @@
 namespace vxs::tools {
 namespace {
 
-Result<void> check_op(std::string_view op) {
+using store::Op;
+
+Result<Op> parse_op_option(std::string_view op) {
   // Each valid value, and the words that users are likely to try instead.
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 13> kOps{{
-      {"create", " add new mkdir created "},
-      {"write", " set put update modify change "},
-      {"rm", " delete deleted del remove removed unlink "},
-      {"perms", " perm permissions chmod setperms set_perms "},
-      {"introduced", " introduce start started "},
-      {"shutdown", " crash crashed stop stopped reboot "},
-      {"resumed", " resume "},
-      {"uuid-changed", " uuid "},
-      {"released", " release destroy destroyed "},
-      {"refused", " refuse refusal denied rejected error quota "},
-      {"snapshot", ""},
-      {"gap", ""},
-      {"split", ""},
+  constexpr std::array<std::pair<Op, std::string_view>, 13> kChoices{{
+      {Op::kCreate, " add new mkdir created "},
+      {Op::kWrite, " set put update modify change "},
+      {Op::kRm, " delete deleted del remove removed unlink "},
+      {Op::kPerms, " perm permissions chmod setperms set_perms "},
+      {Op::kIntroduced, " introduce start started "},
+      {Op::kShutdown, " crash crashed stop stopped reboot "},
+      {Op::kResumed, " resume "},
+      {Op::kUuidChanged, " uuid "},
+      {Op::kReleased, " release destroy destroyed "},
+      {Op::kRefused, " refuse refusal denied rejected error quota "},
+      {Op::kSnapshot, ""},
+      {Op::kGap, ""},
+      {Op::kSplit, ""},
   }};
-  if (op.empty()) return {};
+  if (op.empty()) return Op::kNone;
   std::vector<std::string_view> names;
   std::string hint;
-  for (const auto& [name, synonyms] : kOps) {
-    if (name == op) return {};
+  for (const auto& [choice, synonyms] : kChoices) {
+    const std::string_view name = store::kOps.name(choice);
+    if (name == op) return choice;
     names.push_back(name);
     if (synonyms.find(fmt::format(" {} ", op)) != std::string_view::npos) {
       hint = fmt::format("; did you mean '{}'?", name);
@@ -55,29 +58,29 @@ Result<void> check_op(std::string_view op) {
                              fmt::join(names, ", "), hint));
 }
 
-bool key_may_match_op(const store::CommitKey& key, std::string_view op) {
+bool key_may_match_op(const store::CommitKey& key, Op op) {
   using Kind = store::CommitKey::Kind;
-  if (op == "write") return key.kind == Kind::kNodeWritten || key.kind == Kind::kSubtree;
-  if (op == "create" || op == "perms")
+  if (op == Op::kWrite) return key.kind == Kind::kNodeWritten || key.kind == Kind::kSubtree;
+  if (op == Op::kCreate || op == Op::kPerms)
     return key.kind == Kind::kNodeCreated || key.kind == Kind::kSubtree;
-  if (op == "rm") return key.kind == Kind::kSubtree;
-  const bool is_domain_event = op == "introduced" || op == "shutdown" || op == "resumed" ||
-                               op == "uuid-changed" || op == "released" || op == "refused";
-  return !is_domain_event || key.kind == Kind::kDomainEvent || key.kind == Kind::kRefusedPath;
+  if (op == Op::kRm) return key.kind == Kind::kSubtree;
+  return !store::is_domain_event(op) || key.kind == Kind::kDomainEvent ||
+         key.kind == Kind::kRefusedPath;
 }
 
 /// One difference between two trees can be the result of several operations.
-bool is_result_of(const reader::NodeChange& change, std::string_view op) {
-  if (op == "create") return change.created;
-  if (op == "rm") return change.removed;
+bool is_result_of(const reader::NodeChange& change, Op op) {
+  if (op == Op::kCreate) return change.created;
+  if (op == Op::kRm) return change.removed;
   if (change.created || change.removed) return false;
-  return (op == "write" && change.value_changed()) || (op == "perms" && change.perms_changed());
+  return (op == Op::kWrite && change.value_changed()) ||
+         (op == Op::kPerms && change.perms_changed());
 }
 
 /// Whether the commit changes nodes that its message does not list.
 bool has_unlisted_changes(const reader::CommitRequests& listed) {
-  return !listed.complete || listed.category.empty() || listed.category == "snapshot" ||
-         listed.category == "gap";
+  return !listed.complete || listed.category == Op::kNone || listed.category == Op::kSnapshot ||
+         listed.category == Op::kGap;
 }
 
 /// A record of a squashed commit shares its tree with other records. If its list is truncated, any
@@ -95,8 +98,7 @@ class Selection::Matcher {
 
   /// The predicates of `filter` refer to this object, so it must not move afterwards.
   Result<void> resolve(const SelectionOptions& options) {
-    VXS_TRY(check_op(options.op));
-    op_ = options.op;
+    op_ = VXS_TRY(parse_op_option(options.op));
     value_ = protocol::escaped(options.value);
     if (!options.grep.empty())
       grep_ = VXS_TRY(GrepPattern::compile(options.grep, options.ignore_case));
@@ -135,13 +137,13 @@ class Selection::Matcher {
   using ChangePredicate = std::function<bool(const reader::NodeChange&)>;
 
   [[nodiscard]] bool filters_changes() const noexcept {
-    return !nodes.selects_all() || !op_.empty() || !value_.empty();
+    return !nodes.selects_all() || op_ != Op::kNone || !value_.empty();
   }
 
   void add_key_filters() {
-    if (!nodes.selects_all() || !op_.empty()) {
+    if (!nodes.selects_all() || op_ != Op::kNone) {
       filter.key_filters.emplace_back([this](const store::CommitKey& key) {
-        return (op_.empty() || key_may_match_op(key, op_)) &&
+        return (op_ == Op::kNone || key_may_match_op(key, op_)) &&
                (nodes.selects_all() || nodes.may_match(key));
       });
     }
@@ -172,12 +174,13 @@ class Selection::Matcher {
     if (listed.requests.empty() && listed.complete && nodes.selects_all() && value_.empty())
       return listed.category == op_;
     if (const std::string_view event = commit.domain_event(); !event.empty()) {
-      if (!value_.empty() || (!op_.empty() && op_ != listed.category)) return false;
+      if (!value_.empty() || (op_ != Op::kNone && op_ != listed.category)) return false;
       const auto refusal = store::parse_refusal(event);
       return nodes.selects_domain(commit.message.domid()) ||
              (refusal && nodes.contains(refusal->path, commit.message.newest_seq()));
     }
-    if (commit.is_failed_transaction() && op_.empty() && value_.empty() && matches_attempt(commit))
+    if (commit.is_failed_transaction() && op_ == Op::kNone && value_.empty() &&
+        matches_attempt(commit))
       return true;
     return matches_changes(commit, listed);
   }
@@ -196,17 +199,18 @@ class Selection::Matcher {
     const Seq seq = commit.message.newest_seq();
     bool is_conclusive = !has_unlisted_changes(listed);
     for (const reader::CommitRequest& request : listed.requests) {
-      if (!op_.empty() && request.op != op_) continue;
+      if (op_ != Op::kNone && request.op != op_) continue;
       if (nodes.contains(request.path, seq)) {
         if (request.new_value.find(value_) != std::string::npos) return true;
         is_conclusive = is_conclusive && !request.new_value.ends_with(store::kEllipsis);
-      } else if (request.op == "rm" && value_.empty()) {
+      } else if (request.op == Op::kRm && value_.empty()) {
         const bool is_match = VXS_TRY(removes_descendant(commit, request.path));
         if (is_match) return true;
       }
     }
     if (is_conclusive) return false;
-    const bool accepts_any_op = op_.empty() || (listed.requests.empty() && op_ == listed.category);
+    const bool accepts_any_op =
+        op_ == Op::kNone || (listed.requests.empty() && op_ == listed.category);
     return any_change(commit, nodes.root(), [&](const reader::NodeChange& change) {
       return (accepts_any_op || is_result_of(change, op_)) && nodes.contains(change.path, seq) &&
              may_have_changed(listed, change.path) &&
@@ -249,7 +253,8 @@ class Selection::Matcher {
 
   const reader::Repository& repository_;
   AuthorFilter author_;
-  std::string op_, value_;
+  Op op_ = Op::kNone;
+  std::string value_;
   std::optional<GrepPattern> grep_;
 };
 

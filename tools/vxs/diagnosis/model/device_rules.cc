@@ -169,7 +169,7 @@ class DeviceRules {
     if (!is_open() && finding.is_silence && cutoff_.kind != Cutoff::Kind::kUnknown) {
       const bool has_stopped = cutoff_.kind == Cutoff::Kind::kGuestStopped;
       finding.evidence.push_back({cutoff_.at, has_stopped ? "guest" : "device",
-                                  has_stopped ? vm_.shutdown_reason : "removed"});
+                                  has_stopped ? vm_.shutdown_word : "removed"});
     }
     const bool is_listed = std::ranges::any_of(
         steps_, [&](const Step& step) { return step.stamp.seq == finding.at.seq; });
@@ -473,7 +473,7 @@ class DeviceRules {
   /// When a host shuts down, a driver domain may stop just before its clients.
   [[nodiscard]] bool stopped_with_backend_domain() const {
     const DomainLoss* const loss = loss_of_backend_domain();
-    return loss != nullptr && loss->reason == "poweroff" && state_.was_connected &&
+    return loss != nullptr && loss->reason == ShutdownReason::kPoweroff && state_.was_connected &&
            cutoff_.kind == Cutoff::Kind::kGuestStopped && !vm_.has_crashed() &&
            cutoff_.at.time_us - loss->at.time_us < kTeardownTime && first_driver_error() == nullptr;
   }

@@ -232,13 +232,26 @@ void add_notes(Diagnosis& diagnosis) {
         "the history of this VM has a gap, so some of its changes are missing");
 }
 
-std::string describe_shutdown(const std::string& reason) {
-  if (reason == "crash") return "crashed";
-  if (reason == "watchdog") return "crashed (watchdog)";
-  if (reason == "poweroff" || reason == "unknown") return "shut down";
-  if (reason == "reboot") return "rebooted";
-  if (reason == "suspend") return "suspended";
-  return reason == "soft-reset" ? "soft reset" : fmt::format("shut down ({})", reason);
+std::string describe_shutdown(const Lifecycle& vm) {
+  if (vm.is_crash_inferred) return "probably crashed";
+  switch (vm.shutdown_reason.value_or(ShutdownReason::kNotReported)) {
+    case ShutdownReason::kCrash:
+      return "crashed";
+    case ShutdownReason::kWatchdog:
+      return "crashed (watchdog)";
+    case ShutdownReason::kPoweroff:
+    case ShutdownReason::kNotReported:
+      return "shut down";
+    case ShutdownReason::kReboot:
+      return "rebooted";
+    case ShutdownReason::kSuspend:
+      return "suspended";
+    case ShutdownReason::kSoftReset:
+      return "soft reset";
+    case ShutdownReason::kUnknown:
+      break;
+  }
+  return fmt::format("shut down ({})", vm.shutdown_word);
 }
 
 std::string describe_devices(const Diagnosis& diagnosis) {
@@ -306,9 +319,7 @@ std::string Diagnosis::state() const {
   const bool has_ended = vm.ended_at.has_value();
   if (vm.migrated_out_at) return has_ended ? "migrated out" : "migrated out (not destroyed)";
   if (vm.awaits_migration) return has_ended ? "incoming migration failed" : "migrating in";
-  if (vm.shut_down_at)
-    return (vm.is_crash_inferred ? "probably crashed" : describe_shutdown(vm.shutdown_reason)) +
-           (has_ended ? "" : " (not destroyed)");
+  if (vm.shut_down_at) return describe_shutdown(vm) + (has_ended ? "" : " (not destroyed)");
   if (vm.ended_by_host_reboot) return "ended by a host reboot";
   if (has_ended) {
     // A log does not show that the guest shut down before the toolstack destroyed it.
@@ -340,13 +351,13 @@ std::string Diagnosis::summary() const {
 EarlierRun Diagnosis::as_earlier_run() const {
   // A log does not record the reason for a shutdown.
   const bool is_suspended =
-      vm.shutdown_reason == "suspend" ||
+      vm.shutdown_reason == ShutdownReason::kSuspend ||
       (!vm.has_shutdown_events && !vm.requests.empty() && vm.requests.back().command == "suspend" &&
        vm.requests.back().acknowledged_at);
   EarlierRun run{.domid = vm.domid,
                  .start_us = vm.created_at.time_us,
                  .stopped_at = vm.cutoff.at,
-                 .shutdown_reason = vm.has_crashed() ? "crash" : vm.shutdown_reason,
+                 .shutdown_reason = vm.has_crashed() ? ShutdownReason::kCrash : vm.shutdown_reason,
                  .ending = state(),
                  .is_short = vm.is_short_run(),
                  .is_saved = is_suspended && !vm.migrated_out_at};

@@ -10,9 +10,12 @@
 
 #include "protocol/ids.hh"
 #include "protocol/permissions.hh"
+#include "store/history/format/op.hh"
 #include "store/tree/change.hh"
 
 namespace vxs::diagnosis {
+
+using store::ShutdownReason;
 
 /// The author of a change.
 struct Actor {
@@ -72,9 +75,10 @@ struct EarlierRun {
   DomId domid = 0;
   std::int64_t start_us = 0;
   Stamp stopped_at;
-  std::string shutdown_reason{};  ///< "crash" for any crash; empty if the guest did not stop.
-  std::string ending{};           ///< For example "rebooted on request". Not escaped.
-  bool is_short = false;          ///< See Lifecycle::is_short_run().
+  /// kCrash for any crash. Not set if the guest did not stop.
+  std::optional<ShutdownReason> shutdown_reason{};
+  std::string ending{};   ///< For example "rebooted on request". Not escaped.
+  bool is_short = false;  ///< See Lifecycle::is_short_run().
   bool is_saved = false;
 };
 /// Limits the work for a loop, whose length the guest controls.

@@ -114,28 +114,31 @@ class Replayer {
 
   // Domain events.
 
-  void apply_event(std::string_view event, const Stamp& stamp) {
-    if (auto refusal = store::parse_refusal(event)) {
+  void apply_event(std::string_view text, const Stamp& stamp) {
+    const auto event = store::DomainEvent::parse(text);
+    if (auto refusal = store::parse_refusal(text)) {
       if (is_guest(stamp)) mark_guest_started(stamp);
       append_bounded(vm_.refusals, {*std::move(refusal), stamp}, kMaxRefusals);
     } else if (stamp.actor.domid != vm_.domid) {
       apply_event_of_other_domain(event, stamp);
-    } else if (event == "introduced") {
+    } else if (event.op == store::Op::kIntroduced) {
       reach(vm_.built_at, stamp, "domain", "built");
-    } else if (event == "released") {
+    } else if (event.op == store::Op::kReleased) {
       end(stamp, "destroyed");
-    } else if (event == "resumed") {
+    } else if (event.op == store::Op::kResumed) {
       vm_.shut_down_at.reset();
-      vm_.shutdown_reason.clear();
+      vm_.shutdown_reason.reset();
+      vm_.shutdown_word.clear();
       if (ControlRequest* const request = open_request()) request->resumed_at = stamp;
       add_step(stamp, "guest", "resumed");
-    } else if (consume_prefix(event, "shutdown ") && !vm_.shut_down_at && !vm_.ended_at) {
+    } else if (event.op == store::Op::kShutdown && !vm_.shut_down_at && !vm_.ended_at) {
       vm_.shut_down_at = stamp;
-      vm_.shutdown_reason = event;
-      vm_.is_crash_inferred = event == "unknown" && looks_like_crash();
+      vm_.shutdown_reason = store::kShutdownReasons.parse(event.detail);
+      vm_.shutdown_word = event.detail;
+      const bool lacks_reason = vm_.shutdown_reason == ShutdownReason::kNotReported;
+      vm_.is_crash_inferred = lacks_reason && looks_like_crash();
       if (ControlRequest* const request = open_request()) request->shut_down_at = stamp;
-      add_step(stamp, "guest", event == "unknown" ? "stopped" : vm_.shutdown_reason,
-               vm_.has_crashed());
+      add_step(stamp, "guest", lacks_reason ? "stopped" : vm_.shutdown_word, vm_.has_crashed());
     }
   }
 
@@ -154,14 +157,15 @@ class Replayer {
     return is_in_use;
   }
 
-  void apply_event_of_other_domain(std::string_view event, const Stamp& stamp) {
+  void apply_event_of_other_domain(const store::DomainEvent& event, const Stamp& stamp) {
     const DomId domid = stamp.actor.domid;
-    if (event == "resumed" || event == "introduced") {
+    if (event.op == store::Op::kResumed || event.op == store::Op::kIntroduced) {
       vm_.lost_domains.erase(domid);
-    } else if (event == "released") {
-      vm_.lost_domains.try_emplace(domid, DomainLoss{stamp, ""});
-    } else if (consume_prefix(event, "shutdown ")) {
-      vm_.lost_domains.try_emplace(domid, DomainLoss{stamp, std::string(event)});
+    } else if (event.op == store::Op::kReleased) {
+      vm_.lost_domains.try_emplace(domid, DomainLoss{stamp});
+    } else if (event.op == store::Op::kShutdown) {
+      vm_.lost_domains.try_emplace(domid,
+                                   DomainLoss{stamp, store::kShutdownReasons.parse(event.detail)});
     }
   }
 
@@ -274,7 +278,7 @@ class Replayer {
   void apply_removal(const NodeRole& role, const std::string& path, const Stamp& stamp) {
     if (role.kind == Kind::kBackend && role.key.empty()) removed_backends_.push_back(path);
     if (role.kind == Kind::kDomain && role.domid != vm_.domid && role.key.empty())
-      vm_.lost_domains.try_emplace(role.host_domid, DomainLoss{stamp, ""});
+      vm_.lost_domains.try_emplace(role.host_domid, DomainLoss{stamp});
     if (role.kind == Kind::kDomain && role.domid == vm_.domid) {
       if (role.key == "control/shutdown") {
         apply_control("", stamp);
@@ -490,7 +494,7 @@ class Replayer {
 
 bool Lifecycle::has_crashed() const {
   return shut_down_at &&
-         (shutdown_reason == "crash" || shutdown_reason == "watchdog" || is_crash_inferred);
+         ((shutdown_reason && store::is_crash(*shutdown_reason)) || is_crash_inferred);
 }
 
 bool Lifecycle::is_short_run() const {
@@ -498,8 +502,8 @@ bool Lifecycle::is_short_run() const {
   const std::int64_t uptime_us = shut_down_at->time_us - created_at.time_us;
   if (has_crashed()) return uptime_us < kCrashLoopUptime;
   // The toolstack can suspend a guest without using Xenstore.
-  return uptime_us < kBootTime && !has_stopped_on_request() && shutdown_reason != "suspend" &&
-         !is_partial;
+  return uptime_us < kBootTime && !has_stopped_on_request() &&
+         shutdown_reason != ShutdownReason::kSuspend && !is_partial;
 }
 
 std::string Lifecycle::label_of(DomId domain) const {

@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "store/history/format/op.hh"
 #include "store/history/format/refusal.hh"
 #include "tools/vxs/diagnosis/model/device_record.hh"
 #include "tools/vxs/diagnosis/model/findings.hh"
@@ -39,7 +40,7 @@ struct DeviceModel {
 /// The end of a driver domain or stub domain.
 struct DomainLoss {
   Stamp at;
-  std::string reason;  ///< The shutdown reason, or empty if the domain was destroyed.
+  std::optional<ShutdownReason> reason{};  ///< Not set if the domain was destroyed.
 };
 
 struct RefusedRequest : store::Refusal {
@@ -95,10 +96,11 @@ struct Lifecycle {
   std::optional<Stamp> migrated_in_at, migrated_out_at;
 
   // The end.
-  NodePermissions shutdown_permissions;  ///< Of `control/shutdown`.
-  std::vector<ControlRequest> requests;  ///< The newest ones, oldest first.
-  std::optional<Stamp> shut_down_at;     ///< Reset when the domain is resumed.
-  std::string shutdown_reason;           ///< For example "crash" or "poweroff".
+  NodePermissions shutdown_permissions;           ///< Of `control/shutdown`.
+  std::vector<ControlRequest> requests;           ///< The newest ones, oldest first.
+  std::optional<Stamp> shut_down_at;              ///< Reset when the domain is resumed.
+  std::optional<ShutdownReason> shutdown_reason;  ///< Set with `shut_down_at`.
+  std::string shutdown_word;                      ///< The recorded word, for display.
   /// The source has no reason for the shutdown, and the guest behaved as if it had crashed.
   bool is_crash_inferred = false;
   std::optional<Stamp> teardown_at;  ///< The first step of the domain's destruction.

@@ -141,7 +141,7 @@ class OperationFinder {
   }
 
   std::vector<Operation> finish() && {
-    const bool is_saved = vm_.shut_down_at && vm_.shutdown_reason == "suspend";
+    const bool is_saved = vm_.shut_down_at && vm_.shutdown_reason == ShutdownReason::kSuspend;
     if (vm_.cutoff.kind != Cutoff::Kind::kOpen && (vm_.teardown_at || !is_saved)) {
       // If the teardown left no step of its own, it began when the guest stopped.
       const bool has_teardown_step =

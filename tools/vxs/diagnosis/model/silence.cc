@@ -152,7 +152,7 @@ std::string toolstack_log(const Lifecycle& vm) {
   if (vm.toolstack != Lifecycle::Toolstack::kXl) return monitor_log(vm);
   const std::string output = "xl's output (repeat the command with 'xl -vvv')";
   const bool may_be_restart =
-      vm.previous_run && !vm.previous_run->shutdown_reason.empty() && !vm.guest_started_at &&
+      vm.previous_run && vm.previous_run->shutdown_reason && !vm.guest_started_at &&
       vm.created_at.time_us - vm.previous_run->stopped_at.time_us < kTeardownTime;
   if (may_be_restart) return output + " or, after an automatic restart, " + monitor_log(vm);
   return or_libvirt_log(vm, output);
@@ -168,9 +168,9 @@ std::string device_model_log(const Lifecycle& vm) {
 
 std::string_view describe_loss(const DomainLoss& loss) {
   if (loss.at.is_inferred) return "has no nodes, so it probably no longer exists";
-  if (loss.reason.empty()) return "was destroyed";
-  if (loss.reason == "suspend") return "is suspended";
-  return loss.reason == "crash" || loss.reason == "watchdog" ? "crashed" : "shut down";
+  if (!loss.reason) return "was destroyed";
+  if (loss.reason == ShutdownReason::kSuspend) return "is suspended";
+  return store::is_crash(*loss.reason) ? "crashed" : "shut down";
 }
 
 }  // namespace vxs::diagnosis

@@ -337,8 +337,9 @@ class VmRules {
                     "initramfs without Xen drivers";
     }
     Finding finding = error_finding(Cause::kGuestCrashed, *vm_.shut_down_at, progress(), hint);
-    finding.headline =
-        vm_.shutdown_reason == "watchdog" ? "crashed (its watchdog expired)" : "crashed";
+    finding.headline = vm_.shutdown_reason == ShutdownReason::kWatchdog
+                           ? "crashed (its watchdog expired)"
+                           : "crashed";
     if (vm_.is_crash_inferred) {
       finding.headline = "probably crashed";
       finding.message +=
@@ -353,7 +354,8 @@ class VmRules {
     // An installer may reboot twice, and then power off or keep running.
     if (vm_.shut_down_at)
       return vm_.has_crashed() || (vm_.is_short_run() && count_runs(vm_.shutdown_reason) != 0);
-    if (runs.size() < kLoopLength && count_runs("crash") != runs.size()) return false;
+    if (runs.size() < kLoopLength && count_runs(ShutdownReason::kCrash) != runs.size())
+      return false;
     // The loop is over once an instance has outlived the earlier ones.
     return std::ranges::any_of(runs, [&](const EarlierRun& run) {
       return cutoff_.at.time_us - vm_.created_at.time_us <
@@ -361,7 +363,7 @@ class VmRules {
     });
   }
 
-  [[nodiscard]] std::size_t count_runs(std::string_view reason) const {
+  [[nodiscard]] std::size_t count_runs(std::optional<ShutdownReason> reason) const {
     return static_cast<std::size_t>(
         std::ranges::count(vm_.short_runs, reason, &EarlierRun::shutdown_reason));
   }
@@ -369,10 +371,10 @@ class VmRules {
   [[nodiscard]] Finding loop() const {
     const std::vector<EarlierRun>& runs = vm_.short_runs;
     const Stamp last = vm_.shut_down_at.value_or(runs.front().stopped_at);
-    const bool is_crash = count_runs("crash") == runs.size();
-    const bool is_reboot = count_runs("reboot") == runs.size() && !vm_.has_crashed();
+    const bool is_crash = count_runs(ShutdownReason::kCrash) == runs.size();
+    const bool is_reboot = count_runs(ShutdownReason::kReboot) == runs.size() && !vm_.has_crashed();
     const std::string_view verb = is_reboot ? "rebooted by itself" : "stopped by itself";
-    const std::string& reason = runs.front().shutdown_reason;
+    const auto reason = runs.front().shutdown_reason.value_or(ShutdownReason::kReboot);
     Finding finding = error_finding(
         Cause::kCrashLoop, last,
         fmt::format(
@@ -381,7 +383,10 @@ class VmRules {
             format_elapsed(last.time_us - runs.back().start_us),
             runs.size() == kMaxShortRuns ? "counting only from" : "starting as", runs.back().domid),
         fmt::format("Disable the restarts (with xl, on_{}=\"preserve\"), and read {}{}",
-                    reason == "crash" || reason == "poweroff" ? reason : "reboot", kConsoleLog,
+                    reason == ShutdownReason::kCrash || reason == ShutdownReason::kPoweroff
+                        ? store::kShutdownReasons.name(reason)
+                        : "reboot",
+                    kConsoleLog,
                     is_reboot && vm_.is_hvm ? ". Xen reports a triple fault as a reboot" : ""));
     std::string_view prefix = vm_.ended_at && !vm_.shut_down_at ? "was" : "is";
     if (is_open() && has_device(Outcome::kConnected)) {
@@ -395,15 +400,16 @@ class VmRules {
   /// A guest that cannot boot may power off or reboot instead of reporting a crash.
   [[nodiscard]] std::optional<Finding> early_shutdown() const {
     const bool is_voluntary = cutoff_.kind == Cutoff::Kind::kGuestStopped && !vm_.has_crashed() &&
-                              vm_.requests.empty() && vm_.shutdown_reason != "suspend" &&
-                              !vm_.is_partial && !vm_.created_at.is_inferred;
+                              vm_.requests.empty() &&
+                              vm_.shutdown_reason != ShutdownReason::kSuspend && !vm_.is_partial &&
+                              !vm_.created_at.is_inferred;
     if (!is_voluntary || !has_device(Outcome::kNotReached) || has_device(Outcome::kFailed) ||
         has_device(Outcome::kUnknown))
       return std::nullopt;
-    Finding finding = error_finding(
-        Cause::kGuestShutdown, cutoff_.at,
-        fmt::format("{}, then shut itself down ({})", progress(), vm_.shutdown_reason),
-        fmt::format("Read {}", kConsoleLog));
+    Finding finding =
+        error_finding(Cause::kGuestShutdown, cutoff_.at,
+                      fmt::format("{}, then shut itself down ({})", progress(), vm_.shutdown_word),
+                      fmt::format("Read {}", kConsoleLog));
     // A boot loader connects the disk, but so does a guest that needs nothing else.
     if (has_device(Outcome::kConnected)) finding.verdict = Verdict::kUnknown;
     finding.headline =
@@ -418,7 +424,7 @@ class VmRules {
       return std::nullopt;
     // libxl destroys a stub domain together with its guest, and may finish with it first.
     const bool is_teardown =
-        loss->second.reason.empty() && cutoff_.at.time_us - loss->second.at.time_us < kReactionTime;
+        !loss->second.reason && cutoff_.at.time_us - loss->second.at.time_us < kReactionTime;
     if (loss->second.at.seq >= cutoff_.at.seq || (is_teardown && vm_.has_times))
       return std::nullopt;
     Finding finding = error_finding(
@@ -439,7 +445,7 @@ class VmRules {
 
   [[nodiscard]] std::optional<Wait> stop_wait() const {
     if (vm_.ended_at) return std::nullopt;
-    if (vm_.shut_down_at && vm_.shutdown_reason == "suspend")
+    if (vm_.shut_down_at && vm_.shutdown_reason == ShutdownReason::kSuspend)
       return Wait{Phase::kSuspended, Component::kToolstack,
                   "save the domain, and then destroy or resume it", *vm_.shut_down_at};
     if (!is_open())
