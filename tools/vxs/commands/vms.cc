@@ -249,7 +249,7 @@ class VmLister {
     std::string duration =
         format_elapsed((vm.ended_at ? vm.ended_at->time_us : vm.until_us) - start.time_us);
     if (start.is_inferred) duration = vm.has_times ? '>' + duration : "-";
-    std::string state = escape_line_breaks(diagnosis.state());
+    std::string state = escape_line_breaks(diagnosis.describe_state());
     const diagnosis::Finding* const cause = diagnosis.cause();
     if (cause != nullptr && cause->device.empty() && !vm.has_crashed() && !vm.awaits_migration)
       state += ", " + cause->headline;

@@ -112,7 +112,7 @@ Json instance_json(const diagnosis::Diagnosis& diagnosis) {
   json["as_of_time"] = vm.has_times ? Json(format_utc_time(vm.until_us)) : Json();
   json["scope"] = vm.scope.empty() ? Json() : Json(vm.scope);
   json["exists"] = !vm.ended_at;
-  add_bytes(json, "state_description", diagnosis.state());
+  add_bytes(json, "state_description", diagnosis.describe_state());
   json["verdict"] = name_of(diagnosis.verdict());
   add_bytes(json, "summary", diagnosis.summary());
   add_phase(json, diagnosis.phase, diagnosis.wait);

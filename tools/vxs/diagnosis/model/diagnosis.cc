@@ -315,37 +315,64 @@ const Finding* Diagnosis::cause() const {
   return findings.empty() || findings.front().cause == Cause::kWaiting ? nullptr : findings.data();
 }
 
-std::string Diagnosis::state() const {
-  const bool has_ended = vm.ended_at.has_value();
-  if (vm.migrated_out_at) return has_ended ? "migrated out" : "migrated out (not destroyed)";
-  if (vm.awaits_migration) return has_ended ? "incoming migration failed" : "migrating in";
-  if (vm.shut_down_at) return describe_shutdown(vm) + (has_ended ? "" : " (not destroyed)");
-  if (vm.ended_by_host_reboot) return "ended by a host reboot";
-  if (has_ended) {
-    // A log does not show that the guest shut down before the toolstack destroyed it.
-    const std::string remover =
-        vm.removed_at && vm.has_shutdown_events ? author_or(*vm.removed_at, "") : "";
-    if (!vm.has_shutdown_events) return "stopped";
-    return remover.empty() ? "destroyed" : "destroyed by " + remover.substr(0, remover.rfind('['));
-  }
-  if (vm.is_filtered || (vm.is_partial && !vm.guest_started_at)) return "unknown";
+VmState Diagnosis::state() const {
+  if (vm.migrated_out_at) return VmState::kMigratedOut;
+  if (vm.awaits_migration) return vm.ended_at ? VmState::kMigrationFailed : VmState::kMigratingIn;
+  if (vm.shut_down_at) return VmState::kShutDown;
+  if (vm.ended_by_host_reboot) return VmState::kEndedByHostReboot;
+  if (vm.ended_at) return vm.has_shutdown_events ? VmState::kDestroyed : VmState::kStopped;
+  if (vm.is_filtered || (vm.is_partial && !vm.guest_started_at)) return VmState::kUnknown;
+  const bool is_in_progress = verdict() == Verdict::kInProgress;
   if (phase <= Phase::kFrontend) {
-    if (verdict() == Verdict::kInProgress) return "starting";
-    if (!vm.guest_started_at) return "not started";
+    if (is_in_progress) return VmState::kStarting;
+    if (!vm.guest_started_at) return VmState::kNotStarted;
   }
-  if (phase == Phase::kShutdown && verdict() == Verdict::kInProgress) return "shutting down";
+  return phase == Phase::kShutdown && is_in_progress ? VmState::kShuttingDown : VmState::kRunning;
+}
+
+std::string Diagnosis::describe_state() const {
+  const std::string remains = vm.ended_at ? "" : " (not destroyed)";
+  switch (state()) {
+    case VmState::kUnknown:
+      return "unknown";
+    case VmState::kNotStarted:
+      return "not started";
+    case VmState::kStarting:
+      return "starting";
+    case VmState::kMigratingIn:
+      return "migrating in";
+    case VmState::kMigrationFailed:
+      return "incoming migration failed";
+    case VmState::kShuttingDown:
+      return "shutting down";
+    case VmState::kMigratedOut:
+      return "migrated out" + remains;
+    case VmState::kShutDown:
+      return describe_shutdown(vm) + remains;
+    case VmState::kDestroyed: {
+      const std::string remover = vm.removed_at ? author_or(*vm.removed_at, "") : "";
+      return remover.empty() ? "destroyed"
+                             : "destroyed by " + remover.substr(0, remover.rfind('['));
+    }
+    case VmState::kStopped:
+      return "stopped";
+    case VmState::kEndedByHostReboot:
+      return "ended by a host reboot";
+    case VmState::kRunning:
+      break;
+  }
   if (vm.seems_restored) return "running (probably restored)";
   return vm.migrated_in_at ? "running (migrated in)" : "running";
 }
 
 std::string Diagnosis::summary() const {
   if (!findings.empty()) return findings.front().headline + ": " + findings.front().message;
-  const std::string text = state();
+  const VmState current = state();
   const bool is_passive =
-      !vm.migrated_out_at &&
-      (text == "suspended" || text.starts_with("destroyed") || text.starts_with("ended"));
+      current == VmState::kDestroyed || current == VmState::kEndedByHostReboot ||
+      (current == VmState::kShutDown && vm.shutdown_reason == ShutdownReason::kSuspend);
   const std::string_view verb = !vm.ended_at ? "is " : (is_passive ? "was " : "");
-  return fmt::format("{}{}; {}", verb, text, describe_devices(*this));
+  return fmt::format("{}{}; {}", verb, describe_state(), describe_devices(*this));
 }
 
 EarlierRun Diagnosis::as_earlier_run() const {
@@ -358,7 +385,7 @@ EarlierRun Diagnosis::as_earlier_run() const {
                  .start_us = vm.created_at.time_us,
                  .stopped_at = vm.cutoff.at,
                  .shutdown_reason = vm.has_crashed() ? ShutdownReason::kCrash : vm.shutdown_reason,
-                 .ending = state(),
+                 .ending = describe_state(),
                  .is_short = vm.is_short_run(),
                  .is_saved = is_suspended && !vm.migrated_out_at};
   if (vm.has_crashed()) return run;

@@ -29,6 +29,22 @@ struct Device {
   std::optional<Finding> earlier_failure{};
 };
 
+/// The state of an instance at the end of its history.
+enum class VmState : std::uint8_t {
+  kUnknown,
+  kNotStarted,
+  kStarting,
+  kMigratingIn,
+  kMigrationFailed,  ///< The domain of an incoming migration was destroyed.
+  kRunning,
+  kShuttingDown,
+  kMigratedOut,  ///< The domain may still exist.
+  kShutDown,     ///< For any Lifecycle::shutdown_reason. The domain may still exist.
+  kDestroyed,    ///< The guest had not shut down.
+  kStopped,      ///< The domain is gone, and a log does not show whether the guest had shut down.
+  kEndedByHostReboot,
+};
+
 struct Diagnosis {
   Lifecycle vm;
   Phase phase = Phase::kRunning;
@@ -45,12 +61,13 @@ struct Diagnosis {
   void restrict_to(const std::set<std::string>& device_names);
 
   [[nodiscard]] Verdict verdict() const;
+  [[nodiscard]] VmState state() const;
   /// Returns the first finding unless it is only a wait, or else null.
   [[nodiscard]] const Finding* cause() const;
   /// Returns the verdict in words, to follow the VM's name: "is running; all devices connected".
   [[nodiscard]] std::string summary() const;
   /// Returns a short description such as "running", "crashed" or "destroyed by xl".
-  [[nodiscard]] std::string state() const;
+  [[nodiscard]] std::string describe_state() const;
   /// Summarises the instance for its successor. REQUIRES: it has stopped.
   [[nodiscard]] EarlierRun as_earlier_run() const;
 };

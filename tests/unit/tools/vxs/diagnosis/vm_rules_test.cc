@@ -157,7 +157,7 @@ TEST(Migration, XlMarksBothSidesByName) {
   source.by("xl[9]").write("control/shutdown", "suspend").by_guest().write("control/shutdown", "");
   source.shut_down("suspend").by("xl[9]").write("name", "web1--migratedaway").after(2).destroy();
   EXPECT_EQ(source.result(), "healthy");
-  EXPECT_EQ(source.diagnose().state(), "migrated out");
+  EXPECT_EQ(source.diagnose().describe_state(), "migrated out");
 }
 
 TEST(IncompleteEvidence, SilenceAcrossGapIsUnknown) {
